@@ -73,6 +73,8 @@ export class Task {
   #isConfirmed = false;
   #fail: (error: unknown) => void = () => {};
   #hasFailed = false;
+  /** Whether the last attempt failed because of a record. */
+  #isStuck = false;
   readonly #backoff = new Backoff(100, 10_000);
   #committing: Promise<void> | undefined;
   /** The next offset to read; undefined: not known yet. */
@@ -117,6 +119,7 @@ export class Task {
         const fault = isKafkas ? asLogError(error, `process ${name}`) : (error as Error);
         const mayRetry = fault instanceof BitacoraError ? passing.has(fault.code) : onError === 'retry';
         if (!isOver && !mayRetry) throw fault;
+        this.#isStuck = fault instanceof RecordError;
         this.reason = isOver ? `another process has ${name}` : fault.message;
         logger.warn(`${this.reason}${isOver ? '' : '; trying again'}`);
         // After a freeze, the partition may have gone to another process and come back.
@@ -134,8 +137,10 @@ export class Task {
     await work.begin();
     this.#deadLetters.clear();
     [this.#uncommitted, this.#uncommittedBytes] = [0, 0];
+    // The same record will most likely fail again, so a health check must not pass before a commit.
+    if (!this.#isStuck || offset !== this.committed) this.reason = undefined;
     this.position = offset;
-    this.reason = undefined;
+    this.committed = offset;
     const failed = new Promise<never>((_, reject) => {
       this.#fail = (error) => {
         this.#hasFailed = true;
@@ -246,6 +251,7 @@ export class Task {
         counts.records += count;
         counts.deadLetters += deadLetters;
         this.committed = readUpTo;
+        this.reason = undefined;
         this.#backoff.reset();
         this.#isConfirmed = false;
       }

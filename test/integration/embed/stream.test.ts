@@ -155,12 +155,16 @@ describe(`stream on ${kafkaName}`, function () {
       );
     });
 
-    it('tries again until it works', async () => {
+    it('tries again until it works, and is not ready meanwhile', async () => {
       const retrying = await run(fussy(), { onError: 'retry' });
       await until(async () => (await retrying.status()).failures > 1);
-      expect((await retrying.status()).isReady).to.equal(false);
+      // No pause, so that some questions come in the middle of an attempt.
+      for (let status = await retrying.status(); status.failures < 5; status = await retrying.status()) {
+        expect(status.isReady).to.equal(false);
+      }
       isBroken = false;
       await expectResults({ ana: { amounts: [1, -1] } });
+      await until(async () => (await retrying.status()).isReady);
     });
 
     it('gives the record up, and keeps nothing of it', async () => {
