@@ -6,7 +6,7 @@ import { join } from 'node:path';
 import { waitUntilReady } from '../support/kafka/client.ts';
 import { javaKafka, killServer, logExcerpt, spawnServer } from '../support/kafka/java.ts';
 import { runJava } from '../support/kafka/java-host.ts';
-import { freePort, retryLostPorts } from '../support/kafka/ports.ts';
+import { freePort } from '../support/kafka/ports.ts';
 import { serverSettings } from '../support/kafka/settings.ts';
 
 const host = '127.0.0.1';
@@ -36,28 +36,26 @@ export class KafkaProcess {
     this.#folder = folder;
   }
 
-  static launch(): Promise<KafkaProcess> {
-    return retryLostPorts(async () => {
-      const folder = await mkdtemp(join(tmpdir(), 'bitacora-kafka-'));
-      let server: ChildProcess | undefined;
-      try {
-        const port = await freePort();
-        const { clusterId, configPath } = await format(folder, port);
-        const place = { folder, logPath: join(folder, 'server.log') };
-        const startedMs = performance.now();
-        const args = [...kafkaJvmFlags, ...serverHeapFlags, '-Dlog4j2.level=WARN', 'kafka.Kafka', configPath];
-        server = await spawnServer(await javaKafka(), args, place);
-        const signal = AbortSignal.timeout(startTimeoutMs);
-        await waitUntilReady({ brokerList: `${host}:${port}` }, { clusterId, signal }).catch(async (error: unknown) => {
-          throw new Error(`the Kafka server did not start: ${error}\n${await logExcerpt(place.logPath)}`);
-        });
-        return new KafkaProcess(port, performance.now() - startedMs, server, folder);
-      } catch (error) {
-        await killServer(server);
-        await rm(folder, { recursive: true, force: true });
-        throw error;
-      }
-    });
+  static async launch(): Promise<KafkaProcess> {
+    const folder = await mkdtemp(join(tmpdir(), 'bitacora-kafka-'));
+    let server: ChildProcess | undefined;
+    try {
+      const port = await freePort();
+      const { clusterId, configPath } = await format(folder, port);
+      const place = { folder, logPath: join(folder, 'server.log') };
+      const startedMs = performance.now();
+      const args = [...kafkaJvmFlags, ...serverHeapFlags, '-Dlog4j2.level=WARN', 'kafka.Kafka', configPath];
+      server = await spawnServer(await javaKafka(), args, place);
+      const signal = AbortSignal.timeout(startTimeoutMs);
+      await waitUntilReady({ brokerList: `${host}:${port}` }, { clusterId, signal }).catch(async (error: unknown) => {
+        throw new Error(`the Kafka server did not start: ${error}\n${await logExcerpt(place.logPath)}`);
+      });
+      return new KafkaProcess(port, performance.now() - startedMs, server, folder);
+    } catch (error) {
+      await killServer(server);
+      await rm(folder, { recursive: true, force: true });
+      throw error;
+    }
   }
 
   get pid(): number {

@@ -7,15 +7,11 @@ import { systemClock } from '../../src/runtime/clock.ts';
 import { Metrics } from '../../src/runtime/metrics.ts';
 import { createNode } from '../../src/server/node.ts';
 import { configOf } from './arguments.ts';
-import { freePort, retryLostPorts } from './kafka/ports.ts';
+import { freePort } from './kafka/ports.ts';
 import { silentLogger } from './kafka-log.ts';
 
 /** Every metric of a node and of the embedded broker, but for those of Node.js itself, as a table in Markdown. */
-export function metricsTable(): Promise<string> {
-  return retryLostPorts(readMetrics);
-}
-
-async function readMetrics(): Promise<string> {
+export async function metricsTable(): Promise<string> {
   const folder = await mkdtemp(join(tmpdir(), 'bitacora-metrics-'));
   const [port, avroPort, redisPort, brokerPort] = await Promise.all([freePort(), freePort(), freePort(), freePort()]);
   const config = configOf({

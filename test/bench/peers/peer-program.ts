@@ -7,7 +7,7 @@ import { delimiter, join } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
 import { promisify } from 'node:util';
 import { killWhenThisProcessDies } from '../../support/kafka/java.ts';
-import { freePort, retryLostPorts } from '../../support/kafka/ports.ts';
+import { freePort } from '../../support/kafka/ports.ts';
 
 /** A program that a node is compared with. It is never installed here: it takes part where it is there. */
 export interface PeerProgram {
@@ -84,35 +84,33 @@ export class PeerServer {
   }
 
   /** Starts `path` with the arguments of its place, and resolves once `answers` does not reject any more. */
-  static start(
+  static async start(
     path: string,
     argumentsFor: (place: PeerPlace) => Promise<readonly string[]>,
     answers: (port: number) => Promise<unknown>,
   ): Promise<PeerServer> {
-    return retryLostPorts(async () => {
-      const folder = await mkdtemp(join(tmpdir(), 'bitacora-bench-peer-'));
-      const place = { port: await freePort(), folder };
-      const logPath = join(folder, 'server.log');
-      const log = await open(logPath, 'a');
-      const child = spawn(path, await argumentsFor(place), { stdio: ['ignore', log.fd, log.fd] });
-      await once(child, 'spawn');
-      await log.close();
-      const server = new PeerServer(child, place);
-      try {
-        const signal = AbortSignal.timeout(startWithinMs);
-        while (!(await doesNotReject(answers(place.port)))) {
-          if (child.exitCode !== null || signal.aborted) {
-            const output = await readFile(logPath, 'utf8');
-            throw new Error(`${path} did not start:\n${output.slice(-logExcerptCharacters)}`);
-          }
-          await delay(50);
+    const folder = await mkdtemp(join(tmpdir(), 'bitacora-bench-peer-'));
+    const place = { port: await freePort(), folder };
+    const logPath = join(folder, 'server.log');
+    const log = await open(logPath, 'a');
+    const child = spawn(path, await argumentsFor(place), { stdio: ['ignore', log.fd, log.fd] });
+    await once(child, 'spawn');
+    await log.close();
+    const server = new PeerServer(child, place);
+    try {
+      const signal = AbortSignal.timeout(startWithinMs);
+      while (!(await doesNotReject(answers(place.port)))) {
+        if (child.exitCode !== null || signal.aborted) {
+          const output = await readFile(logPath, 'utf8');
+          throw new Error(`${path} did not start:\n${output.slice(-logExcerptCharacters)}`);
         }
-        return server;
-      } catch (error) {
-        await server.stop();
-        throw error;
+        await delay(50);
       }
-    });
+      return server;
+    } catch (error) {
+      await server.stop();
+      throw error;
+    }
   }
 
   get pid(): number {

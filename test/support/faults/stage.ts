@@ -3,7 +3,6 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { KafkaCluster } from '../kafka/cluster.ts';
-import { retryLostPorts } from '../kafka/ports.ts';
 import { addPartitions, freshTopicName, rawRecords } from '../kafka/topics.ts';
 import { NodeProcess } from '../node-process.ts';
 import { brokenPromises, type LogRecord, type NodeState } from './checker.ts';
@@ -52,29 +51,17 @@ export class Stage {
     return stage;
   }
 
-  /** Resolves when the node serves this topic: on its port there may be a node of another test, which was quicker. */
-  startNode(own = this.#nextShard()): Promise<NodeProcess> {
-    return retryLostPorts(async () => {
-      const node = await NodeProcess.start({
-        BROKER_LIST: this.cluster.brokerList,
-        KAFKA_TOPIC: this.topic,
-        KAFKA_PARTITIONS: String(partitionsAtFirst),
-        ...this.#options.environment,
-        ...own,
-      });
-      this.#own.set(node, own);
-      const place = this.nodes.push(node) - 1;
-      try {
-        await node.until(async () => {
-          const { headers } = await node.fetch('/rpc/cluster?key=any');
-          return headers.get('bitacora-topic')?.endsWith(`/${this.topic}`) ?? false;
-        });
-      } catch (error) {
-        this.nodes.splice(place, 1);
-        throw error;
-      }
-      return node.ready();
+  async startNode(own = this.#nextShard()): Promise<NodeProcess> {
+    const node = await NodeProcess.start({
+      BROKER_LIST: this.cluster.brokerList,
+      KAFKA_TOPIC: this.topic,
+      KAFKA_PARTITIONS: String(partitionsAtFirst),
+      ...this.#options.environment,
+      ...own,
     });
+    this.#own.set(node, own);
+    this.nodes.push(node);
+    return node.ready();
   }
 
   #nextShard(): Record<string, string> {

@@ -1,11 +1,11 @@
 import { KAFKA_VERSION } from './java.ts';
 import { startKafka } from './kafka.ts';
-import { assertPortIsFree } from './ports.ts';
+import { isFree } from './ports.ts';
 
 const PORT = 9092;
 
 try {
-  await assertPortIsFree(PORT);
+  if (!(await isFree(PORT))) throw new Error(`port ${PORT} is taken`);
   const kafka = await startKafka({ port: PORT });
   // Neither signal handlers nor a container keep this process alive.
   const alive = setInterval(() => undefined, 60_000);

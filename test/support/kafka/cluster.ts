@@ -6,7 +6,7 @@ import { clusterFile, serverSettingsOf } from './compose.ts';
 import { runJava, tryJava } from './java-host.ts';
 import { onTeardown, orSkip } from './kafka.ts';
 import { LocalBroker } from './local-broker.ts';
-import { freePort, retryLostPorts } from './ports.ts';
+import { freePort } from './ports.ts';
 import type { ServerSettings } from './settings.ts';
 
 const brokerIds = [1, 2, 3] as const;
@@ -50,38 +50,34 @@ export class KafkaCluster {
   }
 
   /** Skips the suite, or fails it under CI, where there is no Java or no way to get Kafka's jars. */
-  static start(context: Context, options?: ClusterOptions): Promise<KafkaCluster> {
+  static async start(context: Context, options?: ClusterOptions): Promise<KafkaCluster> {
     context.timeout(launchTimeoutMs);
     return orSkip(context, KafkaCluster.launch(options));
   }
 
-  static launch({ settings = {}, controllers = 1 }: ClusterOptions = {}): Promise<KafkaCluster> {
-    return retryLostPorts(async () => {
-      const cluster = new KafkaCluster(settings);
-      const first = Array.from({ length: controllers }, (_, i) => `controller${i + 1}`);
-      const brokers = brokerIds.map((id) => `kafka${id}`);
-      for (const service of [...first, ...brokers]) await cluster.#findPort(service);
-      onTeardown(() => cluster.stop());
-      const launching = first.map((service) => cluster.#launch(service));
-      // Brokers of Kafka 4.1 that see a leader whose election is not confirmed never register.
-      if (controllers > 1) await Promise.all(launching).then(() => cluster.#hasController());
-      const launched = await Promise.allSettled([...launching, ...brokers.map((service) => cluster.#launch(service))]);
-      const failure = launched.find((each) => each.status === 'rejected');
-      if (failure) {
-        await cluster.stop();
-        throw failure.reason;
-      }
-      await cluster.#poll(async (admin) => (await admin.describeCluster()).brokers.length === brokers.length);
-      return cluster;
-    });
+  static async launch({ settings = {}, controllers = 1 }: ClusterOptions = {}): Promise<KafkaCluster> {
+    const cluster = new KafkaCluster(settings);
+    const first = Array.from({ length: controllers }, (_, i) => `controller${i + 1}`);
+    const brokers = brokerIds.map((id) => `kafka${id}`);
+    for (const service of [...first, ...brokers]) await cluster.#findPort(service);
+    onTeardown(() => cluster.stop());
+    const launching = first.map((service) => cluster.#launch(service));
+    // Brokers of Kafka 4.1 that see a leader whose election is not confirmed never register.
+    if (controllers > 1) await Promise.all(launching).then(() => cluster.#hasController());
+    const launched = await Promise.allSettled([...launching, ...brokers.map((service) => cluster.#launch(service))]);
+    const failure = launched.find((each) => each.status === 'rejected');
+    if (failure) {
+      await cluster.stop();
+      throw failure.reason;
+    }
+    await cluster.#poll(async (admin) => (await admin.describeCluster()).brokers.length === brokers.length);
+    return cluster;
   }
 
   /** Starts a service of docker/cluster.yaml that has not run yet. */
   async add(service: string): Promise<void> {
-    await retryLostPorts(async () => {
-      await this.#findPort(service);
-      await this.#launch(service);
-    });
+    await this.#findPort(service);
+    await this.#launch(service);
   }
 
   get brokerList(): string {

@@ -2,7 +2,7 @@ import { setTimeout as delay } from 'node:timers/promises';
 import type { ContainerRuntimeClient } from 'testcontainers';
 import { waitUntilReady } from './client.ts';
 import { KAFKA_VERSION } from './java.ts';
-import { freePort, retryLostPorts } from './ports.ts';
+import { freePort } from './ports.ts';
 import { serverSettings } from './settings.ts';
 import { Unavailable } from './unavailable.ts';
 
@@ -22,7 +22,7 @@ export async function startContainer({ port }: { port?: number } = {}): Promise<
   const engine = await containerEngine();
   await pullImage(engine);
   const { host } = engine.info.containerRuntime;
-  return port === undefined ? retryLostPorts(async () => runOn(host, await freePort())) : runOn(host, port);
+  return runOn(host, port ?? (await freePort()));
 }
 
 /** Clients must be able to reach the server at the address it advertises, hence the same port inside and outside. */

@@ -7,7 +7,7 @@ import { join } from 'node:path';
 import { waitUntilReady } from './client.ts';
 import { type JavaProgram, javaKafka, killServer, logExcerpt, spawnServer } from './java.ts';
 import { runJava } from './java-host.ts';
-import { freePort, retryLostPorts, waitUntilListening } from './ports.ts';
+import { freePort, waitUntilListening } from './ports.ts';
 import { type ServerSettings, serverSettings } from './settings.ts';
 
 const HOST = '127.0.0.1';
@@ -53,13 +53,11 @@ export class LocalBroker {
   }
 
   /** A server that is broker and controller at once, in a cluster of its own. */
-  static launch({ port, settings = {} }: LocalBrokerOptions = {}): Promise<LocalBroker> {
-    const launchOn = async (port: number): Promise<LocalBroker> => {
-      const listeners = { listenHost: HOST, advertisedHost: HOST, port, controllerPort: await freePort() };
-      const clusterId = randomBytes(16).toString('base64url');
-      return LocalBroker.launchServer({ port, clusterId, settings: { ...serverSettings(listeners), ...settings } });
-    };
-    return port === undefined ? retryLostPorts(async () => launchOn(await freePort())) : launchOn(port);
+  static async launch({ port, settings = {} }: LocalBrokerOptions = {}): Promise<LocalBroker> {
+    port ??= await freePort();
+    const listeners = { listenHost: HOST, advertisedHost: HOST, port, controllerPort: await freePort() };
+    const clusterId = randomBytes(16).toString('base64url');
+    return LocalBroker.launchServer({ port, clusterId, settings: { ...serverSettings(listeners), ...settings } });
   }
 
   static async launchServer(options: ServerOptions): Promise<LocalBroker> {

@@ -1,18 +1,40 @@
+import { randomInt } from 'node:crypto';
 import { once } from 'node:events';
-import { connect, createServer } from 'node:net';
+import { connect, createServer, type Server } from 'node:net';
 import { setTimeout as sleep } from 'node:timers/promises';
 
-const ATTEMPTS = 3;
+/** Below the ports that Linux, macOS and Windows hand out themselves, and above those that `fetch` refuses. */
+const [firstPort, endPort] = [11_000, 32_000];
+const portsPerBlock = 50;
+const blockAttempts = 1_000;
 
-/** A port of this machine that nobody listened on a moment ago. */
-export function freePort(): Promise<number> {
-  return bindBriefly(0);
+const ports = ownPorts();
+
+/**
+ * A port that is free, and that no other test gets while this process runs. Asking the system for one is not enough: it may hand out the same one
+ * again before a server has started on it, or while that server restarts.
+ */
+export async function freePort(): Promise<number> {
+  const { value } = await ports.next();
+  if (value === undefined) throw new Error(`no port between ${firstPort} and ${endPort} is free`);
+  return value;
 }
 
-export async function assertPortIsFree(port: number): Promise<void> {
-  await bindBriefly(port).catch(() => {
-    throw new Error(`port ${port} is taken`);
-  });
+/** A process owns a block of ports as long as it listens on the first one. */
+async function* ownPorts(): AsyncGenerator<number, undefined> {
+  for (let attempt = 0; attempt < blockAttempts; attempt += 1) {
+    const first = firstPort + portsPerBlock * randomInt((endPort - firstPort) / portsPerBlock);
+    const claim = await listenOn(first);
+    if (claim === undefined) continue;
+    claim.unref();
+    for (let port = first + 1; port < first + portsPerBlock; port += 1) if (await isFree(port)) yield port;
+  }
+}
+
+export async function isFree(port: number): Promise<boolean> {
+  const server = await listenOn(port);
+  if (server !== undefined) await once(server.close(), 'close');
+  return server !== undefined;
 }
 
 /** Resolves once somebody listens on `127.0.0.1:port`. */
@@ -31,25 +53,11 @@ export async function waitUntilListening(address: string, signal: AbortSignal): 
   signal.throwIfAborted();
 }
 
-/** Calls `start`, which picks free ports, again when another process was quicker to take one of them. */
-export async function retryLostPorts<T>(start: () => Promise<T>): Promise<T> {
-  for (let attempt = 1; ; attempt++) {
-    try {
-      return await start();
-    } catch (error) {
-      if (attempt === ATTEMPTS || !/already in use|is in use|is already allocated/i.test(String(error))) throw error;
-    }
-  }
-}
-
-function bindBriefly(port: number): Promise<number> {
-  return new Promise((resolve, reject) => {
-    const server = createServer();
-    server.once('error', reject);
-    server.listen(port, '127.0.0.1', () => {
-      const address = server.address();
-      const bound = typeof address === 'object' && address ? address.port : port;
-      server.close(() => resolve(bound));
-    });
-  });
+/** undefined: the port is taken. */
+function listenOn(port: number): Promise<Server | undefined> {
+  const server = createServer((socket) => socket.destroy()).listen(port, '127.0.0.1');
+  return once(server, 'listening').then(
+    () => server,
+    () => undefined,
+  );
 }

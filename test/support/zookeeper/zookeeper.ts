@@ -9,7 +9,7 @@ import { fileURLToPath } from 'node:url';
 import type { Context } from 'mocha';
 import { type JavaProgram, javaProgram, killServer, logExcerpt, spawnServer } from '../kafka/java.ts';
 import { onTeardown, orSkip } from '../kafka/kafka.ts';
-import { freePort, retryLostPorts } from '../kafka/ports.ts';
+import { freePort } from '../kafka/ports.ts';
 
 const HOST = '127.0.0.1';
 const START_TIMEOUT_MS = 60_000;
@@ -64,18 +64,16 @@ export class OwnZookeeper {
   static async launch(): Promise<OwnZookeeper> {
     found ??= javaProgram({ name: 'ZooKeeper', version, megabytes: 14, pomPath });
     const program = await found;
-    return retryLostPorts(async () => {
-      const folder = await mkdtemp(join(tmpdir(), 'bitacora-zookeeper-'));
-      const zookeeper = new OwnZookeeper(program, await freePort(), folder);
-      try {
-        await zookeeper.#configure();
-        await zookeeper.start();
-        return zookeeper;
-      } catch (error) {
-        await zookeeper.stop();
-        throw error;
-      }
-    });
+    const folder = await mkdtemp(join(tmpdir(), 'bitacora-zookeeper-'));
+    const zookeeper = new OwnZookeeper(program, await freePort(), folder);
+    try {
+      await zookeeper.#configure();
+      await zookeeper.start();
+      return zookeeper;
+    } catch (error) {
+      await zookeeper.stop();
+      throw error;
+    }
   }
 
   /** Starts the server again after kill(), and resolves when it is ready. */
