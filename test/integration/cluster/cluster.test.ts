@@ -117,7 +117,9 @@ describe('nodes on one machine', function () {
         const named = { ...environment(), API_PORT, NODENAME: 'node.invalid' };
         const first = await (await start(topic, named)).ready();
         expect(first.output).to.match(/cannot reach itself at http:\/\/node\.invalid:\d+ .*set NODENAME/);
-        await first.until(async () => (await first.fetch('/health/ready')).ok);
+        await first.until(async () =>
+          /^bitacora_cluster_registered\S* 1$/m.test(await (await first.fetch('/metrics')).text()),
+        );
         const second = await start(topic, { ...named, API_HOST: '127.0.0.2' });
         expect(await second.exited).to.equal(1);
         const lines = second.output.split('\n').filter((line) => line.startsWith('bitacora:'));

@@ -52,6 +52,9 @@ describe('look-ups at other nodes', function () {
   const fill = (node: NodeProcess) => node.fetch('/rpc?key=filler', { method: 'PUT', body: randomBytes(heldBytes) });
   /** Until the node knows how many partitions there are. */
   const connected = (node: NodeProcess) => node.until(async () => (await node.status()).partitions.length > 0);
+  /** A node that was up before its peers does not ask them until it has checked them again. */
+  const reaches = (node: NodeProcess, peers: number) =>
+    node.until(async () => (await node.metric('bitacora_cluster_members', 'state="reachable"')) === peers);
 
   it('answer for a node that has read nothing yet, by which it never says 404 for what others have', async () => {
     const topic = freshTopicName('look-up');
@@ -133,7 +136,7 @@ describe('look-ups at other nodes', function () {
       await produceRaw(kafka, topic, [{ key: 'other', value: 'ends the segment' }]);
       isThere = (await rawRecords(kafka, topic)).some(({ key }) => key?.toString() === 'gone');
     }
-    const later = await (await start(topic, ports[2]!, { PEERS })).ready();
+    const later = await (await start(topic, ports[2]!, { PEERS, PEER_TIMEOUT_MS: '3000' })).ready();
     ahead.pause();
     expect(await read(later, 'gone')).to.include({ status: 404, code: 'key_not_found' });
     expect(await later.metric('bitacora_peer_answers_dropped_total', 'reason="stale"')).to.equal(1);
@@ -169,6 +172,7 @@ describe('look-ups at other nodes', function () {
     const all = await Promise.all(ports.map((port) => start(topic, port, { PEERS, ...patient })));
     await Promise.all(all.map((node) => node.ready()));
     const [node, other, dead] = all as [NodeProcess, NodeProcess, NodeProcess];
+    await reaches(node, 2);
     await dead.kill();
     expect((await node.fetch('/rpc?key=missing')).status).to.equal(404);
     // The other one answers at the end of the log: the one that hangs is not waited for, or this would take a minute.
@@ -177,7 +181,7 @@ describe('look-ups at other nodes', function () {
     hanging.pause();
     expect((await node.fetch('/rpc?key=missing')).status).to.equal(404);
     hanging.resume();
-    await node.until(async () => (await node.metric('bitacora_cluster_members', 'state="reachable"')) === 2);
+    await reaches(node, 2);
     other.pause();
     const alone = await node.until(async () => (await node.fetch('/rpc?key=missing')).status === 404);
     expect(alone).to.equal(undefined);
@@ -190,7 +194,7 @@ describe('look-ups at other nodes', function () {
     const { ports, PEERS } = await portsOf(2);
     const stranger = await (await start(theirs, ports[1]!, { PEERS })).ready();
     await set(stranger, 'one', 'of-another-topic');
-    const node = await (await start(ours, ports[0]!, { PEERS })).ready();
+    const node = await (await start(ours, ports[0]!, { PEERS, ...patient })).ready();
     expect((await node.fetch('/rpc?key=one')).status).to.equal(404);
     expect(await node.metric('bitacora_peer_requests_total', 'outcome="unavailable"')).to.equal(1);
   });
@@ -220,7 +224,7 @@ describe('look-ups at other nodes', function () {
     const { ports, PEERS } = await portsOf(3);
     const holds = [await hold(ports[1]!), await hold(ports[2]!)];
     const full = await (await start(topic, ports[0]!, { PEERS, MISS_LOOKUP: 'behind' })).ready();
-    const behind = await start(topic, ports[1]!, { PEERS, MISS_LOOKUP: 'behind' });
+    const behind = await start(topic, ports[1]!, { PEERS, MISS_LOOKUP: 'behind', ...patient });
     const never = await start(topic, ports[2]!, { PEERS, MISS_LOOKUP: 'never' });
     await Promise.all([connected(behind), connected(never)]);
     expect(await read(behind, 'one')).to.include({ value: '1', source: 'peer' });
