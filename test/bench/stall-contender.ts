@@ -3,6 +3,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { monitorEventLoopDelay, PerformanceObserver } from 'node:perf_hooks';
 import { setTimeout as delay } from 'node:timers/promises';
+import type { WatchRequest } from '../../src/table/changes.ts';
 import { built } from './built.ts';
 import { taskOf, tell } from './contender.ts';
 import { GeneratedLog } from './generated-log.ts';
@@ -16,7 +17,7 @@ export interface StallTask {
 }
 
 /** What goes on beside the writes. */
-export type Phase = 'filling' | 'building the index' | 'keeping it' | 'writing a snapshot';
+export type Phase = 'filling' | 'building the index' | 'keeping it' | 'writing a snapshot' | 'a watcher catches up';
 
 export interface Stall {
   /** The longest time between two turns of the event loop. */
@@ -38,6 +39,8 @@ const { keys, writesPerSecond, durationMs } = taskOf<StallTask>();
 const resolutionMs = 1;
 const snapshotEveryMs = 1_000;
 const lookEveryMs = 50;
+/** As many as `GET /rpc/watch` asks for. */
+const changesPerPage = 500;
 /** Of the whole time that writes come, the index's building included. */
 const writesMost = writesPerSecond * 300;
 
@@ -81,6 +84,7 @@ const stalls: Record<Phase, { longestMs: number; longestOwnMs: number }> = {
   'building the index': { longestMs: 0, longestOwnMs: 0 },
   'keeping it': { longestMs: 0, longestOwnMs: 0 },
   'writing a snapshot': { longestMs: 0, longestOwnMs: 0 },
+  'a watcher catches up': { longestMs: 0, longestOwnMs: 0 },
 };
 
 function processorMs(): number {
@@ -109,6 +113,20 @@ async function isWritingSnapshot(): Promise<boolean> {
   return (await readdir(folder)).some((name) => name !== 'bench.snapshot');
 }
 
+/** By the number in each key: 1 if the watcher has a value for it. */
+const watched = new Uint8Array(keys + writesMost);
+
+/** Reads the changes of all keys until the watcher is up to date. */
+async function catchUp(from: WatchRequest['after']): Promise<WatchRequest['after']> {
+  const request = { keys: { prefix: Buffer.alloc(0) }, limit: changesPerPage, waitMs: 0 };
+  for (let after = from; ; ) {
+    const { changes, position, isCurrent } = await replica.changes.next({ ...request, after });
+    for (const { key, gone } of changes) watched[Number(key.toString('latin1', 'key-'.length))] = gone ? 0 : 1;
+    if (isCurrent) return position;
+    after = position;
+  }
+}
+
 async function measure(): Promise<StallFigures> {
   setImmediate(watch, performance.now(), processorMs(), phase);
   await replica.run();
@@ -127,12 +145,18 @@ async function measure(): Promise<StallFigures> {
     if (store.isOrdered) orderedAtMs = Math.min(orderedAtMs, performance.now());
     await delay(lookEveryMs);
   }
+  phase = 'a watcher catches up';
+  const position = await catchUp('start');
   histogram.disable();
   watching = false;
   const perSecond = ((log.writes - writesBefore) * 1_000) / (performance.now() - startedMs);
   await log.end();
-  if (store.size.values !== log.liveKeys) {
-    throw new Error(`the store has ${store.size.values} values, and the log ${log.liveKeys}`);
+  await catchUp(position);
+  const watchedKeys = watched.reduce((sum, isLive) => sum + isLive, 0);
+  if (store.size.values !== log.liveKeys || watchedKeys !== log.liveKeys) {
+    throw new Error(
+      `the store has ${store.size.values} values, the watcher ${watchedKeys}, and the log ${log.liveKeys}`,
+    );
   }
   return {
     stalls,
