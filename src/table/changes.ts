@@ -325,7 +325,9 @@ export class Changes {
       const isBefore = matcher(keys, after);
       const recent = this.#recentPage({ topic: from.topic, timeMs, seen }, now, isBefore, limit);
       for (const change of recent.changes) {
-        changes.push({ ...change, position: { ...change.position, timeMs, walk: { after, since } } });
+        changes.push(
+          changeOf(change, { topic: from.topic, timeMs, seen: change.position.seen, walk: { after, since } }),
+        );
       }
       if (!recent.isCurrent) return { changes, position: changes.at(-1)!.position, isCurrent: false };
       seen = now.seen;
@@ -337,7 +339,7 @@ export class Changes {
     const at = (key: Buffer): WatchPosition => {
       return { topic: from.topic, timeMs, seen, walk: { after: key, since, reached } };
     };
-    for (const state of page.entries) changes.push({ ...state, position: at(state.key) });
+    for (const state of page.entries) changes.push(changeOf(state, at(state.key)));
     if (page.after !== undefined) return { changes, position: at(page.after), isCurrent: false };
     const position = isMissing ? { ...now, timeMs, walk: { after: nothing, since: seen } } : now;
     return { changes, position, isCurrent: !isMissing };
@@ -425,6 +427,11 @@ export class Changes {
 export function gone(why: string): BitacoraError {
   const detail = `Changes since this position are no longer available: ${why}. Forget all entries, and start again without a position.`;
   return new BitacoraError('position_gone', detail);
+}
+
+/** Names each field, because a spread is slow and a walk does this for every key. */
+function changeOf({ key, record, gone }: KeyState, position: WatchPosition): Change {
+  return { key, record, gone, position };
 }
 
 /** With `upTo`, matches only keys up to this one. */
