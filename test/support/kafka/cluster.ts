@@ -50,7 +50,7 @@ export class KafkaCluster {
   }
 
   /** Skips the suite, or fails it under CI, where there is no Java or no way to get Kafka's jars. */
-  static async start(context: Context, options?: ClusterOptions): Promise<KafkaCluster> {
+  static start(context: Context, options?: ClusterOptions): Promise<KafkaCluster> {
     context.timeout(launchTimeoutMs);
     return orSkip(context, KafkaCluster.launch(options));
   }
