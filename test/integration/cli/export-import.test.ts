@@ -7,7 +7,14 @@ import { needsFileSizeLimits } from '../../support/broker/file-size-limit.ts';
 import { CliProcess, failureOf, outputOf, runCli } from '../../support/cli-process.ts';
 import { run } from '../../support/conformance/program.ts';
 import { type Kafka, kafkaName, sharedKafka } from '../../support/kafka/kafka.ts';
-import { abortedTransaction, createTopic, freshTopicName, produceRaw, rawRecords } from '../../support/kafka/topics.ts';
+import {
+  abortedTransaction,
+  createTopic,
+  freshTopicName,
+  keepsOldRecords,
+  produceRaw,
+  rawRecords,
+} from '../../support/kafka/topics.ts';
 
 const program = fileURLToPath(new URL('../../../dist/cli.js', import.meta.url));
 
@@ -103,7 +110,7 @@ describe(`bitacora export and import on ${kafkaName}`, function () {
     expect(await failureOf(kafka, ['import', '--topic', target, `${file}.cut`])).to.include('the export is incomplete');
     expect(await outputOf(kafka, ['topics', 'list'])).not.to.include(target);
 
-    await createTopic(kafka, target, { partitions: 3 });
+    await createTopic(kafka, target, { partitions: 3, config: keepsOldRecords });
     // The second time, the partition has more records than the export.
     for (const present of [1, 21]) {
       const others = numbered(0, present === 1 ? 1 : 20).map((record) => ({ ...record, partition: 2 }));

@@ -13,7 +13,7 @@ import {
 } from '../../../src/embed/embed.ts';
 import { until } from '../../support/conformance/until.ts';
 import { type Kafka, kafkaName, sharedKafka } from '../../support/kafka/kafka.ts';
-import { createTopic, freshTopicName, produceRaw, rawRecords } from '../../support/kafka/topics.ts';
+import { createTopic, freshTopicName, keepsOldRecords, produceRaw, rawRecords } from '../../support/kafka/topics.ts';
 
 interface Order {
   readonly customer: string;
@@ -32,7 +32,7 @@ describe(`stream on ${kafkaName}`, function () {
   });
   beforeEach(async () => {
     [orders, target] = [freshTopicName('orders'), freshTopicName('results')];
-    await createTopic(kafka, orders, { partitions: 3 });
+    await createTopic(kafka, orders, { partitions: 3, config: keepsOldRecords });
   });
   afterEach(() => Promise.all(running.splice(0).map((each) => each.close())));
 
@@ -80,7 +80,7 @@ describe(`stream on ${kafkaName}`, function () {
   });
 
   it('writes values to another topic, with their keys, and takes one value apart', async () => {
-    await createTopic(kafka, target);
+    await createTopic(kafka, target, { config: keepsOldRecords });
     await produceRaw(kafka, orders, [{ key: 'a', value: '1 2', timestamp: '1700000000000' }]);
     await run(
       stream(orders, string)
