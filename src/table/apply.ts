@@ -57,7 +57,7 @@ export interface ApplyContext {
 export function applyRecords(context: ApplyContext, slices: RecordSlices, nowMs: number): void {
   const { store, homes, partitions, isKept = true, counters, arrivals, firstRecords, changes } = context;
   const { partition, count, buffer, offsets, timestampsMs, keyStarts, keyLengths, valueStarts, valueLengths } = slices;
-  const record: RecordView = { ...emptyRecord, buffer, partition };
+  const record = emptyRecord(buffer, partition);
   const isWatched = homes.watches(partitions);
   const isFirstWatched = firstRecords.watches(partition);
   const hashes = new Int32Array(Math.min(groupRecords, count));
@@ -135,16 +135,19 @@ export function contentTypeOf(headers: RecordHeaders): string | undefined {
   return schema === undefined ? contentType : withSchemaId(contentType, schema);
 }
 
-const emptyRecord: RecordView = {
-  buffer: Buffer.alloc(0),
-  keyStart: 0,
-  keyEnd: 0,
-  valueStart: 0,
-  valueEnd: 0,
-  partition: 0,
-  offset: 0,
-  timestampMs: 0,
-  expiresAtMs: undefined,
-  contentType: undefined,
-  hash: undefined,
-};
+/** A literal, because V8 is slower to fill an object that was made by spreading another. */
+function emptyRecord(buffer: Buffer, partition: number): RecordView {
+  return {
+    buffer,
+    keyStart: 0,
+    keyEnd: 0,
+    valueStart: 0,
+    valueEnd: 0,
+    partition,
+    offset: 0,
+    timestampMs: 0,
+    expiresAtMs: undefined,
+    contentType: undefined,
+    hash: undefined,
+  };
+}
