@@ -22,12 +22,17 @@ export interface KeysById {
    */
   wordAt(id: number, depth: number): number;
 
+  /** Brings the keys of `ids[start, end)` into the processor's cache. It waits for all of them at once, instead of for each in turn. */
+  touch(ids: PagedUint32, start: number, end: number): void;
+
   /** The key as latin1. */
   textOf(id: number): string;
 }
 
 /** Up to here, comparing bytes costs less than a call. Beyond, a call is many times faster, if long keys begin alike. */
 const shortKeyBytes = 64;
+/** About where in its entry a key ends. That may be in the next cache line. */
+const usualKeyEnd = 32;
 
 /**
  * Finds entries by reference and, in an ordered store, by *id*. A key keeps its id for as long as the store knows it,
@@ -40,6 +45,8 @@ export class Entries implements KeysByReference, KeysById {
   /** By id; 0 if no key has it. */
   readonly #references = new PagedUint32();
   readonly #freeIds = new PagedUint32();
+  /** Keeps the compiler from removing the reads of `touch`. */
+  readonly #touched = new Int32Array(1);
   /** The entry that was read last, by whatever method. */
   readonly cursor: EntryCursor;
 
@@ -134,6 +141,19 @@ export class Entries implements KeysByReference, KeysById {
     if (left > 1) word |= own[at + 1]! << 16;
     if (left > 2) word |= own[at + 2]! << 8;
     return word;
+  }
+
+  touch(ids: PagedUint32, start: number, end: number): void {
+    let sum = 0;
+    // The references miss the cache too.
+    for (let i = start; i < end; i += 1) sum |= this.#references.get(ids.get(i));
+    for (let i = start; i < end; i += 1) {
+      const reference = this.#references.get(ids.get(i));
+      const { bytes } = this.arena.chunkOf(reference);
+      const position = this.arena.positionOf(reference);
+      sum |= bytes[position]! | (bytes[position + usualKeyEnd] ?? 0);
+    }
+    this.#touched[0] = sum;
   }
 
   textOf(id: number): string {

@@ -7,6 +7,7 @@ const smallMax = 16;
 const workPerYield = 4_096;
 const workOfRead = 8;
 const wordBytes = 3;
+const keysPerTouch = 128;
 
 /**
  * Sorts ids by key, in steps of less than a millisecond. Keys must not change meanwhile, but their entries may move.
@@ -32,17 +33,10 @@ export function* sortByKey(ids: PagedUint32, keys: KeysById): Generator<void, vo
     const depth = ranges.pop()!;
     const end = ranges.pop()!;
     const start = ranges.pop()!;
-    if (end - start <= smallMax) {
-      sortSmall(ids, start, end, keys);
-      work += (end - start) * 4 * workOfRead;
-      if (work >= workPerYield) {
-        work = 0;
-        yield;
-      }
-      continue;
-    }
+    if (end - start <= 1) continue;
     if (!hasWords) {
       for (let i = start; i < end; i += 1) {
+        if ((i - start) % keysPerTouch === 0) keys.touch(ids, i, Math.min(end, i + keysPerTouch));
         words.set(i, keys.wordAt(ids.get(i), depth));
         work += workOfRead;
         if (work >= workPerYield) {
@@ -50,6 +44,15 @@ export function* sortByKey(ids: PagedUint32, keys: KeysById): Generator<void, vo
           yield;
         }
       }
+    }
+    if (end - start <= smallMax) {
+      sortSmall(ids, words, start, end, keys);
+      work += (end - start) * 4 * workOfRead;
+      if (work >= workPerYield) {
+        work = 0;
+        yield;
+      }
+      continue;
     }
     // The median of three random words, so that nobody can choose keys that sort slowly.
     random = (Math.imul(random, 1_664_525) + 1_013_904_223) & 0x7fff_ffff;
@@ -87,15 +90,15 @@ export function* sortByKey(ids: PagedUint32, keys: KeysById): Generator<void, vo
   }
 }
 
-function sortSmall(ids: PagedUint32, start: number, end: number, keys: KeysById): void {
+/** Reads keys only where their words are equal. */
+function sortSmall(ids: PagedUint32, words: PagedUint32, start: number, end: number, keys: KeysById): void {
   for (let i = start + 1; i < end; i += 1) {
-    const id = ids.get(i);
-    let at = i;
-    while (at > start && keys.compareIds(ids.get(at - 1), id) > 0) {
-      ids.set(at, ids.get(at - 1));
-      at -= 1;
+    for (let at = i; at > start; at -= 1) {
+      const byWord = (words.get(at - 1) | 0) - (words.get(at) | 0);
+      if ((byWord || keys.compareIds(ids.get(at - 1), ids.get(at))) <= 0) break;
+      swap(ids, at - 1, at);
+      swap(words, at - 1, at);
     }
-    ids.set(at, id);
   }
 }
 
