@@ -41,6 +41,8 @@ const snapshotEveryMs = 1_000;
 const lookEveryMs = 50;
 /** As many as `GET /rpc/watch` asks for. */
 const changesPerPage = 500;
+/** After this time the writes stop, because a watcher that is slower than they are would never catch up. */
+const catchUpMsMax = 60_000;
 /** Of the whole time that writes come, the index's building included. */
 const writesMost = writesPerSecond * 300;
 
@@ -146,12 +148,13 @@ async function measure(): Promise<StallFigures> {
     await delay(lookEveryMs);
   }
   phase = 'a watcher catches up';
-  const position = await catchUp('start');
+  const caughtUp = catchUp('start');
+  await Promise.race([caughtUp, delay(catchUpMsMax)]);
   histogram.disable();
   watching = false;
   const perSecond = ((log.writes - writesBefore) * 1_000) / (performance.now() - startedMs);
   await log.end();
-  await catchUp(position);
+  await catchUp(await caughtUp);
   const watchedKeys = watched.reduce((sum, isLive) => sum + isLive, 0);
   if (store.size.values !== log.liveKeys || watchedKeys !== log.liveKeys) {
     throw new Error(
