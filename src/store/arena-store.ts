@@ -552,7 +552,7 @@ export class ArenaStore implements Store {
       if (reference !== 0 && (this.#beaten === 0 || !entries.read(reference).isBeaten)) ids.push(id);
       if (id % idsPerYield === 0) yield;
     }
-    yield* sortByKey(ids, entries);
+    yield* sortByKey(ids, entries, this.#hash(empty, 0, 0));
     for (let i = 0; i < ids.length; i += 1) {
       index.append(ids.get(i));
       if (i % idsPerYield === 0) yield;

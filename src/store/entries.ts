@@ -22,7 +22,7 @@ export interface KeysById {
    */
   wordAt(id: number, depth: number): number;
 
-  /** Brings the keys of `ids[start, end)` into the processor's cache. It waits for all of them at once, instead of for each in turn. */
+  /** Brings the keys of `ids[start, end)` into the processor's cache. In one tight loop, the cache misses overlap. */
   touch(ids: PagedUint32, start: number, end: number): void;
 
   /** The key as latin1. */
@@ -31,7 +31,7 @@ export interface KeysById {
 
 /** Up to here, comparing bytes costs less than a call. Beyond, a call is many times faster, if long keys begin alike. */
 const shortKeyBytes = 64;
-/** About where in its entry a key ends. That may be in the next cache line. */
+/** A typical key ends this many bytes into its entry. `touch` reads there too, in case the key spans two cache lines. */
 const usualKeyEnd = 32;
 
 /**

@@ -18,7 +18,7 @@ const keysPerTouch = 128;
  *
  * Ids and words are in pages, because allocating tens of megabytes at once makes V8 collect garbage at once.
  */
-export function* sortByKey(ids: PagedUint32, keys: KeysById): Generator<void, void> {
+export function* sortByKey(ids: PagedUint32, keys: KeysById, secretSeed: number): Generator<void, void> {
   const words = new PagedUint32();
   for (let i = 0; i < ids.length; i += 1) {
     words.push(0);
@@ -27,7 +27,11 @@ export function* sortByKey(ids: PagedUint32, keys: KeysById): Generator<void, vo
   // Ranges left to sort, four numbers each: start, end, depth, whether their words have been read.
   const ranges: number[] = [0, ids.length, 0, 0];
   let work = 0;
-  let random = 1;
+  let random = secretSeed;
+  const anyWord = (start: number, end: number): number => {
+    random = (Math.imul(random, 1_664_525) + 1_013_904_223) | 0;
+    return words.get(start + Math.floor(((random >>> 0) / 2 ** 32) * (end - start))) | 0;
+  };
   while (ranges.length > 0) {
     const hasWords = ranges.pop()! === 1;
     const depth = ranges.pop()!;
@@ -55,13 +59,7 @@ export function* sortByKey(ids: PagedUint32, keys: KeysById): Generator<void, vo
       continue;
     }
     // The median of three random words, so that nobody can choose keys that sort slowly.
-    random = (Math.imul(random, 1_664_525) + 1_013_904_223) & 0x7fff_ffff;
-    const spread = end - start;
-    const pivot = middleOf(
-      words.get(start + (random % spread)) | 0,
-      words.get(start + ((random >>> 8) % spread)) | 0,
-      words.get(start + ((random >>> 16) % spread)) | 0,
-    );
+    const pivot = middleOf(anyWord(start, end), anyWord(start, end), anyWord(start, end));
     let lessEnd = start;
     let greaterStart = end;
     for (let i = start; i < greaterStart; ) {
