@@ -33,6 +33,8 @@ export interface StallFigures {
   readonly longestCollectionMs: number;
   readonly writesPerSecond: number;
   readonly snapshots: number;
+  /** Whether the watcher was up to date before the writes stopped. */
+  readonly hasCaughtUp: boolean;
 }
 
 const { keys, writesPerSecond, durationMs } = taskOf<StallTask>();
@@ -149,7 +151,7 @@ async function measure(): Promise<StallFigures> {
   }
   phase = 'a watcher catches up';
   const caughtUp = catchUp('start');
-  await Promise.race([caughtUp, delay(catchUpMsMax)]);
+  const hasCaughtUp = await Promise.race([caughtUp.then(() => true), delay(catchUpMsMax, false)]);
   histogram.disable();
   watching = false;
   const perSecond = ((log.writes - writesBefore) * 1_000) / (performance.now() - startedMs);
@@ -167,6 +169,7 @@ async function measure(): Promise<StallFigures> {
     longestCollectionMs,
     writesPerSecond: perSecond,
     snapshots,
+    hasCaughtUp,
   };
 }
 
