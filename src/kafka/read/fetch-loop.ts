@@ -99,6 +99,8 @@ export class FetchLoop {
   #delivering: ReadonlySet<PartitionCursor> = new Set();
   #wake = new AbortController();
   #isOver = false;
+  /** The latest Fetch failed. Records of the one before may still be delivered, which does not end the outage. */
+  #isFailing = false;
   /** No request is sent before this time, by the monotonic clock. */
   #notBeforeMs = Number.NEGATIVE_INFINITY;
 
@@ -154,12 +156,14 @@ export class FetchLoop {
       try {
         const fetched = await unlessAborted(this.#fetchOnce(), signal);
         if (fetched !== undefined) {
+          this.#isFailing = false;
           this.#backoff.reset();
           return fetched;
         }
         await pause(clock, this.#waitMs(), wake);
       } catch (error) {
         if (signal.aborted || this.#isOver) return undefined;
+        this.#isFailing = true;
         this.#failed(error);
         await pause(clock, this.#backoff.nextMs(), wake);
       }
@@ -334,7 +338,7 @@ export class FetchLoop {
   #recovered(cursor: PartitionCursor): void {
     if (cursor.misses > 0) this.#context.foundLeader();
     cursor.recovered();
-    this.#context.outages.resumed(cursor.partition);
+    if (!this.#isFailing) this.#context.outages.resumed(cursor.partition);
   }
 
   /** The broker answered for this partition with an error. */

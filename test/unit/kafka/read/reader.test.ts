@@ -458,8 +458,11 @@ describe('the topic reader', () => {
     cluster = await ScriptedCluster.start();
     const [log] = cluster.partitions;
     log!.put('a');
-    await read().reach([1]);
+    // The first record is delivered only after the loss. That must not count as the return.
+    read([0], { beforeBatch: () => until(() => stats.restarts >= 1) });
+    await until(() => stats.fetches >= 1);
     await cluster.brokers[0]!.stop();
+    await reader!.reach([1]);
     await until(() => stats.restarts >= 3);
     log!.put('b');
     await cluster.restart(0);
