@@ -8,8 +8,7 @@ import { withstands } from '../../../support/attack.ts';
 import { ask } from '../../../support/http-client.ts';
 import { startReadyNode, type TestNode, until } from '../../../support/http-node.ts';
 
-/** A few responses stay well within the limits of `withstands`. All of them at once take seconds. */
-const valueBytes = 128 * 1024;
+const valueBytes = 1024 * 1024;
 const get = (path: string): string => `GET ${path} HTTP/1.1\r\nHost: x\r\n\r\n`;
 
 describe('pipelined requests', () => {
