@@ -34,7 +34,7 @@ export const stall: Bench = {
       },
       row('writes applied', 'per second', ({ writesPerSecond }) => writesPerSecond),
       row('snapshots written', 'count', ({ snapshots }) => snapshots),
-      row('watchers that caught up within a minute, of 1', 'count', ({ hasCaughtUp }) => Number(hasCaughtUp)),
+      row('the watcher caught up in a minute (1: yes)', 'count', ({ hasCaughtUp }) => Number(hasCaughtUp)),
       ...(Object.keys(figures[0]!.stalls) as Phase[]).flatMap((phase) => [
         { ...row(`${phase}: longest turn`, 'ms', ({ stalls }) => stalls[phase].longestMs), ...aimOf(phase) },
         {
