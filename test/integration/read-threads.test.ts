@@ -77,6 +77,14 @@ describe(`a node with reader threads, on ${kafkaName}`, () => {
     expect((await early('http')) - before).to.be.within(50, 100);
   });
 
+  it('responds to a client that has finished sending', async () => {
+    const socket = await open();
+    const written = send(socket, 'PUT', '/rpc?key=a5', 'all', 'v');
+    socket.end();
+    expect((await written).status).to.equal(200);
+    await socket.closed();
+  });
+
   it('lets them respond to GET of Redis clients, in the order of the commands', async () => {
     const url = `rediss://all:${encodeURIComponent(tokenOf('all'))}@127.0.0.1:${redisPort}`;
     const client = createClient({ url, socket: { tls: true, rejectUnauthorized: false } });

@@ -130,6 +130,8 @@ export class HttpServer implements Service {
       tls === undefined
         ? createServer(serverOptions)
         : tls.serve((more) => createTlsServer({ ...serverOptions, ...more }));
+    // A client may finish sending and still wait for its responses. Without this option, which has no public name, node:http drops them.
+    Object.assign(this.#server, { httpAllowHalfOpen: true });
     limitConnections(this.#server);
     this.#listenToServer();
   }
@@ -199,6 +201,8 @@ export class HttpServer implements Service {
 
   #listenToServer(): void {
     this.#server.on(this.#connectionEvent, (socket: Socket) => {
+      // For TLS, only after the handshake.
+      socket.allowHalfOpen = true;
       this.#sockets.add(socket);
       socket.once('close', () => this.#sockets.delete(socket));
       this.#respondEarly(socket);

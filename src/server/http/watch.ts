@@ -71,7 +71,11 @@ export async function watchKeys(call: Call<WatchValues>): Promise<void> {
   };
   const watcher = new AbortController();
   const { signal } = watcher;
-  response.once('close', () => watcher.abort());
+  const abort = () => watcher.abort();
+  response.once('close', abort);
+  // A client that has left looks like one that has only finished sending. A watch would never end for either.
+  if (request.socket.readableEnded) abort();
+  else request.socket.once('end', abort);
   const next = (after: WatchRequest['after'], waitMs: number): Promise<ChangePage> =>
     table.watch({ keys, after, limit: changesPerPage, waitMs, signal });
   try {
@@ -96,6 +100,7 @@ export async function watchKeys(call: Call<WatchValues>): Promise<void> {
     if (!response.headersSent) open();
     response.end(format === serverSentEvents ? `: ${(error as BitacoraError).detail}\n\n` : '');
   } finally {
+    request.socket.off('end', abort);
     api.watchers.remove(watcher);
   }
 }

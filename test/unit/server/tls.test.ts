@@ -14,6 +14,7 @@ import { AvroRig } from '../../support/avro/avro-rig.ts';
 import { makeCertificate } from '../../support/broker/certificate.ts';
 import { FakeClock } from '../../support/fake-clock.ts';
 import { startReadyNode, type TestNode, until } from '../../support/http-node.ts';
+import { HttpSocket } from '../../support/http-socket.ts';
 import { orSkip } from '../../support/kafka/kafka.ts';
 import { keepingLogger } from '../../support/replica-rig.ts';
 
@@ -81,6 +82,19 @@ describe('a node that speaks TLS', () => {
       expect((await ask('GET', '/rpc?key=k', { agent, headers })).text === value).to.equal(true);
     }
     agent.destroy();
+  });
+
+  it('responds to a client that has finished sending', async () => {
+    const socket = new HttpSocket(connectTls({ host: '127.0.0.1', port: node.port, ca, ...certificateOf('ana') }));
+    node.log.holdAfter(0);
+    const appends = node.log.appends;
+    socket.send('PUT /rpc?key=k&value=v HTTP/1.1\r\nHost: x\r\n\r\n');
+    socket.end();
+    await until(() => node.log.appends > appends);
+    await ask('GET', '/health/live', {});
+    node.log.release();
+    expect((await socket.answer()).status).to.equal(200);
+    await socket.closed();
   });
 
   it('takes a certificate for a login, if its name has rights and a trusted authority has signed it', async () => {

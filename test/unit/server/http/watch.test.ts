@@ -1,3 +1,4 @@
+import { once } from 'node:events';
 import { connect } from 'node:net';
 import { expect } from 'chai';
 import { plain } from '../../../../src/formats/format.ts';
@@ -159,6 +160,18 @@ describe('GET /rpc/watch', () => {
 
   const metric = async ({ metrics }: TestNode, name: string): Promise<number> =>
     Number(new RegExp(`^${name} (\\d+)$`, 'm').exec(await metrics.text())?.[1]);
+
+  it('ends if the client left while it waited behind another request', async () => {
+    const node = await start();
+    const socket = connect({ host: '127.0.0.1', port: node.port }).resume();
+    node.log.holdAfter(0);
+    socket.end('PUT /rpc?key=a&value=1 HTTP/1.1\r\nHost: x\r\n\r\nGET /rpc/watch HTTP/1.1\r\nHost: x\r\n\r\n');
+    await until(() => node.log.appends === 1);
+    await ask(node, 'GET', '/health/live');
+    node.log.release();
+    await once(socket, 'close');
+    expect(await metric(node, 'bitacora_watchers')).to.equal(0);
+  });
 
   it('holds a page at most for a client that does not read, and stops without it', async () => {
     const node = await start({ valueBytesMax: 100_000 });

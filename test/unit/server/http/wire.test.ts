@@ -78,6 +78,16 @@ describe('the HTTP connection', () => {
     expect(socket.rest.toString()).to.equal('');
   });
 
+  it('responds to every request of a client that has finished sending, and closes then', async () => {
+    const reads = 5_000;
+    socket.send(`PUT /rpc?key=last&value=words HTTP/1.1\r\nHost: x\r\n\r\n${get('/rpc?key=last').repeat(reads)}`);
+    socket.end();
+    expect((await socket.answer()).status).to.equal(200);
+    for (let i = 0; i < reads; i += 1) expect((await socket.answer()).body).to.include('"value":"words"');
+    await socket.closed();
+    expect(socket.rest.toString()).to.equal('');
+  });
+
   it('says 100 Continue to a request behind another one in its turn, and never inside of its answer', async () => {
     const late = get('/rpc?key=k&consistency=linearizable');
     const keys = '{"keys":["k"]}';
