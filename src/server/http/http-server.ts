@@ -62,6 +62,8 @@ export interface HttpServerOptions {
 const urlBytesMax = keyBytesMax * 3 + 16 * 1024;
 /** The request line and all headers together. */
 const headerBytesMax = urlBytesMax + 16 * 1024;
+/** node:http makes objects for all requests in the bytes that it gets. For 64 KiB of short requests, that holds the event loop for 50 ms. */
+const parsedAtOnceBytes = 8 * 1024;
 const headersTimeoutMs = 10_000;
 const requestTimeoutMs = 60_000;
 const drainWithinMs = 10_000;
@@ -243,10 +245,15 @@ export class HttpServer implements Service {
       const startedMs = clock.monotonicMs();
       if (border.isReached && respond(bytes)) {
         this.#requests.count('/rpc', plainGet, plainGet, clock.monotonicMs() - startedMs);
-      } else {
-        border.pass(bytes, () => parse.call(socket, bytes));
-        this.#settle(socket);
+        return;
       }
+      for (let at = 0; at < bytes.length && socket.writable; at += parsedAtOnceBytes) {
+        // node:http pauses a connection on which many requests wait.
+        if (at > 0 && socket.isPaused()) return socket.unshift(bytes.subarray(at));
+        const piece = bytes.subarray(at, at + parsedAtOnceBytes);
+        border.pass(piece, () => parse.call(socket, piece));
+      }
+      this.#settle(socket);
     });
   }
 

@@ -1,3 +1,4 @@
+import { subscribe, unsubscribe } from 'node:diagnostics_channel';
 import { once } from 'node:events';
 import { createServer } from 'node:http';
 import { type AddressInfo, connect, type Socket } from 'node:net';
@@ -7,6 +8,7 @@ import { RequestTurns } from '../../../../src/server/http/request-turns.ts';
 import { withstands } from '../../../support/attack.ts';
 import { ask } from '../../../support/http-client.ts';
 import { startReadyNode, type TestNode, until } from '../../../support/http-node.ts';
+import { HttpSocket } from '../../../support/http-socket.ts';
 
 const valueBytes = 1024 * 1024;
 const get = (path: string): string => `GET ${path} HTTP/1.1\r\nHost: x\r\n\r\n`;
@@ -35,6 +37,25 @@ describe('pipelined requests', () => {
       });
     });
   }
+
+  it('become objects a few hundred at a time, although thousands arrive at once', async () => {
+    let parsed = 0;
+    const count = () => {
+      parsed += 1;
+    };
+    const socket = await HttpSocket.open(node);
+    node.log.holdAfter(0);
+    subscribe('http.server.request.start', count);
+    try {
+      socket.send(`PUT /rpc?key=k&value=v HTTP/1.1\r\nHost: x\r\n\r\n${get('/').repeat(2_000)}`);
+      await until(() => parsed > 0);
+      expect(parsed).to.be.below(500);
+    } finally {
+      unsubscribe('http.server.request.start', count);
+      node.log.release();
+      socket.destroy();
+    }
+  });
 
   it('are not read without end while the first one waits', async () => {
     const turns = new RequestTurns(systemClock);
