@@ -91,10 +91,9 @@ export class Client {
     tunnel.on('drain', () => socket.resume());
     tunnel.on('end', () => {
       this.#isOver = true;
-      socket.end();
+      // Closing at once would reset the connection if the client still sends, and it could lose the last response.
+      socket.end(() => setTimeout(() => socket.destroy(), lingerMs));
       tunnel.end();
-      // What the client still sends is ignored, lest it loses the last response.
-      setTimeout(() => socket.destroy(), lingerMs);
     });
     tunnel.on('error', () => {});
     tunnel.on('close', () => {
