@@ -62,8 +62,7 @@ export interface HttpServerOptions {
 const urlBytesMax = keyBytesMax * 3 + 16 * 1024;
 /** The request line and all headers together. */
 const headerBytesMax = urlBytesMax + 16 * 1024;
-/** node:http makes objects for all requests in the bytes that it gets. For 64 KiB of short requests, that holds the event loop for 50 ms. */
-const parsedAtOnceBytes = 8 * 1024;
+const headersMax = 1_000;
 const headersTimeoutMs = 10_000;
 const requestTimeoutMs = 60_000;
 const drainWithinMs = 10_000;
@@ -134,6 +133,8 @@ export class HttpServer implements Service {
         : tls.serve((more) => createTlsServer({ ...serverOptions, ...more }));
     // A client may finish sending and still wait for its responses. Without this option, which has no public name, node:http drops them.
     Object.assign(this.#server, { httpAllowHalfOpen: true });
+    // node:http ignores further fields, even conditions and lengths. It keeps one more than allowed, so that we can refuse the request.
+    this.#server.maxHeadersCount = headersMax + 1;
     limitConnections(this.#server);
     this.#listenToServer();
   }
@@ -237,7 +238,8 @@ export class HttpServer implements Service {
     const { clock } = this.#options;
     const border = new RequestBorder(socket);
     this.#borders.set(socket, border);
-    const respond = Tunnel.of(socket) === undefined ? this.#plainReads.responder(socket) : () => false;
+    const isTunnel = Tunnel.of(socket) !== undefined;
+    const respond = isTunnel ? () => false : this.#plainReads.responder(socket);
     const [parse] = socket.listeners('data') as ((bytes: Buffer) => void)[];
     if (parse === undefined) return;
     socket.off('data', parse);
@@ -247,12 +249,9 @@ export class HttpServer implements Service {
         this.#requests.count('/rpc', plainGet, plainGet, clock.monotonicMs() - startedMs);
         return;
       }
-      for (let at = 0; at < bytes.length && socket.writable; at += parsedAtOnceBytes) {
-        // node:http pauses a connection on which many requests wait.
-        if (at > 0 && socket.isPaused()) return socket.unshift(bytes.subarray(at));
-        const piece = bytes.subarray(at, at + parsedAtOnceBytes);
-        border.pass(piece, () => parse.call(socket, piece));
-      }
+      // `#settle` has switched it off, and the bytes may be line ends that begin no request.
+      if (isTunnel && border.isReached) socket.setTimeout(keepAliveTimeoutMs);
+      border.pass(bytes, (piece) => parse.call(socket, piece));
       this.#settle(socket);
     });
   }
@@ -292,6 +291,9 @@ export class HttpServer implements Service {
     const count = () => this.#requests.count(label, request, response, clock.monotonicMs() - startedMs);
     let pending: void | Promise<void>;
     try {
+      if (request.rawHeaders.length > 2 * headersMax) {
+        throw new BitacoraError('headers_too_large', `A request may have up to ${headersMax} headers.`);
+      }
       if (refusal !== undefined) throw refusal;
       pending = this.#serve(target, route, request, response);
     } catch (error) {
@@ -365,8 +367,8 @@ export class HttpServer implements Service {
       response.destroy();
       return;
     }
-    if (error instanceof BodyTooLargeError) {
-      // The rest of the body is still on the connection, which cannot be used again.
+    if (error instanceof BodyTooLargeError || known?.code === 'headers_too_large') {
+      // The rest of the request may still be on the connection, which cannot be used again.
       response.setHeader('Connection', 'close');
       response.once('finish', () => request.socket.destroySoon());
     }

@@ -2,6 +2,8 @@ import type { IncomingMessage, ServerResponse } from 'node:http';
 import type { Socket } from 'node:net';
 
 const blankLine = '\r\n\r\n';
+/** node:http makes objects for all requests in the bytes that it gets. For 64 KiB of short requests, that holds the event loop for 50 ms. */
+const pieceBytesMin = 8 * 1024;
 
 /**
  * Tells whether node:http is between two requests of a connection: the last one was whole and has its response, and no part of the next one has
@@ -10,8 +12,9 @@ const blankLine = '\r\n\r\n';
 export class RequestBorder {
   readonly #socket: Socket;
   #isWhole = false;
-  /** Those that began with the last bytes. */
-  #requests: IncomingMessage[] = [];
+  #last: IncomingMessage | undefined;
+  /** How many requests began in the last piece. */
+  #begun = 0;
 
   constructor(socket: Socket) {
     this.#socket = socket;
@@ -26,22 +29,43 @@ export class RequestBorder {
 
   /** Call it for each request of the connection. */
   saw(request: IncomingMessage): void {
-    this.#requests.push(request);
+    this.#last = request;
+    this.#begun += 1;
   }
 
-  /** `parse` hands the bytes to node:http. */
-  pass(bytes: Buffer, parse: () => void): void {
+  /** Hands the bytes to node:http through `parse`, in pieces. */
+  pass(bytes: Buffer, parse: (piece: Buffer) => void): void {
+    const socket = this.#socket;
+    for (let at = 0; at < bytes.length && socket.writable; ) {
+      // Never inside of a head: its time limit would run while the connection is paused.
+      const blankAt = bytes.indexOf(blankLine, at + pieceBytesMin);
+      const end = blankAt < 0 ? bytes.length : blankAt + blankLine.length;
+      this.#passPiece(bytes.subarray(at, end), parse);
+      at = end;
+      if (at === bytes.length) return;
+      // node:http drops the rest of a piece after a request for an upgrade, so the next piece may begin inside of a body.
+      if (this.#last?.complete && this.#last.headers.upgrade !== undefined) socket.destroy();
+      // node:http pauses a connection on which many requests wait.
+      else if (socket.isPaused()) {
+        socket.unshift(bytes.subarray(at));
+        return;
+      }
+    }
+  }
+
+  #passPiece(bytes: Buffer, parse: (piece: Buffer) => void): void {
     const wasWhole = this.#isWhole;
     // node:http may respond while it parses.
     this.#isWhole = false;
-    this.#requests = [];
-    parse();
-    const { headers } = this.#requests.at(-1) ?? {};
-    if (headers === undefined || headers['transfer-encoding'] !== undefined) return;
+    this.#begun = 0;
+    parse(bytes);
+    if (this.#begun === 0) return;
+    const { headers } = this.#last!;
+    if (headers['transfer-encoding'] !== undefined) return;
     const bodyBytes = Number(headers['content-length'] ?? 0);
     // Nothing but line ends can follow the last blank line without beginning a request.
     const endsWithHead = bodyBytes === 0 && bytes.toString('latin1', bytes.length - blankLine.length) === blankLine;
-    const isOne = wasWhole && this.#requests.length === 1 && bytes[0] !== blankLine.charCodeAt(0);
+    const isOne = wasWhole && this.#begun === 1 && bytes[0] !== blankLine.charCodeAt(0);
     this.#isWhole = endsWithHead || (isOne && bytes.indexOf(blankLine) + blankLine.length + bodyBytes === bytes.length);
   }
 }

@@ -74,8 +74,8 @@ export async function watchKeys(call: Call<WatchValues>): Promise<void> {
   const abort = () => watcher.abort();
   response.once('close', abort);
   // A client that has left looks like one that has only finished sending. A watch would never end for either.
-  if (request.socket.readableEnded) abort();
-  else request.socket.once('end', abort);
+  if (request.socket.readable) request.socket.once('end', abort);
+  else abort();
   const next = (after: WatchRequest['after'], waitMs: number): Promise<ChangePage> =>
     table.watch({ keys, after, limit: changesPerPage, waitMs, signal });
   try {

@@ -79,7 +79,7 @@ export class Client {
   }
 
   #open(): Socket {
-    const { socket, path, protocol, thread, client } = this.#options;
+    const { socket, path, protocol, thread, client, idleTimeoutMs } = this.#options;
     const certificate = certificateOf(socket);
     const greeting: Greeting = { protocol, thread, client, address: socket.remoteAddress, certificate };
     const tunnel = connect({ path, allowHalfOpen: true });
@@ -93,6 +93,9 @@ export class Client {
       this.#isOver = true;
       // Closing at once would reset the connection if the client still sends, and it could lose the last response.
       socket.end(() => setTimeout(() => socket.destroy(), lingerMs));
+      // A client that only sends never counts as idle.
+      const limit = setTimeout(() => socket.destroy(), idleTimeoutMs);
+      socket.once('close', () => clearTimeout(limit));
       tunnel.end();
     });
     tunnel.on('error', () => {});

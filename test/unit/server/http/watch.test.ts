@@ -173,6 +173,18 @@ describe('GET /rpc/watch', () => {
     expect(await metric(node, 'bitacora_watchers')).to.equal(0);
   });
 
+  it('ends if it starts after its connection was reset', async () => {
+    const node = await start({ valueBytesMax: 20_000_000 });
+    await put(node, 'a', 'x'.repeat(20_000_000));
+    const socket = connect({ host: '127.0.0.1', port: node.port });
+    const get = (path: string) => `GET ${path} HTTP/1.1\r\nHost: x\r\n\r\n`;
+    socket.write(get('/rpc?key=a') + get('/rpc/watch?key=b'));
+    await once(socket, 'readable');
+    socket.resetAndDestroy();
+    await until(async () => (await node.metrics.text()).includes('route="/rpc/watch"'));
+    expect(await metric(node, 'bitacora_watchers')).to.equal(0);
+  });
+
   it('holds a page at most for a client that does not read, and stops without it', async () => {
     const node = await start({ valueBytesMax: 100_000 });
     const socket = connect({ host: '127.0.0.1', port: node.port });

@@ -88,6 +88,37 @@ describe('the HTTP connection', () => {
     expect(socket.rest.toString()).to.equal('');
   });
 
+  it('takes no part of a body for a request, although node:http drops what follows an Upgrade', async () => {
+    const body = `${'x'.repeat(9_000)}\r\n\r\nPUT /rpc?key=smuggled&value=v HTTP/1.1\r\nHost: x\r\n\r\n`;
+    const before = node.log.appends;
+    const upgrade = get('/rpc?key=k', 'Connection: upgrade\r\nUpgrade: h2c\r\n');
+    socket.send(`${upgrade}PUT /nothing HTTP/1.1\r\nHost: x\r\nContent-Length: ${body.length}\r\n\r\n${body}`);
+    socket.end();
+    await socket.closed();
+    expect(node.log.appends).to.equal(before);
+  });
+
+  it('honours a condition in the 1,000th header, and refuses a request with more', async () => {
+    const put = (headers: number) =>
+      exchange(
+        `PUT /rpc?key=k&value=v HTTP/1.1\r\nHost: x\r\n${'a: b\r\n'.repeat(headers - 2)}If-None-Match: *\r\n\r\n`,
+      );
+    expect((await put(1_000)).status).to.equal(412);
+    for (const headers of [1_001, 3_000]) {
+      problem(await put(headers), 'headers_too_large');
+      await socket.closed();
+      socket = await HttpSocket.open(node);
+    }
+  });
+
+  it('stays open for a client that offers an Upgrade with each request, as Java’s does', async () => {
+    const body = JSON.stringify({ keys: ['k'] }).padEnd(20_000, '\r\n');
+    const fields = `Host: x\r\nConnection: Upgrade\r\nUpgrade: h2c\r\nContent-Length: ${body.length}`;
+    for (let i = 0; i < 3; i += 1) {
+      expect((await exchange(`POST /rpc/batch HTTP/1.1\r\n${fields}\r\n\r\n${body}`)).body).to.include('"value":"v"');
+    }
+  });
+
   it('says 100 Continue to a request behind another one in its turn, and never inside of its answer', async () => {
     const late = get('/rpc?key=k&consistency=linearizable');
     const keys = '{"keys":["k"]}';
