@@ -173,7 +173,7 @@ describe('GET /rpc/watch', () => {
     expect(await metric(node, 'bitacora_watchers')).to.equal(0);
   });
 
-  it('ends if it starts after its connection was reset', async () => {
+  it('does not stay open if its connection was reset before its turn', async () => {
     const node = await start({ valueBytesMax: 20_000_000 });
     await put(node, 'a', 'x'.repeat(20_000_000));
     const socket = connect({ host: '127.0.0.1', port: node.port });
@@ -181,7 +181,8 @@ describe('GET /rpc/watch', () => {
     socket.write(get('/rpc?key=a') + get('/rpc/watch?key=b'));
     await once(socket, 'readable');
     socket.resetAndDestroy();
-    await until(async () => (await node.metrics.text()).includes('route="/rpc/watch"'));
+    // Each takes turns of the event loop, in which the server notices. Node.js 20 then starts the watch, Node.js 24 never does.
+    for (let i = 0; i < 10; i += 1) await ask(node, 'GET', '/health/live');
     expect(await metric(node, 'bitacora_watchers')).to.equal(0);
   });
 
