@@ -36,7 +36,7 @@ const encodings = { key: 'keyEncoding', value: 'encoding', after: 'afterEncoding
 /** Text when the bytes are UTF-8, else base64 and a member that says so. */
 export function bytesMember(name: keyof typeof encodings, latin1: string): string {
   if (plainText.test(latin1)) return `"${name}":"${latin1}"`;
-  // Most JSON is ASCII, and needs no copy to be decoded.
+  // ASCII is the same in Latin-1 and UTF-8, so the two copies below are not needed.
   if (!/[\x80-\xff]/.test(latin1)) return `"${name}":${JSON.stringify(latin1)}`;
   const bytes = Buffer.from(latin1, 'latin1');
   return isUtf8(bytes) ? `"${name}":${JSON.stringify(bytes.toString('utf8'))}` : base64Member(name, bytes);

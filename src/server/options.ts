@@ -120,7 +120,7 @@ export const options = {
     env: 'READ_THREADS',
     type: integer(0, 64),
     default: '0',
-    help: 'Threads that hold the connections of HTTP and Redis clients, and answer plain reads from memory. 0: the main thread does everything. Use them when reads keep the main thread busy, and at most the number of processors minus one. Values above 1 require Linux and Node.js 22.12 or newer.',
+    help: 'Threads that hold the connections of HTTP and Redis clients, and answer plain reads from memory. 0: the main thread does everything. They help when reads keep the main thread busy. Leave one processor for the main thread. Values above 1 require Linux and Node.js 22.12 or newer.',
   },
   apiTlsCertFile: {
     env: 'API_TLS_CERT_FILE',

@@ -133,7 +133,7 @@ export class HttpServer implements Service {
         : tls.serve((more) => createTlsServer({ ...serverOptions, ...more }));
     // A client may finish sending and still wait for its responses. Without this option, which has no public name, node:http drops them.
     Object.assign(this.#server, { httpAllowHalfOpen: true });
-    // node:http ignores further fields, even conditions and lengths. It keeps one more than allowed, so that we can refuse the request.
+    // node:http ignores headers beyond this count, even conditions and lengths. One more than allowed lets `#handle` notice and refuse.
     this.#server.maxHeadersCount = headersMax + 1;
     limitConnections(this.#server);
     this.#listenToServer();
@@ -204,7 +204,7 @@ export class HttpServer implements Service {
 
   #listenToServer(): void {
     this.#server.on(this.#connectionEvent, (socket: Socket) => {
-      // For TLS, only after the handshake.
+      // A TLS socket needs this besides `httpAllowHalfOpen`. It is set after the handshake, so a client that leaves earlier is closed at once.
       socket.allowHalfOpen = true;
       this.#sockets.add(socket);
       socket.once('close', () => this.#sockets.delete(socket));
@@ -249,7 +249,7 @@ export class HttpServer implements Service {
         this.#requests.count('/rpc', plainGet, plainGet, clock.monotonicMs() - startedMs);
         return;
       }
-      // `#settle` has switched it off, and the bytes may be line ends that begin no request.
+      // `#settle` has switched the idle timeout off. Without it, a client that sends only a line end would stay connected forever.
       if (isTunnel && border.isReached) socket.setTimeout(keepAliveTimeoutMs);
       border.pass(bytes, (piece) => parse.call(socket, piece));
       this.#settle(socket);

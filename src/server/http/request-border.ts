@@ -37,13 +37,13 @@ export class RequestBorder {
   pass(bytes: Buffer, parse: (piece: Buffer) => void): void {
     const socket = this.#socket;
     for (let at = 0; at < bytes.length && socket.writable; ) {
-      // Never inside of a head: its time limit would run while the connection is paused.
+      // Cut after a blank line. A request with half of its headers would time out while the connection is paused.
       const blankAt = bytes.indexOf(blankLine, at + pieceBytesMin);
       const end = blankAt < 0 ? bytes.length : blankAt + blankLine.length;
       this.#passPiece(bytes.subarray(at, end), parse);
       at = end;
       if (at === bytes.length) return;
-      // node:http drops the rest of a piece after a request for an upgrade, so the next piece may begin inside of a body.
+      // node:http drops the rest of a piece after a request for an upgrade, so the next piece could begin inside of a body and pass for a request.
       if (this.#last?.complete && this.#last.headers.upgrade !== undefined) socket.destroy();
       // node:http pauses a connection on which many requests wait.
       else if (socket.isPaused()) {

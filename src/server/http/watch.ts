@@ -73,7 +73,7 @@ export async function watchKeys(call: Call<WatchValues>): Promise<void> {
   const { signal } = watcher;
   const abort = () => watcher.abort();
   response.once('close', abort);
-  // A client that has left looks like one that has only finished sending. A watch would never end for either.
+  // TCP does not tell a client that has left from one that has only finished sending, so the watch ends for both.
   if (request.socket.readable) request.socket.once('end', abort);
   else abort();
   const next = (after: WatchRequest['after'], waitMs: number): Promise<ChangePage> =>

@@ -93,7 +93,7 @@ export class Client {
       this.#isOver = true;
       // Closing at once would reset the connection if the client still sends, and it could lose the last response.
       socket.end(() => setTimeout(() => socket.destroy(), lingerMs));
-      // A client that only sends never counts as idle.
+      // A client that keeps sending but never reads would escape the idle timeout.
       const limit = setTimeout(() => socket.destroy(), idleTimeoutMs);
       socket.once('close', () => clearTimeout(limit));
       tunnel.end();
