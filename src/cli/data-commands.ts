@@ -1,7 +1,7 @@
 import { buffer } from 'node:stream/consumers';
 import type { ReadStream } from 'node:tty';
 import { itemsOf } from '../formats/json-text.ts';
-import { text } from '../runtime/options/option-types.ts';
+import { oneOf, text } from '../runtime/options/option-types.ts';
 import { UsageError } from '../runtime/options/read-options.ts';
 import { type Command, command } from './command.ts';
 import { destinationOf, entryLine, memberOf, rawFlag, valueBytes } from './entry-text.ts';
@@ -16,6 +16,7 @@ interface ScanPageJson {
 }
 
 const pageEntries = '1000';
+const anyKey = text(/^.+$/s, 'a key', 'KEY');
 const ifVersion = {
   type: text(/^\d+-\d+$/, 'PARTITION-OFFSET, such as 0-41', 'VERSION'),
   help: 'Write only if the key still has this version: PARTITION-OFFSET, as "bitacora get --json" prints them.',
@@ -86,10 +87,21 @@ const scanCommand = command({
   path: ['scan'],
   summary: 'print all keys, or those that begin with a prefix',
   takes: '[PREFIX]',
-  flags: { values: { help: 'Print a tab and the value after each key.' }, raw: rawFlag, ...nodeFlags },
-  examples: ['bitacora scan user: --values', 'bitacora scan | head'],
+  flags: {
+    from: { type: anyKey, help: 'Only keys from this one on.' },
+    to: { type: anyKey, help: 'Only keys before this one.' },
+    order: {
+      type: oneOf('bytes', 'key'),
+      help: 'key: numbers as numbers, records field by field. Default: key with --from or --to, else bytes.',
+    },
+    values: { help: 'Print a tab and the value after each key.' },
+    raw: rawFlag,
+    ...nodeFlags,
+  },
+  examples: ['bitacora scan user: --values', 'bitacora scan --from 60 --to 70', 'bitacora scan | head'],
   async run({ flags, positionals: [prefix] }, { output }) {
-    const query = { prefix, limit: pageEntries, keysOnly: String(!flags.values) };
+    const { from, to, order } = flags;
+    const query = { prefix, from, to, order, limit: pageEntries, keysOnly: String(!flags.values) };
     const destination = destinationOf(flags.raw, output.isTerminal);
     let after: Buffer | undefined;
     do {
@@ -102,7 +114,7 @@ const scanCommand = command({
           : Buffer.concat(entries.map((entry) => entryLine(entry, destination))),
       );
       const next = page.after === undefined ? undefined : Buffer.from(page.after, page.afterEncoding);
-      if (next && after && next.compare(after) <= 0) throw new NodeError(`${flags.node} returned the same keys twice`);
+      if (next && after && next.equals(after)) throw new NodeError(`${flags.node} returned the same keys twice`);
       after = next;
     } while (after !== undefined && !output.closed.aborted);
   },

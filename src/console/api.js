@@ -7,7 +7,7 @@
  *   lagMs: number, logAnswers: boolean, format: { key: string, value: string }, startedFrom?: { place: string, keys?: number, because?: string },
  *   progress?: { offsetsDone: number, offsetsTotal: number, percent: number, offsetsPerSecond: number, remainingMs?: number },
  *   ownership: { partitions?: number, oldRecords: number, whyOldRecords?: string },
- *   retention?: { ms?: number, bytes?: number, effect: string }, betterFormats?: string }} Table
+ *   retention?: { ms?: number, bytes?: number, effect: string }, betterFormats?: string, readOnly?: boolean }} Table
  * @typedef {{ id: string, url: string, self: boolean, state: string, ready: boolean, lagMs?: number, lastSeen?: number, shard?: string,
  *   logAnswers?: boolean, partitions?: { table: string, partition: number, lag: number, position: number, end: number, blocked?: number }[] }} Member
  */

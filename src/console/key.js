@@ -214,7 +214,7 @@ function valueDetail({ entry, forms, headers }, table) {
   const canEdit = (forms.json ?? forms.text) !== undefined && !(schema && table?.format.value === 'auto');
   return [
     task === undefined
-      ? table?.format.value !== 'debezium' &&
+      ? !table?.readOnly &&
         h(
           'div.actions',
           canEdit && button('Edit', () => begin('edit'), { id: 'edit' }),

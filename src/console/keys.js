@@ -73,7 +73,7 @@ async function load() {
   const { table, prefix, after } = place;
   const range = `&prefix=${prefix}${after && `&after=${after}`}`;
   try {
-    const response = await request(`/rpc/scan?table=${table}&limit=${pageKeys}${range}`, { signal });
+    const response = await request(`/rpc/scan?table=${table}&order=key&limit=${pageKeys}${range}`, { signal });
     list = parseEntries(await response.text());
     problem = undefined;
   } catch (error) {
@@ -89,7 +89,7 @@ async function load() {
 export function keysPage(tables) {
   const table = tables.find((each) => each.table === place.table);
   const detail = keyDetail(table, address({ key: '' }));
-  const create = button('New key', beginNew, { id: 'new', class: 'primary' });
+  const create = !table?.readOnly && button('New key', beginNew, { id: 'new', class: 'primary' });
   return [
     h('h1.hidden', 'Keys'),
     h(
@@ -110,10 +110,12 @@ function listView(table) {
   if (problem !== undefined) return h('p.problem', { role: 'alert' }, problem.message);
   if (list === undefined) return h('p.hint', 'Loading …');
   const { entries, after, afterEncoding } = list;
-  if (entries.length === 0 && after === undefined && place.after === '') return emptyList();
+  if (entries.length === 0 && after === undefined && place.after === '') return emptyList(table?.readOnly);
   const previous = trail[trail.indexOf(place.after) - 1];
   const next = after && keyParameter(after, afterEncoding);
-  const all = place.prefix === '' && table ? ` of ${count(table.keys)}` : '';
+  // A table's count has older spellings of keys too, so a whole list goes by its own length.
+  const isPart = place.after !== '' || after !== undefined;
+  const all = place.prefix === '' && table && isPart ? ` of ${count(table.keys)}` : '';
   return [
     entryTable(entries, (key) => address({ key }), place.key),
     h(
@@ -126,9 +128,11 @@ function listView(table) {
   ];
 }
 
-function emptyList() {
+/** @param {boolean | undefined} isReadOnly */
+function emptyList(isReadOnly) {
   const { table, prefix } = place;
   if (prefix !== '') return h('p.empty', `No key begins with “${keyText(prefix)}”.`);
+  if (isReadOnly) return h('p.empty', `The table “${table}” has no keys yet.`);
   const example = `curl -X PUT '${location.origin}/rpc?table=${table}&key=city&value=Sevilla'`;
   return h(
     'div.empty',

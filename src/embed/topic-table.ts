@@ -5,13 +5,21 @@ import { Metrics } from '../runtime/metrics.ts';
 import type { StoredValue } from '../store/store.ts';
 import { openTable as makeTable } from '../table/open-table.ts';
 import { contentTypeOf } from '../table/replica/apply.ts';
-import { type ChangePage, type Table, type WatchPosition, type Written, writeRows } from '../table/table.ts';
+import {
+  type ChangePage,
+  type GivenKey,
+  type Table,
+  type WatchPosition,
+  type Written,
+  writeRows,
+} from '../table/table.ts';
 import { DecodedValues } from './decoded-values.ts';
 import { Kafka, type KafkaOptions, noAnswer, whileOpen } from './kafka.ts';
 import { Openable, whenOpen } from './openable.ts';
 import {
   asBuffer,
   bytes,
+  encodeLike,
   type Format,
   type FormatOf,
   formatOf,
@@ -271,7 +279,9 @@ export class TopicTable<V, K = string> extends Openable {
     if (ttlMs !== undefined && !Number.isFinite(ttlMs)) {
       throw new BitacoraError('parameter_invalid', 'ttlMs must be a finite number of milliseconds.');
     }
-    const valueBytes = asBuffer(await this.#value.encode(value));
+    const like = encodeLike(this.#value);
+    const likeness = like && (await this.#table.likenessOf(await this.#given(key)));
+    const valueBytes = asBuffer(await (likeness ? like(value, likeness) : this.#value.encode(value)));
     return this.#write(key, valueBytes, ttlMs === undefined ? undefined : Date.now() + Math.ceil(ttlMs));
   }
 
@@ -279,9 +289,13 @@ export class TopicTable<V, K = string> extends Openable {
     return this.#write(key, null, undefined);
   }
 
-  async #write(key: K, value: Buffer | null, expiresAtMs: number | undefined): Promise<Written> {
+  async #given(key: K): Promise<GivenKey> {
     const text = this.#byValue?.textOf(key);
-    const given = text === undefined ? { bytes: asBuffer(await this.#key.encode(key)) } : { text };
+    return text === undefined ? { bytes: asBuffer(await this.#key.encode(key)) } : { text };
+  }
+
+  async #write(key: K, value: Buffer | null, expiresAtMs: number | undefined): Promise<Written> {
+    const given = await this.#given(key);
     this.#checkOpen();
     const table = this.#table;
     return writeRows(table, [{ key: given, value }], { wait: 'applied' }, ([write]) => {

@@ -1,6 +1,6 @@
 import { isUtf8 } from 'node:buffer';
 import { avroCodec } from '../formats/avro/codec.ts';
-import type { TableFormat } from '../formats/format.ts';
+import type { Likeness, TableFormat } from '../formats/format.ts';
 import { tableFormat } from '../formats/formats.ts';
 import { parseNumbersAsText } from '../formats/json-text.ts';
 import { fitsFloat, isSameNumber } from '../formats/numbers.ts';
@@ -30,6 +30,16 @@ const byValue = new WeakMap<object, () => KeysByValue<never>>();
 /** undefined: a key in this format is its bytes. */
 export function keysByValue<T>(format: Format<T>): KeysByValue<T> | undefined {
   return byValue.get(format)?.() as KeysByValue<T> | undefined;
+}
+
+/** Encodes a value as the type that the table has, where its JSON does not tell. */
+type EncodeLike<T> = (value: T, likeness: Likeness) => Buffer | Promise<Buffer>;
+
+const likeStored = new WeakMap<object, EncodeLike<never>>();
+
+/** undefined: the bytes of this format follow from the value alone. */
+export function encodeLike<T>(format: Format<T>): EncodeLike<T> | undefined {
+  return likeStored.get(format) as EncodeLike<T> | undefined;
 }
 
 /** A format that depends on the topic. */
@@ -97,7 +107,7 @@ type Members = Partial<Record<FormatPlace['part'], unknown>> & { readonly decode
 
 export type RegistryOptions = RegistryConnection;
 
-/** Avro, Protobuf or JSON with schemas of a schema registry. Values are written with the latest schema of the subject `TOPIC-value`. */
+/** Avro, Protobuf or JSON with schemas of a schema registry. docs/FORMATS.md says with which schema a value is written. */
 export function registry<T>(connection: RegistryOptions): FormatOf<T> {
   const fault = faultOf(connection, (setting) => `\`${setting}\``);
   if (fault !== undefined) throw new TypeError(`registry(): ${fault}`);
@@ -121,6 +131,7 @@ export function registry<T>(connection: RegistryOptions): FormatOf<T> {
     };
     // A decoded key is text, as over HTTP.
     const textOf = (key: T): Buffer => asBuffer(string.encode(typeof key === 'string' ? key : jsonOf(key)) as Buffer);
+    likeStored.set(typed, (value, likeness) => format.bytesOf(Buffer.from(jsonOf(value)), 'json', likeness));
     byValue.set(typed, () => ({ format: table, textOf }));
     return typed;
   };

@@ -192,6 +192,7 @@ function showTables({ tables }: ApiContext, response: Response): void {
       return {
         table: table.topic,
         format: table.format.names,
+        readOnly: table.isReadOnly || undefined,
         ...shown,
         ...more,
         retention: limits,

@@ -12,12 +12,14 @@ describe(`bitacora get, set, delete, scan and watch with ${kafkaName}`, function
   const access = new AccessFile({ ana: ['admin'] });
   const topic = freshTopicName('data');
   const numbers = freshTopicName('numbers');
+  const ids = freshTopicName('ids');
   let kafka: Kafka;
   let node: NodeProcess;
 
   before(async function () {
     kafka = await sharedKafka(this);
-    for (const each of [topic, numbers]) await createTopic(kafka, each, { config: { 'cleanup.policy': 'compact' } });
+    for (const each of [topic, numbers, ids])
+      await createTopic(kafka, each, { config: { 'cleanup.policy': 'compact' } });
     node = await startNode();
   });
 
@@ -29,8 +31,9 @@ describe(`bitacora get, set, delete, scan and watch with ${kafkaName}`, function
   async function startNode(port?: number): Promise<NodeProcess> {
     const started = await NodeProcess.start({
       BROKER_LIST: kafka.brokerList,
-      KAFKA_TOPIC: `${topic},${numbers}`,
+      KAFKA_TOPIC: `${topic},${numbers},${ids}`,
       VALUE_FORMAT: `auto,${numbers}:json`,
+      KEY_FORMAT: `auto,${ids}:json`,
       ACCESS_FILE: access.path,
       ...(port !== undefined && { API_PORT: String(port) }),
     });
@@ -114,6 +117,18 @@ describe(`bitacora get, set, delete, scan and watch with ${kafkaName}`, function
     await once(cut.child.stdout!, 'data');
     cut.child.stdout!.destroy();
     expect(await cut.result()).to.include({ code: 0, stderr: '' });
+  });
+
+  it('scan prints a range of numbers in their order, over several pages', async () => {
+    const keys = Array.from({ length: 1_300 }, (_, i) => String(i));
+    await produceRaw(
+      kafka,
+      ids,
+      keys.map((key) => ({ key, value: 'v' })),
+    );
+    await node.until(async () => (await node.fetch(`/rpc?table=${ids}&key=1299`)).ok);
+    expect(await printed('scan', '--table', ids, '--from', '8', '--to', '11')).to.equal('8\n9\n10\n');
+    expect(await printed('scan', '--table', ids, '--order', 'key')).to.equal(`${keys.join('\n')}\n`);
   });
 
   it('values in the format of a table are the JSON that set takes', async () => {

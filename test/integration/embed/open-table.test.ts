@@ -9,6 +9,7 @@ import {
   Kafka,
   type OpenTableOptions,
   openTable,
+  registry,
   string,
   type TopicTable,
   UndecodableError,
@@ -17,6 +18,7 @@ import { until } from '../../support/conformance/until.ts';
 import { kafkaName, sharedKafka, type Kafka as TestKafka } from '../../support/kafka/kafka.ts';
 import { createTopic, freshTopicName, produceRaw } from '../../support/kafka/topics.ts';
 import { NodeProcess } from '../../support/node-process.ts';
+import { registered, scriptedRegistry } from '../../support/scripted-registry.ts';
 
 interface Profile {
   readonly name: string;
@@ -190,6 +192,27 @@ describe(`openTable on ${kafkaName}`, () => {
       }
     } finally {
       await node.stop();
+    }
+  });
+
+  it('writes a value that it has read as the message that it was', async () => {
+    const file = 'syntax = "proto3"; message Address { string name = 1; } message User { string name = 2; }';
+    const schema = registered(file, { schemaType: 'PROTOBUF', id: 1 });
+    const server = await scriptedRegistry({
+      'schemas/ids/1': schema,
+      [`subjects/${topic}-value/versions/latest`]: schema,
+    });
+    try {
+      // Schema 1, its second message, and "Ana" in field 2.
+      const user = Buffer.from('000000000102021203416e61', 'hex');
+      await produceRaw(kafka, topic, [{ key: 'ana', value: user }]);
+      const table = await openProfiles({ value: registry<Profile>({ url: server.url }) });
+      await table.put('ana', table.get('ana')!.value);
+      const raw = await openTable({ brokers: kafka.brokerList.split(','), topic });
+      open.push(raw as TopicTable<unknown>);
+      expect(raw.get('ana')).to.deep.include({ value: user, offset: 1 });
+    } finally {
+      await server.stop();
     }
   });
 });
