@@ -1,5 +1,5 @@
 import { jsonText } from './codec.ts';
-import { itemsOf, membersOf } from './json-text.ts';
+import { itemsOf, membersOf, oneInteger } from './json-text.ts';
 import { plainNumber } from './numbers.ts';
 import type { Spelling } from './spelling.ts';
 
@@ -14,7 +14,12 @@ const strings = /"(?:[^"\\]+|\\.)*"/g;
 /** JSON without a schema. */
 export const jsonSpelling: Spelling = {
   takesAnything: true,
-  read: jsonText,
+  // A short text cannot be nested too deep.
+  keeps: (json) => json.length <= 200,
+  read: (key) => {
+    const text = key.toString('latin1');
+    return oneInteger.test(text) ? text : jsonText(key);
+  },
   write: (json, like, isStrict) => {
     const text = isStrict === undefined ? json : respelled(json, like.toString('utf8'), isStrict);
     return Buffer.from(text);

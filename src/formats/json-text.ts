@@ -4,23 +4,26 @@
  */
 
 const strings = /"(?:[^"\\]+|\\.)*"/.source;
-const structure = new RegExp(`${strings}|[[\\]{},]`, 'g');
 const stringsAndSpace = new RegExp(`${strings}|\\s+`, 'g');
 const stringsAndNumbers = new RegExp(`${strings}|-?\\d[\\d.eE+-]*`, 'g');
-const memberName = new RegExp(`^(${strings})\\s*:\\s*`);
+
+/** An object whose only field is a positive integer, as most keys are. It is valid JSON. */
+export const oneInteger = /^\{"(\w+)":([1-9]\d*)\}$/;
 
 /** The items of an array, or the members of an object. */
 export function itemsOf(json: string): string[] {
   const items: string[] = [];
   let depth = 0;
   let start = json.search(/\S/) + 1;
-  for (const { 0: token, index } of json.matchAll(structure)) {
-    if (token === '[' || token === '{') depth += 1;
-    else if (token === ']' || token === '}') depth -= 1;
-    if (depth > (token === ',' ? 1 : 0) || token.startsWith('"')) continue;
-    const item = json.slice(start, index).trim();
-    if (item !== '') items.push(item);
-    start = index + 1;
+  for (let at = 0; at < json.length; at += 1) {
+    const character = json.charCodeAt(at);
+    if (character === 0x22) at = closingQuote(json, at);
+    else if (character === 0x5b || character === 0x7b) depth += 1;
+    else if (character === 0x2c ? depth === 1 : (character === 0x5d || character === 0x7d) && --depth === 0) {
+      const item = json.slice(start, at).trim();
+      if (item !== '') items.push(item);
+      start = at + 1;
+    }
   }
   return items;
 }
@@ -28,9 +31,21 @@ export function itemsOf(json: string): string[] {
 /** The members of an object, in their order. A name may come twice. */
 export function membersOf(json: string): [name: string, json: string][] {
   return itemsOf(json).map((member) => {
-    const [opening, name] = memberName.exec(member)!;
-    return [JSON.parse(name!) as string, member.slice(opening.length)];
+    const end = closingQuote(member, 0);
+    const name = member.slice(1, end);
+    const value = member.slice(member.indexOf(':', end) + 1).trimStart();
+    return [name.includes('\\') ? (JSON.parse(`"${name}"`) as string) : name, value];
   });
+}
+
+function closingQuote(json: string, opening: number): number {
+  let at = opening + 1;
+  for (; at < json.length; at += 1) {
+    const character = json.charCodeAt(at);
+    if (character === 0x22) break;
+    if (character === 0x5c) at += 1;
+  }
+  return at;
 }
 
 /** Without space, and with strings as `JSON.stringify` writes them. */

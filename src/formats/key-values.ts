@@ -168,24 +168,29 @@ export class KeyValues {
     else this.#hasOthers = true;
     const { hasRecords, hasOthers, onlyFields } = seen;
     const fields = onlyFields.size;
-    seen[shape === undefined ? 'hasOthers' : 'hasRecords'] = true;
+    if (shape === undefined) seen.hasOthers = true;
+    else seen.hasRecords = true;
     if (shape?.names.length === 1 && fields < onlyFieldsMax) onlyFields.set(shape.names[0]!, isStringText(parts[0]!));
     if (hasRecords !== seen.hasRecords || hasOthers !== seen.hasOthers || fields < onlyFields.size) this.lessons += 1;
   }
 
   /** What the text means in each spelling that it fits, exact meanings first. */
-  #values(text: Buffer): (readonly [SortedValue, isShort: boolean])[] {
+  #values(bytes: Buffer): (readonly [SortedValue, isShort: boolean])[] {
     const values: (readonly [SortedValue, boolean])[] = [];
     const add = (spelling: Spelling, example: Buffer, json: string, isShort: boolean): void => {
-      const value = attempt(() => sortedValue(spelling.read(spelling.write(json, example)), this.orders, false));
+      const value = attempt(() =>
+        sortedValue(spelling.keeps?.(json) ? json : spelling.read(spelling.write(json, example)), this.orders, false),
+      );
       if (value !== undefined) values.push([value, isShort]);
     };
+    if (!isUtf8(bytes)) return values;
+    const text = bytes.toString('utf8');
     for (const json of this.#readings(text, 'key')) {
       const kind = startsRecord(json) ? 'hasRecords' : 'hasOthers';
       for (const [spelling, seen] of this.#seen) if (seen[kind]) add(spelling, seen.example, json, false);
     }
     // An error takes longer than a look-up, so a record is not tried as a field of itself.
-    if (values.length > 0 && startsRecord(text.toString('latin1', 0, 64))) return values;
+    if (values.length > 0 && startsRecord(text)) return values;
     for (const [spelling, { example, onlyFields }] of this.#seen) {
       for (const [name, isString] of onlyFields) {
         for (const json of this.#readings(text, 'field', isString)) {
@@ -199,10 +204,10 @@ export class KeyValues {
   }
 
   /** The text as JSON and as a string, the likelier first. `isString`: the field is likely to be one. */
-  #readings(bytes: Buffer, as: 'key' | 'field', isString = false): string[] {
-    if (!isUtf8(bytes)) return [];
-    const text = bytes.toString('utf8');
-    const json = isJson(text) ? [text] : [];
+  #readings(given: Buffer | string, as: 'key' | 'field', isString = false): string[] {
+    if (typeof given !== 'string' && !isUtf8(given)) return [];
+    const text = given.toString();
+    const json = /^[1-9]\d*$/.test(text) || isJson(text) ? [text] : [];
     if (as === 'key' && this.#spellings.quotesStrings) return json;
     const isStringFirst = as === 'key' ? !this.#hasOthers : isString;
     return isStringFirst ? [JSON.stringify(text), ...json] : [...json, JSON.stringify(text)];

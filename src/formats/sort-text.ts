@@ -1,5 +1,6 @@
 import { createHash } from 'node:crypto';
 import { utf8Of } from './codec.ts';
+import { oneInteger } from './json-text.ts';
 import { partsOf } from './numbers.ts';
 
 // A *sort text* stands for a JSON value, with one byte for each character. Equal values have the same one, however they are written, and
@@ -49,6 +50,9 @@ export class FieldOrders {
   /** By the sorted names. */
   readonly #shapes = new Map<string, Shape>();
 
+  /** The learned shape with one field that was asked for last. */
+  #single: Shape | undefined;
+
   /** For `learn` at another node. */
   get all(): readonly (readonly string[])[] {
     return [...this.#learned.values()];
@@ -74,7 +78,16 @@ export class FieldOrders {
     return this.#shapes.get(nameOf(sorted)) ?? shapeOf(sorted);
   }
 
+  /** Like `learn` and `shapeOf`, but faster. */
+  shapeOfOne(name: string, learns: boolean): Shape {
+    if (this.#single?.names[0] === name) return this.#single;
+    if (learns) this.learn([name]);
+    this.#single = this.#shapes.get(nameOf([name]));
+    return this.#single ?? shapeOf([name]);
+  }
+
   clear(): void {
+    this.#single = undefined;
     this.#learned.clear();
     this.#shapes.clear();
     this.version += 1;
@@ -83,7 +96,9 @@ export class FieldOrders {
 
 /** The sort text of a whole key. `42` and `{"id":42}` differ, but are neighbors. No such text is the beginning of another. */
 export function keySortText({ parts, shape }: SortedValue): string {
-  return parts.join('') + (shape === undefined ? `${end}\x00` : `${end}\x01${shape.mark}`);
+  return (
+    (parts.length === 1 ? parts[0]! : parts.join('')) + (shape === undefined ? `${end}\x00` : `${end}\x01${shape.mark}`)
+  );
 }
 
 /**
@@ -91,6 +106,13 @@ export function keySortText({ parts, shape }: SortedValue): string {
  * has an exponent of more than four digits.
  */
 export function sortedValue(json: string, orders: FieldOrders, learns: boolean): SortedValue {
+  const only = oneInteger.exec(json);
+  if (only === null) return anyValue(json, orders, learns);
+  const { 1: name, 2: digits } = only;
+  return { parts: [digitsText(digits!, digits!.length, 0)], shape: orders.shapeOfOne(name!, learns) };
+}
+
+function anyValue(json: string, orders: FieldOrders, learns: boolean): SortedValue {
   let at = 0;
   const next = (): string => {
     token.lastIndex = at;
@@ -142,16 +164,20 @@ function closed(bytes: string): string {
   return `${bytes.replaceAll(end, `${end}\xff`)}${end}\x01`;
 }
 
-/** The power of ten, then the digits in pairs. Below zero, all bytes are inverted. */
 function numberText(number: string): string {
   const { isNegative, digits, exponent } = partsOf(number);
-  if (digits === '') return tags.zero;
+  return digits === '' ? tags.zero : digitsText(digits, exponent, isNegative ? 0xff : 0);
+}
+
+/** The power of ten, then the digits in pairs, without the zeros at their end. Below zero, `mask` inverts all bytes. */
+function digitsText(digits: string, exponent: number, mask: number): string {
   if (Math.abs(exponent) > exponentMax) throw new RangeError('a number is too large or too small');
-  const mask = isNegative ? 0xff : 0;
+  let { length } = digits;
+  while (digits.charCodeAt(length - 1) === 48) length -= 1;
   const biased = exponent + exponentMax;
-  let text = (isNegative ? tags.below : tags.above) + String.fromCharCode((biased >> 8) ^ mask, (biased & 0xff) ^ mask);
-  for (let i = 0; i < digits.length; i += 2) {
-    const pair = (digits.charCodeAt(i) - 48) * 10 + (i + 1 < digits.length ? digits.charCodeAt(i + 1) - 48 : 0);
+  let text = (mask === 0 ? tags.above : tags.below) + String.fromCharCode((biased >> 8) ^ mask, (biased & 0xff) ^ mask);
+  for (let i = 0; i < length; i += 2) {
+    const pair = (digits.charCodeAt(i) - 48) * 10 + (i + 1 < length ? digits.charCodeAt(i + 1) - 48 : 0);
     text += String.fromCharCode((pair + 1) ^ mask);
   }
   return text + String.fromCharCode(mask);

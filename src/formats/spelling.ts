@@ -17,6 +17,8 @@ export interface Spelling {
   read(key: Buffer): string;
   /** The key for a value in JSON, written in the manner of the key `like`. `isStrict`: equal values get equal bytes. Throws. */
   write(json: string, like: Buffer, isStrict?: boolean): Buffer;
+  /** Whether `read` would return this valid JSON as it is after `write`, so that both can be skipped. It may say no if in doubt. */
+  keeps?(json: string): boolean;
   /** It has no schema. */
   readonly takesAnything?: boolean;
 }

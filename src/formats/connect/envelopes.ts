@@ -16,20 +16,48 @@ export class Envelope implements Spelling {
   /** What comes before the payload. */
   readonly opening: Buffer;
   readonly #envelopes: Envelopes;
+  /** Matches payloads that need no conversion. Most keys are one such integer. */
+  readonly #plain: RegExp | undefined;
 
   constructor(schema: string, envelopes: Envelopes) {
-    this.type = connectType(JSON.parse(schema));
+    const parsed = JSON.parse(schema) as Schema | null;
+    this.type = connectType(parsed);
+    this.#plain = plainPayloads(parsed);
     this.opening = Buffer.from(`{"schema":${schema},"payload":`);
     this.#envelopes = envelopes;
   }
 
+  keeps(json: string): boolean {
+    return this.#plain?.test(json) ?? false;
+  }
+
   read(key: Buffer): string {
+    if (this.#plain !== undefined && this.#envelopes.recognize(key) === this) {
+      const payload = key.toString('latin1', this.opening.length, key.length - 1);
+      if (this.#plain.test(payload)) return payload;
+    }
     return this.type.show(this.#envelopes.open(key).payload, true);
   }
 
   write(json: string): Buffer {
     return Buffer.concat([this.opening, Buffer.from(`${this.type.store(json.trim(), '')}}`)]);
   }
+}
+
+interface Schema {
+  readonly type?: unknown;
+  readonly name?: unknown;
+  readonly field?: unknown;
+  readonly fields?: unknown;
+}
+
+/** For a struct whose only field is an integer without a logical type: the payloads with a number that surely fits. */
+function plainPayloads(schema: Schema | null): RegExp | undefined {
+  const isStruct = schema?.type === 'struct' && Array.isArray(schema.fields) && schema.fields.length === 1;
+  const only = isStruct ? (schema.fields as (Schema | null)[])[0] : undefined;
+  const digits = only?.type === 'int32' ? 9 : only?.type === 'int64' ? 18 : undefined;
+  if (digits === undefined || only!.name !== undefined || !/^\w+$/.test(String(only!.field))) return undefined;
+  return new RegExp(`^\\{"${only!.field}":[1-9]\\d{0,${digits - 1}}\\}$`);
 }
 
 const schemasMax = 256;
@@ -44,9 +72,11 @@ export class Envelopes {
   /** Without a look at the payload. undefined: `open` knows more. */
   recognize(bytes: Buffer): Envelope | undefined {
     if (bytes[bytes.length - 1] !== 0x7d) return undefined;
-    return this.#recent.find(
-      ({ opening }) => bytes.length > opening.length && opening.compare(bytes, 0, opening.length) === 0,
-    );
+    for (const envelope of this.#recent) {
+      const { opening } = envelope;
+      if (bytes.length > opening.length && opening.compare(bytes, 0, opening.length) === 0) return envelope;
+    }
+    return undefined;
   }
 
   /** Throws a `MalformedError` if the bytes are not JSON. */

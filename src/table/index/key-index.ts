@@ -22,8 +22,8 @@ export interface KeyIndexOptions {
 }
 
 const hashChars = 4;
-/** About a millisecond. */
-const keysPerTurn = 256;
+/** A few milliseconds. */
+const keysPerTurn = 1_024;
 const retryMs = 1_000;
 /** With more keys that wait for their schema, it is cheaper to look at all keys again. */
 const waitingMax = 100_000;

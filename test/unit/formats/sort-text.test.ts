@@ -52,6 +52,14 @@ describe('the sort text of a value', () => {
     expect(all.filter((text, i) => all[i + 1]?.startsWith(text))).to.deep.equal([]);
   });
 
+  it('is the same for an integer in a record, with and without space', () => {
+    for (const number of ['1', '10', '100', '101', '1050', '9007199254740993000']) {
+      expect(textOf(`{"id":${number}}`)).to.equal(textOf(`{"id": ${number}}`));
+    }
+    const orders = new FieldOrders();
+    expect(textOf('{"id":1}', orders)).not.to.equal(textOf('{"no":1}', orders));
+  });
+
   it('has a plain form for each number', () => {
     const numbers = values.filter(([json]) => /^[-\d]/.test(json!));
     for (const equal of numbers) {
