@@ -80,6 +80,8 @@ export interface WriteOptions extends Omit<OwnedWrite, 'key' | 'value'> {
 export type Readings = readonly (Reading | BitacoraError)[];
 
 const local: Consistency = { level: 'local' };
+const sharedSampleValuesMin = 1_000;
+const sharedSampleMs = 100;
 const [sampledValues, sampledBytesMax] = [16, 64 * 1024];
 
 /**
@@ -99,6 +101,7 @@ export class Table implements Service {
   protected readonly reads: ConsistentReads;
   readonly #nowMs = () => this.#parts.clock.nowMs();
   protected readonly writes: Writes;
+  #sampled: { readonly values: readonly Bytes[]; readonly untilMs: number } = { values: [], untilMs: 0 };
 
   constructor(parts: TableParts) {
     const { log, store, replica, peers, missLookup: policy, clock, metrics } = parts;
@@ -180,7 +183,7 @@ export class Table implements Service {
     };
     // The write itself says what is wrong.
     const found = await errorAsAnswer(stored);
-    return { stored: found instanceof BitacoraError ? undefined : found, others: this.#samples() };
+    return { stored: found instanceof BitacoraError ? undefined : found, others: this.#recentSamples() };
   }
 
   get ownership(): Ownership {
@@ -410,6 +413,14 @@ export class Table implements Service {
     } catch (error) {
       return Promise.reject(error);
     }
+  }
+
+  /** A few writes hardly change what a large table looks like, so they share one sample. */
+  #recentSamples(): readonly Bytes[] {
+    const nowMs = this.#parts.clock.monotonicMs();
+    if (this.store.size.values < sharedSampleValuesMin || nowMs >= this.#sampled.untilMs)
+      this.#sampled = { values: this.#samples(), untilMs: nowMs + sharedSampleMs };
+    return this.#sampled.values;
   }
 
   #samples(): (Bytes & { readonly key: Buffer })[] {
