@@ -11,7 +11,7 @@ import type { Logger } from '../../runtime/logger.ts';
 import type { Metrics } from '../../runtime/metrics.ts';
 import { listen } from '../../runtime/port.ts';
 import { describeRequest, isTracing, type RequestSpan, startRequest } from '../../runtime/tracing.ts';
-import { keyBytesMax, type Reading } from '../../table/table.ts';
+import { keyBytesMax } from '../../table/table.ts';
 import type { Access } from '../access/access.ts';
 import type { ClientTables, Need, Tables } from '../tables.ts';
 import { Tunnel } from '../threads/tunnel.ts';
@@ -31,7 +31,7 @@ import { credentialsOf } from './credentials.ts';
 import { openApi } from './openapi.ts';
 import type { ApiContext, NodeIdentity, Operation, OwnFacts } from './operation.ts';
 import { groupsLimit } from './own.ts';
-import { type PlainRead, PlainReads } from './plain-reads.ts';
+import { type PlainRead, PlainReads, type Recalled } from './plain-reads.ts';
 import { basicChallenge, problemOf } from './problem.ts';
 import { RequestBorder } from './request-border.ts';
 import { type Durations, RequestMetrics } from './request-metrics.ts';
@@ -278,13 +278,15 @@ export class HttpServer implements Service {
     tunnel.settled();
   }
 
-  #recall({ table: name, key, credentials }: PlainRead): Reading | undefined {
+  #recall({ table: name, key: text, credentials }: PlainRead): Recalled | undefined {
     if (this.#draining || isTracing()) return undefined;
     const { tables, access } = this.#options;
     const table = tables.named(name);
-    const isPlain = table.format.isPlain && table.staleMs === undefined;
+    const { format } = table;
+    const key = table.keys === undefined ? format.key.bytesOf(text, 'text') : table.keys.recall(text)?.key;
+    if (!Buffer.isBuffer(key) || table.staleMs !== undefined) return undefined;
     const isAllowed = access === undefined || access.mayRead(credentials, table.topic, key);
-    return isPlain && isAllowed ? table.recall(key) : undefined;
+    return isAllowed ? { key, reading: table.recall(key), format } : undefined;
   }
 
   /** Responds to a request and counts it; with `refusal` if that is known already. */

@@ -1,8 +1,10 @@
 import type { IncomingHttpHeaders } from 'node:http';
 import type { Socket } from 'node:net';
+import type { TableFormat } from '../../formats/format.ts';
 import type { Reading, StoredValue } from '../../table/table.ts';
 import type { Credentials } from '../access/access.ts';
 import { credentialsOf } from './credentials.ts';
+import { prepareEntries } from './json.ts';
 import { readQuery } from './parameters.ts';
 import { plainResponse, type Representation, representationOf } from './read.ts';
 import type { ResponseWriter } from './response-writer.ts';
@@ -15,11 +17,18 @@ export interface PlainRead {
   readonly credentials: Credentials | undefined;
 }
 
+/** What memory has under the bytes that the key of a read stands for. */
+export interface Recalled {
+  readonly key: Buffer;
+  readonly reading: Reading | undefined;
+  readonly format: TableFormat;
+}
+
 export interface PlainReadsOptions {
   readonly guard: WebGuard;
   readonly responses: ResponseWriter;
   /** Returns the value in memory if the client may have it. May throw. undefined: only the whole server can respond. */
-  recall(read: PlainRead): Reading | undefined;
+  recall(read: PlainRead): Recalled | undefined;
 }
 
 /** The header fields of a request, as far as they matter to a plain read. */
@@ -70,11 +79,14 @@ export class PlainReads {
 
   #respond(url: string, { credentials, representation }: Fields, socket: Socket): boolean {
     const { recall, responses } = this.#options;
-    const { key, table, consistency, headers } = readQuery.read(url, path.length);
+    const { key: text, table, consistency, headers } = readQuery.read(url, path.length);
     if (consistency !== 'local' || headers) return false;
-    const reading = recall({ key, table, credentials });
-    if (reading?.found === undefined) return false;
-    const { fields, body } = plainResponse(key, reading as Reading & { found: StoredValue }, representation);
+    const recalled = recall({ key: text, table, credentials });
+    if (recalled?.reading?.found === undefined) return false;
+    const { key, reading, format } = recalled;
+    const needsSchemas = !format.isPlain && representation === 'json';
+    if (needsSchemas && prepareEntries(format, [[key, reading.found]]) !== undefined) return false;
+    const { fields, body } = plainResponse(key, reading as Reading & { found: StoredValue }, representation, format);
     responses.sendTo(socket, 200, fields, body);
     return true;
   }

@@ -112,11 +112,16 @@ function sendReading(
 }
 
 /** The response to a read without conditions. */
-export function plainResponse(key: Buffer, reading: Reading & { readonly found: StoredValue }, as: Representation) {
+export function plainResponse(
+  key: Buffer,
+  reading: Reading & { readonly found: StoredValue },
+  as: Representation,
+  format: TableFormat,
+) {
   const shown = showValue(key, reading.found, reading.source, {
     fields: readingFields(reading),
     representation: as,
-    format: plain,
+    format,
   });
   return { fields: shown.fields + typeFields[as], body: shown.body() };
 }

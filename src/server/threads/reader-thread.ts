@@ -1,6 +1,7 @@
 import { createServer, type Server, type Socket } from 'node:net';
 import { createServer as createTlsServer } from 'node:tls';
 import { parentPort, workerData } from 'node:worker_threads';
+import { plain } from '../../formats/format.ts';
 import { AccessList, allows } from '../../runtime/access.ts';
 import { systemClock } from '../../runtime/clock.ts';
 import { limitConnections } from '../../runtime/descriptors.ts';
@@ -47,7 +48,9 @@ function recall({ table: name, key, credentials }: PlainRead) {
   const table = name === undefined ? tables[0] : tables.find(({ topic }) => topic === name);
   if (!table?.isPlain || !mayRead(credentials, table.topic, key)) return undefined;
   const found = table.reader.read(key, 0, key.length, nowMs, copy);
-  return found && { partition: found.partition, position: table.reader.position, found, source: 'log' as const };
+  if (found === undefined) return undefined;
+  const reading = { partition: found.partition, position: table.reader.position, found, source: 'log' as const };
+  return { key, reading, format: plain };
 }
 
 const plainReads = new PlainReads({

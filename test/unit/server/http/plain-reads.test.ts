@@ -1,5 +1,6 @@
 import { subscribe, unsubscribe } from 'node:diagnostics_channel';
 import { expect } from 'chai';
+import { tableFormat } from '../../../../src/formats/formats.ts';
 import { AccessFile, basic } from '../../../support/access-file.ts';
 import { ask } from '../../../support/http-client.ts';
 import { startReadyNode, type TestNode } from '../../../support/http-node.ts';
@@ -74,8 +75,8 @@ describe('a plain read over HTTP', () => {
   });
 
   /** Everything that the node sends for the bytes, behind a first request if `isEarly`: the first one always reaches node:http. */
-  const responseTo = async (bytes: string, isEarly: boolean) => {
-    const socket = await HttpSocket.open(node);
+  const responseTo = async (bytes: string, isEarly: boolean, at = node) => {
+    const socket = await HttpSocket.open(at);
     if (isEarly) {
       socket.send(get('/health/live'));
       await socket.answer();
@@ -97,6 +98,37 @@ describe('a plain read over HTTP', () => {
       expect(whole.seen - early.seen).to.equal(isPlain ? 1 : 0);
     });
   }
+
+  it('returns the same without node:http for a key that is found by its value', async () => {
+    const format = tableFormat({ topic: 'test', key: 'connect', value: 'json', registry: undefined });
+    const own = await startReadyNode({ format });
+    try {
+      await ask(own, 'PUT', `/rpc?key=${encodeURIComponent('{"id": 42}')}&value=[1]`);
+      const whole = await responseTo(get('/rpc?key=42'), false, own);
+      const early = await responseTo(get('/rpc?key=42'), true, own);
+      expect(early.text).to.equal(whole.text).and.include('{"key":"{\\"id\\":42}","value":[1],');
+      expect([whole.seen, early.seen]).to.deep.equal([1, 0]);
+    } finally {
+      await own.stop();
+    }
+  });
+
+  it('needs the right to the stored bytes of a key that is found by its value', async () => {
+    const file = new AccessFile({ all: ['read', 'write'], some: ['read:test/4'] });
+    const format = tableFormat({ topic: 'test', key: 'connect', value: 'json', registry: undefined });
+    const own = await startReadyNode({ format, accessFile: file.path });
+    try {
+      await ask(own, 'PUT', `/rpc?key=${encodeURIComponent('{"id":42}')}&value=1`, { headers: basic('all') });
+      for (const [name, status] of Object.entries({ all: 200, some: 403 })) {
+        const request = get('/rpc?key=42', `Authorization: ${basic(name).Authorization}\r\n`);
+        for (const isEarly of [false, true])
+          expect((await responseTo(request, isEarly, own)).text).to.include(`HTTP/1.1 ${status} `);
+      }
+    } finally {
+      await own.stop();
+      file.remove();
+    }
+  });
 
   it('is recognized only if it arrives whole', async () => {
     const socket = await HttpSocket.open(node);
