@@ -120,13 +120,13 @@ describe(`bitacora get, set, delete, scan and watch with ${kafkaName}`, function
   });
 
   it('scan prints a range of numbers in their order, over several pages', async () => {
-    const keys = Array.from({ length: 1_300 }, (_, i) => String(i));
+    const keys = Array.from({ length: 2_300 }, (_, i) => String(i));
     await produceRaw(
       kafka,
       ids,
       keys.map((key) => ({ key, value: 'v' })),
     );
-    await node.until(async () => (await node.fetch(`/rpc?table=${ids}&key=1299`)).ok);
+    await node.until(async () => (await node.fetch(`/rpc?table=${ids}&key=2299`)).ok);
     expect(await printed('scan', '--table', ids, '--from', '8', '--to', '11')).to.equal('8\n9\n10\n');
     expect(await printed('scan', '--table', ids, '--order', 'key')).to.equal(`${keys.join('\n')}\n`);
   });
