@@ -71,9 +71,10 @@ async function load() {
   leave = new AbortController();
   const { signal } = leave;
   const { table, prefix, after } = place;
-  const range = `&prefix=${prefix}${after && `&after=${after}`}`;
+  // A prefix goes by bytes, and so its keys are found fastest in their order.
+  const range = `${prefix ? `&prefix=${prefix}` : '&order=key'}${after && `&after=${after}`}`;
   try {
-    const response = await request(`/rpc/scan?table=${table}&order=key&limit=${pageKeys}${range}`, { signal });
+    const response = await request(`/rpc/scan?table=${table}&limit=${pageKeys}${range}`, { signal });
     list = parseEntries(await response.text());
     problem = undefined;
   } catch (error) {
