@@ -5,7 +5,7 @@ import { Entries, EntryWalk } from './entries.ts';
 import { type EntryCursor, entryBytes, markDead, toggleBeaten, writeEntry, writeId } from './entry-layout.ts';
 import { buildIndex } from './index-build.ts';
 import type { KeyHash } from './key-hash.ts';
-import { pageOf } from './key-pages.ts';
+import { hashesById, pageOf } from './key-pages.ts';
 import { KeyTable } from './key-table.ts';
 import { OrderedIndex } from './ordered-index.ts';
 import type { NewsPort, Share, SharedStore } from './share.ts';
@@ -161,16 +161,8 @@ export class ArenaStore implements Store {
   copies(key: Buffer, nowMs: number, withValues = false): readonly KeyCopy[] {
     return this.#copiesOf(this.#hash(key, 0, key.length), key, 0, key.length).map((reference) => {
       const entry = this.#entries.read(reference);
-      const { partition, offset, timestampMs, isTombstone } = entry;
-      const isLive = entry.isLive(nowMs);
-      return {
-        partition,
-        offset,
-        timestampMs,
-        isTombstone,
-        isLive,
-        ...(withValues && isLive && { found: entry.copy() }),
-      };
+      const copy = copyOf(entry, nowMs);
+      return withValues && copy.isLive ? Object.assign(copy, { found: entry.copy() }) : copy;
     });
   }
 
@@ -188,18 +180,19 @@ export class ArenaStore implements Store {
     return keys;
   }
 
-  hashesFrom(hash: number): { readonly hashes: readonly number[]; readonly end: number } {
-    const { slots, end } = this.#table.segmentAt(hash);
+  hashesFrom(start: number): { readonly hashes: readonly number[]; readonly end: number } {
+    if (this.#entries.hasIds) return hashesById(this.#entries, this.#hash, start);
+    const { slots, end } = this.#table.segmentAt(start);
     const hashes: number[] = [];
     for (let at = 0; at < slots.length; at += 2) if (slots[at + 1] !== 0) hashes.push(slots[at]! >>> 0);
     return { hashes, end };
   }
 
-  keysWithHash(hash: number): readonly Buffer[] {
-    const keys: Buffer[] = [];
+  keysWithHash(hash: number, nowMs: number): { readonly key: Buffer; readonly copy: KeyCopy }[] {
+    const keys = [];
     for (const reference of this.#table.withHash(hash | 0)) {
       const entry = this.#entries.read(reference);
-      if (!entry.isBeaten) keys.push(keyOf(entry));
+      if (!entry.isBeaten) keys.push({ key: keyOf(entry), copy: copyOf(entry, nowMs) });
     }
     return keys;
   }
@@ -577,6 +570,11 @@ export class ArenaStore implements Store {
 function stateOf(key: Buffer, entry: EntryCursor, nowMs: number): KeyState {
   const gone = entry.goneBy(nowMs);
   return { key, record: entry.copy(gone === undefined), gone };
+}
+
+function copyOf(entry: EntryCursor, nowMs: number): KeyCopy {
+  const { partition, offset, timestampMs, isTombstone } = entry;
+  return { partition, offset, timestampMs, isTombstone, isLive: entry.isLive(nowMs) };
 }
 
 function keyOf({ chunk, keyStart, keyEnd }: EntryCursor): Buffer {

@@ -1,10 +1,12 @@
 import type { Entries } from './entries.ts';
 import type { EntryCursor } from './entry-layout.ts';
+import type { KeyHash } from './key-hash.ts';
 import type { OrderedIndex } from './ordered-index.ts';
 import type { KeyRange } from './store.ts';
 
 const empty = Buffer.alloc(0);
 const pageBytesMax = 256 * 1024;
+const idsPerStep = 1_024;
 
 /** Returns a page of the results of `take` for the keys in the range. It skips up to `passedMax` keys for which `take` returns undefined. */
 export function pageOf<T>(
@@ -38,6 +40,26 @@ export function pageOf<T>(
     }
   }
   return { entries, after: undefined };
+}
+
+/**
+ * See `Store.hashesFrom`. By id, keys come about as the topic has them. Their entries are then neighbors in memory, and often their
+ * values are in order, which saves an index most of its cache misses.
+ */
+export function hashesById(
+  all: Entries,
+  hash: KeyHash,
+  start: number,
+): { readonly hashes: readonly number[]; readonly end: number } {
+  const end = Math.min(start + idsPerStep, all.idEnd);
+  const hashes: number[] = [];
+  for (let id = start; id < end; id += 1) {
+    const reference = all.referenceOf(id);
+    if (reference === 0) continue;
+    const { chunk, keyStart, keyEnd } = all.read(reference);
+    hashes.push(hash(chunk.bytes, keyStart, keyEnd) >>> 0);
+  }
+  return { hashes, end: end < all.idEnd ? end : 2 ** 32 };
 }
 
 function startsWith(key: Buffer, prefix: Buffer): boolean {

@@ -12,7 +12,8 @@ class Leaf {
   readonly fence: string;
 
   constructor(fence: string, capacity: number) {
-    this.fence = fence;
+    // A slice would keep the whole text alive.
+    this.fence = Buffer.from(fence, 'latin1').toString('latin1');
     this.bytes = Buffer.allocUnsafeSlow(capacity);
   }
 }
@@ -26,7 +27,11 @@ export class SortedTexts {
   sharedMax = 0;
   readonly #leafBytes: number;
   #leaves: Leaf[] = [];
+  /** For each leaf, `headOf` its fence. A search reads these side by side, where each fence would be a cache miss. */
+  readonly #heads: number[] = [];
   #capacity = 0;
+  /** The text that was added last. */
+  #added = '';
   /** The result of `#seek`: the leaf, the place in it, and what the sought text shares with the texts before and at that place. */
   #leaf = 0;
   #at = 0;
@@ -52,7 +57,12 @@ export class SortedTexts {
     if (this.#seek(text)) return false;
     const leaf = this.#leaves[this.#leaf]!;
     const isInside = this.#at > 0 && this.#at < leaf.end;
-    this.sharedMax = isInside ? Math.max(this.#sharedBefore, this.#sharedAt) : text.length;
+    const isLast = this.#at > 0 && this.#at === leaf.end && this.#leaf === this.#leaves.length - 1;
+    this.sharedMax = isInside
+      ? Math.max(this.#sharedBefore, this.#sharedAt)
+      : isLast
+        ? this.#sharedBefore
+        : text.length;
     let [stored, end] = [entryOf(this.#sharedBefore, text.slice(this.#sharedBefore)), this.#at];
     if (end < leaf.end) {
       // The next text shares more with the new one.
@@ -61,6 +71,7 @@ export class SortedTexts {
     }
     if (leaf.end + stored.length - (end - this.#at) <= leaf.bytes.length) splice(leaf, this.#at, end, stored);
     else this.#split(text);
+    this.#added = text;
     return true;
   }
 
@@ -106,10 +117,13 @@ export class SortedTexts {
   /** Finds the place of the first text that does not sort before `text`, and reads the entry there. Returns whether it is `text`. */
   #seek(text: string): boolean {
     const leaves = this.#leaves;
-    let [low, high] = [0, leaves.length - 1];
+    const heads = this.#heads;
+    const head = headOf(text);
+    let low = 0;
+    let high = leaves.length - 1;
     while (low < high) {
       const middle = (low + high + 1) >>> 1;
-      if (leaves[middle]!.fence <= text) low = middle;
+      if (heads[middle]! < head || (heads[middle] === head && leaves[middle]!.fence <= text)) low = middle;
       else high = middle - 1;
     }
     this.#leaf = low;
@@ -155,10 +169,15 @@ export class SortedTexts {
     const number = this.#leaf;
     const leaf = this.#leaves[number]!;
     const texts = this.#textsOf(leaf);
-    const isLast = number === this.#leaves.length - 1 && this.#at === leaf.end;
-    texts.splice(isLast ? texts.length : texts.findLastIndex((each) => each < text) + 1, 0, text);
+    const place = texts.findLastIndex((each) => each < text) + 1;
+    texts.splice(place, 0, text);
+    const half = texts.length >>> 1;
     // Keys often arrive in order, and would leave all leaves half empty.
-    const half = isLast ? texts.length - 1 : texts.length >>> 1;
+    if (place > half && texts[place - 1] === this.#added) {
+      leaf.end = this.#at;
+      this.#replace(number + 1, 0, [[text.slice(0, this.#sharedBefore + 1), texts.slice(place)]]);
+      return;
+    }
     if (half === 0) {
       this.#replace(number, 1, [[leaf.fence, texts]]);
       return;
@@ -166,7 +185,7 @@ export class SortedTexts {
     const fence = texts[half]!.slice(0, sharedLength(texts[half - 1]!, texts[half]!) + 1);
     this.#replace(number, 1, [
       [leaf.fence, texts.slice(0, half)],
-      [Buffer.from(fence, 'latin1').toString('latin1'), texts.slice(half)],
+      [fence, texts.slice(half)],
     ]);
   }
 
@@ -205,14 +224,23 @@ export class SortedTexts {
       this.#capacity += leaf.bytes.length;
       return leaf;
     });
+    this.#heads.splice(number, count, ...parts.map(([fence]) => headOf(fence)));
     for (const { bytes } of this.#leaves.splice(number, count, ...leaves)) this.#capacity -= bytes.length;
   }
 }
 
 function splice(leaf: Leaf, start: number, end: number, stored: string): void {
-  leaf.bytes.copyWithin(start + stored.length, end, leaf.end);
-  leaf.bytes.write(stored, start, 'latin1');
+  const { bytes } = leaf;
+  if (end < leaf.end) bytes.copyWithin(start + stored.length, end, leaf.end);
+  for (let i = 0; i < stored.length; i += 1) bytes[start + i] = stored.charCodeAt(i);
   leaf.end += stored.length - (end - start);
+}
+
+/** The first six characters as a number. Of two texts with different heads, the one with the lower head sorts first. */
+function headOf(text: string): number {
+  let head = 0;
+  for (let i = 0; i < 6; i += 1) head = head * 256 + (i < text.length ? text.charCodeAt(i) : 0);
+  return head;
 }
 
 function entryOf(shared: number, rest: string): string {

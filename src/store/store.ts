@@ -34,11 +34,14 @@ export interface Store {
   /** Up to `count` keys, chosen by their hashes, with the partition of the record that counts. */
   sample(count: number): readonly { readonly key: Buffer; readonly partition: number }[];
 
-  /** The hashes of all keys from `hash` on, up to an `end` that is some thousand keys later. Hashes are unsigned, and below 2^32. */
-  hashesFrom(hash: number): { readonly hashes: readonly number[]; readonly end: number };
+  /**
+   * One step of a walk through the keys: the unsigned hashes of some thousand, and the `end` at which the next step starts. The walk goes
+   * from 0 to 2^32, and meets every key that is there all the time.
+   */
+  hashesFrom(start: number): { readonly hashes: readonly number[]; readonly end: number };
 
-  /** Nearly always one or none. */
-  keysWithHash(hash: number): readonly Buffer[];
+  /** Nearly always one or none, each with its copy that counts. */
+  keysWithHash(hash: number, nowMs: number): { readonly key: Buffer; readonly copy: KeyCopy }[];
 
   observer: KeyObserver | undefined;
 

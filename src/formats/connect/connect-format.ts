@@ -27,6 +27,8 @@ export interface ConnectFormatOptions {
   readonly misfit: Misfit;
 }
 
+const envelopeBytesMin = '{"schema":null,"payload":0}'.length;
+
 /** What the converters of Kafka Connect write: JSON with or without its schema, or a schema of the registry. */
 export class ConnectFormat implements Format {
   readonly spellings: Spellings | undefined;
@@ -123,7 +125,7 @@ export class ConnectFormat implements Format {
 
   #envelopeOf(bytes: Buffer): Envelope | undefined {
     const known = this.#envelopes.recognize(bytes);
-    if (known !== undefined || !bytes.includes('"payload"')) return known;
+    if (known !== undefined || bytes.length < envelopeBytesMin || !bytes.includes('"payload"')) return known;
     return attempt(() => this.#envelopes.open(bytes).envelope);
   }
 }

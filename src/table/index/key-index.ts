@@ -93,7 +93,7 @@ export class KeyIndex implements KeyObserver {
 
   removed(key: Buffer, hash: number): void {
     const value = this.#next === undefined ? undefined : this.placeOf(key);
-    if (value === undefined || this.#keysOf(value, hash).length > 0) return;
+    if (value === undefined || this.#having(value, this.#options.store.keysWithHash(hash, 0)).length > 0) return;
     if (this.#texts.delete(value + uint32Text(hash)) && this.#hashesOf(value).length > 0) this.#respelled -= 1;
   }
 
@@ -125,7 +125,11 @@ export class KeyIndex implements KeyObserver {
 
   /** The stored keys that have the value, the one that counts first. */
   spellings(value: string): Spelled[] {
-    return ranked(this.#hashesOf(value).flatMap((hash) => this.#spelled(value, hash)));
+    const hashes = this.#hashesOf(value);
+    // `flatMap` is slow, and most values have one spelling.
+    return ranked(
+      hashes.length === 1 ? this.#spelled(value, hashes[0]!) : hashes.flatMap((hash) => this.#spelled(value, hash)),
+    );
   }
 
   /** The spellings of a stored key; none if it is only bytes. */
@@ -198,18 +202,14 @@ export class KeyIndex implements KeyObserver {
   }
 
   /** Other keys may have the same hash. */
-  #keysOf(value: string, hash: number): Buffer[] {
-    return this.#options.store.keysWithHash(hash).filter((key) => this.placeOf(key) === value);
+  #having(value: string, keys: readonly Spelled[]): Spelled[] {
+    return keys.filter(({ key }) => this.placeOf(key) === value);
   }
 
   #spelled(value: string, hash: number): Spelled[] {
     const { store, clock } = this.#options;
-    const keys = store.keysWithHash(hash);
-    const nowMs = clock.nowMs();
-    return (keys.length === 1 ? keys : this.#keysOf(value, hash)).map((key) => ({
-      key,
-      copy: store.copies(key, nowMs)[0]!,
-    }));
+    const keys = store.keysWithHash(hash, clock.nowMs());
+    return keys.length === 1 ? keys : this.#having(value, keys);
   }
 
   #forget(): void {
@@ -237,7 +237,8 @@ export class KeyIndex implements KeyObserver {
       if (this.#waiting.length === 0) {
         if (this.#next >= 2 ** 32) break;
         const { hashes, end } = store.hashesFrom(this.#next);
-        [this.#waiting, this.#next] = [[...hashes], end];
+        [this.#waiting, this.#next] = [hashes.toReversed(), end];
+        store.touch(Int32Array.from(hashes), hashes.length);
       }
       const lacking = this.#addWaiting();
       try {
@@ -259,8 +260,8 @@ export class KeyIndex implements KeyObserver {
     const waiting = this.#waiting;
     for (let left = keysPerTurn; left > 0 && waiting.length > 0 && waiting === this.#waiting; left -= 1) {
       const hash = waiting.at(-1)!;
-      for (const key of store.keysWithHash(hash)) {
-        if (!this.#add(key, hash, store.copies(key, 0)[0]!.timestampMs)) return key;
+      for (const { key, copy } of store.keysWithHash(hash, 0)) {
+        if (!this.#add(key, hash, copy.timestampMs)) return key;
       }
       waiting.pop();
     }

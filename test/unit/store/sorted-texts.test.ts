@@ -29,6 +29,14 @@ describe('sorted texts', () => {
     });
   }
 
+  it('fill their leaves if they come in order, also before a later text', () => {
+    const texts = new SortedTexts();
+    const all = Array.from({ length: 20_000 }, (_, i) => `${String(i).padStart(5, '0')} and a tail`);
+    for (const text of ['z', ...all]) texts.add(text);
+    expect([...texts.from('')]).to.deep.equal([...all, 'z']);
+    expect(texts.bytes / all.length).to.be.below(20);
+  });
+
   it('take few bytes for texts that begin alike', () => {
     const texts = new SortedTexts();
     for (let i = 0; i < 20_000; i += 1) texts.add(`a long beginning that all have ${(i * 7_919) % 20_000}`);
