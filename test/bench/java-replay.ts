@@ -28,10 +28,21 @@ export function javaStreams(): Promise<JavaProgram> {
   return javaProgram({ name: 'Kafka-Streams', version: KAFKA_VERSION, megabytes: 26, pomPath });
 }
 
+/** The same with the JSON deserializer of Kafka Connect. */
+export function javaStreamsWithConnect(): Promise<JavaProgram> {
+  const pomPath = fileURLToPath(new URL('java/pom.xml', import.meta.url));
+  return javaProgram({ name: 'Kafka-Streams-Connect', version: KAFKA_VERSION, megabytes: 27, pomPath });
+}
+
+/** A record of Debezium, in which each `@` stands for the number of the row, from 1 on. */
+export type RowTemplate = readonly [key: string, value: string];
+
 export interface ReplayTopic {
   readonly brokerList: string;
   readonly topic: string;
   readonly records: number;
+  /** undefined: the records have 115 B. */
+  readonly template?: RowTemplate | undefined;
 }
 
 /** Fills the topic, partitioned by key as Java does. */
@@ -57,10 +68,10 @@ export async function intoGlobalTable(program: JavaProgram, topic: ReplayTopic):
 async function runReplay(
   { java, classPath }: JavaProgram,
   mode: string,
-  { brokerList, topic, records }: ReplayTopic,
+  { brokerList, topic, records, template }: ReplayTopic,
   ...more: readonly string[]
 ): Promise<JavaReplayed> {
   const args = [...jvmFlags, '-cp', classPath, sourcePath, mode, brokerList, topic, String(records), ...more];
-  const { stdout } = await runWell(java, args, { timeoutMs });
+  const { stdout } = await runWell(java, [...args, ...(template ?? [])], { timeoutMs });
   return JSON.parse(stdout.trimEnd().split('\n').at(-1)!) as JavaReplayed;
 }

@@ -19,6 +19,7 @@ import { redis } from './redis.ts';
 import { replay } from './replay.ts';
 import { asJson, type BenchReport, benchTable, summaryTable } from './report.ts';
 import { restart } from './restart.ts';
+import { rows } from './rows.ts';
 import { stall } from './stall.ts';
 import { store } from './store.ts';
 import { comparisons, writeSummary } from './summary.ts';
@@ -38,6 +39,7 @@ const benches: readonly Bench[] = [
   read,
   lookup,
   replay,
+  rows,
   restart,
   append,
   write,

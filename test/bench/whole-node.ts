@@ -8,7 +8,7 @@ import { built } from './built.ts';
 export interface WholeNode {
   readonly node: Node;
   readonly port: number;
-  /** From its start until it serves: it has then described the topic and read to the end. */
+  /** From its start until it serves: it has then described the topic, read to the end, and indexed the keys that have values. */
   readonly startMs: number;
 }
 
@@ -38,7 +38,7 @@ export async function startWholeNode(environment: Readonly<Record<string, string
   });
   const startedMs = performance.now();
   await node.run();
-  while (node.tables.first.status().state !== 'serving') await delay(2);
+  while (node.tables.first.status().state !== 'serving' || node.tables.first.keys?.delay !== undefined) await delay(2);
   return { node, port, startMs: performance.now() - startedMs };
 }
 

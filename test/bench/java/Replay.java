@@ -18,8 +18,12 @@ import org.apache.kafka.common.TopicPartition;
 import org.apache.kafka.common.serialization.ByteArrayDeserializer;
 import org.apache.kafka.common.serialization.ByteArraySerializer;
 import org.apache.kafka.common.serialization.BytesDeserializer;
+import org.apache.kafka.common.serialization.Deserializer;
+import org.apache.kafka.common.serialization.Serde;
 import org.apache.kafka.common.serialization.Serdes;
+import org.apache.kafka.common.serialization.Serializer;
 import org.apache.kafka.common.utils.Bytes;
+import org.apache.kafka.common.utils.Utils;
 import org.apache.kafka.streams.KafkaStreams;
 import org.apache.kafka.streams.StoreQueryParameters;
 import org.apache.kafka.streams.StreamsBuilder;
@@ -33,6 +37,7 @@ import org.apache.kafka.streams.state.Stores;
 /**
  * A topic of records, and what people read one into memory with on the JVM. Called as
  * `produce BROKERS TOPIC RECORDS CODEC`, `hashmap BROKERS TOPIC RECORDS` or `globaltable BROKERS TOPIC RECORDS STATE_FOLDER`.
+ * With KEY and VALUE after these, the records are Debezium's, and each `@` in the two stands for the number of the row.
  * The last line that it prints is JSON: how long it took, the bytes of heap that the table lives in, and a digest of what was
  * written or is in the table, which is the same for the same records.
  */
@@ -42,12 +47,22 @@ public class Replay {
     /** Every so manieth record is in the digest. */
     private static final int DIGEST_STRIDE = 16;
 
+    /** null: the records are not Debezium's. */
+    private static String keyTemplate, valueTemplate;
+
     public static void main(String[] args) throws Exception {
+        if (args.length > 5) {
+            keyTemplate = args[5];
+            valueTemplate = args[6];
+        }
         int records = Integer.parseInt(args[3]);
         switch (args[0]) {
             case "produce" -> produce(args[1], args[2], records, args[4]);
             case "hashmap" -> intoHashMap(args[1], args[2], records);
-            case "globaltable" -> intoGlobalTable(args[1], args[2], records, args[4]);
+            case "globaltable" -> {
+                if (keyTemplate == null) intoGlobalTable(args[1], args[2], records, args[4], Serdes.Bytes(), Serdes.ByteArray());
+                else intoGlobalTable(args[1], args[2], records, args[4], connectJson(), connectJson());
+            }
             default -> throw new IllegalArgumentException(args[0]);
         }
         System.exit(0);
@@ -55,6 +70,7 @@ public class Replay {
 
     /** Keys of 15 bytes. */
     private static byte[] keyAt(int index) {
+        if (keyTemplate != null) return filled(keyTemplate, index);
         byte[] key = "key-00000000000".getBytes(StandardCharsets.ISO_8859_1);
         for (int at = key.length - 1, rest = index; rest > 0; at -= 1, rest /= 10) key[at] = (byte) ('0' + rest % 10);
         return key;
@@ -62,6 +78,7 @@ public class Replay {
 
     /** Of JSON, 100 bytes; about half of them differ from record to record. */
     private static byte[] valueAt(int index) {
+        if (valueTemplate != null) return filled(valueTemplate, index);
         StringBuilder text = new StringBuilder(112);
         text.append("{\"id\":\"").append(new String(keyAt(index), 4, 11, StandardCharsets.ISO_8859_1));
         text.append("\",\"name\":\"").append(word(index + 1)).append('-').append(word(index + 2));
@@ -71,6 +88,10 @@ public class Replay {
         while (text.length() < 98) text.append(filling);
         text.setLength(98);
         return text.append("\"}").toString().getBytes(StandardCharsets.ISO_8859_1);
+    }
+
+    private static byte[] filled(String template, int index) {
+        return template.replace("@", Integer.toString(index + 1)).getBytes(StandardCharsets.UTF_8);
     }
 
     private static String word(int index) {
@@ -100,7 +121,13 @@ public class Replay {
                 byte[] key = keyAt(index);
                 byte[] value = valueAt(index);
                 if (index % DIGEST_STRIDE == 0) digest += crcOf(key, value);
-                producer.send(new ProducerRecord<>(topic, key, value), (metadata, failure) -> {
+                ProducerRecord<byte[], byte[]> record = new ProducerRecord<>(topic, key, value);
+                if (keyTemplate != null) {
+                    record.headers().add("__debezium.context.connectorLogicalName", "shop".getBytes());
+                    record.headers().add("__debezium.context.taskId", "0".getBytes());
+                    record.headers().add("__debezium.context.connectorName", "postgresql".getBytes());
+                }
+                producer.send(record, (metadata, failure) -> {
                     if (failure == null) return;
                     failure.printStackTrace();
                     Runtime.getRuntime().halt(1);
@@ -136,7 +163,16 @@ public class Replay {
         tell(started, ended, heapBytes(), digestOf(records, table::get));
     }
 
-    private static void intoGlobalTable(String brokers, String topic, int records, String folder) throws Exception {
+    /** By name, since only the bench of rows has Connect's jars. */
+    @SuppressWarnings("unchecked")
+    private static Serde<Object> connectJson() throws Exception {
+        return Serdes.serdeFrom(
+            Utils.newInstance("org.apache.kafka.connect.json.JsonSerializer", Serializer.class),
+            Utils.newInstance("org.apache.kafka.connect.json.JsonDeserializer", Deserializer.class));
+    }
+
+    private static <K, V> void intoGlobalTable(
+            String brokers, String topic, int records, String folder, Serde<K> keys, Serde<V> values) throws Exception {
         Properties settings = new Properties();
         settings.put(StreamsConfig.BOOTSTRAP_SERVERS_CONFIG, brokers);
         settings.put(StreamsConfig.APPLICATION_ID_CONFIG, "bench-" + topic);
@@ -146,10 +182,10 @@ public class Replay {
         StreamsBuilder builder = new StreamsBuilder();
         builder.globalTable(
             topic,
-            Consumed.with(Serdes.Bytes(), Serdes.ByteArray()),
-            Materialized.<Bytes, byte[]>as(Stores.inMemoryKeyValueStore("table"))
-                .withKeySerde(Serdes.Bytes())
-                .withValueSerde(Serdes.ByteArray())
+            Consumed.with(keys, values),
+            Materialized.<K, V>as(Stores.inMemoryKeyValueStore("table"))
+                .withKeySerde(keys)
+                .withValueSerde(values)
                 .withCachingDisabled());
         CountDownLatch runs = new CountDownLatch(1);
         long started = System.nanoTime();
@@ -166,10 +202,12 @@ public class Replay {
         // The table has been restored before that.
         runs.await();
         long ended = System.nanoTime();
-        ReadOnlyKeyValueStore<Bytes, byte[]> table =
+        ReadOnlyKeyValueStore<K, V> table =
             streams.store(StoreQueryParameters.fromNameAndType("table", QueryableStoreTypes.keyValueStore()));
         check(table.approximateNumEntries(), records);
-        tell(started, ended, heapBytes(), digestOf(records, table::get));
+        Function<Bytes, byte[]> bytesUnder =
+            key -> values.serializer().serialize(topic, table.get(keys.deserializer().deserialize(topic, key.get())));
+        tell(started, ended, heapBytes(), digestOf(records, bytesUnder));
         streams.close(Duration.ofSeconds(5));
     }
 
