@@ -1,4 +1,4 @@
-import { schemaHeader, schemaIdIn, withoutSchemaId } from '../formats/schema-id.ts';
+import { schemaHeadersIn, withoutSchemaId } from '../formats/schema-id.ts';
 import { ArenaStore } from '../store/arena-store.ts';
 import { timeHeaders } from '../store/expiry.ts';
 import { keyHash } from '../store/key-hash.ts';
@@ -76,9 +76,8 @@ export const snapshotLoadCommand = kafkaCommand({
 
 function recordOf(key: Buffer, { value, partition, timestampMs, expiresAtMs, contentType }: StoredValue): NewRecord {
   const headers = new Map<string, readonly Buffer[]>();
-  const schema = schemaIdIn(contentType);
   if (contentType !== undefined) headers.set('content-type', [Buffer.from(withoutSchemaId(contentType), 'latin1')]);
-  if (schema !== undefined) headers.set(schemaHeader, [schema]);
+  for (const [name, bytes] of schemaHeadersIn(contentType)) headers.set(name, [bytes]);
   if (expiresAtMs !== undefined) headers.set(timeHeaders.expiresAt, [Buffer.from(String(expiresAtMs))]);
   return { key, value, headers, partition, timestampMs: timestampMs < 0 ? undefined : timestampMs };
 }

@@ -2,6 +2,7 @@ import { isUtf8 } from 'node:buffer';
 import { BitacoraError } from '../runtime/errors.ts';
 import { encodingOf, toUtf8 } from '../runtime/text-file.ts';
 import { plainText } from './codec.ts';
+import type { IdHeaders } from './id-headers.ts';
 import type { KeyValues } from './key-values.ts';
 import type { Spellings } from './spelling.ts';
 
@@ -22,12 +23,17 @@ export interface Format {
   /** Whether `members` may know more later, because a schema is missing that the registry did not return. */
   lacksSchema?(latin1: string, contentType?: string): boolean;
   /** Throws or rejects with a `BitacoraError` if there are no bytes for `text`. */
-  bytesOf(text: Buffer, form: Form, likeness?: Likeness): Buffer | Promise<Buffer>;
+  bytesOf(text: Buffer, form: Form, likeness?: Likeness): Encoded | Promise<Encoded>;
+  /** The headers that name the schema of a key without framing. undefined: the table has no such keys. */
+  keyHeaders?(likeness: () => Promise<Likeness>): Promise<IdHeaders> | undefined;
   /** Whether `bytesOf` has use for a `Likeness`. */
   readonly followsStored?: boolean;
   /** Absent: keys in this format are their bytes. */
   readonly spellings?: Spellings | undefined;
 }
+
+/** Bytes, with the headers that their record needs if those name the schema. */
+export type Encoded = Buffer & { readonly headers?: IdHeaders };
 
 /** What tells the type of a value to write, where its JSON does not. */
 export interface Likeness {

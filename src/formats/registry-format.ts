@@ -1,9 +1,11 @@
 import { BitacoraError } from '../runtime/errors.ts';
+import { type ApicurioManner, apicurioCodec, apicurioFramingBytes } from './apicurio.ts';
 import { attempt, type Codec } from './codec.ts';
 import { rowOf } from './connect/change-events.ts';
 import { foreignFraming } from './foreign-framing.ts';
 import {
   type Bytes,
+  type Encoded,
   type Form,
   type Format,
   jsonMember,
@@ -12,11 +14,12 @@ import {
   type Part,
   plain,
 } from './format.ts';
+import { apicurioFields, apicurioName, type IdHeaders, idHeadersIn, keySchemaIdIn } from './id-headers.ts';
 import { latestOf, pathOf } from './registry/paths.ts';
 import { type Answer, isAbsent, type Schema, type SchemaRegistry } from './registry.ts';
 import { RegistrySpellings } from './registry-spellings.ts';
 import { type Choice, type Target, written, writtenAsOne } from './registry-writer.ts';
-import { framed, framingOf, type SchemaName, schemaIdIn } from './schema-id.ts';
+import { confluentHeaderIn, framed, framingOf, type SchemaName, schemaIdIn } from './schema-id.ts';
 
 /** Larger values would hold up other requests while they are decoded. */
 export const decodedBytesMax = 1024 * 1024;
@@ -42,11 +45,15 @@ interface Candidate {
   readonly path: string;
   readonly name: SchemaName;
   readonly data: Buffer;
+  /** Set if one of Apicurio's serializers has written the bytes. */
+  readonly apicurio?: ApicurioManner & Pick<Target, 'framing'> & { readonly isInHeaders: boolean };
 }
 
 interface Decoded {
   readonly json: string;
   readonly schema: Schema;
+  /** Reads the candidate's data. */
+  readonly codec: Codec;
   readonly candidate: Candidate;
 }
 
@@ -75,12 +82,13 @@ export class RegistryFormat implements Format {
   }
 
   members(latin1: string, contentType?: string): string {
-    const { part, isAuto, misfit } = this.#options;
+    const { part, isAuto, misfit, registry } = this.#options;
     const found = this.#isPlain(latin1, contentType) ? undefined : this.#decode(latin1, contentType);
     if (typeof found === 'object')
       return jsonMember(part, found.json) + (part === 'key' ? '' : `,"schema":${this.#described(found)}`);
     // With `auto`, short bytes are more likely to be numbers.
-    const problem = (part === 'value' && (!isAuto || latin1.length > 16) && foreignFraming(latin1)) || found;
+    const mayBeForeign = part === 'value' && (!isAuto || latin1.length > 16);
+    const problem = (mayBeForeign && foreignFraming(latin1, registry.apicurioId !== undefined)) || found;
     return problem === undefined ? plain[part].members(latin1) : misfit(part, latin1, problem);
   }
 
@@ -90,10 +98,12 @@ export class RegistryFormat implements Format {
     return typeof found === 'object' ? found.json : undefined;
   }
 
-  bytesOf(text: Buffer, form: Form, likeness?: Likeness): Buffer | Promise<Buffer> {
+  bytesOf(text: Buffer, form: Form, likeness?: Likeness): Encoded | Promise<Encoded> {
     const { part, isAuto, registry } = this.#options;
     // These bytes name their schema already. A key that does not fit it is shown as bytes, and must lead back to them.
-    if ((part === 'key' || (isAuto && form === 'text')) && framed(text) !== undefined) return text;
+    if ((part === 'key' || (isAuto && form === 'text')) && framed(text, registry.apicurioId) !== undefined) return text;
+    if (likeness !== undefined && this.#followsApicurio(likeness))
+      return this.#encodeLikeApicurio(text, form, likeness);
     if (likeness?.name !== undefined) return this.#encodeAs(text, form, likeness.name, likeness);
     const known = likeness && [likeness.stored ?? [], likeness.others].flat();
     if (known?.some(({ latin1, contentType }) => !this.#isPlain(latin1, contentType)))
@@ -102,6 +112,62 @@ export class RegistryFormat implements Format {
     return answer instanceof Promise
       ? answer.then((each) => this.#encode(text, form, each))
       : this.#encode(text, form, answer);
+  }
+
+  keyHeaders(likeness: () => Promise<Likeness>): Promise<IdHeaders> | undefined {
+    return this.spellings?.hasUnframed ? likeness().then((each) => this.#keyHeadersLike(each)) : undefined;
+  }
+
+  /** A key keeps its headers. A new one is written with the subject's latest schema, and gets those of a key that has this schema. */
+  async #keyHeadersLike({ stored, others }: Likeness): Promise<IdHeaders> {
+    const { registry, subject } = this.#options;
+    if (stored !== undefined) return idHeadersIn(stored.contentType, 'key');
+    const types = new Set(others.map(({ contentType }) => contentType));
+    if (types.size === 0 || [...types].some((type) => idHeadersIn(type, 'key').length === 0)) return [];
+    const latest = await registry.find(this.#latest);
+    for (const type of types) {
+      const fields = registry.apicurioId && apicurioFields(type, 'key');
+      const name = fields ? apicurioName(fields) : framed(keySchemaIdIn(type) ?? Buffer.alloc(0))?.schema;
+      const schema = name && (await registry.find(pathOf(name, subject)));
+      if (schema && 'codec' in schema && 'codec' in latest && schema.text === latest.text)
+        return idHeadersIn(type, 'key');
+    }
+    const detail = `The keys of this table name their schema in a header, and the node has found none with the latest schema of "${subject}". Send the key in base64 in a batch, with its headers.`;
+    throw new BitacoraError('schema_unavailable', detail);
+  }
+
+  /** The key's value decides, and for a new key the others do. */
+  #followsApicurio({ stored, others }: Likeness): boolean {
+    if (this.#options.registry.apicurioId === undefined) return false;
+    return (stored === undefined ? others : [stored]).some((value) => this.#isOfApicurio(value));
+  }
+
+  #isOfApicurio({ latin1, contentType }: Bytes): boolean {
+    const [first] = this.#candidates(latin1.slice(0, apicurioFramingBytes), contentType);
+    return first?.apicurio !== undefined && !isAbsent(this.#options.registry.known(first.path));
+  }
+
+  /** Confluent's API does not tell Apicurio's ids, so only schemas that values have are used: the key's own, then the newest. */
+  async #encodeLikeApicurio(text: Buffer, form: Form, { stored, others, name }: Likeness): Promise<Encoded> {
+    const idOf = ({ latin1, contentType }: Bytes): number => this.#candidates(latin1, contentType)[0]!.name.id!;
+    const newestFirst = others.filter((value) => this.#isOfApicurio(value)).sort((a, b) => idOf(b) - idOf(a));
+    const [own] = await this.#choices(stored === undefined ? [] : [stored], undefined, true);
+    const all = await this.#choices(newestFirst, undefined, false);
+    const isLike = (choice: Choice): boolean => choice[0]!.name === own?.[0]?.name;
+    const kept = own && [...own, ...(all.find(isLike) ?? [])];
+    const choices = [...(kept ? [kept] : []), ...all.filter((choice) => !kept || !isLike(choice))].filter(
+      ([target]) => name === undefined || target!.name === name,
+    );
+    if (choices.length > 0) {
+      const bytes = choices[0] === kept ? attempt(() => written(choices[0]!, text, form, 'value')) : undefined;
+      return bytes ?? writtenAsOne(choices, text, form) ?? written(choices[0]!, text, form, 'value');
+    }
+    // The registry has said meanwhile that the bytes only looked like the framing.
+    if (!this.#followsApicurio({ stored, others })) return this.bytesOf(text, form, { stored, others, name });
+    const { latin1, contentType } = stored ?? newestFirst[0]!;
+    const found = this.#decode(latin1, contentType);
+    const detail = `Values of this table are written as Apicurio's serializers have written others. ${typeof found === 'string' ? found : 'None has the type that "recordName" names.'}`;
+    throw new BitacoraError(this.lacksSchema(latin1, contentType) ? 'schema_unavailable' : 'value_mismatch', detail);
   }
 
   #encode(text: Buffer, form: Form, answer: Answer): Buffer {
@@ -157,17 +223,16 @@ export class RegistryFormat implements Format {
       if (keepsUnions && typeof found === 'string' && this.lacksSchema(latin1, contentType))
         throw new BitacoraError('schema_unavailable', found);
       if (typeof found !== 'object') continue;
-      const { schema, candidate } = found;
-      const codec = this.#codecOf(schema);
+      const { schema, candidate, codec } = found;
+      const { apicurio } = candidate;
       const name = codec.nameOf?.(candidate.data) ?? codec.names?.[0];
       const as = { name, like: keepsUnions ? { codec, bytes: candidate.data } : undefined };
       const isInLatest =
         latest !== undefined && 'codec' in latest && latest.type === schema.type && latest.codec.names?.includes(name!);
       const choice = choices.get(name) ?? (isInLatest ? [{ ...this.#target(latest), ...as }] : []);
-      choices.set(name, [
-        ...choice,
-        { codec, framing: framingOf({ ...candidate.name, id: candidate.name.id ?? schema.id }), ...as },
-      ]);
+      const framing = apicurio?.framing ?? framingOf({ ...candidate.name, id: candidate.name.id ?? schema.id });
+      const headers = apicurio?.isInHeaders ? idHeadersIn(contentType, 'value') : undefined;
+      choices.set(name, [...choice, { codec, framing, headers, ...as }]);
     }
     return [...choices.values()];
   }
@@ -193,10 +258,12 @@ export class RegistryFormat implements Format {
         break;
       }
       try {
-        const json = this.#codecOf(schema).read(candidate.data);
+        const { apicurio } = candidate;
+        const codec = apicurio ? apicurioCodec(this.#codecOf(schema), schema.type, apicurio) : this.#codecOf(schema);
+        const json = codec.read(candidate.data);
         if (json.length > jsonLengthMin + jsonPerByteMax * candidate.data.length)
           throw new Error(`its JSON has ${json.length} bytes`);
-        return { json: dialect === 'debezium' ? rowOf(json.trim()) : json, schema, candidate };
+        return { json: dialect === 'debezium' ? rowOf(json.trim()) : json, schema, codec, candidate };
       } catch (error) {
         return problem ?? `The value does not fit its schema: ${(error as Error).message}.`;
       }
@@ -205,7 +272,7 @@ export class RegistryFormat implements Format {
   }
 
   /** The member `schema`. It names the type where that is not the schema's first. */
-  #described({ schema: { id: ownId, type, codec }, candidate: { name, data } }: Decoded): string {
+  #described({ schema: { id: ownId, type }, codec, candidate: { name, data } }: Decoded): string {
     const id = name.id ?? ownId;
     const recordName = codec.nameOf?.(data);
     const isOther = recordName !== undefined && recordName !== codec.names?.[0];
@@ -221,13 +288,24 @@ export class RegistryFormat implements Format {
   /** In the order in which they count. A later one is for schemas that the registry does not have. */
   #candidates(latin1: string, contentType: string | undefined): Candidate[] {
     const bytes = Buffer.from(latin1, 'latin1');
-    const header = schemaIdIn(contentType);
+    const { subject, registry } = this.#options;
+    const fields = registry.apicurioId && apicurioFields(contentType, 'value');
+    if (fields !== undefined) {
+      const name = apicurioName(fields);
+      const [message, framing] = [fields['protobuf.type'], bytes.subarray(0, 0)];
+      const apicurio = { message, encoding: fields.encoding, framing, isInHeaders: true };
+      return [{ path: pathOf(name, subject), name, data: bytes, apicurio }];
+    }
+    const header = confluentHeaderIn(contentType);
     const inHeader = header && framed(header);
-    const inBytes = inHeader ? { ...inHeader, data: Buffer.concat([inHeader.data, bytes]) } : framed(bytes);
+    const inBytes = inHeader
+      ? { ...inHeader, data: Buffer.concat([inHeader.data, bytes]) }
+      : framed(bytes, registry.apicurioId);
     const candidates: Candidate[] = [];
     if (inBytes !== undefined) {
       const { schema: name, data } = inBytes;
-      candidates.push({ path: pathOf(name, this.#options.subject), name, data });
+      const apicurio = name.apicurio && { framing: bytes.subarray(0, apicurioFramingBytes), isInHeaders: false };
+      candidates.push({ path: pathOf(name, subject), name, data, ...(apicurio && { apicurio }) });
     }
     if (!this.#options.isAuto && inHeader === undefined) candidates.push({ path: this.#latest, name: {}, data: bytes });
     return candidates;

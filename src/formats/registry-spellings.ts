@@ -1,7 +1,8 @@
 import { BitacoraError } from '../runtime/errors.ts';
+import { apicurioCodec, apicurioFramingBytes, apicurioIdIn } from './apicurio.ts';
 import type { Codec } from './codec.ts';
 import { latestOf, pathOf } from './registry/paths.ts';
-import type { SchemaRegistry } from './registry.ts';
+import { isAbsent, type SchemaRegistry } from './registry.ts';
 import { framed } from './schema-id.ts';
 import type { Spelling, Spellings } from './spelling.ts';
 
@@ -27,16 +28,30 @@ export class RegistrySpellings implements Spellings {
     this.#options = options;
   }
 
+  /** Whether a key without framing was read with the subject's schema. */
+  get hasUnframed(): boolean {
+    return this.#found.has('');
+  }
+
   of(key: Buffer): Spelling | 'unknown' | undefined {
     const { isAuto, registry } = this.#options;
     if (isAuto && key[0]! > 1) return undefined;
-    const framing = framingOf(key);
+    const framing = framingOf(key, registry.apicurioId !== undefined);
+    const spelling = this.#withFraming(framing);
+    // A key without framing may begin as one does, for example with the number 0.
+    const isUnframed = spelling === undefined && !isAuto && isAbsent(registry.known(this.#pathOf(framing)));
+    return isUnframed ? this.#withFraming('') : spelling;
+  }
+
+  #withFraming(framing: string): Spelling | 'unknown' | undefined {
+    const { isAuto, registry } = this.#options;
     const found = this.#found.get(framing);
     if (found !== undefined || (isAuto && framing === '')) return found;
-    const answer = registry.known(this.#pathOf(key));
+    const answer = registry.known(this.#pathOf(framing));
     if ('codec' in answer) {
       const codec = (this.#options.dialect !== undefined && answer.codec.forConnect?.()) || answer.codec;
-      this.#found.set(framing, spellingOf(codec, framing.length));
+      const own = framing.length === apicurioFramingBytes ? apicurioCodec(codec, answer.type, {}) : codec;
+      this.#found.set(framing, spellingOf(own, framing.length));
       if (this.#absent.delete(framing) || this.#absent.size >= absentMax) this.onChange?.();
       return this.#found.get(framing);
     }
@@ -48,18 +63,21 @@ export class RegistrySpellings implements Spellings {
   }
 
   async prepare(key: Buffer): Promise<void> {
-    const answer = await this.#options.registry.find(this.#pathOf(key));
+    const { isAuto, registry } = this.#options;
+    let answer = await registry.find(this.#pathOf(key.toString('latin1')));
+    if (!isAuto && isAbsent(answer)) answer = await registry.find(this.#pathOf(''));
     if ('problem' in answer && !answer.isFinal) throw new BitacoraError('schema_unavailable', answer.problem);
   }
 
-  #pathOf(key: Buffer): string {
-    const { subject } = this.#options;
-    const name = framed(key)?.schema;
+  #pathOf(latin1: string): string {
+    const { subject, registry } = this.#options;
+    const name = framed(Buffer.from(latin1, 'latin1'), registry.apicurioId)?.schema;
     return name === undefined ? latestOf(subject) : pathOf(name, subject);
   }
 }
 
-function framingOf(key: Buffer): string {
+function framingOf(key: Buffer, isApicurio: boolean): string {
+  if (isApicurio && apicurioIdIn(key) !== undefined) return key.toString('latin1', 0, apicurioFramingBytes);
   const length =
     key[0] === 0 && key.length >= 5 && key.readInt32BE(1) > 0 ? 5 : key[0] === 1 && key.length >= 17 ? 17 : 0;
   return key.toString('latin1', 0, length);

@@ -1,19 +1,22 @@
 import { isUtf8 } from 'node:buffer';
 import { BitacoraError } from '../runtime/errors.ts';
 import { attempt, type Codec, isJson, MismatchError, type WriteAs } from './codec.ts';
-import { asUtf8, type Form, type Part, refusal } from './format.ts';
+import { asUtf8, type Encoded, type Form, type Part, refusal } from './format.ts';
+import type { IdHeaders } from './id-headers.ts';
 
 /** A schema with which to write, and the bytes that name it. */
 export interface Target extends WriteAs {
   readonly codec: Codec;
   readonly framing: Buffer;
+  /** Set if they name the schema, in place of `framing`. */
+  readonly headers?: IdHeaders | undefined;
 }
 
 /** The ways to write one type of record, the best first. */
 export type Choice = readonly Target[];
 
 /** Throws `value_mismatch` or `parameter_invalid`, with what the first target has against the text. */
-export function written(choice: Choice, text: Buffer, form: Form, part: Part): Buffer {
+export function written(choice: Choice, text: Buffer, form: Form, part: Part): Encoded {
   let failure: unknown;
   for (const target of choice) {
     try {
@@ -21,7 +24,8 @@ export function written(choice: Choice, text: Buffer, form: Form, part: Part): B
       if (!isUtf8(bytes)) throw new MismatchError('it is not UTF-8');
       const string = bytes.toString('utf8');
       const data = form === 'json' ? target.codec.write(string, target) : encodeText(target, string, part);
-      return Buffer.concat([target.framing, data]);
+      const whole = Buffer.concat([target.framing, data]);
+      return target.headers === undefined ? whole : Object.assign(whole, { headers: target.headers });
     } catch (error) {
       failure ??= error;
     }
@@ -30,7 +34,7 @@ export function written(choice: Choice, text: Buffer, form: Form, part: Part): B
 }
 
 /** Writes a value as the one type that it fits. undefined: it fits none. Throws `value_mismatch` if it fits several. */
-export function writtenAsOne(choices: readonly Choice[], text: Buffer, form: Form): Buffer | undefined {
+export function writtenAsOne(choices: readonly Choice[], text: Buffer, form: Form): Encoded | undefined {
   const fitting = choices.flatMap((choice) => {
     const bytes = attempt(() => written(choice, text, form, 'value'));
     return bytes === undefined ? [] : [{ bytes, name: choice[0]!.name }];

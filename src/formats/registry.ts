@@ -3,10 +3,12 @@ import type { Clock } from '../runtime/clock.ts';
 import { rootMessage } from '../runtime/errors.ts';
 import type { Logger } from '../runtime/logger.ts';
 import type { Codec } from './codec.ts';
+import type { ApicurioId } from './id-headers.ts';
+import { fetchApicurioBundle } from './registry/apicurio-fetch.ts';
 import { type Bundle, codecOf } from './registry/bundle.ts';
-import { type RegistryConnection, urlsOf } from './registry/connection.ts';
+import { isApicurio, type RegistryConnection, urlsOf } from './registry/connection.ts';
 import { AbsentError, BadResponseError, ForbiddenError, fetchBundle, NoSchemaError } from './registry/fetch.ts';
-import { pathOf, subjectOfLatest } from './registry/paths.ts';
+import { apicurioApi, pathOf, subjectOfLatest } from './registry/paths.ts';
 import { SchemaFolder } from './registry/schema-folder.ts';
 import { RegistryServers } from './registry/servers.ts';
 
@@ -26,6 +28,8 @@ export interface Schema {
   readonly codec: Codec;
   /** Equal for equal schemas. */
   readonly digest: string;
+  /** As it was registered, without its references. */
+  readonly text: string;
 }
 
 /** Why there is no schema. */
@@ -61,6 +65,8 @@ const unasked: NoSchema = { problem: 'The node has not fetched the schema yet.',
  * if the registry does not return the schema, because a registry that was set up again gives the same ids to other schemas.
  */
 export class SchemaRegistry {
+  /** What an id of 8 bytes is. undefined: the registry is not Apicurio. */
+  readonly apicurioId: ApicurioId | undefined;
   readonly #options: RegistryOptions;
   readonly #servers: RegistryServers;
   readonly #folder: SchemaFolder | undefined;
@@ -78,6 +84,7 @@ export class SchemaRegistry {
   constructor(connection: RegistryConnection, options: RegistryOptions) {
     const { folder, clock, logger } = options;
     this.#options = options;
+    this.apicurioId = isApicurio(connection) ? (connection.apicurioId ?? 'globalId') : undefined;
     this.#servers = new RegistryServers(connection, clock, logger);
     this.#folder = folder === undefined ? undefined : new SchemaFolder(folder, urlsOf(connection), logger);
   }
@@ -115,7 +122,8 @@ export class SchemaRegistry {
     let outage = this.#down;
     if (outage === undefined) {
       try {
-        return await this.#keep(path, await fetchBundle(this.#servers, path, this.#options.clock));
+        const fetch = path.startsWith(apicurioApi) ? fetchApicurioBundle : fetchBundle;
+        return await this.#keep(path, await fetch(this.#servers, path, this.#options.clock));
       } catch (error) {
         if (error instanceof NoSchemaError) {
           const none = {
@@ -223,7 +231,13 @@ function failure(error: unknown): NoSchema {
 
 async function compile(bundle: Bundle): Promise<Answer> {
   try {
-    return { id: bundle.id, type: bundle.type, codec: await codecOf(bundle), digest: digestOf(bundle) };
+    return {
+      id: bundle.id,
+      type: bundle.type,
+      codec: await codecOf(bundle),
+      digest: digestOf(bundle),
+      text: bundle.schema,
+    };
   } catch (error) {
     return { problem: `The schema cannot be used: ${(error as Error).message}.`, isFinal: true };
   }

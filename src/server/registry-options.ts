@@ -89,6 +89,11 @@ export const registryOptions = {
     help: 'Password of SCHEMA_REGISTRY_KEY_FILE, if the key is encrypted.',
     secret: true,
   },
+  schemaRegistryApicurioId: {
+    env: 'SCHEMA_REGISTRY_APICURIO_ID',
+    type: text(/^(global|content)Id$/, 'globalId or contentId'),
+    help: 'What the 8 bytes are that Apicurio 2’s serializers put in front of a key or value: the producers’ apicurio.registry.use-id. Unset: globalId.',
+  },
 } as const satisfies Options;
 
 type Values = ValuesOf<typeof registryOptions>;
@@ -107,6 +112,7 @@ const optionBySetting = {
   cert: 'schemaRegistryCertFile',
   key: 'schemaRegistryKeyFile',
   keyPassword: 'schemaRegistryKeyPassword',
+  apicurioId: 'schemaRegistryApicurioId',
 } as const satisfies Record<keyof RegistryConnection, keyof Values>;
 
 /** undefined: there is no registry. Throws a `FatalError` of one line. */

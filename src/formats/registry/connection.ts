@@ -28,6 +28,8 @@ export interface RegistryConnection {
   readonly key?: string | undefined;
   /** Decrypts `key`. */
   readonly keyPassword?: string | undefined;
+  /** What an id of 8 bytes in front of a key or value is: `apicurio.registry.use-id` of the producers. Default: `globalId`. */
+  readonly apicurioId?: 'globalId' | 'contentId' | undefined;
 }
 
 type Setting = keyof RegistryConnection;
@@ -55,6 +57,12 @@ export function urlsOf({ url }: Pick<RegistryConnection, 'url'>): string[] {
 export function faultOf(connection: RegistryConnection, nameOf: (setting: Setting) => string): string | undefined {
   const has = (setting: Setting): boolean => connection[setting] !== undefined;
   if (urlsOf(connection).length === 0) return `${nameOf('url')} is empty: name a server`;
+  if (has('apicurioId') && !isApicurio(connection)) {
+    return `${nameOf('apicurioId')} is set, but ${nameOf('url')} does not end in /apis/ccompat/v7: correct one`;
+  }
+  if (!['globalId', 'contentId', undefined].includes(connection.apicurioId)) {
+    return `${nameOf('apicurioId')} must be globalId or contentId`;
+  }
   const rival = (['tokenUrl', 'username'] as const).find(has);
   if (has('token') && rival) return `${nameOf('token')} and ${nameOf(rival)} are two ways to log in: set only one`;
   for (const [setting, needed] of needs) {
@@ -82,6 +90,10 @@ export function faultOf(connection: RegistryConnection, nameOf: (setting: Settin
     const cure = `they must belong together and be in PEM, and an encrypted key needs the right ${nameOf('keyPassword')}`;
     return `${nameOf('cert')} and ${nameOf('key')} cannot be used (${(error as Error).message}): ${cure}`;
   }
+}
+
+export function isApicurio(connection: RegistryConnection): boolean {
+  return urlsOf(connection).every((url) => /\/ccompat\/v\d+$/.test(url));
 }
 
 export function isTls(url: string): boolean {

@@ -1,6 +1,6 @@
 import type { Clock } from '../../runtime/clock.ts';
 import type { Bundle, Reference } from './bundle.ts';
-import { versionOf, withoutQuery } from './paths.ts';
+import { shownPath, versionOf, withoutQuery } from './paths.ts';
 import { type RegistryServers, type Response, responseBytesMax } from './servers.ts';
 
 const referencesMax = 100;
@@ -32,7 +32,7 @@ export async function fetchBundle(servers: RegistryServers, path: string, clock:
   if (isNothing(response)) throw new AbsentError(nothingAt(path));
   const found = foundIn(response, path);
   const context = contextOf(found.subject);
-  const deadlineMs = clock.monotonicMs() + referencesTimeoutMs;
+  const startMs = clock.monotonicMs();
   const seen = new Set<string>();
   const references: Reference[] = [];
   const addReferences = async (parent: Found, parentContext = ''): Promise<void> => {
@@ -42,10 +42,7 @@ export async function fetchBundle(servers: RegistryServers, path: string, clock:
       const ownPath = versionOf(qualified, version);
       if (seen.has(`${ownPath} ${name}`)) continue;
       seen.add(`${ownPath} ${name}`);
-      if (seen.size > referencesMax) throw new NoSchemaError(`The schema has more than ${referencesMax} references.`);
-      if (clock.monotonicMs() > deadlineMs) {
-        throw new BadResponseError(`it did not return the schema's references within ${referencesTimeoutMs} ms`);
-      }
+      checkReferences(seen.size, clock.monotonicMs() - startMs);
       const referenced = foundIn(await servers.get(ownPath), ownPath);
       await addReferences(referenced, contextOf(referenced.subject) ?? contextOf(qualified));
       references.push({ name, schema: referenced.schema });
@@ -60,6 +57,14 @@ export async function fetchBundle(servers: RegistryServers, path: string, clock:
     ...(context && { context }),
     ...(encrypts && { encrypts }),
   };
+}
+
+/** Throws if a schema's references are too many, or take too long. */
+export function checkReferences(count: number, elapsedMs: number): void {
+  if (count > referencesMax) throw new NoSchemaError(`The schema has more than ${referencesMax} references.`);
+  if (elapsedMs > referencesTimeoutMs) {
+    throw new BadResponseError(`it did not return the schema's references within ${referencesTimeoutMs} ms`);
+  }
 }
 
 /** Producers that name subjects after their records use ids that the topic's subject does not have. */
@@ -79,24 +84,30 @@ async function hasOneContext(servers: RegistryServers): Promise<boolean> {
 }
 
 /** A 404 without an error code is not from a registry. */
-function isNothing({ status, body }: Response): boolean {
+export function isNothing({ status, body }: Response): boolean {
   return status === 404 && typeof parsed(body)?.error_code === 'number';
 }
 
-function nothingAt(path: string): string {
-  return `The schema registry has nothing at /${withoutQuery(path)}.`;
+export function nothingAt(path: string): string {
+  return `The schema registry has nothing at /${shownPath(withoutQuery(path))}.`;
 }
 
 /** No error quotes the body: a proxy may repeat the request's credentials in it. */
-function foundIn(response: Response, path: string): Found {
+export function bodyOf(response: Response, path: string): string {
   const { status, body } = response;
   if (isNothing(response)) throw new NoSchemaError(nothingAt(path));
   if (status === 403) {
-    throw new ForbiddenError(`it returned status 403 for /${path}; give the login the right to read that subject`);
+    throw new ForbiddenError(
+      `it returned status 403 for /${shownPath(path)}; give the login the right to read that subject`,
+    );
   }
-  if (status !== 200) throw new BadResponseError(`it returned status ${status} for /${path}`);
+  if (status !== 200) throw new BadResponseError(`it returned status ${status} for /${shownPath(path)}`);
   if (body === undefined) throw new NoSchemaError(`The schema has more than ${responseBytesMax} bytes.`);
-  const answer = parsed(body);
+  return body;
+}
+
+function foundIn(response: Response, path: string): Found {
+  const answer = parsed(bodyOf(response, path));
   if (isFound(answer) && (answer.id !== undefined || !path.startsWith('subjects/'))) return answer;
   throw new BadResponseError(`what it returned for /${path} is no schema`);
 }

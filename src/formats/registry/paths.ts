@@ -4,8 +4,17 @@ import type { SchemaName } from '../schema-id.ts';
  * A schema is named by its path in the registry's API.
  */
 
+/** Apicurio's own API, as seen from its `/apis/ccompat/v7`. */
+export const apicurioApi = '../../registry/v2/';
+
+/** For messages. */
+export function shownPath(path: string): string {
+  return path.replace(apicurioApi, 'apis/registry/v2/');
+}
+
 /** Each context of a registry counts its ids by itself. The subject tells the registry which context is meant. */
-export function pathOf({ id, guid }: SchemaName, subject: string): string {
+export function pathOf({ id, guid, apicurio }: SchemaName, subject: string): string {
+  if (apicurio !== undefined) return `${apicurioApi}ids/${apicurio}s/${id}`;
   return id === undefined ? `schemas/guids/${guid}` : `schemas/ids/${id}?subject=${encodeURIComponent(subject)}`;
 }
 

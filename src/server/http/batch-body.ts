@@ -8,7 +8,7 @@ import { parseObject } from './json.ts';
 import { base64, invalid, memberTexts, text } from './json-members.ts';
 import { ttlMs } from './parameters.ts';
 import { parseHeaders } from './record-headers.ts';
-import { type ValueTable, valueBytes } from './values.ts';
+import { recordHeaders, type ValueTable, valueBytes } from './values.ts';
 
 /** Keys and writes in one request. */
 export const batchKeysMax = 1_000;
@@ -93,12 +93,17 @@ export async function parseBatch(body: Buffer | undefined, table: ValueTable, no
         if (ttl !== undefined && typeof ttl !== 'number') throw invalid(`${place}.ttlMs must be a number.`);
         if (typeof keepHeaders !== 'boolean') throw invalid(`${place}.keepHeaders must be true or false.`);
         const given = keyOf(key, `${place}.key`);
+        const bytes = isDeletion
+          ? null
+          : await storedBytes(table, given, { value, valueJson: valueJson!, encoding }, place);
+        const headers =
+          headersJson === undefined ? undefined : parseHeaders(Buffer.from(headersJson), `${place}.headers`);
         return {
           key: given,
-          value: isDeletion ? null : await storedBytes(table, given, { value, valueJson: valueJson!, encoding }, place),
+          value: bytes,
           expiresAtMs: ttl === undefined ? undefined : nowMs + ttlMs.read(Buffer.from(String(ttl)), `${place}.ttlMs`)!,
           onlyIf: conditionFrom(tag(ifMatch, `${place}.ifMatch`), tag(ifNoneMatch, `${place}.ifNoneMatch`)),
-          headers: headersJson === undefined ? undefined : parseHeaders(Buffer.from(headersJson), `${place}.headers`),
+          headers: await recordHeaders(table, given, bytes, headers),
           keepsHeaders: keepHeaders,
         };
       }),

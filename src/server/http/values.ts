@@ -1,6 +1,6 @@
-import type { Form } from '../../formats/format.ts';
+import type { Encoded, Form } from '../../formats/format.ts';
 import { BitacoraError } from '../../runtime/errors.ts';
-import type { GivenKey } from '../../table/table.ts';
+import type { GivenKey, HeaderList } from '../../table/table.ts';
 import type { ClientTable } from '../tables.ts';
 
 export type ValueTable = Pick<ClientTable, 'format' | 'likenessOf'>;
@@ -10,7 +10,7 @@ export function valueBytes(
   table: ValueTable,
   key: GivenKey,
   { text, form, recordName }: { readonly text: Buffer; readonly form: Form; readonly recordName?: string | undefined },
-): Buffer | Promise<Buffer> {
+): Encoded | Promise<Encoded> {
   const { value, deletions } = table.format;
   // The table refuses the write.
   if (deletions !== undefined) return text;
@@ -19,6 +19,23 @@ export function valueBytes(
   return table
     .likenessOf(key)
     .then(({ stored, others }) => value.bytesOf(text, form, { stored, others, name: recordName }));
+}
+
+/** The client's headers, and those that name the schemas of the key and the value, where the table's producers write such. */
+export function recordHeaders(
+  table: ValueTable,
+  key: GivenKey,
+  value: Encoded | null,
+  given: HeaderList | undefined,
+): HeaderList | undefined | Promise<HeaderList | undefined> {
+  const headers = value?.headers === undefined ? given : replaced(given, value.headers);
+  const ofKey = 'text' in key ? table.format.key.keyHeaders?.(() => table.likenessOf(key)) : undefined;
+  return ofKey === undefined ? headers : ofKey.then((added) => replaced(headers, added));
+}
+
+function replaced(headers: HeaderList | undefined, added: HeaderList): HeaderList | undefined {
+  if (added.length === 0) return headers;
+  return [...(headers ?? []).filter(([name]) => !added.some(([other]) => other === name)), ...added];
 }
 
 export function noRecordNames(): BitacoraError {

@@ -13,7 +13,7 @@ import { conditionOf, versionTag } from './conditions.ts';
 import { isJson } from './json.ts';
 import type { Call } from './operation.ts';
 import { formatPosition } from './session-position.ts';
-import { noRecordNames, valueBytes } from './values.ts';
+import { noRecordNames, recordHeaders, valueBytes } from './values.ts';
 
 /** curl sends this type unless told otherwise, so it says nothing about the value and is not stored. */
 const curlDefaultType = 'application/x-www-form-urlencoded';
@@ -60,6 +60,7 @@ export async function putKey(call: Call<PutValues>): Promise<void> {
   const value = isRaw(type)
     ? given
     : await valueBytes(table, key, { text: given, form: isJson(type) ? 'json' : 'text', recordName });
+  const all = recordHeaders(table, key, value, headers);
   const write = {
     key,
     value,
@@ -67,7 +68,7 @@ export async function putKey(call: Call<PutValues>): Promise<void> {
     expiresAtMs: ttlMs === undefined ? undefined : api.clock.nowMs() + ttlMs,
     // It does not describe what the format made of the body.
     contentType: type === curlDefaultType || value !== given ? undefined : type,
-    headers,
+    headers: all instanceof Promise ? await all : all,
     keepsHeaders: keepHeaders,
   };
   sendWritten(call, await writeRow(table, write, wait));
@@ -88,7 +89,9 @@ export async function changeExpiry(call: Call<Pick<PutValues, 'key' | 'wait' | '
 
 /** `DELETE /rpc`. */
 export async function deleteKey(call: Call<DeleteValues>): Promise<void> {
-  const { key: text, wait, headers, keepHeaders: keepsHeaders } = call.values;
+  const { key: text, wait, keepHeaders: keepsHeaders } = call.values;
+  const all = recordHeaders(call.table, { text }, null, call.values.headers);
+  const headers = all instanceof Promise ? await all : all;
   const write = { key: { text }, value: null, onlyIf: conditionOf(call.request), headers, keepsHeaders };
   sendWritten(call, await writeRow(call.table, write, wait));
 }

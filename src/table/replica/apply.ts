@@ -1,5 +1,5 @@
 import type { Deletions } from '../../formats/format.ts';
-import { schemaHeader, withSchemaId } from '../../formats/schema-id.ts';
+import { withSchemaId } from '../../formats/schema-id.ts';
 import { excessiveHeaders, type RecordHeaders, type RecordSlices } from '../../kafka/log.ts';
 import { readTime } from '../../store/expiry.ts';
 import type { RecordView, Store } from '../../store/store.ts';
@@ -133,9 +133,7 @@ function touchGroup(
 }
 
 export function contentTypeOf(headers: RecordHeaders): string | undefined {
-  const contentType = headers.get(contentTypeHeader)?.toString('latin1');
-  const schema = headers.get(schemaHeader);
-  return schema === undefined ? contentType : withSchemaId(contentType, schema);
+  return withSchemaId(headers.get(contentTypeHeader)?.toString('latin1'), headers);
 }
 
 /** A literal, because V8 is slower to fill an object that was made by spreading another. */

@@ -7,6 +7,12 @@ const retryMs = 1_000;
 /** A byte and a GUID. */
 const framingBytesMax = 17;
 
+/** Confluent's id has 4 bytes. Where those are zero, Apicurio's has 4 more. */
+function framingBytes(buffer: Buffer, start: number, length: number): number {
+  if (buffer[start] !== 0 || length < 5) return Math.min(length, framingBytesMax);
+  return Math.min(length, buffer.readInt32BE(start + 1) === 0 ? 9 : 5);
+}
+
 /**
  * Gets the schemas of the records' values, without which nobody can tell a delete event from a row. It waits for as long as the registry
  * is down, or until `signal` is aborted.
@@ -21,11 +27,7 @@ export function awaitValueSchemas(
     const [start, own] = [valueStarts[i]!, headers?.get(i)];
     const contentType = own && contentTypeOf(own);
     if (valueLengths[i]! <= 0 || (buffer[start]! > 1 && contentType === undefined)) continue;
-    const framing = buffer.toString(
-      'latin1',
-      start,
-      start + Math.min(valueLengths[i]!, buffer[start] === 0 ? 5 : framingBytesMax),
-    );
+    const framing = buffer.toString('latin1', start, start + framingBytes(buffer, start, valueLengths[i]!));
     lacking.set(`${contentType} ${framing}`, [framing, contentType]);
   }
   const missing = () => [...lacking.values()].filter((each) => format.lacksSchema?.(...each));

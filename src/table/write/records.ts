@@ -1,4 +1,4 @@
-import { schemaHeader, schemaIdIn, withoutSchemaId } from '../../formats/schema-id.ts';
+import { schemaHeader, schemaHeadersIn, withoutSchemaId } from '../../formats/schema-id.ts';
 import type { AppendRecord, HeaderList, RecordHeaders } from '../../kafka/log.ts';
 import { rankMs } from '../../store/copies.ts';
 import { timeHeaders } from '../../store/expiry.ts';
@@ -49,8 +49,7 @@ export function headersOf(
   if (asOfMs !== undefined) add(timeHeaders.asOf, asOfMs);
   if (expiresAtMs !== undefined) add(timeHeaders.expiresAt, expiresAtMs);
   if (contentType !== undefined) add(contentTypeHeader, withoutSchemaId(contentType));
-  const schemaId = schemaIdIn(contentType);
-  if (schemaId !== undefined) all.push([schemaHeader, schemaId]);
+  for (const header of schemaHeadersIn(contentType)) if (!all.some(([name]) => name === header[0])) all.push(header);
   return all;
 }
 

@@ -122,6 +122,7 @@ const samples: Readonly<Record<OptionName, { text: string; value: unknown; bad: 
   schemaRegistryCaFile: { text: '', value: undefined, bad: [] },
   schemaRegistryCertFile: { text: '', value: undefined, bad: [] },
   schemaRegistryKeyFile: { text: '', value: undefined, bad: [] },
+  schemaRegistryApicurioId: { text: 'contentId', value: 'contentId', bad: ['content'] },
   schemaRegistryKeyPassword: { text: '', value: undefined, bad: [] },
   orderedIndex: { text: 'off', value: 'off', bad: ['auto', 'of'] },
   snapshotIntervalMs: { text: '0', value: 0, bad: ['-1', '86400001', '25h'] },

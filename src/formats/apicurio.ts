@@ -1,0 +1,99 @@
+import { MalformedError, Walk } from './avro/bounds.ts';
+import { attempt, type Codec } from './codec.ts';
+
+/*
+ * Apicurio 2's serializers name a schema in headers, or with byte 0 and an id of 8 bytes.
+ */
+
+export const apicurioFramingBytes = 9;
+
+/** The id in Apicurio's framing. undefined: there is none. With an id of 2^32 or more, the framing would look like Confluent's. */
+export function apicurioIdIn(bytes: Buffer): number | undefined {
+  if (bytes.length < apicurioFramingBytes || bytes[0] !== 0 || bytes.readInt32BE(1) !== 0) return undefined;
+  return bytes.readUInt32BE(5) || undefined;
+}
+
+/** How a value was written. */
+export interface ApicurioManner {
+  /** The short name of the Protobuf message, if a header has it. Otherwise it precedes the message. */
+  readonly message?: string | undefined;
+  /** Avro's encoding, `BINARY` or `JSON`. */
+  readonly encoding?: string | undefined;
+}
+
+/** Reads and writes what follows Apicurio's framing, with a codec for what follows Confluent's. */
+export function apicurioCodec(codec: Codec, type: string, { message, encoding }: ApicurioManner): Codec {
+  if (type === 'PROTOBUF') return protobufCodec(codec, message);
+  if (type !== 'AVRO') return codec;
+  const unread =
+    encoding === 'JSON' ? "Avro's JSON encoding" : codec.names?.[0] === 'bytes' && 'Avro bytes outside of a record';
+  if (!unread) return codec;
+  const refuse = (): never => {
+    throw new MalformedError(`Apicurio's serializer has written ${unread}, which bitacora cannot read or write`);
+  };
+  return { read: refuse, write: refuse };
+}
+
+/** Confluent names a message by its indexes in the file. Apicurio gives its short name, and knows only messages that are not nested. */
+function protobufCodec(codec: Codec, inHeader: string | undefined): Codec {
+  const all = codec.names ?? [];
+  const prefix = all[0]?.slice(0, all[0].lastIndexOf('.') + 1) ?? '';
+  const names = all.filter((name) => !name.includes('.', prefix.length));
+  const indexesOf = (name: string): Buffer => {
+    const index = names.indexOf(name);
+    if (index < 0) throw new MalformedError('the schema has no such message');
+    // Both the count and the index are zigzag numbers.
+    return index === 0 ? varint(0) : Buffer.concat([varint(2), varint(2 * index)]);
+  };
+  const open = (bytes: Buffer): readonly [name: string, data: Buffer] => {
+    const [name, data] = inHeader === undefined ? openNamed(bytes) : [inHeader, bytes];
+    return [prefix + name, data];
+  };
+  const indexed = (bytes: Buffer): Buffer => {
+    const [name, data] = open(bytes);
+    return Buffer.concat([indexesOf(name), data]);
+  };
+  return {
+    names,
+    nameOf: (bytes) => open(bytes)[0],
+    read: (bytes) => codec.read(indexed(bytes)),
+    comparable: (bytes) => codec.comparable!(indexed(bytes)),
+    write(json, { name = names[0]! } = {}) {
+      const indexes = indexesOf(name);
+      const data = codec.write(json, { name }).subarray(indexes.length);
+      if (inHeader !== undefined) return data;
+      const field = Buffer.concat([Buffer.of(nameTag), delimited(Buffer.from(name.slice(prefix.length)))]);
+      return Buffer.concat([delimited(field), data]);
+    },
+  };
+}
+
+/** Field 1, with a length. */
+const nameTag = 0x0a;
+
+/** A message is preceded by another one, with its length, whose one field is the name. */
+function openNamed(bytes: Buffer): readonly [name: string, data: Buffer] {
+  const found = attempt(() => {
+    const [first, data] = openDelimited(bytes);
+    return first[0] === nameTag ? ([openDelimited(first.subarray(1))[0].toString('utf8'), data] as const) : undefined;
+  });
+  if (found === undefined) throw new MalformedError('it does not name its message');
+  return found;
+}
+
+function openDelimited(bytes: Buffer): readonly [content: Buffer, rest: Buffer] {
+  const walk = new Walk(bytes, 0);
+  // Avro's numbers are zigzag, and these are not.
+  const zigzag = walk.long();
+  const end = walk.at + (zigzag < 0 ? -2 * zigzag - 1 : 2 * zigzag);
+  if (end > bytes.length) throw new MalformedError('it ends too early');
+  return [bytes.subarray(walk.at, end), bytes.subarray(end)];
+}
+
+function delimited(bytes: Buffer): Buffer {
+  return Buffer.concat([varint(bytes.length), bytes]);
+}
+
+function varint(value: number): Buffer {
+  return value < 0x80 ? Buffer.of(value) : Buffer.concat([Buffer.of((value & 0x7f) | 0x80), varint(value >>> 7)]);
+}

@@ -1,0 +1,73 @@
+import { expect } from 'chai';
+import { type FormatName, tableFormat } from '../../../../src/formats/formats.ts';
+import { type RegistryConnection, SchemaRegistry } from '../../../../src/formats/registry.ts';
+import { systemClock } from '../../../../src/runtime/clock.ts';
+import { ask } from '../../http-client.ts';
+import { startReadyNode } from '../../http-node.ts';
+import { silentLogger } from '../../kafka-log.ts';
+
+/** A record as Serdes.java prints and reads it, with bytes in hex. records.json has what it wrote to an empty registry. */
+export interface HexRecord {
+  readonly topic: string;
+  readonly key: string;
+  readonly value: string | null;
+  readonly headers: Readonly<Record<string, string>>;
+}
+
+export interface Settings extends RegistryConnection {
+  readonly key?: FormatName;
+  readonly value?: FormatName;
+  readonly folder?: string;
+}
+
+/** A node whose topic has the records. */
+export async function nodeWith(records: readonly HexRecord[], settings: Settings) {
+  const { key = 'registry', value = 'registry', folder, ...connection } = settings;
+  const { topic } = records[0]!;
+  const registry = new SchemaRegistry(
+    { ...connection, ...(topic.endsWith('payload-contentId') && { apicurioId: 'contentId' }) },
+    { clock: systemClock, logger: silentLogger, ...(folder && { folder }) },
+  );
+  const node = await startReadyNode({ format: tableFormat({ topic, key, value, registry }) });
+  for (const record of records) {
+    const headers = Object.entries(record.headers).map(([name, hex]) => [name, Buffer.from(hex, 'hex')] as const);
+    await node.table.put(Buffer.from(record.key, 'hex'), Buffer.from(record.value!, 'hex'), {
+      wait: 'applied',
+      headers,
+    });
+  }
+  await node.table.keys?.ready(true);
+  let last: HexRecord;
+  const append = node.log.append.bind(node.log);
+  const note = (record: Parameters<typeof append>[0]): void => {
+    const headers = Object.fromEntries(
+      [...(record.headers ?? [])].map(([name, bytes]) => [name, bytes!.toString('hex')]),
+    );
+    last = { topic, key: record.key.toString('hex'), value: record.value?.toString('hex') ?? null, headers };
+  };
+  node.log.append = (record) => {
+    note(record);
+    return append(record);
+  };
+  const send = (method: string, path: string, json?: unknown) =>
+    ask(
+      node,
+      method,
+      path,
+      json === undefined ? {} : { body: JSON.stringify(json), headers: { 'Content-Type': 'application/json' } },
+    );
+  return {
+    send,
+    get: async (text: string) => (await send('GET', `/rpc?key=${text}`)).json(),
+    /** The record that a request has added to the topic. */
+    async written(method: string, path: string, json?: unknown): Promise<HexRecord> {
+      const answer = await send(method, path, json);
+      expect(answer.status, answer.text).to.equal(200);
+      return last;
+    },
+    async stop() {
+      await node.stop();
+      registry.stop();
+    },
+  };
+}
