@@ -1,5 +1,6 @@
 import { format, type Schema, type SchemaDraft, Validator } from '@cfworker/json-schema';
-import { type Codec, jsonText, MismatchError } from './codec.ts';
+import { attempt, type Codec, jsonText, MismatchError } from './codec.ts';
+import { type Convert, type Converter, converterOf } from './connect/in-json-schema.ts';
 
 // JSON Schema does not define it, and the library's regular expression for it takes forever on forty characters.
 format.url = format.uri!;
@@ -22,7 +23,9 @@ export function jsonSchemaCodec(schema: string, references: readonly Reference[]
   const validator = new Validator(parsed as Schema, draftOf(parsed), false);
   for (const { name, schema: referenced } of references) validator.addSchema(JSON.parse(referenced) as Schema, name);
   const comparesItems = [schema, ...references.map((each) => each.schema)].some((text) => text.includes('uniqueItems'));
-  return {
+  let forConnect: Codec | undefined;
+  const codec: Codec = {
+    forConnect: () => (forConnect ??= withConnectTypes(codec, converterOf(parsed))),
     read: jsonText,
     names: [typeof parsed === 'object' && typeof parsed.title === 'string' ? parsed.title : ''],
     write(json) {
@@ -36,6 +39,36 @@ export function jsonSchemaCodec(schema: string, references: readonly Reference[]
       // The last one is about the innermost value.
       const { instanceLocation, error } = errors.at(-1)!;
       throw new MismatchError(`${instanceLocation}: ${error}`);
+    },
+  };
+  return codec;
+}
+
+/** Decimals are written as the schema says, unless the present value has them in base64. */
+function withConnectTypes(codec: Codec, converter: Converter | undefined): Codec {
+  if (converter === undefined) return codec;
+  const reader = (isComparable: boolean) => (bytes: Buffer) =>
+    converter(jsonText(bytes).trim(), (type, json) => type.show(json, isComparable), '');
+  const hasBase64 = (bytes: Buffer): boolean => {
+    let found = false;
+    const look: Convert = (type, json) => {
+      found ||= type.isNumeric?.(json) === false;
+      return json;
+    };
+    converter(jsonText(bytes).trim(), look, '');
+    return found;
+  };
+  return {
+    names: codec.names!,
+    read: reader(false),
+    comparable: reader(true),
+    write(json, { like } = {}) {
+      const text = jsonText(Buffer.from(json)).trim();
+      const stored = (isNumeric: boolean): string =>
+        converter(text, (type, each, path) => type.store(each, path, isNumeric), '');
+      // The schema says that a decimal is a number, even where the converter writes base64. In older versions it says text.
+      const checked = attempt(() => codec.write(stored(false))) ?? codec.write(stored(true));
+      return like !== undefined && attempt(() => hasBase64(like.bytes)) ? Buffer.from(stored(false)) : checked;
     },
   };
 }

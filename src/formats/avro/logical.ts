@@ -1,3 +1,5 @@
+import { partsOf } from '../numbers.ts';
+
 /** Dates and times as ISO 8601 writes them. The number is what Avro stores, in the unit that the type's name says. */
 export interface TimeText {
   /** undefined: ISO 8601 has no text for it, such as for the year 300,000. */
@@ -83,6 +85,15 @@ export function decimalText(bytes: Buffer, scale: number): string | undefined {
   if (scale <= 0) return String(value * 10n ** BigInt(-scale));
   const digits = String(value < 0n ? -value : value).padStart(scale + 1, '0');
   return `${value < 0n ? '-' : ''}${digits.slice(0, -scale)}.${digits.slice(-scale)}`;
+}
+
+/** The reverse of `decimalText`, also for a number with an exponent. undefined: malformed, too long, or more precise than the scale. */
+export function scaledBytes(text: string, scale: number): Buffer | undefined {
+  if (!/^-?\d+(\.\d+)?(e[+-]?\d{1,4})?$/i.test(text) || !(Math.abs(scale) <= 1_000)) return undefined;
+  const { isNegative, digits, exponent } = partsOf(text);
+  const length = digits === '' ? 1 : exponent + scale;
+  if (length < digits.length || length > 300) return undefined;
+  return Decimals.of({ precision: 300 })!.bytesOf((isNegative ? '-' : '') + digits.padEnd(length, '0'));
 }
 
 /** Gives a time in ISO 8601 nine digits after the second, so that times sort as their texts do. */

@@ -225,8 +225,9 @@ function real(bits: 32 | 64): Type {
     read: (walk) => {
       const start = walk.at;
       walk.pass(size);
-      const value = size === 4 ? shortFloat(walk.bytes.readFloatLE(start)) : walk.bytes.readDoubleLE(start);
-      return Number.isFinite(value) ? String(value) : `"${value}"`;
+      const value = size === 4 ? walk.bytes.readFloatLE(start) : walk.bytes.readDoubleLE(start);
+      if (Object.is(value, -0)) return '-0';
+      return Number.isFinite(value) ? String(size === 4 ? shortFloat(value) : value) : `"${value}"`;
     },
     write: (value, draft, path) => {
       if (!accepts(value)) {

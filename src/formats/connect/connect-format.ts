@@ -104,8 +104,9 @@ export class ConnectFormat implements Format {
       if (part === 'key') return this.#keyOf(text);
       const bytes = asUtf8(text, form);
       const json = jsonText(bytes);
-      const envelope = like && this.#envelopeOf(Buffer.from(like.latin1, 'latin1'));
-      return envelope === undefined || this.#envelopeOf(bytes) !== undefined ? bytes : envelope.write(json);
+      const example = Buffer.from(like?.latin1 ?? '', 'latin1');
+      const envelope = this.#envelopeOf(example);
+      return envelope === undefined || this.#envelopeOf(bytes) !== undefined ? bytes : envelope.write(json, example);
     } catch (error) {
       throw refusal(part, error);
     }

@@ -18,6 +18,7 @@ export class Envelope implements Spelling {
   readonly #envelopes: Envelopes;
   /** Matches payloads that need no conversion. Most keys are one such integer. */
   readonly #plain: RegExp | undefined;
+  readonly #hasDecimals: boolean;
 
   constructor(schema: string, envelopes: Envelopes) {
     const parsed = JSON.parse(schema) as Schema | null;
@@ -25,6 +26,7 @@ export class Envelope implements Spelling {
     this.#plain = plainPayloads(parsed);
     this.opening = Buffer.from(`{"schema":${schema},"payload":`);
     this.#envelopes = envelopes;
+    this.#hasDecimals = schema.includes('.Decimal');
   }
 
   keeps(json: string): boolean {
@@ -39,8 +41,10 @@ export class Envelope implements Spelling {
     return this.type.show(this.#envelopes.open(key).payload, true);
   }
 
-  write(json: string): Buffer {
-    return Buffer.concat([this.opening, Buffer.from(`${this.type.store(json.trim(), '')}}`)]);
+  /** Decimals are numbers if they are in `like`, which has this schema. */
+  write(json: string, like: Buffer): Buffer {
+    const isNumeric = this.#hasDecimals && this.type.isNumeric?.(this.#envelopes.open(like).payload);
+    return Buffer.concat([this.opening, Buffer.from(`${this.type.store(json.trim(), '', isNumeric)}}`)]);
   }
 }
 

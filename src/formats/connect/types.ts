@@ -1,14 +1,16 @@
-import { Decimals, decimalText, type TimeText, timeOfDay, timeTexts, withNanoseconds } from '../avro/logical.ts';
+import { decimalText, scaledBytes, type TimeText, timeOfDay, timeTexts, withNanoseconds } from '../avro/logical.ts';
 import { integerJson, integerOf, MismatchError, parseJson } from '../codec.ts';
 import { itemsOf, membersOf } from '../json-text.ts';
-import { fitsFloat, plainNumber } from '../numbers.ts';
+import { fitsFloat } from '../numbers.ts';
 
 /** One type of a schema of Kafka Connect. All values are valid JSON, as text, so that numbers keep their digits. */
 export interface ConnectType {
   /** What to show for a value of a payload. One that does not fit the type stays as it is. `isComparable`: see `Codec.comparable`. */
   show(json: string, isComparable: boolean): string;
-  /** The reverse. Throws a `MismatchError`. */
-  store(json: string, path: string): string;
+  /** The reverse. `isNumeric`: decimals are numbers, as with `decimal.format=NUMERIC`. Throws a `MismatchError`. */
+  store(json: string, path: string, isNumeric?: boolean): string;
+  /** Whether a value of a payload has its decimals as numbers. undefined: it has none. Absent: no value has any. */
+  isNumeric?(json: string): boolean | undefined;
 }
 
 type Schema = Readonly<Record<string, unknown>>;
@@ -27,6 +29,7 @@ export const connectTimes: Readonly<Record<string, TimeText>> = {
   'io.debezium.time.NanoTimestamp': timeTexts['long local-timestamp-nanos']!,
 };
 
+export const decimalName = 'org.apache.kafka.connect.data.Decimal';
 export const variableDecimalName = 'io.debezium.data.VariableScaleDecimal';
 const integerBits: Readonly<Record<string, number>> = { int8: 8, int16: 16, int32: 32, int64: 64 };
 /** Most keys. */
@@ -40,8 +43,9 @@ export function connectType(given: unknown): ConnectType {
   const type = presentType(schema);
   return {
     show: (json, isComparable) => (json === 'null' ? json : type.show(json, isComparable)),
-    store: (json, path) => {
-      if (json !== 'null') return type.store(json, path);
+    isNumeric: (json) => (json === 'null' ? undefined : type.isNumeric?.(json)),
+    store: (json, path, isNumeric) => {
+      if (json !== 'null') return type.store(json, path, isNumeric);
       return schema.optional === true || schema.default !== undefined ? json : mismatch(path, 'there', json);
     },
   };
@@ -54,7 +58,7 @@ function presentType(schema: Schema): ConnectType {
       ? time(integerBits[type]!, connectTimes[name]!)
       : integer(integerBits[type]!);
   }
-  if (name === 'org.apache.kafka.connect.data.Decimal') return decimal(Number((schema.parameters as Schema)?.scale));
+  if (name === decimalName) return decimal(Number((schema.parameters as Schema)?.scale));
   if (name === variableDecimalName) return variableDecimal;
   switch (type) {
     case 'struct':
@@ -125,16 +129,26 @@ function decimal(scale: number): ConnectType {
   return {
     show: (json, isComparable) => {
       // With `decimal.format=NUMERIC`, it is a number.
-      const text = isString(json) ? decimalText(bytesIn(json), scale) : /^[-\d]/.test(json) ? json : undefined;
+      const bytes = isString(json) ? bytesIn(json) : /e/i.test(json) ? scaledBytes(json, scale) : undefined;
+      const text = bytes === undefined ? /^[-\d].*/.exec(json)?.[0] : decimalText(bytes, scale);
       return text === undefined ? json : isComparable ? text : `"${text}"`;
     },
-    store: (json, path) => {
-      const bytes = Decimals.of({ precision: 300, scale })?.bytesOf(digitsIn(json));
-      return bytes === undefined
-        ? mismatch(path, `a decimal number with up to ${scale} digits after the point`, json)
-        : `"${bytes.toString('base64')}"`;
+    isNumeric: (json) => !isString(json),
+    store: (json, path, isNumeric) => {
+      const label =
+        scale < 0 ? `a multiple of 1e${-scale}` : `a decimal number with up to ${scale} digits after the point`;
+      const bytes = scaledBytes(digitsIn(json), scale) ?? mismatch(path, label, json);
+      return isNumeric ? javaDecimal(bytes, scale) : `"${bytes.toString('base64')}"`;
     },
   };
+}
+
+/** As `BigDecimal.toString` writes it, so that the number keeps its scale, and a key has the bytes that Connect gives it. */
+function javaDecimal(bytes: Buffer, scale: number): string {
+  const [, sign, first, rest] = /^(-?)(\d)(\d*)$/.exec(decimalText(bytes, 0)!)!;
+  const exponent = rest!.length - scale;
+  if (scale >= 0 && exponent >= -6) return decimalText(bytes, scale)!;
+  return `${sign}${first}${rest && `.${rest}`}E${exponent < 0 ? '' : '+'}${exponent}`;
 }
 
 /** Each value has its own scale. */
@@ -145,7 +159,8 @@ export const variableDecimal: ConnectType = {
     return text === undefined ? json : isComparable ? text : `"${text}"`;
   },
   store: (json, path) => {
-    const scale = digitsIn(json).split('.')[1]?.length ?? 0;
+    const [, fraction = '', exponent = '0'] = /(?:\.(\d+))?(?:e([+-]?\d+))?$/i.exec(digitsIn(json).slice(0, 1_000))!;
+    const scale = Math.max(0, fraction.length - Number(exponent));
     return `{"scale":${scale},"value":${decimal(scale).store(json, path)}}`;
   },
 };
@@ -162,14 +177,16 @@ function struct(fields: readonly Schema[]): ConnectType {
       );
       return `{${texts.join()}}`;
     },
-    store: (json, path) => {
+    isNumeric: (json) =>
+      firstAnswer(json.startsWith('{') ? membersOf(json) : [], ([name, value]) => types.get(name)?.isNumeric?.(value)),
+    store: (json, path, isNumeric) => {
       const members = new Map(json.startsWith('{') ? membersOf(json) : mismatch(path, 'an object', json));
       const inner = (name: string): string => (path === '' ? name : `${path}.${name}`);
       const unknown = [...members.keys()].find((name) => !types.has(name));
       if (unknown !== undefined)
         throw new MismatchError(`the schema has no field ${shown(JSON.stringify(inner(unknown)))}`);
       const texts = [...types].map(
-        ([name, type]) => `${JSON.stringify(name)}:${type.store(members.get(name) ?? 'null', inner(name))}`,
+        ([name, type]) => `${JSON.stringify(name)}:${type.store(members.get(name) ?? 'null', inner(name), isNumeric)}`,
       );
       return `{${texts.join()}}`;
     },
@@ -180,9 +197,10 @@ function array(item: ConnectType): ConnectType {
   return {
     show: (json, isComparable) =>
       json.startsWith('[') ? `[${itemsOf(json).map((each) => item.show(each, isComparable))}]` : json,
-    store: (json, path) => {
+    isNumeric: (json) => firstAnswer(json.startsWith('[') ? itemsOf(json) : [], (each) => item.isNumeric?.(each)),
+    store: (json, path, isNumeric) => {
       const items = json.startsWith('[') ? itemsOf(json) : mismatch(path, 'an array', json);
-      return `[${items.map((each, i) => item.store(each, `${path}[${i}]`))}]`;
+      return `[${items.map((each, i) => item.store(each, `${path}[${i}]`, isNumeric))}]`;
     },
   };
 }
@@ -200,8 +218,21 @@ function map(keys: ConnectType, values: ConnectType): ConnectType {
   };
   return {
     show: (json, isComparable) => converted(json, (type, each) => type.show(each, isComparable)) ?? json,
-    store: (json, path) => converted(json, (type, each) => type.store(each, path)) ?? mismatch(path, 'a map', json),
+    isNumeric: (json) => {
+      let answer: boolean | undefined;
+      converted(json, (type, each) => {
+        answer ??= type.isNumeric?.(each);
+        return each;
+      });
+      return answer;
+    },
+    store: (json, path, isNumeric) =>
+      converted(json, (type, each) => type.store(each, path, isNumeric)) ?? mismatch(path, 'a map', json),
   };
+}
+
+function firstAnswer<T>(items: readonly T[], ask: (item: T) => boolean | undefined): boolean | undefined {
+  return items.map(ask).find((answer) => answer !== undefined);
 }
 
 function bytesIn(json: string): Buffer {
@@ -209,8 +240,7 @@ function bytesIn(json: string): Buffer {
 }
 
 function digitsIn(json: string): string {
-  if (isString(json)) return JSON.parse(json) as string;
-  return /^[-\d].*e/i.test(json) ? plainNumber(json) : json;
+  return isString(json) ? (JSON.parse(json) as string) : json;
 }
 
 function shown(json: string): string {

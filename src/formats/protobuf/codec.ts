@@ -2,10 +2,12 @@ import protobuf from 'protobufjs';
 import descriptor from 'protobufjs/ext/descriptor.js';
 import protojson from 'protobufjs/ext/protojson.js';
 import { MalformedError, SchemaRefusedError, valuesMax, Walk } from '../avro/bounds.ts';
-import { type Codec, MismatchError, parseJson, roundingError } from '../codec.ts';
+import { attempt, type Codec, isUnsafeInteger, jsonText, MismatchError, parseJson, roundingError } from '../codec.ts';
 import { fitsFloat, isSameNumber, shortFloat } from '../numbers.ts';
 import { comparableJson } from './comparable.ts';
+import { comparableConnectType, connectTypeNames, showConnectType, storeConnectType } from './connect-types.ts';
 import { addKnownTypes } from './known-types.ts';
+import { namesOf, type Rewrite, rewritten } from './messages-in-json.ts';
 
 /** A message as both forms of a schema describe it: where it is in its file decides how values name it. */
 interface Message {
@@ -14,6 +16,8 @@ interface Message {
 }
 
 type Members = Readonly<Record<string, unknown>>;
+/** A message as the library encodes it. */
+type Fields = Record<string, unknown>;
 
 interface File {
   readonly package: string;
@@ -23,16 +27,20 @@ interface File {
 /** A value of a few bytes may repeat the names of its schema a million times. */
 const nameLengthMax = 255;
 const messageDepthMax = 64;
+const floatMax = 3.4028234663852886e38;
 /** In JSON, these messages are their one field. */
 const wrapperName = /^\.google\.protobuf\.(Float|Double|U?Int(32|64))Value$/;
 /** These messages are any JSON, whose numbers are doubles. */
 const structName = /^\.google\.protobuf\.(Struct|Value|ListValue)$/;
+/** ProtoJSON takes -0 for 0, so the reader returns this instead. No text of a message has half of a surrogate pair. */
+const negativeZero = { toNumber: () => 1, toJSON: () => '\ud800' } as unknown as number;
+const negativeZeroJson = JSON.stringify(negativeZero);
 
 /**
  * Protobuf data and its JSON mapping (ProtoJSON), by a schema: the text of a .proto file, or a FileDescriptorProto in base64, as Python's
  * serializer registers it. Throws if the schema is invalid.
  */
-export function protobufCodec(schema: string, references: readonly string[]): Codec {
+export function protobufCodec(schema: string, references: readonly string[], isConnect = false): Codec {
   const root = new protobuf.Root();
   const file = addFile(root, schema);
   for (const reference of references) addFile(root, reference);
@@ -58,25 +66,34 @@ export function protobufCodec(schema: string, references: readonly string[]): Co
     const walk = new Walk(bytes, 0);
     const type = typeAt(messageIndexes(walk));
     try {
-      return text(type, protojson.toJson(type, type.decode(readerOf(bytes.subarray(walk.at)))));
+      const value = protojson.toJson(type, type.decode(readerOf(bytes.subarray(walk.at))));
+      return text(type, value).replaceAll(negativeZeroJson, '-0');
     } catch (error) {
       throw new MalformedError((error as Error).message);
     }
   };
   const firstFields = file.messages.length === 0 ? [] : typeAt([0]).fieldsArray;
+  const hasConnectTypes = connectTypeNames.some((name) => root.lookup(name) !== null);
+  let forConnect: Codec | undefined;
   return {
+    ...(hasConnectTypes && { forConnect: () => (forConnect ??= protobufCodec(schema, references, true)) }),
     names: [...places.keys()],
     onlyField: firstFields.length === 1 ? firstFields[0]!.name : undefined,
     nameOf: (bytes) => typeAt(messageIndexes(new Walk(bytes, 0))).fullName.slice(1),
-    read: (bytes) => decoded(bytes, (_, value) => JSON.stringify(value)),
-    comparable: (bytes) => decoded(bytes, comparableJson),
+    read: (bytes) =>
+      decoded(bytes, (type, value) =>
+        isConnect ? rewritten(type, JSON.stringify(value), showConnectType) : JSON.stringify(value),
+      ),
+    comparable: (bytes) =>
+      decoded(bytes, (type, value) => comparableJson(type, value, isConnect ? comparableConnectType : undefined)),
     write(json, { name } = {}) {
       const indexes = name === undefined ? [0] : places.get(name)!;
       const type = typeAt(indexes);
-      const value = parseJson(json);
+      const value = parseJson(prepared(type, json, isConnect));
       try {
         const message = protojson.fromJson(type, value);
         checkNumbers(type, value, '');
+        if (json.includes('-0')) keepNegativeZeros(type, value, message as unknown as Fields);
         const writer = protobuf.Writer.create();
         // The index of the first message has the short form 0.
         for (const number of String(indexes) === '0' ? [0] : [indexes.length, ...indexes]) writer.sint32(number);
@@ -96,6 +113,51 @@ function placesOf(messages: readonly Message[], namespace: string, outer: readon
   });
 }
 
+/** The JSON of a request, as `parseJson` and ProtoJSON need it. Throws a `MismatchError`. */
+function prepared(type: protobuf.Type, json: string, isConnect: boolean): string {
+  if (!isConnect && !/\d{16}|34028|3\.4028/.test(json)) return json;
+  // `rewritten` needs valid JSON of a limited depth, and `parseJson` says what is wrong with any other.
+  if (attempt(() => jsonText(Buffer.from(json))) === undefined) return json;
+  const rewrite: Rewrite = (name, text) => {
+    if (structName.test(name)) return withDoubles(text);
+    if (name === 'float' || name === '.google.protobuf.FloatValue') return withinFloats(text);
+    return isConnect ? storeConnectType(name, text) : undefined;
+  };
+  return rewritten(type, json.trim(), rewrite);
+}
+
+/** The largest float is shown as 3.4028235e38, which is a little more, so ProtoJSON would refuse it. */
+function withinFloats(json: string): string {
+  const float = Math.fround(Number(json));
+  return Math.abs(float) === floatMax && fitsFloat(json, 32) ? String(float) : json;
+}
+
+/** Gives large integers a fraction. `parseJson` would make text of them, which a `Struct` would store as text. */
+function withDoubles(json: string): string {
+  return json.replace(/"(?:[^"\\]+|\\.)*"|-?\d[\d.eE+-]*/g, (token) => (isUnsafeInteger(token) ? `${token}.0` : token));
+}
+
+/** Sets the floats that ProtoJSON has left out of the message because it takes -0 for their default. */
+function keepNegativeZeros(type: protobuf.Type, value: unknown, message: Fields | undefined): void {
+  if (message === undefined || value === null) return;
+  const isWrapper = wrapperName.test(type.fullName);
+  if (!isWrapper && type.fullName.startsWith('.google.protobuf.')) return;
+  const members = (isWrapper ? { value } : value) as Members;
+  for (const field of type.fieldsArray) {
+    const name = namesOf(field).find((each) => each && Object.hasOwn(members, each));
+    const given = name === undefined ? null : members[name];
+    const { resolvedType: inner } = field;
+    if (given === null) continue;
+    if (!(inner instanceof protobuf.Type)) {
+      const isFloat = !field.repeated && !field.map && (field.type === 'float' || field.type === 'double');
+      if (isFloat && Object.is(Number(given), -0)) message[field.name] = -0;
+    } else if (field.repeated || field.map) {
+      const items = message[field.name] as Record<string, Fields>;
+      for (const [key, item] of Object.entries(given as object)) keepNegativeZeros(inner, item, items[key]);
+    } else keepNegativeZeros(inner, given, message[field.name] as Fields);
+  }
+}
+
 /** Throws if ProtoJSON would round a number. `value` must be valid for the type. */
 function checkNumbers(type: protobuf.Type, value: unknown, path: string): void {
   if (wrapperName.test(type.fullName)) checkNumber(type.fields.value!.type, value, path);
@@ -113,7 +175,7 @@ function checkAny(any: protobuf.Type, members: Members, path: string): void {
 
 function checkFields(type: protobuf.Type, members: Members, path: string): void {
   for (const field of type.fieldsArray) {
-    const name = [field.name, field.jsonName, field.protoName].find((each) => each && Object.hasOwn(members, each));
+    const name = namesOf(field).find((each) => each && Object.hasOwn(members, each));
     const given = name === undefined ? null : members[name];
     if (given === null) continue;
     const inner = path === '' ? name! : `${path}.${name}`;
@@ -147,24 +209,37 @@ function messageIndexes(walk: Walk): number[] {
   return count === 0 ? [0] : Array.from({ length: count }, () => walk.long());
 }
 
-/** Reads as many fields as Avro may have values, and floats without the digits that they do not have. */
+/** Reads as many fields as Avro may have values, and floats with their sign and without the digits that they do not have. */
 function readerOf(bytes: Buffer): protobuf.Reader {
   const reader = protobuf.Reader.create(bytes);
-  const { tag, float, floats } = reader;
+  const { tag, float, floats, double, doubles } = reader;
   let fields = 0;
   reader.tag = () => {
     fields += 1;
     if (fields > valuesMax) throw new MalformedError(`it has more than ${valuesMax} fields`);
     return tag.call(reader);
   };
-  reader.float = () => shortFloat(float.call(reader));
-  reader.floats = (array = []) => {
-    const start = array.length;
-    floats.call(reader, array);
-    for (let i = start; i < array.length; i += 1) array[i] = shortFloat(array[i]!);
-    return array;
-  };
+  const packed =
+    (read: typeof floats, shown: (value: number) => number) =>
+    (array: number[] = []): number[] => {
+      const start = array.length;
+      read.call(reader, array);
+      for (let i = start; i < array.length; i += 1) array[i] = shown(array[i]!);
+      return array;
+    };
+  reader.float = () => shownFloat(float.call(reader));
+  reader.double = () => shownDouble(double.call(reader));
+  reader.floats = packed(floats, shownFloat);
+  reader.doubles = packed(doubles, shownDouble);
   return reader;
+}
+
+function shownFloat(value: number): number {
+  return Object.is(value, -0) ? negativeZero : shortFloat(value);
+}
+
+function shownDouble(value: number): number {
+  return Object.is(value, -0) ? negativeZero : value;
 }
 
 function isBase64(schema: string): boolean {

@@ -1,31 +1,39 @@
 import protobuf from 'protobufjs';
 import { withNanoseconds } from '../avro/logical.ts';
+import type { Rewrite } from './messages-in-json.ts';
 
 const longType = /^(\.google\.protobuf\.U?Int64Value|(u?int|sint|s?fixed)64)$/;
 
-/** As `Codec.comparable`, from what ProtoJSON has for a message. */
-export function comparableJson(type: protobuf.Type, value: unknown): string {
+/** As `Codec.comparable`, from what ProtoJSON has for a message. `rewrite` has the first say on each message. */
+export function comparableJson(type: protobuf.Type, value: unknown, rewrite?: Rewrite): string {
+  const own = rewrite?.(type.fullName, JSON.stringify(value));
+  if (own !== undefined) return own;
   if (longType.test(type.fullName)) return String(value);
   if (type.fullName === '.google.protobuf.Timestamp') return withNanoseconds(JSON.stringify(value));
   if (type.fullName.startsWith('.google.protobuf.')) return JSON.stringify(value);
   const members = value as Readonly<Record<string, unknown>>;
   const nameOf = (field: protobuf.Field): string => field.jsonName ?? field.name;
   // A field that a later version has added must not change the value of a key that does not use it.
-  const count = Math.max(1, type.fieldsArray.findLastIndex((field) => Object.hasOwn(members, nameOf(field))) + 1);
-  const texts = type.fieldsArray.slice(0, count).map((field) => {
+  // Only the numbers tell which is the later one: it may be declared anywhere, and registries print a `oneof` last.
+  const fields = type.fieldsArray.toSorted((a, b) => a.id - b.id);
+  const count = Math.max(1, fields.findLastIndex((field) => Object.hasOwn(members, nameOf(field))) + 1);
+  const texts = fields.slice(0, count).map((field) => {
     const given = Object.hasOwn(members, nameOf(field)) ? members[nameOf(field)] : defaultOf(field);
-    return `${JSON.stringify(nameOf(field))}:${fieldJson(field, given)}`;
+    return `${JSON.stringify(nameOf(field))}:${fieldJson(field, given, rewrite)}`;
   });
   return `{${texts.join()}}`;
 }
 
-function fieldJson(field: protobuf.Field, value: unknown): string {
+function fieldJson(field: protobuf.Field, value: unknown, rewrite: Rewrite | undefined): string {
   const { resolvedType, type } = field;
   const itemJson = (item: unknown): string => {
-    if (resolvedType instanceof protobuf.Type) return comparableJson(resolvedType, item);
+    if (resolvedType instanceof protobuf.Type) return comparableJson(resolvedType, item, rewrite);
     return longType.test(type) ? String(item) : JSON.stringify(item);
   };
-  if (value === null || field.map) return JSON.stringify(value);
+  if (value === null) return 'null';
+  if (field.map) {
+    return `{${Object.entries(value as object).map(([key, item]) => `${JSON.stringify(key)}:${itemJson(item)}`)}}`;
+  }
   return field.repeated ? `[${(value as unknown[]).map(itemJson).join()}]` : itemJson(value);
 }
 

@@ -1,0 +1,45 @@
+import { itemsOf, membersOf } from '../json-text.ts';
+import { type ConnectType, connectTimes, connectType, decimalName, variableDecimalName } from './types.ts';
+
+// Confluent's `JsonSchemaConverter` gives the name of a logical type as the `title` of its schema.
+
+type Schema = Readonly<Record<string, unknown>>;
+
+/** What to put in place of a value of a logical type. */
+export type Convert = (type: ConnectType, json: string, path: string) => string;
+/** Converts each value of a logical type in valid JSON, and leaves the rest as it is. */
+export type Converter = (json: string, convert: Convert, path: string) => string;
+
+/** JSON is not nested deeper. */
+const depthMax = 100;
+
+/** undefined: the schema has no logical types. It does not follow `$ref`. */
+export function converterOf(given: unknown, depth = 0): Converter | undefined {
+  if (typeof given !== 'object' || given === null || depth > depthMax) return undefined;
+  const { title, oneOf, items, properties, 'connect.parameters': parameters } = given as Schema;
+  if (title === decimalName || title === variableDecimalName || Object.hasOwn(connectTimes, String(title))) {
+    const base = Object.hasOwn(connectTimes, String(title)) ? ((given as Schema)['connect.type'] ?? 'int64') : 'bytes';
+    const type = connectType({ type: base, name: title, parameters });
+    return (json, convert, path) => (json === 'null' ? json : convert(type, json, path));
+  }
+  if (Array.isArray(oneOf)) {
+    // An optional field. JSON does not say which type of any other union it has.
+    const present = oneOf.filter((each) => each?.type !== 'null');
+    return present.length === 1 ? converterOf(present[0], depth + 1) : undefined;
+  }
+  const item = converterOf(items, depth + 1);
+  if (item !== undefined) {
+    return (json, convert, path) =>
+      json.startsWith('[') ? `[${itemsOf(json).map((each, i) => item(each, convert, `${path}[${i}]`))}]` : json;
+  }
+  const fields = new Map(Object.entries(properties ?? {}).map(([name, each]) => [name, converterOf(each, depth + 1)]));
+  if (![...fields.values()].some((each) => each !== undefined)) return undefined;
+  return (json, convert, path) => {
+    if (!json.startsWith('{')) return json;
+    const texts = membersOf(json).map(([name, value]) => {
+      const converted = fields.get(name)?.(value, convert, path === '' ? name : `${path}.${name}`);
+      return `${JSON.stringify(name)}:${converted ?? value}`;
+    });
+    return `{${texts.join()}}`;
+  };
+}

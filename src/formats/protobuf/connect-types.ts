@@ -1,0 +1,92 @@
+import { decimalText, scaledBytes, timeOfDay, timeTexts, withNanoseconds } from '../avro/logical.ts';
+import { MismatchError } from '../codec.ts';
+import type { Rewrite } from './messages-in-json.ts';
+
+// The messages in which Confluent's `ProtobufConverter` writes the logical types of Kafka Connect.
+
+/** ProtoJSON leaves out the fields that are 0. */
+interface Fields {
+  readonly [name: string]: number | string | undefined;
+}
+
+interface TextType {
+  readonly label: string;
+  /** undefined: no text says what the message says, as for a date without a year. */
+  textOf(fields: Fields): string | undefined;
+  parse(text: string): Fields | undefined;
+}
+
+const padded = (number: Fields[string], digits = 2): string => String(number ?? 0).padStart(digits, '0');
+const clock = timeOfDay(9);
+
+const decimal: TextType = {
+  label: 'a decimal number',
+  textOf: ({ value = '', scale = 0 }) => {
+    const digits = decimalText(Buffer.from(String(value), 'base64'), Math.max(0, Number(scale)));
+    // The exponent keeps a negative scale when the text is written again.
+    return digits !== undefined && Number(scale) < 0 ? `${digits}e${-scale}` : digits;
+  },
+  parse: (text) => {
+    const [, whole, fraction = '', exponent = '0'] = /^-?(\d+)(?:\.(\d+))?(?:e([+-]?\d+))?$/i.exec(text) ?? [];
+    const scale = fraction.length - Number(exponent);
+    const value = scaledBytes(text, scale)?.toString('base64');
+    const precision = `${whole}${fraction}`.replace(/^0+(?=\d)/, '').length;
+    return value === undefined ? undefined : { value, precision, scale };
+  },
+};
+
+const date: TextType = {
+  label: 'a date in ISO 8601',
+  textOf: ({ year, month, day }) => {
+    const text = `${padded(year, 4)}-${padded(month)}-${padded(day)}`;
+    return date.parse(text) && text;
+  },
+  parse: (text) => {
+    const [year, month, day] = text.split('-').map(Number);
+    const isValid = /^(?!0000)\d{4}-/.test(text) && timeTexts['int date']!.parse(text) !== undefined;
+    return isValid ? { year, month, day } : undefined;
+  },
+};
+
+const time: TextType = {
+  label: 'a time in ISO 8601',
+  textOf: ({ hours, minutes, seconds, nanos }) => {
+    const text = `${padded(hours)}:${padded(minutes)}:${padded(seconds)}.${padded(nanos, 9)}`;
+    return Number(nanos ?? 0) < 1e9 ? time.parse(text) && text.replace(/(000){1,2}$/, '') : undefined;
+  },
+  parse: (text) => {
+    const sinceMidnight = text.startsWith('24') ? undefined : clock.parse(text);
+    if (sinceMidnight === undefined) return undefined;
+    const [hours, minutes, seconds] = text.slice(0, 8).split(':').map(Number);
+    return { hours, minutes, seconds, nanos: Number(sinceMidnight % 1_000_000_000n) };
+  },
+};
+
+const textTypes = new Map([
+  ['.confluent.type.Decimal', decimal],
+  ['.google.type.Date', date],
+  ['.google.type.TimeOfDay', time],
+]);
+
+export const connectTypeNames = [...textTypes.keys()];
+
+/** From ProtoJSON to text. */
+export const showConnectType: Rewrite = (name, json) => {
+  const text = textTypes.get(name)?.textOf(JSON.parse(json) as Fields);
+  return text && `"${text}"`;
+};
+
+/** As `Codec.comparable`. */
+export const comparableConnectType: Rewrite = (name, json) => {
+  const shown = showConnectType(name, json);
+  return shown && (textTypes.get(name) === decimal ? shown.slice(1, -1) : withNanoseconds(shown));
+};
+
+/** From text to ProtoJSON. Throws a `MismatchError`. */
+export const storeConnectType: Rewrite = (name, json) => {
+  const type = textTypes.get(name);
+  if (type === undefined || !/^["\d-]/.test(json)) return undefined;
+  const fields = type.parse(json.startsWith('"') ? (JSON.parse(json) as string) : json);
+  if (fields === undefined) throw new MismatchError(`${json.slice(0, 80)} is not ${type.label}`);
+  return JSON.stringify(fields);
+};
