@@ -17,7 +17,7 @@ const small = `TEST_COUNTS=small SHARED_READS=2000000 mocha ${withoutJava}`;
 const embeddedOnly = [
   ...['access', 'attacks', 'conditional-writes', 'console*', 'examples', 'log-tail', 'monitoring', 'pages'],
   ...['read-threads', 'recipes', 'scan', 'schema-registry', 'shards', 'tables', 'traces', 'unpack', 'web-pages'],
-  'last-epochs',
+  ...['format-laws', 'last-epochs'],
 ];
 
 const filesWithCounts = readdirSync('test/unit', { recursive: true, encoding: 'utf8' })
