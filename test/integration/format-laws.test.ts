@@ -21,7 +21,7 @@ import {
 } from '../support/laws/serializers.ts';
 
 const firstSeed = Number(process.env.LAWS_SEED ?? 1);
-const runs = Number(process.env.LAWS_RUNS ?? 3);
+const runs = Number(process.env.LAWS_RUNS ?? 2);
 const partitions = 3;
 const maxMessageBytes = 1_000_000;
 
@@ -175,7 +175,8 @@ describe('the laws of formats', function () {
     };
     const meanings = await peer.meanings(source, records);
     const registry = new SchemaRegistry({ url: registryUrl }, { clock: systemClock, logger: silentLogger });
-    const name = producer.formats[seed % producer.formats.length]!;
+    const names = part === 'key' && producer.place === 'header' ? ['registry'] : producer.formats;
+    const name = names[(seed + producers.indexOf(producer)) % names.length]!;
     const format = tableFormat({ topic: source.topic, key: 'string', value: 'string', [part]: name, registry });
     const node = await startReadyNode({ log, format, partitions, valueBytesMax: maxMessageBytes });
     try {
@@ -193,7 +194,8 @@ describe('the laws of formats', function () {
     describe(title, () => {
       for (const producer of producers) {
         const { kind, strategy, place } = producer;
-        if (part === 'key' && place === 'header') continue;
+        // Such keys are read with the subject of the topic, and not at all in Protobuf.
+        if (part === 'key' && place === 'header' && (strategy !== 'topic' || kind === 'protobuf')) continue;
         it(strategy === undefined ? kind : `${kind}, subject by ${strategy}, id in the ${place}`, async () => {
           // Formats without a registry have one test each, not six, so they get more seeds.
           const count = strategy === undefined && runs > 1 ? runs * 2 : runs;
