@@ -1,0 +1,291 @@
+import { createHash } from 'node:crypto';
+import { writeFile } from 'node:fs/promises';
+import { join } from 'node:path';
+import { expect } from 'chai';
+import { codeBlocks, stepsOf } from '../support/code-blocks.ts';
+import { until } from '../support/conformance/until.ts';
+import { Changes, createTables, keyColumns, selects, type TableName, tableNames } from '../support/debezium/changes.ts';
+import { Connect, debeziumPlugin } from '../support/debezium/connect.ts';
+import { Postgres } from '../support/debezium/postgres.ts';
+import { encodeBytes } from '../support/http-client.ts';
+import { kafkajsClient } from '../support/kafka/client.ts';
+import { type Kafka, kafkaName, orSkip, sharedKafka } from '../support/kafka/kafka.ts';
+import { freshTopicName } from '../support/kafka/topics.ts';
+import { NodeProcess } from '../support/node-process.ts';
+import { Reader } from '../support/reader.ts';
+import { type Registry, startRegistry } from '../support/registry/registry.ts';
+
+type Row = Record<string, unknown>;
+
+const page = 'docs/POSTGRESQL.md';
+const seed = Number(process.env.DEBEZIUM_SEED ?? 1);
+const followTimeoutMs = 120_000;
+const lookUpsAtOnce = 32;
+
+describe(`PostgreSQL, Debezium and Kafka Connect, on ${kafkaName}`, function () {
+  this.timeout(1_200_000);
+  const [workerSettings, jsonSettings] = codeBlocks(page, 'properties', 'Start Debezium') as [string, string];
+  const avroSettings = jsonSettings + codeBlocks(page, 'properties', 'With Avro')[0];
+  const [enableReplication, createItems] = stepsOf(page, 'Prepare PostgreSQL');
+  const nodes: NodeProcess[] = [];
+  let kafka: Kafka;
+  let registry: Registry;
+  let postgres: Postgres;
+  let reader: Reader;
+  let connect: Connect | undefined;
+  let prefix: string;
+
+  before(async function () {
+    kafka = await sharedKafka(this);
+    await orSkip(this, debeziumPlugin());
+    registry = await orSkip(this, startRegistry());
+  });
+
+  after(() => registry?.stop());
+
+  beforeEach(async function () {
+    postgres = await orSkip(this, Postgres.launch());
+    prefix = freshTopicName('shop');
+    reader = await Reader.start({
+      'psql ': `${postgres.psql.join(' ')} `,
+      'hostname=db': 'hostname=127.0.0.1',
+      'port=5432': `port=${postgres.port}`,
+      'kafka-1:9092': kafka.brokerList,
+      'http://registry:8081': new URL(registry.url).origin,
+      'prefix=shop': `prefix=${prefix}`,
+      'shop.public': `${prefix}.public`,
+    });
+    reader.meanings['/opt/connect'] = reader.folder;
+    await reader.do(enableReplication!);
+    await postgres.restart();
+  });
+
+  afterEach(async () => {
+    await Promise.all([connect?.stop(), ...nodes.splice(0).map((node) => node.kill())]);
+    await Promise.all([reader?.close(), postgres?.stop()]);
+  });
+
+  const save = async (name: string, text: string) => writeFile(join(reader.folder, name), await reader.meant(text));
+
+  /** Repeats a check until it passes, since changes take a while to arrive. Throws its last failure at the deadline. */
+  async function eventually(check: () => Promise<unknown>, timeoutMs = 8_000): Promise<void> {
+    const deadlineMs = performance.now() + timeoutMs;
+    const passes = async (): Promise<boolean> => {
+      await connect!.check();
+      try {
+        await check();
+        return true;
+      } catch (error) {
+        if (performance.now() > deadlineMs) throw error;
+        return false;
+      }
+    };
+    await until(passes, { timeoutMs: Number.POSITIVE_INFINITY });
+  }
+
+  async function startConnect(files: readonly string[], topics: readonly string[]): Promise<void> {
+    await save('worker.properties', workerSettings);
+    connect = await Connect.start(reader.folder, files);
+    const admin = kafkajsClient(kafka).admin();
+    await admin.connect();
+    try {
+      await eventually(async () => expect(await admin.listTopics()).to.include.members([...topics]), followTimeoutMs);
+    } finally {
+      await admin.disconnect();
+    }
+  }
+
+  describe(page, () => {
+    const [startNode, ...lookUps] = stepsOf(page, 'Look up rows');
+
+    async function startDebezium(settings: string): Promise<void> {
+      await reader.do(createItems!);
+      await save('shop.properties', settings);
+      const [script, ...files] = stepsOf(page, 'Start Debezium')[0]!.command.split(' ');
+      expect(script).to.equal('connect-standalone.sh');
+      await startConnect(files, [`${prefix}.public.items`]);
+    }
+
+    async function follow(steps: typeof lookUps): Promise<void> {
+      for (const step of steps)
+        await (step.command.startsWith('psql') ? reader.do(step) : eventually(() => reader.do(step)));
+    }
+
+    async function row(id: number): Promise<Row | undefined> {
+      const response = await fetch(`http://127.0.0.1:${await reader.port(8082)}/rpc?key=${id}`);
+      return ((await response.json()) as { value?: Row }).value;
+    }
+
+    /** Runs the statements, and waits for the row to have these columns. */
+    async function rowAfter(statements: string, id: number, columns: Row): Promise<Row> {
+      await postgres.sql(statements);
+      await eventually(async () => expect(await row(id)).to.include(columns));
+      return (await row(id))!;
+    }
+
+    async function checkLimits(): Promise<void> {
+      // PostgreSQL would keep a text that compresses well inside the row.
+      const hashes = Array.from({ length: 100 }, (_, i) => createHash('sha256').update(String(i)).digest('hex'));
+      const name = hashes.join('');
+      await rowAfter(`INSERT INTO items VALUES (1, '${name}', 1)`, 1, { name });
+      await rowAfter('UPDATE items SET price = 2 WHERE id = 1', 1, {
+        price: '2.00',
+        name: '__debezium_unavailable_value',
+      });
+      await postgres.sql('ALTER TABLE items REPLICA IDENTITY FULL');
+      await rowAfter('UPDATE items SET price = 3 WHERE id = 1', 1, { price: '3.00', name });
+
+      await postgres.sql("ALTER TABLE items ADD COLUMN color text DEFAULT 'red'");
+      await rowAfter('UPDATE items SET price = 4 WHERE id = 1', 1, { price: '4.00', color: 'red' });
+      expect(await row(42)).to.have.keys('id', 'name', 'price', 'added');
+      await rowAfter('UPDATE items SET id = id', 42, { color: 'red' });
+
+      await rowAfter('TRUNCATE items; INSERT INTO items (id, price) VALUES (1, 5)', 1, { price: '5.00' });
+      expect(await row(42)).to.include({ name: 'lamp' });
+    }
+
+    const nullWithDefault = 'UPDATE items SET price = 6, color = NULL WHERE id = 1';
+
+    it('works with JSON, within the limits that it names', async () => {
+      await startDebezium(jsonSettings);
+      await reader.do(startNode!);
+      await follow(lookUps);
+      await checkLimits();
+      expect(await rowAfter(nullWithDefault, 1, { price: '6.00' })).to.include({ color: null });
+    });
+
+    it('works with Avro, within the limits that it names', async () => {
+      await startDebezium(avroSettings);
+      await reader.follow(stepsOf(page, 'With Avro'));
+      // The first response would also name its schema.
+      await follow(lookUps.slice(1));
+      await checkLimits();
+      expect(await rowAfter(nullWithDefault, 1, { price: '6.00' })).to.include({ color: 'red' });
+    });
+  });
+
+  describe(`after 100,000 random changes with DEBEZIUM_SEED=${seed}`, () => {
+    const formats = ['json', 'avro'] as const;
+    const topicOf = (format: string, table: TableName) => `${prefix}-${format}.public.${table}`;
+    const topics = () => formats.flatMap((format) => tableNames.map((table) => topicOf(format, table)));
+    const keyOf = (table: TableName, row: Row) => JSON.stringify(row, [...keyColumns[table]]);
+
+    /** A row that has not changed since the column was added lacks it, where SELECT has NULL. */
+    function withoutEmptyNote(row: Row): Row {
+      const { note, ...others } = row;
+      return note === null ? others : row;
+    }
+
+    async function select(table: TableName): Promise<Row[]> {
+      return (await postgres.sql(selects[table])).map((line) => withoutEmptyNote(JSON.parse(line)));
+    }
+
+    async function startNode(): Promise<NodeProcess> {
+      const node = await NodeProcess.start({
+        BROKER_LIST: kafka.brokerList,
+        KAFKA_TOPIC: topics().join(),
+        CREATE_TOPIC: 'false',
+        KEY_FORMAT: 'connect',
+        VALUE_FORMAT: 'debezium',
+        SCHEMA_REGISTRY_URL: registry.url,
+        DATA_DIR: join(reader.folder, `node-${nodes.length}`),
+      });
+      nodes.push(node);
+      return node.ready();
+    }
+
+    async function checkScan(node: NodeProcess, topic: string, table: TableName, rows: readonly Row[]): Promise<void> {
+      let next = '';
+      let count = 0;
+      for (;;) {
+        const response = await node.fetch(`/rpc/scan?table=${topic}&order=key&limit=1000${next}`);
+        const text = await response.text();
+        expect(response.status, text).to.equal(200);
+        const { entries, after, afterEncoding } = JSON.parse(text);
+        for (const { key, value } of entries as { key: string; value: Row }[]) {
+          expect(withoutEmptyNote(value), `row ${count} of ${topic}`).to.deep.equal(rows[count]);
+          expect(key).to.equal(keyOf(table, value));
+          count += 1;
+        }
+        if (after === undefined) break;
+        next = `&after=${encodeBytes(Buffer.from(after, afterEncoding))}`;
+      }
+      expect(count, `rows of ${topic}`).to.equal(rows.length);
+    }
+
+    /** Looks up each key that has ever had a row. A key of one column is asked for by its number. */
+    async function checkLookUps(node: NodeProcess, topic: string, rows: ReadonlyMap<string, Row>, keys: string[]) {
+      const ask = async (): Promise<void> => {
+        for (let key = keys.pop(); key !== undefined; key = keys.pop()) {
+          const query = new URLSearchParams({ table: topic, key: String(JSON.parse(key).id ?? key) });
+          const response = await node.fetch(`/rpc?${query}`);
+          const { value } = (await response.json()) as { value?: Row };
+          expect([response.status, value && withoutEmptyNote(value)], `${key} of ${topic}`).to.deep.equal([
+            rows.has(key) ? 200 : 404,
+            rows.get(key),
+          ]);
+        }
+      };
+      await Promise.all(Array.from({ length: lookUpsAtOnce }, ask));
+    }
+
+    it('nodes have the rows of SELECT, with the default converter and with Avro', async () => {
+      const changes = new Changes(seed);
+      const change = async (count: number): Promise<void> => {
+        const transaction = () => `BEGIN;\n${Array.from({ length: 50 }, () => changes.next()).join('\n')}\nCOMMIT;`;
+        const results = await postgres.sql(Array.from({ length: count / 50 }, transaction).join('\n'));
+        expect(results.filter((line) => /^(INSERT 0|UPDATE|DELETE) 1$/.test(line))).to.have.length(count);
+      };
+      const followed = async (node: NodeProcess): Promise<void> => {
+        for (const table of tableNames) {
+          const rows = await select(table);
+          for (const format of formats) {
+            await eventually(() => checkScan(node, topicOf(format, table), table, rows), followTimeoutMs);
+          }
+        }
+      };
+
+      // These rows reach the topics by Debezium's snapshot.
+      await postgres.sql(`${createTables} CREATE PUBLICATION dbz_publication FOR ALL TABLES;`);
+      await change(2_000);
+      // A connector that names a converter gets its default settings, and none of the worker's.
+      const settings = {
+        json: `${jsonSettings}value.converter=org.apache.kafka.connect.json.JsonConverter\n`,
+        avro: avroSettings,
+      };
+      for (const format of formats) {
+        const own = [`name=${format}`, `slot.name=${format}`, `topic.prefix=shop-${format}`];
+        const both = [
+          'database.user=postgres',
+          'table.include.list=public.items,public.stock',
+          'topic.creation.default.partitions=3',
+        ];
+        await save(`${format}.properties`, settings[format] + [...own, ...both].join('\n'));
+      }
+      await startConnect(['worker.properties', 'json.properties', 'avro.properties'], topics());
+      const follower = await startNode();
+      await followed(follower);
+
+      await change(80_000);
+      await postgres.sql(changes.addColumn());
+      await change(10_000);
+      // The widened key may be in another partition, where only a later timestamp makes it the later record.
+      await followed(follower);
+      await postgres.sql(changes.widenKeys());
+      await change(10_000);
+      await followed(follower);
+
+      const latecomer = await startNode();
+      for (const table of tableNames) {
+        const rows = await select(table);
+        const byKey = new Map(rows.map((row) => [keyOf(table, row), row]));
+        expect(rows.length, `rows of ${table}`).to.be.within(1_000, changes.used[table].size - 500);
+        for (const format of formats) {
+          const topic = topicOf(format, table);
+          await checkScan(latecomer, topic, table, rows);
+          for (const node of nodes) await checkLookUps(node, topic, byKey, [...changes.used[table]]);
+        }
+      }
+    });
+  });
+});

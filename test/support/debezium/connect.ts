@@ -1,0 +1,48 @@
+import type { ChildProcess } from 'node:child_process';
+import { readFileSync } from 'node:fs';
+import { mkdir, symlink } from 'node:fs/promises';
+import { dirname, join } from 'node:path';
+import { fileURLToPath } from 'node:url';
+import { javaKafka, javaProgram, killServer, logExcerpt, spawnServer } from '../kafka/java.ts';
+
+const pomPath = fileURLToPath(new URL('pom.xml', import.meta.url));
+const version = /<debezium\.version>(.+)<\/debezium\.version>/.exec(readFileSync(pomPath, 'utf8'))![1]!;
+const jvmFlags = ['-Xmx768m', '-XX:+UseSerialGC', '-XX:TieredStopAtLevel=1'];
+const main = 'org.apache.kafka.connect.cli.ConnectStandalone';
+
+/** The folder with the jars of Debezium and of Apicurio's converter, downloaded on first use. */
+export async function debeziumPlugin(): Promise<string> {
+  const { classPath } = await javaProgram({ name: 'Debezium', version, megabytes: 13, pomPath });
+  return dirname(classPath);
+}
+
+/** A worker of Kafka Connect that has Debezium as a plugin. */
+export class Connect {
+  readonly #worker: ChildProcess;
+  readonly #logPath: string;
+
+  private constructor(worker: ChildProcess, logPath: string) {
+    this.#worker = worker;
+    this.#logPath = logPath;
+  }
+
+  /** Installs the plugin in `plugins` of the folder, and does what `connect-standalone.sh` does with these files of the folder. */
+  static async start(folder: string, files: readonly string[]): Promise<Connect> {
+    await mkdir(join(folder, 'plugins'));
+    await symlink(await debeziumPlugin(), join(folder, 'plugins', 'debezium'));
+    const logPath = join(folder, 'connect.log');
+    const args = [...jvmFlags, main, ...files.map((file) => join(folder, file))];
+    return new Connect(await spawnServer(await javaKafka(), args, { folder, logPath }), logPath);
+  }
+
+  /** Throws if the worker or one of its tasks has ended. */
+  async check(): Promise<void> {
+    const log = await logExcerpt(this.#logPath);
+    if (this.#worker.exitCode !== null || log.includes('Task is being killed'))
+      throw new Error(`Connect failed:\n${log}`);
+  }
+
+  stop(): Promise<void> {
+    return killServer(this.#worker);
+  }
+}
