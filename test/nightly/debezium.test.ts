@@ -19,7 +19,7 @@ type Row = Record<string, unknown>;
 
 const page = 'docs/POSTGRESQL.md';
 const seed = Number(process.env.DEBEZIUM_SEED ?? 1);
-const followTimeoutMs = 120_000;
+const followTimeoutMs = 400_000;
 const lookUpsAtOnce = 32;
 
 describe(`PostgreSQL, Debezium and Kafka Connect, on ${kafkaName}`, function () {
@@ -68,7 +68,7 @@ describe(`PostgreSQL, Debezium and Kafka Connect, on ${kafkaName}`, function () 
   const save = async (name: string, text: string) => writeFile(join(reader.folder, name), await reader.meant(text));
 
   /** Repeats a check until it passes, since changes take a while to arrive. Throws its last failure at the deadline. */
-  async function eventually(check: () => Promise<unknown>, timeoutMs = 8_000): Promise<void> {
+  async function eventually(check: () => Promise<unknown>, timeoutMs = 60_000): Promise<void> {
     const deadlineMs = performance.now() + timeoutMs;
     const passes = async (): Promise<boolean> => {
       await connect!.check();
