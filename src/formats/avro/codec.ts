@@ -31,10 +31,13 @@ export function avroCodec(schema: string, references: readonly string[], isConne
   const parse = (text: string): unknown => parseNumbersAsText(text, isUnsafeInteger);
   const parsed = parse(schema);
   const types: Partial<Record<Reading, Type>> = {};
+  let hasChoices = false;
   const compiled = (reading: Reading): Type => {
     const names = Object.assign(new Names(), { reading, isConnect });
     for (const reference of references) typeOf(parse(reference), names, '');
-    return typeOf(parsed, names, '');
+    const type = typeOf(parsed, names, '');
+    hasChoices = names.hasChoices;
+    return type;
   };
   const type = compiled('shown');
   const reader = (reading: Reading) => (bytes: Buffer) => {
@@ -47,10 +50,13 @@ export function avroCodec(schema: string, references: readonly string[], isConne
     return json;
   };
   const fields = isObject(parsed) && Array.isArray(parsed.fields) ? parsed.fields : [];
+  const comparable = reader('comparable');
+  /** Text may fit several types of a union. It must lead to the key that shows it, so the first of them counts. */
+  const asWritten = (bytes: Buffer): Buffer => attempt(() => codec.write(codec.read(bytes))) ?? bytes;
   let forConnect: Codec | undefined;
   const codec: Codec = {
     read: reader('shown'),
-    comparable: reader('comparable'),
+    comparable: hasChoices ? (bytes) => comparable(asWritten(bytes)) : comparable,
     names: [Array.isArray(parsed) ? 'union' : typeNameOf(parsed, '')],
     onlyField: fields.length === 1 ? (fields[0] as { name: string }).name : undefined,
     forConnect: () => {

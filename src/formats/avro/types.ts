@@ -24,6 +24,8 @@ export class Names extends Map<string, Type> {
   reading: Reading = 'shown';
   /** Heed the logical types of Kafka Connect and Debezium. */
   isConnect = false;
+  /** A union has several types besides null. */
+  hasChoices = false;
 }
 
 type Json = Readonly<Record<string, unknown>>;
@@ -74,6 +76,7 @@ export function typeOf(schema: unknown, names: Names, namespace: string): Type {
       : (type ?? refuse(`the type ${shown(schema)} is not defined`));
   }
   if (Array.isArray(schema)) {
+    names.hasChoices ||= schema.filter((branch) => branch !== 'null').length > 1;
     const branches = schema.map((branch) => typeOf(branch, names, namespace));
     return union(
       branches,

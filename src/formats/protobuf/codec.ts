@@ -74,6 +74,7 @@ export function protobufCodec(schema: string, references: readonly string[], isC
   };
   const firstFields = file.messages.length === 0 ? [] : typeAt([0]).fieldsArray;
   const hasConnectTypes = connectTypeNames.some((name) => root.lookup(name) !== null);
+  const hasInherited = hasInheritedName(root);
   let forConnect: Codec | undefined;
   return {
     ...(hasConnectTypes && { forConnect: () => (forConnect ??= protobufCodec(schema, references, true)) }),
@@ -94,6 +95,7 @@ export function protobufCodec(schema: string, references: readonly string[], isC
         const message = protojson.fromJson(type, value);
         checkNumbers(type, value, '');
         if (json.includes('-0')) keepNegativeZeros(type, value, message as unknown as Fields);
+        if (hasInherited) dropPrototypes(message);
         const writer = protobuf.Writer.create();
         // The index of the first message has the short form 0.
         for (const number of String(indexes) === '0' ? [0] : [indexes.length, ...indexes]) writer.sint32(number);
@@ -267,6 +269,18 @@ function messagesOf(objects: readonly protobuf.ReflectionObject[]): Message[] {
   return objects
     .filter((object) => object instanceof protobuf.Type)
     .map(({ name, nestedArray }) => ({ name, nestedType: messagesOf(nestedArray) }));
+}
+
+/** Whether a field has a name such as `constructor`, which the library's encoder finds in every object. */
+function hasInheritedName(object: protobuf.ReflectionObject): boolean {
+  if (object instanceof protobuf.Type && object.fieldsArray.some(({ name }) => name in {})) return true;
+  return object instanceof protobuf.Namespace && object.nestedArray.some(hasInheritedName);
+}
+
+function dropPrototypes(value: unknown): void {
+  if (typeof value !== 'object' || value === null || ArrayBuffer.isView(value)) return;
+  if (Object.getPrototypeOf(value) === Object.prototype) Object.setPrototypeOf(value, null);
+  for (const each of Object.values(value)) dropPrototypes(each);
 }
 
 function checkNames(namespace: protobuf.NamespaceBase): void {

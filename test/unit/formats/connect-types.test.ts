@@ -77,6 +77,19 @@ describe('what the laws of formats have found', () => {
     expect(avro.read(avro.write('-0'))).to.equal('-0');
   });
 
+  it('writes no field that JavaScript has in every object', () => {
+    const codec = proto(
+      'message M { repeated int32 constructor = 1; repeated M inner = 2; repeated int32 value_of = 3; }',
+    );
+    expect(codec.read(codec.write('{"inner":[{}]}'))).to.equal('{"inner":[{}]}');
+  });
+
+  it('finds a key by its text, though that fits an earlier type of a union', () => {
+    const codec = avroCodec('["string","long"]', []);
+    const bytes = codec.write('{"long":"9007199254740993"}');
+    expect(codec.comparable!(codec.write(codec.read(bytes)))).to.equal(codec.comparable!(bytes));
+  });
+
   it('takes a key for the same after a field was declared before its own', () => {
     const [first, later] = [
       proto('message K { int32 id = 1; }'),
