@@ -109,7 +109,7 @@ export function sortedValue(json: string, orders: FieldOrders, learns: boolean):
   const only = oneInteger.exec(json);
   if (only === null) return anyValue(json, orders, learns);
   const { 1: name, 2: digits } = only;
-  return { parts: [digitsText(digits!, digits!.length, 0)], shape: orders.shapeOfOne(name!, learns) };
+  return { parts: [integerText(digits!)], shape: orders.shapeOfOne(name!, learns) };
 }
 
 function anyValue(json: string, orders: FieldOrders, learns: boolean): SortedValue {
@@ -142,6 +142,11 @@ function anyValue(json: string, orders: FieldOrders, learns: boolean): SortedVal
   };
   const first = next();
   return first === '{' ? fields() : { parts: [value(first)], shape: undefined };
+}
+
+/** The sort text of a positive integer without leading zeros. */
+export function integerText(digits: string): string {
+  return digitsText(digits, digits.length, 0);
 }
 
 /** Bytes that have no value sort after all values. */

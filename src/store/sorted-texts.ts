@@ -30,8 +30,10 @@ export class SortedTexts {
   /** For each leaf, `headOf` its fence. A search reads these side by side, where each fence would be a cache miss. */
   readonly #heads: number[] = [];
   #capacity = 0;
-  /** The text that was added last. */
+  /** The text that was added last, and where its entry ends. The leaf is -1 if the entry may have moved. */
   #added = '';
+  #addedLeaf = -1;
+  #addedEnd = 0;
   /** The result of `#seek`: the leaf, the place in it, and what the sought text shares with the texts before and at that place. */
   #leaf = 0;
   #at = 0;
@@ -64,6 +66,8 @@ export class SortedTexts {
         ? this.#sharedBefore
         : text.length;
     let [stored, end] = [entryOf(this.#sharedBefore, text.slice(this.#sharedBefore)), this.#at];
+    this.#addedLeaf = this.#leaf;
+    this.#addedEnd = this.#at + stored.length;
     if (end < leaf.end) {
       // The next text shares more with the new one.
       end = this.#restStart + this.#sharedAt - this.#shared;
@@ -80,6 +84,7 @@ export class SortedTexts {
     if (this.#leaves.length === 0 || !this.#seek(text)) return false;
     const leaf = this.#leaves[this.#leaf]!;
     const shared = this.#shared;
+    this.#addedLeaf = -1;
     let [stored, end] = ['', this.#restEnd];
     if (end < leaf.end) {
       this.#read(leaf.bytes, end);
@@ -128,8 +133,9 @@ export class SortedTexts {
     }
     this.#leaf = low;
     const { bytes, end } = leaves[low]!;
-    let matched = 0;
-    let at = 0;
+    const isAfterAdded = low === this.#addedLeaf && text > this.#added;
+    let matched = isAfterAdded ? sharedLength(this.#added, text) : 0;
+    let at = isAfterAdded ? this.#addedEnd : 0;
     let isFound = false;
     for (; at < end; at = this.#restEnd) {
       // Passes texts that equal the one before them up to and beyond the point at which that one was lower.
@@ -224,6 +230,7 @@ export class SortedTexts {
       this.#capacity += leaf.bytes.length;
       return leaf;
     });
+    this.#addedLeaf = -1;
     this.#heads.splice(number, count, ...parts.map(([fence]) => headOf(fence)));
     for (const { bytes } of this.#leaves.splice(number, count, ...leaves)) this.#capacity -= bytes.length;
   }

@@ -11,7 +11,7 @@ import {
   refusal,
 } from '../format.ts';
 import { jsonSpelling } from '../json-spelling.ts';
-import { compact } from '../json-text.ts';
+import { compact, oneInteger } from '../json-text.ts';
 import { decodedBytesMax, type RegistryFormat } from '../registry-format.ts';
 import { schemaIdIn } from '../schema-id.ts';
 import type { Spellings } from '../spelling.ts';
@@ -75,6 +75,7 @@ export class ConnectFormat implements Format {
       );
     }
     if (latin1.length > decodedBytesMax) return misfit(part, latin1, `It has more than ${decodedBytesMax} bytes.`);
+    if (part === 'key' && oneInteger.test(latin1)) return jsonMember(part, latin1);
     try {
       const { envelope, payload } = this.#envelopes.open(Buffer.from(latin1, 'latin1'));
       const json = this.#options.isDebezium

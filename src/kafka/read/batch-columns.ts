@@ -26,6 +26,10 @@ export class BatchColumns {
   readonly #valueStarts = new Float64Array(sliceRecordsMax);
   readonly #valueLengths = new Int32Array(sliceRecordsMax);
   #headers: Map<number, RecordHeaders> | undefined;
+  /** The headers that were read last, and where they are in the batch. */
+  #last: RecordHeaders | undefined;
+  #lastStart = 0;
+  #lastEnd = 0;
   #partition = 0;
   #bytes: Buffer = noBytes;
   /** Reads the longer numbers. */
@@ -47,6 +51,7 @@ export class BatchColumns {
   start(partition: number, bytes: Buffer, header: BatchHeader, position: number): void {
     this.#partition = partition;
     this.#bytes = bytes;
+    this.#last = undefined;
     this.#reader = new WireReader(bytes);
     this.#at = 0;
     this.#left = header.count;
@@ -63,6 +68,7 @@ export class BatchColumns {
   /** Releases the batch's memory. */
   end(): void {
     this.#bytes = noBytes;
+    this.#last = undefined;
     this.#reader = new WireReader(noBytes);
     this.#headers = undefined;
     this.#left = 0;
@@ -207,7 +213,7 @@ export class BatchColumns {
           headers = excessiveHeaders;
           reader.at = end;
         } else {
-          headers = headersAt(reader);
+          headers = this.#headersAt(reader);
           headerBytes += reader.at - at;
         }
         at = reader.at;
@@ -233,6 +239,25 @@ export class BatchColumns {
     this.#left = left;
     this.#at = at;
     return count;
+  }
+
+  /** Producers such as Debezium give all records the same headers, which then share one object. */
+  #headersAt(reader: WireReader): RecordHeaders | undefined {
+    const { at, end } = reader;
+    const bytes = this.#bytes;
+    const start = this.#lastStart;
+    if (this.#last !== undefined && end - at === this.#lastEnd - start) {
+      let same = 0;
+      while (at + same < end && bytes[at + same] === bytes[start + same]) same += 1;
+      if (at + same === end) {
+        reader.at = end;
+        return this.#last;
+      }
+    }
+    this.#last = headersAt(reader);
+    this.#lastStart = at;
+    this.#lastEnd = reader.at;
+    return this.#last;
   }
 }
 

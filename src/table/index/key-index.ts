@@ -50,6 +50,8 @@ export class KeyIndex implements KeyObserver {
   #exampleMs = Number.NEGATIVE_INFINITY;
   #respelled = 0;
   #hasSkipped = false;
+  /** See `buildEarly`. */
+  #isEarly = false;
   #ordersVersion = 0;
   #lessons = 0;
 
@@ -77,7 +79,20 @@ export class KeyIndex implements KeyObserver {
 
   /** Starts to keep the index, unless it is kept. */
   build(): void {
+    const wasEarly = this.#isEarly;
+    this.#isEarly = false;
     if (this.#next === undefined) this.#restart();
+    else if (wasEarly) this.#work();
+  }
+
+  /**
+   * Adds keys while the topic is read into an empty store, which is cheaper than finding them again. It gives up as soon as it would
+   * have to wait or start again. The index counts as built only after `build`.
+   */
+  buildEarly(): void {
+    const { store, values } = this.#options;
+    if (store.size.values + store.size.tombstones > 0) return;
+    [this.#isEarly, this.#next, this.#ordersVersion] = [true, 2 ** 32, values.orders.version];
   }
 
   stop(): void {
@@ -87,7 +102,7 @@ export class KeyIndex implements KeyObserver {
 
   added(key: Buffer, hash: number, timestampMs: number): void {
     if (this.#next === undefined || this.#add(key, hash, timestampMs)) return;
-    if (this.#waiting.push(hash) > waitingMax) this.#restart();
+    if (this.#isEarly || this.#waiting.push(hash) > waitingMax) this.#restart();
     else this.#work();
   }
 
@@ -222,6 +237,10 @@ export class KeyIndex implements KeyObserver {
 
   #restart(): void {
     this.#forget();
+    if (this.#isEarly) {
+      this.stop();
+      return;
+    }
     [this.#next, this.#waiting] = [0, []];
     this.#ordersVersion = this.#options.values.orders.version;
     this.#work();

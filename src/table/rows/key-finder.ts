@@ -1,6 +1,7 @@
 import { attempt } from '../../formats/codec.ts';
 import type { TableFormat } from '../../formats/format.ts';
 import type { KeyValues } from '../../formats/key-values.ts';
+import { integerText } from '../../formats/sort-text.ts';
 import { type Clock, withDeadline } from '../../runtime/clock.ts';
 import { BitacoraError } from '../../runtime/errors.ts';
 import type { Store } from '../../store/store.ts';
@@ -61,11 +62,15 @@ export class KeyFinder implements Lookup {
   /** undefined: this node keeps the whole table. */
   gather: Gather | undefined;
   readonly #options: KeyFinderOptions;
+  /** See `#shortMeaning`. */
+  #short: { readonly lessons: number; readonly version: number; readonly ending: string | undefined } | undefined;
 
   constructor(options: KeyFinderOptions) {
     this.#options = options;
     this.values = options.values;
-    this.index = new KeyIndex({ ...options, skipsBytes: options.format.names.key === 'auto' });
+    const { key } = options.format.names;
+    this.index = new KeyIndex({ ...options, skipsBytes: key === 'auto' });
+    if (key === 'connect') this.index.buildEarly();
   }
 
   /** Whether the format is `auto`, and no key seems to name a schema. */
@@ -114,6 +119,9 @@ export class KeyFinder implements Lookup {
   recall(text: Buffer, lookup: Lookup = this): Row | undefined {
     const isHere = this.gather === undefined && this.index.isBuilt && !this.values.areUnique;
     if (lookup === this && !isHere) return undefined;
+    const likely = this.#shortMeaning(text);
+    const found = likely === undefined ? undefined : liveAmong([likely], lookup);
+    if (found !== undefined) return found;
     const { exact, short } = this.values.meanings(text);
     const raw = this.#options.format.names.key === 'auto' ? lookup.exactly(text) : undefined;
     return liveAmong(exact, lookup) ?? (raw?.copy.isLive ? { key: text, spellings: none } : liveAmong(short, lookup));
@@ -194,6 +202,24 @@ export class KeyFinder implements Lookup {
   async valueOf(key: Buffer, learns = false): Promise<string | undefined> {
     await this.values.prepare(key);
     return this.values.valueOf(key, learns) ?? undefined;
+  }
+
+  /**
+   * The first meaning of a text such as `42`, if Connect's keys are records of one integer. It differs from that of `1` only in the
+   * number, which saves trying the schemas.
+   */
+  #shortMeaning(text: Buffer): string | undefined {
+    if (text.length > 9 || this.#options.format.names.key !== 'connect') return undefined;
+    const { lessons, orders } = this.values;
+    if (this.#short?.lessons !== lessons || this.#short.version !== orders.version) {
+      const { exact, short } = this.values.meanings(Buffer.from('1'));
+      const one = integerText('1');
+      const ending = exact.length === 0 && short[0]?.startsWith(one) ? short[0].slice(one.length) : undefined;
+      this.#short = { lessons, version: orders.version, ending };
+    }
+    const { ending } = this.#short;
+    const digits = text.toString('latin1');
+    return ending !== undefined && /^[1-9]\d*$/.test(digits) ? integerText(digits) + ending : undefined;
   }
 
   async #rowOf(text: Buffer, purpose: Purpose, lookup: Lookup): Promise<Row> {
