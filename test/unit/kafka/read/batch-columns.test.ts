@@ -108,6 +108,20 @@ describe('the columns of a batch', () => {
     );
   });
 
+  it('give records the same object for their headers only if these are the same', () => {
+    const values = ['a', 'a', 'b', 'b', 'bb', 'a'];
+    const records = values.map((h) => ({
+      key: null,
+      value: null,
+      timestampMs: 1,
+      headers: [['h', Buffer.from(h)] as const],
+    }));
+    const batch = writeBatch({ records });
+    const headers = [...slicesOf(bytesOf(batch), readHeader(batch))[0]!.headers!.values()];
+    expect(headers.map((each) => String(each.get('h')))).to.deep.equal(values);
+    expect(new Set(headers).size).to.equal(4);
+  });
+
   it('believe what the walk believes, and refuse what it refuses, whatever the bytes', () => {
     const random = new Random(7);
     let refused = 0;

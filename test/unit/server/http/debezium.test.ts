@@ -62,6 +62,14 @@ describe('the topics of Kafka Connect and Debezium', () => {
     expect(await listed('')).to.have.members(await listed());
   });
 
+  it('takes a number for a short form only while no key is exactly that number', async () => {
+    await start([['{"id":40}', '"record"']], 'connect', 'json');
+    expect([await get('40'), await get('4'), await get('040')]).to.deep.equal(['record', 404, 404]);
+    node.log.appendForeign(0, Buffer.from('40'), Buffer.from('"number"'), 2);
+    await until(() => node.table.store.size.values === 2);
+    expect([await get('40'), await get('{"id":40}')]).to.deep.equal(['number', 'record']);
+  });
+
   it('orders a composite key field by field', async () => {
     await start(recorded('dflt.public.stock'), 'connect', 'debezium');
     expect(await listed('from=north')).to.deep.equal([1, 2, 10].map((item) => `{"shop":"north","item":${item}}`));
