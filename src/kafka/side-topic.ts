@@ -10,3 +10,10 @@ export const sideSettings: TopicSettings = {
 
 /** Begins the keys of all records in it that are not heartbeats. */
 export const sideKeyPrefix = 'bitacora/';
+
+/** `bitacora load --topic` writes a record with this key before its first row, and another after its last. */
+export const loadKey = `${sideKeyPrefix}load`;
+
+export function loadRecord(state: 'started' | 'finished'): { readonly key: Buffer; readonly value: Buffer } {
+  return { key: Buffer.from(loadKey), value: Buffer.from(JSON.stringify({ version: 1, state })) };
+}

@@ -11,6 +11,7 @@ import type { ValuesOf } from '../runtime/options/read-options.ts';
 import { Shard } from '../table/shard/shard.ts';
 import { options } from './options.ts';
 import { registryConnection } from './registry-options.ts';
+import type { TableList, TableSettings, TableSource } from './table-settings.ts';
 
 /** Added to API_PORT if AVRO_PORT is not set. */
 const avroPortDistance = 100;
@@ -26,6 +27,9 @@ export type Config = Omit<
 > & {
   /** One table each. */
   readonly topics: Values['kafkaTopic'];
+  readonly tables: TableList;
+  /** Absent: the tables never change. */
+  readonly tableSource?: TableSource | undefined;
   readonly kafka: KafkaConnection;
   /** undefined: no schema registry. */
   readonly schemaRegistry: RegistryConnection | undefined;
@@ -118,6 +122,7 @@ export function nodeConfig(values: Values): Config {
   return {
     ...values,
     topics,
+    tables: [tableOf(values, topics[0]), ...topics.slice(1).map((topic) => tableOf(values, topic))],
     kafka,
     schemaRegistry: registryConnection(values),
     // A node needs none of these for the embedded broker of its machine, so whoever sets one means another.
@@ -129,6 +134,22 @@ export function nodeConfig(values: Values): Config {
     avroSocket,
     nodename,
     nodeId,
+  };
+}
+
+function tableOf(values: Values, topic: string): TableSettings {
+  const { readOnly, createTopic, allowRetention, kafkaPartitions, partitioner, orderedIndex } = values;
+  const formats = { keyFormat: formatOf(values.keyFormat, topic), valueFormat: formatOf(values.valueFormat, topic) };
+  return {
+    name: topic,
+    topic,
+    ...formats,
+    readOnly,
+    createTopic,
+    allowRetention,
+    kafkaPartitions,
+    partitioner,
+    orderedIndex,
   };
 }
 

@@ -4,14 +4,9 @@ import { embeddedBroker } from '../broker/config.ts';
 import { HostedBroker } from '../broker/hosted-broker.ts';
 import { LocalBroker } from '../broker/local-broker.ts';
 import { Cluster } from '../cluster/cluster.ts';
-import { LogMembership } from '../cluster/membership/log-topic/log-membership.ts';
-import type { Membership } from '../cluster/membership/membership.ts';
-import { StaticMembership } from '../cluster/membership/static-membership.ts';
-import { ZookeeperMembership } from '../cluster/membership/zookeeper/zookeeper-membership.ts';
 import { tableFormat } from '../formats/formats.ts';
 import { SchemaRegistry } from '../formats/registry.ts';
 import { KafkaClient } from '../kafka/client.ts';
-import { membersSuffix } from '../runtime/access.ts';
 import { pause, systemClock } from '../runtime/clock.ts';
 import { FatalError } from '../runtime/errors.ts';
 import { type Service, Services, type StopLimits, together } from '../runtime/lifecycle.ts';
@@ -33,6 +28,7 @@ import { Access } from './access/access.ts';
 import { AvroServer } from './avro/avro-server.ts';
 import { type Config, formatOf, sharedSettings } from './config.ts';
 import { HttpServer } from './http/http-server.ts';
+import { membershipOf } from './membership.ts';
 import { defaultTopic } from './options.ts';
 import { redisOperations } from './redis/operations.ts';
 import { RedisServer } from './redis/redis-server.ts';
@@ -40,7 +36,6 @@ import { Tables } from './tables.ts';
 import { ReaderThreads } from './threads/reader-threads.ts';
 import { ServerTls } from './tls.ts';
 
-const zookeeperSessionTimeoutMs = 10_000;
 const topicLooks = 10;
 const topicLookEveryMs = 300;
 /** A node that cannot go on has this long to leave Kafka and its peers in good order. */
@@ -263,34 +258,6 @@ function kafkaClient(config: Config, broker: LocalBroker | undefined, logger: Lo
 function schemaRegistry({ schemaRegistry: connection, dataDir }: Config, logger: Logger): SchemaRegistry | undefined {
   const folder = join(dataDir, 'schemas');
   return connection && new SchemaRegistry(connection, { folder, clock: systemClock, logger });
-}
-
-/** How this node finds the others. */
-function membershipOf(
-  config: Config,
-  kafka: KafkaClient,
-  logger: Logger,
-  onFatal: (error: FatalError) => void,
-): Membership {
-  const clock = systemClock;
-  const { peers, clusterSecret: secret } = config;
-  if (peers?.length === 0) {
-    logger.info('CLUSTER_SECRET is not set, so this node looks for no others: set it on all nodes of a cluster');
-  }
-  if (peers !== undefined) return new StaticMembership(peers);
-  if (config.zookeeperHost !== undefined) {
-    const connect = config.zookeeperHost;
-    const sessionTimeoutMs = zookeeperSessionTimeoutMs;
-    return new ZookeeperMembership({ connect, sessionTimeoutMs, secret, clock, logger, onFatal });
-  }
-  const topic = `${config.topics[0]}${membersSuffix}`;
-  return new LogMembership({
-    log: kafka.topic(topic, { readsFromLeaders: true }),
-    secret,
-    clock,
-    logger: logger.child({ topic }),
-    onFatal,
-  });
 }
 
 /** Runs a node until a signal ends the process, or the node cannot go on. */

@@ -9,7 +9,19 @@ export type Need = Right | 'login' | 'nothing';
 export interface ClientTable
   extends Pick<
     Table,
-    | ('topic' | 'format' | 'shard' | 'areHomesKept' | 'staleMs' | 'read' | 'peek' | 'hold' | 'readMany' | 'watch')
+    | (
+        | 'name'
+        | 'topic'
+        | 'format'
+        | 'shard'
+        | 'areHomesKept'
+        | 'staleMs'
+        | 'read'
+        | 'peek'
+        | 'hold'
+        | 'readMany'
+        | 'watch'
+      )
     | ('view' | 'listen' | 'put' | 'delete' | 'expireAt' | 'writeTogether' | 'execute' | 'writeAsOwner')
     | ('rehome' | 'headersOf' | 'keys' | 'likenessOf')
   > {
@@ -34,7 +46,7 @@ export class Tables implements ClientTables {
   constructor(tables: readonly [Table, ...Table[]]) {
     this.first = tables[0];
     this.all = tables;
-    this.#byName = new Map(tables.map((table) => [table.topic, table]));
+    this.#byName = new Map(tables.map((table) => [table.name, table]));
   }
 
   /** Throws `table_unknown`. */

@@ -23,6 +23,8 @@ import { Table, type TableLimits } from './table.ts';
 import type { Operation } from './write/operation.ts';
 
 export interface OpenTableOptions extends TableLimits {
+  /** What clients call the table. By default, the name of the topic. */
+  readonly name?: string;
   readonly topic: string;
   /** By default, keys and values are text or bytes. */
   readonly format?: TableFormat;

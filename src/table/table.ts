@@ -66,6 +66,8 @@ export interface TableLimits {
 }
 
 export interface TableParts extends TableLimits, WritesOptions {
+  /** By default, that of the topic. */
+  readonly name?: string;
   /** How its keys and values are written, for front ends that show them. Here they are bytes. */
   readonly format?: TableFormat;
   readonly missLookup: MissLookupPolicy;
@@ -89,6 +91,7 @@ const [sampledValues, sampledBytesMax] = [16, 64 * 1024];
  * `Log.append` does, or with `topic_unusable`.
  */
 export class Table implements Service {
+  /** What clients call it. */
   readonly name: string;
   readonly topic: string;
   readonly format: TableFormat;
@@ -107,7 +110,7 @@ export class Table implements Service {
     const { log, store, replica, peers, missLookup: policy, clock, metrics } = parts;
     this.topic = parts.topic;
     this.format = parts.format ?? plain;
-    this.name = `table "${parts.topic}"`;
+    this.name = parts.name ?? parts.topic;
     this.valueBytesMax = parts.valueBytesMax;
     this.store = store;
     this.#parts = parts;

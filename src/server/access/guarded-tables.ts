@@ -66,6 +66,10 @@ class GuardedTable implements ClientTable {
     this.#entry = client.entry;
   }
 
+  get name() {
+    return this.#table.name;
+  }
+
   get topic() {
     return this.#table.topic;
   }
@@ -223,14 +227,14 @@ class GuardedTable implements ClientTable {
   }
 
   #refusalOf(right: Right, keys: Buffer | undefined): BitacoraError | undefined {
-    const { topic } = this.#table;
-    const prefixes = prefixesOf(this.#entry, right, topic);
-    if (keys === undefined ? prefixes.length > 0 : allows(this.#entry, right, topic, keys)) return undefined;
-    if (!this.#hasRefused) this.#client.audit(right, topic);
+    const { name } = this.#table;
+    const prefixes = prefixesOf(this.#entry, right, name);
+    if (keys === undefined ? prefixes.length > 0 : allows(this.#entry, right, name, keys)) return undefined;
+    if (!this.#hasRefused) this.#client.audit(right, name);
     this.#hasRefused = true;
     const shown = prefixes.map((prefix) => JSON.stringify(Buffer.from(prefix, 'latin1').toString())).join(' or ');
     const what = shown === '' ? 'nothing' : `only keys that begin with ${shown}`;
-    const detail = `In table "${topic}", "${this.#entry.name}" may ${right} ${what}.`;
+    const detail = `In table "${name}", "${this.#entry.name}" may ${right} ${what}.`;
     return new BitacoraError('access_denied', detail);
   }
 }

@@ -285,7 +285,7 @@ export class HttpServer implements Service {
     const { format } = table;
     const key = table.keys === undefined ? format.key.bytesOf(text, 'text') : table.keys.recall(text)?.key;
     if (!Buffer.isBuffer(key) || table.staleMs !== undefined) return undefined;
-    const isAllowed = access === undefined || access.mayRead(credentials, table.topic, key);
+    const isAllowed = access === undefined || access.mayRead(credentials, table.name, key);
     return isAllowed ? { key, reading: table.recall(key), format } : undefined;
   }
 
@@ -352,7 +352,7 @@ export class HttpServer implements Service {
     const values = operation.query.read(url, path.length);
     const api = this.#api;
     const table = tables.named(values.table as string | undefined, operation.needs);
-    if (isTracing()) describeRequest({ 'db.collection.name': table.topic });
+    if (isTracing()) describeRequest({ 'db.collection.name': table.name });
     const isPage = typeof operation.returns !== 'string';
     if (operation.body === undefined && (isPage || !mayHaveBody(request))) {
       return operation.handle({ api, table, values, body: undefined, request, response });
