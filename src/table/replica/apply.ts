@@ -60,6 +60,8 @@ export function applyRecords(context: ApplyContext, slices: RecordSlices, nowMs:
   const isWatched = homes.watches(partitions);
   const isFirstWatched = firstRecords.watches(partition);
   const hashes = new Int32Array(Math.min(groupRecords, count));
+  let lastHeaders: RecordHeaders | undefined;
+  let asOfMs: number | undefined;
   for (let i = 0; i < count; i += 1) {
     if (isKept && i % groupRecords === 0) touchGroup(store, slices, i, hashes);
     const keyLength = keyLengths[i]!;
@@ -96,10 +98,15 @@ export function applyRecords(context: ApplyContext, slices: RecordSlices, nowMs:
     record.keyStart = keyStart;
     record.keyEnd = keyEnd;
     record.offset = offsets[i]!;
-    record.timestampMs = (headers && readTime(headers, 'asOf')) ?? timestampsMs[i]!;
-    record.expiresAtMs = headers && readTime(headers, 'expiresAt');
-    record.contentType = headers && contentTypeOf(headers);
-    record.hasHeaders = headers !== undefined && hasForeignHeaders(headers);
+    // Records with the same headers share one object.
+    if (headers !== lastHeaders) {
+      lastHeaders = headers;
+      asOfMs = headers && readTime(headers, 'asOf');
+      record.expiresAtMs = headers && readTime(headers, 'expiresAt');
+      record.contentType = headers && contentTypeOf(headers);
+      record.hasHeaders = headers !== undefined && hasForeignHeaders(headers);
+    }
+    record.timestampMs = asOfMs ?? timestampsMs[i]!;
     record.valueStart = valueStarts[i]!;
     record.valueEnd = record.valueStart + valueLengths[i]!;
     const isDeletion =
