@@ -3,12 +3,13 @@ import type { KafkaConnection } from '../kafka/options.ts';
 import { kafkaConnection } from '../kafka/settings/kafka-connection.ts';
 import { kafkaOptions } from '../kafka/settings/kafka-options.ts';
 import { withRenewal } from '../kafka/settings/renewal.ts';
-import { type Options, readOptions, type ValuesOf } from '../runtime/options/read-options.ts';
+import { type Options, readOptions, takesValue, type ValuesOf } from '../runtime/options/read-options.ts';
+import { type ConfigFile, fileOptions } from '../server/config-file.ts';
 import { options } from '../server/options.ts';
 import type { Output } from './output.ts';
 
 export interface CliContext {
-  /** For a command, a flag that has a variable replaces that variable here. */
+  /** For a command, flags and the options of CONFIG_FILE stand here as variables. */
   readonly environment: NodeJS.ProcessEnv;
   readonly stdin: Readable;
   readonly output: Output;
@@ -21,6 +22,9 @@ export interface CliContext {
 export interface CommandInput<O> {
   readonly flags: ValuesOf<O>;
   readonly positionals: readonly string[];
+  readonly file?: ConfigFile | undefined;
+  /** Where the value of each flag comes from. Defaults are absent. */
+  readonly sources?: ReadonlyMap<string, string>;
 }
 
 export interface Command<O = Options, Input = CommandInput<O>> {
@@ -40,9 +44,21 @@ export interface Command<O = Options, Input = CommandInput<O>> {
   run(input: Input, context: CliContext): Promise<void>;
 }
 
-/** Infers the types of a command's flags for its `run`, and hides them from the table of commands. */
+const toolConfigFile = {
+  ...options.configFile,
+  help: 'YAML or JSON file with options, as a node takes it. Flags and variables win over it.',
+};
+
+const fileVariables = new Set([...fileOptions.values()].map(({ env }) => env));
+
+/**
+ * Infers the types of a command's flags for its `run`, and hides them from the table of commands. A command takes CONFIG_FILE if that can
+ * set one of its options.
+ */
 export function command<const O extends Options>(definition: Command<O>): Command {
-  return definition as unknown as Command;
+  const takesFile = Object.values(definition.flags).some((flag) => takesValue(flag) && fileVariables.has(flag.env));
+  const flags = takesFile ? { configFile: toolConfigFile, ...definition.flags } : definition.flags;
+  return { ...definition, flags } as unknown as Command;
 }
 
 /** A command that connects to Kafka, and takes the options for that. */

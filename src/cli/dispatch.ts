@@ -1,7 +1,8 @@
 import { FatalError } from '../runtime/errors.ts';
-import { readOptions, suggestion, UsageError } from '../runtime/options/read-options.ts';
+import { suggestion, UsageError } from '../runtime/options/read-options.ts';
 import { printable } from '../runtime/terminal-text.ts';
 import { packageVersion } from '../runtime/version.ts';
+import { readWithFile } from '../server/config-file.ts';
 import type { CliContext, Command } from './command.ts';
 import { commandHelp, overview } from './help.ts';
 
@@ -57,12 +58,13 @@ function unknownCommand(commands: readonly Command[], group: readonly string[], 
 }
 
 async function run(command: Command, argv: readonly string[], context: CliContext): Promise<void> {
-  const { values: flags, positionals, warnings, variables } = readOptions(command.flags, argv, context.environment);
+  const read = readWithFile(command.flags, argv, context.environment);
+  const { values: flags, positionals, warnings, variables, file, sources } = read;
   for (const warning of warnings) context.note(`bitacora: warning: ${warning}`);
   const { takes = '' } = command;
   const name = command.path.join(' ');
   if (/^[^[]/.test(takes) && positionals.length === 0) throw new UsageError(`"${name}" needs ${takes}`);
   const surplus = takes.endsWith('...') ? undefined : positionals[takes.split(' ').filter(Boolean).length];
   if (surplus !== undefined) throw new UsageError(`"${name}" does not take ${JSON.stringify(surplus)}`);
-  await command.run({ flags, positionals }, { ...context, environment: variables });
+  await command.run({ flags, positionals, file, sources }, { ...context, environment: variables });
 }

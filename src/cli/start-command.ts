@@ -13,8 +13,8 @@ export const startCommand = command({
   flags: options,
   isServer: true,
   notes: ['Without any options, the node uses the Kafka on localhost:9092, or starts its own broker there.'],
-  async run({ flags }, { environment }) {
-    const config = nodeConfig(flags);
+  async run({ flags, file }, { environment }) {
+    const config = nodeConfig(flags, file);
     const logger = createLogger(config.logLevel, { terminal: process.stdout.isTTY });
     const kafka = withRenewal(config.kafka, environment, logger, systemClock);
     const schemaRegistry = config.schemaRegistry && renewedRegistry(environment, logger);

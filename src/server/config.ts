@@ -1,5 +1,4 @@
 import { hostname } from 'node:os';
-import type { FormatName } from '../formats/formats.ts';
 import type { RegistryConnection } from '../formats/registry.ts';
 import type { KafkaConnection } from '../kafka/options.ts';
 import { kafkaConnection } from '../kafka/settings/kafka-connection.ts';
@@ -9,9 +8,14 @@ import { FatalError } from '../runtime/errors.ts';
 import { canonicalHostPort, isLoopback } from '../runtime/host-port.ts';
 import type { ValuesOf } from '../runtime/options/read-options.ts';
 import { Shard } from '../table/shard/shard.ts';
-import { options } from './options.ts';
+import type { ConfigFile } from './config-file.ts';
+import { ConfigWatch } from './config-watch.ts';
+import type { options } from './options.ts';
 import { registryConnection } from './registry-options.ts';
+import { tableList } from './table-list.ts';
 import type { TableList, TableSettings, TableSource } from './table-settings.ts';
+
+export { formatOf } from './table-settings.ts';
 
 /** Added to API_PORT if AVRO_PORT is not set. */
 const avroPortDistance = 100;
@@ -25,9 +29,12 @@ export type Config = Omit<
   Values,
   keyof typeof kafkaOptions | 'avroPort' | 'nodename' | 'kafkaTopic' | 'peers' | 'shard' | 'replicas'
 > & {
-  /** One table each. */
+  /** The topics of `tables`. */
   readonly topics: Values['kafkaTopic'];
+  /** The tables at the start. */
   readonly tables: TableList;
+  /** Whether they come from `tables` in CONFIG_FILE, and not from KAFKA_TOPIC. */
+  readonly hasTablesFromFile: boolean;
   /** Absent: the tables never change. */
   readonly tableSource?: TableSource | undefined;
   readonly kafka: KafkaConnection;
@@ -52,8 +59,8 @@ export type Config = Omit<
 };
 
 /** Checks options that depend on each other and derives the rest. Throws a `FatalError` of one line. */
-export function nodeConfig(values: Values): Config {
-  const { apiHost, apiPort, kafkaTopic: topics, peers, zookeeperHost, avroPort = apiPort + avroPortDistance } = values;
+export function nodeConfig(values: Values, file?: ConfigFile): Config {
+  const { apiHost, apiPort, peers, zookeeperHost, avroPort = apiPort + avroPortDistance } = values;
   if (!values.allowAnonymous && values.accessFile === undefined && !isLoopback(apiHost)) {
     throw new FatalError(
       `API_HOST is "${apiHost}", so other machines can reach this node: ` +
@@ -94,14 +101,11 @@ export function nodeConfig(values: Values): Config {
       `READ_THREADS=${values.readThreads} needs Linux and Node.js 22.12 or newer, and this is ${process.version} on ${process.platform}: set READ_THREADS=1, or 0`,
     );
   }
-  const taken = topics.find((topic) => topic.endsWith(membersSuffix));
-  if (peers === undefined && zookeeperHost === undefined && taken !== undefined) {
-    const other = taken.slice(0, -membersSuffix.length);
-    throw new FatalError(
-      `KAFKA_TOPIC has "${taken}", but nodes that serve topic "${other}" use that name to find each other: ` +
-        'choose another topic, or set PEERS or ZOOKEEPER_HOST',
-    );
-  }
+  const checked = (tables: TableList): TableList => {
+    if (peers === undefined && zookeeperHost === undefined) checkTopicNames(tables, file);
+    return tables;
+  };
+  const tables = checked(tableList(values, file));
   if (avroPort > 65_535) {
     throw new FatalError(
       `API_PORT is ${apiPort}, so AVRO_PORT would be ${avroPort}, which does not exist: set AVRO_PORT`,
@@ -118,11 +122,12 @@ export function nodeConfig(values: Values): Config {
     throw new FatalError(`other nodes cannot connect to a host named ${JSON.stringify(nodename)}: set NODENAME`);
   }
   const kafka = kafkaConnection(values, values.brokerPort, `bitacora-${nodeId}`);
-  checkFormats(values, topics);
   return {
     ...values,
-    topics,
-    tables: [tableOf(values, topics[0]), ...topics.slice(1).map((topic) => tableOf(values, topic))],
+    topics: topicsOf(tables),
+    tables,
+    hasTablesFromFile: file?.tables !== undefined,
+    tableSource: file && new ConfigWatch(file, (listed) => checked(tableList(values, file, listed))),
     kafka,
     schemaRegistry: registryConnection(values),
     // A node needs none of these for the embedded broker of its machine, so whoever sets one means another.
@@ -137,20 +142,18 @@ export function nodeConfig(values: Values): Config {
   };
 }
 
-function tableOf(values: Values, topic: string): TableSettings {
-  const { readOnly, createTopic, allowRetention, kafkaPartitions, partitioner, orderedIndex } = values;
-  const formats = { keyFormat: formatOf(values.keyFormat, topic), valueFormat: formatOf(values.valueFormat, topic) };
-  return {
-    name: topic,
-    topic,
-    ...formats,
-    readOnly,
-    createTopic,
-    allowRetention,
-    kafkaPartitions,
-    partitioner,
-    orderedIndex,
-  };
+export function topicsOf([first, ...others]: TableList): Config['topics'] {
+  return [first.topic, ...others.map(({ topic }) => topic)];
+}
+
+function checkTopicNames(tables: TableList, file: ConfigFile | undefined): void {
+  const taken = topicsOf(tables).find((topic) => topic.endsWith(membersSuffix));
+  if (taken === undefined) return;
+  const other = taken.slice(0, -membersSuffix.length);
+  throw new FatalError(
+    `${file?.tables === undefined ? 'KAFKA_TOPIC' : file.path} has "${taken}", but nodes that serve topic "${other}" use that name to find each other: ` +
+      'choose another topic, or set PEERS or ZOOKEEPER_HOST',
+  );
 }
 
 function shardOf({ shard, replicas }: Values): Shard | undefined {
@@ -167,39 +170,22 @@ function shardOf({ shard, replicas }: Values): Shard | undefined {
   return new Shard(index, total, replicas ?? Math.min(2, total));
 }
 
-/** The format of a topic's keys or values. */
-export function formatOf(formats: ReadonlyMap<string, FormatName>, topic: string): FormatName {
-  return formats.get(topic) ?? formats.get('') ?? 'auto';
-}
-
-/** Options that all nodes of a cluster need alike, by the names of their variables. */
-export function sharedSettings(config: Config): Record<string, string> {
-  const { topics, partitioner, valueBytesMax, orderedIndex, shard } = config;
-  const formats = (of: ReadonlyMap<string, FormatName>) => topics.map((topic) => `${topic}:${formatOf(of, topic)}`);
+/** Options that all nodes of a cluster need alike, by the names of their variables. `tables` are those that the node has now. */
+export function sharedSettings(config: Config, tables: TableList = config.tables): Record<string, string> {
+  const { valueBytesMax, shard } = config;
+  const each = (setting: keyof TableSettings): string =>
+    tables.map((table) => `${table.name}:${table[setting]}`).join();
+  // Nodes of older versions report one value for all tables.
+  const common = (setting: keyof TableSettings): string =>
+    tables.every((table) => table[setting] === tables[0][setting]) ? String(tables[0][setting]) : each(setting);
   return {
-    KAFKA_TOPIC: topics.join(),
-    PARTITIONER: partitioner,
+    KAFKA_TOPIC: topicsOf(tables).join(),
+    PARTITIONER: common('partitioner'),
     VALUE_BYTES_MAX: String(valueBytesMax),
-    KEY_FORMAT: formats(config.keyFormat).join(),
-    VALUE_FORMAT: formats(config.valueFormat).join(),
-    ORDERED_INDEX: orderedIndex,
-    ...(config.allowRetention && { ALLOW_RETENTION: 'true' }),
+    KEY_FORMAT: each('keyFormat'),
+    VALUE_FORMAT: each('valueFormat'),
+    ORDERED_INDEX: common('orderedIndex'),
+    ...(tables.some((table) => table.allowRetention) && { ALLOW_RETENTION: common('allowRetention') }),
     ...(shard !== undefined && { REPLICAS: String(shard.replicas) }),
   };
-}
-
-function checkFormats(values: Values, topics: readonly string[]): void {
-  for (const name of ['valueFormat', 'keyFormat'] as const) {
-    const { env } = options[name];
-    const formats = values[name];
-    const stranger = [...formats.keys()].find((topic) => topic !== '' && !topics.includes(topic));
-    if (stranger !== undefined) {
-      throw new FatalError(
-        `${env} has a format for "${stranger}", which KAFKA_TOPIC does not name: correct one of them`,
-      );
-    }
-    if ([...formats.values()].includes('registry') && values.schemaRegistryUrl === undefined) {
-      throw new FatalError(`${env} names the format "registry": set SCHEMA_REGISTRY_URL too`);
-    }
-  }
 }

@@ -15,6 +15,7 @@ import {
   originList,
   text,
   topicList,
+  topicName,
   zookeeperConnect,
 } from '../runtime/options/option-types.ts';
 import { byteSize, milliseconds } from '../runtime/options/quantities.ts';
@@ -29,13 +30,30 @@ const collectorUrl = text(/^.+$/s, 'URL', 'URL');
 
 /** Every option of a node. `--help` and docs/CONFIGURATION.md are generated from this table. */
 export const options = {
+  configFile: {
+    env: 'CONFIG_FILE',
+    type: filePath,
+    help: 'YAML or JSON file with options, and with settings for each table. Flags and variables win over it. A node follows changes of its tables without a restart. See docs/CONFIGURATION.md.',
+  },
   ...kafkaOptions,
   ...embeddedBrokerOptions,
   kafkaTopic: {
     env: 'KAFKA_TOPIC',
     type: topicList,
     default: defaultTopic,
-    help: 'Topic to serve, or several, each as a table of its own; requests that name no table go to the first. See CREATE_TOPIC for one that does not exist, and ALLOW_RETENTION for one from which Kafka deletes old records. Unless PEERS or ZOOKEEPER_HOST is set, nodes find each other through another topic: the name of the first with -members at its end.',
+    help: 'Topic to serve, or several, each as a table of its own; requests that name no table go to the first, or to DEFAULT_TABLE. See CREATE_TOPIC for one that does not exist, and ALLOW_RETENTION for one from which Kafka deletes old records. It cannot be combined with tables in CONFIG_FILE.',
+  },
+  defaultTable: {
+    env: 'DEFAULT_TABLE',
+    type: { ...topicName, label: 'name of a table' },
+    defaultNote: 'the first table',
+    help: 'Table for requests that name none.',
+  },
+  clusterName: {
+    env: 'CLUSTER_NAME',
+    type: topicName,
+    defaultNote: 'the first topic of KAFKA_TOPIC; with tables in CONFIG_FILE, see docs/CLUSTER.md',
+    help: 'Unless PEERS or ZOOKEEPER_HOST is set, nodes find each other through the topic CLUSTER_NAME-members.',
   },
   createTopic: {
     env: 'CREATE_TOPIC',
@@ -78,7 +96,7 @@ export const options = {
     env: 'REDIS_PORT',
     type: integer(1, 65535),
     defaultNote: 'off',
-    help: 'Port for clients of Redis, which use the first table. It listens on API_HOST, with the same tokens and the same TLS as the HTTP API. See docs/REDIS.md.',
+    help: 'Port for clients of Redis, which use the default table. It listens on API_HOST, with the same tokens and the same TLS as the HTTP API. See docs/REDIS.md.',
   },
   readThreads: {
     env: 'READ_THREADS',

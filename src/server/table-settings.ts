@@ -1,20 +1,65 @@
-import type { FormatName } from '../formats/formats.ts';
+import { type FormatName, formatNames, valueFormatNames } from '../formats/formats.ts';
 import type { Clock } from '../runtime/clock.ts';
 import type { Logger } from '../runtime/logger.ts';
+import { valueIn } from '../runtime/options/file-options.ts';
+import { type OptionType, oneOf, topicName } from '../runtime/options/option-types.ts';
 import type { ValuesOf } from '../runtime/options/read-options.ts';
-import type { options } from './options.ts';
+import type { YamlValue } from '../runtime/options/yaml-file.ts';
+import { options } from './options.ts';
 
-/** The options in which one table may differ from the others. */
-type OwnOption = 'readOnly' | 'createTopic' | 'allowRetention' | 'kafkaPartitions' | 'partitioner' | 'orderedIndex';
+type Values = ValuesOf<typeof options>;
+
+/** A setting in which one table may differ from the others. */
+export interface TableOption<T = unknown> {
+  readonly help: string;
+  /** Describes the value in the manual and in the JSON Schema. */
+  readonly type: OptionType<unknown>;
+  /** Throws a `FatalError`. */
+  read(entry: YamlValue): T;
+  /** The value for a table whose entry does not have the setting. */
+  fallback(values: Values, table: string): T;
+}
+
+/** What an entry of `tables` in CONFIG_FILE may have. The manual and the JSON Schema are generated from this table. */
+export const tableOptions = {
+  topic: single(topicName, (_, table) => table, 'Topic of the table. Default: the name of the table.'),
+  keyFormat: single<FormatName>(
+    oneOf(...formatNames),
+    (values, table) => formatOf(values.keyFormat, table),
+    'How keys are written.',
+  ),
+  valueFormat: single<FormatName>(
+    oneOf(...valueFormatNames),
+    (values, table) => formatOf(values.valueFormat, table),
+    'How values are written.',
+  ),
+  readOnly: likeNode('readOnly', 'Refuse all writes to the table. A table cannot lift READ_ONLY=true.'),
+  createTopic: likeNode('createTopic', 'Create the topic if it does not exist.'),
+  allowRetention: likeNode('allowRetention', 'Serve the topic although Kafka deletes old records from it.'),
+  kafkaPartitions: likeNode('kafkaPartitions', 'Number of partitions if this node creates the topic.'),
+  partitioner: likeNode('partitioner', 'How this node chooses the partition to write a key to.'),
+  orderedIndex: likeNode('orderedIndex', 'Keep keys in order, which scans need.'),
+} as const satisfies Record<string, TableOption>;
+
+function single<T>(type: OptionType<T>, fallback: TableOption<T>['fallback'], help: string): TableOption<T> {
+  return { type, help, fallback, read: (entry) => valueIn(entry, type) };
+}
+
+/** A setting whose default is the node's option of the same name. */
+function likeNode<Name extends keyof Values>(name: Name, help: string): TableOption<Values[Name]> {
+  return single(options[name].type as OptionType<Values[Name]>, (values) => values[name], help);
+}
+
+/** The format that KEY_FORMAT or VALUE_FORMAT has for a table. */
+export function formatOf(formats: ReadonlyMap<string, FormatName>, table: string): FormatName {
+  return formats.get(table) ?? formats.get('') ?? 'auto';
+}
 
 /** One table of a node. */
-export interface TableSettings extends Pick<ValuesOf<typeof options>, OwnOption> {
+export type TableSettings = {
   /** What clients and the access file call it. */
   readonly name: string;
-  readonly topic: string;
-  readonly keyFormat: FormatName;
-  readonly valueFormat: FormatName;
-}
+} & { readonly [Name in keyof typeof tableOptions]: ReturnType<(typeof tableOptions)[Name]['read']> };
 
 /** Names and topics are unique. The first serves requests that name no table. */
 export type TableList = readonly [TableSettings, ...TableSettings[]];

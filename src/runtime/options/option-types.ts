@@ -13,6 +13,8 @@ export interface OptionType<T> {
   /** Why a text that is not valid is ambiguous, and what to write instead. undefined: the label says enough. */
   explain?(text: string): string | undefined;
   readonly isPath?: true;
+  /** All values, if they are few. */
+  readonly choices?: readonly string[];
 }
 
 /** A setting of a command: a flag, and an environment variable if it has `env`. */
@@ -97,6 +99,7 @@ export function oneOf<const T extends string>(...choices: readonly T[]): OptionT
   return {
     label: choices.join(', ').replace(/, ([^,]*)$/, ' or $1'),
     placeholder: choices.join('|'),
+    choices,
     parse: (value) => choices.find((candidate) => candidate.toLowerCase() === value.toLowerCase()),
   };
 }
@@ -156,12 +159,18 @@ function listOf<T>(value: string, parse: (entry: string) => T | undefined): read
   return entries.includes(undefined) ? undefined : (entries as T[]);
 }
 
+export const topicName: OptionType<string> = text(
+  /^(?!\.{1,2}$)[A-Za-z0-9._-]{1,241}$/,
+  'name of a Kafka topic (1 to 241 of A-Z a-z 0-9 . _ -)',
+  'NAME',
+);
+
 /** Names of Kafka topics, each once. */
 export const topicList: OptionType<readonly [string, ...string[]]> = {
-  label: 'name of a Kafka topic (1 to 241 of A-Z a-z 0-9 . _ -), several separated by commas',
+  label: `${topicName.label}, several separated by commas`,
   placeholder: 'TOPIC,...',
   parse: (value) => {
-    const names = listOf(value, (name) => (/^(?!\.{1,2}$)[A-Za-z0-9._-]{1,241}$/.test(name) ? name : undefined));
+    const names = listOf(value, topicName.parse);
     return names?.length === new Set(names).size ? (names as readonly [string, ...string[]]) : undefined;
   },
 };

@@ -42,26 +42,54 @@ export interface ReadOptions<O> {
   readonly positionals: readonly string[];
   /** Name values that are used as they are, although they look like mistakes, and the settings of a file that are ignored. */
   readonly warnings: readonly string[];
-  /** The environment with the flags in place of their variables, from which the same options can be read again. */
+  /** The environment with the flags and the file's values as variables, from which the same options can be read again. */
   readonly variables: NodeJS.ProcessEnv;
+  /** Where each value comes from, by the name of its option. Defaults are absent. */
+  readonly sources: ReadonlyMap<string, string>;
+  /** The variables of the options that a flag or a variable sets. */
+  readonly given: ReadonlySet<string>;
+}
+
+/** What a configuration file has in place of a variable. */
+export interface FileVariable {
+  /** `bitacora.yaml, line 3: apiPort` */
+  readonly source: string;
+  readonly text: string;
+}
+
+/** Reads one of the options, before the others can be read. */
+export function readOption(
+  options: Options,
+  name: string,
+  argv: readonly string[],
+  environment: NodeJS.ProcessEnv,
+): unknown {
+  const option = options[name] as Option;
+  const text = readFlags(options, argv).flagTexts.get(name)?.at(-1);
+  const setting: Setting | undefined =
+    text === undefined ? inVariable(option, environment) : { source: flagOf(name, option), texts: [text] };
+  return setting && parseValue(option, setting, []);
 }
 
 /**
- * Reads options from flags and environment. A flag wins; an empty variable counts as unset. Throws one line that says what is wrong
- * and what was expected: a `UsageError` about a flag, a `FatalError` about a variable.
+ * Reads options from flags, environment and `file`, which win in that order. An empty variable counts as unset. Throws one line that says
+ * what is wrong and what was expected: a `UsageError` about a flag, a `FatalError` about a variable.
  */
 export function readOptions<const O extends Options>(
   options: O,
   argv: readonly string[],
   environment: NodeJS.ProcessEnv,
+  file: ReadonlyMap<string, FileVariable> = new Map(),
 ): ReadOptions<O> {
-  const { given, positionals } = readFlags(options, argv);
+  const { flagTexts, positionals } = readFlags(options, argv);
   const values: Record<string, unknown> = {};
   const warnings: string[] = [];
   const variables = { ...environment };
+  const sources = new Map<string, string>();
+  const given = new Set<string>();
   const unset: (readonly [string, Option])[] = [];
   for (const [name, option] of Object.entries(options)) {
-    const texts = given.get(name) ?? [];
+    const texts = flagTexts.get(name) ?? [];
     if (!takesValue(option)) {
       values[name] = texts.length > 0;
       continue;
@@ -74,24 +102,38 @@ export function readOptions<const O extends Options>(
     // Scripts append a flag to override a setting, so there the last one wins.
     if (flagged.length > 1 && !option.many && !option.env)
       throw new UsageError(`${flag} is given ${flagged.length} times`);
-    if (option.env && texts.length > 0) variables[option.env] = texts.at(-1);
+    if (option.env && texts.length > 0) {
+      variables[option.env] = texts.at(-1);
+      given.add(option.env);
+      sources.set(name, flag);
+    }
     if (option.many) values[name] = flagged;
     else if (flagged.length > 0) values[name] = flagged.at(-1);
     else {
-      const setting = inVariable(option, environment) ?? inSecretFile(option, environment, warnings);
-      if (setting !== undefined) values[name] = parseValue(option, setting, warnings);
-      else {
+      const { env = '', secret } = option;
+      const own = inVariable(option, environment) ?? inSecretFile(option, environment, warnings);
+      if (own !== undefined) for (const each of secret ? [env, `${env}_FILE`] : [env]) given.add(each);
+      const setting = own ?? inConfigFile(option, file, warnings);
+      if (setting !== undefined) {
+        values[name] = parseValue(option, setting, warnings);
+        sources.set(name, setting.source);
+      } else {
         values[name] = option.default === undefined ? undefined : option.type.parse(option.default);
         unset.push([name, option]);
       }
     }
   }
+  for (const [env, { text }] of file) {
+    if (!given.has(env) && isEmptyAsTyped(variables[env] ?? '')) variables[env] = text;
+  }
   for (const [name, option] of Object.entries(options)) {
     if (!takesValue(option) || option.readSettings === undefined || values[name] === undefined) continue;
-    const file = option.readSettings(values[name] as string);
-    Object.assign(values, inSettingsFile(`${option.env}`, file, options, unset, warnings));
+    const settings = option.readSettings(values[name] as string);
+    const found = inSettingsFile(`${option.env}`, settings, options, unset, warnings);
+    Object.assign(values, found);
+    for (const each of Object.keys(found)) sources.set(each, `${option.env}`);
   }
-  return { values: values as ValuesOf<O>, positionals, warnings, variables };
+  return { values: values as ValuesOf<O>, positionals, warnings, variables, sources, given };
 }
 
 /** The values that the file has for the options in `unset`. `source` is the variable that names the file. */
@@ -141,6 +183,17 @@ function inVariable({ env, type }: Option, environment: NodeJS.ProcessEnv): Sett
   return { source: env, texts: [text] };
 }
 
+function inConfigFile(
+  option: Option,
+  file: ReadonlyMap<string, FileVariable>,
+  warnings: string[],
+): Setting | undefined {
+  const direct = file.get(option.env ?? '');
+  if (direct !== undefined) return { source: direct.source, texts: [direct.text] };
+  const path = option.secret && file.get(`${option.env}_FILE`);
+  return path ? { ...secretIn(path.source, path.text, warnings), source: path.source } : undefined;
+}
+
 function inSecretFile(
   { secret, env }: Option,
   environment: NodeJS.ProcessEnv,
@@ -148,7 +201,10 @@ function inSecretFile(
 ): Setting | undefined {
   const source = `${env}_FILE`;
   const path = secret && environment[source];
-  if (!path || isEmptyAsTyped(path)) return undefined;
+  return !path || isEmptyAsTyped(path) ? undefined : secretIn(source, path, warnings);
+}
+
+function secretIn(source: string, path: string, warnings: string[]): Setting {
   const found = existingPath(path);
   const bytes = readOptionBytes(source, found);
   warnings.push(...warningsAbout(source, found, true));
@@ -168,7 +224,7 @@ function readFlags(options: Options, argv: readonly string[]) {
       { type: takesValue(options[name]!) ? 'string' : 'boolean', ...(short && { short }) },
     ] as const;
   });
-  const given = new Map<string, string[]>();
+  const flagTexts = new Map<string, string[]>();
   const { tokens, positionals } = parseArgs({
     args: [...argv],
     options: Object.fromEntries(known),
@@ -186,13 +242,17 @@ function readFlags(options: Options, argv: readonly string[]) {
     else if (!inlineValue && /^-(?!\d+$)./.test(value)) {
       throw new UsageError(`${flag} needs a value; write ${flag}=VALUE if it starts with a dash`);
     }
-    given.set(name, [...(given.get(name) ?? []), value ?? '']);
+    flagTexts.set(name, [...(flagTexts.get(name) ?? []), value ?? '']);
   }
-  return { given, positionals };
+  return { flagTexts, positionals };
 }
 
 /** The first reading that is valid counts, so tidying never changes a value that can be used as it is. */
-function parseValue({ type, env, secret, hidden }: Option, { source, texts }: Setting, warnings: string[]): unknown {
+export function parseValue(
+  { type, env, secret, hidden }: Option,
+  { source, texts }: Setting,
+  warnings: string[],
+): unknown {
   const tidy = tidied(texts.at(-1)!);
   for (const text of [...texts, tidy]) {
     const value = type.parse(text);

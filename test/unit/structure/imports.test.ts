@@ -59,7 +59,7 @@ const doors: Readonly<Record<string, readonly string[]>> = {
     'membership/',
   ],
   embed: ['embed.ts'],
-  server: ['node.ts', 'config.ts', 'options.ts', 'registry-renewal.ts'],
+  server: ['node.ts', 'config.ts', 'config-file.ts', 'options.ts', 'registry-renewal.ts'],
   cli: ['dispatch.ts', 'commands.ts', 'data-commands.ts', 'start-command.ts', 'broker-command.ts', 'output.ts'],
 };
 
@@ -84,6 +84,7 @@ const packages: Readonly<Record<string, readonly string[]>> = {
   '@opentelemetry/exporter-trace-otlp-proto': ['src/runtime/tracing.ts'],
   '@opentelemetry/resources': ['src/runtime/tracing.ts'],
   '@opentelemetry/sdk-trace-node': ['src/runtime/tracing.ts'],
+  yaml: ['src/runtime/options/yaml-file.ts'],
   snappy: ['src/kafka/protocol/'],
   'lz4-napi': ['src/kafka/protocol/'],
   zstddec: ['src/kafka/protocol/'],
@@ -252,6 +253,7 @@ describe('imports in src', () => {
       'protobufjs',
       'snappy',
       'lz4-napi',
+      'yaml',
     ]);
   });
 

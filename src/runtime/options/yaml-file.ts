@@ -1,0 +1,109 @@
+import { createRequire } from 'node:module';
+import type * as Yaml from 'yaml';
+import { FatalError } from '../errors.ts';
+
+const require = createRequire(import.meta.url);
+
+const fileCharactersMax = 1_048_576;
+
+const quoteIt = 'put the value in single quotes';
+
+/** These replace the library's messages where those quote the file, which may have secrets, or do not say what to do. */
+const faults: Partial<Record<Yaml.ErrorCode, string>> = {
+  BAD_DQ_ESCAPE: `a backslash in double quotes begins an escape: ${quoteIt}`,
+  BAD_SCALAR_START: `YAML reserves the first character of this value: ${quoteIt}`,
+  BLOCK_AS_IMPLICIT_KEY: `check the indentation here and in the next line; if a value has ": " in it, ${quoteIt}`,
+  MULTIPLE_DOCS: 'a second document begins here: remove the line with ---',
+  TAB_AS_INDENT: 'YAML does not allow tabs for indentation: use spaces',
+  TAG_RESOLVE_FAILED: `a value that begins with ! is a tag in YAML: ${quoteIt}`,
+  UNEXPECTED_TOKEN: 'this is not valid YAML or JSON: check the indentation, brackets and quotes',
+};
+
+interface Parsed {
+  readonly yaml: typeof Yaml;
+  readonly document: Yaml.Document;
+  placeOf(offset: number): string;
+}
+
+/** Parses YAML, of which JSON is a part. Throws a `FatalError` that names the line. */
+export function parseYaml(path: string, text: string): YamlValue {
+  if (text.length > fileCharactersMax) throw new FatalError(`${path} is larger than 1 MiB: is it the right file?`);
+  // Only those who have a file wait until it has been loaded.
+  const yaml = require('yaml') as typeof Yaml;
+  const lineCounter = new yaml.LineCounter();
+  // With the schema "failsafe", 007, on and 1e3 stay text.
+  const document = yaml.parseDocument(text, {
+    schema: 'failsafe',
+    lineCounter,
+    prettyErrors: false,
+    uniqueKeys: false,
+  });
+  const placeOf = (offset: number): string => `${path}, line ${lineCounter.linePos(offset).line}`;
+  const [fault] = [...document.errors, ...document.warnings];
+  if (fault !== undefined) throw new FatalError(`${placeOf(fault.pos[0])}: ${faults[fault.code] ?? fault.message}`);
+  return new YamlValue({ yaml, document, placeOf }, 'the file', document.contents, document.contents?.range[0] ?? 0);
+}
+
+/** A value in a file. Its methods throw a `FatalError` that names the line if the value is of another kind. */
+export class YamlValue {
+  readonly name: string;
+  /** `bitacora.yaml, line 3` */
+  readonly place: string;
+  readonly #parsed: Parsed;
+  readonly #node: unknown;
+
+  constructor(parsed: Parsed, name: string, node: unknown, offset: number) {
+    this.name = name;
+    this.place = parsed.placeOf(offset);
+    this.#parsed = parsed;
+    this.#node = parsed.yaml.isAlias(node) ? node.resolve(parsed.document) : node;
+    if (this.#node === undefined) throw this.fault(`a value that begins with * refers to an anchor: ${quoteIt}`);
+  }
+
+  get kind(): 'nothing' | 'text' | 'list' | 'map' {
+    const { yaml } = this.#parsed;
+    const node = this.#node;
+    if (!yaml.isScalar(node)) return yaml.isSeq(node) ? 'list' : yaml.isMap(node) ? 'map' : 'nothing';
+    return node.type === 'PLAIN' && /^(|~|null)$/.test(String(node.value ?? '')) ? 'nothing' : 'text';
+  }
+
+  fault(message: string): FatalError {
+    return new FatalError(`${this.place}: ${message}`);
+  }
+
+  /** The value as it was typed. */
+  text(): string {
+    this.#expect('text', 'a single value');
+    return String((this.#node as Yaml.Scalar).value);
+  }
+
+  items(): YamlValue[] {
+    this.#expect('list', 'a list');
+    const { items } = this.#node as Yaml.YAMLSeq<Yaml.ParsedNode>;
+    if (items.length === 0) throw this.fault(`${this.name} is an empty list: fill it, or remove it`);
+    return items.map((item) => new YamlValue(this.#parsed, this.name, item, item.range[0]));
+  }
+
+  /** In the order of the file. */
+  entries(): YamlValue[] {
+    this.#expect('map', 'entries of the form "name: value"');
+    const entries = new Map<string, YamlValue>();
+    for (const { key, value } of (this.#node as Yaml.YAMLMap<Yaml.ParsedNode | null>).items) {
+      if (!this.#parsed.yaml.isScalar(key)) throw this.fault(`${this.name} has an entry whose name is not text`);
+      const entry = new YamlValue(this.#parsed, String(key.value ?? ''), value, key.range[0]);
+      // The rest of such a name may be a secret.
+      const [, joined] = /^(\w*)[:=]/.exec(entry.name) ?? [];
+      if (joined !== undefined) throw entry.fault(`write a colon and a space after "${joined}"`);
+      if (entry.name === '<<') throw entry.fault('merging with << is not supported: write the settings out');
+      if (entries.has(entry.name)) throw entry.fault(`${JSON.stringify(entry.name)} is there twice: remove one`);
+      entries.set(entry.name, entry);
+    }
+    return [...entries.values()];
+  }
+
+  #expect(kind: YamlValue['kind'], expected: string): void {
+    if (this.kind === kind) return;
+    const found = { nothing: 'no value', text: 'a single value', list: 'a list', map: 'entries' }[this.kind];
+    throw this.fault(`${this.name} has ${found}: expected ${expected}`);
+  }
+}

@@ -1,0 +1,128 @@
+import { dirname } from 'node:path';
+import { brokerOptions } from '../broker/options.ts';
+import { membersSuffix } from '../runtime/access.ts';
+import { FatalError } from '../runtime/errors.ts';
+import { WatchedFiles } from '../runtime/file-watch.ts';
+import { byFileName, fileNameOf, nameSuggestion, variableOf } from '../runtime/options/file-options.ts';
+import { type Option, topicName } from '../runtime/options/option-types.ts';
+import {
+  type FileVariable,
+  type Options,
+  type ReadOptions,
+  readOption,
+  readOptions,
+} from '../runtime/options/read-options.ts';
+import { parseYaml, type YamlValue } from '../runtime/options/yaml-file.ts';
+import { options } from './options.ts';
+import { type TableSettings, tableOptions } from './table-settings.ts';
+
+const { configFile: _, ...nodeOptions } = options;
+
+/** What may stand at the top of the file, besides `tables`. */
+export const fileOptions = byFileName([...Object.values<Option>(nodeOptions), ...Object.values<Option>(brokerOptions)]);
+
+/** An entry of `tables`. */
+export interface FileTable {
+  readonly name: string;
+  readonly topic: string;
+  /** `bitacora.yaml, line 3` */
+  readonly place: string;
+  /** The settings that the entry has. */
+  readonly own: Partial<TableSettings>;
+  /** The place of each of them. */
+  readonly places: Partial<Record<keyof TableSettings, string>>;
+}
+
+export interface FileContent {
+  /** The options, by their variables. With `tables`, KAFKA_TOPIC has their topics. */
+  readonly variables: ReadonlyMap<string, FileVariable>;
+  /** In the order of the file. undefined: the file has no `tables`. */
+  readonly tables: readonly FileTable[] | undefined;
+}
+
+/** CONFIG_FILE as it was at the start. */
+export interface ConfigFile extends FileContent {
+  readonly path: string;
+  readonly watched: WatchedFiles;
+  /** The variables of the options that a flag or a variable sets, so that the file does not count for them. */
+  readonly overridden: ReadonlySet<string>;
+}
+
+/** Like `readOptions`, but reads CONFIG_FILE too if the options have it. */
+export function readWithFile<const O extends Options>(
+  flags: O,
+  argv: readonly string[],
+  environment: NodeJS.ProcessEnv,
+): ReadOptions<O> & { readonly file: ConfigFile | undefined } {
+  const path = 'configFile' in flags ? readOption(flags, 'configFile', argv, environment) : undefined;
+  if (typeof path !== 'string') return { ...readOptions(flags, argv, environment), file: undefined };
+  const watched = new WatchedFiles({ CONFIG_FILE: path });
+  const content = parseConfigFile(path, watched.texts[0]!);
+  const read = readOptions(flags, argv, environment, content.variables);
+  return { ...read, file: { ...content, path, watched, overridden: read.given } };
+}
+
+/** Throws a `FatalError` that names the line. */
+export function parseConfigFile(path: string, text: string): FileContent {
+  const variables = new Map<string, FileVariable>();
+  const entries = parseYaml(path, text).entries();
+  const named = (name: string): YamlValue | undefined => entries.find((entry) => entry.name === name);
+  for (const entry of entries) {
+    const { name } = entry;
+    if (name === 'tables' || name === '$schema') continue;
+    const option = fileOptions.get(name);
+    if (option === undefined) {
+      const hint = nameSuggestion(name, [...fileOptions.keys(), 'tables']) || '; see docs/CONFIGURATION.md';
+      throw entry.fault(`unknown option ${JSON.stringify(name)}${hint}`);
+    }
+    if (option.secret && named(`${name}File`)) throw entry.fault(`${name} and ${name}File are both set: remove one`);
+    variables.set(option.env!, variableOf(option, entry, dirname(path)));
+  }
+  const listed = named('tables');
+  if (listed === undefined) return { variables, tables: undefined };
+  const { env } = options.kafkaTopic;
+  const rival = named(fileNameOf(env));
+  if (rival !== undefined) throw rival.fault(`${rival.name} and tables both say what to serve: remove one`);
+  const tables = tablesIn(listed);
+  variables.set(env, { source: `${listed.place}: tables`, text: tables.map(({ topic }) => topic).join() });
+  return { variables, tables };
+}
+
+function tablesIn(listed: YamlValue): FileTable[] {
+  const tables = listed.kind === 'nothing' ? [] : listed.entries().map(tableIn);
+  if (tables.length === 0) throw listed.fault('tables is empty: name at least one table');
+  const byTopic = new Map(tables.toReversed().map((table) => [table.topic, table]));
+  for (const table of tables) {
+    const { name, topic } = table;
+    const fault = (message: string): FatalError =>
+      new FatalError(`${table.places.topic ?? table.place}: table "${name}" has topic "${topic}", ${message}`);
+    const first = byTopic.get(topic)!;
+    if (first !== table) throw fault(`which table "${first.name}" has too: give each table its own topic`);
+    const other = topic.slice(0, -membersSuffix.length);
+    if (topic.endsWith(membersSuffix) && byTopic.has(other)) {
+      throw fault(`but nodes that serve topic "${other}" use that name to find each other: choose another topic`);
+    }
+  }
+  return tables;
+}
+
+function tableIn(table: YamlValue): FileTable {
+  const { name, place } = table;
+  if (topicName.parse(name) === undefined) {
+    throw table.fault(`a table cannot be named ${JSON.stringify(name)}: use 1 to 241 of A-Z a-z 0-9 . _ -`);
+  }
+  if (table.kind === 'text') throw table.fault(`to name the topic of a table, write "${name}: { topic: TOPIC }"`);
+  const entries = table.kind === 'nothing' ? [] : table.entries();
+  const own: Partial<TableSettings> = Object.fromEntries(entries.map((entry) => [entry.name, settingIn(entry, name)]));
+  const places = Object.fromEntries(entries.map((entry) => [entry.name, entry.place]));
+  return { name, topic: own.topic ?? name, place, own, places };
+}
+
+function settingIn(entry: YamlValue, table: string): unknown {
+  const { name } = entry;
+  if (Object.hasOwn(tableOptions, name)) return tableOptions[name as keyof typeof tableOptions].read(entry);
+  if (fileOptions.has(name)) throw entry.fault(`${name} is the same for all tables: move it to the top of the file`);
+  const known = Object.keys(tableOptions);
+  const hint = nameSuggestion(name, known) || `; expected ${known.join(', ')}`;
+  throw entry.fault(`table "${table}" has the unknown setting ${JSON.stringify(name)}${hint}`);
+}

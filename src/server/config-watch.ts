@@ -1,0 +1,86 @@
+import type { Clock } from '../runtime/clock.ts';
+import { FatalError } from '../runtime/errors.ts';
+import type { Logger } from '../runtime/logger.ts';
+import { fileNameOf } from '../runtime/options/file-options.ts';
+import { type ConfigFile, type FileContent, type FileTable, parseConfigFile } from './config-file.ts';
+import type { TableList, TableSource } from './table-settings.ts';
+
+/** Follows the `tables` of CONFIG_FILE, and logs the changes that need a restart. */
+export class ConfigWatch implements TableSource {
+  readonly #file: ConfigFile;
+  readonly #resolve: (tables: readonly FileTable[]) => TableList;
+  /** The last text that was accepted. */
+  #text: string;
+  #tables: TableList | undefined;
+
+  /** `resolve` adds the options of the node to the entries of `tables`, or throws a `FatalError`. */
+  constructor(file: ConfigFile, resolve: (tables: readonly FileTable[]) => TableList) {
+    this.#file = file;
+    this.#resolve = resolve;
+    this.#text = file.watched.texts[0]!;
+    this.#tables = file.tables && resolve(file.tables);
+  }
+
+  watch(clock: Clock, logger: Logger, change: (tables: TableList) => void): void {
+    const failed = ({ message }: Error): void =>
+      logger.error(`CONFIG_FILE has changed but cannot be used, so the node goes on as before: ${message}`);
+    const changed = (): void => {
+      try {
+        this.#reload(logger, change);
+      } catch (error) {
+        if (!(error instanceof FatalError)) throw error;
+        failed(error);
+      }
+    };
+    this.#file.watched.watch(clock, { changed, failed });
+  }
+
+  stop(): void {
+    this.#file.watched.stop();
+  }
+
+  #reload(logger: Logger, change: (tables: TableList) => void): void {
+    const { path, watched } = this.#file;
+    const text = watched.texts[0]!;
+    const content = parseConfigFile(path, text);
+    checkEnd(path, this.#text, text);
+    const before = this.#tables;
+    if (before !== undefined) {
+      if (content.tables === undefined) throw new FatalError(`${path} has no tables: add them, or restart the node`);
+      const tables = this.#resolve(content.tables);
+      if (JSON.stringify(tables) !== JSON.stringify(before)) change(tables);
+      this.#tables = tables;
+      if (tables[0].name !== before[0].name) {
+        logger.warn(
+          `requests that name no table now go to "${tables[0].name}" instead of "${before[0].name}", ` +
+            'because it is the first in CONFIG_FILE: set DEFAULT_TABLE to prevent such changes',
+        );
+      }
+    }
+    this.#text = text;
+    const waiting = this.#needingRestart(content);
+    if (waiting.length === 0) logger.info('CONFIG_FILE has changed, and the node has read it');
+    else logger.warn(`CONFIG_FILE has changes that need a restart of the node: ${waiting.join(', ')}`);
+  }
+
+  /** Names only, because values may be secrets. */
+  #needingRestart({ variables, tables }: FileContent): string[] {
+    const { variables: atStart, overridden } = this.#file;
+    const changed = [...new Set([...atStart.keys(), ...variables.keys()])]
+      .filter((env) => !overridden.has(env) && atStart.get(env)?.text !== variables.get(env)?.text)
+      .filter((env) => env !== 'KAFKA_TOPIC' || tables === undefined)
+      .map(fileNameOf);
+    return tables !== undefined && this.#tables === undefined ? [...changed, 'tables'] : changed;
+  }
+}
+
+/** The first part of a YAML file is often valid, so a file has to end like the one before it. */
+function checkEnd(path: string, before: string, text: string): void {
+  const endMarker = /\n\.\.\.\s*$/;
+  if (endMarker.test(before) && !endMarker.test(text)) {
+    throw new FatalError(`${path} has lost its last line "...", so it may be half written: add that line`);
+  }
+  if (before.endsWith('\n') && !/[\n}] *$/.test(text) && !endMarker.test(text)) {
+    throw new FatalError(`${path} ends in the middle of a line, so it may be half written: end it with a line break`);
+  }
+}

@@ -1,0 +1,66 @@
+import { FatalError } from '../runtime/errors.ts';
+import { nameSuggestion } from '../runtime/options/file-options.ts';
+import type { ValuesOf } from '../runtime/options/read-options.ts';
+import type { ConfigFile, FileTable } from './config-file.ts';
+import { options } from './options.ts';
+import { type TableList, type TableSettings, tableOptions } from './table-settings.ts';
+
+type Values = ValuesOf<typeof options>;
+
+const formatOptions = ['valueFormat', 'keyFormat'] as const;
+
+/** The tables of KAFKA_TOPIC, or those that are `listed` in the file, with the node's options as defaults. Throws a `FatalError`. */
+export function tableList(values: Values, file: ConfigFile | undefined, listed = file?.tables): TableList {
+  if (listed !== undefined && file?.overridden.has(options.kafkaTopic.env)) {
+    throw new FatalError(
+      `KAFKA_TOPIC (or --kafka-topic) and the tables in ${file.path} both say what to serve: remove one`,
+    );
+  }
+  const tables =
+    listed?.map((table) => ({ ...defaultsOf(values, table.name), ...ownSettings(values, file!, table) })) ??
+    values.kafkaTopic.map((topic) => defaultsOf(values, topic));
+  const names = tables.map(({ name }) => name);
+  const list = listed === undefined ? 'KAFKA_TOPIC' : `"tables" in ${file!.path}`;
+  for (const option of formatOptions) {
+    const { env } = options[option];
+    const stranger = [...values[option].keys()].find((name) => name !== '' && !names.includes(name));
+    if (stranger !== undefined) {
+      throw new FatalError(`${env} has a format for "${stranger}", which ${list} does not name: correct one of them`);
+    }
+    if (values.schemaRegistryUrl !== undefined) continue;
+    if ([...values[option].values()].includes('registry')) {
+      throw new FatalError(`${env} names the format "registry": set SCHEMA_REGISTRY_URL too`);
+    }
+    const place = listed?.find((_, at) => tables[at]![option] === 'registry')?.places[option];
+    if (place !== undefined) throw new FatalError(`${place}: ${option} is "registry": set SCHEMA_REGISTRY_URL too`);
+  }
+  const { defaultTable = names[0]! } = values;
+  const first = tables.find(({ name }) => name === defaultTable);
+  if (first === undefined) {
+    const hint = nameSuggestion(defaultTable, names) || ': add that table, or start the node with another default';
+    throw new FatalError(`DEFAULT_TABLE is "${defaultTable}", which ${list} does not name${hint}`);
+  }
+  return [first, ...tables.filter((table) => table !== first)];
+}
+
+function defaultsOf(values: Values, name: string): TableSettings {
+  const settings = Object.entries(tableOptions).map(([setting, { fallback }]) => [setting, fallback(values, name)]);
+  return { name, ...Object.fromEntries(settings) };
+}
+
+/** The settings of an entry that count. A flag or a variable that has a format for this very table wins over the file. */
+export function ownSettings(
+  values: Values,
+  file: ConfigFile,
+  { name, own, places }: FileTable,
+): Partial<TableSettings> {
+  if (values.readOnly && own.readOnly === false) {
+    throw new FatalError(
+      `${places.readOnly}: table "${name}" cannot be writable, because READ_ONLY is true for the node: remove one of the two`,
+    );
+  }
+  const overridden: string[] = formatOptions.filter(
+    (option) => file.overridden.has(options[option].env) && values[option].has(name),
+  );
+  return Object.fromEntries(Object.entries(own).filter(([setting]) => !overridden.includes(setting)));
+}
