@@ -18,8 +18,8 @@ interface ScanPageJson {
 const pageEntries = '1000';
 const anyKey = text(/^.+$/s, 'a key', 'KEY');
 const ifVersion = {
-  type: text(/^\d+-\d+$/, 'PARTITION-OFFSET, such as 0-41', 'VERSION'),
-  help: 'Write only if the key still has this version: PARTITION-OFFSET, as "bitacora get --json" prints them.',
+  type: text(/^\d+-\d+(@[\w.-]{1,249})?$/, 'PARTITION-OFFSET, such as 0-41', 'VERSION'),
+  help: 'Write only if the key still has this version: PARTITION-OFFSET, as "bitacora get --json" prints them. Add @TOPIC if it prints a topic.',
 };
 const exitNote = 'Exit code 1 means that the condition is false, so nothing was written; 3 means any other failure.';
 

@@ -88,6 +88,8 @@ export class SetClock implements Clock {
 
 export interface NodeOptions {
   log?: HeldLog;
+  /** The name of the table, whose topic is `test`. */
+  name?: string;
   partitions?: number;
   valueBytesMax?: number;
   readTimeoutMs?: number;
@@ -137,6 +139,7 @@ export async function startNode(options: NodeOptions = {}): Promise<TestNode> {
   const cluster = staticPeers({ clock, metrics, logger, timeoutMs, valueBytesMax }, options.peers);
   const table = openTable({
     topic: 'test',
+    name: options.name ?? 'test',
     format: options.format ?? plain,
     log,
     partitions,

@@ -2,6 +2,7 @@ import { compact, itemsOf } from '../../formats/json-text.ts';
 import { BitacoraError } from '../../runtime/errors.ts';
 import { TextError, toUtf8 } from '../../runtime/text-file.ts';
 import type { GivenKey, RowWrite } from '../../table/table.ts';
+import type { TableNames } from '../other-topic.ts';
 import type { BodyLimit } from './body.ts';
 import { conditionFrom } from './conditions.ts';
 import { parseObject } from './json.ts';
@@ -43,7 +44,11 @@ const writeMembers = [
 ];
 
 /** Parses the body of `POST /rpc/batch`. Rejects with a `BitacoraError` that names what is wrong. */
-export async function parseBatch(body: Buffer | undefined, table: ValueTable, nowMs: number): Promise<Batch> {
+export async function parseBatch(
+  body: Buffer | undefined,
+  table: ValueTable & TableNames,
+  nowMs: number,
+): Promise<Batch> {
   const utf8 = utf8Of(body ?? Buffer.alloc(0));
   const parsed = parseObject(utf8, bodyValuesMax);
   if (parsed === undefined) {
@@ -102,7 +107,7 @@ export async function parseBatch(body: Buffer | undefined, table: ValueTable, no
           key: given,
           value: bytes,
           expiresAtMs: ttl === undefined ? undefined : nowMs + ttlMs.read(Buffer.from(String(ttl)), `${place}.ttlMs`)!,
-          onlyIf: conditionFrom(tag(ifMatch, `${place}.ifMatch`), tag(ifNoneMatch, `${place}.ifNoneMatch`)),
+          onlyIf: conditionFrom(tag(ifMatch, `${place}.ifMatch`), tag(ifNoneMatch, `${place}.ifNoneMatch`), table),
           headers: await recordHeaders(table, given, bytes, headers),
           keepsHeaders: keepHeaders,
         };

@@ -12,6 +12,7 @@ import {
   type Written,
   writeRows,
 } from '../../table/table.ts';
+import { explainVersion, foreignVersion, namedTopic } from '../other-topic.ts';
 import type { ClientTable } from '../tables.ts';
 import { parseBatch } from './batch-body.ts';
 import { refuseCondition } from './conditions.ts';
@@ -39,10 +40,11 @@ interface BatchValues {
 /** `POST /rpc/batch`: makes the writes, then reads the keys. Each succeeds or fails by itself, unless the writes are atomic. */
 export async function runBatch(call: Call<BatchValues>): Promise<void> {
   const { api, table, values, body, request, response } = call;
-  const consistency = consistencyOf(values.consistency, request);
+  const consistency = consistencyOf(values.consistency, request, table);
   checkType(request.headers['content-type']);
   refuseCondition(request);
   const { format } = table;
+  const topic = namedTopic(table);
   const { keys: given, writes } = await parseBatch(body, table, api.clock.nowMs());
   // A key that is refused must not leave the writes made.
   if (writes.length > 0 && !format.isPlain) await keysToRead(table, given, { level: 'local' });
@@ -51,7 +53,9 @@ export async function runBatch(call: Call<BatchValues>): Promise<void> {
   const readings = await table.readMany(keys, left, batchValueBytesMax);
   const positions = new Map<number, number>();
   for (const [, each] of written) if (!(each instanceof BitacoraError)) saw(positions, each.partition, each.offset + 1);
-  const outcomes = written.map(([key, each]) => jsonOutcome(format, key, each));
+  const outcomes = written.map(([key, each], i) =>
+    jsonOutcome(table, key, writes[i]!.onlyIf === foreignVersion ? explainVersion(each, table) : each),
+  );
   const json = new JsonArray(`{${writes.length === 0 ? '' : `"written":[${outcomes.join()}],`}"values":[`);
   let tooLarge: BitacoraError | undefined;
   for (let from = 0; from < keys.length; from += stepKeys) {
@@ -78,12 +82,12 @@ export async function runBatch(call: Call<BatchValues>): Promise<void> {
         await nextTurn();
       }
       const key = step[i]!;
-      texts.push(jsonResult(format, key, result));
+      texts.push(jsonResult(format, key, result, topic));
       bytesOfTurn += key.length + lengthOf(result);
     }
     json.push(texts);
   }
-  const position = formatPositions(positions);
+  const position = formatPositions(positions, topic);
   const fields = `Content-Type: application/json; charset=utf-8\r\n${positionField(position)}${staleField(table)}`;
   api.responses.send(request, response, 200, fields, json.end(`],"position":"${position}"}\n`));
 }
@@ -107,7 +111,9 @@ async function write(
   if (atomic && writes.length > 0) {
     return writeRows(table, writes, { wait }, async (group) =>
       (await table.writeTogether(group, { wait })).map((written, i) => [group[i]!.key, written] as const),
-    );
+    ).catch((error: unknown) => {
+      throw writes.some(({ onlyIf }) => onlyIf === foreignVersion) ? explainVersion(error, table) : error;
+    });
   }
   const found = await findWrites(table, writes);
   // One after the other, so that those of one key keep their order.
@@ -123,15 +129,20 @@ async function write(
   return results;
 }
 
-function jsonOutcome(format: TableFormat, key: Buffer, outcome: Written | BitacoraError): string {
-  if (outcome instanceof BitacoraError) return jsonProblem(format, key, outcome);
-  return writtenJson(format, key, outcome);
+function jsonOutcome(table: ClientTable, key: Buffer, outcome: Written | BitacoraError): string {
+  if (outcome instanceof BitacoraError) return jsonProblem(table.format, key, outcome);
+  return writtenJson(table, key, outcome);
 }
 
 /** The result for a key: the JSON that `GET` returns, or the status, code and detail of the error. */
-function jsonResult(format: TableFormat, key: Buffer, result: Reading | BitacoraError): string {
+function jsonResult(
+  format: TableFormat,
+  key: Buffer,
+  result: Reading | BitacoraError,
+  topic: string | undefined,
+): string {
   if (!(result instanceof BitacoraError) && result.found !== undefined) {
-    return jsonEntry(format, key, result.found, { source: result.source });
+    return jsonEntry(format, key, result.found, { source: result.source, topic });
   }
   return jsonProblem(format, key, result instanceof BitacoraError ? result : notFound);
 }

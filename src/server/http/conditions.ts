@@ -1,14 +1,22 @@
 import type { IncomingMessage } from 'node:http';
 import { BitacoraError } from '../../runtime/errors.ts';
 import type { Condition } from '../../table/table.ts';
+import { foreignVersion, isOtherTopic, type TableNames } from '../other-topic.ts';
+import { topicSuffix } from './session-position.ts';
 
-/** `"PARTITION-OFFSET-…"`. The rest differs between forms of the same value, such as JSON and text, so it is ignored. */
-const versions = /^ *"(\d{1,9})-(\d{1,16})(?:-[^"]*)?" *$/;
+/** `"PARTITION-OFFSET-…@TOPIC"`. The middle differs between forms of the same value, such as JSON and text, so it is ignored. */
+const versions = /^ *"(\d{1,9})-(\d{1,16})(?:-[^"@]*)?(?:@([\w.-]{1,249}))?" *$/;
 
 /** The condition in the request's headers. Throws if it is not supported, because ignoring it could overwrite a value. */
-export function conditionOf({ headers }: Pick<IncomingMessage, 'headers'>): Condition | undefined {
+export function conditionOf({ headers }: Pick<IncomingMessage, 'headers'>, table: TableNames): Condition | undefined {
   if (headers['if-unmodified-since'] !== undefined) throw unsupported();
-  return conditionFrom(headers['if-match'], headers['if-none-match']);
+  return conditionFrom(headers['if-match'], headers['if-none-match'], table);
+}
+
+/** Whether the request's If-Match is a version of another topic. */
+export function hasForeignVersion({ headers }: Pick<IncomingMessage, 'headers'>, table: TableNames): boolean {
+  const version = versions.exec(headers['if-match'] ?? '');
+  return version !== null && isOtherTopic(version[3], table);
 }
 
 /** Throws if a request that has no use for a condition in its headers has one. */
@@ -19,7 +27,11 @@ export function refuseCondition({ headers }: Pick<IncomingMessage, 'headers'>): 
   throw new BitacoraError('condition_unsupported', detail);
 }
 
-export function conditionFrom(match: string | undefined, noneMatch: string | undefined): Condition | undefined {
+export function conditionFrom(
+  match: string | undefined,
+  noneMatch: string | undefined,
+  table: TableNames,
+): Condition | undefined {
   if (match !== undefined && noneMatch !== undefined) throw unsupported();
   if (noneMatch !== undefined) {
     if (noneMatch.trim() === '*') return 'absent';
@@ -27,8 +39,9 @@ export function conditionFrom(match: string | undefined, noneMatch: string | und
   }
   if (match === undefined) return undefined;
   if (match.trim() === '*') return 'present';
-  const [, partition, offset] = versions.exec(match) ?? [];
+  const [, partition, offset, topic] = versions.exec(match) ?? [];
   if (partition !== undefined && Number.isSafeInteger(Number(offset))) {
+    if (isOtherTopic(topic, table)) return foreignVersion;
     return { partition: Number(partition), offset: Number(offset) };
   }
   const detail = 'If-Match must be * or one ETag from an earlier response, with its quotes. Nothing was written.';
@@ -41,6 +54,9 @@ function unsupported(): BitacoraError {
 }
 
 /** The version of a value, for `If-Match`. */
-export function versionTag({ partition, offset }: { readonly partition: number; readonly offset: number }): string {
-  return `"${partition}-${offset}"`;
+export function versionTag(
+  { partition, offset }: { readonly partition: number; readonly offset: number },
+  topic: string | undefined,
+): string {
+  return `"${partition}-${offset}${topicSuffix(topic)}"`;
 }

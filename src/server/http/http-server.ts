@@ -13,6 +13,7 @@ import { listen } from '../../runtime/port.ts';
 import { describeRequest, isTracing, type RequestSpan, startRequest } from '../../runtime/tracing.ts';
 import { keyBytesMax } from '../../table/table.ts';
 import type { Access } from '../access/access.ts';
+import { namedTopic, type TableNames } from '../other-topic.ts';
 import type { ClientTables, Need, Tables } from '../tables.ts';
 import { Tunnel } from '../threads/tunnel.ts';
 import type { ServerTls } from '../tls.ts';
@@ -26,7 +27,6 @@ import {
   readBody,
   valueLimit,
 } from './body.ts';
-import { versionTag } from './conditions.ts';
 import { credentialsOf } from './credentials.ts';
 import { openApi } from './openapi.ts';
 import type { ApiContext, NodeIdentity, Operation, OwnFacts } from './operation.ts';
@@ -38,8 +38,8 @@ import { type Durations, RequestMetrics } from './request-metrics.ts';
 import { RequestTurns } from './request-turns.ts';
 import { type FieldText, keepAliveTimeoutMs, ResponseWriter } from './response-writer.ts';
 import { type Route, routes } from './routes.ts';
-import { formatPositions, positionField } from './session-position.ts';
 import { StalledConnections } from './stalled-connections.ts';
+import { mayFailByTopic, tableProblem } from './table-problem.ts';
 import { Watchers } from './watchers.ts';
 import { WebGuard } from './web-guard.ts';
 
@@ -87,6 +87,8 @@ export class HttpServer implements Service {
   readonly #guard: WebGuard;
   readonly #bodyLimits: Readonly<Record<NonNullable<Operation['body']>, BodyLimit>>;
   readonly #requests: RequestMetrics;
+  /** The table that a request got, for its error. Its name may stand for another one by then. */
+  readonly #tableOf = new WeakMap<IncomingMessage, TableNames>();
   readonly #plainReads: PlainReads;
   readonly #borders = new WeakMap<Socket, RequestBorder>();
   readonly #sockets = new Set<Socket>();
@@ -286,7 +288,7 @@ export class HttpServer implements Service {
     const key = table.keys === undefined ? format.key.bytesOf(text, 'text') : table.keys.recall(text)?.key;
     if (!Buffer.isBuffer(key) || table.staleMs !== undefined) return undefined;
     const isAllowed = access === undefined || access.mayRead(credentials, table.name, key);
-    return isAllowed ? { key, reading: table.recall(key), format } : undefined;
+    return isAllowed ? { key, reading: table.recall(key), format, topic: namedTopic(table) } : undefined;
   }
 
   /** Responds to a request and counts it; with `refusal` if that is known already. */
@@ -352,6 +354,7 @@ export class HttpServer implements Service {
     const values = operation.query.read(url, path.length);
     const api = this.#api;
     const table = tables.named(values.table as string | undefined, operation.needs);
+    if (mayFailByTopic(request, table)) this.#tableOf.set(request, table);
     if (isTracing()) describeRequest({ 'db.collection.name': table.name });
     const isPage = typeof operation.returns !== 'string';
     if (operation.body === undefined && (isPage || !mayHaveBody(request))) {
@@ -382,13 +385,14 @@ export class HttpServer implements Service {
       response.setHeader('Connection', 'close');
       response.once('finish', () => request.socket.destroySoon());
     }
-    const { status, fields, body } = problemOf(known?.code ?? 'internal', known?.detail ?? 'See the log of the node.');
-    const position = positionField(formatPositions(known?.ends ?? []));
-    const current = known?.current === undefined ? '' : `ETag: ${versionTag(known.current)}\r\n`;
+    const { status, fields, body } =
+      known === undefined
+        ? problemOf('internal', 'See the log of the node.')
+        : tableProblem(known, request, this.#tableOf.get(request));
     // A script, such as the console's, asks the user itself.
     const isScript = /^(cors|same-origin)$/.test(String(request.headers['sec-fetch-mode']));
     const login = status === 401 && !isScript ? basicChallenge : '';
-    this.#api.responses.send(request, response, status, login + fields + position + current + moreFields, body);
+    this.#api.responses.send(request, response, status, login + fields + moreFields, body);
   }
 }
 

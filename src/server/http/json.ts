@@ -18,6 +18,8 @@ export interface EntryOptions {
   readonly version?: VersionText;
   /** Left out of scans, which only read this node's memory. */
   readonly source?: 'log' | 'peer';
+  /** From `namedTopic`. */
+  readonly topic?: string | undefined;
   readonly keysOnly?: boolean;
   readonly headers?: HeaderList | undefined;
 }
@@ -30,11 +32,17 @@ export function jsonEntry(format: TableFormat, key: Buffer, stored: StoredValue,
     `{${format.key.members(key.toString('latin1'))}` +
     (keysOnly ? '' : `,${format.value.members(stored.latin1, contentType)}`) +
     `,"partition":${partition},"offset":${offset},"timestamp":${timestamp}` +
+    topicMember(options.topic) +
     (expiresAtMs === undefined ? '' : `,"expiresAt":${expiresAtMs}`) +
     (contentType === undefined ? '' : `,"contentType":${JSON.stringify(contentType)}`) +
     (headers === undefined ? '' : `,"headers":${headersJson(headers)}`) +
     (source === undefined ? '}' : `,"source":"${source}"}`)
   );
+}
+
+/** Follows a version. The name of a topic needs no escapes. */
+export function topicMember(topic: string | undefined): string {
+  return topic === undefined ? '' : `,"topic":"${topic}"`;
 }
 
 /** Gets the schemas that `jsonEntry` needs for these entries, if the node has to ask for any. */

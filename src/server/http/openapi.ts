@@ -177,7 +177,8 @@ const valueHeaders = headers({
   'Bitacora-Offset': 'The offset of the value’s record.',
   'Bitacora-Timestamp': 'The record’s timestamp, in ms since the epoch.',
   'Bitacora-Source': 'log: from this node’s memory. peer: from another node’s.',
-  'Bitacora-Position': 'partition:position. The response rests on all records below it; send it back in session reads.',
+  'Bitacora-Position':
+    'partition:position, and @TOPIC if that is not the name of the table. The response rests on all records below it; send it back in session reads.',
   ETag: 'Identifies this version in this representation.',
 });
 const peerHeaders = headers({
@@ -219,7 +220,11 @@ const integer = { type: 'integer' };
 const choice = (...values: readonly string[]): object => ({ type: 'string', enum: values });
 const base64 = choice('base64');
 const key = { key: string, 'keyEncoding?': base64 };
-const version = { partition: integer, offset: integer, timestamp: integer };
+const topic = {
+  ...string,
+  description: 'Present if it is not the name of the table. The version then ends in @TOPIC.',
+};
+const version = { partition: integer, offset: integer, timestamp: integer, 'topic?': topic };
 const origin = { 'expiresAt?': integer, 'contentType?': string };
 const stored = { description: 'Text, or any JSON if the table has a format.' };
 const decoded = {
@@ -262,7 +267,7 @@ const change = object({
   id: { ...string, description: 'The position after the event, for Last-Event-ID.' },
   'key?': string,
   ...{ 'keyEncoding?': base64, 'value?': stored, 'encoding?': base64, ...decoded },
-  ...{ 'partition?': integer, 'offset?': integer, 'timestamp?': integer, ...origin },
+  ...{ 'partition?': integer, 'offset?': integer, 'timestamp?': integer, 'topic?': topic, ...origin },
   'reason?': choice('deleted', 'expired'),
 });
 

@@ -22,6 +22,8 @@ export interface Recalled {
   readonly key: Buffer;
   readonly reading: Reading | undefined;
   readonly format: TableFormat;
+  /** From `namedTopic`. */
+  readonly topic?: string | undefined;
 }
 
 export interface PlainReadsOptions {
@@ -83,10 +85,16 @@ export class PlainReads {
     if (consistency !== 'local' || headers) return false;
     const recalled = recall({ key: text, table, credentials });
     if (recalled?.reading?.found === undefined) return false;
-    const { key, reading, format } = recalled;
+    const { key, reading, format, topic } = recalled;
     const needsSchemas = !format.isPlain && representation === 'json';
     if (needsSchemas && prepareEntries(format, [[key, reading.found]]) !== undefined) return false;
-    const { fields, body } = plainResponse(key, reading as Reading & { found: StoredValue }, representation, format);
+    const { fields, body } = plainResponse(
+      key,
+      reading as Reading & { found: StoredValue },
+      representation,
+      format,
+      topic,
+    );
     responses.sendTo(socket, 200, fields, body);
     return true;
   }

@@ -5,11 +5,12 @@ import { answerFields, readingFields } from '../../cluster/peer-answer.ts';
 import { plain, type TableFormat } from '../../formats/format.ts';
 import { BitacoraError } from '../../runtime/errors.ts';
 import { type Consistency, type HeaderList, keysToRead, type Reading, type StoredValue } from '../../table/table.ts';
+import { namedTopic, type TableNames } from '../other-topic.ts';
 import { jsonEntry, prepareEntries, versionText } from './json.ts';
 import type { Call } from './operation.ts';
 import { problemOf } from './problem.ts';
 import type { FieldText } from './response-writer.ts';
-import { parsePositions, staleField } from './session-position.ts';
+import { formatPosition, parsePositions, staleField, topicSuffix } from './session-position.ts';
 
 export type Representation = 'json' | 'bytes' | 'text';
 
@@ -17,6 +18,8 @@ interface Showing {
   readonly fields: FieldText;
   readonly representation: Representation;
   readonly format: TableFormat;
+  /** From `namedTopic`. */
+  readonly topic: string | undefined;
   /** The headers of the record, if the client has asked for them. */
   readonly headers?: HeaderList | undefined;
 }
@@ -27,7 +30,7 @@ export function readKey(
 ): void | Promise<void> {
   const { key, consistency, headers } = call.values;
   const read = headers ? readWithHeaders : readBytes;
-  const wanted = consistencyOf(consistency, call.request);
+  const wanted = consistencyOf(consistency, call.request, call.table);
   if (call.table.format.isPlain) return read(call, key, wanted);
   const found = keysToRead(call.table, [{ text: key }], wanted);
   if (!(found instanceof Promise)) return read(call, found.keys[0]!, found.consistency);
@@ -63,8 +66,9 @@ function showReading(call: Call, key: Buffer, reading: Reading, headers?: Header
   const { table, request } = call;
   const { format } = table;
   const representation = representationOf(request);
-  const fields = readingFields(reading) + staleField(table);
-  const send = () => sendReading(call, key, reading, { fields, representation, format, headers });
+  const topic = namedTopic(table);
+  const fields = fieldsOf(reading, topic) + staleField(table);
+  const send = () => sendReading(call, key, reading, { fields, representation, format, topic, headers });
   const pending = representation === 'json' ? prepareEntries(format, [[key, reading.found]]) : undefined;
   return pending === undefined ? send() : pending.then(send);
 }
@@ -74,13 +78,21 @@ export function peekKey(call: Call<{ key: Buffer }>): void {
   const { key } = call.values;
   const reading = call.table.peek(key);
   const representation = representationOf(call.request);
-  sendReading(call, key, reading, { fields: answerFields(reading), representation, format: plain });
+  sendReading(call, key, reading, { fields: answerFields(reading), representation, format: plain, topic: undefined });
 }
 
-export function consistencyOf(level: Consistency['level'], { headers }: IncomingMessage): Consistency {
+function fieldsOf(reading: Reading, topic: string | undefined): FieldText {
+  return readingFields(reading, formatPosition(reading.partition, reading.position, topic));
+}
+
+export function consistencyOf(
+  level: Consistency['level'],
+  { headers }: IncomingMessage,
+  table: TableNames,
+): Consistency {
   if (level !== 'session') return { level };
   const positions = headers['bitacora-position'];
-  if (positions !== undefined) return { level, positions: parsePositions(String(positions)) };
+  if (positions !== undefined) return { level, positions: parsePositions(String(positions), table) };
   throw new BitacoraError(
     'parameter_invalid',
     'A session read needs the header Bitacora-Position, with the positions that earlier responses carried.',
@@ -117,11 +129,13 @@ export function plainResponse(
   reading: Reading & { readonly found: StoredValue },
   as: Representation,
   format: TableFormat,
+  topic: string | undefined,
 ) {
   const shown = showValue(key, reading.found, reading.source, {
-    fields: readingFields(reading),
+    fields: fieldsOf(reading, topic),
     representation: as,
     format,
+    topic,
   });
   return { fields: shown.fields + typeFields[as], body: shown.body() };
 }
@@ -131,16 +145,17 @@ function showValue(
   key: Buffer,
   found: StoredValue,
   source: Reading['source'],
-  { fields, representation, format, headers }: Showing,
+  { fields, representation, format, topic, headers }: Showing,
 ): { readonly etag: string; readonly fields: FieldText; readonly body: () => string | Buffer } {
   const version = versionText(found);
-  const entryOf = (): string => `${jsonEntry(format, key, found, { version, source, headers })}\n`;
+  const entryOf = (): string => `${jsonEntry(format, key, found, { version, topic, source, headers })}\n`;
   // Strong: it differs for each version and representation. JSON names the source, so its tag differs by source too.
   const form = headers === undefined ? representation : 'json-headers';
   const tagged = representation === 'json' && source === 'peer' ? `${form}-peer` : form;
   const json = representation === 'json' && !format.isPlain ? entryOf() : undefined;
   // A schema may turn up later, and other nodes may have other formats.
-  const etag = `"${version.join('-')}-${tagged}${json === undefined ? '' : `-${crc32(json).toString(36)}`}"`;
+  const checksum = json === undefined ? '' : `-${crc32(json).toString(36)}`;
+  const etag = `"${version.join('-')}-${tagged}${checksum}${topicSuffix(topic)}"`;
   return {
     etag,
     fields: `${fields}Bitacora-Source: ${source}\r\nETag: ${etag}\r\nVary: Accept, Origin\r\n`,

@@ -1,6 +1,7 @@
 import { bytesMember } from '../../formats/format.ts';
 import { BitacoraError } from '../../runtime/errors.ts';
 import type { Consistency } from '../../table/table.ts';
+import { namedTopic } from '../other-topic.ts';
 import type { ClientTable } from '../tables.ts';
 import { JsonArray, jsonEntry, prepareEntries } from './json.ts';
 import type { Call } from './operation.ts';
@@ -24,7 +25,8 @@ interface ScanValues {
 /** `GET /rpc/scan`. Each page of the store becomes JSON in a turn of its own, so that a long scan does not delay other requests. */
 export async function scanKeys({ api, table, values, request, response }: Call<ScanValues>): Promise<void> {
   const { format } = table;
-  const scan = await table.scan(consistencyOf(values.consistency, request), true);
+  const topic = namedTopic(table);
+  const scan = await table.scan(consistencyOf(values.consistency, request, table), true);
   const json = new JsonArray('{"entries":[');
   const { keysOnly } = values;
   const { order = (values.from ?? values.to) === undefined ? 'bytes' : 'key' } = values;
@@ -36,10 +38,10 @@ export async function scanKeys({ api, table, values, request, response }: Call<S
   for await (const page of scan.pages({ ...values, from, to, byValue })) {
     after = page.after;
     await prepareEntries(format, page.entries);
-    json.push(page.entries.map(([key, stored]) => jsonEntry(format, key, stored, { keysOnly })));
+    json.push(page.entries.map(([key, stored]) => jsonEntry(format, key, stored, { keysOnly, topic })));
     if (json.bytes > responseBytesMax) break;
   }
-  const position = formatPositions(scan.positions.entries());
+  const position = formatPositions(scan.positions.entries(), topic);
   // The client sends it back as it is, so it is bytes in every format.
   const next = after === undefined ? '' : `,${bytesMember('after', after.toString('latin1'))}`;
   const body = json.end(`]${next},"position":"${position}"}\n`);

@@ -1,20 +1,29 @@
 import { BitacoraError } from '../../runtime/errors.ts';
 import type { Table } from '../../table/table.ts';
+import { foreignPosition, isOtherTopic, type TableNames } from '../other-topic.ts';
 import type { FieldText } from './response-writer.ts';
 
 const entriesMax = 4096;
 /** Many clients and proxies reject longer headers. */
 export const positionHeaderMax = 4_096;
 
+/** The end of versions and positions. `topic` is from `namedTopic`. */
+export function topicSuffix(topic: string | undefined): string {
+  return topic === undefined ? '' : `@${topic}`;
+}
+
 /** `partition:position`, as a response carries it in `Bitacora-Position`. */
-export function formatPosition(partition: number, position: number): string {
-  return `${partition}:${position}`;
+export function formatPosition(partition: number, position: number, topic: string | undefined): string {
+  return `${partition}:${position}${topicSuffix(topic)}`;
 }
 
 /** Positions of several partitions, in their order. */
-export function formatPositions(positions: Iterable<readonly [partition: number, position: number]>): string {
+export function formatPositions(
+  positions: Iterable<readonly [partition: number, position: number]>,
+  topic: string | undefined,
+): string {
   const sorted = [...positions].sort(([a], [b]) => a - b);
-  return sorted.map(([partition, position]) => formatPosition(partition, position)).join();
+  return sorted.map(([partition, position]) => formatPosition(partition, position, topic)).join();
 }
 
 /** The header for positions of several partitions; empty when it would be too long, as the body has them too. */
@@ -28,16 +37,22 @@ export function staleField({ staleMs }: Pick<Table, 'staleMs'>): FieldText {
 }
 
 /** `Bitacora-Position` as a client sends it: entries separated by commas. The highest position of each partition counts. */
-export function parsePositions(text: string): ReadonlyMap<number, number> {
+export function parsePositions(text: string, table: TableNames): ReadonlyMap<number, number> {
   const positions = new Map<number, number>();
   const entries = text.split(',', entriesMax + 1);
   if (entries.length > entriesMax) throw invalid();
   for (const entry of entries) {
-    const [, partition, position] = /^ *(\d{1,6}):(\d{1,16}) *$/.exec(entry) ?? [];
+    const [, partition, position, topic] = /^ *(\d{1,6}):(\d{1,16})(?:@([\w.-]{1,249}))? *$/.exec(entry) ?? [];
     if (partition === undefined || !Number.isSafeInteger(Number(position))) throw invalid();
-    positions.set(Number(partition), Math.max(Number(position), positions.get(Number(partition)) ?? 0));
+    const seen = isOtherTopic(topic, table) ? foreignPosition : Number(position);
+    positions.set(Number(partition), Math.max(seen, positions.get(Number(partition)) ?? 0));
   }
   return positions;
+}
+
+/** Whether a `Bitacora-Position` that could be parsed has an entry of another topic. */
+export function hasForeignPosition(text: string, table: TableNames): boolean {
+  return text.split(',').some((entry) => isOtherTopic(entry.trim().split('@')[1], table));
 }
 
 function invalid(): BitacoraError {

@@ -1,4 +1,3 @@
-import type { TableFormat } from '../../formats/format.ts';
 import { BitacoraError } from '../../runtime/errors.ts';
 import {
   type HeaderList,
@@ -8,9 +7,10 @@ import {
   type Written,
   writeRows,
 } from '../../table/table.ts';
+import { namedTopic } from '../other-topic.ts';
 import type { ClientTable } from '../tables.ts';
 import { conditionOf, versionTag } from './conditions.ts';
-import { isJson } from './json.ts';
+import { isJson, topicMember } from './json.ts';
 import type { Call } from './operation.ts';
 import { formatPosition } from './session-position.ts';
 import { noRecordNames, recordHeaders, valueBytes } from './values.ts';
@@ -64,7 +64,7 @@ export async function putKey(call: Call<PutValues>): Promise<void> {
   const write = {
     key,
     value,
-    onlyIf: conditionOf(request),
+    onlyIf: conditionOf(request, table),
     expiresAtMs: ttlMs === undefined ? undefined : api.clock.nowMs() + ttlMs,
     // It does not describe what the format made of the body.
     contentType: type === curlDefaultType || value !== given ? undefined : type,
@@ -79,7 +79,7 @@ export async function changeExpiry(call: Call<Pick<PutValues, 'key' | 'wait' | '
   const { key: text, wait, ttlMs } = call.values;
   const { table, api, request } = call;
   const expiresAtMs = ttlMs === undefined ? undefined : api.clock.nowMs() + ttlMs;
-  const change = { key: { text }, value: Buffer.alloc(0), onlyIf: conditionOf(request) };
+  const change = { key: { text }, value: Buffer.alloc(0), onlyIf: conditionOf(request, table) };
   const changed = await writeRows(table, [change], { wait, isNew: false }, async ([write]) => {
     const { key, onlyIf } = write!;
     return { key, written: await table.expireAt(key, expiresAtMs, { wait, onlyIf }) };
@@ -92,7 +92,7 @@ export async function deleteKey(call: Call<DeleteValues>): Promise<void> {
   const { key: text, wait, keepHeaders: keepsHeaders } = call.values;
   const all = recordHeaders(call.table, { text }, null, call.values.headers);
   const headers = all instanceof Promise ? await all : all;
-  const write = { key: { text }, value: null, onlyIf: conditionOf(call.request), headers, keepsHeaders };
+  const write = { key: { text }, value: null, onlyIf: conditionOf(call.request, call.table), headers, keepsHeaders };
   sendWritten(call, await writeRow(call.table, write, wait));
 }
 
@@ -122,16 +122,17 @@ function isRaw(contentType: string | undefined): boolean {
 
 function sendWritten({ api, table, request, response }: Call, { key, written }: WrittenKey): void {
   const { partition, offset, timestampMs } = written;
+  const topic = namedTopic(table);
   const fields =
     `Content-Type: application/json; charset=utf-8\r\nBitacora-Partition: ${partition}\r\nBitacora-Offset: ${offset}\r\n` +
-    `Bitacora-Timestamp: ${timestampMs}\r\nBitacora-Position: ${formatPosition(partition, offset + 1)}\r\n` +
-    `ETag: ${versionTag(written)}\r\n`;
-  api.responses.send(request, response, 200, fields, `${writtenJson(table.format, key, written)}\n`);
+    `Bitacora-Timestamp: ${timestampMs}\r\nBitacora-Position: ${formatPosition(partition, offset + 1, topic)}\r\n` +
+    `ETag: ${versionTag(written, topic)}\r\n`;
+  api.responses.send(request, response, 200, fields, `${writtenJson(table, key, written)}\n`);
 }
 
-export function writtenJson(format: TableFormat, key: Buffer, written: Written): string {
+export function writtenJson(table: ClientTable, key: Buffer, written: Written): string {
   const { partition, offset, timestampMs, applied, reason } = written;
-  const version = `"partition":${partition},"offset":${offset},"timestamp":${timestampMs}`;
+  const version = `"partition":${partition},"offset":${offset},"timestamp":${timestampMs}${topicMember(namedTopic(table))}`;
   const why = reason === undefined ? '' : `,"reason":${JSON.stringify(reason)}`;
-  return `{${format.key.members(key.toString('latin1'))},${version}${applied ? '' : `,"applied":false${why}`}}`;
+  return `{${table.format.key.members(key.toString('latin1'))},${version}${applied ? '' : `,"applied":false${why}`}}`;
 }

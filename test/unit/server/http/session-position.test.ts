@@ -2,6 +2,8 @@ import { expect } from 'chai';
 import fc from 'fast-check';
 import { formatPosition, parsePositions } from '../../../../src/server/http/session-position.ts';
 
+const table = { name: 'test', topic: 'test' };
+
 describe('Bitacora-Position', () => {
   const entry = fc.tuple(fc.integer({ min: 0, max: 999_999 }), fc.integer({ min: 0, max: Number.MAX_SAFE_INTEGER }));
 
@@ -12,9 +14,9 @@ describe('Bitacora-Position', () => {
         for (const [partition, position] of entries) {
           expected.set(partition, Math.max(position, expected.get(partition) ?? 0));
         }
-        const text = entries.map(([partition, position]) => formatPosition(partition, position));
-        expect([...parsePositions(text.join(','))]).to.have.deep.members([...expected]);
-        expect([...parsePositions(text.reverse().join(' , '))]).to.have.deep.members([...expected]);
+        const text = entries.map(([partition, position]) => formatPosition(partition, position, undefined));
+        expect([...parsePositions(text.join(','), table)]).to.have.deep.members([...expected]);
+        expect([...parsePositions(text.reverse().join(' , '), table)]).to.have.deep.members([...expected]);
       }),
     );
   });

@@ -1,0 +1,32 @@
+import type { IncomingMessage } from 'node:http';
+import type { BitacoraError } from '../../runtime/errors.ts';
+import { explainPosition, explainVersion, namedTopic, type TableNames } from '../other-topic.ts';
+import { hasForeignVersion, versionTag } from './conditions.ts';
+import { problemOf } from './problem.ts';
+import { formatPositions, hasForeignPosition, positionField } from './session-position.ts';
+
+/** Whether `tableProblem` may need the request's table. Most requests are spared the cost of remembering it. */
+export function mayFailByTopic({ headers }: IncomingMessage, table: TableNames): boolean {
+  return namedTopic(table) !== undefined || (headers['if-match'] ?? headers['bitacora-position']) !== undefined;
+}
+
+/** The response for an error, with the positions or the version that the client can continue with. */
+export function tableProblem(
+  error: BitacoraError,
+  request: IncomingMessage,
+  table: TableNames | undefined,
+): ReturnType<typeof problemOf> {
+  const { code, detail, ends, current } = table === undefined ? error : explained(error, request, table);
+  const { status, fields, body } = problemOf(code, detail);
+  const topic = table && namedTopic(table);
+  const version = current === undefined ? '' : `ETag: ${versionTag(current, topic)}\r\n`;
+  return { status, fields: fields + positionField(formatPositions(ends ?? [], topic)) + version, body };
+}
+
+function explained(error: BitacoraError, request: IncomingMessage, table: TableNames): BitacoraError {
+  if (error.code === 'condition_failed' && hasForeignVersion(request, table)) return explainVersion(error, table);
+  const positions = request.headers['bitacora-position'];
+  return positions !== undefined && hasForeignPosition(String(positions), table)
+    ? explainPosition(error, table)
+    : error;
+}

@@ -1,0 +1,41 @@
+import { BitacoraError } from '../runtime/errors.ts';
+import type { Condition, Table } from '../table/table.ts';
+
+// A swap gives a table another topic, in which the same offsets stand for other records. So a version or a position names its topic,
+// unless that is the name of the table.
+
+export type TableNames = Pick<Table, 'name' | 'topic'>;
+
+/** The topic that the table's versions and positions name, if they name one. */
+export function namedTopic({ name, topic }: TableNames): string | undefined {
+  return name === topic ? undefined : topic;
+}
+
+/** `named` is what a client's version or position names, if anything. */
+export function isOtherTopic(named: string | undefined, { name, topic }: TableNames): boolean {
+  return (named ?? name) !== topic;
+}
+
+/** Stands for any position of another topic. No partition is that long, so the table refuses it and says where the partition ends. */
+export const foreignPosition = Number.MAX_SAFE_INTEGER;
+
+/** Stands for any version of another topic. No key has it, so the table refuses the write and says which version the key has. */
+export const foreignVersion: Condition = { partition: 0, offset: Number.MAX_SAFE_INTEGER };
+
+/** Gives the failure of a `foreignVersion` its real reason. Returns other errors as they are. */
+export function explainVersion<E>(error: E, { topic }: TableNames): E | BitacoraError {
+  if (!(error instanceof BitacoraError) || error.code !== 'condition_failed') return error;
+  const detail =
+    `The table has the topic "${topic}", and the version is of another topic or names none, so nothing was written. ` +
+    'Read the key again, and send its version as the response has it, with its topic if it has one.';
+  return new BitacoraError(error.code, detail, { current: error.current });
+}
+
+/** Gives the failure of a `foreignPosition` its real reason. Returns other errors as they are. */
+export function explainPosition<E>(error: E, { topic }: TableNames): E | BitacoraError {
+  if (!(error instanceof BitacoraError) || error.code !== 'position_unknown') return error;
+  const detail =
+    `The table has the topic "${topic}", and the session has a position that is of another topic or names none. ` +
+    'Start a new session, or continue with the positions in this response in place of the old ones.';
+  return new BitacoraError(error.code, detail, { ends: error.ends ?? new Map() });
+}
