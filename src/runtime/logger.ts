@@ -1,6 +1,8 @@
 import { createRequire } from 'node:module';
 import { type Logger, pino } from 'pino';
+import { systemClock } from './clock.ts';
 import { standardOutput } from './log-output.ts';
+import { RepeatedLines } from './repeated-lines.ts';
 import { printable } from './terminal-text.ts';
 
 export type { Logger } from 'pino';
@@ -31,7 +33,10 @@ export function jsonLogger(level: LogLevel, write: (json: string) => void): Logg
 /** Logs JSON lines to the standard output, or colored lines on a terminal. It drops lines rather than wait: see `LogOutput`. */
 export function createLogger(level: LogLevel, options: { terminal: boolean }): Logger {
   if (level === 'silent') return loggerTo();
-  const logger = jsonLogger(level, logWriter(options));
+  const lines = new RepeatedLines(logWriter(options), systemClock);
+  // The output's own listener must come later, since it writes the last lines.
+  process.prependListener('exit', () => lines.flush());
+  const logger = jsonLogger(level, (json) => lines.write(json));
   standardOutput().onResumed = (dropped) =>
     logger.warn(`dropped ${dropped} log line(s), because the standard output was full or failed`);
   return logger;

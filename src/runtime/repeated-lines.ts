@@ -1,0 +1,112 @@
+import type { Clock } from './clock.ts';
+
+interface Line {
+  readonly level: number;
+  readonly time?: number;
+  readonly msg?: unknown;
+  readonly table?: unknown;
+}
+
+/** Lines that differ only in their table or topic. */
+interface Kind {
+  readonly line: Line;
+  readonly text: string;
+  /** The names whose lines were written at once. */
+  readonly passed: Set<string>;
+  /** The lines that wait, by name. */
+  readonly held: Map<string, string>;
+}
+
+const info = 30;
+const warn = 40;
+/** Lines wait until no more have come for this long. */
+const quietMs = 500;
+const waitMsMax = 3_000;
+/** Up to this many tables get a line each. */
+const separateMax = 2;
+/** With more names than this, the field `tables` or `topics` has them all. */
+const namedMax = 20;
+const topicPattern = /\b[Tt]opic "([\w.-]+)"/;
+
+/**
+ * Joins log lines that say the same about many tables or topics into one line that names them. A warning about a table waits a moment
+ * for others like it. Other lines wait only from the third table on, or behind a line of their table. Errors never wait.
+ */
+export class RepeatedLines {
+  readonly #write: (json: string) => void;
+  readonly #clock: Clock;
+  readonly #kinds = new Map<string, Kind>();
+  /** The names that have lines waiting. */
+  readonly #waiting = new Set<string>();
+  #sinceMs: number | undefined;
+  #cancel = (): void => {};
+
+  constructor(write: (json: string) => void, clock: Clock) {
+    this.#write = write;
+    this.#clock = clock;
+  }
+
+  /** Takes a line of a `jsonLogger`. */
+  write(json: string): void {
+    const line = JSON.parse(json) as Line;
+    if (line.level > warn) this.flush();
+    if (!this.#hold(line, json)) this.#write(json);
+  }
+
+  /** Writes all lines that wait. */
+  flush(): void {
+    const kinds = [...this.#kinds.values()];
+    this.#kinds.clear();
+    this.#waiting.clear();
+    this.#sinceMs = undefined;
+    this.#cancel();
+    for (const kind of kinds) {
+      if (kind.held.size > separateMax) this.#write(joined(kind));
+      else for (const json of kind.held.values()) this.#write(json);
+    }
+  }
+
+  #hold(line: Line, json: string): boolean {
+    const { level, time, msg, table, ...fields } = line;
+    if ((level !== info && level !== warn) || typeof msg !== 'string') return false;
+    const topic = topicPattern.exec(msg)?.[1];
+    // The Kafka client knows no tables, and reports outages for each topic.
+    const name = typeof table === 'string' ? table : level === warn || msg.startsWith('reading ') ? topic : undefined;
+    if (name === undefined) return false;
+    const text = topic === undefined ? msg : withoutTopic(msg, topic);
+    const key = JSON.stringify([level, table === undefined, text, fields]);
+    if (this.#kinds.get(key)?.held.has(name)) this.flush();
+    const kind = this.#kinds.get(key) ?? { line, text, passed: new Set(), held: new Map() };
+    this.#kinds.set(key, kind);
+    this.#flushLater();
+    const isAmongFirst = kind.passed.has(name) || kind.passed.size < separateMax;
+    if (isAmongFirst && !this.#waiting.has(name) && (level === info || table === undefined)) {
+      kind.passed.add(name);
+      return false;
+    }
+    kind.held.set(name, json);
+    this.#waiting.add(name);
+    return true;
+  }
+
+  #flushLater(): void {
+    const nowMs = this.#clock.monotonicMs();
+    this.#sinceMs ??= nowMs;
+    this.#cancel();
+    const delayMs = Math.max(0, Math.min(quietMs, this.#sinceMs + waitMsMax - nowMs));
+    this.#cancel = this.#clock.after(delayMs, () => this.flush());
+  }
+}
+
+/** Replaces the name only where it is one: a topic may be called "a" or "copy". */
+function withoutTopic(text: string, topic: string): string {
+  return text.replaceAll(`"${topic}"`, '"TOPIC"').replaceAll(`topics alter ${topic} `, 'topics alter TOPIC ');
+}
+
+function joined({ line: { table, msg, ...fields }, text, passed, held }: Kind): string {
+  const names = [...held.keys()].sort((a, b) => a.localeCompare(b, 'en', { numeric: true }));
+  const things = table === undefined ? 'topics' : 'tables';
+  const rest = names.length > namedMax ? ` and ${names.length - namedMax} others` : '';
+  const who = `${names.length} ${passed.size > 0 ? 'more ' : ''}${things} (${names.slice(0, namedMax).join(', ')}${rest})`;
+  return `${JSON.stringify({ ...fields, ...(rest !== '' && { [things]: names }), msg: `${who}: ${text}` })}\n`;
+}
