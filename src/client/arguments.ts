@@ -5,7 +5,10 @@ import type { ConditionData } from './wire/database-data.ts';
 export type Bytes = Uint8Array | string;
 
 /** The key has no value, it has any value, or it still has this version, from an earlier read or write. */
-export type OnlyIf = 'absent' | 'present' | { readonly partition: number; readonly offset: number };
+export type OnlyIf =
+  | 'absent'
+  | 'present'
+  | { readonly partition: number; readonly offset: number; readonly topic?: string | undefined };
 
 /** The longest delay of a Node.js timer. */
 const timeoutMsMax = 2_147_483_647;
@@ -43,11 +46,25 @@ export function ttlOf(ttlMs: number | undefined): number | null {
 /** The condition in the form of the protocol. */
 export function conditionOf(onlyIf: OnlyIf | undefined): ConditionData | null {
   if (onlyIf === undefined) return null;
-  if (onlyIf === 'absent' || onlyIf === 'present') return { exists: onlyIf === 'present', partition: -1, offset: -1 };
-  const { partition, offset } = onlyIf ?? {};
+  if (onlyIf === 'absent' || onlyIf === 'present')
+    return { exists: onlyIf === 'present', partition: -1, offset: -1, topic: null };
+  const { partition, offset, topic = '' } = onlyIf ?? {};
   const isVersion = Number.isSafeInteger(partition) && Number.isSafeInteger(offset) && partition >= 0 && offset >= 0;
-  expect(isVersion, 'onlyIf', "'absent', 'present' or the result of a read or write", onlyIf);
-  return { exists: true, partition, offset };
+  expect(
+    isVersion && typeof topic === 'string',
+    'onlyIf',
+    "'absent', 'present' or the result of a read or write",
+    onlyIf,
+  );
+  return { exists: true, partition, offset, topic };
+}
+
+/** Adds the topic that a response names, if any, to a new version. */
+export function withTopic<T extends object>(
+  version: T,
+  topic: string | null | undefined,
+): T & { readonly topic?: string } {
+  return typeof topic === 'string' ? Object.assign(version, { topic }) : version;
 }
 
 export function contentTypeOf(contentType: string | undefined): string | null {

@@ -104,6 +104,7 @@ export class CallQueue {
   }
 
   #enqueue(call: Call): void {
+    call.topicChanges = this.#options.positions.topicChanges;
     call.waiting = this.#waiting.add(call);
     this.#waitingBytes += call.options.bytes;
     if (call.ticket !== undefined) this.#order.rejoin(call.ticket);
@@ -139,12 +140,13 @@ export class CallQueue {
           this.#enqueue(call);
         } else if (error instanceof PositionUnknownError && call.restarts < restartsMax) {
           call.restarts += 1;
-          this.#options.positions.restart(error.ends);
+          this.#options.positions.restart(error.ends, call.topicChanges);
           this.#enqueue(call);
         } else {
           // The next read, on any node, must return the value because of which the condition was false.
           const { current } = error as Partial<DatabaseError>;
-          if (current !== undefined) this.#options.positions.saw(current.partition, current.offset + 1);
+          if (current !== undefined)
+            this.#options.positions.saw(current.partition, current.offset + 1, current.topic ?? null);
           this.#fail(call, error);
         }
       },

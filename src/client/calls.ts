@@ -22,6 +22,8 @@ export class Call {
   refusals = 0;
   /** How often it was sent again because the session had to be restarted. */
   restarts = 0;
+  /** That of the session when the call began to wait. */
+  topicChanges = 0;
   /** The connection that it was last sent on, and its serial there. */
   sent: { readonly node: { forget(call: Call): void }; readonly serial: number } | undefined;
   resolve!: (value: unknown) => void;

@@ -14,6 +14,7 @@ import {
   timeoutOf,
   tokenOf,
   ttlOf,
+  withTopic,
 } from './arguments.ts';
 import { CallQueue } from './call-queue.ts';
 import type { TlsOptions } from './connection.ts';
@@ -46,7 +47,7 @@ export interface ConnectOptions {
    * default, so that the node reports what became of a write.
    */
   readonly timeoutMs?: number;
-  /** The name of a topic that the nodes serve. By default, the first one that each node serves. */
+  /** The name of a table that the nodes serve. By default, the first one that each node serves. */
   readonly table?: string;
   /** Needed if the nodes have an `ACCESS_FILE`. */
   readonly token?: string;
@@ -58,6 +59,8 @@ export interface ConnectOptions {
 export interface Version {
   readonly partition: number;
   readonly offset: number;
+  /** Only if the topic is not the name of the table. It belongs to the version. */
+  readonly topic?: string;
   readonly timestampMs: number;
   readonly expiresAtMs: number | undefined;
   readonly contentType: string | undefined;
@@ -131,6 +134,8 @@ export interface ManyWriteOptions extends Pick<WriteOptions, 'wait'> {
 export interface Written {
   readonly partition: number;
   readonly offset: number;
+  /** Only if the topic is not the name of the table. It belongs to the version. */
+  readonly topic?: string;
   readonly timestampMs: number;
   /** Whether reads at the node see the write already. */
   readonly applied: boolean;
@@ -162,7 +167,7 @@ export async function connect(options: ConnectOptions): Promise<Client> {
 /**
  * A client of a bitacora cluster. It has one connection to one node, and goes on to the next node when that one ends, hangs or
  * cannot serve. It sends the positions that it has seen with its reads, so that a session continues at any node. If the topic is
- * recreated or truncated, it starts a new session by itself.
+ * recreated, truncated or swapped, it starts a new session by itself.
  *
  * Calls are sent in the order in which they are made, without waiting for each other's responses. Every method rejects with a
  * `DatabaseError`, or with a `TypeError` for invalid arguments. The client retries reads at other nodes while there is time. It
@@ -247,10 +252,13 @@ export class Client {
       const parameters = () => ({ ...page, positions: this.#positionsFor(bounds.consistency) });
       const found = (await this.#calls.call({ message: 'scan', bytes, parameters })) as ScanPageData;
       checkPage(found, page);
-      for (const { partition, position } of found.positions) this.#positions.saw(partition, position);
+      for (const { partition, position } of found.positions) this.#positions.saw(partition, position, found.topic);
       for (const entry of found.entries) {
         const { value, expiresAtMs, contentType, ...version } = entry;
-        const rest = { expiresAtMs: expiresAtMs ?? undefined, contentType: contentType ?? undefined };
+        const rest = withTopic(
+          { expiresAtMs: expiresAtMs ?? undefined, contentType: contentType ?? undefined },
+          found.topic,
+        );
         yield value === null ? { ...version, ...rest } : { ...version, ...rest, value };
       }
       left -= found.entries.length;
@@ -340,10 +348,10 @@ export class Client {
     return level === 'SESSION' ? this.#positions.data() : [];
   }
 
-  #entryOf({ found, source, partition, position }: ReadingData): Entry | undefined {
-    this.#positions.saw(partition, position);
+  #entryOf({ found, source, partition, position, topic }: ReadingData): Entry | undefined {
+    this.#positions.saw(partition, position, topic);
     if (found === null) return undefined;
-    return {
+    const entry: Entry = {
       value: found.value,
       partition: found.partition,
       offset: found.offset,
@@ -352,11 +360,12 @@ export class Client {
       contentType: found.contentType ?? undefined,
       source: source === 'LOG' ? 'log' : 'peer',
     };
+    return withTopic(entry, topic);
   }
 
-  #writtenOf({ partition, offset, timestampMs, applied }: WrittenData): Written {
-    this.#positions.saw(partition, offset + 1);
-    return { partition, offset, timestampMs, applied };
+  #writtenOf({ partition, offset, timestampMs, applied, topic }: WrittenData): Written {
+    this.#positions.saw(partition, offset + 1, topic);
+    return withTopic({ partition, offset, timestampMs, applied }, topic);
   }
 }
 

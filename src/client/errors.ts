@@ -1,5 +1,6 @@
 import { errorTable } from '../runtime/errors.ts';
-import type { PositionData } from './wire/database-data.ts';
+import { withTopic } from './arguments.ts';
+import type { ConditionData, PositionData } from './wire/database-data.ts';
 
 interface ErrorFacts {
   readonly cause?: unknown;
@@ -17,7 +18,7 @@ export class DatabaseError extends Error {
   /** The HTTP status of the same error: 503 when nothing was done and the call may be retried. */
   readonly status: number;
   /** Only with `condition_failed`: the version that the key has; undefined: it has no value. */
-  readonly current: { readonly partition: number; readonly offset: number } | undefined;
+  readonly current: { readonly partition: number; readonly offset: number; readonly topic?: string } | undefined;
 
   constructor(code: string, detail: string, status = 0, options: ErrorFacts = {}) {
     super(`${code}: ${detail}`, options);
@@ -29,7 +30,7 @@ export class DatabaseError extends Error {
   }
 }
 
-/** The topic ends before positions that the session has seen, because it was recreated or has lost records. */
+/** The topic ends before positions that the session has seen, because it was recreated or has lost records, or they are of another topic. */
 export class PositionUnknownError extends DatabaseError {
   /** Where these partitions end now. */
   readonly ends: readonly PositionData[];
@@ -55,8 +56,9 @@ export function errorOf(returned: unknown): DatabaseError {
     return new PositionUnknownError(String(detail), Number(status), positions.filter(isPosition));
   }
   if (typeof code === 'string' && typeof status === 'number') {
-    const { partition, offset } = (current ?? {}) as { partition?: number; offset?: number };
-    const version = partition === undefined || offset === undefined ? undefined : { partition, offset };
+    const { partition, offset, topic } = (current ?? {}) as Partial<ConditionData>;
+    const version =
+      partition === undefined || offset === undefined ? undefined : withTopic({ partition, offset }, topic);
     return new DatabaseError(code, String(detail), status, { current: version });
   }
   return new DatabaseError(

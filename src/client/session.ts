@@ -4,34 +4,64 @@ import type { PositionData } from './wire/database-data.ts';
 /** The most positions that a node accepts with a read. */
 const partitionsMax = 4_096;
 
+interface Seen {
+  readonly partition: number;
+  position: number;
+  /** '' stands for the name of the table. */
+  topic: string;
+  /** `topicChanges` when the position got its topic. */
+  since: number;
+}
+
 /** How much of each partition this client has seen, by its reads and writes. Session reads return nothing older. */
 export class SessionPositions {
-  readonly #byPartition = new Map<number, { readonly partition: number; position: number }>();
-  readonly #list: { readonly partition: number; position: number }[] = [];
+  readonly #byPartition = new Map<number, Seen>();
+  readonly #list: Seen[] = [];
   #hasOverflowed = false;
+  #topicChanges = 0;
 
-  saw(partition: number, position: number): void {
+  /** Grows whenever a position gets another topic. */
+  get topicChanges(): number {
+    return this.#topicChanges;
+  }
+
+  /** `topic` is what the response names. */
+  saw(partition: number, position: number, topic: string | null): void {
     // No node would accept such a position.
     if (position <= 0 || partition < 0) return;
     const known = this.#byPartition.get(partition);
     if (known !== undefined) {
-      if (position > known.position) known.position = position;
+      if (known.topic !== (topic ?? '')) this.#move(known, position, topic);
+      else if (position > known.position) known.position = position;
     } else if (this.#list.length >= partitionsMax) {
       this.#hasOverflowed = true;
     } else {
-      const first = { partition, position };
+      const first = { partition, position, topic: topic ?? '', since: 0 };
       this.#byPartition.set(partition, first);
       this.#list.push(first);
     }
   }
 
-  /** Forgets positions that no longer exist: these partitions have been recreated or truncated, and end here now. */
-  restart(ends: readonly PositionData[]): void {
-    for (const { partition, position } of ends) {
+  /**
+   * Forgets positions that no longer exist: these partitions have been recreated, truncated or swapped, and end here now. `topicChanges`
+   * is from before the failed call was sent.
+   */
+  restart(ends: readonly PositionData[], topicChanges: number): void {
+    for (const { partition, position, topic } of ends) {
       const known = this.#byPartition.get(partition);
+      // The call did not fail for a position that it did not have, and that one may be past these ends.
+      if (known === undefined || known.since > topicChanges) continue;
       // All that is in the partition now counts as seen, so that the client's own latest writes do.
-      if (known !== undefined) known.position = Math.max(0, Math.min(known.position, position));
+      if (known.topic !== (topic ?? '')) this.#move(known, Math.max(0, position), topic);
+      else known.position = Math.max(0, Math.min(known.position, position));
     }
+  }
+
+  #move(known: Seen, position: number, topic: string | null): void {
+    this.#topicChanges += 1;
+    known.position = position;
+    known.topic = topic ?? '';
+    known.since = this.#topicChanges;
   }
 
   /** The array stays in use: encode it at once. Throws a `DatabaseError` when it is incomplete, since reads could go back in time. */

@@ -1,6 +1,6 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import { Backoff } from '../runtime/clock.ts';
-import { type Bytes, bytesOf, flagOf, optionalBytesOf } from './arguments.ts';
+import { type Bytes, bytesOf, flagOf, optionalBytesOf, withTopic } from './arguments.ts';
 import { CallQueue, type CallQueueOptions } from './call-queue.ts';
 import type { ScannedEntry } from './client.ts';
 import { DatabaseError } from './errors.ts';
@@ -29,6 +29,7 @@ export type Change =
       readonly key: Buffer;
       readonly partition: number;
       readonly offset: number;
+      readonly topic?: string;
       readonly timestampMs: number;
       readonly reason: 'deleted' | 'expired';
     }
@@ -121,9 +122,9 @@ export class Watches {
       }
       backoff.reset();
       // Later reads, on any node, must not return anything older than this change.
-      for (const { partition, offset } of page.changes) this.#options.positions.saw(partition, offset + 1);
+      for (const { partition, offset } of page.changes) this.#options.positions.saw(partition, offset + 1, page.topic);
       for (const change of page.changes) {
-        yield changeOf(change);
+        yield withTopic(changeOf(change), page.topic);
         if (signal.aborted) return;
       }
       position = page.position;

@@ -84,7 +84,7 @@ export class ReplicaRig {
   }
 
   /** A database over the rig's parts. */
-  table(limits: TableLimits & Pick<TableParts, 'readOnly'>): Table {
+  table(limits: TableLimits & Pick<TableParts, 'readOnly' | 'name'>): Table {
     const { log, store, replica, clock } = this;
     const metrics = new Metrics({ process: false });
     return new Table({

@@ -3,9 +3,11 @@
 export type ConsistencySymbol = 'LOCAL' | 'SESSION' | 'LINEARIZABLE';
 export type WaitSymbol = 'APPLIED' | 'LOGGED';
 
+/** In responses, a `topic` of null is the name of the table. In requests, '' is, and null is not checked. */
 export interface PositionData {
   readonly partition: number;
   readonly position: number;
+  readonly topic: string | null;
 }
 
 /** What `Value` and `Entry` have in common. */
@@ -22,6 +24,7 @@ export interface ReadingData {
   readonly source: 'LOG' | 'PEER';
   readonly partition: number;
   readonly position: number;
+  readonly topic: string | null;
 }
 
 export interface WrittenData {
@@ -29,6 +32,7 @@ export interface WrittenData {
   readonly offset: number;
   readonly timestampMs: number;
   readonly applied: boolean;
+  readonly topic: string | null;
 }
 
 /** An offset of -1 stands for any value. */
@@ -36,6 +40,7 @@ export interface ConditionData {
   readonly exists: boolean;
   readonly partition: number;
   readonly offset: number;
+  readonly topic: string | null;
 }
 
 export interface WriteData {
@@ -50,6 +55,7 @@ export interface ScanPageData {
   readonly entries: readonly (VersionData & { readonly key: Buffer; readonly value: Buffer | null })[];
   readonly after: Buffer | null;
   readonly positions: readonly PositionData[];
+  readonly topic: string | null;
 }
 
 export interface ChangePageData {
@@ -60,6 +66,7 @@ export interface ChangePageData {
   })[];
   readonly position: string;
   readonly isCurrent: boolean;
+  readonly topic: string | null;
 }
 
 export interface FailureData {

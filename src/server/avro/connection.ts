@@ -11,6 +11,7 @@ import { BitacoraError } from '../../runtime/errors.ts';
 import type { Logger } from '../../runtime/logger.ts';
 import { tracedCall } from '../../runtime/tracing.ts';
 import type { Access, Credentials } from '../access/access.ts';
+import { namedTopic } from '../other-topic.ts';
 import type { ClientTables, Need } from '../tables.ts';
 import { certificateOf } from '../tls.ts';
 import { httpRefusal } from '../wrong-port.ts';
@@ -280,6 +281,7 @@ export class Connection {
     if (methods === undefined) return;
     let method: Method | undefined;
     let value: unknown;
+    let topic: string | undefined;
     try {
       this.#readMetadata(walk);
       const name = nameAt(walk);
@@ -297,12 +299,13 @@ export class Connection {
         throw new BitacoraError('shutting_down', 'The node is shutting down; send the call to another one.');
       }
       const table = tables.named(parameters.table, handler.needs);
+      topic = namedTopic(table);
       const pendingOf = (result: unknown) => (result instanceof StartedCall ? result.response : result);
       value = tracedCall(`avro ${name}`, () => handler.run(parameters, table), pendingOf);
     } catch (error) {
       const isMalformed = error instanceof MalformedError;
       const known = isMalformed ? new BitacoraError('request_malformed', `${error.message}.`) : error;
-      this.#respondFailure(serial, handshake, method, known);
+      this.#respondFailure(serial, handshake, method, known, topic);
       return;
     }
     if (value instanceof StartedCall) {
@@ -326,7 +329,7 @@ export class Connection {
     const [sent, known] = [handshake, method];
     (value as Promise<unknown>).then(
       (result) => this.#finishCall(requestBytes, () => this.#respondSuccess(serial, sent, known, result)),
-      (error: unknown) => this.#finishCall(requestBytes, () => this.#respondFailure(serial, sent, known, error)),
+      (error: unknown) => this.#finishCall(requestBytes, () => this.#respondFailure(serial, sent, known, error, topic)),
     );
   }
 
@@ -414,7 +417,13 @@ export class Connection {
   }
 
   /** Without a method it is not known which errors the client can read, so it gets a string, which every client can. */
-  #respondFailure(serial: number, handshake: Buffer | undefined, method: Method | undefined, error: unknown): void {
+  #respondFailure(
+    serial: number,
+    handshake: Buffer | undefined,
+    method: Method | undefined,
+    error: unknown,
+    topic?: string,
+  ): void {
     const { logger, metrics } = this.#options;
     let known: BitacoraError;
     if (error instanceof BitacoraError) {
@@ -425,7 +434,7 @@ export class Connection {
     }
     metrics.count(method?.name ?? '', known.code);
     this.#failures += 1;
-    const [type, value] = method ? [method.errorType, method.failureOf(known)] : [systemErrors, known.message];
+    const [type, value] = method ? [method.errorType, method.failureOf(known, topic)] : [systemErrors, known.message];
     this.#outbox.put(serial, headOf(handshake, failed), type, value);
   }
 

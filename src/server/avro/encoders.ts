@@ -24,8 +24,11 @@ const exactMax = 2 ** 52;
 const firstBranch = 0;
 const secondBranch = 2;
 
+/** With the topic from `namedTopic`. */
+export type WithTopic<T> = T & { readonly topic?: string | undefined };
+
 /** `Reading`. */
-export const readingEncoder: Encoder<Reading> = {
+export const readingEncoder: Encoder<WithTopic<Reading>> = {
   encode(reading, buffer, start) {
     const missing = readingBytesMax(reading) - (buffer.length - start);
     return missing > 0 ? -missing : writeReading(buffer, start, reading);
@@ -36,7 +39,7 @@ export const readingEncoder: Encoder<Reading> = {
  * `array<union { Reading, Failure }>`. Values are copied only now, because a client may have many such calls in progress. The first
  * value with which they exceed `valueBytesMax` and all values after it are left out, and their keys get `answer_too_large`.
  */
-export function readingsEncoder(valueBytesMax: number): Encoder<readonly (Reading | BitacoraError)[]> {
+export function readingsEncoder(valueBytesMax: number): Encoder<readonly (WithTopic<Reading> | BitacoraError)[]> {
   const tooLarge = new BitacoraError(
     'answer_too_large',
     `One response has at most ${valueBytesMax} bytes of values; read the remaining keys in another call.`,
@@ -70,10 +73,12 @@ export function readingsEncoder(valueBytesMax: number): Encoder<readonly (Readin
 /** A page of a scan that is read when it is written: many may be in progress, and each can be as large as a large value. */
 export class LazyPage {
   readonly scan: ClientScan;
+  readonly topic: string | undefined;
   readonly #range: KeyRange;
   #page: ScanPage | undefined;
 
-  constructor(scan: ClientScan, range: KeyRange) {
+  constructor(scan: ClientScan, range: KeyRange, topic?: string) {
+    this.topic = topic;
     this.scan = scan;
     this.#range = range;
   }
@@ -94,7 +99,9 @@ export const scanEncoder: Encoder<LazyPage> = {
   encode(page, buffer, start) {
     const { entries, after } = page.read();
     const { positions } = page.scan;
+    const { topic } = page;
     let bytesMax = overheadBytesMax + (after?.length ?? 0) + positionBytesMax * positions.length;
+    bytesMax += topicBytesMax(topic) * (positions.length + 1);
     for (const [key, stored] of entries) bytesMax += key.length + storedBytesMax(stored);
     const missing = bytesMax - (buffer.length - start);
     if (missing > 0) return -missing;
@@ -111,18 +118,18 @@ export const scanEncoder: Encoder<LazyPage> = {
     if (after !== undefined) at = writeBytes(buffer, at, after);
     if (positions.length > 0) at = writeLong(buffer, at, positions.length);
     for (const [partition, position] of positions.entries()) {
-      at = writeLong(buffer, writeLong(buffer, at, partition), position);
+      at = writeTopic(buffer, writeLong(buffer, writeLong(buffer, at, partition), position), topic);
     }
     buffer[at++] = 0;
-    return at;
+    return writeTopic(buffer, at, topic);
   },
 };
 
 /** `ChangePage`. */
-export const changesEncoder: Encoder<ChangePage> = {
-  encode({ changes, position, isCurrent }, buffer, start) {
+export const changesEncoder: Encoder<WithTopic<ChangePage>> = {
+  encode({ changes, position, isCurrent, topic }, buffer, start) {
     const id = formatWatchPosition(position);
-    let bytesMax = overheadBytesMax + id.length;
+    let bytesMax = overheadBytesMax + id.length + topicBytesMax(topic);
     for (const { key, record } of changes) bytesMax += key.length + storedBytesMax(record);
     const missing = bytesMax - (buffer.length - start);
     if (missing > 0) return -missing;
@@ -139,12 +146,17 @@ export const changesEncoder: Encoder<ChangePage> = {
     buffer[at++] = 0;
     at = writeLatin1(buffer, at, id);
     buffer[at++] = isCurrent ? 1 : 0;
-    return at;
+    return writeTopic(buffer, at, topic);
   },
 };
 
-function readingBytesMax({ found }: Reading): number {
-  return found === undefined ? overheadBytesMax : storedBytesMax(found);
+function readingBytesMax({ found, topic }: WithTopic<Reading>): number {
+  return (found === undefined ? overheadBytesMax : storedBytesMax(found)) + topicBytesMax(topic);
+}
+
+/** The name of a topic has up to 249 characters of ASCII. */
+function topicBytesMax(topic: string | undefined): number {
+  return topic === undefined ? 1 : 3 + topic.length;
 }
 
 function storedBytesMax({ latin1, contentType }: StoredValue): number {
@@ -157,12 +169,21 @@ function failureBytesMax({ code, detail }: BitacoraError): number {
 
 // Each of the functions below writes into a buffer with enough room, and returns where it has ended.
 
-function writeReading(buffer: Buffer, start: number, { found, source, partition, position }: Reading): number {
+function writeReading(
+  buffer: Buffer,
+  start: number,
+  { found, source, partition, position, topic }: WithTopic<Reading>,
+): number {
   let at = start;
   buffer[at++] = found === undefined ? firstBranch : secondBranch;
   if (found !== undefined) at = writeVersion(buffer, writeLatin1(buffer, at, found.latin1), found);
   buffer[at++] = source === 'log' ? 0 : 2;
-  return writeLong(buffer, writeLong(buffer, at, partition), position);
+  return writeTopic(buffer, writeLong(buffer, writeLong(buffer, at, partition), position), topic);
+}
+
+function writeTopic(buffer: Buffer, start: number, topic: string | undefined): number {
+  buffer[start] = topic === undefined ? firstBranch : secondBranch;
+  return topic === undefined ? start + 1 : writeLatin1(buffer, start + 1, topic);
 }
 
 /** The fields that follow the value in `Value` and in `Entry`. */

@@ -21,12 +21,21 @@ import {
   type Consistency,
   type OwnedWrite,
   parseWatchPosition,
+  type Reading,
   scanLimitMax,
   type WatchRequest,
   type Written,
 } from '../../table/table.ts';
+import {
+  explainPosition,
+  explainVersion,
+  foreignPosition,
+  foreignVersion,
+  isOtherTopic,
+  namedTopic,
+} from '../other-topic.ts';
 import type { ClientTable } from '../tables.ts';
-import { changesEncoder, LazyPage, readingEncoder, readingsEncoder, scanEncoder } from './encoders.ts';
+import { changesEncoder, LazyPage, readingEncoder, readingsEncoder, scanEncoder, type WithTopic } from './encoders.ts';
 import { LongPoll, type ServedProtocol, StartedCall } from './protocols.ts';
 
 /** Keys or writes of one call. */
@@ -54,9 +63,9 @@ const partialWatch = new BitacoraError(
 export function databaseMessages(clock: Clock, responseBytesMax: number): ServedProtocol {
   /** Throws or rejects. Without object spread, which would take a tenth of the time of a write. */
   const write = (table: ClientTable, data: WriteData, wait: WaitSymbol): Promise<Written> => {
-    const { key, value, expiresAtMs, contentType, onlyIf } = writeOf(data, clock.nowMs());
+    const { key, value, expiresAtMs, contentType, onlyIf } = writeOf(data, table, clock.nowMs());
     const options = { wait: waits[wait], expiresAtMs, contentType, onlyIf };
-    return value === null ? table.delete(key, options) : table.put(key, value, options);
+    return explained(value === null ? table.delete(key, options) : table.put(key, value, options), onlyIf, table);
   };
   return {
     protocol: ownProtocol('database.avpr'),
@@ -70,47 +79,58 @@ export function databaseMessages(clock: Clock, responseBytesMax: number): Served
     handlers: {
       get: {
         needs: 'read',
-        run: (parameters: ReadParameters & { key: Buffer }, table) =>
-          table.read(parameters.key, consistencyOf(parameters)),
+        run: (parameters: ReadParameters & { key: Buffer }, table) => {
+          const reading = inSession(parameters, table, (consistency) => table.read(parameters.key, consistency));
+          const topic = namedTopic(table);
+          if (topic === undefined) return reading;
+          return reading instanceof Promise
+            ? reading.then((each) => withTopic(each, topic))
+            : withTopic(reading, topic);
+        },
       },
       put: {
         needs: 'write',
-        run: (parameters: WriteData & Wait, table) => write(table, parameters, parameters.wait).then(writtenData),
+        run: (parameters: WriteData & Wait, table) =>
+          write(table, parameters, parameters.wait).then((written) => writtenData(written, table)),
       },
       remove: {
         needs: 'write',
         run: async ({ key, wait, onlyIf }: Pick<WriteData, 'key' | 'onlyIf'> & Wait, table) =>
-          writtenData(await table.delete(key, { wait: waits[wait], onlyIf: conditionOf(onlyIf) })),
+          writtenData(await write(table, { key, value: null, ttlMs: null, contentType: null, onlyIf }, wait), table),
       },
       expire: {
         needs: 'write',
         run: async ({ key, ttlMs, wait, onlyIf }: Omit<WriteData, 'value' | 'contentType'> & Wait, table) => {
           const expiresAtMs = ttlMs === null ? undefined : clock.nowMs() + checkedTtl(ttlMs);
-          return writtenData(
-            await table.expireAt(key, expiresAtMs, { wait: waits[wait], onlyIf: conditionOf(onlyIf) }),
-          );
+          const options = { wait: waits[wait], onlyIf: conditionOf(onlyIf, table) };
+          return writtenData(await explained(table.expireAt(key, expiresAtMs, options), options.onlyIf, table), table);
         },
       },
       multiGet: {
         needs: 'read',
         run: async (parameters: ReadParameters & { keys: readonly Buffer[] }, table) => {
           checkCount(parameters.keys);
-          return table.readMany(parameters.keys, consistencyOf(parameters), responseBytesMax);
+          const readings = await inSession(parameters, table, (consistency) =>
+            table.readMany(parameters.keys, consistency, responseBytesMax),
+          );
+          const topic = namedTopic(table);
+          if (topic === undefined) return readings;
+          return readings.map((each) => (each instanceof BitacoraError ? each : withTopic(each, topic)));
         },
       },
       multiPut: {
         needs: 'write',
         run: ({ writes, wait, atomic }: { writes: readonly WriteData[]; atomic: boolean } & Wait, table) => {
           checkCount(writes);
+          const dataOf = (outcomes: readonly (Written | BitacoraError)[]) =>
+            outcomes.map((each) => eachWritten(each, table));
           if (atomic && writes.length > 0) {
-            const group = writes.map((each) => writeOf(each, clock.nowMs()));
-            return table.writeTogether(group, { wait: waits[wait] }).then((written) => written.map(eachWritten));
+            const group = writes.map((each) => writeOf(each, table, clock.nowMs()));
+            const foreign = group.find(({ onlyIf }) => onlyIf === foreignVersion)?.onlyIf;
+            return explained(table.writeTogether(group, { wait: waits[wait] }), foreign, table).then(dataOf);
           }
           const { begun, results } = beginInSlices(writes, (each) => errorAsAnswer(() => write(table, each, wait)));
-          return new StartedCall(
-            begun,
-            results.then((outcomes) => outcomes.map(eachWritten)),
-          );
+          return new StartedCall(begun, results.then(dataOf));
         },
       },
       scan: {
@@ -118,23 +138,25 @@ export function databaseMessages(clock: Clock, responseBytesMax: number): Served
         run: async ({ prefix, fromKey, toKey, after, limit, keysOnly, ...read }: ScanParameters, table) => {
           if (limit < 1 || limit > scanLimitMax) throw invalid(`limit must be from 1 to ${scanLimitMax}.`);
           const [from, to, behind] = [fromKey, toKey, after].map((bound) => bound ?? undefined);
-          const scan = await table.scan(consistencyOf(read));
+          const scan = await inSession(read, table, (consistency) => table.scan(consistency));
           const range = { prefix, from, to, after: behind, limit, keysOnly };
           await scan.fetch(range);
-          return new LazyPage(scan, range);
+          return new LazyPage(scan, range, namedTopic(table));
         },
       },
       watch: {
         needs: 'read',
         mayWait: true,
-        run: async (parameters: WatchParameters, table): Promise<ChangePage | LongPoll> => {
+        run: async (parameters: WatchParameters, table): Promise<WithTopic<ChangePage> | LongPoll> => {
           const { waitMs } = parameters;
           const request = watchRequestOf(parameters);
           const isWhole = table.shard === undefined || ('key' in request.keys && table.areHomesKept);
           if (!isWhole) throw partialWatch;
           const page = await table.watch({ ...request, waitMs: 0 });
           const isAnswer = page.changes.length > 0 || !page.isCurrent || request.after === 'now' || waitMs === 0;
-          return isAnswer ? page : waitFor(table, { ...request, after: page.position, waitMs });
+          return isAnswer
+            ? { ...page, topic: namedTopic(table) }
+            : waitFor(table, { ...request, after: page.position, waitMs });
         },
       },
     },
@@ -142,7 +164,7 @@ export function databaseMessages(clock: Clock, responseBytesMax: number): Served
 }
 
 function waitFor(table: ClientTable, request: WatchRequest): LongPoll {
-  return new LongPoll((signal) => table.watch({ ...request, signal }));
+  return new LongPoll(async (signal) => ({ ...(await table.watch({ ...request, signal })), topic: namedTopic(table) }));
 }
 
 /** Serves `schemas/rpc.avdl`, the protocol of the original bitacora: keys, values and errors are strings. */
@@ -182,14 +204,40 @@ function textOf(value: Buffer | undefined): string | null {
   throw new BitacoraError('value_not_text', 'The value is not UTF-8; read it over HTTP or by the other protocol.');
 }
 
-function consistencyOf({ consistency, positions }: ReadParameters): Consistency {
+function withTopic({ found, source, partition, position }: Reading, topic: string): WithTopic<Reading> {
+  return { found, source, partition, position, topic };
+}
+
+/** A client whose protocol has no topics cannot name one, so it is not checked. */
+function isForeign({ topic }: PositionData | ConditionData, table: ClientTable): boolean {
+  return topic !== null && isOtherTopic(topic === '' ? undefined : topic, table);
+}
+
+/** Runs a read. If it fails for a position of another topic, the error says so. */
+function inSession<T>(
+  parameters: ReadParameters,
+  table: ClientTable,
+  read: (consistency: Consistency) => T | Promise<T>,
+): T | Promise<T> {
+  const result = read(consistencyOf(parameters, table));
+  if (!(result instanceof Promise) || !parameters.positions.some((each) => isForeign(each, table))) return result;
+  return result.catch((error: unknown) => Promise.reject(explainPosition(error, table)));
+}
+
+/** If the write fails for a version of another topic, the error says so. */
+function explained<T>(write: Promise<T>, onlyIf: Condition | undefined, table: ClientTable): Promise<T> {
+  if (onlyIf !== foreignVersion) return write;
+  return write.catch((error: unknown) => Promise.reject(explainVersion(error, table)));
+}
+
+function consistencyOf({ consistency, positions }: ReadParameters, table: ClientTable): Consistency {
   switch (consistency) {
     case 'LOCAL':
       return local;
     case 'LINEARIZABLE':
       return linearizable;
     case 'SESSION':
-      return { level: 'session', positions: positionsOf(positions) };
+      return { level: 'session', positions: positionsOf(positions, table) };
   }
 }
 
@@ -209,27 +257,30 @@ function watchRequestOf({ prefix, key, initial, position, limit, waitMs }: Watch
 const local: Consistency = { level: 'local' };
 const linearizable: Consistency = { level: 'linearizable' };
 
-function positionsOf(entries: readonly PositionData[]): ReadonlyMap<number, number> {
+function positionsOf(entries: readonly PositionData[], table: ClientTable): ReadonlyMap<number, number> {
   if (entries.length > positionsMax) throw invalid(`A session read sends at most ${positionsMax} positions.`);
   const positions = new Map<number, number>();
-  for (const { partition, position } of entries) {
+  for (const entry of entries) {
+    const { partition, position } = entry;
     if (partition < 0 || position < 0) throw invalid('Partitions and positions must not be negative.');
-    positions.set(partition, Math.max(position, positions.get(partition) ?? 0));
+    const seen = isForeign(entry, table) ? foreignPosition : position;
+    positions.set(partition, Math.max(seen, positions.get(partition) ?? 0));
   }
   return positions;
 }
 
-function writeOf({ key, value, ttlMs, contentType, onlyIf }: WriteData, nowMs: number): OwnedWrite {
+function writeOf({ key, value, ttlMs, contentType, onlyIf }: WriteData, table: ClientTable, nowMs: number): OwnedWrite {
   if (value === null && ttlMs !== null) throw invalid('A deletion has no ttlMs.');
   const expiresAtMs = ttlMs === null ? undefined : nowMs + checkedTtl(ttlMs);
-  return { key, value, expiresAtMs, contentType: checkedContentType(contentType), onlyIf: conditionOf(onlyIf) };
+  return { key, value, expiresAtMs, contentType: checkedContentType(contentType), onlyIf: conditionOf(onlyIf, table) };
 }
 
-function conditionOf(onlyIf: ConditionData | null): Condition | undefined {
+function conditionOf(onlyIf: ConditionData | null, table: ClientTable): Condition | undefined {
   if (onlyIf === null) return undefined;
   const { exists, partition, offset } = onlyIf;
   if (!exists) return 'absent';
-  return offset < 0 ? 'present' : { partition, offset };
+  if (offset < 0) return 'present';
+  return isForeign(onlyIf, table) ? foreignVersion : { partition, offset };
 }
 
 function checkCount({ length }: readonly unknown[]): void {
@@ -251,18 +302,22 @@ function invalid(detail: string): BitacoraError {
   return new BitacoraError('parameter_invalid', detail);
 }
 
-function eachWritten(outcome: Written | BitacoraError): EachWritten {
+function eachWritten(outcome: Written | BitacoraError, table: ClientTable): EachWritten {
   return outcome instanceof BitacoraError
-    ? { 'bitacora.rpc.Failure': failureData(outcome) }
-    : { 'bitacora.rpc.Written': writtenData(outcome) };
+    ? { 'bitacora.rpc.Failure': failureData(outcome, namedTopic(table)) }
+    : { 'bitacora.rpc.Written': writtenData(outcome, table) };
 }
 
-function writtenData({ partition, offset, timestampMs, applied }: Written): WrittenData {
-  return { partition, offset, timestampMs, applied };
+function writtenData({ partition, offset, timestampMs, applied }: Written, table: ClientTable): WrittenData {
+  return { partition, offset, timestampMs, applied, topic: namedTopic(table) ?? null };
 }
 
-function failureData({ code, detail, ends = new Map(), current }: BitacoraError): FailureData {
-  const positions = [...ends].map(([partition, position]) => ({ partition, position }));
-  const version = current && { exists: true, partition: current.partition, offset: current.offset };
+function failureData(
+  { code, detail, ends = new Map(), current }: BitacoraError,
+  named: string | undefined,
+): FailureData {
+  const topic = named ?? null;
+  const positions = [...ends].map(([partition, position]) => ({ partition, position, topic }));
+  const version = current && { exists: true, partition: current.partition, offset: current.offset, topic };
   return { code, status: errorTable[code].status, detail, positions, current: version ?? null };
 }

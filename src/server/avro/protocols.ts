@@ -56,8 +56,8 @@ export interface ServedProtocol {
   readonly handlers: Readonly<Record<string, Handler>>;
   /** For handlers whose results avsc cannot write. */
   readonly encoders?: Readonly<Record<string, Encoder<never>>>;
-  /** An error as a value of a message's error type. */
-  failureOf(error: BitacoraError): unknown;
+  /** An error as a value of a message's error type. `topic` is from `namedTopic`. */
+  failureOf(error: BitacoraError, topic: string | undefined): unknown;
 }
 
 /** A message as one version of a client knows it. */

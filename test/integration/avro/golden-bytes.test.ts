@@ -35,12 +35,13 @@ const originalAnswers: readonly Answer[] = [
 
 /** The answers to the recorded calls of the database protocol, on a topic that already has `end` records. */
 function databaseAnswers(end: number): readonly Answer[] {
-  const written = (offset: number) => ({ partition: 0, offset, applied: true });
+  const written = (offset: number) => ({ partition: 0, offset, applied: true, topic: null });
   const read = (value: string, offset: number, position: number, contentType: string | null = null) => ({
     found: { value, partition: 0, offset, expiresAtMs: null, contentType },
     source: 'LOG',
     partition: 0,
     position,
+    topic: null,
   });
   const keyEmpty = { code: 'key_empty', status: 400, positions: [], current: null };
   const answers: [message: string, value: unknown][] = [
@@ -53,7 +54,7 @@ function databaseAnswers(end: number): readonly Answer[] {
       'multiGet',
       [
         { 'bitacora.rpc.Reading': read('1', end + 2, end + 3) },
-        { 'bitacora.rpc.Reading': { found: null, source: 'LOG', partition: 0, position: end + 3 } },
+        { 'bitacora.rpc.Reading': { found: null, source: 'LOG', partition: 0, position: end + 3, topic: null } },
         { 'bitacora.rpc.Failure': keyEmpty },
       ],
     ],

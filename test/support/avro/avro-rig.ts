@@ -12,6 +12,8 @@ export const originalProtocol = new ClientProtocol(ownJson('rpc.avpr'));
 export const databaseProtocol = new ClientProtocol(ownJson('database.avpr'));
 
 export interface AvroRigOptions {
+  /** The name of the table, whose topic is `test`. */
+  readonly name?: string;
   readonly partitions?: number;
   readonly valueBytesMax?: number;
   /** Whether scans are possible; false by default. */
@@ -31,6 +33,7 @@ export class AvroRig {
   readonly #sockets: AvroSocket[] = [];
 
   private constructor({
+    name = 'test',
     partitions = 1,
     valueBytesMax = 1024,
     ordered = false,
@@ -38,7 +41,7 @@ export class AvroRig {
     tls,
   }: AvroRigOptions) {
     this.replica = new ReplicaRig({ partitions, store: testStore({ ordered }) });
-    this.table = this.replica.table({ valueBytesMax, readTimeoutMs: 3_000, writeTimeoutMs: 5_000 });
+    this.table = this.replica.table({ name, valueBytesMax, readTimeoutMs: 3_000, writeTimeoutMs: 5_000 });
     const tables = new Tables([this.table]);
     const logger = keepingLogger(this.#lines);
     const { clock } = this.replica;

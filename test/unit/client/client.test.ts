@@ -1,5 +1,6 @@
 import { expect } from 'chai';
 import { type Client, connect, DatabaseError } from '../../../src/client/client.ts';
+import type { PositionData } from '../../../src/client/wire/database-data.ts';
 import { faultOf } from './fault.ts';
 import { ScriptedNode } from './scripted-node.ts';
 
@@ -191,8 +192,12 @@ describe('the client', () => {
   });
 
   describe('in a session', () => {
+    const pairOf = ({ partition, position, topic }: PositionData) => {
+      expect(topic).to.equal('');
+      return [partition, position];
+    };
     const sent = () =>
-      node.calls.map(({ parameters: { consistency, positions } }) => [consistency, positions?.map(Object.values)]);
+      node.calls.map(({ parameters: { consistency, positions } }) => [consistency, positions?.map(pairOf)]);
 
     it('has seen the value that made a condition false', async () => {
       const current = { exists: true, partition: 2, offset: 5 };
@@ -256,8 +261,8 @@ describe('the client', () => {
       await client.putMany([{ key: 'a', value: 'v' }]);
       await client.getMany(['b']);
       await client.get('c');
-      expect(node.calls[1]!.parameters.positions.map(Object.values)).to.deep.equal([[5, 2]]);
-      expect(node.calls[2]!.parameters.positions.map(Object.values)).to.deep.equal([
+      expect(node.calls[1]!.parameters.positions.map(pairOf)).to.deep.equal([[5, 2]]);
+      expect(node.calls[2]!.parameters.positions.map(pairOf)).to.deep.equal([
         [5, 2],
         [6, 3],
       ]);

@@ -131,7 +131,7 @@ describe('a client of a hostile node', () => {
     'has the wrong type': ({ socket, serial }) => void socket.write(framed(serial, Buffer.from([0, 0, 9, 9, 9]))),
     'is cut short': ({ socket, serial }) => void socket.write(framed(serial, Buffer.from([0, 0]))),
     'is followed by more bytes': ({ socket, serial }) =>
-      void socket.write(framed(serial, Buffer.from([0, 0, 0, 0, 0, 0, 0]))),
+      void socket.write(framed(serial, Buffer.from([0, 0, 0, 0, 0, 0, 0, 0]))),
     'has a huge count': ({ socket, serial }) => void socket.write(framed(serial, Buffer.from('fcffffff0f', 'hex'))),
     'is an error of an unknown type': ({ socket, serial }) => void socket.write(framed(serial, Buffer.from([0, 1, 6]))),
     'never comes, because the node closes': ({ socket }) => void socket.end(),

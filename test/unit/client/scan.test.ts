@@ -156,7 +156,7 @@ describe('a client that scans', () => {
     expect(await keysOf(client)).to.deep.equal(['a', 'b', 'c', 'd', 'e']);
     const [taken] = second.calls;
     expect(taken!.parameters.after.toString()).to.equal('b');
-    expect({ ...taken!.parameters.positions[0] }).to.deep.equal({ partition: 1, position: 42 });
+    expect({ ...taken!.parameters.positions[0] }).to.deep.equal({ partition: 1, position: 42, topic: '' });
   });
 
   it('goes on to the next node when one cannot scan yet', async () => {

@@ -143,7 +143,7 @@ describe('a client that watches', () => {
     await take(client.watch(), 1);
     await client.get('a');
     const { positions } = node.calls.find(({ message }) => message === 'get')!.parameters;
-    expect({ ...positions[0] }).to.deep.equal({ partition: 1, position: 8 });
+    expect({ ...positions[0] }).to.deep.equal({ partition: 1, position: 8, topic: '' });
   });
 
   it('ends with `break`, and with `return` and `close` while it waits', async () => {

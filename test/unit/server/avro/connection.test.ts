@@ -65,9 +65,9 @@ describe('a connection of the Avro socket', () => {
     it('puts, gets and deletes bytes, with their versions', async () => {
       const timestampMs = rig.replica.clock.nowMs();
       const key = Buffer.of(0xff, 0, 1);
-      const nothing = { found: null, source: 'LOG', partition: 0, position: 0 };
+      const nothing = { found: null, source: 'LOG', partition: 0, position: 0, topic: null };
       expect(await client.value('get', { key })).to.deep.equal(nothing);
-      const written = { partition: 0, offset: 0, timestampMs, applied: true };
+      const written = { partition: 0, offset: 0, timestampMs, applied: true, topic: null };
       const put = { key, value: Buffer.of(0, 0xfe), ttlMs: 5_000, contentType: 'text/x; a=b' };
       expect(await client.value('put', put)).to.deep.equal(written);
       expect(await client.value('get', { key })).to.deep.equal({
@@ -82,6 +82,7 @@ describe('a connection of the Avro socket', () => {
         source: 'LOG',
         partition: 0,
         position: 1,
+        topic: null,
       });
       expect(await client.value('remove', { key })).to.deep.equal({ ...written, offset: 1 });
       expect(await client.value('get', { key })).to.deep.equal({ ...nothing, position: 2 });
@@ -169,7 +170,7 @@ describe('a connection of the Avro socket', () => {
         ['multiGet', { keys: [bytes('k'), bytes('')] }],
       ] as const) {
         const error = await sessionError(name, parameters);
-        const positions = [{ partition: 0, position: end }];
+        const positions = [{ partition: 0, position: end, topic: null }];
         expect(error, name).to.deep.include({ code: 'position_unknown', status: 409, positions });
       }
     });

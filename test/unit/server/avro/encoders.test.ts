@@ -8,6 +8,7 @@ import {
   readingEncoder,
   readingsEncoder,
   scanEncoder,
+  type WithTopic,
 } from '../../../../src/server/avro/encoders.ts';
 import {
   type ChangePage,
@@ -40,7 +41,8 @@ const values = fc
     return { ...version, value, latin1: value.toString('latin1') };
   });
 
-const readings: fc.Arbitrary<Reading> = fc.record({
+const readings: fc.Arbitrary<WithTopic<Reading>> = fc.record({
+  topic: fc.constantFrom(undefined, 't', 't'.repeat(249)),
   found: fc.option(values, { nil: undefined }),
   source: fc.constantFrom('log', 'peer'),
   partition: fc.nat(),
@@ -166,10 +168,10 @@ function byAvsc(reading: Reading): Buffer {
   return responseType.toBuffer(dataOf(reading));
 }
 
-function dataOf({ found, source, partition, position }: Reading): object {
+function dataOf({ found, source, partition, position, topic }: WithTopic<Reading>): object {
   const { latin1: _, ...value } = found ?? { latin1: '' };
   const all = found && { ...value, expiresAtMs: found.expiresAtMs ?? null, contentType: found.contentType ?? null };
-  return { found: all ?? null, source: source === 'log' ? 'LOG' : 'PEER', partition, position };
+  return { found: all ?? null, source: source === 'log' ? 'LOG' : 'PEER', partition, position, topic: topic ?? null };
 }
 
 const keys = fc.uint8Array({ maxLength: 300 }).map((array) => Buffer.from(array));
