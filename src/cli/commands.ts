@@ -8,6 +8,7 @@ import { doctorCommand } from './doctor-command.ts';
 import { exportCommand } from './export-command.ts';
 import { groupCommands } from './group-commands.ts';
 import { importCommand } from './import-command.ts';
+import { loadCommand } from './load-command.ts';
 import { produceCommand } from './produce-command.ts';
 import { rehomeCommand } from './rehome-command.ts';
 import { snapshotCommands } from './snapshot-commands.ts';
@@ -25,6 +26,7 @@ const tools: readonly Command[] = [
   doctorCommand,
   rehomeCommand,
   ...dataCommands,
+  loadCommand,
   ...topicCommands,
   ...groupCommands,
   ...transactionCommands,

@@ -25,6 +25,8 @@ export interface NodeRequest {
   readonly method?: 'PUT' | 'POST' | 'DELETE';
   /** Below `/rpc`. */
   readonly path?: string;
+  /** A status page, in place of `path`. */
+  readonly page?: string;
   readonly query: Readonly<Record<string, string | Uint8Array | undefined>>;
   readonly headers?: Readonly<Record<string, string>>;
   readonly body?: Uint8Array<ArrayBuffer>;
@@ -67,12 +69,12 @@ export async function openResponse(
   { node, table, token }: ValuesOf<typeof nodeFlags>,
   request: NodeRequest,
 ): Promise<Response> {
-  const { path = '', query, headers, ...init } = request;
+  const { path = '', page = `/rpc${path}`, query, headers, ...init } = request;
   const parameters = Object.entries({ ...query, table }).flatMap(([name, value]) =>
     value === undefined ? [] : `${name}=${percentEncoded(value)}`,
   );
   const login = token === undefined ? {} : { authorization: `Bearer ${token}` };
-  const url = `${node}/rpc${path}?${parameters.join('&')}`;
+  const url = `${node}${page}?${parameters.join('&')}`;
   const response = await fetch(url, { ...init, headers: { ...login, ...headers } }).catch((error) =>
     fail(node, error, request),
   );

@@ -111,6 +111,12 @@ function fixedFormat(part: Part, { read, write, spellings }: Fixed, misfit: Misf
   };
 }
 
+/** The text to write for a value that responses show as this JSON. Where values may be text, a string stands for its content. */
+export function textOfJson(json: string, format: string): string {
+  const isText = json.startsWith('"') && (format === 'auto' || format === 'string' || format === 'bytes');
+  return isText ? (JSON.parse(json) as string) : json;
+}
+
 export interface TableFormatOptions {
   readonly topic: string;
   readonly key: FormatName;

@@ -4,16 +4,20 @@ import { mkdir, mkdtemp, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
+import { fileURLToPath } from 'node:url';
 import { expect } from 'chai';
 import { program } from './cli-process.ts';
 import type { Step } from './code-blocks.ts';
 import { freePort } from './kafka/ports.ts';
 
+const examples = fileURLToPath(new URL('../../examples', import.meta.url));
+
 /** What pages call and a test must not: the program is installed and built, and only one machine is there. */
 const programs = {
   bitacora: `exec "${process.execPath}" "${program}" "$@"`,
   npm: 'if [ "$1" = start ]; then exec bitacora start; fi',
-  git: 'if [ "$1" = clone ]; then mkdir "$3"; fi',
+  npx: 'if [ "$1" = bitacora ]; then exec "$@"; fi; exit 127',
+  git: `if [ "$1" = clone ]; then mkdir "$3" && ln -s "${examples}" "$3/examples"; fi`,
   hostname: 'echo localhost',
 };
 

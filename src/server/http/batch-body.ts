@@ -5,7 +5,7 @@ import type { GivenKey, RowWrite } from '../../table/table.ts';
 import type { TableNames } from '../other-topic.ts';
 import type { BodyLimit } from './body.ts';
 import { conditionFrom } from './conditions.ts';
-import { parseObject } from './json.ts';
+import { countValues, parseObject } from './json.ts';
 import { base64, invalid, memberTexts, text } from './json-members.ts';
 import { ttlMs } from './parameters.ts';
 import { parseHeaders } from './record-headers.ts';
@@ -30,7 +30,7 @@ export interface Batch {
 
 type Members = Readonly<Record<string, unknown>>;
 
-const members = ['keys', 'writes', 'keyEncoding'];
+const members = ['keys', 'writes', 'keyEncoding', 'dryRun'];
 const writeMembers = [
   'key',
   'value',
@@ -50,13 +50,16 @@ export async function parseBatch(
   nowMs: number,
 ): Promise<Batch> {
   const utf8 = utf8Of(body ?? Buffer.alloc(0));
-  const parsed = parseObject(utf8, bodyValuesMax);
+  const values = countValues(utf8, bodyValuesMax);
+  const parsed = parseObject(utf8, bodyValuesMax, values);
   if (parsed === undefined) {
     const detail = `The body must be a JSON object, such as {"keys":["KEY", ...]}, with up to ${batchKeysMax} keys and writes, and up to ${bodyValuesMax} JSON values in all.`;
     throw new BitacoraError('request_malformed', detail);
   }
+  const simple = simpleWrites(parsed, values, table);
+  if (simple !== undefined) return { keys: [], writes: simple };
   const texts = memberTexts(utf8.toString('utf8'), members, 'the body');
-  const { keys = [], writes = [], keyEncoding } = parsed;
+  const { keys = [], writes = [], keyEncoding, dryRun = false } = parsed;
   if (parsed.keys === undefined && parsed.writes === undefined) {
     throw new BitacoraError(
       'key_missing',
@@ -69,10 +72,11 @@ export async function parseBatch(
   if (keyEncoding !== undefined && keyEncoding !== 'base64') {
     throw invalid('"keyEncoding" must be "base64"; leave it out when the keys are text.');
   }
+  if (typeof dryRun !== 'boolean') throw invalid('"dryRun" must be true or false.');
   const keyOf = (key: unknown, place: string): GivenKey =>
     keyEncoding === 'base64' ? { bytes: base64(key, place) } : { text: text(key, place) };
   const writeTexts = itemsOf(texts.get('writes') ?? '[]');
-  return {
+  const batch: Batch = {
     keys: keys.map((key, i) => keyOf(key, `keys[${i}]`)),
     writes: await Promise.all(
       writes.map(async (write: unknown, i): Promise<RowWrite> => {
@@ -114,6 +118,26 @@ export async function parseBatch(
       }),
     ),
   };
+  return dryRun ? { keys: batch.keys, writes: [] } : batch;
+}
+
+/**
+ * The writes of a body that only sets keys to texts, as loads do; undefined for any other body. `values` is the number of JSON values
+ * in its text, which shows that no member is unknown or repeated without another pass over it.
+ */
+function simpleWrites({ writes }: Members, values: number, { format }: ValueTable): RowWrite[] | undefined {
+  const isSimple = Array.isArray(writes) && writes.length <= batchKeysMax && values === 1 + 3 * writes.length;
+  if (!isSimple || format.value.followsStored || format.key.keyHeaders !== undefined) return undefined;
+  if (!writes.every((write: Members | null) => isText(write?.key) && isText(write?.value))) return undefined;
+  return writes.map(({ key, value }: { key: string; value: string }) => ({
+    key: { text: Buffer.from(key) },
+    // Only formats that follow the stored values take time.
+    value: format.value.bytesOf(Buffer.from(value), 'text') as Buffer,
+  }));
+}
+
+function isText(value: unknown): boolean {
+  return typeof value === 'string' && !/\p{Surrogate}/u.test(value);
 }
 
 function utf8Of(body: Buffer): Buffer {

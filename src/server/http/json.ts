@@ -93,9 +93,13 @@ export class JsonArray {
 }
 
 /** Parses a JSON object. Returns undefined for anything else, and for more than `valuesMax` values, nested or not. */
-export function parseObject(body: Buffer, valuesMax: number): Readonly<Record<string, unknown>> | undefined {
+export function parseObject(
+  body: Buffer,
+  valuesMax: number,
+  values = countValues(body, valuesMax),
+): Readonly<Record<string, unknown>> | undefined {
   // Decoding would silently change bytes that are not UTF-8.
-  if (!isUtf8(body) || hasMoreValues(body, valuesMax)) return undefined;
+  if (!isUtf8(body) || values > valuesMax) return undefined;
   try {
     const value: unknown = JSON.parse(body.toString('utf8'));
     const isObject = typeof value === 'object' && value !== null && !Array.isArray(value);
@@ -106,7 +110,7 @@ export function parseObject(body: Buffer, valuesMax: number): Readonly<Record<st
 }
 
 /** Counts values without parsing them. Parsing half a million, which fit into 1 MiB, would block the event loop for 100 ms. */
-function hasMoreValues(body: Buffer, valuesMax: number): boolean {
+export function countValues(body: Buffer, valuesMax: number): number {
   let values = 0;
   let isText = false;
   for (let at = 0; at < body.length && values <= valuesMax; at += 1) {
@@ -115,5 +119,5 @@ function hasMoreValues(body: Buffer, valuesMax: number): boolean {
     else if (character === 0x22) isText = !isText;
     else if (!isText && (character === 0x2c || character === 0x5b || character === 0x7b)) values += 1;
   }
-  return values > valuesMax;
+  return values;
 }

@@ -296,6 +296,7 @@ const schemas = {
       }),
     },
     'keyEncoding?': base64,
+    'dryRun?': { type: 'boolean', description: 'Check the values of the writes, and write nothing.' },
   }),
   BatchAnswers: object({
     'written?': { type: 'array', items: { anyOf: [written, object({ ...key, ...problem })] } },

@@ -46,6 +46,7 @@ const doors: Readonly<Record<string, readonly string[]>> = {
   table: [
     ...['table.ts', 'open-table.ts', 'homes.ts', 'peers.ts', 'slices.ts', 'shard/shard.ts'],
     ...['replica/apply.ts', 'replica/key-arrivals.ts', 'replica/memory-budget.ts', 'write/operation.ts'],
+    ...['write/side-topic.ts', 'write/write-checks.ts'],
   ],
   cluster: [
     'cluster.ts',
@@ -59,7 +60,17 @@ const doors: Readonly<Record<string, readonly string[]>> = {
     'membership/',
   ],
   embed: ['embed.ts'],
-  server: ['node.ts', 'config.ts', 'config-file.ts', 'options.ts', 'registry-renewal.ts'],
+  server: [
+    'node.ts',
+    'config.ts',
+    'config-file.ts',
+    'options.ts',
+    'registry-renewal.ts',
+    'registry-options.ts',
+    'topic-load.ts',
+    'table-list.ts',
+    'table-settings.ts',
+  ],
   cli: ['dispatch.ts', 'commands.ts', 'data-commands.ts', 'start-command.ts', 'broker-command.ts', 'output.ts'],
 };
 

@@ -1,0 +1,69 @@
+import { BitacoraError } from '../../runtime/errors.ts';
+import { keyProblem } from '../../server/topic-load.ts';
+import { NodeError } from '../node-request.ts';
+import { type Row, RowError, type RowFile } from '../rows/row-file.ts';
+import type { LoadTarget } from './target.ts';
+import { chunksOf } from './write-rows.ts';
+
+/** These errors are about one row. */
+const misfitCodes = /^(parameter_invalid|value_mismatch|value_too_large|key_\w+)$/;
+
+/**
+ * Throws a `RowError` about the first row that the target would refuse. It removes the keys of the file from `stale`, so that those to
+ * delete are left.
+ */
+export async function checkRows(
+  file: RowFile,
+  target: LoadTarget,
+  stale: Set<string>,
+  onProgress: (rows: number) => void,
+): Promise<void> {
+  const { hasKeyFormat, hasValueFormat } = target;
+  const lines = new Map<string, number>();
+  let checked = 0;
+  for await (const rows of chunksOf(file.rows())) {
+    for (const row of rows) checkSizes(row, target);
+    if (hasKeyFormat || hasValueFormat || stale.size > 0) {
+      for (const [i, id] of (await idsOf(rows, target)).entries()) {
+        const { line, key } = rows[i]!;
+        const before = lines.get(id);
+        if (before !== undefined) {
+          throw new RowError(
+            `line ${line}: in ${target.name}, the key ${JSON.stringify(key)} is the same as that of line ${before}. Remove one of the rows. Nothing was written`,
+          );
+        }
+        if (hasKeyFormat) lines.set(id, line);
+        stale.delete(id);
+      }
+    }
+    checked += rows.length;
+    onProgress(checked);
+  }
+}
+
+function checkSizes({ line, key, json }: Row, { valueBytesMax, hasValueFormat }: LoadTarget): void {
+  const problem = keyProblem(key);
+  if (problem !== undefined) throw misfit(line, problem);
+  // A character has up to three bytes. A format may make the value smaller.
+  if (hasValueFormat || json.length * 3 <= valueBytesMax) return;
+  const bytes = Buffer.byteLength(json.startsWith('"') ? (JSON.parse(json) as string) : json);
+  if (bytes <= valueBytesMax) return;
+  throw misfit(line, `The value has ${bytes} bytes; up to ${valueBytesMax} are allowed (VALUE_BYTES_MAX).`);
+}
+
+/** A node refuses a whole batch, so this halves it until one row is left. */
+async function idsOf(rows: readonly Row[], target: LoadTarget): Promise<readonly string[]> {
+  try {
+    return await target.check(rows);
+  } catch (error) {
+    const isKnown = error instanceof NodeError || error instanceof BitacoraError;
+    if (!isKnown || !misfitCodes.test(error.code ?? '')) throw error;
+    if (rows.length === 1) throw misfit(rows[0]!.line, error instanceof NodeError ? error.message : error.detail);
+    const half = rows.length >> 1;
+    return [...(await idsOf(rows.slice(0, half), target)), ...(await idsOf(rows.slice(half), target))];
+  }
+}
+
+function misfit(line: number, detail: string): RowError {
+  return new RowError(`line ${line}: ${detail} Nothing was written`);
+}

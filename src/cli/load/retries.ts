@@ -1,0 +1,47 @@
+import { setTimeout as delay } from 'node:timers/promises';
+import { Backoff } from '../../runtime/clock.ts';
+import { NodeError } from '../node-request.ts';
+
+/** Long enough for a node or a broker to restart. */
+const patienceMs = 60_000;
+
+/** The same request may succeed after these errors. A swap is not among them: the rest of the rows would go to another topic. */
+export const passingCodes: ReadonlySet<string> = new Set([
+  'log_unavailable',
+  'write_outcome_unknown',
+  'overloaded',
+  'quota_exceeded',
+  'owner_changed',
+  'not_caught_up',
+  'scan_not_ready',
+  'partition_unavailable',
+  'position_not_reached',
+  'shutting_down',
+]);
+
+/** Paces the attempts of one request. */
+export class Retries {
+  readonly #backoff = new Backoff(50, 2_000);
+  #untilMs: number | undefined;
+
+  /** Waits for the next attempt. Returns false if there has been no success for too long. */
+  async next(): Promise<boolean> {
+    this.#untilMs ??= performance.now() + patienceMs;
+    if (performance.now() > this.#untilMs) return false;
+    await delay(this.#backoff.nextMs());
+    return true;
+  }
+}
+
+/** Repeats a request to a node that changes nothing. */
+export async function patiently<T>(ask: () => Promise<T>): Promise<T> {
+  const retries = new Retries();
+  for (;;) {
+    try {
+      return await ask();
+    } catch (error) {
+      const isPassing = error instanceof NodeError && (error.code === undefined || passingCodes.has(error.code));
+      if (!isPassing || !(await retries.next())) throw error;
+    }
+  }
+}

@@ -1,0 +1,294 @@
+import type { TableFormat } from '../formats/format.ts';
+import { tableFormat, textOfJson } from '../formats/formats.ts';
+import { type RegistryConnection, SchemaRegistry } from '../formats/registry.ts';
+import { KafkaClient } from '../kafka/client.ts';
+import { unfit } from '../kafka/follow/topic-guard.ts';
+import type { Log, TopicDescription } from '../kafka/log.ts';
+import type { KafkaConnection } from '../kafka/options.ts';
+import { partitioners } from '../kafka/partitioner.ts';
+import { loadRecord } from '../kafka/side-topic.ts';
+import { membersSuffix } from '../runtime/access.ts';
+import { systemClock as clock, pause } from '../runtime/clock.ts';
+import { BitacoraError, FatalError } from '../runtime/errors.ts';
+import { createLogger } from '../runtime/logger.ts';
+import { Metrics } from '../runtime/metrics.ts';
+import { maxMessageBytesFor, openTable } from '../table/open-table.ts';
+import { findWrites, type GivenKey, keyBytesMax, type RowWrite, type Table } from '../table/table.ts';
+import { SideTopic } from '../table/write/side-topic.ts';
+import { checkValueSize, checkWrittenKey } from '../table/write/write-checks.ts';
+import { recordHeaders, valueBytes } from './http/values.ts';
+import { writeRow } from './http/write.ts';
+import type { TableSettings } from './table-settings.ts';
+
+export interface TopicLoadOptions
+  extends Pick<
+    TableSettings,
+    'topic' | 'keyFormat' | 'valueFormat' | 'kafkaPartitions' | 'partitioner' | 'allowRetention'
+  > {
+  readonly kafka: KafkaConnection;
+  readonly schemaRegistry: RegistryConnection | undefined;
+  readonly valueBytesMax: number;
+  /** Whether `storedKeys` will be called. */
+  readonly listsKeys: boolean;
+}
+
+/** With `json` null, `key` is an id from `storedKeys`, and the entry deletes it. */
+interface Entry {
+  readonly key: string;
+  readonly json: string | null;
+}
+
+interface Failure {
+  readonly index: number;
+  readonly code: string;
+  readonly detail: string;
+}
+
+const timeoutMs = 30_000;
+const lookEveryMs = 50;
+const pageKeys = 10_000;
+/** Room in a record batch for its header and the fields of a record. */
+const recordOverheadBytes = 128;
+const logger = createLogger('silent', { terminal: false });
+const bytesFormats: readonly string[] = ['auto', 'bytes', 'string'];
+
+/** Why no table takes this key, as a sentence; undefined if nothing speaks against it. */
+export function keyProblem(key: string): string | undefined {
+  if (key.length * 3 <= keyBytesMax && key.charCodeAt(0) > 0) return undefined;
+  try {
+    checkWrittenKey(Buffer.from(key));
+    return undefined;
+  } catch (error) {
+    return (error as BitacoraError).detail;
+  }
+}
+
+/**
+ * Writes rows straight to a topic, as a node with these settings would: the target of `bitacora load --topic`. Records that the topic
+ * has may decide the partition and the bytes of a key, and the schema of a value. Only then does it read the topic into memory.
+ */
+export class TopicLoad {
+  readonly name: string;
+  readonly hasKeyFormat: boolean;
+  readonly hasValueFormat: boolean;
+  valueBytesMax: number;
+  readonly #options: TopicLoadOptions;
+  readonly #kafka: KafkaClient;
+  readonly #log: Log;
+  readonly #side: SideTopic;
+  readonly #registry: SchemaRegistry | undefined;
+  readonly #format: TableFormat;
+  /** The timers of the clock do not keep the process alive. */
+  readonly #keeper = setInterval(() => {}, 2 ** 30);
+  #description: TopicDescription | undefined;
+  #table: Table | undefined;
+
+  /** Creates and writes nothing. */
+  static async open(options: TopicLoadOptions): Promise<TopicLoad> {
+    const load = new TopicLoad(options);
+    try {
+      await load.#look();
+      return load;
+    } catch (error) {
+      await load.close();
+      throw error;
+    }
+  }
+
+  private constructor(options: TopicLoadOptions) {
+    const { topic, keyFormat: key, valueFormat: value, schemaRegistry } = options;
+    this.name = `topic "${topic}"`;
+    this.valueBytesMax = options.valueBytesMax;
+    this.#options = options;
+    this.#kafka = new KafkaClient({ connection: options.kafka, writeTimeoutMs: timeoutMs, clock, logger });
+    this.#log = this.#kafka.topic(topic);
+    this.#side = new SideTopic({ log: this.#log.beside(membersSuffix), recreates: false, timeoutMs, clock, logger });
+    const registry = schemaRegistry && new SchemaRegistry(schemaRegistry, { clock, logger });
+    this.#registry = registry;
+    this.#format = tableFormat({ topic, key, value, registry });
+    this.hasKeyFormat = this.#format.keyValues !== undefined;
+    this.hasValueFormat = this.#format.value.followsStored === true || ![...bytesFormats, 'json'].includes(value);
+  }
+
+  async storedKeys(): Promise<Set<string>> {
+    const ids = new Set<string>();
+    if (this.#table === undefined) return ids;
+    const scan = await this.#table.scan({ level: 'linearizable' }, true);
+    let after: Buffer | undefined;
+    do {
+      const range = { after, limit: pageKeys, keysOnly: true };
+      await scan.fetch(range);
+      const page = scan.page(range);
+      for (const [key] of page.entries) ids.add(key.toString('latin1'));
+      after = page.after;
+    } while (after !== undefined);
+    return ids;
+  }
+
+  async check(rows: readonly Entry[]): Promise<readonly string[]> {
+    const table = this.#table;
+    const { key: keyFormat, value: valueFormat } = this.#format;
+    const keys: Buffer[] = [];
+    for (const row of rows) {
+      const text = Buffer.from(row.key);
+      const write = table && (await this.#rowWrite(table, row));
+      const key = table ? (await findWrites(table, [write!]))[0]!.write.key : await keyFormat.bytesOf(text, 'text');
+      const value = write ? write.value : await valueFormat.bytesOf(this.#textOf(row.json!), 'text');
+      checkWrittenKey(key);
+      checkValueSize({ key, value }, this.valueBytesMax);
+      keys.push(key);
+    }
+    return keys.map((key) => key.toString('latin1'));
+  }
+
+  /** Tells nodes that the topic is incomplete, before it exists. */
+  async begin(): Promise<void> {
+    await this.#mark('started');
+    if (this.#description !== undefined) return;
+    const { kafkaPartitions: partitions, valueBytesMax } = this.#options;
+    await this.#log.create({ partitions, maxMessageBytes: maxMessageBytesFor(valueBytesMax) });
+    // Brokers learn of a new topic one after the other.
+    const untilMs = clock.monotonicMs() + timeoutMs;
+    while ((await this.#describe()) === undefined) {
+      if (clock.monotonicMs() > untilMs) throw new FatalError(`Kafka does not show the new ${this.name}: try again`);
+      await pause(clock, lookEveryMs);
+    }
+  }
+
+  async write(entries: readonly Entry[]): Promise<readonly Failure[]> {
+    const table = this.#table;
+    const nowMs = clock.nowMs();
+    const outcomes = await Promise.allSettled(
+      entries.map((entry) => {
+        try {
+          if (table === undefined) return this.#append(entry, nowMs);
+          return this.#rowWrite(table, entry).then((write) => writeRow(table, write, 'logged'));
+        } catch (error) {
+          return Promise.reject(error);
+        }
+      }),
+    );
+    const failures: Failure[] = [];
+    for (const [index, outcome] of outcomes.entries()) {
+      if (outcome.status === 'fulfilled') continue;
+      if (!(outcome.reason instanceof BitacoraError)) throw outcome.reason;
+      failures.push({ index, code: outcome.reason.code, detail: outcome.reason.detail });
+    }
+    return failures;
+  }
+
+  finish(): Promise<void> {
+    return this.#mark('finished');
+  }
+
+  async close(): Promise<void> {
+    await Promise.all([this.#side.stop(), (this.#table ?? this.#log).stop()]);
+    this.#registry?.stop();
+    await this.#kafka.stop();
+    clearInterval(this.#keeper);
+  }
+
+  async #look(): Promise<void> {
+    const { topic, listsKeys } = this.#options;
+    if (topic.endsWith(membersSuffix)) {
+      throw new FatalError(`nodes use topics that end in ${membersSuffix} for themselves: choose another name`);
+    }
+    if (this.#format.deletions !== undefined) {
+      throw new FatalError('a table with the format debezium follows a database: load the rows there');
+    }
+    const description = await this.#describe();
+    await this.#side.refresh();
+    this.#checkSide();
+    if (description === undefined) return;
+    const hasRecords = (await this.#log.ends()).some(({ earliest, end }) => end > earliest);
+    const { keyValues, value } = this.#format;
+    const mayDecide = description.partitions > 1 || keyValues?.areUnique === false || value.followsStored;
+    const hasAgreement = this.#side.records.of(description.topicId) !== undefined;
+    if (hasAgreement || (hasRecords && (listsKeys || mayDecide))) await this.#readTopic();
+  }
+
+  async #describe(): Promise<TopicDescription | undefined> {
+    const description = await this.#log.describe();
+    if (description === undefined) return undefined;
+    const retention = { isAllowed: this.#options.allowRetention, option: 'ALLOW_RETENTION=true' };
+    const problem = unfit(description, { retention });
+    if (problem !== undefined) throw new FatalError(problem);
+    this.valueBytesMax = Math.min(this.valueBytesMax, description.maxMessageBytes - recordOverheadBytes);
+    this.#description = description;
+    return description;
+  }
+
+  async #readTopic(): Promise<void> {
+    const { topic, kafkaPartitions: partitions, partitioner, allowRetention, listsKeys } = this.#options;
+    let fault: FatalError | undefined;
+    const table = openTable({
+      ...{ topic, format: this.#format, log: this.#log, partitions, partitioner, ordered: listsKeys },
+      whyNotCreate: async () => `${this.name} was deleted during the load`,
+      retention: { isAllowed: allowRetention, option: 'ALLOW_RETENTION=true' },
+      isOwner: false,
+      valueBytesMax: this.valueBytesMax,
+      ...{ readTimeoutMs: 20 * timeoutMs, writeTimeoutMs: timeoutMs, readyLagMaxMs: Number.POSITIVE_INFINITY },
+      ...{ clock, logger, metrics: new Metrics({ process: false }) },
+      onFatal: (error) => {
+        fault = error;
+      },
+    });
+    this.#table = table;
+    await table.run();
+    for (let answeredAtMs = clock.monotonicMs(); ; await pause(clock, lookEveryMs)) {
+      const { state, logAnswers, reason } = table.status();
+      if (fault !== undefined) throw fault;
+      if (state === 'serving') break;
+      if (logAnswers && state !== 'refused') answeredAtMs = clock.monotonicMs();
+      if (clock.monotonicMs() - answeredAtMs > timeoutMs) throw new FatalError(`cannot read ${this.name}: ${reason}`);
+    }
+    await table.keys?.ready(true);
+  }
+
+  async #mark(state: 'started' | 'finished'): Promise<void> {
+    await this.#side.append(loadRecord(state));
+    this.#checkSide();
+  }
+
+  #checkSide(): void {
+    const { refusal } = this.#side;
+    if (refusal === undefined) return;
+    throw new FatalError(`cannot tell nodes whether the load of ${this.name} has finished: ${refusal}`);
+  }
+
+  #textOf(json: string): Buffer {
+    return Buffer.from(textOfJson(json, this.#options.valueFormat));
+  }
+
+  /** For a topic whose records decide nothing. */
+  #append({ key: text, json }: Entry, nowMs: number): Promise<unknown> {
+    const format = this.#format;
+    const key = this.hasKeyFormat ? format.key.bytesOf(Buffer.from(text), 'text') : Buffer.from(text);
+    const value = this.hasValueFormat ? format.value.bytesOf(this.#textOf(json!), 'text') : this.#textOf(json!);
+    if (!(key instanceof Promise || value instanceof Promise)) return this.#appendBytes(key, value, nowMs);
+    return Promise.all([key, value]).then((bytes) => this.#appendBytes(...bytes, nowMs));
+  }
+
+  #appendBytes(key: Buffer, value: Buffer, timestampMs: number): Promise<unknown> {
+    const { partitions } = this.#description!;
+    const { partitioner } = this.#options;
+    const partition =
+      partitions === 1 ? 0 : partitioners[partitioner === 'auto' ? 'murmur2' : partitioner](key, partitions);
+    return this.#log.append({ partition, key, value, timestampMs });
+  }
+
+  async #rowWrite(table: Table, { key: text, json }: Entry): Promise<RowWrite> {
+    const key = json === null ? this.#storedKey(text) : { text: Buffer.from(text) };
+    const value = json === null ? null : await valueBytes(table, key, { text: this.#textOf(json), form: 'text' });
+    return { key, value, headers: await recordHeaders(table, key, value, undefined) };
+  }
+
+  /** As text if the key has a value, so that its deletion covers all spellings. */
+  #storedKey(id: string): GivenKey {
+    const bytes = Buffer.from(id, 'latin1');
+    const { keyValues } = this.#format;
+    return typeof keyValues?.valueOf(bytes, false) === 'string'
+      ? { text: Buffer.from(keyValues.textOf(bytes)) }
+      : { bytes };
+  }
+}
