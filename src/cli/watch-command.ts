@@ -75,7 +75,8 @@ async function* followKeys(
         const lines = (rest + chunk).split('\n');
         rest = lines.pop()!;
         for (const line of lines) {
-          const { id } = JSON.parse(line) as WatchEvent;
+          const { id, event } = JSON.parse(line) as WatchEvent;
+          if (event === 'reset') throw new NodeError('the position is gone', { code: 'position_gone' });
           yield line;
           position = id;
         }

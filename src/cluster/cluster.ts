@@ -56,6 +56,16 @@ export interface Member {
   readonly lastSeenMs: number | undefined;
 }
 
+/** What another node has said of one of its tables. */
+export interface Standing {
+  readonly id: string;
+  readonly topic: string;
+  /** The topic that it is going to switch to. */
+  readonly next: string | undefined;
+  /** Whether it responds, takes writes, and would stop that if it heard of a swap. */
+  readonly takesWrites: boolean;
+}
+
 /** A key is asked of so many peers at most: in a large cluster, more only cost time. */
 const askedMax = 8;
 
@@ -214,6 +224,24 @@ export class Cluster implements Service, Peers {
       this.#holders.set(topic, holders);
     }
     return holders;
+  }
+
+  /** The other nodes that have a table of this name. */
+  standings(name: string): readonly Standing[] {
+    const standings: Standing[] = [];
+    for (const peer of this.#peers.values()) {
+      const { id, health, reach } = peer;
+      // A node of a list stays a member when it is gone for good.
+      const isGone = reach !== 'reachable' && this.#options.membership.registry === 'list';
+      if (health === undefined || isGone || !this.#fits(peer)) continue;
+      const table = health.named?.get(name);
+      if (table !== undefined) {
+        standings.push({ id, topic: table.topic, next: table.next, takesWrites: reach === 'reachable' && !table.refuses });
+      } else if (health.named === undefined && health.tables.has(name)) {
+        standings.push({ id, topic: name, next: undefined, takesWrites: false });
+      }
+    }
+    return standings;
   }
 
   recheck(): void {

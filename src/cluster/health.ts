@@ -19,13 +19,23 @@ export interface Health {
   readonly splitKeys: number;
   /** Whether the node accepts no writes (`READ_ONLY`). */
   readonly readOnly: boolean;
-  /** The topics that the node serves. */
+  /** The topics that the node can be asked about. */
   readonly tables: ReadonlySet<string>;
+  /** Its tables, by name. undefined: it is too old to say, and each has the name of its topic. */
+  readonly named?: ReadonlyMap<string, NamedTable> | undefined;
   /** undefined: it keeps them whole. */
   readonly shard: Shard | undefined;
   readonly areHomesKept: boolean;
   /** Whether it runs release 0.1.0. */
   readonly isOld: boolean;
+}
+
+export interface NamedTable {
+  readonly topic: string;
+  /** The topic that the node is going to switch to. */
+  readonly next?: string | undefined;
+  /** Why the node takes no writes; undefined: it takes them. */
+  readonly refuses?: 'read_only' | 'swap_in_progress' | undefined;
 }
 
 /** Room for the longest host name and a port, and for more than a UUID. */
@@ -44,8 +54,8 @@ export function parseHealth(text: string): Health | undefined {
     if (!Array.isArray(partitions)) return undefined;
     const tables = new Set<string>();
     const parsed = partitions.map((fields) => {
-      const { table, partition, position, end, lag } = (fields ?? {}) as Record<string, unknown>;
-      if (typeof table === 'string') tables.add(table);
+      const { table, topic = table, partition, position, end, lag } = (fields ?? {}) as Record<string, unknown>;
+      if (typeof topic === 'string') tables.add(topic);
       if (!isCount(partition) || !isCount(position) || !isCount(end) || !isCount(lag)) throw new Error('no partition');
       return { partition, position, end, lag };
     });
@@ -58,6 +68,7 @@ export function parseHealth(text: string): Health | undefined {
       partitions: parsed,
       readOnly: readOnly === true,
       tables,
+      ...(fields.tables !== undefined && { named: namedTables(fields.tables) }),
       shard: shard === undefined ? undefined : shardOf(shard, replicas),
       areHomesKept: keysAtHome === true,
       isOld: fields.writeProtocol === undefined,
@@ -65,6 +76,15 @@ export function parseHealth(text: string): Health | undefined {
   } catch {
     return undefined;
   }
+}
+
+function namedTables(tables: unknown): ReadonlyMap<string, NamedTable> {
+  return new Map(
+    Object.entries(tables as Record<string, Record<string, unknown>>).map(([name, { topic = name, next, refuses }]) => {
+      if (!isName(topic) || (next !== undefined && !isName(next))) throw new Error('no table');
+      return [name, { topic, next, refuses: refuses === undefined || refuses === 'read_only' ? refuses : 'swap_in_progress' }];
+    }),
+  );
 }
 
 function shardOf(shard: unknown, replicas: unknown): Shard {

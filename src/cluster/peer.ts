@@ -78,6 +78,7 @@ export class Peer implements AskedPeer, Holder {
   /** When the last check ended; undefined while one is in progress, and before the first. */
   #checkedAtMs: number | undefined;
   #isClosed = false;
+  #readOnlyTopics: ReadonlySet<string> = new Set();
 
   constructor(id: string, options: PeerOptions) {
     this.id = id;
@@ -104,7 +105,7 @@ export class Peer implements AskedPeer, Holder {
   canWrite(topic: string, partition: number): boolean {
     const { health } = this;
     const isServing = this.reach === 'reachable' && health?.state === 'serving' && health.tables.has(topic);
-    return isServing && !health.readOnly && (health.shard?.holds(partition) ?? true);
+    return isServing && !health.readOnly && !this.#readOnlyTopics.has(topic) && (health.shard?.holds(partition) ?? true);
   }
 
   get shard(): Shard {
@@ -243,6 +244,8 @@ export class Peer implements AskedPeer, Holder {
       const { dateMs, ...health } = await askHealth(this.#http);
       if (canonicalHostPort(health.node) === this.id) {
         this.health = health;
+        const named = [...(health.named?.values() ?? [])];
+        this.#readOnlyTopics = new Set(named.filter(({ refuses }) => refuses === 'read_only').map(({ topic }) => topic));
         this.seenAtMs = clock.nowMs();
         this.clockAheadMs = this.seenAtMs - dateMs;
         this.#breaker.revived(clock.monotonicMs());

@@ -70,7 +70,7 @@ export const errorTable = {
   read_only: {
     status: 403,
     title: 'This node takes no writes',
-    cure: 'Write to a node without `READ_ONLY=true`. With `VALUE_FORMAT=debezium`, change the row in the database.',
+    cure: 'Write to a node without `READ_ONLY=true`, or remove the table’s `readOnly`. With `VALUE_FORMAT=debezium`, change the row in the database.',
   },
   key_not_found: {
     status: 404,
@@ -229,6 +229,11 @@ export const errorTable = {
     status: 503,
     title: 'The topic has changed; nothing was written',
     cure: 'Fix the topic: `reason` in `/health/ready` says what is wrong.',
+  },
+  swap_in_progress: {
+    status: 503,
+    title: 'The table is changing its topic; nothing was written',
+    cure: 'Try again when [all nodes have switched](TABLES.md#swap). If the node in `detail` belongs to another cluster, give each its own `CLUSTER_NAME`.',
   },
   not_caught_up: {
     status: 503,

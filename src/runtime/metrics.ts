@@ -27,9 +27,11 @@ export interface HistogramOptions extends Pick<MetricOptions, 'name' | 'help'> {
  * when Prometheus scrapes.
  */
 export class Metrics {
+  /** While it is set, what was registered here has no samples. */
+  isHidden = false;
   readonly #registry: Registry;
   /** How to read each metric, which several owners may have registered. */
-  readonly #reads: Map<string, (() => readonly Sample[])[]>;
+  readonly #reads: Map<string, Map<() => readonly Sample[], Metrics>>;
   readonly #labels: Readonly<Record<string, string>>;
   readonly #included: (() => Promise<string>)[] = [];
 
@@ -55,6 +57,11 @@ export class Metrics {
   /** The same registry for one of several owners of the same metrics, whose samples get these labels. */
   labelled(labels: Readonly<Record<string, string>>): Metrics {
     return new Metrics({ process: false }, this, labels);
+  }
+
+  /** Removes the gauges and counters that were registered here, for an owner that has ended. */
+  remove(): void {
+    for (const reads of this.#reads.values()) for (const [read, owner] of reads) if (owner === this) reads.delete(read);
   }
 
   gauge(options: MetricOptions): void {
@@ -105,13 +112,13 @@ export class Metrics {
   #register(Kind: typeof Gauge | typeof Counter, { name, help, labelNames = [], read }: MetricOptions): void {
     const ownLabels = this.#labels;
     const readLabelled = (): readonly Sample[] => {
-      const samples = read();
+      const samples = this.isHidden ? [] : read();
       const list = typeof samples === 'number' ? [{ labels: {}, value: samples }] : samples;
       return list.map(({ labels, value }) => ({ labels: { ...ownLabels, ...labels }, value }));
     };
     const reads = this.#reads.get(name);
-    if (reads !== undefined && Object.keys(ownLabels).length > 0) return void reads.push(readLabelled);
-    const all = [readLabelled];
+    if (reads !== undefined && Object.keys(ownLabels).length > 0) return void reads.set(readLabelled, this);
+    const all = new Map<() => readonly Sample[], Metrics>([[readLabelled, this]]);
     this.#reads.set(name, all);
     new Kind({
       name,
@@ -120,7 +127,7 @@ export class Metrics {
       registers: [this.#registry],
       collect(this: Gauge | Counter): void {
         this.reset();
-        for (const { labels, value } of all.flatMap((each) => each())) this.inc(labels, value);
+        for (const { labels, value } of [...all.keys()].flatMap((each) => each())) this.inc(labels, value);
       },
     });
   }

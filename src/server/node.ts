@@ -4,7 +4,6 @@ import { embeddedBroker } from '../broker/config.ts';
 import { HostedBroker } from '../broker/hosted-broker.ts';
 import { LocalBroker } from '../broker/local-broker.ts';
 import { Cluster } from '../cluster/cluster.ts';
-import { tableFormat } from '../formats/formats.ts';
 import { SchemaRegistry } from '../formats/registry.ts';
 import { KafkaClient } from '../kafka/client.ts';
 import { pause, systemClock } from '../runtime/clock.ts';
@@ -13,31 +12,25 @@ import { type Service, Services, type StopLimits, together } from '../runtime/li
 import { standardOutput } from '../runtime/log-output.ts';
 import { createLogger, type Logger } from '../runtime/logger.ts';
 import { Metrics } from '../runtime/metrics.ts';
-import { suggestion } from '../runtime/options/read-options.ts';
 import { exitWhenIdle, limitStopping } from '../runtime/process-end.ts';
 import { printableLines } from '../runtime/terminal-text.ts';
 import { traceSettings } from '../runtime/trace-settings.ts';
 import { startTracing } from '../runtime/tracing.ts';
 import { packageVersion } from '../runtime/version.ts';
-import { Share } from '../store/share.ts';
-import { snapshotPath } from '../store/snapshot/snapshot-file.ts';
-import { maxMessageBytesFor, openTable } from '../table/open-table.ts';
+import { maxMessageBytesFor } from '../table/open-table.ts';
 import { defaultMemoryMax, MemoryBudget } from '../table/replica/memory-budget.ts';
-import type { Table } from '../table/table.ts';
 import { Access } from './access/access.ts';
 import { AvroServer } from './avro/avro-server.ts';
-import { type Config, formatOf, sharedSettings } from './config.ts';
+import { type Config, sharedSettings } from './config.ts';
 import { HttpServer } from './http/http-server.ts';
 import { membershipOf } from './membership.ts';
-import { defaultTopic } from './options.ts';
-import { redisOperations } from './redis/operations.ts';
 import { RedisServer } from './redis/redis-server.ts';
-import { Tables } from './tables.ts';
+import { TableKeeper } from './tables/keeper.ts';
+import { tableOpener } from './tables/opener.ts';
+import type { Tables } from './tables.ts';
 import { ReaderThreads } from './threads/reader-threads.ts';
 import { ServerTls } from './tls.ts';
 
-const topicLooks = 10;
-const topicLookEveryMs = 300;
 /** A node that cannot go on has this long to leave Kafka and its peers in good order. */
 const failWithinMs = 5_000;
 /**
@@ -67,7 +60,7 @@ export interface Node {
 export function createNode(config: Config, logger: Logger, onFatal: (error: FatalError) => void): Node {
   const clock = systemClock;
   const metrics = new Metrics();
-  const { topics, nodename, apiHost: host, apiPort, valueBytesMax, snapshotIntervalMs: intervalMs } = config;
+  const { apiHost: host, apiPort, valueBytesMax } = config;
   const self = { id: config.nodeId, instance: randomUUID(), socket: config.avroSocket };
   const broker = config.mayHostBroker ? localBroker(config, logger, metrics) : undefined;
   const kafka = kafkaClient(config, broker, logger);
@@ -80,62 +73,19 @@ export function createNode(config: Config, logger: Logger, onFatal: (error: Fata
     shard: config.shard,
     ...{ clock, logger, metrics },
   });
-  const whyNotCreate = async (topic: string): Promise<string | undefined> => {
-    if (config.createTopic || topic === defaultTopic || broker?.isHost) return undefined;
-    let names: string[] = await kafka.topicNames().catch(() => []);
-    // The node that hosts the machine's broker may be about to create it.
-    for (let left = topicLooks; broker !== undefined && left > 0 && !names.includes(topic); left -= 1) {
-      await pause(clock, topicLookEveryMs);
-      names = await kafka.topicNames().catch(() => names);
-    }
-    if (names.includes(topic)) return undefined;
-    return `topic "${topic}" does not exist${suggestion(topic, names) || '.'} Set CREATE_TOPIC=true to create it`;
-  };
   const hasThreads = config.readThreads > 0;
-  const unserved = new Set<string>();
-  const onTableFatal = (topic: string, error: FatalError): void => {
-    unserved.add(topic);
-    if (unserved.size === topics.length) onFatal(error);
-    else logger.error(`table "${topic}" is not served until the node is restarted: ${error.message}`);
-  };
   const registry = schemaRegistry(config, logger);
   const memory = new MemoryBudget(config.memoryMax ?? defaultMemoryMax());
   memory.register(metrics);
-  const open = (topic: string): Table => {
-    const formats = { key: formatOf(config.keyFormat, topic), value: formatOf(config.valueFormat, topic) };
-    const ownMetrics = metrics.labelled({ table: topic });
-    return openTable({
-      topic,
-      format: tableFormat({ topic, ...formats, registry }),
-      log: kafka.topic(topic, { metrics: ownMetrics }),
-      partitions: config.kafkaPartitions,
-      whyNotCreate: () => whyNotCreate(topic),
-      retention: { isAllowed: config.allowRetention, option: 'ALLOW_RETENTION=true' },
-      readOnly: config.readOnly,
-      partitioner: config.partitioner,
-      ordered: config.orderedIndex === 'on',
-      snapshots:
-        intervalMs === 0 ? undefined : { path: snapshotPath(config.dataDir, { topic, nodename, apiPort }), intervalMs },
-      peers: cluster,
-      operations: redisOperations,
-      shard: config.shard,
-      missLookup: config.missLookup,
-      memory,
-      valueBytesMax,
-      readTimeoutMs: config.readTimeoutMs,
-      writeTimeoutMs: config.writeTimeoutMs,
-      readyLagMaxMs: config.readyLagMaxMs,
-      readyFromSnapshot: config.readyFromSnapshot,
-      clock,
-      logger: topics.length > 1 ? logger.child({ table: topic }) : logger,
-      metrics: ownMetrics,
-      waitsForTopic: topics.length > 1,
-      share: hasThreads ? new Share() : undefined,
-      onFatal: (error) => onTableFatal(topic, error),
-    });
-  };
-  const [first, ...others] = topics;
-  const tables = new Tables([open(first), ...others.map(open)]);
+  const keeper = new TableKeeper({
+    list: config.tables,
+    source: config.tableSource,
+    open: tableOpener({ config, kafka, broker, registry, cluster, memory, clock, logger, metrics }),
+    isReadOnly: config.readOnly,
+    readTimeoutMs: config.readTimeoutMs,
+    ...{ cluster, memory, clock, logger, onFatal },
+  });
+  const { tables } = keeper;
   const { accessFile: path, allowAnonymous } = config;
   const access =
     path === undefined ? undefined : new Access({ path, clusterSecret, nodeId: self.id, tables, clock, logger });
@@ -193,7 +143,7 @@ export function createNode(config: Config, logger: Logger, onFatal: (error: Fata
       step('own address', { run: () => cluster.checkOwnAddress() }),
       ...(broker === undefined ? [] : [broker]),
       kafka,
-      together('tables', tables.all),
+      keeper,
       // These end in the reverse order: other nodes stop asking, then current requests get their responses, which may need peers
       // and the tables.
       step('peers', { stop: () => cluster.stop() }),

@@ -32,41 +32,86 @@ export type ClientScan = Pick<Scan, 'positions' | 'fetch' | 'page' | 'pages'>;
 
 /** The tables as one client may use them. */
 export interface ClientTables {
-  /** Throws `table_unknown`, or `access_denied` if the client has the needed right to none of the table's keys. */
-  named(name: string | null | undefined, need: Need): ClientTable;
+  /**
+   * Throws `table_unknown`, or `access_denied` if the client has the needed right to none of the table's keys. `mayBeTopic`: other
+   * nodes send the name of the topic.
+   */
+  named(name: string | null | undefined, need: Need, mayBeTopic?: boolean): ClientTable;
 }
 
-/** The tables of a node, each by the name of its topic. */
+/** How far a table has come in changing its topic. docs/API.md describes the members. */
+export interface SwapStatus {
+  readonly topic: string;
+  readonly state: 'waiting' | 'reading' | 'failed' | 'switched';
+  readonly reason?: string | undefined;
+  readonly progress?: ReturnType<Table['status']>['progress'];
+  readonly nodes: readonly { readonly id: string; readonly topic: string; readonly switched: boolean }[];
+}
+
+/** What is known of tables that change while the node runs. */
+export interface TableChanges {
+  /** Whether the table was opened after the start, and has not been ready yet. */
+  isLate(table: Table): boolean;
+  swapOf(name: string): SwapStatus | undefined;
+  /** The topic that this node is going to switch the table to. */
+  nextOf(name: string): string | undefined;
+}
+
+const unchanging: TableChanges = { isLate: () => false, swapOf: () => undefined, nextOf: () => undefined };
+
+/** The tables of a node, by their names. */
 export class Tables implements ClientTables {
   /** Serves requests that name no table. */
-  readonly first: Table;
-  readonly all: readonly Table[];
-  readonly #byName: ReadonlyMap<string, Table>;
+  first: Table;
+  all: readonly Table[] = [];
+  readonly changes: TableChanges;
+  /** Called after each `replace`. */
+  onChange: (() => void) | undefined;
+  /** Tables that are being swapped in or out. */
+  #beside: readonly Table[] = [];
+  #byName: ReadonlyMap<string, Table> = new Map();
+  #byTopic: ReadonlyMap<string, Table> = new Map();
 
-  constructor(tables: readonly [Table, ...Table[]]) {
+  constructor(tables: readonly [Table, ...Table[]], changes = unchanging) {
+    this.first = tables[0];
+    this.changes = changes;
+    this.replace(tables, []);
+  }
+
+  replace(tables: readonly [Table, ...Table[]], beside: readonly Table[]): void {
+    // Clients of Redis, the only ones that listen, use the first table.
+    if (tables[0] !== this.first) this.first.passListeners(tables[0]);
     this.first = tables[0];
     this.all = tables;
+    this.#beside = beside;
     this.#byName = new Map(tables.map((table) => [table.name, table]));
+    this.#byTopic = new Map([...tables, ...beside].map((table) => [table.topic, table]));
+    this.onChange?.();
+  }
+
+  /** The tables that other nodes may ask for keys. */
+  get announced(): readonly Table[] {
+    return [...this.all, ...this.#beside].filter((table) => !this.changes.isLate(table) || table.isReadyHere);
   }
 
   /** Throws `table_unknown`. */
-  named(name: string | null | undefined): Table {
+  named(name: string | null | undefined, _need?: Need, mayBeTopic = false): Table {
     if (name === undefined || name === null) return this.first;
-    const table = this.#byName.get(name);
+    const table = (mayBeTopic ? this.#byTopic.get(name) : undefined) ?? this.#byName.get(name);
     if (table !== undefined) return table;
     const known = [...this.#byName.keys()].join(', ');
     const detail = `There is no table ${JSON.stringify(name.slice(0, 200))} here. This node serves: ${known}.`;
     throw new BitacoraError('table_unknown', detail);
   }
 
-  /** How the node is as a whole. A table whose topic cannot be used does not count while others can. */
+  /** How the node is as a whole. A table that is late, or whose topic cannot be used, does not count while others can. */
   status(): NodeStatus {
     const statuses = this.all.map((table) => ({ table, ...table.status() }));
-    const usable = statuses.filter(({ state }) => state !== 'refused');
+    const usable = statuses.filter(({ table, state }) => state !== 'refused' && !this.changes.isLate(table));
     const counting = usable.length > 0 ? usable : statuses;
     const worst = counting.find(({ ready }) => !ready) ?? counting[0]!;
     const reasons = statuses.flatMap(({ table, reason }) => (reason === undefined ? [] : [{ table, reason }]));
-    const named = reasons.map(({ table, reason }) => (this.all.length > 1 ? `${table.topic}: ${reason}` : reason));
+    const named = reasons.map(({ table, reason }) => (this.all.length > 1 ? `${table.name}: ${reason}` : reason));
     return {
       state: worst.state,
       ready: counting.every(({ ready }) => ready),
@@ -74,9 +119,10 @@ export class Tables implements ClientTables {
       lagMs: Math.max(...counting.map(({ lagMs }) => lagMs)),
       splitKeys: statuses.reduce((sum, { splitKeys }) => sum + splitKeys, 0),
       logAnswers: counting.every(({ logAnswers }) => logAnswers),
-      partitions: statuses.flatMap(({ table, partitions }) =>
-        partitions.map((partition) => ({ table: table.topic, ...partition })),
-      ),
+      partitions: this.announced.flatMap((table) => {
+        const names = { table: table.name, ...(table.topic !== table.name && { topic: table.topic }) };
+        return table.status().partitions.map((partition) => ({ ...names, ...partition }));
+      }),
     };
   }
 }
@@ -85,6 +131,8 @@ export interface NodeStatus
   extends Pick<ReturnType<Table['status']>, 'state' | 'ready' | 'reason' | 'lagMs' | 'logAnswers' | 'splitKeys'> {
   readonly partitions: readonly {
     readonly table: string;
+    /** Absent: the table's name. */
+    readonly topic?: string;
     readonly partition: number;
     readonly position: number;
     readonly end: number;

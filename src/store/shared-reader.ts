@@ -66,6 +66,10 @@ export class SharedReader {
     return undefined;
   }
 
+  close(): void {
+    this.#store.news.close();
+  }
+
   /** Waits until the store does not change; undefined: for too long. */
   #steadyVersion(): number | undefined {
     const { control } = this.#store;

@@ -21,6 +21,7 @@ import type { Shard } from './shard/shard.ts';
 import { ShardedTable } from './shard/sharded-table.ts';
 import { Table, type TableLimits } from './table.ts';
 import type { Operation } from './write/operation.ts';
+import type { WritesOptions } from './write/writes.ts';
 
 export interface OpenTableOptions extends TableLimits {
   /** What clients call the table. By default, the name of the topic. */
@@ -38,6 +39,7 @@ export interface OpenTableOptions extends TableLimits {
   readonly retention?: ReplicaOptions['retention'];
   readonly partitioner: PartitionerChoice;
   readonly readOnly?: boolean;
+  readonly refuseWrites?: WritesOptions['refuseWrites'];
   /** Whether there may be scans, which take memory for the order of the keys. */
   readonly ordered: boolean;
   /** Absent: every start reads the whole topic. */
@@ -122,8 +124,7 @@ export function openTable(options: OpenTableOptions): Table {
     metrics,
     onFatal,
   });
-  const readOnly = options.readOnly === true || options.format?.deletions !== undefined;
-  const parts = { ...options, readOnly, store, replica, homes, missLookup };
+  const parts = { ...options, store, replica, homes, missLookup };
   if (shard === undefined) return new Table(parts);
   const holders = new Holders({ ...options, shard, peers: options.peers!, replica, homes });
   return new ShardedTable({ ...parts, shard, holders });

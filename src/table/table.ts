@@ -33,6 +33,7 @@ import type { Operation, OperationKeys, OwnedWrite, WriteGroup } from './write/o
 import { expireOperation } from './write/operations.ts';
 import { ownHeaders } from './write/records.ts';
 import type { Rehomed, RehomeRequest } from './write/rehome.ts';
+import type { LoadMark } from './write/side-records.ts';
 import {
   type Executed,
   type Ownership,
@@ -143,13 +144,37 @@ export class Table implements Service {
     this.writes.retire();
   }
 
-  async stop(): Promise<void> {
-    const { log, replica } = this.#parts;
+  stop(): Promise<void> {
+    return this.#end(this.#parts.replica.stop());
+  }
+
+  /** Stops, and frees the memory. */
+  close(writesSnapshot: boolean): Promise<void> {
+    return this.#end(this.#parts.replica.close(writesSnapshot));
+  }
+
+  async #end(replicaEnded: Promise<void>): Promise<void> {
+    const { log } = this.#parts;
     this.keys?.index.stop();
     // Side by side, so that a write that hangs does not cost the last snapshot.
-    await Promise.all([log.drain?.(), replica.stop()]);
+    await Promise.all([log.drain?.(), replicaEnded]);
     await this.writes.stop();
     await log.stop();
+  }
+
+  /** Clients no longer use this table: watches end with the error, and reader threads leave it alone. */
+  withdraw(error: BitacoraError): void {
+    this.#parts.replica.withdraw(error);
+  }
+
+  /** Undoes `withdraw`. */
+  offer(): void {
+    this.#parts.replica.withdraw(undefined);
+  }
+
+  /** Another table takes the place of this one for those who `listen`. */
+  passListeners(to: Table): void {
+    this.#parts.replica.changes.passListeners(to.#parts.replica.changes, to.name === this.name);
   }
 
   /** Resolves when everything has been read that the topic held at the start. */
@@ -194,7 +219,41 @@ export class Table implements Service {
   }
 
   get isReadOnly(): boolean {
-    return this.#parts.readOnly ?? false;
+    return this.writes.isReadOnly;
+  }
+
+  setReadOnly(isReadOnly: boolean): void {
+    this.writes.isReadOnly = isReadOnly;
+  }
+
+  /** What `bitacora load --topic` has last said of the topic. Rejects with `log_unavailable`. */
+  lastLoad(): Promise<LoadMark | undefined> {
+    return this.writes.lastLoad();
+  }
+
+  /** Why the topic is not read yet, or not used, as text for users. */
+  get delay(): string | undefined {
+    return this.#parts.replica.delay;
+  }
+
+  set delay(reason: string | undefined) {
+    this.#parts.replica.delay = reason;
+  }
+
+  /** Whether this node can answer every kind of read from what it keeps, without a wait. */
+  get isReadyHere(): boolean {
+    const { store } = this;
+    return this.#parts.replica.status().ready && this.keys?.delay === undefined && (store.isOrdered || !store.keepsOrder);
+  }
+
+  /** The first partition that no known node keeps. */
+  get orphan(): number | undefined {
+    return this.#parts.holders?.orphan;
+  }
+
+  /** Resolves when memory has all that the topic had at the call. Rejects as a linearizable read does. */
+  reachEnd(): Promise<void> {
+    return this.reads.reach({ level: 'linearizable' });
   }
 
   /** How old the answers of local reads are, while Kafka has not answered since the start; undefined at other times. */

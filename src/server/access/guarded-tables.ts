@@ -44,8 +44,8 @@ export class GuardedTables implements ClientTables {
     this.#client = client;
   }
 
-  named(name: string | null | undefined, need: Need): ClientTable {
-    const table = new GuardedTable(this.#tables.named(name), this.#client);
+  named(name: string | null | undefined, need: Need, mayBeTopic?: boolean): ClientTable {
+    const table = new GuardedTable(this.#tables.named(name, need, mayBeTopic), this.#client);
     if (need !== 'login' && need !== 'nothing') table.check(need);
     return table;
   }
@@ -172,6 +172,7 @@ class GuardedTable implements ClientTable {
         listener.refused?.();
       },
       cleared: () => listener.cleared(),
+      refused: () => listener.refused?.(),
     });
     return stop;
   }

@@ -78,6 +78,8 @@ export interface Operation {
   readonly summary: string;
   /** What a client must have if there is an ACCESS_FILE. */
   readonly needs: Need;
+  /** Nodes send it to each other, with the topic as `table`. */
+  readonly isForPeers?: boolean;
   readonly query: Query;
   readonly body?: 'value' | 'batch' | 'groups' | 'question';
   /** What a success looks like: named in openapi.ts, or a page. */

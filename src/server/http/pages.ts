@@ -141,9 +141,21 @@ function showReady({ tables, cluster, identity, isShuttingDown }: ApiContext, re
     splitKeys,
     writeProtocol,
     heartbeatsThrottled: cluster.isThrottled || undefined,
-    readOnly: tables.first.isReadOnly || undefined,
+    readOnly: tables.all.every(({ isReadOnly }) => isReadOnly) || undefined,
+    tables: Object.fromEntries(tables.all.map((table) => [table.name, standingOf(table, tables)])),
     ...shardOf(tables),
   });
+}
+
+/** Other nodes learn of a swap by this. */
+function standingOf(table: Table, { changes }: ApiContext['tables']) {
+  const { name, isReadOnly } = table;
+  const swapping = changes.swapOf(name) && 'swap_in_progress';
+  return { topic: topicOf(table), next: changes.nextOf(name), refuses: isReadOnly ? 'read_only' : swapping };
+}
+
+function topicOf({ name, topic }: Table): string | undefined {
+  return topic === name ? undefined : topic;
 }
 
 function showNode({ tables, cluster, facts }: ApiContext, response: Response): void {
@@ -174,10 +186,10 @@ function ownershipOf({ ownership, isReadOnly }: Table): Ownership {
 }
 
 /** Other nodes go by this. */
-function shardOf({ first, all }: ApiContext['tables']) {
+function shardOf({ first, announced }: ApiContext['tables']) {
   const { shard } = first;
   if (shard === undefined) return {};
-  return { shard: String(shard), replicas: shard.replicas, keysAtHome: all.every((table) => table.areHomesKept) };
+  return { shard: String(shard), replicas: shard.replicas, keysAtHome: announced.every((table) => table.areHomesKept) };
 }
 
 function showTables({ tables }: ApiContext, response: Response): void {
@@ -190,12 +202,14 @@ function showTables({ tables }: ApiContext, response: Response): void {
       const more = { logAnswers, startedFrom, progress, ownership: ownershipOf(table) };
       const limits = retention && { ...retention, effect: retentionEffect(retention) };
       return {
-        table: table.topic,
+        table: table.name,
+        topic: topicOf(table),
         format: table.format.names,
         readOnly: table.isReadOnly || undefined,
         ...shown,
         ...more,
         retention: limits,
+        swap: tables.changes.swapOf(table.name),
         betterFormats: table.betterFormats,
       };
     }),

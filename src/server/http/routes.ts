@@ -98,6 +98,7 @@ export const routes: Readonly<Record<string, Route>> = {
   '/rpc/cluster': {
     GET: operation({
       id: 'peek',
+      isForPeers: true,
       headId: 'peekHead',
       summary: 'Reads a key from this node’s memory only; for its peers.',
       needs: 'read',
@@ -108,6 +109,7 @@ export const routes: Readonly<Record<string, Route>> = {
     }),
     POST: operation({
       id: 'own',
+      isForPeers: true,
       summary: 'Makes writes that another node forwards to the owner of a partition.',
       needs: 'write',
       query: new Query({ table, sha256 }),
@@ -120,6 +122,7 @@ export const routes: Readonly<Record<string, Route>> = {
   '/rpc/cluster/keys': {
     POST: operation({
       id: 'hold',
+      isForPeers: true,
       summary: 'Reads keys for another node, which keeps another part of the table.',
       needs: 'read',
       query: new Query({ table, sha256 }),
@@ -180,6 +183,7 @@ export const routes: Readonly<Record<string, Route>> = {
         'log_rejected',
         'quota_exceeded',
         'topic_unusable',
+        'swap_in_progress',
         'owner_changed',
         'write_outcome_unknown',
       ],

@@ -9,6 +9,7 @@ import {
   keysToRead,
   parseWatchPosition,
   type WatchedKeys,
+  type WatchPosition,
   type WatchRequest,
 } from '../../table/table.ts';
 import type { ClientTable } from '../tables.ts';
@@ -33,6 +34,8 @@ interface EventFormat {
   opening(): string;
   /** `json` is an object. */
   write(name: string, id: string, json: string): string;
+  /** Ends a stream whose position is gone. A client that continues after `id` is told so again, and must then start over. */
+  lost(id: string): string;
   /** Pages written so far: watchers of the same keys get the same page. */
   readonly written: WeakMap<ChangePage, Buffer>;
 }
@@ -41,6 +44,7 @@ const lines: EventFormat = {
   contentType: 'application/x-ndjson',
   opening: () => '',
   write: (name, id, json) => `{"event":"${name}","id":"${id}"${json === '{}' ? '' : ','}${json.slice(1)}\n`,
+  lost: (id) => lines.write('reset', id, '{}'),
   written: new WeakMap(),
 };
 
@@ -49,6 +53,8 @@ const serverSentEvents: EventFormat = {
   // A random time, because ten thousand clients may reconnect when a node stops.
   opening: () => `retry: ${retryMsMin + Math.floor(Math.random() * retryMsMin)}\n\n`,
   write: (name, id, json) => `event: ${name}\nid: ${id}\ndata: ${json}\n\n`,
+  // `EventSource` gets `reset` with the new entries, so that a page is never empty in between.
+  lost: () => `retry: ${Math.floor(Math.random() * retryMsMin)}\n\n`,
   written: new WeakMap(),
 };
 
@@ -77,10 +83,13 @@ export async function watchKeys(call: Call<WatchValues>): Promise<void> {
   // TCP does not tell a client that has left from one that has only finished sending, so the watch ends for both.
   if (request.socket.readable) request.socket.once('end', abort);
   else abort();
+  let last: WatchPosition | undefined;
   try {
     const keys = await keysOf(values, table);
-    const next = (after: WatchRequest['after'], waitMs: number): Promise<ChangePage> =>
-      table.watch({ keys, asRows: true, text: values.key, after, limit: changesPerPage, waitMs, signal });
+    const next = (after: WatchRequest['after'], waitMs: number): Promise<ChangePage> => {
+      if (typeof after === 'object') last = after;
+      return table.watch({ keys, asRows: true, text: values.key, after, limit: changesPerPage, waitMs, signal });
+    };
     api.watchers.add(watcher);
     let first = await next(start, 0).catch((error: unknown) => {
       if (format === serverSentEvents && codeOf(error) === 'position_gone') return undefined;
@@ -100,7 +109,8 @@ export async function watchKeys(call: Call<WatchValues>): Promise<void> {
     const isPassing = code !== undefined && errorTable[code].status === 503 && format === serverSentEvents;
     if (code === undefined || !(response.headersSent || isPassing)) throw error;
     if (!response.headersSent) open();
-    response.end(format === serverSentEvents ? `: ${(error as BitacoraError).detail}\n\n` : '');
+    const comment = format === serverSentEvents ? `: ${(error as BitacoraError).detail}\n\n` : '';
+    response.end(code === 'position_gone' && last !== undefined ? comment + format.lost(formatWatchPosition(last)) : comment);
   } finally {
     request.socket.off('end', abort);
     api.watchers.remove(watcher);

@@ -36,7 +36,7 @@ export class RedisServer extends SocketServer<Connection> {
         requestBytesMax: Math.max(requestBytes, valueBytesMax + aroundValueBytes),
       },
       held: { bytes: 0, bytesMax: heldBytesMax, connections: this.connections },
-      shared: new Shared(clock, tables.first),
+      shared: new Shared(clock, { listen: (prefix, listener) => tables.first.listen(prefix, listener) }),
       count: (command) => commands.set(command, (commands.get(command) ?? 0) + 1),
     };
     metrics.counter({

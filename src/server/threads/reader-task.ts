@@ -16,13 +16,20 @@ export interface ReaderTask {
   readonly tls: Omit<ServerTlsOptions, 'clock' | 'logger'> | undefined;
   readonly accessFile: string | undefined;
   readonly guard: WebGuardOptions;
-  /** The first one serves requests that name none. */
-  readonly tables: readonly { readonly topic: string; readonly isPlain: boolean; readonly store: SharedStore }[];
+  readonly tables: ThreadTables;
   /** For the main thread to read: `Durations` of HTTP responses, then commands and connections of Redis clients. */
   readonly counts: Float64Array;
 }
 
-export type ToReaderThread = TunnelNews | 'drain';
+/** The first one serves requests that name none. A table has no `store` if the thread has it already. */
+export type ThreadTables = readonly {
+  readonly name: string;
+  readonly topic: string;
+  readonly isPlain: boolean;
+  readonly store?: SharedStore;
+}[];
+
+export type ToReaderThread = TunnelNews | 'drain' | { readonly tables: ThreadTables };
 /** undefined: the thread listens. Else why it does not, for a person. */
 export type FromReaderThread = string | undefined;
 

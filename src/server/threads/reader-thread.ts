@@ -5,6 +5,7 @@ import { plain } from '../../formats/format.ts';
 import { AccessList, allows } from '../../runtime/access.ts';
 import { systemClock } from '../../runtime/clock.ts';
 import { limitConnections } from '../../runtime/descriptors.ts';
+import { collectGarbageSoon } from '../../runtime/garbage.ts';
 import { loggerTo } from '../../runtime/logger.ts';
 import { listen } from '../../runtime/port.ts';
 import type { EntryCursor } from '../../store/entry-layout.ts';
@@ -17,7 +18,7 @@ import { WebGuard } from '../http/web-guard.ts';
 import { PlainGets } from '../redis/plain-gets.ts';
 import { ServerTls } from '../tls.ts';
 import { Client } from './client.ts';
-import { type FromReaderThread, getsAt, type ReaderTask, redisClientsAt, type ToReaderThread } from './reader-task.ts';
+import { type FromReaderThread, getsAt, type ReaderTask, redisClientsAt, type ThreadTables, type ToReaderThread } from './reader-task.ts';
 import type { Greeting } from './tunnel.ts';
 
 const redisIdleTimeoutMs = 600_000;
@@ -27,26 +28,46 @@ const { thread, threads, path, host, counts, accessFile } = task;
 const clock = systemClock;
 // The main thread logs what happens to the same files.
 const logger = loggerTo();
-const tables = task.tables.map(({ store, ...table }) => ({ ...table, reader: new SharedReader(store) }));
+let tables = new Map<string, Omit<ThreadTables[number], 'store'> & { readonly reader: SharedReader }>();
+let firstName = '';
 const accessList = accessFile === undefined ? undefined : new AccessList({ path: accessFile, clock, logger });
 const tls = task.tls && new ServerTls({ ...task.tls, clock, logger });
 const clients = new Map<number, Client>();
 let accepted = 0;
 let isDraining = false;
 
-function mayRead(credentials: Credentials | undefined, topic: string, key: Buffer): boolean {
+function takeTables(list: ThreadTables): void {
+  const before = tables;
+  firstName = list[0]!.name;
+  tables = new Map(
+    list.map(({ store, ...table }) => {
+      const reader = store === undefined ? before.get(table.name)!.reader : new SharedReader(store);
+      return [table.name, { ...table, reader }];
+    }),
+  );
+  for (const { name, reader } of before.values()) {
+    if (tables.get(name)?.reader === reader) continue;
+    reader.close();
+    collectGarbageSoon(clock);
+  }
+}
+
+// Taken out of the task, which would keep the stores forever.
+takeTables((task.tables as ThreadTables[number][]).splice(0));
+
+function mayRead(credentials: Credentials | undefined, name: string, key: Buffer): boolean {
   if (accessList === undefined) return true;
   if (credentials === undefined || !('key' in credentials)) return false;
   const entry = accessList.find(credentials.key, credentials.name);
-  return entry !== undefined && allows(entry, 'read', topic, key);
+  return entry !== undefined && allows(entry, 'read', name, key);
 }
 
 const nowMs = () => clock.nowMs();
 const copy = (entry: EntryCursor) => entry.copy();
 
 function recall({ table: name, key, credentials }: PlainRead) {
-  const table = name === undefined ? tables[0] : tables.find(({ topic }) => topic === name);
-  if (!table?.isPlain || !mayRead(credentials, table.topic, key)) return undefined;
+  const table = tables.get(name ?? firstName);
+  if (!table?.isPlain || !mayRead(credentials, table.name, key)) return undefined;
   const found = table.reader.read(key, 0, key.length, nowMs, copy);
   if (found === undefined) return undefined;
   const reading = { partition: found.partition, position: table.reader.position, found, source: 'log' as const };
@@ -98,7 +119,6 @@ const httpServer = serve('http', keepAliveTimeoutMs, (socket) => {
 });
 
 const redisServer = serve('redis', redisIdleTimeoutMs, (socket, client) => {
-  const { topic, reader } = tables[0]!;
   counts[redisClientsAt]! += 1;
   socket.once('close', () => {
     counts[redisClientsAt]! -= 1;
@@ -107,7 +127,8 @@ const redisServer = serve('redis', redisIdleTimeoutMs, (socket, client) => {
     socket,
     recall: (bytes, start, end, take) => {
       try {
-        const mayRespond = accessList === undefined || mayRead(client().credentials, topic, bytes.subarray(start, end));
+        const { name, reader } = tables.get(firstName)!;
+        const mayRespond = accessList === undefined || mayRead(client().credentials, name, bytes.subarray(start, end));
         return mayRespond ? reader.read(bytes, start, end, nowMs, take) : undefined;
       } catch {
         // The main thread gets the same error, and reports it.
@@ -123,6 +144,7 @@ const redisServer = serve('redis', redisIdleTimeoutMs, (socket, client) => {
 
 const port = parentPort!;
 port.on('message', (message: ToReaderThread) => {
+  if (message !== 'drain' && 'tables' in message) return takeTables(message.tables);
   if (message !== 'drain') return void clients.get(message.client)?.hear(message);
   httpServer.close();
   redisServer.close();

@@ -11,6 +11,7 @@ import type { Logger } from '../../runtime/logger.ts';
 import type { Metrics } from '../../runtime/metrics.ts';
 import { packageFile } from '../../runtime/package-file.ts';
 import { listen } from '../../runtime/port.ts';
+import type { Table } from '../../table/table.ts';
 import type { HttpServer } from '../http/http-server.ts';
 import type { RedisServer } from '../redis/redis-server.ts';
 import type { Tables } from '../tables.ts';
@@ -19,6 +20,7 @@ import {
   getsAt,
   type ReaderTask,
   redisClientsAt,
+  type ThreadTables,
   type ToReaderThread,
   threadCountsLength,
 } from './reader-task.ts';
@@ -48,12 +50,15 @@ export class ReaderThreads implements Service {
   readonly #stopping = new AbortController();
   readonly #backoff = new Backoff(restartFirstMs, restartCapMs);
   readonly #workers = new Map<number, Worker>();
+  /** By thread, the tables that it has been told of. */
+  readonly #known = new Map<number, readonly Table[]>();
   readonly #counts: readonly Float64Array[];
   readonly #tunnels = createServer({ allowHalfOpen: true }, (socket) => this.#greet(socket));
   #folder: string | undefined;
 
   constructor(options: ReaderThreadsOptions) {
     this.#options = options;
+    options.tables.onChange = () => this.#tellTables();
     this.#counts = Array.from(
       { length: options.threads },
       () => new Float64Array(new SharedArrayBuffer(8 * threadCountsLength)),
@@ -126,14 +131,31 @@ export class ReaderThreads implements Service {
     await once(probe, 'close');
   }
 
-  async #start(thread: number): Promise<void> {
-    const { threads, host, httpPort, redisPort, tls, accessFile, guard, tables, logger } = this.#options;
+  /** The present tables, for a thread that has those in `known`. */
+  #tablesFor(thread: number, known: readonly Table[]): { tables: ThreadTables; ports: TransferListItem[] } {
+    const { all } = this.#options.tables;
     const ports: TransferListItem[] = [];
-    const shared = tables.all.map(({ topic, format, store }) => {
+    this.#known.set(thread, all);
+    const tables = all.map((table) => {
+      const shown = { name: table.name, topic: table.topic, isPlain: table.format.isPlain };
+      if (known.includes(table)) return shown;
       const { port1: ours, port2: news } = new MessageChannel();
       ports.push(news);
-      return { topic, isPlain: format.isPlain, store: { ...store.attach!(ours), news } };
+      return { ...shown, store: { ...table.store.attach!(ours), news } };
     });
+    return { tables, ports };
+  }
+
+  #tellTables(): void {
+    for (const [thread, worker] of this.#workers) {
+      const { tables, ports } = this.#tablesFor(thread, this.#known.get(thread)!);
+      worker.postMessage({ tables } satisfies ToReaderThread, ports);
+    }
+  }
+
+  async #start(thread: number): Promise<void> {
+    const { threads, host, httpPort, redisPort, tls, accessFile, guard, logger } = this.#options;
+    const { tables: shared, ports } = this.#tablesFor(thread, []);
     const counts = this.#counts[thread]!;
     const limits = { threads, host, httpPort, redisPort, tls, accessFile, guard };
     const workerData: ReaderTask = { ...limits, thread, path: this.#path, tables: shared, counts };

@@ -15,17 +15,31 @@ export function defaultMemoryMax(): number {
   return Math.floor(Math.min(constrained, totalmem()) * defaultShare);
 }
 
+type Counted = Pick<Store, 'memory'>;
+
 /** What the tables of a node may take together for their keys and values. */
 export class MemoryBudget {
   readonly bytesMax: number;
-  readonly #stores: Pick<Store, 'memory'>[] = [];
+  readonly #stores = new Set<Counted>();
+  readonly #guests = new Set<Counted>();
 
   constructor(bytesMax: number) {
     this.bytesMax = bytesMax;
   }
 
-  add(store: Pick<Store, 'memory'>): void {
-    this.#stores.push(store);
+  add(store: Counted): void {
+    this.#stores.add(store);
+  }
+
+  remove(store: Counted): void {
+    this.#stores.delete(store);
+    this.#guests.delete(store);
+  }
+
+  /** A guest is being filled beside tables that are in use. It has to leave them room for writes, and never makes one of them give up. */
+  setGuest(store: Counted, isGuest: boolean): void {
+    if (isGuest) this.#guests.add(store);
+    else this.#guests.delete(store);
   }
 
   register(metrics: Metrics): void {
@@ -35,9 +49,7 @@ export class MemoryBudget {
   }
 
   get usedBytes(): number {
-    let bytes = 0;
-    for (const { memory } of this.#stores) bytes += memory.tableBytes + memory.liveBytes + memory.indexBytes;
-    return bytes;
+    return bytesOf(this.#stores);
   }
 
   /** Throws `memory_full` unless there is room for another value. */
@@ -49,14 +61,30 @@ export class MemoryBudget {
     throw new BitacoraError('memory_full', detail);
   }
 
-  /**
-   * Says how much memory the node needs. `readPart` is the part of the topic that has been read, from which follows how much the whole takes.
-   */
-  excess(readPart: number): string {
-    const { usedBytes, bytesMax } = this;
-    const needs = readPart > 0 ? `about ${mebibytes(usedBytes / readPart)}` : `more than ${mebibytes(usedBytes)}`;
-    return `the topic does not fit into memory: the node needs ${needs}, and MEMORY_MAX allows ${mebibytes(bytesMax)}`;
+  /** Whether the store has to be given up. */
+  isExceededBy(store: Counted): boolean {
+    if (this.#guests.has(store)) return this.usedBytes > this.bytesMax * writableShare;
+    return this.usedBytes - bytesOf(this.#guests) > this.bytesMax;
   }
+
+  /**
+   * Says how much memory the node needs. `readPart` is the part of the store's topic that has been read, from which follows how much the whole
+   * takes.
+   */
+  excess(store: Counted, readPart: number): string {
+    const { usedBytes, bytesMax } = this;
+    const isGuest = this.#guests.has(store);
+    const wholeBytes = (usedBytes + bytesOf([store]) * (1 / readPart - 1)) / (isGuest ? writableShare : 1);
+    const needs = readPart > 0 ? `about ${mebibytes(wholeBytes)}` : `more than ${mebibytes(usedBytes)}`;
+    const beside = isGuest ? ' beside those that the node serves' : '';
+    return `the topic does not fit into memory${beside}: the node needs ${needs}, and MEMORY_MAX allows ${mebibytes(bytesMax)}`;
+  }
+}
+
+function bytesOf(stores: Iterable<Counted>): number {
+  let bytes = 0;
+  for (const { memory } of stores) bytes += memory.tableBytes + memory.liveBytes + memory.indexBytes;
+  return bytes;
 }
 
 function mebibytes(bytes: number): string {

@@ -6,7 +6,7 @@ import type { RetentionRule } from '../../kafka/follow/retention.ts';
 import type { TopicMemory } from '../../kafka/follow/topic-memory.ts';
 import type { Log, RecordSlices, TopicDescription, TopicSettings } from '../../kafka/log.ts';
 import { type Clock, pause } from '../../runtime/clock.ts';
-import { FatalError, rootMessage } from '../../runtime/errors.ts';
+import { type BitacoraError, FatalError, rootMessage } from '../../runtime/errors.ts';
 import type { Service } from '../../runtime/lifecycle.ts';
 import type { Logger } from '../../runtime/logger.ts';
 import type { Metrics } from '../../runtime/metrics.ts';
@@ -69,6 +69,7 @@ export interface ReplicaStatus extends FollowerStatus {
   readonly splitKeys: number;
 }
 
+const closed = 'the table was closed';
 const sweepEveryMs = 2_000;
 /** Entries looked at without a turn of the event loop: one or two milliseconds if all of them are dropped. */
 const sweepEntries = 500;
@@ -88,6 +89,8 @@ export class Replica implements Service {
   expired: Pick<ExpiredValues, 'found'> | undefined;
   /** Called whenever memory has come to hold the whole topic, or a snapshot that is served in its place. */
   onComplete: (() => void) | undefined;
+  /** Why the topic is not read yet, or not used, as text for users. */
+  delay: string | undefined;
   readonly firstRecords = new FirstRecords();
   /** Resolves when everything has been applied that the topic held at the start. */
   readonly caughtUp: Promise<void>;
@@ -152,7 +155,7 @@ export class Replica implements Service {
         // A snapshot was written without regard to the present limit.
         this.#checkMemory(this.#follower.lineage!);
         if (homes.objection !== undefined) logger.warn(homes.objection);
-        if (!this.#hasFailed) share?.open(this.positions);
+        this.#share();
         resolveCaughtUp();
         this.#sorting = this.#orderKeys();
       },
@@ -190,6 +193,24 @@ export class Replica implements Service {
     this.#endWaits();
     await this.#sweeping;
     await this.#snapshots?.stop();
+  }
+
+  /** Stops, and frees the memory. */
+  async close(writesSnapshot: boolean): Promise<void> {
+    if (!writesSnapshot) this.#giveUp(closed);
+    await this.stop();
+    this.#giveUp(closed);
+  }
+
+  /** With an error, watches end with it and other threads stop reading. undefined undoes that. */
+  withdraw(error: BitacoraError | undefined): void {
+    this.changes.withdraw(error);
+    if (error !== undefined) this.#options.share?.close();
+    else if (this.hasCaughtUp && this.staleMs === undefined) this.#share();
+  }
+
+  #share(): void {
+    if (!this.#hasFailed && this.changes.withdrawal === undefined) this.#options.share?.open(this.positions);
   }
 
   /** Partitions of the topic; undefined until Kafka has answered. */
@@ -271,7 +292,7 @@ export class Replica implements Service {
       isServing && isLate ? `the node is ${Math.round(status.lagMs)} ms behind Kafka${cause}` : status.reason;
     const isReady = (isServing && !isLate) || (status.state === 'degraded' && this.#options.readyFromSnapshot === true);
     const partitions = status.partitions.filter(({ partition }) => shard?.holds(partition) ?? true);
-    return { ...status, partitions, reason, ready: isReady, startedFrom: this.#snapshots?.startedFrom, splitKeys };
+    return { ...status, partitions, reason: this.delay ?? reason, ready: isReady, startedFrom: this.#snapshots?.startedFrom, splitKeys };
   }
 
   #apply(records: RecordSlices, lineage: Lineage): void {
@@ -425,10 +446,10 @@ export class Replica implements Service {
 
   /** If the topic takes more than MEMORY_MAX, the node stays up and says so, since a restart would end the same way. */
   #checkMemory(lineage: Lineage): void {
-    const { memory } = this.#options;
-    if (this.#hasFailed || memory === undefined || memory.usedBytes <= memory.bytesMax) return;
+    const { memory, store } = this.#options;
+    if (this.#hasFailed || !memory?.isExceededBy(store)) return;
     const { offsetsDone, offsetsTotal } = lineage.progress;
-    const excess = memory.excess(lineage.hasCaughtUp ? 1 : offsetsDone / offsetsTotal);
+    const excess = memory.excess(store, lineage.hasCaughtUp ? 1 : offsetsDone / offsetsTotal);
     this.#options.logger.error(`${excess}; raise MEMORY_MAX or make the topic smaller, then restart the node`);
     this.#giveUp(excess);
   }

@@ -104,6 +104,12 @@ class Recorded implements RecordVersion {
   }
 }
 
+interface Listening {
+  readonly prefix: string;
+  readonly listener: ChangeListener;
+  changes: Changes;
+}
+
 interface SharedPage {
   readonly after: WatchPosition;
   /** The watched keys and the limit. */
@@ -129,6 +135,8 @@ const nothing = Buffer.alloc(0);
  * that has changed. See docs/adr/0017-watches-without-state.md.
  */
 export class Changes {
+  /** Set while clients may not watch: watches end with this error. */
+  withdrawal: BitacoraError | undefined;
   readonly #options: ChangesOptions;
   /** In the order in which they were applied. None is missing since `#recentSince`. */
   #recent: Recorded[] = [];
@@ -144,7 +152,7 @@ export class Changes {
   readonly #topicNames = new WeakMap<TopicDescription, string>();
   /** The last pages, newest first: ten thousand watchers of the same keys get the same ones. */
   readonly #sharedPages: SharedPage[] = [];
-  readonly #listeners = new Set<{ readonly prefix: string; readonly listener: ChangeListener }>();
+  readonly #listeners = new Set<Listening>();
 
   constructor(options: ChangesOptions) {
     this.#options = options;
@@ -214,9 +222,27 @@ export class Changes {
 
   /** Calls the listener for each change of a key that begins with the prefix, until the returned function is called. */
   listen(prefix: Buffer, listener: ChangeListener): () => void {
-    const entry = { prefix: prefix.toString('latin1'), listener };
+    const entry = { prefix: prefix.toString('latin1'), listener, changes: this as Changes };
     this.#listeners.add(entry);
-    return () => this.#listeners.delete(entry);
+    return () => entry.changes.#listeners.delete(entry);
+  }
+
+  /** The listeners hear of other changes from now on. Their rights hold only for a table of the same name. */
+  passListeners(to: Changes, isSameName: boolean): void {
+    for (const entry of this.#listeners) {
+      this.#listeners.delete(entry);
+      if (!isSameName && entry.listener.refused !== undefined) entry.listener.refused();
+      else {
+        entry.changes = to;
+        to.#listeners.add(entry);
+        entry.listener.cleared();
+      }
+    }
+  }
+
+  withdraw(error: BitacoraError | undefined): void {
+    this.withdrawal = error;
+    if (error !== undefined) this.#waits.wakeAll('cleared');
   }
 
   #tell(key: string, record: RecordVersion | undefined): void {
@@ -262,6 +288,7 @@ export class Changes {
   }
 
   #lineage(): Lineage {
+    if (this.withdrawal !== undefined) throw this.withdrawal;
     const lineage = this.#options.lineage();
     if (lineage?.hasCaughtUp) return lineage;
     throw new BitacoraError('not_caught_up', 'The node is reading the topic again. Try again later.');

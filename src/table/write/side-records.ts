@@ -1,5 +1,5 @@
 import { randomUUID } from 'node:crypto';
-import { sideKeyPrefix } from '../../kafka/side-topic.ts';
+import { loadKey, sideKeyPrefix } from '../../kafka/side-topic.ts';
 import { type AgreedHomes, type Fence, isCount, parseFence, parseHomes, parseObject } from './old-records.ts';
 
 // The records of a table's side topic. docs/UPGRADING.md has their format.
@@ -31,12 +31,19 @@ export class TableSide {
   readonly owners = new Map<number, Fence>();
 }
 
+/** The last record of `bitacora load`. */
+export interface LoadMark {
+  readonly isFinished: boolean;
+  readonly offset: number;
+}
+
 /** The state of a side topic. It ignores records that no node would write. */
 export class SideRecords {
   /** Whether the topic has records that are neither these nor heartbeats, and so is a user's. */
   hasForeign = false;
   /** Whether a later release has written records that this one cannot read. */
   hasNewer = false;
+  load: LoadMark | undefined;
   readonly #byTopicId = new Map<string, TableSide>();
 
   get isEmpty(): boolean {
@@ -54,6 +61,7 @@ export class SideRecords {
       return;
     }
     this.hasNewer ||= isCount(fields.version) && fields.version > formatVersion;
+    if (key === loadKey) this.load = { isFinished: fields.state === 'finished', offset: place.offset };
     const [kind, topicId = '', number] = key.slice(sideKeyPrefix.length).split('/');
     if (fields.version !== formatVersion || !/^\d{1,9}$/.test(number ?? '')) return;
     const side = this.#sideOf(topicId);

@@ -12,7 +12,7 @@ export interface SideTopicOptions {
   /** This class stops it. */
   readonly log: Log;
   /** Create the topic again if somebody deletes it. */
-  readonly recreates: boolean;
+  readonly recreates: () => boolean;
   /** How long to wait until the topic has been read. */
   readonly timeoutMs: number;
   readonly clock: Clock;
@@ -161,7 +161,7 @@ export class SideTopic {
       },
     };
     const silent = logger.child({}, { level: 'silent' });
-    this.#follower = new Follower({ log, settings: sideSettings, recreates, memory, clock, logger: silent });
+    this.#follower = new Follower({ log, settings: sideSettings, recreates: recreates(), memory, clock, logger: silent });
     await this.#follower.run();
   }
 

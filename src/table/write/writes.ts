@@ -33,6 +33,7 @@ import { expireOperation, writeOperation } from './operations.ts';
 import { headersOf, homeRecord } from './records.ts';
 import { type Rehomed, type RehomeRequest, rehome } from './rehome.ts';
 import { Router } from './router.ts';
+import type { LoadMark } from './side-records.ts';
 import { SideTopic } from './side-topic.ts';
 import { checkGroup, checkValueSize, checkWrite, checkWrittenKey } from './write-checks.ts';
 
@@ -41,6 +42,8 @@ export interface WritesOptions {
   readonly format?: TableFormat;
   /** Refuse all writes. */
   readonly readOnly?: boolean;
+  /** Why writes are refused for now; undefined: they are not. */
+  readonly refuseWrites?: () => BitacoraError | undefined;
   /** false: this process never owns a partition, because no node can reach it. It writes like any other producer. */
   readonly isOwner?: boolean;
   /** What other nodes may forward, besides writes and changes of the expiry. */
@@ -111,14 +114,17 @@ export class Writes {
   readonly #side: SideTopic;
   readonly #agreement: Agreement;
   readonly #router: Router;
+  readonly #expiry: Expiry;
+  #isReadOnly = false;
+  #isRunning = false;
 
   constructor(options: WritesOptions, read: OldOwner['read']) {
-    const { log, replica, homes, peers, holders, readOnly, isOwner = true, operations = [], clock, logger } = options;
+    const { log, replica, homes, peers, holders, readOnly = false, operations = [], clock, logger } = options;
     this.#options = options;
     this.#operations = new Map([writeOperation, expireOperation, ...operations].map((each) => [each.name, each]));
-    const mayOwn = isOwner && !readOnly;
+    const recreates = () => this.#mayOwn;
     const timeoutMs = options.writeTimeoutMs;
-    this.#side = new SideTopic({ log: log.beside(membersSuffix), recreates: mayOwn, timeoutMs, clock, logger });
+    this.#side = new SideTopic({ log: log.beside(membersSuffix), recreates, timeoutMs, clock, logger });
     this.#agreement = new Agreement({ ...options, side: this.#side });
     const expiry = new Expiry({
       ...{ log, peers, clock },
@@ -136,13 +142,35 @@ export class Writes {
       checkValue: (write) => this.#checkValue(write),
       restore: (key, partition, value) => expiry.restore(key, partition, value),
     });
-    if (mayOwn) replica.expired = expiry;
+    this.#expiry = expiry;
+    this.isReadOnly = readOnly;
   }
 
   /** A process that may never write looks at the side topic only if its reads rely on the homes of keys. */
   run(): void {
-    const { readOnly, isOwner = true, homes } = this.#options;
-    if ((isOwner && !readOnly) || homes.isChosen) this.#side.run();
+    this.#isRunning = true;
+    if (this.#mayOwn || this.#options.homes.isChosen) this.#side.run();
+  }
+
+  get isReadOnly(): boolean {
+    return this.#isReadOnly;
+  }
+
+  set isReadOnly(isReadOnly: boolean) {
+    const { format, replica } = this.#options;
+    this.#isReadOnly = isReadOnly || format?.deletions !== undefined;
+    replica.expired = this.#mayOwn ? this.#expiry : undefined;
+    if (this.#isRunning) this.run();
+  }
+
+  get #mayOwn(): boolean {
+    return this.#options.isOwner !== false && !this.#isReadOnly;
+  }
+
+  /** Rejects with `log_unavailable`. */
+  async lastLoad(): Promise<LoadMark | undefined> {
+    await this.#side.refresh();
+    return this.#side.records.load;
   }
 
   retire(): void {
@@ -249,14 +277,16 @@ export class Writes {
 
   /** Throws unless the table takes writes. Returns the deadline of one that begins now. */
   #begin(): number {
-    const { readOnly, replica, clock, writeTimeoutMs } = this.#options;
+    const { refuseWrites, replica, clock, writeTimeoutMs } = this.#options;
     if (this.#options.format?.deletions !== undefined) {
       throw new BitacoraError(
         'read_only',
         'This table follows a database (VALUE_FORMAT=debezium). Change the row there.',
       );
     }
-    if (readOnly) {
+    const refused = refuseWrites?.();
+    if (refused !== undefined) throw refused;
+    if (this.#isReadOnly) {
       throw new BitacoraError('read_only', 'This node takes no writes (READ_ONLY=true). Write to another one.');
     }
     const { refusal } = replica;

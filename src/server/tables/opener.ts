@@ -1,0 +1,128 @@
+import { rm } from 'node:fs/promises';
+import type { LocalBroker } from '../../broker/local-broker.ts';
+import type { Cluster } from '../../cluster/cluster.ts';
+import { tableFormat } from '../../formats/formats.ts';
+import type { SchemaRegistry } from '../../formats/registry.ts';
+import type { KafkaClient } from '../../kafka/client.ts';
+import { type Clock, pause } from '../../runtime/clock.ts';
+import type { BitacoraError, FatalError } from '../../runtime/errors.ts';
+import { collectGarbageSoon } from '../../runtime/garbage.ts';
+import type { Logger } from '../../runtime/logger.ts';
+import type { Metrics } from '../../runtime/metrics.ts';
+import { suggestion } from '../../runtime/options/read-options.ts';
+import { Share } from '../../store/share.ts';
+import { snapshotPath } from '../../store/snapshot/snapshot-file.ts';
+import { openTable } from '../../table/open-table.ts';
+import type { MemoryBudget } from '../../table/replica/memory-budget.ts';
+import type { Table } from '../../table/table.ts';
+import type { Config } from '../config.ts';
+import { defaultTopic } from '../options.ts';
+import { redisOperations } from '../redis/operations.ts';
+import type { TableSettings } from '../table-settings.ts';
+
+export interface OpenerParts {
+  readonly config: Config;
+  readonly kafka: KafkaClient;
+  readonly broker: LocalBroker | undefined;
+  readonly registry: SchemaRegistry | undefined;
+  readonly cluster: Cluster;
+  readonly memory: MemoryBudget;
+  readonly clock: Clock;
+  readonly logger: Logger;
+  readonly metrics: Metrics;
+}
+
+export interface OpenRequest {
+  readonly settings: TableSettings;
+  /** A topic that is missing or unfit is waited for. Otherwise that is fatal. */
+  readonly waitsForTopic: boolean;
+  /** false: a missing topic is never created. */
+  readonly mayCreate: boolean;
+  refuseWrites(): BitacoraError | undefined;
+  onFatal(error: FatalError): void;
+}
+
+/** A table, with what it has of the node's memory, metrics and disk. */
+export interface OpenTable {
+  readonly table: Table;
+  readonly metrics: Pick<Metrics, 'isHidden'>;
+  /** Rejects with a `BitacoraError` if Kafka does not say. */
+  hasTopic(): Promise<boolean>;
+  /** Stops the table, and frees all that it holds. */
+  close(snapshot: 'keep' | 'remove'): Promise<void>;
+}
+
+export type Opener = (request: OpenRequest) => OpenTable;
+
+const topicLooks = 10;
+const topicLookEveryMs = 300;
+
+/** Makes the tables of a node. Nothing happens before their `run`. */
+export function tableOpener(parts: OpenerParts): Opener {
+  const { config, kafka, registry, cluster, memory, clock } = parts;
+  const { nodename, apiPort, snapshotIntervalMs: intervalMs } = config;
+  const mayBeSeveral = config.tables.length > 1 || config.tableSource !== undefined;
+  return ({ settings, waitsForTopic, mayCreate, refuseWrites, onFatal }) => {
+    const { name, topic, keyFormat: key, valueFormat: value } = settings;
+    const metrics = parts.metrics.labelled({ table: name });
+    const log = kafka.topic(topic, { metrics });
+    const path = snapshotPath(config.dataDir, { topic, nodename, apiPort });
+    const table = openTable({
+      name,
+      topic,
+      format: tableFormat({ topic, key, value, registry }),
+      log,
+      partitions: settings.kafkaPartitions,
+      whyNotCreate: async () => (mayCreate ? whyNotCreate(parts, settings) : `topic "${topic}" does not exist`),
+      retention: { isAllowed: settings.allowRetention, option: 'ALLOW_RETENTION=true' },
+      readOnly: settings.readOnly,
+      refuseWrites,
+      partitioner: settings.partitioner,
+      ordered: settings.orderedIndex === 'on',
+      snapshots: intervalMs === 0 ? undefined : { path, intervalMs },
+      peers: cluster,
+      operations: redisOperations,
+      shard: config.shard,
+      missLookup: config.missLookup,
+      memory,
+      valueBytesMax: config.valueBytesMax,
+      readTimeoutMs: config.readTimeoutMs,
+      writeTimeoutMs: config.writeTimeoutMs,
+      readyLagMaxMs: config.readyLagMaxMs,
+      readyFromSnapshot: config.readyFromSnapshot,
+      clock,
+      logger: mayBeSeveral ? parts.logger.child({ table: name }) : parts.logger,
+      metrics,
+      waitsForTopic,
+      share: config.readThreads > 0 ? new Share() : undefined,
+      onFatal,
+    });
+    return {
+      table,
+      metrics,
+      hasTopic: async () => (await log.describe()) !== undefined,
+      async close(snapshot) {
+        metrics.remove();
+        await table.close(snapshot === 'keep');
+        memory.remove(table.store);
+        collectGarbageSoon(clock);
+        if (snapshot === 'remove' && intervalMs > 0) await rm(path, { force: true });
+      },
+    };
+  };
+}
+
+async function whyNotCreate(
+  { kafka, broker, clock }: OpenerParts,
+  { topic, createTopic }: TableSettings,
+): Promise<string | undefined> {
+  if (createTopic || topic === defaultTopic || broker?.isHost) return undefined;
+  let names: string[] = await kafka.topicNames().catch(() => []);
+  // The node that hosts the machine's broker may be about to create it.
+  for (let left = topicLooks; broker !== undefined && left > 0 && !names.includes(topic); left -= 1) {
+    await pause(clock, topicLookEveryMs);
+    names = await kafka.topicNames().catch(() => names);
+  }
+  if (names.includes(topic)) return undefined;
+  return `topic "${topic}" does not exist${suggestion(topic, names) || '.'} Set CREATE_TOPIC=true to create it`;
+}

@@ -1,0 +1,118 @@
+import { isDeepStrictEqual } from 'node:util';
+import { type Clock, pause, unlessAborted } from '../../runtime/clock.ts';
+import { BitacoraError } from '../../runtime/errors.ts';
+import type { Logger } from '../../runtime/logger.ts';
+import type { Table } from '../../table/table.ts';
+import type { TableSettings } from '../table-settings.ts';
+import type { OpenTable } from './opener.ts';
+
+export interface ReadingOptions {
+  readonly settings: TableSettings;
+  readonly opened: OpenTable;
+  /** Resolves when no other reading of the same topic is left. They would share a snapshot. */
+  readonly vacated: Promise<unknown> | undefined;
+  /** What has to be true before the topic is read. */
+  readonly waitsFor: { readonly topic: boolean; readonly load: boolean };
+  readonly clock: Clock;
+  readonly logger: Logger;
+}
+
+const lookEveryMs = 500;
+
+/** One topic that is read for a table, from before its first record until its memory is freed. */
+export class Reading {
+  settings: TableSettings;
+  readonly table: Table;
+  /** Whether it has given up until the node is restarted. */
+  hasFailed = false;
+  readonly #options: ReadingOptions;
+  readonly #ending = new AbortController();
+  #starting: Promise<void> = Promise.resolve();
+
+  constructor(options: ReadingOptions) {
+    this.#options = options;
+    this.settings = options.settings;
+    this.table = options.opened.table;
+  }
+
+  /** Whether it can take the settings without reading the topic again. */
+  fits(settings: TableSettings): boolean {
+    return isDeepStrictEqual({ ...this.settings, readOnly: settings.readOnly }, settings);
+  }
+
+  adopt(settings: TableSettings): void {
+    this.settings = settings;
+    this.table.setReadOnly(settings.readOnly);
+  }
+
+  /** Two readings of one table would add up in the metrics. */
+  set hasMetrics(isShown: boolean) {
+    this.#options.opened.metrics.isHidden = !isShown;
+  }
+
+  start(): void {
+    this.#starting = this.#start();
+  }
+
+  /** Whether memory has all that the topic has now, and no load is under way or broken off. */
+  async isWhole(): Promise<boolean> {
+    const { table } = this;
+    try {
+      const load = await table.lastLoad();
+      table.delay = load?.isFinished === false ? this.#unfinished : undefined;
+      if (table.delay !== undefined) return false;
+      await table.reachEnd();
+      return (await table.lastLoad())?.offset === load?.offset;
+    } catch (error) {
+      if (error instanceof BitacoraError) return false;
+      throw error;
+    }
+  }
+
+  /** For a node that stops: the memory goes with the process. */
+  async stop(): Promise<void> {
+    this.#ending.abort();
+    await this.#starting;
+    await this.table.stop();
+  }
+
+  async close(snapshot: 'keep' | 'remove'): Promise<void> {
+    this.hasMetrics = false;
+    this.#ending.abort();
+    await this.#starting;
+    await this.#options.vacated;
+    await this.#options.opened.close(snapshot);
+  }
+
+  get #unfinished(): string {
+    return `a load into topic "${this.table.topic}" has not finished. If it was interrupted, run it again`;
+  }
+
+  async #start(): Promise<void> {
+    const { vacated, clock, logger } = this.#options;
+    const { signal } = this.#ending;
+    const { table } = this;
+    if (vacated !== undefined) await unlessAborted(vacated, signal);
+    while (!signal.aborted) {
+      const delay = await unlessAborted(this.#whyWait(), signal);
+      if (delay !== undefined && delay !== table.delay) logger.info(`table "${table.name}" waits: ${delay}`);
+      table.delay = delay;
+      if (delay === undefined) break;
+      await pause(clock, lookEveryMs, signal);
+    }
+    if (!signal.aborted) await table.run();
+  }
+
+  async #whyWait(): Promise<string | undefined> {
+    const { opened, waitsFor } = this.#options;
+    try {
+      // In this order, because a load announces itself before it creates its topic.
+      if (waitsFor.topic && !(await opened.hasTopic())) return `topic "${this.table.topic}" does not exist`;
+      return waitsFor.load && (await this.table.lastLoad())?.isFinished === false ? this.#unfinished : undefined;
+    } catch (error) {
+      // The table itself reports what is wrong with Kafka, and may serve its snapshot meanwhile.
+      if (error instanceof BitacoraError) return undefined;
+      throw error;
+    }
+  }
+}

@@ -1,0 +1,204 @@
+import type { Standing } from '../../cluster/cluster.ts';
+import type { Clock } from '../../runtime/clock.ts';
+import { BitacoraError } from '../../runtime/errors.ts';
+import type { Logger } from '../../runtime/logger.ts';
+import type { TableSettings } from '../table-settings.ts';
+import type { SwapStatus } from '../tables.ts';
+import type { Reading } from './reading.ts';
+
+/** `start`: with the node. `added`: while it runs. `again`: with other settings. `swap`: beside another topic. */
+export type Occasion = 'start' | 'added' | 'again' | 'swap';
+
+/** What a slot needs of the node. */
+export interface SlotHost {
+  readonly ownId: string;
+  /** How long reads that are under way may take. */
+  readonly graceMs: number;
+  readonly clock: Clock;
+  readonly logger: Logger;
+  open(slot: Slot, settings: TableSettings, occasion: Occasion): Reading;
+  close(reading: Reading, snapshot: 'keep' | 'remove'): void;
+  /** The other nodes that have a table of this name. */
+  standings(name: string): readonly Standing[];
+  /** Requests go to the present readings from now on. */
+  publish(): void;
+}
+
+/** The name of a table, and the topics behind it: one, or several during a swap. See docs/adr/0026-swaps.md. */
+export class Slot {
+  readonly name: string;
+  serving: Reading;
+  /** Why writes are refused; undefined: there is no swap. */
+  refusal: BitacoraError | undefined;
+  readonly #host: SlotHost;
+  #incoming: Reading | undefined;
+  /** Topics that were served before, each with the time at which some node last served it. */
+  readonly #outgoing = new Map<Reading, number>();
+  #others: readonly Standing[] = [];
+  #isChecking = false;
+  #saidFailure: string | undefined;
+
+  constructor(host: SlotHost, settings: TableSettings, occasion: 'start' | 'added') {
+    this.name = settings.name;
+    this.#host = host;
+    this.serving = host.open(this, settings, occasion);
+  }
+
+  /** The readings that only other nodes may use. */
+  get beside(): Reading[] {
+    return [...(this.#incoming === undefined ? [] : [this.#incoming]), ...this.#outgoing.keys()];
+  }
+
+  /** The topic that this node is going to switch to. */
+  get next(): string | undefined {
+    return this.#incoming?.table.topic;
+  }
+
+  /** The caller publishes. */
+  want(settings: TableSettings): void {
+    const host = this.#host;
+    const { serving, name } = this;
+    if (this.#incoming?.fits(settings) === false) {
+      if (settings.topic === serving.table.topic) host.logger.info(`table "${name}" keeps topic "${settings.topic}"`);
+      host.close(this.#incoming, 'remove');
+      this.#incoming = undefined;
+    }
+    if (settings.topic !== serving.table.topic) {
+      this.#incoming ??= this.#begin(settings);
+      this.#incoming.adopt(settings);
+    } else if (serving.fits(settings)) serving.adopt(settings);
+    else {
+      host.logger.info(`table "${name}" has other settings now, and is opened again`);
+      serving.table.withdraw(new BitacoraError('not_caught_up', 'The table is opened again with other settings.'));
+      host.close(serving, 'keep');
+      this.serving = host.open(this, settings, 'again');
+    }
+    this.#judge();
+  }
+
+  /** The caller publishes. */
+  close(): void {
+    this.serving.table.withdraw(new BitacoraError('table_unknown', `The table "${this.name}" was closed.`));
+    this.#host.close(this.serving, 'keep');
+    for (const reading of this.beside) this.#host.close(reading, 'remove');
+    this.#incoming = undefined;
+    this.#outgoing.clear();
+  }
+
+  /** Another table is going to read the topic. */
+  vacate(topic: string): void {
+    for (const reading of this.#outgoing.keys()) {
+      if (reading.table.topic === topic && this.#outgoing.delete(reading)) this.#host.close(reading, 'keep');
+    }
+  }
+
+  /** Takes the next step of a swap, if one is due. */
+  advance(): void {
+    const { clock, graceMs, logger } = this.#host;
+    this.#judge();
+    for (const [reading, usedMs] of this.#outgoing) {
+      const nowMs = clock.monotonicMs();
+      // With SHARD, nodes that have not switched need this one's part.
+      if (this.#others.some(({ topic }) => topic === reading.table.topic)) this.#outgoing.set(reading, nowMs);
+      else if (nowMs - usedMs > graceMs) {
+        this.#outgoing.delete(reading);
+        this.#host.close(reading, 'remove');
+        this.#host.publish();
+      }
+    }
+    const incoming = this.#incoming;
+    if (incoming === undefined || this.#isChecking) return;
+    const { state, reason } = this.#progressOf(incoming);
+    const failure = state === 'failed' ? reason : undefined;
+    if (failure !== undefined && failure !== this.#saidFailure) {
+      logger.error(`table "${this.name}" keeps topic "${this.serving.table.topic}", and refuses writes: ${failure}`);
+    }
+    this.#saidFailure = failure;
+    if (this.#whyNotSwitch(incoming) === undefined) void this.#switchIfWhole(incoming);
+  }
+
+  /** undefined: all nodes serve the same topic, and none is about to change that. */
+  get status(): SwapStatus | undefined {
+    const own = { id: this.#host.ownId, topic: this.serving.table.topic };
+    const other = this.#dissenter;
+    const hasLeft = [...this.#outgoing.keys()].some(({ table }) => table.topic === other?.topic);
+    const isAhead = other?.topic !== own.topic && (other?.next === own.topic || hasLeft);
+    const topic = this.next ?? (isAhead ? own.topic : (other?.next ?? other?.topic));
+    if (topic === undefined) return undefined;
+    const nodes = [own, ...this.#others].map(({ id, topic: its }) => ({ id, topic: its, switched: its === topic }));
+    if (this.#incoming !== undefined) return { topic, ...this.#progressOf(this.#incoming), nodes };
+    if (isAhead) return { topic, state: 'switched', nodes };
+    const reason = `node ${other!.id} has topic "${topic}" for this table, and this node's CONFIG_FILE does not`;
+    return { topic, state: 'waiting', reason, nodes };
+  }
+
+  get #dissenter(): Standing | undefined {
+    return this.#others.find(({ topic, next }) => next !== undefined || topic !== this.serving.table.topic);
+  }
+
+  #begin(settings: TableSettings): Reading {
+    const { name, serving } = this;
+    this.#host.logger.info(`table "${name}" is going to switch from topic "${serving.table.topic}" to "${settings.topic}"`);
+    const former = [...this.#outgoing.keys()].find((each) => each.fits(settings) && !each.hasFailed);
+    if (former !== undefined && this.#outgoing.delete(former)) return former;
+    this.vacate(settings.topic);
+    return this.#host.open(this, settings, 'swap');
+  }
+
+  #judge(): void {
+    const { name, next } = this;
+    this.#others = this.#host.standings(name);
+    const other = this.#dissenter;
+    const wasRefusing = this.refusal !== undefined;
+    if (next === undefined && other === undefined) {
+      if (wasRefusing) this.#host.logger.info(`all nodes serve topic "${this.serving.table.topic}" as table "${name}"`);
+      this.refusal = undefined;
+      return;
+    }
+    const what =
+      next !== undefined
+        ? `This node is going to switch table "${name}" to topic "${next}"`
+        : `Node ${other!.id} ${other!.next === undefined ? 'serves' : 'is going to serve'} topic "${other!.next ?? other!.topic}" as table "${name}"`;
+    const detail = `${what}. Writes are taken again when all nodes serve the same topic. Nothing was written.`;
+    if (detail !== this.refusal?.detail) this.refusal = new BitacoraError('swap_in_progress', detail);
+  }
+
+  #progressOf(incoming: Reading): Pick<SwapStatus, 'state' | 'reason' | 'progress'> {
+    const { table } = incoming;
+    const { state, reason, progress } = table.status();
+    if (table.delay !== undefined) return { state: 'waiting', reason: table.delay };
+    if (state === 'refused') return { state: 'failed', reason };
+    if (!table.isReadyHere) return { state: 'reading', reason: reason ?? 'the node is sorting the keys', progress };
+    return { state: 'waiting', reason: this.#whyNotSwitch(incoming) ?? 'the node is reading the last records' };
+  }
+
+  #whyNotSwitch({ table }: Reading): string | undefined {
+    if (!table.isReadyHere) return 'the node is reading the topic';
+    const { orphan } = table;
+    if (orphan !== undefined) return `no node has read partition ${orphan} yet`;
+    // It would acknowledge writes to the old topic while readers see the new one here.
+    const unaware = this.#others.find(({ topic, takesWrites }) => takesWrites && topic !== table.topic);
+    return unaware && `node ${unaware.id} has not learned of the swap yet`;
+  }
+
+  async #switchIfWhole(incoming: Reading): Promise<void> {
+    this.#isChecking = true;
+    const isWhole = await incoming.isWhole().finally(() => {
+      this.#isChecking = false;
+    });
+    if (!isWhole || incoming !== this.#incoming || this.#whyNotSwitch(incoming) !== undefined) return;
+    const { clock, logger } = this.#host;
+    const { serving, name } = this;
+    const { topic, store } = incoming.table;
+    const detail = `The table has switched to topic "${topic}". Forget all entries, and start again without a position.`;
+    serving.table.withdraw(new BitacoraError('position_gone', detail));
+    serving.hasMetrics = false;
+    this.#outgoing.set(serving, clock.monotonicMs());
+    [this.serving, this.#incoming] = [incoming, undefined];
+    incoming.table.offer();
+    incoming.hasMetrics = true;
+    this.#host.publish();
+    logger.info(`table "${name}" has switched to topic "${topic}" (${store.size.values.toLocaleString('en-US')} keys)`);
+    this.#judge();
+  }
+}
