@@ -236,7 +236,12 @@ export class Cluster implements Service, Peers {
       if (health === undefined || isGone || !this.#fits(peer)) continue;
       const table = health.named?.get(name);
       if (table !== undefined) {
-        standings.push({ id, topic: table.topic, next: table.next, takesWrites: reach === 'reachable' && !table.refuses });
+        standings.push({
+          id,
+          topic: table.topic,
+          next: table.next,
+          takesWrites: reach === 'reachable' && !table.refuses,
+        });
       } else if (health.named === undefined && health.tables.has(name)) {
         standings.push({ id, topic: name, next: undefined, takesWrites: false });
       }

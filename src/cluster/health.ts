@@ -82,7 +82,10 @@ function namedTables(tables: unknown): ReadonlyMap<string, NamedTable> {
   return new Map(
     Object.entries(tables as Record<string, Record<string, unknown>>).map(([name, { topic = name, next, refuses }]) => {
       if (!isName(topic) || (next !== undefined && !isName(next))) throw new Error('no table');
-      return [name, { topic, next, refuses: refuses === undefined || refuses === 'read_only' ? refuses : 'swap_in_progress' }];
+      return [
+        name,
+        { topic, next, refuses: refuses === undefined || refuses === 'read_only' ? refuses : 'swap_in_progress' },
+      ];
     }),
   );
 }

@@ -105,7 +105,9 @@ export class Peer implements AskedPeer, Holder {
   canWrite(topic: string, partition: number): boolean {
     const { health } = this;
     const isServing = this.reach === 'reachable' && health?.state === 'serving' && health.tables.has(topic);
-    return isServing && !health.readOnly && !this.#readOnlyTopics.has(topic) && (health.shard?.holds(partition) ?? true);
+    return (
+      isServing && !health.readOnly && !this.#readOnlyTopics.has(topic) && (health.shard?.holds(partition) ?? true)
+    );
   }
 
   get shard(): Shard {
@@ -245,7 +247,9 @@ export class Peer implements AskedPeer, Holder {
       if (canonicalHostPort(health.node) === this.id) {
         this.health = health;
         const named = [...(health.named?.values() ?? [])];
-        this.#readOnlyTopics = new Set(named.filter(({ refuses }) => refuses === 'read_only').map(({ topic }) => topic));
+        this.#readOnlyTopics = new Set(
+          named.filter(({ refuses }) => refuses === 'read_only').map(({ topic }) => topic),
+        );
         this.seenAtMs = clock.nowMs();
         this.clockAheadMs = this.seenAtMs - dateMs;
         this.#breaker.revived(clock.monotonicMs());

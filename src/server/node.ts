@@ -103,7 +103,9 @@ export function createNode(config: Config, logger: Logger, onFatal: (error: Fata
     ...guard,
     facts: {
       version: packageVersion(),
-      settings: sharedSettings(config),
+      get settings() {
+        return sharedSettings(config, keeper.list);
+      },
       maxMessageBytes: maxMessageBytesFor(valueBytesMax),
       memory,
     },

@@ -243,7 +243,9 @@ export class Table implements Service {
   /** Whether this node can answer every kind of read from what it keeps, without a wait. */
   get isReadyHere(): boolean {
     const { store } = this;
-    return this.#parts.replica.status().ready && this.keys?.delay === undefined && (store.isOrdered || !store.keepsOrder);
+    return (
+      this.#parts.replica.status().ready && this.keys?.delay === undefined && (store.isOrdered || !store.keepsOrder)
+    );
   }
 
   /** The first partition that no known node keeps. */

@@ -109,6 +109,7 @@ const writeErrors = [
   'overloaded',
   'quota_exceeded',
   'topic_unusable',
+  'swap_in_progress',
   'owner_changed',
   'write_outcome_unknown',
 ] as const;

@@ -7,6 +7,7 @@ import { retentionEffect } from '../../kafka/follow/retention.ts';
 import { packageFile } from '../../runtime/package-file.ts';
 import { packageVersion } from '../../runtime/version.ts';
 import type { Ownership, Table } from '../../table/table.ts';
+import { namedTopic } from '../other-topic.ts';
 import type { Need } from '../tables.ts';
 import type { ApiContext, NodeFacts, Operation, PageResult } from './operation.ts';
 import { Query } from './parameters.ts';
@@ -151,11 +152,7 @@ function showReady({ tables, cluster, identity, isShuttingDown }: ApiContext, re
 function standingOf(table: Table, { changes }: ApiContext['tables']) {
   const { name, isReadOnly } = table;
   const swapping = changes.swapOf(name) && 'swap_in_progress';
-  return { topic: topicOf(table), next: changes.nextOf(name), refuses: isReadOnly ? 'read_only' : swapping };
-}
-
-function topicOf({ name, topic }: Table): string | undefined {
-  return topic === name ? undefined : topic;
+  return { topic: namedTopic(table), next: changes.nextOf(name), refuses: isReadOnly ? 'read_only' : swapping };
 }
 
 function showNode({ tables, cluster, facts }: ApiContext, response: Response): void {
@@ -203,7 +200,7 @@ function showTables({ tables }: ApiContext, response: Response): void {
       const limits = retention && { ...retention, effect: retentionEffect(retention) };
       return {
         table: table.name,
-        topic: topicOf(table),
+        topic: namedTopic(table),
         format: table.format.names,
         readOnly: table.isReadOnly || undefined,
         ...shown,

@@ -110,7 +110,9 @@ export async function watchKeys(call: Call<WatchValues>): Promise<void> {
     if (code === undefined || !(response.headersSent || isPassing)) throw error;
     if (!response.headersSent) open();
     const comment = format === serverSentEvents ? `: ${(error as BitacoraError).detail}\n\n` : '';
-    response.end(code === 'position_gone' && last !== undefined ? comment + format.lost(formatWatchPosition(last)) : comment);
+    response.end(
+      code === 'position_gone' && last !== undefined ? comment + format.lost(formatWatchPosition(last)) : comment,
+    );
   } finally {
     request.socket.off('end', abort);
     api.watchers.remove(watcher);

@@ -4,6 +4,7 @@ import { BitacoraError, FatalError } from '../../runtime/errors.ts';
 import type { Service } from '../../runtime/lifecycle.ts';
 import type { Logger } from '../../runtime/logger.ts';
 import type { MemoryBudget } from '../../table/replica/memory-budget.ts';
+import type { Table } from '../../table/table.ts';
 import type { TableList, TableSettings, TableSource } from '../table-settings.ts';
 import { Tables } from '../tables.ts';
 import type { Opener } from './opener.ts';
@@ -42,7 +43,7 @@ export class TableKeeper implements Service {
   readonly #host: SlotHost;
   #slots: ReadonlyMap<string, Slot>;
   /** Opened while the node runs, and not ready so far. They must not make it unready: all nodes open them at the same time. */
-  readonly #late = new Set<Reading>();
+  readonly #late = new Set<Table>();
   /** By topic. */
   readonly #closing = new Map<string, Promise<void>>();
   #cancel: () => void = () => {};
@@ -61,7 +62,7 @@ export class TableKeeper implements Service {
     };
     this.#slots = new Map(list.map((settings) => [settings.name, new Slot(this.#host, settings, 'start')]));
     this.tables = new Tables(this.#served, {
-      isLate: (table) => [...this.#late].some((reading) => reading.table === table),
+      isLate: (table) => this.#late.has(table),
       swapOf: (name) => this.#slots.get(name)?.status,
       nextOf: (name) => this.#slots.get(name)?.next,
     });
@@ -112,7 +113,8 @@ export class TableKeeper implements Service {
     // First, because a table may give up a topic that a new one takes.
     for (const settings of list) known.get(settings.name)?.want(settings);
     this.#slots = new Map(list.map((each) => [each.name, known.get(each.name) ?? new Slot(this.#host, each, 'added')]));
-    if (list[0].name !== this.#list[0].name) logger.warn(`requests that name no table go to "${list[0].name}" from now on`);
+    if (list[0].name !== this.#list[0].name)
+      logger.warn(`requests that name no table go to "${list[0].name}" from now on`);
     this.#list = list;
     this.#publish();
   }
@@ -136,9 +138,10 @@ export class TableKeeper implements Service {
     for (const slot of this.#slots.values()) {
       slot.advance();
       const { table } = slot.serving;
-      if (!this.#late.has(slot.serving) || !table.status().ready) continue;
-      this.#late.delete(slot.serving);
+      for (const reading of slot.beside) memory.setGuest(reading.table.store, true);
+      if (this.#late.has(table) && !table.status().ready) continue;
       memory.setGuest(table.store, false);
+      if (!this.#late.delete(table)) continue;
       logger.info(`ready: table "${table.name}" (${table.store.size.values.toLocaleString('en-US')} keys)`);
     }
     this.#cancel = clock.after(advanceEveryMs, () => this.#advance());
@@ -164,14 +167,14 @@ export class TableKeeper implements Service {
     if (occasion === 'start') return reading;
     reading.hasMetrics = !isSwap;
     memory.setGuest(reading.table.store, occasion !== 'again');
-    this.#late.add(reading);
+    this.#late.add(reading.table);
     reading.start();
     return reading;
   }
 
   #close(reading: Reading, snapshot: 'keep' | 'remove'): void {
     const { topic } = reading.table;
-    this.#late.delete(reading);
+    this.#late.delete(reading.table);
     const closed = reading
       .close(snapshot)
       .catch((error: unknown) => this.#options.logger.warn({ err: error }, `topic "${topic}" was not closed cleanly`))

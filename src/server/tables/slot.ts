@@ -138,7 +138,9 @@ export class Slot {
 
   #begin(settings: TableSettings): Reading {
     const { name, serving } = this;
-    this.#host.logger.info(`table "${name}" is going to switch from topic "${serving.table.topic}" to "${settings.topic}"`);
+    this.#host.logger.info(
+      `table "${name}" is going to switch from topic "${serving.table.topic}" to "${settings.topic}"`,
+    );
     const former = [...this.#outgoing.keys()].find((each) => each.fits(settings) && !each.hasFailed);
     if (former !== undefined && this.#outgoing.delete(former)) return former;
     this.vacate(settings.topic);

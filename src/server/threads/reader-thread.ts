@@ -15,10 +15,18 @@ import { type PlainRead, PlainReads } from '../http/plain-reads.ts';
 import { addDuration } from '../http/request-metrics.ts';
 import { keepAliveTimeoutMs, ResponseWriter } from '../http/response-writer.ts';
 import { WebGuard } from '../http/web-guard.ts';
+import { namedTopic } from '../other-topic.ts';
 import { PlainGets } from '../redis/plain-gets.ts';
 import { ServerTls } from '../tls.ts';
 import { Client } from './client.ts';
-import { type FromReaderThread, getsAt, type ReaderTask, redisClientsAt, type ThreadTables, type ToReaderThread } from './reader-task.ts';
+import {
+  type FromReaderThread,
+  getsAt,
+  type ReaderTask,
+  redisClientsAt,
+  type ThreadTables,
+  type ToReaderThread,
+} from './reader-task.ts';
 import type { Greeting } from './tunnel.ts';
 
 const redisIdleTimeoutMs = 600_000;
@@ -71,7 +79,7 @@ function recall({ table: name, key, credentials }: PlainRead) {
   const found = table.reader.read(key, 0, key.length, nowMs, copy);
   if (found === undefined) return undefined;
   const reading = { partition: found.partition, position: table.reader.position, found, source: 'log' as const };
-  return { key, reading, format: plain };
+  return { key, reading, format: plain, topic: namedTopic(table) };
 }
 
 const plainReads = new PlainReads({

@@ -292,7 +292,14 @@ export class Replica implements Service {
       isServing && isLate ? `the node is ${Math.round(status.lagMs)} ms behind Kafka${cause}` : status.reason;
     const isReady = (isServing && !isLate) || (status.state === 'degraded' && this.#options.readyFromSnapshot === true);
     const partitions = status.partitions.filter(({ partition }) => shard?.holds(partition) ?? true);
-    return { ...status, partitions, reason: this.delay ?? reason, ready: isReady, startedFrom: this.#snapshots?.startedFrom, splitKeys };
+    return {
+      ...status,
+      partitions,
+      reason: this.delay ?? reason,
+      ready: isReady,
+      startedFrom: this.#snapshots?.startedFrom,
+      splitKeys,
+    };
   }
 
   #apply(records: RecordSlices, lineage: Lineage): void {

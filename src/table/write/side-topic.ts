@@ -161,7 +161,14 @@ export class SideTopic {
       },
     };
     const silent = logger.child({}, { level: 'silent' });
-    this.#follower = new Follower({ log, settings: sideSettings, recreates: recreates(), memory, clock, logger: silent });
+    this.#follower = new Follower({
+      log,
+      settings: sideSettings,
+      recreates: recreates(),
+      memory,
+      clock,
+      logger: silent,
+    });
     await this.#follower.run();
   }
 

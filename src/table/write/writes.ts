@@ -43,7 +43,7 @@ export interface WritesOptions {
   /** Refuse all writes. */
   readonly readOnly?: boolean;
   /** Why writes are refused for now; undefined: they are not. */
-  readonly refuseWrites?: () => BitacoraError | undefined;
+  readonly refuseWrites?: (() => BitacoraError | undefined) | undefined;
   /** false: this process never owns a partition, because no node can reach it. It writes like any other producer. */
   readonly isOwner?: boolean;
   /** What other nodes may forward, besides writes and changes of the expiry. */

@@ -1,0 +1,175 @@
+import { readdirSync } from 'node:fs';
+import { join } from 'node:path';
+import { expect } from 'chai';
+import { loadRecord } from '../../../src/kafka/side-topic.ts';
+import { AccessFile, tokenOf } from '../../support/access-file.ts';
+import { ConfiguredNodes, filledTopic, settledOn, swapUnderReads, tableAt } from '../../support/configured-nodes.ts';
+import { until } from '../../support/conformance/until.ts';
+import { EventStream } from '../../support/event-stream.ts';
+import { type Kafka, kafkaName, sharedKafka } from '../../support/kafka/kafka.ts';
+import { freePort } from '../../support/kafka/ports.ts';
+import { createTopic, freshTopicName, produceRaw, withAdmin } from '../../support/kafka/topics.ts';
+import type { NodeProcess } from '../../support/node-process.ts';
+import { RedisClient } from '../../support/redis/redis-rig.ts';
+
+const json = async (response: Promise<Response>) => (await (await response).json()) as Record<string, unknown>;
+const get = (node: NodeProcess, query = 'key=k0') => json(node.fetch(`/rpc?${query}`));
+const put = (node: NodeProcess, query = 'key=w', headers = {}) =>
+  json(node.fetch(`/rpc?${query}&value=written`, { method: 'PUT', headers }));
+const swapAt = async (node: NodeProcess) => (await tableAt(node, 'products'))?.swap;
+
+describe(`tables of a CONFIG_FILE that changes, on ${kafkaName}`, function () {
+  this.timeout(180_000);
+  let kafka: Kafka;
+  let nodes: ConfiguredNodes;
+  let old: string;
+  let fresh: string;
+
+  beforeEach(async function () {
+    kafka = await sharedKafka(this);
+    nodes = new ConfiguredNodes(kafka);
+    [old, fresh] = [await filledTopic(kafka, 'old', 10), await filledTopic(kafka, 'new', 10)];
+  });
+  afterEach(() => nodes?.stop());
+
+  const startOne = async (environment = {}) => (await nodes.start({ products: { topic: old } }, environment)).ready();
+
+  it('are swapped and swapped back under reads, also with reader threads', async () => {
+    await swapUnderReads(kafka, 5_000, [{}, { READ_THREADS: '1' }, {}]);
+  });
+
+  it('are swapped and swapped back under reads with SHARD', async () => {
+    const shards = [0, 1, 2].map((index) => ({ SHARD: `${index}/3`, REPLICAS: '1' }));
+    await swapUnderReads(kafka, 1_000, shards);
+  });
+
+  it('take no writes from when one node has the change until all have switched', async () => {
+    await nodes.startAll({ products: { topic: old } }, [{}, {}]);
+    const [first, second] = nodes.all as [NodeProcess, NodeProcess];
+    const before = await first.fetch('/rpc?key=k0');
+    nodes.configure({ products: { topic: fresh } }, 0);
+    await until(async () => (await get(first)).value === 'new');
+    // At once: the first node switches only when the second knows.
+    for (const node of [second, first]) expect(await put(node)).to.include({ status: 503, code: 'swap_in_progress' });
+    expect(await get(second)).to.include({ value: 'old' });
+    const switched = [`127.0.0.1:${first.port} true`, `127.0.0.1:${second.port} false`];
+    expect(await swapAt(first)).to.include({ topic: fresh, state: 'switched' });
+    expect((await swapAt(first))!.nodes.map((each) => `${each.id} ${each.switched}`)).to.deep.equal(switched);
+    expect(await swapAt(second)).to.include({ topic: fresh, state: 'waiting' });
+
+    nodes.configure({ products: { topic: fresh } }, 1);
+    await settledOn(nodes.all, 'products', fresh);
+    expect(await put(second, 'key=k0', { 'If-Match': before.headers.get('ETag') })).to.include({ status: 412 });
+    const session = { headers: { 'Bitacora-Position': before.headers.get('Bitacora-Position')! } };
+    expect(await json(first.fetch('/rpc?key=k0&consistency=session', session))).to.include({ status: 409 });
+    // Each node forwards one of these, or none, to the owner, which it finds by the topic.
+    for (const [i, node] of nodes.all.entries()) {
+      expect(await put(node, `key=w${i}`, { 'If-None-Match': '*' })).to.include({ topic: fresh, key: `w${i}` });
+    }
+  });
+
+  it('reset watchers and the caches of Redis clients, and remove the old snapshot', async () => {
+    const port = await freePort();
+    const node = await startOne({ REDIS_PORT: String(port), SNAPSHOT_INTERVAL_MS: '200' });
+    const snapshots = () => readdirSync(join(nodes.folder, 'snapshots')).join();
+    await node.until(async () => snapshots().includes(old));
+    const redis = await RedisClient.open(port);
+    await redis.ask('HELLO', 3);
+    await redis.ask('CLIENT', 'TRACKING', 'ON');
+    await redis.ask('GET', 'k0');
+    const watch = await EventStream.open(node, 'prefix=k');
+    expect(await watch.next()).to.include({ event: 'synced' });
+
+    nodes.configure({ products: { topic: fresh } });
+    const { event, id } = await watch.next();
+    expect(event).to.equal('reset');
+    expect(await watch.nextText()).to.equal(undefined);
+    const events = await EventStream.open(node, 'key=k0', { Accept: 'text/event-stream', 'Last-Event-ID': id! });
+    const texts = [await events.nextText(), await events.nextText(), await events.nextText()];
+    await events.close();
+    expect(texts[1]).to.include('event: reset');
+    expect(texts[2]).to.include('"value":"new"');
+
+    await until(() => redis.received.includes('invalidate\r\n_'));
+    redis.received = '';
+    expect(await redis.ask('GET', 'k0')).to.equal('$3\r\nnew');
+    await put(node, 'key=k0');
+    await until(() => redis.received.includes('invalidate\r\n*1\r\n$2\r\nk0'));
+    redis.socket.destroy();
+    await until(() => !snapshots().includes(old));
+    expect(await node.metric('bitacora_values')).to.equal(10);
+  });
+
+  it('wait for a topic that does not exist and for the end of its load, also at a start', async () => {
+    const node = await startOne();
+    const topic = freshTopicName('loaded');
+    const compacted = { config: { 'cleanup.policy': 'compact' } };
+    nodes.configure({ products: { topic } });
+    await until(async () => (await swapAt(node))?.reason?.includes('does not exist'));
+    expect(await withAdmin(kafka, (admin) => admin.listTopics())).not.to.include(topic);
+    await createTopic(kafka, `${topic}-members`, compacted);
+    await produceRaw(kafka, `${topic}-members`, [loadRecord('started')]);
+    await createTopic(kafka, topic, compacted);
+    await produceRaw(kafka, topic, [{ key: 'k0', value: 'half' }]);
+    await until(async () => (await swapAt(node))?.reason?.includes('has not finished'));
+    const starting = await nodes.start({ products: { topic } });
+    await starting.until(async () => (await starting.status()).reason!.includes('has not finished'));
+    expect(await get(node)).to.include({ value: 'old' });
+    expect(await get(starting)).to.include({ status: 503 });
+
+    await produceRaw(kafka, topic, [{ key: 'k0', value: 'whole' }]);
+    await produceRaw(kafka, `${topic}-members`, [loadRecord('finished')]);
+    await starting.ready();
+    await settledOn(nodes.all, 'products', topic);
+    for (const each of nodes.all) expect(await get(each)).to.include({ value: 'whole' });
+  });
+
+  it('keep the old topic if both do not fit into memory, and take writes again after the rollback', async () => {
+    const large = await filledTopic(kafka, 'x'.repeat(1_000), 3_000);
+    const node = await startOne({ MEMORY_MAX: '2097152' });
+    nodes.configure({ products: { topic: large } });
+    await until(async () => (await swapAt(node))?.state === 'failed');
+    expect((await swapAt(node))!.reason).to.include('does not fit into memory beside');
+    await until(() => node.output.includes(`keeps topic \\"${old}\\"`));
+    expect(await get(node)).to.include({ value: 'old' });
+    expect(await node.status()).to.include({ status: 'ready' });
+    expect(await put(node)).to.include({ code: 'swap_in_progress' });
+    nodes.configure({ products: { topic: old } });
+    await settledOn([node], 'products', old);
+    expect(await put(node)).to.include({ offset: 10 });
+  });
+
+  it('open and close, change their settings, and go by their names in the access file', async () => {
+    const access = new AccessFile({ ana: ['admin:products', 'admin:prices', 'admin:unfit'] });
+    const node = await startOne({ READ_THREADS: '1', ACCESS_FILE: access.path });
+    node.token = tokenOf('ana');
+    const unfit = freshTopicName('unfit');
+    await createTopic(kafka, unfit, { config: { 'cleanup.policy': 'delete' } });
+    const products = { topic: old };
+    nodes.configure({ products: { ...products, readOnly: true }, prices: { topic: fresh }, unfit: { topic: unfit } });
+    await until(async () => (await get(node, 'table=prices&key=k0')).value === 'new');
+    await until(async () => (await tableAt(node, 'unfit'))?.state === 'refused');
+    expect(await node.status()).to.include({ status: 'ready' });
+    expect(await put(node)).to.include({ code: 'read_only' });
+    expect(await put(node, 'table=prices&key=w')).to.include({ offset: 10 });
+
+    nodes.configure({ products, prices: { topic: fresh, valueFormat: 'bytes' } });
+    await until(async () => (await get(node, 'table=prices&key=k0')).encoding === 'base64');
+    expect(await put(node)).to.include({ offset: 10 });
+
+    nodes.configure({ products: { topic: fresh }, prices: products });
+    await until(() => node.output.includes('still serves topic'));
+    expect(await get(node)).to.include({ value: 'old' });
+
+    const watch = await EventStream.open(node, 'table=prices', { Authorization: `Bearer ${node.token}` });
+    await watch.next();
+    nodes.configure({ products });
+    expect(await watch.nextText()).to.equal(undefined);
+    expect(await get(node, 'table=prices&key=k0')).to.include({ code: 'table_unknown' });
+    expect(await (await node.fetch('/metrics')).text())
+      .to.include('table="products"')
+      .and.not.include('table="prices"');
+    expect(await node.stop()).to.equal(0);
+    access.remove();
+  });
+});

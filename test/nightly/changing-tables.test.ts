@@ -1,0 +1,68 @@
+import { readdirSync } from 'node:fs';
+import { setTimeout as sleep } from 'node:timers/promises';
+import { expect } from 'chai';
+import { onLinuxOnly, residentMib } from '../support/broker/process-use.ts';
+import { ConfiguredNodes, filledTopic, swapUnderReads, type TablesInFile } from '../support/configured-nodes.ts';
+import { until } from '../support/conformance/until.ts';
+import { kafkaName, sharedKafka } from '../support/kafka/kafka.ts';
+
+const rounds = Number(process.env.TABLE_ROUNDS ?? 50);
+
+describe(`tables that change while nodes run, on ${kafkaName}`, function () {
+  this.timeout(1_800_000);
+
+  it('swaps 1 million keys at three nodes under reads, and swaps them back', async function () {
+    const reads = await swapUnderReads(await sharedKafka(this), 1_000_000, [{}, { READ_THREADS: '1' }, {}]);
+    console.log(`      ${reads} reads`);
+  });
+
+  it(`returns memory, open files and metrics after 200 tables were opened and closed ${rounds} times`, async function () {
+    onLinuxOnly(this);
+    const kafka = await sharedKafka(this);
+    const nodes = new ConfiguredNodes(kafka);
+    const first = { first: { topic: await filledTopic(kafka, 'v', 1) } };
+    const many: TablesInFile = { ...first };
+    for (let i = 0; i < 200; i += 1) many[`t${i}`] = { topic: await filledTopic(kafka, 'x'.repeat(1_000), 100) };
+    try {
+      const node = await (await nodes.start(first, { SNAPSHOT_INTERVAL_MS: '60000' })).ready();
+      const serve = async (tables: TablesInFile) => {
+        nodes.configure(tables);
+        const count = Object.keys(tables).length;
+        const isSo = async () => {
+          const served = await node.tables();
+          return served.length === count && served.every(({ ready }) => ready);
+        };
+        await until(isSo, { timeoutMs: 120_000 });
+      };
+      const use = async () => {
+        // Snapshots are written, and garbage is collected, within a few seconds.
+        await sleep(6_000);
+        const lines = (await (await node.fetch('/metrics')).text()).split('\n');
+        const mib = async (name: string) => Math.round((await node.metric(name)) / 2 ** 20);
+        return {
+          files: readdirSync(`/proc/${node.pid}/fd`).length,
+          series: lines.filter((line) => line.includes('table="')).length,
+          storeBytes: await node.metric('bitacora_memory_used_bytes'),
+          heapMib: await mib('nodejs_heap_size_used_bytes'),
+          externalMib: await mib('nodejs_external_memory_bytes'),
+          residentMib: Math.round(residentMib(node.pid)),
+        };
+      };
+      const uses = [await use()];
+      for (let round = 1; round <= rounds; round += 1) {
+        await serve(many);
+        await serve(first);
+        if (round === 3 || round === rounds) uses.push(await use());
+      }
+      console.table(uses);
+      const [before, warm, after] = uses as [(typeof uses)[0], (typeof uses)[0], (typeof uses)[0]];
+      expect(after).to.include({ series: before.series, storeBytes: before.storeBytes });
+      expect(after.files).to.be.at.most(before.files + 3);
+      expect(after.heapMib + after.externalMib).to.be.at.most(before.heapMib + before.externalMib + 10);
+      // The allocator keeps some of what the first rounds have taken.
+      expect(after.residentMib).to.be.at.most(warm.residentMib * 1.25);
+    } finally {
+      await nodes.stop();
+    }
+  });
+});
