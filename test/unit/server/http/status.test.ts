@@ -33,6 +33,7 @@ describe('/health, /cluster and /metrics', () => {
       lagMs: 0,
       splitKeys: 0,
       writeProtocol: 2,
+      tables: { test: {} },
       logAnswers: true,
       partitions: [
         { partition: 0, ...at },
