@@ -22,3 +22,36 @@ export interface Row {
 
 /** The file cannot be loaded as it is. The message names the line, and says what to do. */
 export class RowError extends FatalError {}
+
+export const rowCharactersMax = 16 * 1024 * 1024;
+export const columnsMax = 2_000;
+
+/** Text of the file, short enough for a message. */
+export function shown(text: string): string {
+  return JSON.stringify(text.length > 60 ? `${text.slice(0, 60)}...` : text);
+}
+
+export function shownList(names: readonly string[]): string {
+  return `${names.slice(0, 20).map(shown).join(', ')}${names.length > 20 ? ', ...' : ''}`;
+}
+
+export function tooLong(line: number): RowError {
+  return new RowError(`the row on line ${line} has more than 16 MiB: look for a quote or bracket that is not closed`);
+}
+
+/** The index of the column that a flag names, or -1. Letter case and surrounding space count only if they tell columns apart. */
+export function indexOfColumn(names: readonly string[], wanted: string): number {
+  if (names.includes(wanted)) return names.indexOf(wanted);
+  const loose = (name: string): string => name.trim().normalize().toLowerCase();
+  const matches = names.filter((name) => loose(name) === loose(wanted));
+  if (new Set(matches).size > 1) {
+    throw new RowError(`${shown(wanted)} may mean ${shownList(matches)}: spell it as the file does`);
+  }
+  return matches.length === 0 ? -1 : names.indexOf(matches[0]!);
+}
+
+export function lineFeedsIn(text: string): number {
+  let count = 0;
+  for (let at = text.indexOf('\n'); at >= 0; at = text.indexOf('\n', at + 1)) count += 1;
+  return count;
+}

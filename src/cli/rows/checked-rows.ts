@@ -1,0 +1,14 @@
+import type { KeySet } from './key-set.ts';
+import type { Column, Row } from './row.ts';
+
+/** What the check of a file has found, whatever its format. */
+export interface CheckedRows {
+  readonly columns: readonly Column[];
+  /** As the file spells them. */
+  readonly keyColumns: readonly string[];
+  /** Sentences for the user about what was assumed or left out, such as a title above the header. */
+  readonly notes: readonly string[];
+  readonly keys: KeySet;
+  /** Reads the file again. Throws a `RowError` if it has changed since the check. */
+  rows(): AsyncIterable<readonly Row[]>;
+}

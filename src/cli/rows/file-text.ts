@@ -1,0 +1,143 @@
+import { isAscii, isUtf8 } from 'node:buffer';
+import { encodingOf } from '../../runtime/text-file.ts';
+import type { ByteSource } from './byte-source.ts';
+import { lineFeedsIn, RowError } from './row.ts';
+
+const startCharacters = 256 * 1024;
+/** The bytes 0x80 to 0x9f. Some releases of Node.js decode Windows-1252 as Latin-1, which has control characters there. */
+const windows1252 = '€\x81‚ƒ„…†‡ˆ‰Š‹Œ\x8dŽ\x8f\x90‘’“”•–—˜™š›œ\x9džŸ';
+/** By their first bytes, in hexadecimal. */
+const otherFiles: ReadonlyArray<readonly [RegExp, string]> = [
+  [/^504b0304/, 'a ZIP archive or a workbook such as .xlsx: unpack it, or save the sheet as CSV'],
+  [/^d0cf11e0/, 'an Excel workbook: save the sheet as CSV'],
+  [/^5041523115/, 'Parquet: convert it to CSV or JSON lines'],
+  [/^(28b52ffd|fd377a585a|425a683.314159)/, 'compressed, but not with gzip: unpack it into a pipe'],
+];
+
+/** Throws a `NotTextError`. */
+type Decode = (chunk: Buffer, isLast: boolean) => string;
+
+class NotTextError extends Error {
+  /** How many lines of the chunk come before the fault. */
+  readonly lines: number;
+
+  constructor(message: string, lines: number) {
+    super(message);
+    this.lines = lines;
+  }
+}
+
+/** The text of a file, without a BOM, and with a line feed for every line end. */
+export class FileText {
+  readonly #bytes: ByteSource;
+  readonly #encoding: string | undefined;
+  #isWindows1252 = false;
+
+  constructor(bytes: ByteSource, encoding: string | undefined) {
+    this.#bytes = bytes;
+    this.#encoding = encoding;
+  }
+
+  /** Whether the text that has been read was taken for Windows-1252, which nothing in a file can prove. */
+  get isWindows1252(): boolean {
+    return this.#isWindows1252;
+  }
+
+  /** Enough of the beginning to find the format and the header. */
+  async start(): Promise<string> {
+    let start = '';
+    for await (const text of this.pieces()) {
+      start += text;
+      if (start.length >= startCharacters) break;
+    }
+    return start;
+  }
+
+  /** The whole text. It ends with an added line feed. */
+  async *pieces(): AsyncIterable<string> {
+    let decode: Decode | undefined;
+    let line = 1;
+    let endsInReturn = false;
+    const textOf = (chunk: Buffer, isLast: boolean): string => {
+      const isFirst = decode === undefined;
+      decode ??= this.#decoderFor(chunk);
+      let text: string;
+      try {
+        text = decode(chunk, isLast);
+      } catch (error) {
+        throw error instanceof NotTextError ? new RowError(`line ${line + error.lines} ${error.message}`) : error;
+      }
+      if (isFirst && text.slice(0, 200).includes('\0')) {
+        throw new RowError('the file is not text: save it as CSV or JSON lines, in UTF-8');
+      }
+      if (isFirst ? text.startsWith('\ufeff') : endsInReturn && text.startsWith('\n')) text = text.slice(1);
+      endsInReturn = text.endsWith('\r');
+      if (text.includes('\r')) text = text.replace(/\r\n?/g, '\n');
+      line += lineFeedsIn(text);
+      return text;
+    };
+    for await (const chunk of this.#bytes.chunks()) yield textOf(chunk, false);
+    yield `${textOf(Buffer.alloc(0), true)}\n`;
+  }
+
+  #decoderFor(start: Buffer): Decode {
+    const other = otherFiles.find(([magic]) => magic.test(start.toString('hex', 0, 8)));
+    if (other !== undefined) throw new RowError(`the file is ${other[1]}`);
+    const { encoding, markBytes } = encodingOf(start);
+    const name = markBytes > 0 ? encoding : (this.#encoding ?? encoding);
+    if (name === 'windows-1252') return fromWindows1252;
+    if (name !== 'utf-8') return namedDecoder(name);
+    return utf8Decoder(markBytes > 0 || this.#encoding !== undefined, () => {
+      this.#isWindows1252 = true;
+    });
+  }
+}
+
+function fromWindows1252(bytes: Buffer): string {
+  return bytes.toString('latin1').replace(/[\x80-\x9f]/g, (unit) => windows1252[unit.charCodeAt(0) - 0x80]!);
+}
+
+function namedDecoder(name: string): Decode {
+  const strict = new TextDecoder(name, { fatal: true });
+  return (chunk, isLast) => {
+    try {
+      return strict.decode(chunk, { stream: !isLast });
+    } catch {
+      const [before = ''] = new TextDecoder(name).decode(chunk).split(/(?<!^)\ufffd/, 1);
+      throw new NotTextError(`is not valid ${name}: save the file as UTF-8, or set --encoding`, lineFeedsIn(before));
+    }
+  };
+}
+
+/** Unless UTF-8 `isCertain`, the first line that is not ASCII decides between it and Windows-1252. All others must agree. */
+function utf8Decoder(isCertain: boolean, onWindows1252: () => void): Decode {
+  let isUnicode = isCertain ? true : undefined;
+  let held: Buffer = Buffer.alloc(0);
+  return (chunk, isLast) => {
+    const all = held.length === 0 ? chunk : Buffer.concat([held, chunk]);
+    // A piece ends after a whole line, or else before its last character, which may be incomplete.
+    let end = isLast ? all.length : all.lastIndexOf(0x0a) + 1;
+    if (end === 0 && !isLast) {
+      end = all.length - 1;
+      while (end > 0 && end > all.length - 4 && (all[end]! & 0xc0) === 0x80) end -= 1;
+    }
+    const bytes = all.subarray(0, end);
+    held = all.subarray(end);
+    if (isAscii(bytes)) return bytes.toString('latin1');
+    if (isUnicode !== false && isUtf8(bytes)) {
+      isUnicode = true;
+      return bytes.toString('utf8');
+    }
+    for (let start = 0, lines = 0; start < bytes.length; lines += 1) {
+      const line = bytes.subarray(start, bytes.indexOf(0x0a, start) + 1 || bytes.length);
+      start += line.length;
+      if (isAscii(line)) continue;
+      isUnicode ??= isUtf8(line);
+      if (isUnicode === isUtf8(line)) continue;
+      const fault = isUnicode ? 'is not UTF-8, unlike the text before it' : 'is UTF-8, unlike the text before it';
+      throw new NotTextError(`${fault}: save the whole file as UTF-8, or set --encoding`, lines);
+    }
+    onWindows1252();
+    return fromWindows1252(bytes);
+  };
+}
