@@ -47,7 +47,9 @@ async function* jsonLinesDump(pages: AsyncIterable<readonly DumpEntry[]>): Async
 }
 
 async function* entryPages(flags: NodeFlags, note: (line: string) => void): AsyncIterable<DumpEntry[]> {
-  const { tables } = JSON.parse(await askNode({ ...flags, table: undefined }, { page: '/tables', query: {} })) as TablesJson;
+  const { tables } = JSON.parse(
+    await askNode({ ...flags, table: undefined }, { page: '/tables', query: {} }),
+  ) as TablesJson;
   const format = tables.find((each) => each.table === (flags.table ?? each.table))?.format.value;
   let after: Buffer | undefined;
   let firstPosition = '';
@@ -75,7 +77,8 @@ async function scanPage(flags: NodeFlags, after: Buffer | undefined, position: s
     return await askNode(flags, { path: '/scan', query, headers });
   } catch (error) {
     if (!(error instanceof NodeError) || error.code !== 'position_unknown') throw error;
-    const message = 'the table changed to another topic, or its topic lost records, so the dump is incomplete: run it again';
+    const message =
+      'the table changed to another topic, or its topic lost records, so the dump is incomplete: run it again';
     throw new NodeError(message, { code: error.code, cause: error });
   }
 }

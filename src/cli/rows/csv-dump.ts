@@ -82,7 +82,8 @@ class MemberColumns {
 
   #insert(name: string, place: number): number | undefined {
     const isReserved = name === keyColumn || name === valueColumn;
-    if (isReserved || name.length > 100 || unsafeText.test(name) || this.list.length + 1 === columnsMax) return undefined;
+    if (isReserved || name.length > 100 || unsafeText.test(name) || this.list.length + 1 === columnsMax)
+      return undefined;
     this.list.splice(place, 0, new DumpColumn(name));
     for (const [at, column] of this.list.entries()) this.#places.set(column.name, at);
     return place;
@@ -108,7 +109,9 @@ export async function* csvDump(pages: AsyncIterable<readonly DumpEntry[]>): Asyn
         whole.add(wholeJson(entry.json, entry.isText));
       }
       count += entries.length;
-      const lines = entries.map(({ key, json, isText }) => `${Number(isText)}${JSON.stringify(key)}\t${json}\n`).join('');
+      const lines = entries
+        .map(({ key, json, isText }) => `${Number(isText)}${JSON.stringify(key)}\t${json}\n`)
+        .join('');
       isAscii &&= Buffer.byteLength(lines) === lines.length;
       yield lines;
     }

@@ -45,7 +45,8 @@ async function check(text: FileText, options: RowOptions): Promise<CheckedRows> 
   const start = await text.start();
   const isEmpty = start.trim() === '';
   // An empty file is more often a failed download than an empty table.
-  if (isEmpty && options.format !== 'jsonl') throw new RowError('the file is empty. If that is right, add --format jsonl');
+  if (isEmpty && options.format !== 'jsonl')
+    throw new RowError('the file is empty. If that is right, add --format jsonl');
   const { format = /^\s*(\{\s*["}]|\[\s*[{[\]"])/.test(start) ? 'json' : 'csv' } = options;
   if (format === 'csv' || format === 'tsv') {
     // Every start of the program loads this module, and few need the CSV library.

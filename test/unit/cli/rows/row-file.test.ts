@@ -1,0 +1,233 @@
+import { appendFileSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { Readable } from 'node:stream';
+import { gzipSync } from 'node:zlib';
+import { expect } from 'chai';
+import { checkRowFile, type Row, RowError, type RowFile, type RowOptions } from '../../../../src/cli/rows/row-file.ts';
+
+type Input = string | Buffer;
+type Options = Partial<RowOptions>;
+
+function open(input: Input, options: Options = {}): Promise<RowFile> {
+  return checkRowFile(Readable.from([input]), { keys: ['id'], ...options });
+}
+
+async function rowsIn(file: RowFile): Promise<Row[]> {
+  const rows: Row[] = [];
+  try {
+    for await (const some of file.rows()) rows.push(...some);
+  } finally {
+    await file.close();
+  }
+  return rows;
+}
+
+/** Each row as its key, a space and its value. */
+async function read(input: Input, options?: Options): Promise<string[]> {
+  return (await rowsIn(await open(input, options))).map(({ key, json }) => `${key} ${json}`);
+}
+
+async function refusal(input: Input, options?: Options): Promise<string> {
+  const outcome = await open(input, options).catch((error: unknown) => error);
+  expect(outcome).to.be.instanceOf(RowError);
+  return (outcome as RowError).message;
+}
+
+function withColumn(cells: readonly string[], delimiter = ','): string {
+  return [`id${delimiter}x`, ...cells.map((cell, id) => `${id}${delimiter}"${cell}"`)].join('\n');
+}
+
+async function column(cells: readonly string[], options?: Options, delimiter?: string): Promise<string> {
+  const rows = await read(withColumn(cells, delimiter), options);
+  return rows.map((row) => /"x":(.*)\}$/.exec(row)![1]).join(' ');
+}
+
+describe('a file of rows', () => {
+  describe('as people save it', () => {
+    const clean = 'id,name,price\n1,"López, Ana",12.50\n2,"€ ""x""\ny",\n';
+    const expected = ['1 {"id":1,"name":"López, Ana","price":12.50}', '2 {"id":2,"name":"€ \\"x\\"\\ny","price":null}'];
+    const lines = expected.map((row) => row.slice(2));
+    const forms: Record<string, Input> = {
+      clean,
+      'with a BOM and CRLF': `\ufeff${clean.replaceAll('\n', '\r\n')}`,
+      'with CR, and none at the end': clean.trimEnd().replaceAll('\n', '\r'),
+      'in UTF-16': Buffer.from(`\ufeff${clean}`, 'utf16le'),
+      'in UTF-16, big-endian, without a BOM': Buffer.from(clean, 'utf16le').swap16(),
+      'in Windows-1252': Buffer.from(clean.replace('€', '\x80'), 'latin1'),
+      gzipped: gzipSync(clean),
+      'with semicolons and decimal commas': 'sep=;\nid;name;price\n1;López, Ana;12,50\n2;"€ ""x""\ny";\n',
+      'with tabs': 'id\tname\tprice\n1\tLópez, Ana\t12.50\n2\t"€ ""x""\ny"\t\n',
+      'below a title': `"Best" prices, 2026\nid\n,,\n${clean}`,
+      'with empty rows and columns': '\nid,name,price,,\n,,,,\n1,"López, Ana",12.50,,\n\n2,"€ ""x""\ny",,,\n \n',
+      'with every cell quoted': '"id","name","price"\n"1","López, Ana","12.50"\n"2","€ ""x""\ny",""\n',
+      'joined from two': clean.replace('\n2', '\n\ufeffid,name,price\n2'),
+      'as JSON lines': `\ufeff${lines.join('\r\n\r\n')}`,
+      'as a JSON array': `[\n ${lines.join(',\n ').replaceAll('":', '":\n ')}\n]`,
+    };
+    for (const [name, input] of Object.entries(forms)) {
+      it(`gives the same rows ${name}`, async () => {
+        expect(await read(input, { keys: ['ID'] })).to.deep.equal(expected);
+      });
+    }
+
+    it('says what it has assumed', async () => {
+      const file = await open(Buffer.from('Prices\n\nid,name\n1,L\xf3pez\n', 'latin1'));
+      await file.close();
+      expect(file.notes.join(' ')).to.match(/header is on line 3.*Windows-1252/);
+    });
+
+    it('takes the names of columns and the encoding from options', async () => {
+      const input = Buffer.from('a;\xa3\xf3d\x9f\n', 'latin1');
+      const options = { keys: [], columns: ['key', 'value'], encoding: 'windows-1250' };
+      expect(await read(input, options)).to.deep.equal(['a "Łódź"']);
+    });
+
+    it('keeps rows and lines right across the pieces in which it is read', async () => {
+      const ids = Array.from({ length: 9_000 }, (_, id) => id);
+      const text = (id: number): string => `😀é"},\\\n${'x'.repeat(id % 17)}`;
+      const csv = `id,t\r\n${ids.map((id) => `${id},"${text(id).replace('"', '""').replace('\n', '\r\n')}"\r\n`).join('')}`;
+      const objects = ids.map((id) => JSON.stringify({ id, t: text(id) }));
+      for (const [input, lineOf] of [
+        [csv, (id: number) => 2 + 2 * id],
+        [Buffer.from(csv, 'utf16le'), (id: number) => 2 + 2 * id],
+        [objects.join('\r\n'), (id: number) => 1 + id],
+        [`[${objects.join()}]`, () => 1],
+      ] as const) {
+        const rows = await rowsIn(await open(input));
+        expect(rows).to.deep.equal(ids.map((id) => ({ line: lineOf(id), key: String(id), json: objects[id] })));
+      }
+    });
+  });
+
+  describe('has columns', () => {
+    it('of numbers if all cells survive that', async () => {
+      expect(await column(['0', '-1.50', '', '9007199254740991', '1.5E-05', '0.30000000000000004'])).to.equal(
+        '0 -1.50 null 9007199254740991 1.5E-05 0.30000000000000004',
+      );
+    });
+
+    const texts = [
+      '007',
+      '01067',
+      '12345678901234567890',
+      '9007199254740993',
+      '+34600123',
+      '12E3',
+      '1e+999',
+      '2026-01-02',
+    ];
+    for (const cell of [...texts, '01.02.2026', '0.12345678901234567890', 'true', 'N/A']) {
+      it(`of text if one cell is ${cell}`, async () => {
+        expect(await column(['1', cell])).to.equal(`"1" "${cell}"`);
+      });
+    }
+
+    it('of booleans', async () => {
+      expect(await column(['TRUE', 'false', ''])).to.equal('true false null');
+    });
+
+    it('whose decimal mark their cells, the file or an option shows', async () => {
+      expect(await column(['1.234', '1.234,5'])).to.equal('1234 1234.5');
+      expect(await column(['1,234', '1,234.5'])).to.equal('1234 1234.5');
+      expect(await column(['1.234'])).to.equal('1.234');
+      expect(await column(['1.234'], { decimal: 'comma' }, ';')).to.equal('1234');
+      expect(await read('id;a;b\n1;1.234;0,5')).to.deep.equal(['1 {"id":1,"a":1234,"b":0.5}']);
+    });
+
+    it('that stop the load if they are ambiguous', async () => {
+      for (const input of [withColumn(['1,234']), withColumn(['1.234'], ';'), withColumn(['10.100.200.250'])]) {
+        expect(await refusal(input)).to.match(/column "x" is ambiguous.*line 2.*--decimal comma or --type x=text/);
+      }
+      expect(await refusal(withColumn(['1.5', '2,5']))).to.match(/"1.5" on line 2 and "2,5" on line 3.*--type x=text/);
+    });
+
+    it('of the type that an option names', async () => {
+      const typed = (type: 'text' | 'number' | 'json'): Options => ({ types: new Map([['X', type]]) });
+      expect(await column(['1,234', '5'], typed('text'))).to.equal('"1,234" "5"');
+      expect(await column(['007', '12345678901234567890'], typed('number'))).to.equal('7 12345678901234567890');
+      expect(await column(['[1, 2.50]'], typed('json'))).to.equal('[1,2.50]');
+      expect(await refusal(withColumn(['1', 'many']), typed('number'))).to.include(
+        'line 3 has "many" in the column "x"',
+      );
+      expect(await refusal('id,y\n1,2', typed('text'))).to.include('--type names "X"');
+    });
+  });
+
+  describe('has keys', () => {
+    it('with all digits of a JSON number', async () => {
+      const rows = ['{"id":9007199254740993,"n":1.10}', '{"id":9007199254740992,"n":1e400}'];
+      expect(await read(rows.join('\n'))).to.deep.equal([`9007199254740993 ${rows[0]}`, `9007199254740992 ${rows[1]}`]);
+    });
+
+    it('of several columns, which it finds in any spelling', async () => {
+      const file = await open('item,shop\n2,north\n2,south\n', { keys: ['shop', 'item'] });
+      const asked = ['{"item":2.0, "shop":"north"}', '{"shop":"north","item":"2"}', '{"shop":"west","item":2}', '{"'];
+      expect(asked.map(file.hasKey)).to.deep.equal([true, false, false, false]);
+      const keys = (await rowsIn(file)).map(({ key }) => key);
+      expect(keys).to.deep.equal(['{"shop":"north","item":2}', '{"shop":"south","item":2}']);
+    });
+
+    it('and tells thousands of them from others', async () => {
+      const ids = Array.from({ length: 20_000 }, (_, id) => String(id));
+      const file = await open(`id\n${ids.slice(0, 10_000).join('\n')}`);
+      await file.close();
+      expect(file.count).to.equal(10_000);
+      expect(ids.filter(file.hasKey)).to.deep.equal(ids.slice(0, 10_000));
+    });
+
+    it('beside its values, if no column is named', async () => {
+      const input = '{"key":"a","value":"1"}\n{"key":"u1","value":{"name": "Ana"},"offset":3}\n';
+      expect(await read(input, { keys: [] })).to.deep.equal(['a "1"', 'u1 {"name":"Ana"}']);
+    });
+  });
+
+  describe('is refused', () => {
+    const faults: ReadonlyArray<readonly [Input, string, Options?]> = [
+      ['id,x\n1,"a\nb"\n\n1,c', 'line 5 repeats the key "1" of line 2'],
+      ['id,x\n7,a\n007,b', 'line 3 repeats the key "7" of line 2', { types: new Map([['id', 'number']]) }],
+      ['id,x\n1,a\n1,b\n1,a', 'line 4 repeats the key', { keys: ['id', 'x'] }],
+      ['{"id":1}\n{"id":"1"}', 'line 2 repeats the key "1" of line 1'],
+      ['id,x\n1,a\n ,b', 'line 3 has no key'],
+      ['[{"id":1},\n{"id":null}]', 'line 2 has no key'],
+      [`id\n${'é'.repeat(32_769)}`, 'the key on line 2 has more than 65536 bytes'],
+      ['sku,x\n1,a\n2,id\n', 'the header has no such column. Line 1 has "sku", "x"'],
+      ['id,x\n1,a', 'add --key', { keys: [] }],
+      ['{"key":"a","value":"AA==","encoding":"base64"}', 'add --key', { keys: [] }],
+      ['Id,ID\n1,2', '"id" may mean "Id", "ID"'],
+      ['id,x,x\n1,2,3', 'has the column "x" twice'],
+      ['id,x\n1,a,b', 'line 2 has 3 cells, but the file has 2 columns'],
+      ['id,x,y\n1,a,b\n2,a', 'line 3 has 2 cells'],
+      ['id,x\n1,a\n2,"b\n3,c', 'line 3 opens a quote that is never closed'],
+      ['id,x\n1,"a"b\n2,"c"', 'line 2 has text after a closing quote'],
+      ['{"id":1}\n{"id":2,}', 'the row on line 2 is not valid JSON'],
+      ['[{"id":1},\n{"id":2}', 'the JSON is not closed after line 2'],
+      ['[{"id":1},\n2]', 'line 2 has "2]"'],
+      ['{"format":"bitacora-export","version":1}', 'bitacora import'],
+      [Buffer.from('id\n\xc3\xa9\n\xe9\n', 'latin1'), 'line 3 is not UTF-8, unlike the text before it'],
+      [Buffer.from('id\n\xe9\n\xc3\xa9\n', 'latin1'), 'line 3 is UTF-8, unlike the text before it'],
+      [gzipSync('id\n1\n2\n').subarray(0, -6), 'the gzip file is damaged or cut off'],
+      ['PK\x03\x04\x14\0', 'save the sheet as CSV'],
+      ['', 'the file is empty'],
+      [`{"id":1}\n{"id":"${'x'.repeat(17 * 1024 * 1024)}`, 'the row on line 2 has more than 16 MiB'],
+    ];
+    for (const [input, message, options] of faults) {
+      it(`with: ${message}`, async () => {
+        expect(await refusal(input, options)).to.include(message);
+      });
+    }
+
+    it('if it changes after its check', async () => {
+      const folder = mkdtempSync(join(tmpdir(), 'rows-'));
+      try {
+        const path = join(folder, 'rows.csv');
+        writeFileSync(path, 'id\n1\n');
+        const file = await checkRowFile(path, { keys: ['id'] });
+        appendFileSync(path, '1\n');
+        expect(String(await rowsIn(file).catch((error) => error))).to.include('the file changed while it was read');
+      } finally {
+        rmSync(folder, { recursive: true });
+      }
+    });
+  });
+});
