@@ -5,6 +5,7 @@ import { completionCommand } from './completion-command.ts';
 import { consumeCommand } from './consume-command.ts';
 import { dataCommands } from './data-commands.ts';
 import { doctorCommand } from './doctor-command.ts';
+import { dumpCommand } from './dump-command.ts';
 import { exportCommand } from './export-command.ts';
 import { groupCommands } from './group-commands.ts';
 import { importCommand } from './import-command.ts';
@@ -27,6 +28,7 @@ const tools: readonly Command[] = [
   rehomeCommand,
   ...dataCommands,
   loadCommand,
+  dumpCommand,
   ...topicCommands,
   ...groupCommands,
   ...transactionCommands,

@@ -1,4 +1,4 @@
-import Papa from 'papaparse';
+import type { ParseResult } from 'papaparse';
 import { headingOf, keyColumn } from './dump-cells.ts';
 import type { FileText } from './file-text.ts';
 import { indexOfColumn, lineFeedsIn, RowError, rowCharactersMax, shown, shownList, tooLong } from './row.ts';
@@ -21,8 +21,14 @@ export interface Header {
   readonly line: number;
 }
 
-function parse(text: string, delimiter: string, preview = 0): Papa.ParseResult<string[]> {
-  return new Papa.Parser({ delimiter, newline: '\n', preview, fastMode: false }).parse(text, 0, true);
+/** Returns the complete records of a text, or only the first `preview`. */
+type Parse = (text: string, delimiter: string, preview?: number) => ParseResult<string[]>;
+
+/** Every start of the program loads this module, and few need the library. */
+async function loadParser(): Promise<Parse> {
+  const { Parser } = (await import('papaparse')).default;
+  return (text, delimiter, preview = 0) =>
+    new Parser({ delimiter, newline: '\n', preview, fastMode: false }).parse(text, 0, true);
 }
 
 export function isBlankCell(cell: string): boolean {
@@ -42,7 +48,8 @@ export function isKeyValueHeader(cells: readonly string[]): boolean {
 }
 
 /** The header is the first line that names the key columns. That also tells the delimiter. */
-export function findHeader(start: string, options: RowOptions): Header {
+export async function findHeader(start: string, options: RowOptions): Promise<Header> {
+  const parse = await loadParser();
   const candidates =
     options.delimiter === undefined ? (options.format === 'tsv' ? ['\t'] : delimiters) : [options.delimiter];
   const lines: Header[][] = [];
@@ -94,6 +101,7 @@ export function missingKey(keys: readonly string[], names: readonly string[], li
 
 /** The records from the header on, without blank ones. */
 export async function* csvRecords(text: FileText, header: Header): AsyncIterable<CsvRecord[]> {
+  const parse = await loadParser();
   let toSkip = header.offset;
   let rest = '';
   let { line } = header;
@@ -106,7 +114,7 @@ export async function* csvRecords(text: FileText, header: Header): AsyncIterable
     const hasInnerLines = lineFeedsIn(block.slice(0, meta.cursor)) > data.length;
     const records: CsvRecord[] = [];
     for (const cells of fault === undefined ? data : data.slice(0, fault.row)) {
-      if (!cells.every(isBlankCell) && cells[0] !== '\x1a') records.push({ line, cells });
+      if (!cells.every(isBlankCell)) records.push({ line, cells });
       line += hasInnerLines ? 1 + lineFeedsIn(cells.join('')) : 1;
     }
     yield records;

@@ -38,7 +38,7 @@ interface TypedColumn extends Heading {
 
 /** Checks CSV or TSV, and finds the types of its columns. */
 export async function checkCsv(text: FileText, start: string, options: RowOptions): Promise<CheckedRows> {
-  const layout = layoutOf(findHeader(start, options), options);
+  const layout = layoutOf(await findHeader(start, options), options);
   const { header, headings, keyIndexes, isDump } = layout;
   const evidence = headings.map(({ type }) =>
     type === undefined || type === 'number' ? new ColumnEvidence(type === 'number') : undefined,
@@ -129,7 +129,7 @@ async function* bodyOf(text: FileText, { header, hasHeader, isDump, isSpaced }: 
   // Files that were joined repeat their header, and its BOM.
   const isHeader = ({ line, cells }: CsvRecord): boolean =>
     line === header.line ||
-    (!isDump && width > 1 && header.cells.every((name, index) => cells[index]?.trim() === name.trim()));
+    (!isDump && width > 1 && header.cells.every((name, index) => bare(cells[index] ?? '') === bare(name)));
   const second = header.cells[1];
   for await (const all of csvRecords(text, header)) {
     const records = all.filter(
@@ -143,10 +143,15 @@ async function* bodyOf(text: FileText, { header, hasHeader, isDump, isSpaced }: 
             : `put cells that have ${shown(header.delimiter)} in quotes`;
         throw new RowError(`line ${line} has ${cells.length} cells, but the file has ${width} columns: ${advice}`);
       }
-      if (isSpaced) for (let index = 0; index < width; index += 1) cells[index] = cells[index]!.trim();
+      if (isSpaced) for (let index = 0; index < width; index += 1) cells[index] = bare(cells[index]!);
     }
     yield records;
   }
+}
+
+/** The parser keeps the quotes of a cell that begins with a space or a BOM. */
+function bare(cell: string): string {
+  return /^\s+"(.*)"\s*$/s.exec(cell)?.[1]?.replaceAll('""', '"') ?? cell.trim();
 }
 
 function typedColumns(

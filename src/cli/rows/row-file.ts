@@ -2,6 +2,7 @@ import type { Readable } from 'node:stream';
 import { UsageError } from '../../runtime/options/read-options.ts';
 import { openBytes } from './byte-source.ts';
 import type { CheckedRows } from './checked-rows.ts';
+import { checkCsv } from './csv-rows.ts';
 import { FileText } from './file-text.ts';
 import { jsonLines, jsonObjects } from './json-records.ts';
 import { checkJson } from './json-rows.ts';
@@ -48,11 +49,7 @@ async function check(text: FileText, options: RowOptions): Promise<CheckedRows> 
   if (isEmpty && options.format !== 'jsonl')
     throw new RowError('the file is empty. If that is right, add --format jsonl');
   const { format = /^\s*(\{\s*["}]|\[\s*[{[\]"])/.test(start) ? 'json' : 'csv' } = options;
-  if (format === 'csv' || format === 'tsv') {
-    // Every start of the program loads this module, and few need the CSV library.
-    const { checkCsv } = await import('./csv-rows.ts');
-    return checkCsv(text, start, options);
-  }
+  if (format === 'csv' || format === 'tsv') return checkCsv(text, start, options);
   const { types, delimiter, decimal, columns } = options;
   const csvOnly = Object.entries({ type: types?.size || undefined, delimiter, decimal, columns });
   const [flag] = csvOnly.find(([, value]) => value !== undefined) ?? [];
