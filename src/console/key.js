@@ -47,7 +47,11 @@ export function openKey({ table, key }, of) {
   leave = new AbortController();
   const onEvents = async (/** @type {import('./api.js').Entry[]} */ events) => {
     const last = events.at(-1);
-    if (last === undefined || (last.offset === found?.entry.offset && last.partition === found.entry.partition)) return;
+    if (last === undefined) return;
+    // After a swap, another record may have the same partition and offset.
+    const shown = found?.entry;
+    if (last.offset === shown?.offset && last.partition === shown.partition && last.timestamp === shown.timestamp)
+      return;
     isOutdated = task !== undefined;
     if (isOutdated) page.render();
     else await load();
@@ -344,7 +348,8 @@ function conflictView(current, { theirs }) {
   const key = mine?.key ?? place.key;
   const stored = theirs ? (editable(theirs.forms) ?? `${bytes(theirs.forms.bytes.length)} that are not text`) : '';
   const own = mine && (parses(mine.text) ? indent(mine.text) : mine.text);
-  const version = (/** @type {Found} */ { entry }) => `version ${entry.partition}-${entry.offset}`;
+  const version = (/** @type {Found} */ { entry }) =>
+    `version ${entry.partition}-${entry.offset}${entry.topic === undefined ? '' : `@${entry.topic}`}`;
   const keep = () => {
     task = undefined;
     page.onWritten(key);
