@@ -129,6 +129,10 @@ export const pages = {
 function showReady({ tables, cluster, identity, isShuttingDown }: ApiContext, response: Response): void {
   const { state, ready, reason, partitions, lagMs, logAnswers, splitKeys } = tables.status();
   const serves = ready && !isShuttingDown();
+  const swaps = tables.all.flatMap(({ name }) => {
+    const swap = tables.changes.swapOf(name);
+    return swap === undefined ? [] : [{ table: name, topic: swap.topic, state: swap.state, reason: swap.reason }];
+  });
   if (!serves) response.setHeader('Retry-After', '1');
   response.status(serves ? 200 : 503).json({
     status: serves ? 'ready' : 'not ready',
@@ -144,6 +148,7 @@ function showReady({ tables, cluster, identity, isShuttingDown }: ApiContext, re
     heartbeatsThrottled: cluster.isThrottled || undefined,
     readOnly: tables.all.every(({ isReadOnly }) => isReadOnly) || undefined,
     tables: Object.fromEntries(tables.all.map((table) => [table.name, standingOf(table, tables)])),
+    swaps: swaps.length === 0 ? undefined : swaps,
     ...shardOf(tables),
   });
 }

@@ -1,6 +1,5 @@
 import { once } from 'node:events';
 import type { IncomingMessage } from 'node:http';
-import type { TableFormat } from '../../formats/format.ts';
 import { BitacoraError, errorTable } from '../../runtime/errors.ts';
 import {
   type Change,
@@ -12,8 +11,9 @@ import {
   type WatchPosition,
   type WatchRequest,
 } from '../../table/table.ts';
+import { namedTopic } from '../other-topic.ts';
 import type { ClientTable } from '../tables.ts';
-import { jsonEntry, prepareEntries } from './json.ts';
+import { jsonEntry, prepareEntries, topicMember } from './json.ts';
 import type { Call } from './operation.ts';
 
 interface WatchValues {
@@ -137,7 +137,7 @@ async function sendChanges(
     if (changes.length > 0) {
       if (!format.written.has(page)) await prepareEntries(table.format, changes.map(storedEntry));
       if (signal.aborted) return;
-      output.write(writtenPage(page, format, table.format));
+      output.write(writtenPage(page, format, table));
     }
     if (isCurrent && (!isSynced || changes.length === 0)) {
       const [name, json] = isSynced ? ['bookmark', '{}'] : ['synced', coverage];
@@ -153,13 +153,13 @@ function storedEntry({ key, record, gone }: Change) {
   return [key, gone === undefined ? record : undefined] as const;
 }
 
-function writtenPage(page: ChangePage, format: EventFormat, tableFormat: TableFormat): Buffer {
+function writtenPage(page: ChangePage, format: EventFormat, table: ClientTable): Buffer {
   let written = format.written.get(page);
   if (written === undefined) {
     const events = page.changes.map((change) => {
       const name = change.gone === undefined ? 'put' : 'delete';
       // Stored JSON may have line breaks between its parts.
-      const json = jsonChange(change, tableFormat).replace(/[\r\n]+/g, ' ');
+      const json = jsonChange(change, table).replace(/[\r\n]+/g, ' ');
       return format.write(name, formatWatchPosition(change.position), json);
     });
     written = Buffer.from(events.join(''));
@@ -168,11 +168,13 @@ function writtenPage(page: ChangePage, format: EventFormat, tableFormat: TableFo
   return written;
 }
 
-function jsonChange({ key, record, gone }: Change, format: TableFormat): string {
-  if (gone === undefined) return jsonEntry(format, key, record, {});
+function jsonChange({ key, record, gone }: Change, table: ClientTable): string {
+  const { format } = table;
+  const topic = namedTopic(table);
+  if (gone === undefined) return jsonEntry(format, key, record, { topic });
   const { partition, offset, timestampMs } = record;
   const version = `"partition":${partition},"offset":${offset},"timestamp":${timestampMs}`;
-  return `{${format.key.members(key.toString('latin1'))},${version},"reason":"${gone}"}`;
+  return `{${format.key.members(key.toString('latin1'))},${version}${topicMember(topic)},"reason":"${gone}"}`;
 }
 
 async function keysOf({ key, prefix }: WatchValues, table: ClientTable): Promise<WatchedKeys> {

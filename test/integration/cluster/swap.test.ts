@@ -88,7 +88,7 @@ describe(`tables of a CONFIG_FILE that changes, on ${kafkaName}`, function () {
     const texts = [await events.nextText(), await events.nextText(), await events.nextText()];
     await events.close();
     expect(texts[1]).to.include('event: reset');
-    expect(texts[2]).to.include('"value":"new"');
+    expect(texts[2]).to.include('"value":"new"').and.include(`"topic":"${fresh}"`);
 
     await until(() => redis.received.includes('invalidate\r\n_'));
     redis.received = '';
