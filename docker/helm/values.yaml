@@ -33,6 +33,12 @@ tlsSecret: ""
 #   KAFKA_SASL_PASSWORD_FILE: /secrets/kafka-password
 options: {}
 
+# Tables with settings of their own, in place of options.KAFKA_TOPIC (docs/CONFIGURATION.md). They need options.DEFAULT_TABLE. Nodes
+# get them from a ConfigMap, and follow a change within two minutes, without a restart. For example:
+#   products: { topic: products-2026-12-25, valueFormat: json }
+#   customers: {}
+tables: {}
+
 # Set KAFKA_RACK to the zone of each pod, so that nodes read from a replica in their own zone. The brokers' racks must have the
 # names of the zones. Pods get the label topology.kubernetes.io/zone from Kubernetes 1.35 on; without it, nodes read from the leaders.
 rackFromZone: false

@@ -8,6 +8,9 @@ import { type ConfigFile, fileOptions } from '../server/config-file.ts';
 import { options } from '../server/options.ts';
 import type { Output } from './output.ts';
 
+/** As `takes`: the argument stands for --config-file. */
+export const configFileArgument = '[CONFIG_FILE]';
+
 export interface CliContext {
   /** For a command, flags and the options of CONFIG_FILE stand here as variables. */
   readonly environment: NodeJS.ProcessEnv;
@@ -36,6 +39,8 @@ export interface Command<O = Options, Input = CommandInput<O>> {
    */
   readonly takes?: string;
   readonly flags: O;
+  /** Flags that the help leaves out, because a note refers to them. */
+  readonly unlistedFlags?: Options;
   /** Runs until it is stopped. */
   readonly isServer?: true;
   /** What a user must know before the first use. */

@@ -2,6 +2,7 @@ import { accessCommand } from './access-command.ts';
 import { brokerCommand } from './broker-command.ts';
 import type { Command } from './command.ts';
 import { completionCommand } from './completion-command.ts';
+import { configCommand } from './config-command.ts';
 import { consumeCommand } from './consume-command.ts';
 import { dataCommands } from './data-commands.ts';
 import { doctorCommand } from './doctor-command.ts';
@@ -25,6 +26,7 @@ const tools: readonly Command[] = [
   brokerCommand,
   statusCommand,
   doctorCommand,
+  configCommand,
   rehomeCommand,
   ...dataCommands,
   loadCommand,

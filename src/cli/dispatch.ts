@@ -1,9 +1,9 @@
 import { FatalError } from '../runtime/errors.ts';
-import { suggestion, UsageError } from '../runtime/options/read-options.ts';
+import { readPositionals, suggestion, UsageError } from '../runtime/options/read-options.ts';
 import { printable } from '../runtime/terminal-text.ts';
 import { packageVersion } from '../runtime/version.ts';
 import { readWithFile } from '../server/config-file.ts';
-import type { CliContext, Command } from './command.ts';
+import { type CliContext, type Command, configFileArgument } from './command.ts';
 import { commandHelp, overview } from './help.ts';
 
 const helpWords = ['--help', '-h'];
@@ -58,7 +58,9 @@ function unknownCommand(commands: readonly Command[], group: readonly string[], 
 }
 
 async function run(command: Command, argv: readonly string[], context: CliContext): Promise<void> {
-  const read = readWithFile(command.flags, argv, context.environment);
+  const [path] = command.takes === configFileArgument ? readPositionals(command.flags, argv) : [];
+  const words = path === undefined ? argv : [`--config-file=${path}`, ...argv];
+  const read = readWithFile(command.flags, words, context.environment);
   const { values: flags, positionals, warnings, variables, file, sources } = read;
   for (const warning of warnings) context.note(`bitacora: warning: ${warning}`);
   const { takes = '' } = command;

@@ -6,7 +6,8 @@ const widthMax = 110;
 
 /** The text of `bitacora topics create --help`. */
 export function commandHelp(command: Command, { withConnection } = { withConnection: true }): string {
-  const { path, summary, takes, flags, isServer, notes = [], examples = [] } = command;
+  const { path, summary, takes, isServer, unlistedFlags = {}, notes = [], examples = [] } = command;
+  const flags = Object.fromEntries(Object.entries(command.flags).filter(([name]) => !(name in unlistedFlags)));
   // All tools share the options for the connection to Kafka.
   const isShared = (name: string) => !isServer && name in kafkaOptions;
   const own = Object.fromEntries(Object.entries(flags).filter(([name]) => !isShared(name)));

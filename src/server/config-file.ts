@@ -11,6 +11,7 @@ import {
   type ReadOptions,
   readOption,
   readOptions,
+  type ValuesOf,
 } from '../runtime/options/read-options.ts';
 import { parseYaml, type YamlValue } from '../runtime/options/yaml-file.ts';
 import { options } from './options.ts';
@@ -46,6 +47,8 @@ export interface ConfigFile extends FileContent {
   readonly watched: WatchedFiles;
   /** The variables of the options that a flag or a variable sets, so that the file does not count for them. */
   readonly overridden: ReadonlySet<string>;
+  /** The options that a node would have if it started with the same flags and variables, and this content. */
+  valuesWith(content: FileContent): ValuesOf<typeof options>;
 }
 
 /** Like `readOptions`, but reads CONFIG_FILE too if the options have it. */
@@ -59,7 +62,8 @@ export function readWithFile<const O extends Options>(
   const watched = new WatchedFiles({ CONFIG_FILE: path });
   const content = parseConfigFile(path, watched.texts[0]!);
   const read = readOptions(flags, argv, environment, content.variables);
-  return { ...read, file: { ...content, path, watched, overridden: read.given } };
+  const valuesWith: ConfigFile['valuesWith'] = (next) => readOptions(options, argv, environment, next.variables).values;
+  return { ...read, file: { ...content, path, watched, overridden: read.given, valuesWith } };
 }
 
 /** Throws a `FatalError` that names the line. */

@@ -2,23 +2,23 @@ import type { Clock } from '../runtime/clock.ts';
 import { FatalError } from '../runtime/errors.ts';
 import type { Logger } from '../runtime/logger.ts';
 import { fileNameOf } from '../runtime/options/file-options.ts';
-import { type ConfigFile, type FileContent, type FileTable, parseConfigFile } from './config-file.ts';
+import { type ConfigFile, type FileContent, parseConfigFile } from './config-file.ts';
 import type { TableList, TableSource } from './table-settings.ts';
 
 /** Follows the `tables` of CONFIG_FILE, and logs the changes that need a restart. */
 export class ConfigWatch implements TableSource {
   readonly #file: ConfigFile;
-  readonly #resolve: (tables: readonly FileTable[]) => TableList;
+  readonly #resolve: (content: FileContent) => TableList;
   /** The last text that was accepted. */
   #text: string;
-  #tables: TableList | undefined;
+  #tables: TableList;
 
-  /** `resolve` adds the options of the node to the entries of `tables`, or throws a `FatalError`. */
-  constructor(file: ConfigFile, resolve: (tables: readonly FileTable[]) => TableList) {
+  /** `resolve` returns the tables that the running node has with a new content, or throws a `FatalError`. */
+  constructor(file: ConfigFile, tables: TableList, resolve: (content: FileContent) => TableList) {
     this.#file = file;
     this.#resolve = resolve;
     this.#text = file.watched.texts[0]!;
-    this.#tables = file.tables && resolve(file.tables);
+    this.#tables = tables;
   }
 
   watch(clock: Clock, logger: Logger, change: (tables: TableList) => void): void {
@@ -32,6 +32,7 @@ export class ConfigWatch implements TableSource {
         failed(error);
       }
     };
+    this.#logOverridden(logger, this.#file);
     this.#file.watched.watch(clock, { changed, failed });
   }
 
@@ -44,23 +45,29 @@ export class ConfigWatch implements TableSource {
     const text = watched.texts[0]!;
     const content = parseConfigFile(path, text);
     checkEnd(path, this.#text, text);
-    const before = this.#tables;
-    if (before !== undefined) {
-      if (content.tables === undefined) throw new FatalError(`${path} has no tables: add them, or restart the node`);
-      const tables = this.#resolve(content.tables);
-      if (JSON.stringify(tables) !== JSON.stringify(before)) change(tables);
-      this.#tables = tables;
-      if (tables[0].name !== before[0].name) {
-        logger.warn(
-          `requests that name no table now go to "${tables[0].name}" instead of "${before[0].name}", ` +
-            'because it is the first in CONFIG_FILE: set DEFAULT_TABLE to prevent such changes',
-        );
-      }
+    if (this.#file.tables !== undefined && content.tables === undefined) {
+      throw new FatalError(`${path} has no tables: add them, or restart the node`);
     }
+    const before = this.#tables;
+    const tables = this.#resolve(content);
+    if (JSON.stringify(tables) !== JSON.stringify(before)) change(tables);
+    this.#tables = tables;
+    if (tables[0].name !== before[0].name) {
+      logger.warn(
+        `requests that name no table now go to "${tables[0].name}" instead of "${before[0].name}", ` +
+          'because it is the first in CONFIG_FILE: set DEFAULT_TABLE to prevent such changes',
+      );
+    }
+    this.#logOverridden(logger, content);
     this.#text = text;
     const waiting = this.#needingRestart(content);
     if (waiting.length === 0) logger.info('CONFIG_FILE has changed, and the node has read it');
     else logger.warn(`CONFIG_FILE has changes that need a restart of the node: ${waiting.join(', ')}`);
+  }
+
+  #logOverridden(logger: Logger, { variables }: FileContent): void {
+    const names = [...variables.keys()].filter((env) => this.#file.overridden.has(env)).map(fileNameOf);
+    if (names.length > 0) logger.info(`flags or variables win over these options of CONFIG_FILE: ${names.join(', ')}`);
   }
 
   /** Names only, because values may be secrets. */
@@ -70,7 +77,7 @@ export class ConfigWatch implements TableSource {
       .filter((env) => !overridden.has(env) && atStart.get(env)?.text !== variables.get(env)?.text)
       .filter((env) => env !== 'KAFKA_TOPIC' || tables === undefined)
       .map(fileNameOf);
-    return tables !== undefined && this.#tables === undefined ? [...changed, 'tables'] : changed;
+    return tables !== undefined && this.#file.tables === undefined ? [...changed, 'tables'] : changed;
   }
 }
 

@@ -127,7 +127,13 @@ export function nodeConfig(values: Values, file?: ConfigFile): Config {
     topics: topicsOf(tables),
     tables,
     hasTablesFromFile: file?.tables !== undefined,
-    tableSource: file && new ConfigWatch(file, (listed) => checked(tableList(values, file, listed))),
+    tableSource:
+      file &&
+      new ConfigWatch(file, tables, (content) => {
+        // A file with which the node could not start again is refused while there is time to correct it.
+        nodeConfig(file.valuesWith(content), { ...file, ...content });
+        return file.tables === undefined ? tables : checked(tableList(values, file, content.tables));
+      }),
     kafka,
     schemaRegistry: registryConnection(values),
     // A node needs none of these for the embedded broker of its machine, so whoever sets one means another.

@@ -14,6 +14,8 @@ export interface TableOption<T = unknown> {
   readonly help: string;
   /** Describes the value in the manual and in the JSON Schema. */
   readonly type: OptionType<unknown>;
+  /** The JSON Schema of a value that is more than `type` can say. */
+  readonly schema?: object;
   /** Throws a `FatalError`. */
   read(entry: YamlValue): T;
   /** The value for a table whose entry does not have the setting. */

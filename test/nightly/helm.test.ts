@@ -3,6 +3,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { expect } from 'chai';
+import { parseConfigFile } from '../../src/server/config-file.ts';
 import { stepsOf } from '../support/code-blocks.ts';
 import { goProgram } from '../support/conformance/go-program.ts';
 import { type Ended, run, runWell } from '../support/conformance/program.ts';
@@ -130,6 +131,21 @@ describe('the Helm chart', function () {
     expect(ofKind('StatefulSet', existing)[0]).to.nested.include({ 'spec.template.spec.serviceAccountName': 'own' });
   });
 
+  it('gives nodes their tables in a ConfigMap, and leaves the pods alone when only those change', async () => {
+    const values = { brokers: 'kafka:9092', options: { DEFAULT_TABLE: 'prices' } };
+    const before = (await render({ ...values, tables: { prices: {} } })).objects;
+    const tables = { prices: { topic: '007', readOnly: true }, accounts: {} };
+    const after = (await render({ ...values, tables })).objects;
+    const pods = (objects: KubernetesObject[]) => objects.find(({ kind }) => kind === 'StatefulSet') as StatefulSet;
+    expect(pods(after)).to.deep.equal(pods(before));
+    const [{ env, volumeMounts }] = pods(after).spec.template.spec.containers;
+    expect(env).to.deep.include({ name: 'CONFIG_FILE', value: '/config/bitacora.yaml' });
+    expect(volumeMounts).to.deep.include({ name: 'config', mountPath: '/config', readOnly: true });
+    const { data } = after.find(({ kind }) => kind === 'ConfigMap') as { data?: Record<string, string> };
+    const read = parseConfigFile('bitacora.yaml', data!['bitacora.yaml']!).tables!;
+    expect(Object.fromEntries(read.map(({ name, own }) => [name, own]))).to.deep.equal(tables);
+  });
+
   it('is refused with a misspelled field, or a pod that runs as root', async () => {
     const mistakes = [
       ['statefulset.yaml', 'podManagementPolicy', 'podManagmentPolicy'],
@@ -164,6 +180,10 @@ describe('the Helm chart', function () {
     expect(await refusal({ brokers, rackFromZone: true, options: { KAFKA_RACK: 'a' } })).to.include('not both');
     expect(await refusal({ brokers, podLabels: { 'app.kubernetes.io/name': 'a' } })).to.include('from podLabels');
     expect(await refusal({ brokers, redisPort: 8082 })).to.include('redisPort');
+    const tables = { prices: {} };
+    expect(await refusal({ brokers, tables })).to.include('set options.DEFAULT_TABLE');
+    const options = { DEFAULT_TABLE: 'prices', KAFKA_TOPIC: 'prices' };
+    expect(await refusal({ brokers, tables, options })).to.include('either tables or options.KAFKA_TOPIC');
     for (const name of ['MEMORY_MAX', 'KAFKA_SASL_PASSWORD', 'KAFKA_TOPICS']) {
       expect(await refusal({ brokers: 'kafka:9092', options: { [name]: 'x' } })).to.include(`'${name}'`);
     }

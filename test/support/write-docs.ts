@@ -8,7 +8,9 @@ import type { Option } from '../../src/runtime/options/option-types.ts';
 import { flagOf, type Options, takesValue } from '../../src/runtime/options/read-options.ts';
 import { openApi } from '../../src/server/http/openapi.ts';
 import { options } from '../../src/server/options.ts';
+import { type TableOption, tableOptions } from '../../src/server/table-settings.ts';
 import { accessTables } from './access-table.ts';
+import { configSchema, tablesSchema } from './config-schema.ts';
 import { metricsTable } from './metrics-table.ts';
 
 /** Files that are made from the source, or have a part that is, by path from the top of the repository. `npm run docs` writes them. */
@@ -18,6 +20,7 @@ export const pages: Readonly<Record<string, () => string | Promise<string>>> = {
   'docs/ACCESS.md': accessPage,
   'docs/OPERATIONS.md': operationsPage,
   'schemas/openapi.json': openApiDocument,
+  'schemas/config.schema.json': () => `${JSON.stringify(configSchema(), null, 2)}\n`,
   'docker/helm/values.schema.json': chartSchema,
 };
 
@@ -37,11 +40,13 @@ const notInChart: ReadonlySet<string> = new Set([
   ...['CLUSTER_SECRET_FILE', 'SHARD', 'REPLICAS'],
 ]);
 
-/** The schema is written by hand, but for the names of options. Secrets have to be in files. */
+/** The schema is written by hand, but for the tables and the names of options. Secrets have to be in files. */
 function chartSchema(): string {
   const schema = JSON.parse(readFileSync(pageUrl('docker/helm/values.schema.json'), 'utf8'));
   const names = Object.values<Option>(options).map(({ env, secret }) => (secret ? `${env}_FILE` : env));
   schema.properties.options.propertyNames.enum = names.filter((name) => !notInChart.has(name!));
+  // Helm turns 007 into 7, and may drop an entry without a value.
+  schema.properties.tables = tablesSchema(['object'], ['string']);
   return `${JSON.stringify(schema, null, 2)}\n`;
 }
 
@@ -81,12 +86,13 @@ export function configurationPage(): string {
     '',
     'Generated from `src/server/options.ts` and the tables that it includes by `npm run docs`.',
     '',
-    'Set an option by environment variable or by flag. The flag wins. An empty variable counts as unset. If a value is invalid, the',
-    'program exits and names the option, the value and what it expected.',
+    'Set an option by flag, by environment variable or in [a file](#the-file). A flag wins over a variable, and a variable over the file.',
+    'An empty variable counts as unset. If a value is invalid, the program exits and names the option, the value and what it expected.',
     '',
     'Secrets have no flag, because everybody on the machine can see the flags of a process. In place of the variable, such as',
     '`CLUSTER_SECRET`, you can set `CLUSTER_SECRET_FILE` to the path of a file with the secret. An empty file is refused.',
     '',
+    fileSection(),
     '## How to write values',
     '',
     '| kind | accepted |',
@@ -116,6 +122,14 @@ export function configurationPage(): string {
     '',
     ...rowsOf(brokerOptions),
   ].join('\n');
+}
+
+function fileSection(): string {
+  const settings = Object.entries<TableOption>(tableOptions).map(
+    ([name, { type, help }]) => `| \`${name}\` | ${type.label} | ${help} |`,
+  );
+  const text = readFileSync(new URL('config-file-section.txt', import.meta.url), 'utf8');
+  return text.replace('TABLE_SETTINGS', () => settings.join('\n'));
 }
 
 function rowsOf(options: Options): string[] {

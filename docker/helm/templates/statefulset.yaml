@@ -85,6 +85,10 @@ spec:
               value: /secrets/access.txt
             - name: CLUSTER_SECRET_FILE
               value: /secrets/cluster-secret
+            {{- if .Values.tables }}
+            - name: CONFIG_FILE
+              value: /config/bitacora.yaml
+            {{- end }}
             {{- with .Values.redisPort }}
             - name: REDIS_PORT
               value: {{ . | quote }}
@@ -176,6 +180,12 @@ spec:
             - name: secrets
               mountPath: /secrets
               readOnly: true
+            {{- if .Values.tables }}
+            # The whole folder, because Kubernetes never updates a file that is mounted by subPath.
+            - name: config
+              mountPath: /config
+              readOnly: true
+            {{- end }}
             {{- if .Values.strimzi.enabled }}
             - name: kafka
               mountPath: /kafka
@@ -191,6 +201,11 @@ spec:
           secret:
             secretName: {{ include "secret" . }}
             defaultMode: 0440
+        {{- if .Values.tables }}
+        - name: config
+          configMap:
+            name: {{ .Release.Name }}-config
+        {{- end }}
         {{- if .Values.strimzi.enabled }}
         - name: kafka
           projected:

@@ -13,8 +13,8 @@ export interface OptionType<T> {
   /** Why a text that is not valid is ambiguous, and what to write instead. undefined: the label says enough. */
   explain?(text: string): string | undefined;
   readonly isPath?: true;
-  /** All values, if they are few. */
-  readonly choices?: readonly string[];
+  /** The words from which a value is chosen. */
+  readonly choices?: readonly string[] | undefined;
 }
 
 /** A setting of a command: a flag, and an environment variable if it has `env`. */
@@ -159,8 +159,11 @@ function listOf<T>(value: string, parse: (entry: string) => T | undefined): read
   return entries.includes(undefined) ? undefined : (entries as T[]);
 }
 
+/** Has no look-ahead, which Helm cannot read in a JSON Schema, and so it allows "." and "..". */
+export const topicPattern = '^[A-Za-z0-9._-]{1,241}$';
+
 export const topicName: OptionType<string> = text(
-  /^(?!\.{1,2}$)[A-Za-z0-9._-]{1,241}$/,
+  new RegExp(`^(?!\\.{1,2}$)${topicPattern}`),
   'name of a Kafka topic (1 to 241 of A-Z a-z 0-9 . _ -)',
   'NAME',
 );
@@ -175,11 +178,12 @@ export const topicList: OptionType<readonly [string, ...string[]]> = {
   },
 };
 
-/** `VALUE`, or `TOPIC:VALUE,TOPIC:VALUE`, or both: the value without a topic is under the empty name, and is for all others. */
+/** `VALUE`, or `TABLE:VALUE,TABLE:VALUE`, or both: the value without a table is under the empty name, and is for all others. */
 export function eachTopic<T>(type: OptionType<T>): OptionType<ReadonlyMap<string, T>> {
   return {
-    label: `${type.label}; for single tables TOPIC:VALUE, several separated by commas`,
-    placeholder: '[TOPIC:]VALUE,...',
+    label: `${type.label}; for single tables TABLE:VALUE, several separated by commas`,
+    placeholder: '[TABLE:]VALUE,...',
+    choices: type.choices,
     parse: (text) => {
       const entries = listOf(text, (entry) => {
         const [, topic = '', name = ''] = /^(?:([\w.-]+):)?([^:]+)$/.exec(entry) ?? [];

@@ -57,6 +57,11 @@ export interface FileVariable {
   readonly text: string;
 }
 
+/** The arguments other than flags. */
+export function readPositionals(options: Options, argv: readonly string[]): readonly string[] {
+  return readFlags(options, argv).positionals;
+}
+
 /** Reads one of the options, before the others can be read. */
 export function readOption(
   options: Options,

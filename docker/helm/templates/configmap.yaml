@@ -1,0 +1,19 @@
+{{- if .Values.tables }}
+{{- range list "KAFKA_TOPIC" "CONFIG_FILE" }}
+{{- if hasKey $.Values.options . }}
+{{- fail (printf "set either tables or options.%s, not both" .) }}
+{{- end }}
+{{- end }}
+{{- if not (hasKey .Values.tables (toString .Values.options.DEFAULT_TABLE)) }}
+{{- fail "set options.DEFAULT_TABLE to one of the tables: Helm sorts them, so a new table could otherwise become the default" }}
+{{- end }}
+# The pods have no checksum of this: nodes follow its changes without a restart.
+apiVersion: v1
+kind: ConfigMap
+metadata:
+  name: {{ .Release.Name }}-config
+  labels: {{- include "labels" . | nindent 4 }}
+data:
+  bitacora.yaml: |
+    tables: {{- toYaml .Values.tables | nindent 6 }}
+{{- end }}

@@ -1,0 +1,100 @@
+import { fileNameOf } from '../runtime/options/file-options.ts';
+import { pemStart } from '../runtime/options/option-files.ts';
+import type { Option } from '../runtime/options/option-types.ts';
+import { UsageError } from '../runtime/options/read-options.ts';
+import { nodeConfig } from '../server/config.ts';
+import type { ConfigFile } from '../server/config-file.ts';
+import { options } from '../server/options.ts';
+import { ownSettings } from '../server/table-list.ts';
+import { type TableSettings, tableOptions } from '../server/table-settings.ts';
+import { command, configFileArgument } from './command.ts';
+import { textTable } from './output.ts';
+
+interface Row {
+  readonly name: string;
+  readonly value: string;
+  readonly source: string;
+}
+
+const byDefault = 'default';
+const hidden = '(hidden)';
+
+export const configCommand = command({
+  path: ['config', 'check'],
+  summary: 'check the options of a node, and show where each value comes from',
+  takes: configFileArgument,
+  flags: { ...options, all: { help: 'Show defaults too.' }, json: { help: 'Print JSON.' } },
+  unlistedFlags: options,
+  notes: [
+    'Takes the same flags, variables and file as "bitacora start", and checks each value and whether they fit together. It connects to nothing, and does not read ACCESS_FILE or the certificates of the API. Secrets are hidden.',
+    'Exit code 0 means that the options are valid, 1 that they are not.',
+  ],
+  examples: ['bitacora config check bitacora.yaml'],
+  async run({ flags, positionals: [path], file, sources = new Map<string, string>() }, { environment, output }) {
+    if (path !== undefined && options.configFile.type.parse(path) !== file?.path) {
+      throw new UsageError('name the file once: as an argument or with --config-file');
+    }
+    const config = nodeConfig(flags, file);
+    const isShown = ({ value, source }: Row): boolean => value !== '' && (flags.all || source !== byDefault);
+    const sourceOf = (name: string): string => sourceText(sources.get(name));
+    const nodeRows = Object.entries<Option>(options)
+      .filter(([name]) => name !== 'configFile' && !(name === 'kafkaTopic' && config.hasTablesFromFile))
+      .map(([name, option]) => ({
+        name,
+        value: valueText(option, sources.get(name), environment),
+        source: sourceOf(name),
+      }));
+    const rowsOf = (table: TableSettings): Row[] => {
+      const entry = file?.tables?.find(({ name }) => name === table.name);
+      const own = entry === undefined ? {} : ownSettings(flags, file!, entry);
+      return (Object.keys(tableOptions) as (keyof typeof tableOptions)[]).map((name) => {
+        const inherited = name === 'topic' ? (entry?.place ?? sourceOf('kafkaTopic')) : sourceOf(name);
+        const value: unknown = table[name];
+        const source = name in own ? entry!.places[name]! : inherited;
+        return { name, value: typeof value === 'string' ? value : JSON.stringify(value), source };
+      });
+    };
+    const report = {
+      options: nodeRows.filter(isShown),
+      tables: config.tables.map((table) => ({
+        name: table.name,
+        settings: rowsOf(table).filter((row) => row.name === 'topic' || isShown(row)),
+      })),
+      unused: unusedIn(file),
+    };
+    if (flags.json) return output.json(report);
+    const cells = ({ name, value, source }: Row): string[] => [name, value, source];
+    const tableRows = report.tables.flatMap(({ name, settings }) => settings.map((row) => [name, ...cells(row)]));
+    const parts = [
+      ...(report.options.length > 0 ? [textTable(['OPTION', 'VALUE', 'FROM'], report.options.map(cells))] : []),
+      textTable(['TABLE', 'SETTING', 'VALUE', 'FROM'], tableRows),
+      ...report.unused.map(({ source, reason }) => `${source} is not used: ${reason}.`),
+      `The options are valid. Requests that name no table go to "${config.tables[0].name}".`,
+    ];
+    await output.line(parts.join('\n\n'));
+  },
+});
+
+/** A source in a file ends in the option's name, which the row has already. */
+function sourceText(source: string | undefined): string {
+  return source?.replace(/: \w+$/, '').replace(/^the text in /, '') ?? byDefault;
+}
+
+function valueText(option: Option, source: string | undefined, variables: NodeJS.ProcessEnv): string {
+  if (source === undefined) return option.default ?? option.defaultNote ?? '';
+  // In a client.properties, a line may have run into the next one, which has a secret.
+  if (option.secret || option.hidden || source === options.kafkaConfigFile.env) return hidden;
+  const text = variables[option.env!]!;
+  // A private key may stand in place of its path, and a URL may have a password.
+  return text.includes(pemStart) || /:\/\/.*[@?]/s.test(text) ? hidden : text;
+}
+
+/** The options of the file that have no effect on a node. */
+function unusedIn(file: ConfigFile | undefined): { source: string; reason: string }[] {
+  return [...(file?.variables ?? [])].flatMap(([env, { source }]) => {
+    if (file!.overridden.has(env)) return [{ source, reason: 'a flag or a variable wins over it' }];
+    const name = fileNameOf(env);
+    const isOfNode = name in options || name.replace(/File$/, '') in options;
+    return isOfNode ? [] : [{ source, reason: 'only "bitacora broker" has this option' }];
+  });
+}
