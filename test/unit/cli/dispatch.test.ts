@@ -17,7 +17,7 @@ interface Ran {
 }
 
 async function run(argv: readonly string[], environment: NodeJS.ProcessEnv = {}, table = commands): Promise<Ran> {
-  const stream = new PassThrough();
+  const stream = new PassThrough({ highWaterMark: 1_048_576 });
   const notes: string[] = [];
   const started: [string | undefined, unknown][] = [];
   const noted = ({ flags }: { flags: object }, name: string | undefined): void => {
@@ -109,7 +109,7 @@ describe('the command line', () => {
     [['tpics'], 'unknown command "tpics"; did you mean topics?'],
     [
       ['frobnicate'],
-      /^unknown command "frobnicate"; expected start, broker, status, doctor, rehome, get, set, delete, scan, watch, topics, groups, transactions, produce, consume, export, import, stream, snapshot, access, completion$/,
+      /^unknown command "frobnicate"; expected start, broker, status, doctor, config, rehome, get, set, delete, scan, watch, load, dump, topics, groups, transactions, produce, consume, export, import, stream, snapshot, access, completion$/,
     ],
     [['gte', 'city'], 'unknown command "gte"; did you mean get?'],
     [['get'], '"get" needs KEY'],
