@@ -1,4 +1,4 @@
-import { createHash, type Hash } from 'node:crypto';
+import { createHash, type Hash, hash } from 'node:crypto';
 import { FatalError } from '../runtime/errors.ts';
 import { isBlank } from '../runtime/text-file.ts';
 import { type Lines, TextSplitter } from './record-input.ts';
@@ -22,6 +22,7 @@ export interface ExportHeader {
 
 const format = 'bitacora-export';
 const version = 1;
+const lineFeed = Buffer.from('\n');
 const trailerStart = Buffer.from('{"records":');
 /** The highest VALUE_BYTES_MAX of a node is 64 MiB. In JSON, a byte takes up to six. */
 const lineBytesMax = 400 * 1024 * 1024;
@@ -42,7 +43,7 @@ export class ExportEncoder {
   }
 
   add(records: readonly LoggedRecord[]): string {
-    const kept = records.filter(({ key }) => !key?.subarray(0, reservedPrefix.length).equals(reservedPrefix));
+    const kept = records.filter(({ key }) => key === null || !startsWith(key, reservedPrefix));
     this.#records += kept.length;
     return this.#digested(kept.map((record) => `${recordToJson(record)}\n`).join(''));
   }
@@ -80,11 +81,15 @@ export class ExportDecoder {
 
   #decode({ before, lines }: Lines): ExportedRecord[] {
     const records: ExportedRecord[] = [];
-    for (const [i, line] of lines.entries()) {
+    // One update for all lines is much faster than one for each.
+    const undigested: Buffer[] = [];
+    for (let i = 0; i < lines.length; i += 1) {
+      const line = lines[i]!;
       if (isBlank(line)) continue;
       if (this.#isComplete) throw new FatalError('the export is damaged: there is more after its last line');
       if (this.#header === undefined) this.#header = headerOf(line);
-      else if (line.subarray(0, trailerStart.length).equals(trailerStart)) {
+      else if (startsWith(line, trailerStart)) {
+        this.#digest.update(Buffer.concat(undigested));
         if (line.toString() !== trailerOf(this.#records, this.#digest)) {
           throw new FatalError('the export is damaged: its digest is wrong. Export the topic again');
         }
@@ -94,8 +99,9 @@ export class ExportDecoder {
         records.push(recordOf(line, before + i + 1, this.#header.partitions));
         this.#records += 1;
       }
-      this.#digest.update(line).update('\n');
+      undigested.push(line, lineFeed);
     }
+    if (!this.#isComplete) this.#digest.update(Buffer.concat(undigested));
     return records;
   }
 
@@ -114,10 +120,38 @@ function trailerOf(records: number, digest: Hash): string {
   return JSON.stringify({ records, sha256: digest.digest('hex') });
 }
 
-/** Equal for records with the same partition, key, value, headers and timestamp. */
-export function fingerprint({ timestampMs = -1, ...record }: ExportedRecord): number {
-  const text = recordToJson({ ...record, timestampMs, topic: '', offset: 0 });
-  return createHash('sha256').update(text).digest().readUIntBE(0, 6);
+function startsWith(bytes: Buffer, start: Buffer): boolean {
+  for (let at = 0; at < start.length; at += 1) if (bytes[at] !== start[at]) return false;
+  return true;
+}
+
+/** `fingerprint` puts the fields of a record here. It grows with the largest record. */
+let fields = Buffer.allocUnsafeSlow(64 * 1024);
+
+/** Equal for records with the same partition, key, value, headers and timestamp: 48 bits of their SHA-256. */
+export function fingerprint({ partition, timestampMs = -1, key, value, headers }: ExportedRecord): number {
+  fields.writeDoubleLE(timestampMs, fields.writeInt32LE(partition, 0));
+  let end = putField(value, putField(key, 12));
+  for (const [name, values] of headers) {
+    for (const each of values) end = putField(each, putField(Buffer.from(name), end));
+  }
+  const digest = hash('sha256', new Uint8Array(fields.buffer, 0, end), 'binary');
+  let bits = 0;
+  for (let at = 0; at < 6; at += 1) bits = bits * 256 + digest.charCodeAt(at);
+  return bits;
+}
+
+/** The length comes first, so that bytes cannot pass for those of the next field. Returns the end. */
+function putField(bytes: Buffer | null, start: number): number {
+  const end = start + 4 + (bytes?.length ?? 0);
+  if (end > fields.length) {
+    const larger = Buffer.allocUnsafeSlow(end * 2);
+    larger.set(fields);
+    fields = larger;
+  }
+  fields.writeInt32LE(bytes?.length ?? -1, start);
+  if (bytes !== null) fields.set(bytes, start + 4);
+  return end;
 }
 
 function headerOf(line: Buffer): ExportHeader {
@@ -146,9 +180,10 @@ function headerOf(line: Buffer): ExportHeader {
 
 function recordOf(line: Buffer, number: number, partitions: number): ExportedRecord {
   try {
-    const { partition, ...record } = recordFromLine(line);
+    const record = recordFromLine(line);
+    const { partition } = record;
     if (partition === undefined || partition >= partitions) throw new RecordError('its partition is not in the header');
-    return { ...record, partition };
+    return record as ExportedRecord;
   } catch (error) {
     if (error instanceof RecordError)
       throw new FatalError(

@@ -13,6 +13,8 @@ import { anyText } from './value-types.ts';
 
 /** How much to hold back until it is certain that the topic has no other records. */
 const heldBytesMax = 256 * 1024 * 1024;
+/** With larger chunks, more records live long enough for the garbage collector to copy them. */
+const chunkBytes = 128 * 1024;
 
 export const importCommand = kafkaCommand({
   path: ['import'],
@@ -69,7 +71,7 @@ export const importCommand = kafkaCommand({
 
 async function* fileChunks(path: string): AsyncGenerator<Buffer> {
   try {
-    yield* createReadStream(path, { highWaterMark: 1024 * 1024 });
+    yield* createReadStream(path, { highWaterMark: chunkBytes });
   } catch (error) {
     if ((error as NodeJS.ErrnoException).syscall === undefined) throw error;
     throw new FatalError(`cannot read ${path}: ${(error as Error).message}`, { cause: error });

@@ -79,10 +79,10 @@ export function recordFromJson(text: string): NewRecord {
     throw new RecordError(`it is not valid JSON (${(error as Error).message})`, adviceFor(text));
   }
   if (!isObject(json)) throw new RecordError('it is not a JSON object', adviceFor(text));
-  const unknown = Object.keys(json).find((name) => !known.has(name) && !ignored.has(name));
-  if (unknown !== undefined) {
+  for (const name in json) {
+    if (known.has(name) || ignored.has(name)) continue;
     throw new RecordError(
-      `unknown field ${JSON.stringify(unknown)}: expected ${[...known].join(', ')}`,
+      `unknown field ${JSON.stringify(name)}: expected ${[...known].join(', ')}`,
       'To write each line as a value, leave out --format json',
     );
   }
@@ -103,11 +103,15 @@ function adviceFor(notAnObject: string): string {
   return 'Write one whole object on each line, and nothing else';
 }
 
+const noHeaders: NewRecord['headers'] = new Map();
+
 function headersFromJson(json: unknown): NewRecord['headers'] {
-  if (json === undefined) return new Map();
+  if (json === undefined) return noHeaders;
   if (!isObject(json)) throw new RecordError('headers is not an object');
+  const entries = Object.entries(json);
+  if (entries.length === 0) return noHeaders;
   return new Map(
-    Object.entries(json).map(([name, value]) => [
+    entries.map(([name, value]) => [
       name,
       (Array.isArray(value) ? value : [value]).map((each) => fromJson(`header ${JSON.stringify(name)}`, each)),
     ]),

@@ -1,10 +1,16 @@
+import { createRequire } from 'node:module';
 import type { Admin } from 'kafkajs';
-import { isTlsFault } from '../../kafka/connection/client-error.ts';
+import { isTlsFault, WireClientError } from '../../kafka/connection/client-error.ts';
 import { kafkajsClient } from '../../kafka/kafkajs-client.ts';
 import type { KafkaConnection } from '../../kafka/options.ts';
+import { KafkaError } from '../../kafka/protocol/errors.ts';
 import { pause, systemClock, unlessAborted } from '../../runtime/clock.ts';
 import { FatalError, rootMessage } from '../../runtime/errors.ts';
 import { TokenError } from '../../runtime/token-source.ts';
+
+const { createErrorFromCode } = createRequire(import.meta.url)('kafkajs/src/protocol/error') as {
+  createErrorFromCode(code: number): Error & { readonly code: number };
+};
 
 const connectTimeoutMs = 10_000;
 const disconnectTimeoutMs = 1_000;
@@ -48,6 +54,16 @@ export function asFatal(cause: unknown, doing: string, { brokers }: KafkaConnect
   return new FatalError(`cannot ${doing}: ${why}`, { cause });
 }
 
+/** A broker's answer to the node's client as kafkajs reports it, so that all commands use the same words. Other errors stay as they are. */
+export function inKafkajsWords(error: unknown): unknown {
+  const answer = [...layers(error)].find((layer) => layer instanceof KafkaError);
+  if (answer === undefined) return error;
+  const translated = createErrorFromCode(answer.code);
+  if (translated.code === answer.code) return translated;
+  // kafkajs does not know the errors of recent versions of Kafka.
+  return Object.assign(new Error(answer.message), { type: answer.error, code: answer.code });
+}
+
 /** Retries while the broker asks for that, for example while it loads its groups. kafkajs does so for some requests only. */
 export async function untilReady<T>(request: () => Promise<T>): Promise<T> {
   for (let tries = 1; ; tries += 1) {
@@ -83,7 +99,12 @@ export function protocolAnswer(error: unknown): ProtocolAnswer | undefined {
 
 /** Whether TLS or the login failed, so that a retry does not help. */
 export function isLoginFault(error: unknown): boolean {
-  return [...layers(error)].some((layer) => layer.name === 'KafkaJSSASLAuthenticationError' || isTlsFault(layer));
+  return [...layers(error)].some(
+    (layer) =>
+      layer.name === 'KafkaJSSASLAuthenticationError' ||
+      (layer instanceof WireClientError && layer.kind === 'login-refused') ||
+      isTlsFault(layer),
+  );
 }
 
 /** An error and what it wraps, outermost first. Of several errors in one (kafkajs has its own aggregate), the first counts. */

@@ -1,11 +1,17 @@
-import kafkajs, { type Message, type Producer } from 'kafkajs';
-import { kafkajsClient, requestTimeoutMs } from '../../kafka/kafkajs-client.ts';
+import { setTimeout } from 'node:timers/promises';
+import { Brokers } from '../../kafka/connection/brokers.ts';
+import { Throttled } from '../../kafka/connection/throttles.ts';
+import { requestTimeoutMs } from '../../kafka/kafkajs-client.ts';
 import type { KafkaConnection } from '../../kafka/options.ts';
 import { type PartitionerName, partitioners } from '../../kafka/partitioner.ts';
+import { type EncodableRecord, type HeaderList, recordBytesMax } from '../../kafka/protocol/batch-encoder.ts';
+import { isRetriable, KafkaError } from '../../kafka/protocol/errors.ts';
+import { PartitionWriter } from '../../kafka/write/writer.ts';
+import { systemClock } from '../../runtime/clock.ts';
 import { FatalError } from '../../runtime/errors.ts';
+import { createLogger } from '../../runtime/logger.ts';
 import type { NewRecord } from '../record-json.ts';
-import { asFatal, hasAnswer, withAdmin } from './client.ts';
-import { compressionTypes, registerCodecs } from './codecs.ts';
+import { asFatal, hasAnswer, inKafkajsWords, isLoginFault, withAdmin } from './client.ts';
 import { maxMessageBytes, topicMetadata } from './topics.ts';
 
 export interface RecordWriterOptions {
@@ -14,29 +20,36 @@ export interface RecordWriterOptions {
   readonly partitioner: PartitionerName;
 }
 
-const retries = 8;
-/** kafkajs needs quadratic time to group the records of a request by partition. */
-const batchRecordsMax = 1_000;
+const retries = 15;
+const firstPauseMs = 100;
+const pauseMsMax = 2_000;
 const batchBytesMax = 1024 * 1024;
 /** When more is waiting, `add` waits too. */
 const queueBytesMax = 8 * 1024 * 1024;
-/** Room for the header of a batch (61 bytes), and for the lengths and deltas of a record. */
+/** Room for the header of a batch (61 bytes), and for what compression may add. */
 const batchHeaderBytes = 1024;
-const recordOverheadBytes = 32;
+/** The encoder is exact for timestamps that are closer than this. */
+const timestampSpanMs = 2 ** 52;
+
+interface Batch {
+  readonly records: EncodableRecord[];
+  bytes: number;
+}
 
 /**
  * Writes records to a topic with acks=all through an idempotent producer. It keeps their order within each partition. Records that
  * arrive during a request go out together in the next one.
  *
- * Each request holds one partition, because kafkajs retries the wrong part if a request fails for some partitions only.
+ * It uses the node's Kafka client, because kafkajs takes several times as long to encode a record.
  */
 export class RecordWriter {
   readonly #options: RecordWriterOptions;
-  readonly #producer: Producer;
-  readonly #compression: number;
-  readonly #partitions: number;
+  readonly #brokers: Brokers;
+  /** By partition. */
+  readonly #writers: readonly PartitionWriter[];
   readonly #batchBytesMax: number;
-  #queue: NewRecord[] = [];
+  /** The batches that wait, by partition. No list is empty. */
+  readonly #queue = new Map<number, Batch[]>();
   #queueBytes = 0;
   #written = 0;
   #sending: Promise<void> | undefined;
@@ -46,35 +59,30 @@ export class RecordWriter {
   /** For records without a key. It changes with every batch. */
   #keylessPartition: number;
 
-  private constructor(options: RecordWriterOptions, producer: Producer, partitions: number, bytesMax: number) {
+  private constructor(options: RecordWriterOptions, partitions: number, bytesMax: number) {
+    const { connection, topic } = options;
+    const { compression } = connection;
+    const logger = createLogger('silent', { terminal: false });
+    const brokers = new Brokers({ connection, clock: systemClock, logger });
     this.#options = options;
-    this.#producer = producer;
-    this.#partitions = partitions;
-    this.#compression = compressionTypes[options.connection.compression ?? 'none'];
+    this.#brokers = brokers;
+    this.#writers = Array.from(
+      { length: partitions },
+      (_, partition) => new PartitionWriter({ brokers, topic, partition, requestTimeoutMs, compression }),
+    );
     this.#batchBytesMax = Math.max(1, Math.min(batchBytesMax, bytesMax - batchHeaderBytes));
     this.#keylessPartition = Math.floor(Math.random() * partitions);
   }
 
   /** Rejects with a `FatalError` if Kafka is not available or the topic does not exist. */
   static async open(options: RecordWriterOptions): Promise<RecordWriter> {
-    registerCodecs();
     const { connection, topic } = options;
     const doing = `write to topic "${topic}"`;
     const [partitions, bytesMax] = await withAdmin(connection, doing, async (admin) => {
       const [metadata] = await topicMetadata(admin, [topic]);
       return [metadata!.partitions.length, await maxMessageBytes(admin, topic)] as const;
     });
-    const producer = kafkajsClient(connection, retries).producer({
-      idempotent: true,
-      allowAutoTopicCreation: false,
-      createPartitioner: kafkajs.Partitioners.DefaultPartitioner,
-    });
-    try {
-      await producer.connect();
-    } catch (error) {
-      throw asFatal(error, doing, connection);
-    }
-    return new RecordWriter(options, producer, partitions, bytesMax);
+    return new RecordWriter(options, partitions, bytesMax);
   }
 
   /** Number of acknowledged records. */
@@ -84,15 +92,12 @@ export class RecordWriter {
 
   /** Resolves once there is room for more. Rejects with a `FatalError` after any record has failed. */
   async add(records: readonly NewRecord[]): Promise<void> {
+    const nowMs = systemClock.nowMs();
     for (const record of records) {
-      const { partition } = record;
-      if (partition !== undefined && partition >= this.#partitions) {
-        throw new FatalError(`topic "${this.#options.topic}" has no partition ${partition}`);
-      }
-      this.#queue.push(record);
-      this.#queueBytes += sizeOf(record);
+      const { key, value, headers, timestampMs = nowMs } = record;
+      this.#enqueue(this.#partitionOf(record), { key, value, headers: listOf(headers), timestampMs });
     }
-    if (this.#queue.length > 0) this.#sending ??= this.#sendQueue();
+    if (this.#queue.size > 0 && this.#failure === undefined) this.#sending ??= this.#sendQueue();
     while (this.#queueBytes > queueBytesMax && this.#failure === undefined) await this.#roundDone();
     this.#check();
   }
@@ -105,7 +110,7 @@ export class RecordWriter {
 
   async close(): Promise<void> {
     await this.#sending;
-    await this.#producer.disconnect().catch(() => undefined);
+    this.#brokers.close();
   }
 
   #check(): void {
@@ -120,59 +125,76 @@ export class RecordWriter {
 
   /** Never rejects: the next `add` or `finish` reports the failure. */
   async #sendQueue(): Promise<void> {
-    while (this.#queue.length > 0 && this.#failure === undefined) {
-      await this.#sendBatches(this.#takeBatches());
+    do {
+      await Promise.all([...this.#queue].map(([partition, batches]) => this.#sendFirst(partition, batches)));
       this.#onRound();
-    }
+    } while (this.#queue.size > 0 && this.#failure === undefined);
     this.#sending = undefined;
   }
 
-  /** Takes records from the front of the queue, at most one batch for each partition. */
-  #takeBatches(): Map<number, NewRecord[]> {
-    const batches = new Map<number, { records: NewRecord[]; bytes: number }>();
-    this.#keylessPartition = (this.#keylessPartition + 1) % this.#partitions;
-    let count = 0;
-    for (const record of this.#queue) {
-      const partition = this.#partitionOf(record);
-      const batch = batches.get(partition) ?? { records: [], bytes: 0 };
-      const bytes = sizeOf(record);
-      const isFull = batch.bytes + bytes > this.#batchBytesMax || batch.records.length >= batchRecordsMax;
-      // A record that looks too large goes out alone, since it may fit after compression.
-      if (isFull && batch.records.length > 0) break;
-      batch.records.push(record);
-      batch.bytes += bytes;
-      batches.set(partition, batch);
-      this.#queueBytes -= bytes;
-      count += 1;
-    }
-    this.#queue = this.#queue.slice(count);
-    return new Map([...batches].map(([partition, { records }]) => [partition, records]));
-  }
-
   #partitionOf({ partition, key }: NewRecord): number {
-    if (partition !== undefined) return partition;
-    if (key === null) return this.#keylessPartition;
-    return partitioners[this.#options.partitioner](key, this.#partitions);
+    const { topic, partitioner } = this.#options;
+    const partitions = this.#writers.length;
+    if (partition === undefined)
+      return key === null ? this.#keylessPartition : partitioners[partitioner](key, partitions);
+    if (partition >= partitions) throw new FatalError(`topic "${topic}" has no partition ${partition}`);
+    return partition;
   }
 
-  async #sendBatches(batches: ReadonlyMap<number, readonly NewRecord[]>): Promise<void> {
+  #enqueue(partition: number, record: EncodableRecord): void {
+    const bytes = recordBytesMax(record);
+    const batches = this.#queue.get(partition);
+    const last = batches?.[batches.length - 1];
+    this.#queueBytes += bytes;
+    if (
+      last !== undefined &&
+      last.bytes + bytes <= this.#batchBytesMax &&
+      Math.abs(record.timestampMs - last.records[0]!.timestampMs) < timestampSpanMs
+    ) {
+      last.records.push(record);
+      last.bytes += bytes;
+      return;
+    }
+    // A record that looks too large goes out alone, since it may fit after compression.
+    const batch = { records: [record], bytes };
+    if (batches === undefined) this.#queue.set(partition, [batch]);
+    else batches.push(batch);
+  }
+
+  async #sendFirst(partition: number, batches: Batch[]): Promise<void> {
     const { topic, connection } = this.#options;
-    const sends = [...batches].map(async ([partition, records]) => {
-      try {
-        await this.#producer.send({
-          topic,
-          acks: -1,
-          timeout: requestTimeoutMs,
-          compression: this.#compression,
-          messages: records.map((record) => messageOf(record, partition)),
-        });
-        this.#written += records.length;
-      } catch (error) {
-        const doing = `write to partition ${partition} of topic "${topic}"${hintOf(error)}`;
-        this.#failure ??= asFatal(error, doing, connection);
-      }
-    });
-    await Promise.all(sends);
+    const { records, bytes } = batches.shift()!;
+    if (batches.length === 0) this.#queue.delete(partition);
+    this.#queueBytes -= bytes;
+    if (partition === this.#keylessPartition) this.#keylessPartition = (partition + 1) % this.#writers.length;
+    try {
+      await append(this.#writers[partition]!, records);
+      this.#written += records.length;
+    } catch (error) {
+      const doing = `write to partition ${partition} of topic "${topic}"${hintOf(error)}`;
+      this.#failure ??= asFatal(error, doing, connection);
+    }
+  }
+}
+
+/** Sends the batch until Kafka has it, as long as a retry may help and cannot write it twice. */
+async function append(writer: PartitionWriter, records: readonly EncodableRecord[]): Promise<void> {
+  let mayBeWritten = false;
+  for (let failures = 0; ; ) {
+    const outcome = await writer.send(records);
+    if (outcome.kind === 'appended') return;
+    const { error } = outcome;
+    // A quota delays the batch, however often.
+    if (!(error instanceof Throttled)) failures += 1;
+    mayBeWritten ||= outcome.kind === 'unknown';
+    // Kafka does not recognize a batch that comes again with a new producer id.
+    const mayHelp =
+      outcome.kind === 'rejected'
+        ? outcome.retry === 'same' || (outcome.retry === 'anew' && !mayBeWritten)
+        : isRetriable(error) || !(error instanceof KafkaError || isLoginFault(error));
+    if (!mayHelp || failures > retries) throw inKafkajsWords(error);
+    // This timer keeps the process alive while it has no connection.
+    await setTimeout(Math.min(pauseMsMax, firstPauseMs * 2 ** Math.max(0, failures - 1)));
   }
 }
 
@@ -183,21 +205,9 @@ function hintOf(error: unknown): string {
   return hasAnswer(error, 'INVALID_RECORD') ? ' (a compacted topic needs a key in every record)' : '';
 }
 
-function sizeOf({ key, value, headers }: NewRecord): number {
-  let bytes = recordOverheadBytes + (key?.length ?? 0) + (value?.length ?? 0);
-  for (const [name, values] of headers) {
-    for (const each of values) bytes += name.length * 3 + (each?.length ?? 0) + 10;
-  }
-  return bytes;
-}
-
-function messageOf({ key, value, headers, timestampMs }: NewRecord, partition: number): Message {
-  return {
-    partition,
-    key,
-    value,
-    ...(timestampMs === undefined ? {} : { timestamp: String(timestampMs) }),
-    // kafkajs can write a header without a value, but its types don't allow it.
-    ...(headers.size === 0 ? {} : { headers: Object.fromEntries(headers) as NonNullable<Message['headers']> }),
-  };
+function listOf(headers: NewRecord['headers']): HeaderList | undefined {
+  if (headers.size === 0) return undefined;
+  const list: Array<HeaderList[number]> = [];
+  for (const [name, values] of headers) for (const value of values) list.push([name, value]);
+  return list;
 }

@@ -3,6 +3,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { expect } from 'chai';
+import { ExportEncoder } from '../../../src/cli/export-format.ts';
 import { needsFileSizeLimits } from '../../support/broker/file-size-limit.ts';
 import { CliProcess, failureOf, outputOf, runCli } from '../../support/cli-process.ts';
 import { run } from '../../support/conformance/program.ts';
@@ -82,6 +83,33 @@ describe(`bitacora export and import on ${kafkaName}`, function () {
     expect(described.partitions).to.have.length(3);
     expect(described.configs).to.include({ 'cleanup.policy': 'compact', 'segment.bytes': '1048576' });
     expect(described.configs).not.to.have.property('min.insync.replicas');
+  });
+
+  it('keep headers that are null or repeated, and timestamps that are far apart', async () => {
+    const headers = new Map([
+      ['twice', [Buffer.from('1'), null, Buffer.alloc(0)]],
+      ['año', [null]],
+    ]);
+    const records = [Number.MAX_SAFE_INTEGER, 0, -1, 1_000].map((timestampMs, offset) => {
+      return { topic: target, partition: 0, offset, timestampMs, key: null, value: Buffer.from('v'), headers };
+    });
+    const settings = { ...keepsOldRecords, 'message.timestamp.after.max.ms': '9223372036854775807' };
+    const encoder = new ExportEncoder();
+    const header = encoder.header({ topic: target, partitions: 1, settings });
+    const lines = encoder.add(records);
+    await writeFile(file, header + lines + encoder.trailer());
+
+    await outputOf(kafka, ['import', '--verify', file]);
+    expect(await outputOf(kafka, ['export', '--topic', target])).to.include(lines);
+  });
+
+  it('say which record differs if the topic has changed it', async () => {
+    await produceRaw(kafka, source, [{ key: 'a', value: '1', partition: 1, timestamp: '1000' }]);
+    await outputOf(kafka, ['export', '--topic', source, file]);
+    await createTopic(kafka, target, { partitions: 3, config: { 'message.timestamp.type': 'LogAppendTime' } });
+    const { code, stderr } = await importTo(target, '--verify', file);
+    expect(code).to.equal(1);
+    expect(stderr).to.include(`the record at offset 0 of partition 1 in topic "${target}" differs from the export`);
   });
 
   it('continue an import that was killed, without writing a record twice', async () => {

@@ -1,5 +1,5 @@
 import { expect } from 'chai';
-import { ExportDecoder, ExportEncoder, type ExportedRecord } from '../../../src/cli/export-format.ts';
+import { ExportDecoder, ExportEncoder, type ExportedRecord, fingerprint } from '../../../src/cli/export-format.ts';
 import type { LoggedRecord } from '../../../src/cli/record-json.ts';
 import { FatalError } from '../../../src/runtime/errors.ts';
 import { fenceKey, homesKey } from '../../../src/table/write/old-records.ts';
@@ -99,5 +99,33 @@ describe('an export', () => {
     expect(() => {
       for (let i = 0; i < 8; i += 1) decoder.push(chunk);
     }).to.throw('line 1 of the input is longer than');
+  });
+});
+
+describe('the fingerprint of a record', () => {
+  const [a, b, ab, empty] = [Buffer.from('a'), Buffer.from('b'), Buffer.from('ab'), Buffer.alloc(0)];
+  const record: ExportedRecord = { partition: 0, timestampMs: 7, key: a, value: b, headers: new Map() };
+  const large = (last: string): Buffer => Buffer.from(last.padStart(300_000));
+  const headerLists = [[null], [empty], [a], [ab], [a, b], [b, a], [a, a], [large('a')], [large('b')]];
+  const changes: Array<Partial<ExportedRecord>> = [
+    {},
+    { partition: 1 },
+    ...[-1, 8, 2 ** 32 + 7].map((timestampMs) => ({ timestampMs })),
+    ...[null, empty, b, large('a'), large('b')].map((key) => ({ key })),
+    ...[null, empty, a, large('a'), large('b')].map((value) => ({ value })),
+    { key: ab, value: empty },
+    { key: empty, value: ab },
+    ...headerLists.flatMap((values) => ['h', 'i'].map((name) => ({ headers: new Map([[name, values]]) }))),
+  ];
+  const all = (): number[] => changes.map((change) => fingerprint({ ...record, ...change }));
+
+  it('changes with each field', () => {
+    expect(new Set(all()).size).to.equal(changes.length);
+  });
+
+  it('does not depend on the records before it', () => {
+    const huge = { ...record, value: Buffer.alloc(4_000_000, 1) };
+    const before = [...all(), fingerprint(huge)];
+    expect([...all(), fingerprint(huge)]).to.deep.equal(before);
   });
 });
