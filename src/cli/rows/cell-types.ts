@@ -15,10 +15,14 @@ const numerals: Readonly<Record<Decimal, RegExp>> = {
 /** `+34600123456`, `007`, `.5` and `12E3` are more often codes than numbers. */
 const likeCode = /^\+|^-?0\d|^-?[.,]|[eE]\d/;
 
+/** An amount as a spreadsheet shows it, such as `$12.50`, `(3)` or `15 %`. */
+const likeAmount = /^[\p{Sc}(\s-]*\p{Nd}[\p{Nd}.,．\s]*[\p{Sc}%)\s-]*$/u;
+
 /** The JSON of a number as people write it, with all its digits. */
 export function numberOf(cell: string, decimal: Decimal): string | undefined {
   if (decimal === 'point' && jsonNumber.test(cell)) return cell;
-  const [, sign, whole = '', fraction, exponent = ''] = numerals[decimal].exec(cell.trim()) ?? [];
+  const [, sign, whole = '', fraction, exponent = ''] =
+    numerals[decimal].exec(cell.trim().replace('\u2212', '-')) ?? [];
   if (whole === '' && fraction === undefined) return undefined;
   const digits = whole.replace(/\D/g, '').replace(/^0+/, '') || '0';
   return `${sign === '-' ? '-' : ''}${digits}${fraction === undefined ? '' : `.${fraction}`}${exponent}`;
@@ -51,6 +55,8 @@ export class ColumnEvidence {
   readonly only: { point?: Example; comma?: Example } = {};
   /** The first cell that is another number with each mark, such as 1.234, or may be none, such as 10.100.200.250. */
   doubt: Example | undefined;
+  /** The cell that made the column text, if the user may have expected numbers. */
+  spoiler: Example | undefined;
   /** Whether all cells are integers as JSON writes them. */
   isPlain = true;
 
@@ -65,7 +71,10 @@ export class ColumnEvidence {
   add(cell: string, line: number): void {
     if (this.#kind === 'text' || cell === '') return;
     const kind = smallInteger.test(cell) ? 'number' : this.#kindOf(cell, line);
-    if (kind !== 'empty') this.#kind = this.#kind === 'empty' || this.#kind === kind ? kind : 'text';
+    if (kind === 'empty' || kind === this.#kind) return;
+    const isAmount = kind === 'text' && cell.length < 40 && likeAmount.test(cell);
+    if (this.#kind === 'number' || isAmount) this.spoiler = { cell, line };
+    this.#kind = this.#kind === 'empty' ? kind : 'text';
   }
 
   #kindOf(untrimmed: string, line: number): ColumnEvidence['kind'] {

@@ -79,10 +79,16 @@ export async function checkCsv(text: FileText, start: string, options: RowOption
     }
   }
   const hasTitle = /[^\s,;]/.test(start.slice(0, header.offset));
+  const notes = hasTitle ? [`The header is on line ${header.line}. The lines above it are left out.`] : [];
+  for (const { name, index, type } of isDump ? [] : valueColumns) {
+    const spoiler = type === 'text' ? evidence[index]?.spoiler : undefined;
+    if (spoiler === undefined) continue;
+    notes.push(`The column ${shown(name)} is text, because line ${spoiler.line} has ${shown(spoiler.cell)}.`);
+  }
   return {
     columns: valueColumns.map(({ name, type }) => ({ name, type })),
     keyColumns: keyColumns.map(({ name }) => name),
-    notes: hasTitle ? [`The header is on line ${header.line}. The lines above it are left out.`] : [],
+    notes,
     keys,
     async *rows(): AsyncIterable<readonly Row[]> {
       for await (const records of bodyOf(text, layout)) {
@@ -141,7 +147,8 @@ async function* bodyOf(text: FileText, { header, hasHeader, isDump, isSpaced }: 
           cells.length < width
             ? 'complete or remove the row'
             : `put cells that have ${shown(header.delimiter)} in quotes`;
-        throw new RowError(`line ${line} has ${cells.length} cells, but the file has ${width} columns: ${advice}`);
+        const count = cells.length === 1 ? 'one cell' : `${cells.length} cells`;
+        throw new RowError(`line ${line} has ${count}, but the file has ${width} columns: ${advice}`);
       }
       if (isSpaced) for (let index = 0; index < width; index += 1) cells[index] = bare(cells[index]!);
     }

@@ -68,7 +68,7 @@ export class FileText {
         throw error instanceof NotTextError ? new RowError(`line ${line + error.lines} ${error.message}`) : error;
       }
       if (isFirst && text.slice(0, 200).includes('\0')) {
-        throw new RowError('the file is not text: save it as CSV or JSON lines, in UTF-8');
+        throw new RowError('the file has NUL bytes, so it is not text: save it as CSV or JSON lines, in UTF-8');
       }
       if (isFirst ? text.startsWith('\ufeff') : endsInReturn && text.startsWith('\n')) text = text.slice(1);
       endsInReturn = text.endsWith('\r');

@@ -12,6 +12,9 @@ import type { RowOptions } from './row-flags.ts';
 export { type Column, type ColumnType, type Row, RowError } from './row.ts';
 export { type RowOptions, rowFlags, rowOptionsOf } from './row-flags.ts';
 
+/** A comment or a code fence before JSON is a fault, but one that the reader of JSON explains best. */
+const likeJson = /^\s*(?:(?:\/\/|#|```).*\n)*(?:\{\s*["}]|\[\s*[{[\]"])/;
+
 /** A file whose rows have all been checked. */
 export interface RowFile extends Omit<CheckedRows, 'keys'> {
   readonly count: number;
@@ -48,7 +51,7 @@ async function check(text: FileText, options: RowOptions): Promise<CheckedRows> 
   // An empty file is more often a failed download than an empty table.
   if (isEmpty && options.format !== 'jsonl')
     throw new RowError('the file is empty. If that is right, add --format jsonl');
-  const { format = /^\s*(\{\s*["}]|\[\s*[{[\]"])/.test(start) ? 'json' : 'csv' } = options;
+  const { format = likeJson.test(start) ? 'json' : 'csv' } = options;
   if (format === 'csv' || format === 'tsv') return checkCsv(text, start, options);
   const { types, delimiter, decimal, columns } = options;
   const csvOnly = Object.entries({ type: types?.size || undefined, delimiter, decimal, columns });

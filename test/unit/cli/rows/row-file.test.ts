@@ -61,6 +61,7 @@ describe('a file of rows', () => {
       'below a title': `"Best" prices, 2026\nid\n,,\n${clean}`,
       'with empty rows and columns': '\nid,name,price,,\n,,,,\n1,"López, Ana",12.50,,\n\n2,"€ ""x""\ny",,,\n \n',
       'with every cell quoted': '"id","name","price"\n"1","López, Ana","12.50"\n"2","€ ""x""\ny",""\n',
+      'with a space after each comma': 'id, name, price\n1,"López, Ana", 12.50\n2,"€ ""x""\ny", \n',
       'joined from two': clean.replace('\n2', '\n\ufeffid,name,price\n2'),
       'as JSON lines': `\ufeff${lines.join('\r\n\r\n')}`,
       'as a JSON array': `[\n ${lines.join(',\n ').replaceAll('":', '":\n ')}\n]`,
@@ -123,6 +124,15 @@ describe('a file of rows', () => {
       });
     }
 
+    it('of text with a note, if they look like numbers', async () => {
+      const file = await open('id,name,price,born\n1,Ana,$12.50,2026-01-02\nTotal,,,');
+      await file.close();
+      expect(file.notes).to.deep.equal([
+        'The column "id" is text, because line 3 has "Total".',
+        'The column "price" is text, because line 2 has "$12.50".',
+      ]);
+    });
+
     it('of booleans', async () => {
       expect(await column(['TRUE', 'false', ''])).to.equal('true false null');
     });
@@ -130,7 +140,7 @@ describe('a file of rows', () => {
     it('whose decimal mark their cells, the file or an option shows', async () => {
       expect(await column(['1.234', '1.234,5'])).to.equal('1234 1234.5');
       expect(await column(['1,234', '1,234.5'])).to.equal('1234 1234.5');
-      expect(await column(['1.234'])).to.equal('1.234');
+      expect(await column(['1.234', '\u22122'])).to.equal('1.234 -2');
       expect(await column(['1.234'], { decimal: 'comma' }, ';')).to.equal('1234');
       expect(await read('id;a;b\n1;1.234;0,5')).to.deep.equal(['1 {"id":1,"a":1234,"b":0.5}']);
     });
@@ -208,6 +218,7 @@ describe('a file of rows', () => {
       [Buffer.from('id\n\xe9\n\xc3\xa9\n', 'latin1'), 'line 3 is UTF-8, unlike the text before it'],
       [gzipSync('id\n1\n2\n').subarray(0, -6), 'the gzip file is damaged or cut off'],
       ['PK\x03\x04\x14\0', 'save the sheet as CSV'],
+      ['// exported\n{"id":1}', 'line 1 has "// exported"'],
       ['', 'the file is empty'],
       [`{"id":1}\n{"id":"${'x'.repeat(17 * 1024 * 1024)}`, 'the row on line 2 has more than 16 MiB'],
     ];
