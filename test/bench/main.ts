@@ -11,6 +11,7 @@ import { broker } from './broker.ts';
 import { embed } from './embed.ts';
 import { http } from './http.ts';
 import { KafkaProcess } from './kafka-process.ts';
+import { load } from './load.ts';
 import { lookup } from './lookup.ts';
 import { nodes } from './nodes.ts';
 import { partitions } from './partitions.ts';
@@ -43,6 +44,7 @@ const benches: readonly Bench[] = [
   restart,
   append,
   write,
+  load,
   partitions,
   watch,
   nodes,

@@ -1,0 +1,137 @@
+import { execFile } from 'node:child_process';
+import { mkdtemp, open, rm } from 'node:fs/promises';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { promisify } from 'node:util';
+import { program } from '../support/cli-process.ts';
+import type { Kafka } from '../support/kafka/kafka.ts';
+import { createTopic, deleteTopic, freshTopicName } from '../support/kafka/topics.ts';
+import { NodeProcess } from '../support/node-process.ts';
+import type { Bench, Measure } from './bench.ts';
+import { useOf } from './process-use.ts';
+import { alternate, ratio } from './rounds.ts';
+
+interface Run {
+  readonly perSecond: number;
+  readonly processorUs: number;
+  readonly peakMb: number;
+  readonly nodeUs: number;
+}
+
+const rowCount = 1_000_000;
+const sampledRows = 1_000;
+const aim = { atLeast: 100_000 };
+/** Has a process report what it has used, as its last line. */
+const reportUse = 'data:text/javascript,process.on("exit",()=>console.error(JSON.stringify(process.resourceUsage())))';
+
+export const load: Bench = {
+  name: 'load',
+  about: '"bitacora load" of a CSV file with 1 M rows of 150 bytes, and "bitacora produce" of the finished records',
+  async run({ kafka: start, quick, profileFolder }) {
+    const kafka = await start();
+    const folder = await mkdtemp(join(tmpdir(), 'bitacora-bench-'));
+    const [csv, records] = [join(folder, 'rows.csv'), join(folder, 'records.txt')];
+    const profile = profileFolder === undefined ? [] : ['--cpu-prof', `--cpu-prof-dir=${profileFolder}`];
+    const run = (argv: (topic: string) => readonly string[], input = '/dev/null', usesNode = false) =>
+      measure(kafka, profile, { argv, input, usesNode });
+    try {
+      await writeLines(csv, `${Object.keys(rowAt(0))}\n`, (i) => `${Object.values(rowAt(i))}\n`);
+      await writeLines(records, '', (i) => `${rowAt(i).sku}\t${JSON.stringify(rowAt(i))}\n`);
+      const runs = await alternate(quick ? 1 : 3, {
+        'load --topic': () => run((topic) => ['load', csv, '--key', 'sku', '--topic', topic]),
+        'load through a node': () => run(() => ['load', csv, '--key', 'sku'], undefined, true),
+        produce: () => run((topic) => ['produce', topic, '--format', 'key-value'], records),
+      });
+      const column = (name: keyof typeof runs, figure: keyof Run): number[] => runs[name].map((each) => each[figure]);
+      const measures = (Object.keys(runs) as (keyof typeof runs)[]).flatMap((name): Measure[] => [
+        {
+          what: `${name}: rows`,
+          unit: 'per second',
+          rounds: column(name, 'perSecond'),
+          ...(name !== 'produce' && { aim }),
+        },
+        { what: `${name}: processor time a row`, unit: 'µs', rounds: column(name, 'processorUs') },
+        { what: `${name}: peak memory`, unit: 'MB', rounds: column(name, 'peakMb') },
+      ]);
+      return [
+        ...measures,
+        { what: 'the node: processor time a row', unit: 'µs', rounds: column('load through a node', 'nodeUs') },
+        ...(['load --topic', 'load through a node'] as const).map((name) =>
+          ratio(`${name} / produce`, column(name, 'perSecond'), column('produce', 'perSecond')),
+        ),
+      ];
+    } finally {
+      await rm(folder, { recursive: true });
+    }
+  },
+};
+
+/** About 150 bytes as JSON. */
+function rowAt(i: number) {
+  return {
+    sku: `sku-${String(i).padStart(7, '0')}`,
+    name: `Notebook with ruled pages no. ${i}`,
+    category: `stationery/${i % 97}`,
+    price: (i % 9_973) / 4,
+    stock: i % 1_000,
+    updated: `2026-12-${10 + (i % 19)}`,
+  };
+}
+
+async function writeLines(path: string, header: string, lineAt: (i: number) => string): Promise<void> {
+  const file = await open(path, 'w');
+  await file.write(header);
+  for (let from = 0; from < rowCount; from += 10_000) {
+    await file.write(Array.from({ length: 10_000 }, (_, i) => lineAt(from + i)).join(''));
+  }
+  await file.close();
+}
+
+interface Way {
+  argv(topic: string): readonly string[];
+  /** The file for standard input. */
+  readonly input: string;
+  readonly usesNode: boolean;
+}
+
+/** Times the command from its start to its end, on a fresh topic. A node then shows that the rows are there. */
+async function measure(kafka: Kafka, profile: readonly string[], { argv, input, usesNode }: Way): Promise<Run> {
+  const topic = freshTopicName('bench-load');
+  await createTopic(kafka, topic, { config: { 'cleanup.policy': 'compact', 'min.compaction.lag.ms': '86400000' } });
+  const environment = { BROKER_LIST: kafka.brokerList, KAFKA_TOPIC: topic };
+  const startNode = async (flags: readonly string[]): Promise<NodeProcess> =>
+    (await NodeProcess.start(environment, [], { program: [...flags, program] })).ready();
+  let node = usesNode ? await startNode(profile) : undefined;
+  try {
+    const env = { PATH: process.env.PATH, BROKER_LIST: kafka.brokerList, BITACORA_URL: node?.url };
+    const command = [process.execPath, ...profile, '--import', reportUse, program, ...argv(topic)];
+    const nodeUs = (): number => (node === undefined ? 0 : useOf(node.pid).processorUs);
+    const [startedMs, nodeUsBefore] = [performance.now(), nodeUs()];
+    const { stderr } = await promisify(execFile)('sh', ['-c', 'exec "$@" < "$0"', input, ...command], { env });
+    const use = JSON.parse(stderr.trimEnd().split('\n').at(-1)!) as NodeJS.ResourceUsage;
+    const run = {
+      perSecond: (1_000 * rowCount) / (performance.now() - startedMs),
+      processorUs: (use.userCPUTime + use.systemCPUTime) / rowCount,
+      peakMb: use.maxRSS / 1_024,
+      nodeUs: (nodeUs() - nodeUsBefore) / rowCount,
+    };
+    node ??= await startNode([]);
+    await checkRows(node);
+    return run;
+  } finally {
+    await node?.stop();
+    await deleteTopic(kafka, topic);
+  }
+}
+
+async function checkRows(node: NodeProcess): Promise<void> {
+  const [table] = await node.tables();
+  if (table?.keys !== rowCount) throw new Error(`the table has ${table?.keys} keys, not ${rowCount}`);
+  const rows = Array.from({ length: sampledRows }, (_, i) => rowAt((i * 7_919) % rowCount));
+  const body = JSON.stringify({ keys: rows.map(({ sku }) => sku) });
+  const headers = { 'content-type': 'application/json' };
+  const response = await node.fetch('/rpc/batch', { method: 'POST', headers, body });
+  const { values } = (await response.json()) as { values: { value?: string }[] };
+  const wrong = rows.find((row, i) => values[i]?.value !== JSON.stringify(row));
+  if (wrong !== undefined) throw new Error(`the table has another value for ${wrong.sku}`);
+}
