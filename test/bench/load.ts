@@ -40,7 +40,7 @@ export const load: Bench = {
       const runs = await alternate(quick ? 1 : 3, {
         'load --topic': () => run((topic) => ['load', csv, '--key', 'sku', '--topic', topic]),
         'load through a node': () => run(() => ['load', csv, '--key', 'sku'], undefined, true),
-        produce: () => run((topic) => ['produce', topic, '--format', 'key-value'], records),
+        produce: () => run((topic) => ['produce', topic, '-K', '\t'], records),
       });
       const column = (name: keyof typeof runs, figure: keyof Run): number[] => runs[name].map((each) => each[figure]);
       const measures = (Object.keys(runs) as (keyof typeof runs)[]).flatMap((name): Measure[] => [

@@ -1,0 +1,264 @@
+import { mkdtemp, rm, writeFile } from 'node:fs/promises';
+import { createServer } from 'node:http';
+import type { AddressInfo } from 'node:net';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { text } from 'node:stream/consumers';
+import { expect } from 'chai';
+import { partitioners } from '../../../src/kafka/partitioner.ts';
+import { CliProcess } from '../../support/cli-process.ts';
+import { type Kafka, kafkaName, sharedKafka } from '../../support/kafka/kafka.ts';
+import { createTopic, freshTopicName, produceRaw, rawRecords, withAdmin } from '../../support/kafka/topics.ts';
+import { NodeProcess } from '../../support/node-process.ts';
+import { registered, type ScriptedRegistry, scriptedRegistry } from '../../support/scripted-registry.ts';
+
+const compact = { 'cleanup.policy': 'compact' };
+const stock = {
+  type: 'record',
+  name: 'Stock',
+  fields: [
+    { name: 'id', type: 'string' },
+    { name: 'n', type: 'int' },
+  ],
+};
+const lines = (rows: readonly object[]): string => rows.map((row) => `${JSON.stringify(row)}\n`).join('');
+const numbered = (count: number) => Array.from({ length: count }, (_, n) => ({ id: `k${n}`, n }));
+
+describe(`bitacora load with ${kafkaName}`, function () {
+  this.timeout(120_000);
+  const names = ['plain', 'synced', 'large', 'longs', 'pairs', 'avro', 'flaky'] as const;
+  const tables = Object.fromEntries(names.map((name) => [name, freshTopicName(name)])) as Record<
+    (typeof names)[number],
+    string
+  >;
+  let kafka: Kafka;
+  let registry: ScriptedRegistry;
+  let node: NodeProcess;
+
+  before(async function () {
+    kafka = await sharedKafka(this);
+    registry = await scriptedRegistry({ 'schemas/ids/7': registered(stock) });
+    withSchema(tables.avro);
+    node = await NodeProcess.start({
+      BROKER_LIST: kafka.brokerList,
+      KAFKA_TOPIC: Object.values(tables).join(),
+      KEY_FORMAT: `auto,${tables.longs}:long,${tables.pairs}:json`,
+      VALUE_FORMAT: `json,${tables.avro}:auto`,
+      VALUE_BYTES_MAX: '1100000',
+      SCHEMA_REGISTRY_URL: registry.url,
+    });
+    await node.ready();
+    await node.until(async () => (await node.tables()).every(({ ready }) => ready));
+  });
+
+  after(() => Promise.all([node?.kill(), registry?.stop()]));
+
+  function withSchema(topic: string): void {
+    registry.answers[`subjects/${topic}-value/versions/latest`] = registered(stock, { id: 7 });
+  }
+
+  async function load(input: string, argv: readonly string[], environment: Record<string, string> = {}) {
+    const cli = new CliProcess(kafka, ['load', '-', ...argv], { BITACORA_URL: node.url, ...environment });
+    cli.child.stdin!.end(input);
+    const { code, stdout, stderr } = await cli.result();
+    return { code, said: stderr + stdout.toString() };
+  }
+
+  async function contentOf(table: string): Promise<Record<string, unknown>> {
+    const response = await node.fetch(`/rpc/scan?table=${table}&limit=10000&consistency=linearizable`);
+    const { entries } = (await response.json()) as { entries: { key: string; value: unknown }[] };
+    return Object.fromEntries(entries.map(({ key, value }) => [key, value]));
+  }
+
+  async function loadStates(topic: string): Promise<unknown[]> {
+    const records = await rawRecords(kafka, `${topic}-members`);
+    return records.map(({ key, value }) => `${key} ${JSON.parse(String(value)).state}`);
+  }
+
+  const exists = async (topic: string) => (await withAdmin(kafka, (admin) => admin.listTopics())).includes(topic);
+
+  describe('through a node', () => {
+    it('writes every row, after a dry run that writes none', async () => {
+      const rows = numbered(2_500);
+      const argv = ['--key', 'id', '--table', tables.plain];
+      const dry = await load(lines(rows), [...argv, '--dry-run']);
+      expect(dry.said).to.include('{"key":"k0","value":{"id":"k0","n":0}}').and.include('would write 2,500 rows');
+      expect(await contentOf(tables.plain)).to.deep.equal({});
+      expect(await load(lines(rows), argv)).to.deep.equal({
+        code: 0,
+        said: `Wrote 2,500 rows to table "${tables.plain}".\n`,
+      });
+      expect(await contentOf(tables.plain)).to.deep.equal(Object.fromEntries(rows.map((row) => [row.id, row])));
+    });
+
+    it('deletes the keys that the file lacks, binary ones too, but not for an empty file', async () => {
+      const old = ['k0', 'gone', Buffer.from([0xff, 0xfe])];
+      await produceRaw(
+        kafka,
+        tables.synced,
+        old.map((key) => ({ key, value: '1' })),
+      );
+      const argv = ['--key', 'id', '--table', tables.synced, '--sync'];
+      expect((await load('id,n\n', argv)).code).to.equal(1);
+      const { said } = await load(lines(numbered(2)), argv);
+      expect(said).to.match(/^Going to write 2 rows .* and delete 2 keys\.\nWrote/);
+      expect(await contentOf(tables.synced)).to.have.all.keys('k0', 'k1');
+    });
+
+    it('compares keys by value', async () => {
+      const old = ['{ "b": 2, "a": 1 }', '{"a":9,"b":9}'];
+      await produceRaw(
+        kafka,
+        tables.pairs,
+        old.map((key) => ({ key, value: '1' })),
+      );
+      const { said } = await load('{"a":1,"b":2}\n', ['--key', 'a', '--key', 'b', '--table', tables.pairs, '--sync']);
+      expect(said).to.include('deleted 1 key.');
+      expect(Object.values(await contentOf(tables.pairs))).to.deep.equal([{ a: 1, b: 2 }]);
+    });
+
+    it('writes a value that is too large for a batch, and nothing if one is too large for the table', async () => {
+      const argv = ['--key', 'id', '--table', tables.large];
+      const rows = (length: number) => [{ id: 'small' }, { id: 'large', text: 'x'.repeat(length) }];
+      expect((await load(lines(rows(1_100_000)), argv)).said).to.match(/line 2: The value has 1100024 bytes/);
+      expect(await contentOf(tables.large)).to.deep.equal({});
+      expect((await load(lines(rows(1_060_000)), argv)).code).to.equal(0);
+      const large = await node.fetch(`/rpc?table=${tables.large}&key=large`);
+      expect(((await large.json()) as { value: unknown }).value).to.deep.equal(rows(1_060_000)[1]);
+    });
+
+    it('names the line of a key that does not fit or is repeated by value, and writes nothing', async () => {
+      const argv = ['--key', 'id', '--table', tables.longs];
+      const withLast = (id: string) => lines([...numbered(1_500).map(({ n }) => ({ id: String(n) })), { id }]);
+      expect((await load(withLast('x'), argv)).said).to.include('line 1501: The key does not fit');
+      expect((await load(withLast(' 7'), argv)).said).to.match(/line 1501: .* same as that of line 8/);
+      expect(await contentOf(tables.longs)).to.deep.equal({});
+    });
+
+    it('writes with the schema of the table, and nothing if a row does not fit it', async () => {
+      const argv = ['--key', 'id', '--table', tables.avro];
+      const { said } = await load(lines([...numbered(1_200), { id: 'bad', n: 'many' }]), argv);
+      expect(said).to.include('line 1201: The value does not fit');
+      expect(await rawRecords(kafka, tables.avro)).to.deep.equal([]);
+      await load(lines(numbered(1)), argv);
+      expect((await rawRecords(kafka, tables.avro))[0]!.value!.toString('hex')).to.equal('0000000007046b3000');
+    });
+
+    it('repeats a batch whose response is lost, and does not call it failed if it has to give up', async () => {
+      let [batches, refusesRepeats] = [0, false];
+      const proxy = createServer(async (request, response) => {
+        const body = request.method === 'POST' ? await text(request) : null;
+        const isWrite = body?.startsWith('{"writes"') ?? false;
+        if (isWrite && ++batches === 2 && refusesRepeats)
+          return void response.writeHead(403).end('{"code":"read_only","detail":"No writes."}');
+        const headers = { 'content-type': 'application/json' };
+        const answer = await node.fetch(request.url!, { method: request.method!, body, headers });
+        if (isWrite && batches === 1) request.socket.destroy();
+        else response.writeHead(answer.status).end(await answer.text());
+      });
+      await new Promise<void>((resolve) => proxy.listen(0, '127.0.0.1', resolve));
+      try {
+        const url = `http://127.0.0.1:${(proxy.address() as AddressInfo).port}`;
+        const argv = ['--key', 'id', '--table', tables.flaky, '--node', url];
+        expect((await load(lines(numbered(3)), argv)).code).to.equal(0);
+        expect(batches).to.equal(2);
+        [batches, refusesRepeats] = [0, true];
+        const { code, said } = await load(lines(numbered(3)), argv);
+        expect(code).to.equal(1);
+        expect(said).to.include('0 of 3 rows written; the outcome of 3 more writes is unknown');
+      } finally {
+        proxy.closeAllConnections();
+        proxy.close();
+      }
+    });
+
+    it('refuses an option that counts only with --topic', async () => {
+      const { code, said } = await load('', ['--key', 'id', '--value-format', 'json']);
+      expect(code).to.equal(2);
+      expect(said).to.include('--value-format has no effect without --topic');
+    });
+  });
+
+  describe('with --topic', () => {
+    it('fills a new topic with the settings of a table in CONFIG_FILE, between two records in the side topic', async () => {
+      const topic = freshTopicName('new');
+      const folder = await mkdtemp(join(tmpdir(), 'bitacora-load-'));
+      const CONFIG_FILE = join(folder, 'bitacora.yaml');
+      const settings = '{ keyFormat: int, kafkaPartitions: 3, partitioner: crc32 }';
+      await writeFile(CONFIG_FILE, `tables:\n  other: {}\n  stock: ${settings}\n`);
+      const rows = numbered(1_500);
+      const argv = ['--key', 'n', '--table', 'stock', '--topic', topic];
+      try {
+        expect((await load(lines(rows), [...argv, '--dry-run'], { CONFIG_FILE })).code).to.equal(0);
+        expect([await exists(topic), await exists(`${topic}-members`)]).to.deep.equal([false, false]);
+        expect((await load(lines(rows), argv, { CONFIG_FILE })).said).to.equal(
+          `Wrote 1,500 rows to topic "${topic}".\n`,
+        );
+      } finally {
+        await rm(folder, { recursive: true });
+      }
+      const records = (await rawRecords(kafka, topic)).sort((a, b) => a.key!.compare(b.key!));
+      expect(records.map(({ key, value }) => [key!.readInt32BE(), JSON.parse(String(value))])).to.deep.equal(
+        rows.map((row) => [row.n, row]),
+      );
+      expect(records.map(({ partition }) => partition)).to.deep.equal(
+        records.map(({ key }) => partitioners.crc32(key!, 3)),
+      );
+      expect(await loadStates(topic)).to.deep.equal(['bitacora/load started', 'bitacora/load finished']);
+    });
+
+    it('follows the partitioner and the spellings of the records in the topic, and syncs by value', async () => {
+      const topic = freshTopicName('used');
+      await createTopic(kafka, topic, { partitions: 4, config: compact });
+      const home = (key: Buffer | string): number => partitioners.fnv1a(Buffer.from(key), 4);
+      const old = numbered(200).map(({ n }) => `{ "b": 0, "a": ${n} }`);
+      await produceRaw(
+        kafka,
+        topic,
+        old.map((key) => ({ key, value: '1', partition: home(key) })),
+      );
+      const rows = numbered(200).map(({ n }) => ({ a: n + 10, b: 0 }));
+      const argv = ['--key', 'a', '--key', 'b', '--topic', topic, '--key-format', 'json', '--sync'];
+      expect((await load(lines(rows), argv)).said).to.include('and deleted 10 keys.');
+      const records = await rawRecords(kafka, topic);
+      expect(records.filter(({ key, partition }) => partition !== home(key!))).to.deep.equal([]);
+      const last = new Map(records.map(({ key, value }) => [String(key), value && JSON.parse(String(value))]));
+      expect(old.map((key) => last.get(key))).to.deep.equal([...Array(10).fill(null), ...rows.slice(0, 190)]);
+      expect(last.size).to.equal(210);
+    });
+
+    it('creates nothing if a row does not fit the schema', async () => {
+      const topic = freshTopicName('avro');
+      withSchema(topic);
+      const run = (rows: readonly object[]) =>
+        load(lines(rows), ['--key', 'id', '--topic', topic], { SCHEMA_REGISTRY_URL: registry.url });
+      expect((await run([...numbered(2), { id: 'bad' }])).said).to.include('line 3: The value does not fit');
+      expect([await exists(topic), await exists(`${topic}-members`)]).to.deep.equal([false, false]);
+      await run(numbered(1));
+      expect((await rawRecords(kafka, topic))[0]!.value!.toString('hex')).to.equal('0000000007046b3000');
+    });
+
+    it('leaves a load unfinished if Kafka refuses a row, and finishes it when run again', async () => {
+      const topic = freshTopicName('refused');
+      await createTopic(kafka, topic, { config: { ...compact, 'max.message.bytes': '2000' } });
+      // The value alone fits, so that only Kafka finds the fault.
+      const rows = [{ id: 'k'.repeat(1_500) }];
+      const argv = ['--key', 'id', '--topic', topic];
+      expect((await load(lines(rows), argv)).said).to.include('the load stopped at line 1');
+      expect(await loadStates(topic)).to.deep.equal(['bitacora/load started']);
+      expect((await load(lines(numbered(1)), argv)).code).to.equal(0);
+      expect((await loadStates(topic)).at(-1)).to.equal('bitacora/load finished');
+    });
+
+    it('refuses if the side topic belongs to another program', async () => {
+      const topic = freshTopicName('club');
+      await createTopic(kafka, `${topic}-members`, { config: compact });
+      await produceRaw(kafka, `${topic}-members`, [{ key: 'ana', value: 'paid' }]);
+      const { code, said } = await load(lines(numbered(1)), ['--key', 'id', '--topic', topic]);
+      expect(code).to.equal(1);
+      expect(said).to.include('has records of another program. Rename that topic');
+      expect(await exists(topic)).to.equal(false);
+      expect(await rawRecords(kafka, `${topic}-members`)).to.have.length(1);
+    });
+  });
+});
