@@ -7,7 +7,7 @@ type Chunks<T> = AsyncIterable<readonly T[]> | Iterable<readonly T[]>;
 /** The most that a node takes in one batch. */
 const chunkEntriesMax = 1_000;
 const chunkLengthMax = 512 * 1024;
-const chunksInFlight = 8;
+const chunksInFlight = 4;
 
 /** Regroups entries into chunks that fit into one request. */
 export async function* chunksOf<T extends Entry>(groups: Chunks<T>): AsyncGenerator<readonly T[]> {

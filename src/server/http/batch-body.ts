@@ -137,7 +137,8 @@ function simpleWrites({ writes }: Members, values: number, { format }: ValueTabl
 }
 
 function isText(value: unknown): boolean {
-  return typeof value === 'string' && !/\p{Surrogate}/u.test(value);
+  // The first pattern is much faster, and rarely matches.
+  return typeof value === 'string' && !(/[\ud800-\udfff]/.test(value) && /\p{Surrogate}/u.test(value));
 }
 
 function utf8Of(body: Buffer): Buffer {

@@ -6,6 +6,7 @@ import {
   type Consistency,
   findWrites,
   keysToRead,
+  type OwnedWrite,
   type Reading,
   type RowWrite,
   type WriteOptions,
@@ -20,7 +21,7 @@ import { isJson, JsonArray, jsonEntry, prepareEntries } from './json.ts';
 import type { Call } from './operation.ts';
 import { consistencyOf } from './read.ts';
 import { formatPositions, positionField, staleField } from './session-position.ts';
-import { writeBytes, writeRow, writtenJson } from './write.ts';
+import { putOrDelete, writeRow, writtenJson } from './write.ts';
 
 /** This many keys become JSON in one turn at most. */
 const stepKeys = 128;
@@ -118,15 +119,25 @@ async function write(
   const found = await findWrites(table, writes);
   // One after the other, so that those of one key keep their order.
   let careful: Promise<unknown> = Promise.resolve();
-  const { results } = beginInSlices([...found.entries()], async ([i, { write: each, needsCare }]): Promise<Outcome> => {
-    const making = needsCare
-      ? careful.then(() => errorAsAnswer(() => writeRow(table, writes[i]!, wait)))
-      : errorAsAnswer(() => writeBytes(table, each, wait));
-    if (needsCare) careful = making;
-    const made = await making;
-    return made instanceof BitacoraError ? [each.key, made] : [made.key, made.written];
+  const { results } = beginInSlices([...found.keys()], (i): Promise<Outcome> => {
+    const { write: each, needsCare } = found[i]!;
+    if (!needsCare) return writeOne(table, each, wait);
+    const making = careful.then(() => errorAsAnswer(() => writeRow(table, writes[i]!, wait)));
+    careful = making;
+    return making.then((made) => (made instanceof BitacoraError ? [each.key, made] : [made.key, made.written]));
   });
   return results;
+}
+
+/** A load makes millions of these writes, so each takes as few promises as possible. */
+function writeOne(table: ClientTable, write: OwnedWrite, wait: WriteOptions['wait']): Promise<Outcome> {
+  const { key } = write;
+  const failed = async (error: unknown): Promise<Outcome> => [key, await errorAsAnswer(() => Promise.reject(error))];
+  try {
+    return putOrDelete(table, write, wait).then((written) => [key, written], failed);
+  } catch (error) {
+    return failed(error);
+  }
 }
 
 function jsonOutcome(table: ClientTable, key: Buffer, outcome: Written | BitacoraError): string {

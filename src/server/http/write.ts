@@ -102,17 +102,17 @@ export interface WrittenKey {
 }
 
 export function writeRow(table: ClientTable, write: RowWrite, wait: WriteOptions['wait']): Promise<WrittenKey> {
-  return writeRows(table, [write], { wait }, ([found]) => writeBytes(table, found!, wait));
+  return writeRows(table, [write], { wait }, async ([found]) => ({
+    key: found!.key,
+    written: await putOrDelete(table, found!, wait),
+  }));
 }
 
-export async function writeBytes(
-  table: ClientTable,
-  write: OwnedWrite,
-  wait: WriteOptions['wait'],
-): Promise<WrittenKey> {
+/** Throws or rejects. */
+export function putOrDelete(table: ClientTable, write: OwnedWrite, wait: WriteOptions['wait']): Promise<Written> {
   const { key, value, expiresAtMs, contentType, onlyIf, headers, keepsHeaders, beatsMs } = write;
   const options = { wait, expiresAtMs, contentType, onlyIf, headers, keepsHeaders, beatsMs };
-  return { key, written: await (value === null ? table.delete(key, options) : table.put(key, value, options)) };
+  return value === null ? table.delete(key, options) : table.put(key, value, options);
 }
 
 /** Whether the body is what the client wants to store, whatever the format of the table. */

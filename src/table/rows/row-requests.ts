@@ -32,6 +32,7 @@ const local: Consistency = { level: 'local' };
 const linearizable: Consistency = { level: 'linearizable' };
 /** No key has this version, so the owner only tells which one it has. */
 const impossible: Condition = { partition: 0, offset: Number.MAX_SAFE_INTEGER };
+const noSpellings: readonly Spelled[] = [];
 const attemptsMax = 8;
 
 /** Returns at once for one key in memory. */
@@ -117,6 +118,12 @@ export async function findWrites(
   table: RowTable,
   writes: readonly RowWrite[],
 ): Promise<readonly { readonly write: OwnedWrite; readonly needsCare: boolean }[]> {
+  if (table.format.isPlain) {
+    return writes.map((write) => {
+      const key = 'text' in write.key ? write.key.text : write.key.bytes;
+      return { write: ownedWrite(write, { key, spellings: noSpellings }), needsCare: false };
+    });
+  }
   const given = writes.map(({ key }) => key);
   const rows = await rowsOf(table, given, purposeOf(writes, true), local);
   return rows.map((row, i) => ({
