@@ -102,7 +102,13 @@ export class TopicLoad {
     this.#options = options;
     this.#kafka = new KafkaClient({ connection: options.kafka, writeTimeoutMs: timeoutMs, clock, logger });
     this.#log = this.#kafka.topic(topic);
-    this.#side = new SideTopic({ log: this.#log.beside(membersSuffix), recreates: false, timeoutMs, clock, logger });
+    this.#side = new SideTopic({
+      log: this.#log.beside(membersSuffix),
+      recreates: () => false,
+      timeoutMs,
+      clock,
+      logger,
+    });
     const registry = schemaRegistry && new SchemaRegistry(schemaRegistry, { clock, logger });
     this.#registry = registry;
     this.#format = tableFormat({ topic, key, value, registry });
