@@ -13,6 +13,7 @@ const faults: Partial<Record<Yaml.ErrorCode, string>> = {
   BAD_DQ_ESCAPE: `a backslash in double quotes begins an escape: ${quoteIt}`,
   BAD_SCALAR_START: `YAML reserves the first character of this value: ${quoteIt}`,
   BLOCK_AS_IMPLICIT_KEY: `check the indentation here and in the next line; if a value has ": " in it, ${quoteIt}`,
+  MULTILINE_IMPLICIT_KEY: 'expected "name: value", with a colon and a plain space',
   MULTIPLE_DOCS: 'a second document begins here: remove the line with ---',
   TAB_AS_INDENT: 'YAML does not allow tabs for indentation: use spaces',
   TAG_RESOLVE_FAILED: `a value that begins with ! is a tag in YAML: ${quoteIt}`,

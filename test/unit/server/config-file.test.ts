@@ -117,6 +117,7 @@ describe('CONFIG_FILE', () => {
     ['tables:\n\ta:', 'line 2: YAML does not allow tabs'],
     ['{"tables": {"a": {}', 'line 1: '],
     ['# nothing yet', 'the file has no value'],
+    ['apiPort:1\ntables: { a }', 'line 1: expected "name: value"'],
     ['tables: {}', 'line 1: tables is empty'],
     ['tables: [a]', 'line 1: tables has a list'],
     ['tables:\n  a:\n  a:', 'line 3: "a" is there twice'],
