@@ -1,12 +1,13 @@
 import { askFacts } from '../cluster/node-facts.ts';
 import { TopicAdmin } from '../kafka/admin.ts';
 import type { KafkaConnection } from '../kafka/options.ts';
+import { membersSuffix } from '../runtime/access.ts';
 import { systemClock } from '../runtime/clock.ts';
 import { defaultTopic, options } from '../server/options.ts';
 import { kafkaCommand } from './command.ts';
 import { type Examination, faultsOf, notesOf, topicsOf } from './doctor-report.ts';
-import { rightsFaults } from './doctor-rights.ts';
-import { type Findings, failWith, noteText, problemsOf, problemsText } from './status-report.ts';
+import { clusterRightsFaults, rightsFaults } from './doctor-rights.ts';
+import { type Findings, failWith, noteText, type Problem, problemsOf, problemsText } from './status-report.ts';
 import { fromNode, patienceMs, survey } from './survey.ts';
 import { withBrokers } from './with-brokers.ts';
 
@@ -18,6 +19,10 @@ export const doctorCommand = kafkaCommand({
   takes: '[NODE]...',
   flags: {
     kafkaTopic: { env, type, help: 'Topics to check. Default: those that the nodes serve.' },
+    clusterName: {
+      ...options.clusterName,
+      help: 'Check the rights to the topic NAME-members too. Default: the topic in which the nodes were found.',
+    },
     readOnly: { ...options.readOnly, help: 'Check only the rights that a node with READ_ONLY=true needs.' },
     json: { help: 'Print JSON.' },
   },
@@ -28,15 +33,13 @@ export const doctorCommand = kafkaCommand({
   async run({ flags, positionals, connection }, { output }) {
     const findings = await survey(connection, positionals);
     const examination = await examine(connection, findings, flags);
+    const { topics } = examination;
+    const clusters = flags.readOnly ? [] : clusterNames(findings, topics, flags.clusterName);
     const rights = await withBrokers(connection, 'ask for the rights of this login', (brokers) =>
-      Promise.all(
-        [...examination.topics.keys()].map((topic) =>
-          rightsFaults(brokers, topic, flags.readOnly).catch(({ message }: Error) => ({
-            problem: `The rights to topic "${topic}" cannot be checked: ${message}`,
-            advice: 'Run this command again when all brokers respond.',
-          })),
-        ),
-      ),
+      Promise.all([
+        ...[...topics.keys()].map((topic) => rightsFaults(brokers, topic, flags.readOnly).catch(unchecked(topic))),
+        ...clusters.map((name) => clusterRightsFaults(brokers, name).catch(unchecked(name + membersSuffix))),
+      ]),
     );
     const problems = [...problemsOf(findings), ...rights.flat(), ...faultsOf(findings, examination)];
     const notes = notesOf(examination);
@@ -45,6 +48,21 @@ export const doctorCommand = kafkaCommand({
     failWith(problems);
   },
 });
+
+function unchecked(topic: string): (error: Error) => Problem {
+  return ({ message }) => ({
+    problem: `The rights to topic "${topic}" cannot be checked: ${message}`,
+    advice: 'Run this command again when all brokers respond.',
+  });
+}
+
+/** The clusters that serve the topics, except those that are named after one of them: its rights include their topic. */
+function clusterNames({ kafka, nodes }: Findings, topics: Examination['topics'], given: string | undefined): string[] {
+  if (typeof kafka === 'string') return [];
+  const serving = nodes.filter(({ served }) => served?.some(({ topic }) => topics.has(topic)));
+  const names = given === undefined ? serving.flatMap(({ firstTopic }) => firstTopic ?? []) : [given];
+  return [...new Set(names)].filter((name) => !topics.has(name));
+}
 
 async function examine(
   connection: KafkaConnection,

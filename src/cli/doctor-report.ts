@@ -5,6 +5,7 @@ import type { TopicDescription } from '../kafka/log.ts';
 import type { PartitionerName } from '../kafka/partitioner.ts';
 import { type Owners, oldRecordFaults, ownersOf, rehomeAdvice, unusedPartitions } from './doctor-owners.ts';
 import { count, duration, type Findings, type Problem } from './status-report.ts';
+import { type Swap, swapsOf } from './status-swaps.ts';
 
 /** What `bitacora doctor` asks besides what `bitacora status` does. */
 export interface Examination {
@@ -50,7 +51,7 @@ export function faultsOf(findings: Findings, { facts: all, topics }: Examination
       const homes = unused.length > 0 ? unused : partitionerFaults(topic, facts, owners);
       return [...homes, ...oldRecordFaults(topic, owners)];
     }),
-    ...clusters.flatMap(differences),
+    ...clusters.flatMap((nodes) => differences(nodes, swapsOf(findings.nodes))),
     ...clockFaults(findings, facts),
     ...clusters.flatMap((nodes) =>
       nodes.flatMap(([id, each]) => [...memoryFaults(id, each), ...peerFaults(id, each, nodes.length)]),
@@ -64,7 +65,7 @@ export function notesOf({ facts: all, topics }: Examination): string[] {
   return [...topics].flatMap(([topic, description]) => {
     const nodes = serving(topic, facts);
     const retention =
-      typeof description === 'object' && allowRetention(nodes) ? retentionNotice(description) : undefined;
+      typeof description === 'object' && allowRetention(topic, nodes) ? retentionNotice(description) : undefined;
     const settings = nodes.flatMap(([, { betterFormats = {} }]) =>
       Object.hasOwn(betterFormats, topic) ? [betterFormats[topic]] : [],
     );
@@ -75,8 +76,13 @@ export function notesOf({ facts: all, topics }: Examination): string[] {
   });
 }
 
-function allowRetention(nodes: Facts): boolean {
-  return nodes.length > 0 && nodes.every(([, { settings }]) => settings.ALLOW_RETENTION === 'true');
+/** A setting in which tables differ lists `TABLE:VALUE` in the order of the topics. */
+function allowRetention(topic: string, nodes: Facts): boolean {
+  const allows = ([, facts]: Facts[number]): boolean => {
+    const setting = facts.settings.ALLOW_RETENTION ?? '';
+    return setting === 'true' || setting.split(',')[topicsOf(facts).indexOf(topic)]?.endsWith(':true') === true;
+  };
+  return nodes.length > 0 && nodes.every(allows);
 }
 
 export function topicsOf({ settings, tables }: NodeFacts): string[] {
@@ -124,7 +130,7 @@ function faultsOfTopic(
   const own = serving(topic, facts);
   const nodes = own.length > 0 ? own : facts;
   const maxMessageBytes = Math.max(0, ...nodes.map(([, each]) => each.maxMessageBytes));
-  return [...policyFaults(description, allowRetention(own)), ...topicFaults(description, { maxMessageBytes })];
+  return [...policyFaults(description, allowRetention(topic, own)), ...topicFaults(description, { maxMessageBytes })];
 }
 
 function policyFaults(description: TopicDescription, isAllowed: boolean): Problem[] {
@@ -178,7 +184,7 @@ function bestFit({ partitioner, fits }: NodeFacts['tables'][string]): Partitione
 }
 
 /** Finds what should be the same on all nodes of a cluster, and is not. */
-function differences(facts: Facts): Problem[] {
+function differences(facts: Facts, swaps: readonly Swap[]): Problem[] {
   const valuesOf = (pick: (facts: NodeFacts) => string | undefined): string | undefined => {
     const ids = new Map<string, string[]>();
     for (const [id, each] of facts) {
@@ -189,6 +195,10 @@ function differences(facts: Facts): Problem[] {
   };
   const versions = valuesOf(({ version }) => version);
   const names = new Set(facts.flatMap(([, { settings }]) => Object.keys(settings)));
+  const isSwapping = swaps.some(
+    ({ topic, nodes }) => topic !== undefined && nodes.some((node) => facts.some(([id]) => id === node.id)),
+  );
+  if (isSwapping) names.delete('KAFKA_TOPIC');
   return [
     ...(versions === undefined
       ? []
@@ -240,7 +250,7 @@ function peerFaults(id: string, { peers: { known, reachable } }: NodeFacts, node
       {
         problem: `Node ${id} knows ${known} of ${count(nodes - 1, 'other node')}.`,
         advice:
-          'Give all nodes the same CLUSTER_SECRET, the same first topic in KAFKA_TOPIC, and the same PEERS or ZOOKEEPER_HOST, if you use those.',
+          'Give all nodes the same CLUSTER_SECRET, the same CLUSTER_NAME or first topic in KAFKA_TOPIC, and the same PEERS or ZOOKEEPER_HOST, if you use those.',
       },
     ];
   }

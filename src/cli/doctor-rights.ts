@@ -11,11 +11,7 @@ const list = new Intl.ListFormat('en-GB');
 export async function rightsFaults(brokers: Brokers, topic: string, isReadOnly: boolean): Promise<Problem[]> {
   const problems: Problem[] = [];
   const lacks = (rights: readonly string[], resource: string, effect: string, otherwise = otherLogin): void => {
-    if (rights.length === 0) return;
-    problems.push({
-      problem: `This login lacks ${list.format(rights)} on ${resource}. So ${effect}.`,
-      advice: `Grant what is missing: docs/YOUR-KAFKA.md lists the rights. ${otherwise}`,
-    });
+    problems.push(...lack(rights, resource, effect, otherwise));
   };
   const { missing, partitions } = await topicRights(brokers, topic);
   const needed = missing.filter((right) => reading.includes(right) || (right === 'Write' && !isReadOnly));
@@ -40,4 +36,17 @@ export async function rightsFaults(brokers: Brokers, topic: string, isReadOnly: 
     lacks(['Write'], resource, 'conditional writes, atomic batches and counters fail');
   }
   return problems;
+}
+
+/** The rights that a node with this login would lack for a cluster that is not named after one of its topics. */
+export async function clusterRightsFaults(brokers: Brokers, name: string): Promise<Problem[]> {
+  const topic = name + membersSuffix;
+  const { missing } = await topicRights(brokers, topic);
+  return lack(missing, `topic "${topic}"`, 'nodes cannot meet there', otherLogin);
+}
+
+function lack(rights: readonly string[], resource: string, effect: string, otherwise: string): Problem[] {
+  if (rights.length === 0) return [];
+  const problem = `This login lacks ${list.format(rights)} on ${resource}. So ${effect}.`;
+  return [{ problem, advice: `Grant what is missing: docs/YOUR-KAFKA.md lists the rights. ${otherwise}` }];
 }

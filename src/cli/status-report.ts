@@ -5,6 +5,7 @@ import { printable } from '../runtime/terminal-text.ts';
 import { wrap } from './help.ts';
 import { isInternal } from './kafka/topics.ts';
 import { textTable } from './output.ts';
+import { type NodeTable, swapProblems, swapsOf, swapText } from './status-swaps.ts';
 
 export interface NodeState {
   /** `host:port` */
@@ -13,8 +14,10 @@ export interface NodeState {
   readonly health: Health | string;
   /** How long ago it announced itself in Kafka; undefined: it did not. */
   readonly heardMs: number | undefined;
-  /** The first of its topics, which names its cluster. Absent if it did not announce itself. */
+  /** The name of its cluster: by default, the first topic of KAFKA_TOPIC. Absent if it did not announce itself. */
   readonly firstTopic?: string | undefined;
+  /** Its tables. Absent if it does not tell. */
+  readonly served?: readonly NodeTable[];
 }
 
 export interface Findings {
@@ -49,6 +52,7 @@ export function problemsOf({ kafka, isLoginRefused, controllers, nodes }: Findin
     ...partitionProblems(kafka),
     ...kafka.brokers.flatMap((broker) => brokerProblem(broker, kafka.partitions)),
     ...nodeProblems(nodes),
+    ...swapProblems(swapsOf(nodes)),
     ...controllerProblems(controllers),
   ];
 }
@@ -144,10 +148,15 @@ const advices: Readonly<Record<string, string>> = {
 };
 
 function nodeProblems(nodes: readonly NodeState[]): Problem[] {
-  const working = nodes.flatMap(({ health }) => (typeof health === 'object' && health.ready ? [health] : []));
+  const working = nodes.filter(({ health }) => typeof health === 'object' && health.ready);
   return nodes.flatMap(({ id, health, heardMs, firstTopic }) => {
     if (typeof health === 'string') {
-      const hasOthers = working.some(({ tables }) => firstTopic === undefined || tables.has(firstTopic));
+      const hasOthers = working.some(
+        (other) =>
+          firstTopic === undefined ||
+          other.firstTopic === firstTopic ||
+          (other.health as Health).tables.has(firstTopic),
+      );
       const others = hasOthers ? ' Clients can use the other nodes.' : '';
       const heard = heardMs === undefined ? '' : ` Its last heartbeat was ${duration(heardMs)} ago.`;
       return [{ problem: `Node ${id} ${health}.${heard}`, advice: `Restart it.${others}` }];
@@ -187,6 +196,7 @@ export function reportText(findings: Findings, problems: readonly Problem[]): st
     problemsText(findings, problems),
     ...(typeof kafka === 'string' ? [] : kafkaTables(kafka, controllers, nodes)),
     ...(nodes.length === 0 ? [] : [nodeTable(nodes)]),
+    ...swapsOf(nodes).map(swapText),
   ].join('\n\n');
 }
 
@@ -236,9 +246,9 @@ function kafkaTables(
     isLeader ? 'leader' : isSilent ? 'SILENT' : 'follower',
     behind,
   ]);
-  const served = new Set(nodes.flatMap(({ health }) => (typeof health === 'object' ? [...health.tables] : [])));
-  const tableRows = [...served].sort().map((table) => {
-    const own = partitions.filter(({ topic }) => topic === table);
+  const tableRows = [...topicsByLabel(nodes)].sort().map(([table, name]) => {
+    const own = partitions.filter(({ topic }) => topic === name);
+    if (own.length === 0) return [table, undefined, undefined, undefined];
     const copies = (pick: (partition: PartitionState) => readonly number[]) =>
       Math.min(...own.map((partition) => pick(partition).length));
     const inSync = `${copies((each) => each.inSync)} of ${copies(({ replicas }) => replicas)}`;
@@ -249,6 +259,18 @@ function kafkaTables(
     ...(controllerRows.length === 0 ? [] : [textTable(['CONTROLLER', 'STATE', 'BEHIND'], controllerRows)]),
     ...(tableRows.length === 0 ? [] : [textTable(['TABLE', 'PARTITIONS', 'COPIES IN SYNC', 'LEADERS'], tableRows)]),
   ];
+}
+
+/** The topics that nodes serve or switch to. A label is `TABLE`, or `TABLE (TOPIC)` if the names differ. */
+function topicsByLabel(nodes: readonly NodeState[]): Map<string, string> {
+  const labels = new Map<string, string>();
+  for (const { health, served } of nodes) {
+    if (served === undefined && typeof health === 'object') for (const name of health.tables) labels.set(name, name);
+    for (const { table, topic, swap } of served ?? []) {
+      for (const name of [topic, swap?.topic ?? topic]) labels.set(name === table ? table : `${table} (${name})`, name);
+    }
+  }
+  return labels;
 }
 
 function nodeTable(nodes: readonly NodeState[]): string {

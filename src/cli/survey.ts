@@ -9,6 +9,7 @@ import { systemClock, unlessAborted } from '../runtime/clock.ts';
 import { canonicalHostPort } from '../runtime/host-port.ts';
 import { UsageError } from '../runtime/options/read-options.ts';
 import type { Findings, NodeState } from './status-report.ts';
+import { askTables } from './status-swaps.ts';
 import { withBrokers } from './with-brokers.ts';
 
 /** Longer than a healthy server needs under load. */
@@ -39,7 +40,8 @@ export async function survey(connection: KafkaConnection, names: readonly string
     const ids = [...new Set([...named, ...heard.keys()])].sort();
     const nodes = ids.map(async (id): Promise<NodeState> => {
       const health = await fromNode(id, (http) => askHealth(http, patienceMs));
-      return { id, health, heardMs: undefined, ...heard.get(id) };
+      const served = typeof health === 'object' && (await fromNode(id, (http) => askTables(http, patienceMs)));
+      return { id, health, heardMs: undefined, ...heard.get(id), ...(typeof served === 'object' && { served }) };
     });
     return {
       kafka,
@@ -63,7 +65,7 @@ async function announced(brokers: Brokers, topics: readonly string[]): Promise<R
         const heartbeat = parseHeartbeat(key, value, offset);
         if (typeof heartbeat !== 'object') continue;
         const heardMs = Math.max(0, Date.now() - timestampMs);
-        // A node may have served another topic before.
+        // A node may have been in another cluster before.
         if (heardMs > (heard.get(heartbeat.id)?.heardMs ?? heardMs)) continue;
         heard.set(heartbeat.id, { heardMs, firstTopic: topic.slice(0, -membersSuffix.length) });
       }

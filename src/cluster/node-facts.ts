@@ -54,7 +54,7 @@ export function parseFacts(text: string): NodeFacts | undefined {
       text,
     ) as NodeFacts;
     const counts = [maxMessageBytes, memory.usedBytes, memory.maxBytes, peers.known, peers.reachable];
-    const texts = [version, ...Object.values(settings), ...Object.values(betterFormats ?? {})];
+    const texts = [version, ...Object.values(betterFormats ?? {})];
     for (const table of Object.values(tables)) {
       const names = [table.partitioner, ...Object.keys(table.fits)];
       if (!names.every((name) => Object.hasOwn(partitioners, name))) return undefined;
@@ -68,8 +68,10 @@ export function parseFacts(text: string): NodeFacts | undefined {
     if (!reasons.every((each) => typeof each === 'string' && each.length <= reasonLengthMax)) return undefined;
     if (!counts.every((count) => Number.isSafeInteger(count) && count >= 0)) return undefined;
     if (!texts.every((each) => typeof each === 'string' && each.length <= textLengthMax)) return undefined;
+    // Settings list all tables, so only the size of the page limits them.
+    if (!Object.values(settings).every((each) => typeof each === 'string')) return undefined;
     // They are printed on a terminal.
-    if (/\p{Cc}/u.test([...texts, ...reasons, ...Object.keys(settings), ...Object.keys(tables)].join('')))
+    if (/\p{Cc}/u.test([...texts, ...reasons, ...Object.entries(settings).flat(), ...Object.keys(tables)].join('')))
       return undefined;
     return {
       version,

@@ -8,9 +8,12 @@
  *   lagMs: number, logAnswers: boolean, format: { key: string, value: string }, startedFrom?: { place: string, keys?: number, because?: string },
  *   progress?: { offsetsDone: number, offsetsTotal: number, percent: number, offsetsPerSecond: number, remainingMs?: number },
  *   ownership: { partitions?: number, oldRecords: number, whyOldRecords?: string },
- *   retention?: { ms?: number, bytes?: number, effect: string }, betterFormats?: string, readOnly?: boolean }} Table
+ *   retention?: { ms?: number, bytes?: number, effect: string }, betterFormats?: string, readOnly?: boolean,
+ *   topic?: string, swap?: Swap }} Table
+ * @typedef {{ topic: string, state: string, reason?: string, progress?: Table['progress'],
+ *   nodes: { id: string, topic?: string, switched: boolean }[] }} Swap
  * @typedef {{ id: string, url: string, self: boolean, state: string, ready: boolean, lagMs?: number, lastSeen?: number, shard?: string,
- *   logAnswers?: boolean, partitions?: { table: string, partition: number, lag: number, position: number, end: number, blocked?: number }[] }} Member
+ *   logAnswers?: boolean, partitions?: { table: string, topic?: string, partition: number, lag: number, position: number, end: number, blocked?: number }[] }} Member
  */
 
 /** The node's refusal, in its words. */
@@ -146,15 +149,19 @@ export function keyText(parameter) {
 }
 
 export const eventsMax = 200;
+/** It has the version of no entry. */
+const reset = { event: 'reset', partition: -1, offset: -1 };
 
 /**
  * Calls `onEvents` with up to `eventsMax` changes at a time until `signal` aborts, and waits for it. When the connection breaks or the page
  * was hidden, it continues after the last change. `onProblem` gets the reason while there is no connection, then undefined.
+ * The event `reset` means that changes were missed, for example because the table has switched to another topic.
  * @param {string} query
  * @param {{ signal: AbortSignal, onEvents: (events: any[]) => unknown, onProblem: (error?: Error) => void }} options
  */
 export async function watch(query, { signal, onEvents, onProblem }) {
   let id = '';
+  let hasMissed = false;
   while (!signal.aborted) {
     // Browsers open only six connections to a node, for all of its pages together.
     const hidden = new AbortController();
@@ -167,18 +174,24 @@ export async function watch(query, { signal, onEvents, onProblem }) {
         signal: AbortSignal.any([signal, hidden.signal]),
       });
       onProblem();
+      if (hasMissed) await onEvents([reset]);
+      hasMissed = false;
       for await (const part of lines(response)) {
         // Nobody reads more at once.
         const events = part.slice(-eventsMax).map(parseEntries);
-        id = events.at(-1).id;
-        await onEvents(events.filter(({ event }) => event === 'put' || event === 'delete'));
+        id = events.at(-1).id ?? '';
+        const last = events.findLastIndex(({ event }) => event === 'reset');
+        if (last >= 0) await onEvents([reset]);
+        await onEvents(events.slice(last + 1).filter(({ event }) => event === 'put' || event === 'delete'));
       }
     } catch (error) {
       if (signal.aborted) return;
       if (error instanceof ApiError) {
-        if (error.code === 'position_gone') id = '';
-        onProblem(error);
-        if (error.status !== 503 && error.code !== 'position_gone') return;
+        // A table that was closed may be opened again, with any topic.
+        const isLost = error.code === 'table_unknown' || (id !== '' && [409, 410].includes(error.status));
+        if (isLost) [id, hasMissed] = ['', true];
+        if (!isLost || error.code === 'table_unknown') onProblem(error);
+        if (error.status !== 503 && !isLost) return;
       } else if (!hidden.signal.aborted) {
         onProblem(new Error('The connection to the node broke. Trying again.'));
       }

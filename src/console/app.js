@@ -3,7 +3,7 @@ import { ApiError, json, login, request, setLogin } from './api.js';
 import { changesPage, closeChanges, openChanges } from './changes.js';
 import { addSample } from './charts.js';
 import { button, h, show } from './dom.js';
-import { closeKeys, keysPage, openKeys } from './keys.js';
+import { closeKeys, keysPage, openKeys, reloadKeys } from './keys.js';
 import { lacksKafka, overview, stateOf } from './overview.js';
 
 const pollEveryMs = 2_000;
@@ -17,6 +17,10 @@ let status;
 /** Why there is none. @type {Error | undefined} */
 let problem;
 let page = '';
+/** The table that the page with keys or changes shows. */
+let shown = '';
+/** A table that is closed must not give way to another one, which may have the same keys. @type {Set<string>} */
+const seen = new Set();
 
 /** @param {string} id */
 function part(id) {
@@ -29,7 +33,7 @@ function route() {
   const [, name = '', table = ''] = path.split('/');
   const values = new Map(query.split('&').map((each) => /** @type {[string, string]} */ (each.split('='))));
   const value = (/** @type {string} */ key) => canonical(values.get(key) ?? '');
-  const known = status?.tables.some((each) => each.table === table) ? table : (status?.tables[0]?.table ?? '');
+  const known = seen.has(table) ? table : (status?.tables[0]?.table ?? '');
   return { name, place: { table: known, prefix: value('prefix'), after: value('after'), key: value('key') } };
 }
 
@@ -51,6 +55,7 @@ function open() {
     page = name;
     scrollTo(0, 0);
   }
+  shown = name === 'keys' || name === 'changes' ? place.table : '';
   if (name === 'keys') openKeys(place, () => render());
   else if (name === 'changes') openChanges(place, () => render());
   render();
@@ -84,7 +89,7 @@ function render(withMain = true) {
     self !== undefined && !needsLogin() && [h('span.id', self.id), problem === undefined && stateOf(self)],
     user !== undefined && !needsLogin() && button(`Log out ${user.name}`, () => begin()),
   );
-  const notice = problem?.message ?? (self !== undefined && lacksKafka(self) ? withoutKafka : undefined);
+  const notice = problem?.message ?? (self !== undefined && lacksKafka(self) ? withoutKafka : tableNotice());
   show(part('notice'), notice !== undefined && !needsLogin() && h('p.problem', notice));
   if (!withMain) return;
   if (needsLogin()) show(part('main'), loginForm());
@@ -92,6 +97,26 @@ function render(withMain = true) {
   else if (page === 'keys') show(part('main'), keysPage(status.tables));
   else if (page === 'changes') show(part('main'), changesPage(status.tables));
   else show(part('main'), overview(status));
+}
+
+function tableNotice() {
+  if (status === undefined || shown === '') return undefined;
+  const table = status.tables.find((each) => each.table === shown);
+  if (table === undefined) return `This node no longer serves the table “${shown}”.`;
+  if (table.swap === undefined) return undefined;
+  if (table.swap.state === 'failed')
+    return `The table “${shown}” cannot switch to topic “${table.swap.topic}”. The overview says why.`;
+  return `The table “${shown}” is switching to topic “${table.swap.topic}”. Writes are refused until all nodes have switched.`;
+}
+
+/** undefined if the table that the page shows is closed. */
+function shownTopic() {
+  const table = status?.tables.find((each) => each.table === shown);
+  return table && (table.topic ?? table.table);
+}
+
+function tableNames() {
+  return status?.tables.map(({ table }) => table).join();
 }
 
 function loginForm() {
@@ -135,12 +160,14 @@ function begin(user) {
   closeKeys();
   closeChanges();
   status = undefined;
-  page = '';
+  page = shown = '';
+  seen.clear();
   void poll();
 }
 
 async function poll() {
   const isFirst = status === undefined;
+  const namesBefore = tableNames();
   const options = { signal: AbortSignal.timeout(pollTimeoutMs) };
   try {
     const [{ tables }, { members }, metrics] = await Promise.all([
@@ -148,7 +175,10 @@ async function poll() {
       json('/cluster', options),
       page === '' ? request('/metrics', options).then((response) => response.text()) : undefined,
     ]);
+    const topicBefore = shownTopic();
     status = { tables, members };
+    for (const { table } of tables) seen.add(table);
+    if (!isFirst && page === 'keys' && shownTopic() !== topicBefore) reloadKeys();
     problem = undefined;
     if (metrics !== undefined) addSample(metrics);
   } catch (error) {
@@ -159,7 +189,7 @@ async function poll() {
     for (const each of [...(status?.tables ?? []), ...(status?.members ?? [])]) each.state = 'outdated';
   }
   if (isFirst && status !== undefined) open();
-  else render(page === '' || needsLogin());
+  else render(page === '' || needsLogin() || tableNames() !== namesBefore);
 }
 
 addEventListener('hashchange', open);

@@ -7,6 +7,7 @@ let place = { table: '', prefix: '' };
 /** The newest first. @type {(import('./api.js').Entry & { event: string, reason?: string })[]} */
 let changes = [];
 let isPaused = false;
+let wasReset = false;
 /** @type {Error | undefined} */
 let problem;
 let leave = new AbortController();
@@ -28,8 +29,9 @@ export function openChanges(next, draw) {
       render();
     },
     onEvents: (events) => {
-      if (events.length === 0 || isPaused) return;
-      changes = [...events.reverse(), ...changes].slice(0, eventsMax);
+      if (events.length === 0 || (isPaused && events[0].event !== 'reset')) return;
+      if (events[0].event === 'reset') [changes, wasReset] = [[], true];
+      else changes = [...events.reverse(), ...changes].slice(0, eventsMax);
       // A table may change a thousand times a second.
       drawing ??= setTimeout(() => {
         drawing = undefined;
@@ -44,7 +46,7 @@ export function closeChanges() {
   clearTimeout(drawing);
   drawing = undefined;
   changes = [];
-  isPaused = false;
+  isPaused = wasReset = false;
   problem = undefined;
 }
 
@@ -59,6 +61,8 @@ export function changesPage(tables) {
     h('h1.hidden', 'Changes'),
     toolbar('changes', tables, place, button('Pause', toggle, { 'aria-pressed': String(isPaused) })),
     problem !== undefined && h('p.problem', { id: 'watch-problem', role: 'alert' }, problem.message),
+    wasReset &&
+      h('p.hint', { role: 'status' }, 'The list began again: the table was replaced, or changes were missed.'),
     changes.length > 0 && entryTable(changes, (key) => `#/keys/${place.table}?key=${key}`),
     changes.length === 0 && problem === undefined && h('p.empty', isPaused ? 'Paused.' : waiting),
   ];

@@ -13,23 +13,28 @@ const readNames =
 
 /** @type {Sample[]} */
 let samples = [];
+/** The last count of writes of each table, by its labels. @type {Map<string, number>} */
+let appended = new Map();
 /** Where the pointer is on a chart, from 0 to 1. @type {{ title: string, at: number } | undefined} */
 let pointer;
 
 /** @param {string} text in Prometheus' format */
 export function addSample(text) {
+  const last = samples.at(-1);
+  const before = appended;
+  appended = new Map();
   /** @type {Sample} */
   const sample = {
     atMs: Date.now(),
     reads: 0,
-    writes: 0,
+    writes: last?.writes ?? 0,
     memoryBytes: 0,
     slow: { reads: new Map(), writes: new Map() },
   };
   for (const [, name, labels = '', number] of text.matchAll(/^(\w+)(?:\{(.*)\})? (\S+)$/gm)) {
     const value = Number(number);
     if (name === 'process_resident_memory_bytes') sample.memoryBytes = value;
-    else if (name === 'bitacora_log_appends_total' && labels.includes('"appended"')) sample.writes += value;
+    else if (name === 'bitacora_log_appends_total' && labels.includes('"appended"')) appended.set(labels, value);
     else if (/^bitacora_(http_requests|avro_calls|redis_commands)_total$/.test(name ?? '')) {
       if (readNames.test(labels)) sample.reads += value;
     } else if (name === 'bitacora_http_request_duration_seconds_bucket' && labels.includes('route="/rpc"')) {
@@ -38,9 +43,11 @@ export function addSample(text) {
       buckets.set(bound, (buckets.get(bound) ?? 0) + value);
     }
   }
-  const last = samples.at(-1);
+  // The count of a table ends when it is closed, and begins again after a swap.
+  for (const [labels, value] of appended) sample.writes += Math.max(0, value - (before.get(labels) ?? 0));
+  const requests = (/** @type {Sample} */ { slow }) => slow.writes.get(Infinity) ?? 0;
   // The node has started again.
-  if (last !== undefined && (sample.reads < last.reads || sample.writes < last.writes)) samples = [];
+  if (last !== undefined && (sample.reads < last.reads || requests(sample) < requests(last))) samples = [];
   samples = [...samples.filter(({ atMs }) => atMs > sample.atMs - windowMs - 5_000), sample];
 }
 

@@ -66,6 +66,11 @@ export function closeKeys() {
   list = problem = undefined;
 }
 
+/** The table was closed, opened, or switched to another topic. The open key has a watch of its own. */
+export function reloadKeys() {
+  void load();
+}
+
 async function load() {
   leave.abort();
   leave = new AbortController();
@@ -90,7 +95,7 @@ async function load() {
 export function keysPage(tables) {
   const table = tables.find((each) => each.table === place.table);
   const detail = keyDetail(table, address({ key: '' }));
-  const create = !table?.readOnly && button('New key', beginNew, { id: 'new', class: 'primary' });
+  const create = table !== undefined && !table.readOnly && button('New key', beginNew, { id: 'new', class: 'primary' });
   return [
     h('h1.hidden', 'Keys'),
     h(
@@ -108,6 +113,7 @@ export function keysPage(tables) {
 
 /** @param {import('./api.js').Table | undefined} table */
 function listView(table) {
+  if (table === undefined) return h('p.empty', 'Choose another table.');
   if (problem !== undefined) return h('p.problem', { role: 'alert' }, problem.message);
   if (list === undefined) return h('p.hint', 'Loading …');
   const { entries, after, afterEncoding } = list;

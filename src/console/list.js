@@ -19,10 +19,12 @@ export function toolbar(page, tables, { table, prefix }, ...more) {
   const choose = (/** @type {Event & { target: HTMLSelectElement }} */ { target }) =>
     location.assign(`#/${page}/${target.value}`);
   const options = tables.map((each) => h('option', { selected: each.table === table }, each.table));
+  if (!tables.some((each) => each.table === table))
+    options.unshift(h('option', { selected: true, disabled: true }, table));
   return h(
     'div.toolbar',
     { role: 'search' },
-    tables.length > 1 && h('select', { 'aria-label': 'Table', onchange: choose }, options),
+    options.length > 1 && h('select', { 'aria-label': 'Table', onchange: choose }, options),
     h('input', {
       ...{ type: 'search', placeholder: 'Prefix of keys', 'aria-label': 'Prefix of keys', value: keyText(prefix) },
       ...{ spellcheck: 'false', autocapitalize: 'none', autocomplete: 'off' },

@@ -36,7 +36,8 @@ export function stateOf(of) {
 /** @param {{ tables: Table[], members: Member[] }} status */
 export function overview({ tables, members }) {
   const self = members.find((member) => member.self);
-  const partitionsOf = (/** @type {string} */ name) => self?.partitions?.filter(({ table }) => table === name) ?? [];
+  const partitionsOf = (/** @type {string} */ name, served = name) =>
+    self?.partitions?.filter(({ table, topic = table }) => table === name && topic === served) ?? [];
   const command = h('code', 'API_PORT=8083 npm start');
   return [
     h('h1.hidden', 'Overview'),
@@ -45,13 +46,35 @@ export function overview({ tables, members }) {
       'Tables',
       ['Table', 'State', '#Keys', '#Memory', '#Lag', '#Partitions', 'Format'],
       tables.map(
-        ({ table, keys, memoryBytes, lagMs, format, reason, progress, retention, betterFormats, ...state }) => [
-          [h('a', { href: `#/keys/${table}` }, table), retention && h('p.reason', `Retention: ${retention.effect}.`)],
-          [stateOf(state), progress && progressOf(progress), reason !== undefined && h('p.reason', reason)],
+        ({
+          table,
+          topic,
+          swap,
+          keys,
+          memoryBytes,
+          lagMs,
+          format,
+          reason,
+          progress,
+          retention,
+          betterFormats,
+          ...state
+        }) => [
+          [
+            h('a', { href: `#/keys/${table}` }, table),
+            topic !== undefined && h('p.reason', `Topic: ${topic}`),
+            retention && h('p.reason', `Retention: ${retention.effect}.`),
+          ],
+          [
+            stateOf(state),
+            progress && progressOf(progress),
+            reason !== undefined && h('p.reason', reason),
+            swap && h('p.reason', `Switching to ${swap.topic}`),
+          ],
           count(keys),
           bytes(memoryBytes),
-          isLagKnown(state) ? lag(partitionsOf(table), lagMs) : '–',
-          count(partitionsOf(table).length),
+          isLagKnown(state) ? lag(partitionsOf(table, topic), lagMs) : '–',
+          count(partitionsOf(table, topic).length),
           [
             format.key === format.value ? format.value : `${format.key} → ${format.value}`,
             betterFormats && h('p.reason', `To see rows, set ${betterFormats}.`),
@@ -59,6 +82,7 @@ export function overview({ tables, members }) {
         ],
       ),
     ),
+    ...tables.map(({ table, swap }) => swap && swapSection(table, swap, self?.id)),
     section(
       'Nodes',
       ['Node', 'State', '#Lag', '#Last response'],
@@ -77,6 +101,35 @@ export function overview({ tables, members }) {
     ),
     members.length === 1 && h('p.hint', 'This is the only node. To start another one on this machine: ', command),
   ];
+}
+
+/** What this node does in a swap, and its color. @type {Record<string, [string, string]>} */
+const swapStates = {
+  waiting: ['Waiting', 'warn'],
+  reading: ['Reading the new topic', 'warn'],
+  failed: ['Failed', 'bad'],
+};
+
+/** @param {string} table @param {import('./api.js').Swap} swap @param {string | undefined} selfId */
+function swapSection(table, { topic, state, reason, progress, nodes }, selfId) {
+  const rows = nodes.map(({ id, topic: served, switched }) => {
+    const isSelf = id === selfId;
+    const [text, color] = switched
+      ? ['Switched', 'good']
+      : ((isSelf ? swapStates[state] : undefined) ?? ['Not yet', 'warn']);
+    return [
+      [id, isSelf && h('span.muted', ' this node')],
+      [
+        h('span', { class: `state ${color}` }, text),
+        isSelf && progress && progressOf(progress),
+        isSelf && reason !== undefined && h('p.reason', reason),
+      ],
+      served ?? '–',
+    ];
+  });
+  const done = nodes.filter(({ switched }) => switched).length;
+  const summary = `To topic ${topic}. Nodes that have switched: ${done} of ${nodes.length}.`;
+  return section(`Swap of ${table}`, ['Node', 'State', 'Serves topic'], rows, summary);
 }
 
 /** The address is what another node has announced. @param {string} id @param {string} url */
@@ -107,8 +160,9 @@ function progressOf({ percent, offsetsDone, offsetsTotal, offsetsPerSecond, rema
  * @param {string} name
  * @param {string[]} titles
  * @param {(import('./dom.js').Child | import('./dom.js').Child[])[][]} rows
+ * @param {string} [summary]
  */
-function section(name, titles, rows) {
+function section(name, titles, rows, summary) {
   const kinds = titles.map((title) => (title.startsWith('#') ? 'number' : undefined));
   const head = titles.map((title, i) => h('th', { scope: 'col', class: kinds[i] }, title.replace('#', '')));
   const body = rows.map((cells) =>
@@ -120,8 +174,9 @@ function section(name, titles, rows) {
   const table = h('table', h('thead', h('tr', head)), h('tbody', body));
   return h(
     'section',
-    { id: name },
+    { id: name.replaceAll(' ', '-') },
     h('h2', name),
+    summary !== undefined && h('p.summary', summary),
     h('div.scroll', { tabindex: 0, role: 'region', 'aria-label': name }, table),
   );
 }

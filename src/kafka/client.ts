@@ -4,10 +4,12 @@ import type { Logger } from '../runtime/logger.ts';
 import type { Metrics } from '../runtime/metrics.ts';
 import { isTracing, traced } from '../runtime/tracing.ts';
 import { defaultMaxMessageBytes, TopicAdmin } from './admin.ts';
+import { type LastValue, lastValues } from './cluster-state.ts';
 import { apis } from './connection/apis.ts';
 import { Brokers } from './connection/brokers.ts';
 import type { Throttled } from './connection/throttles.ts';
 import { leftOutText } from './create-topic.ts';
+import { unfit } from './follow/topic-guard.ts';
 import type {
   Appended,
   AppendRecord,
@@ -51,6 +53,14 @@ export interface TopicOptions {
   readonly readsFromLeaders?: boolean;
 }
 
+/** What a small compacted topic has in its first partition. */
+export interface CompactedTopic {
+  readonly description: TopicDescription;
+  readonly values: ReadonlyMap<string, LastValue>;
+  /** The timestamp of the last tombstone, by key. */
+  readonly deletedMs: ReadonlyMap<string, number>;
+}
+
 /** Of a topic's writes that wait for Kafka. */
 const queueBytesMax = 64 * 1024 * 1024;
 const batchBytesMax = 1024 * 1024;
@@ -84,6 +94,15 @@ export class KafkaClient implements Service {
   async topicNames(): Promise<string[]> {
     const { topics } = await this.#brokers.ask(apis.metadata, { topics: null, allowAutoTopicCreation: false });
     return topics.flatMap(({ name }) => name ?? []);
+  }
+
+  /** Reads a small topic once. undefined: it does not exist, or is not compacted. */
+  async compactedTopic(topic: string): Promise<CompactedTopic | undefined> {
+    const description = await new TopicAdmin({ brokers: this.#brokers, topic, clock: this.#options.clock }).describe();
+    if (description === undefined || unfit(description) !== undefined) return undefined;
+    const deletedMs = new Map<string, number>();
+    const values = await lastValues(this.#brokers, topic, (key, timestampMs) => deletedMs.set(key, timestampMs));
+    return { description, values, deletedMs };
   }
 
   /** `before`: by partition, the offset of the first record that stays. */

@@ -136,8 +136,12 @@ async function minInSyncReplicas(brokers: Brokers, topics: readonly string[]): P
   return new Map(results.map(({ resourceName, configs }) => [resourceName, Number(configs[0]?.value ?? 1)]));
 }
 
-/** The last value of each key of a small compacted topic with one partition, up to its end. Deleted keys are missing. */
-export async function lastValues(brokers: Brokers, topic: string): Promise<Map<string, LastValue>> {
+/** The last value of each key of a small compacted topic with one partition, up to its end. Deleted keys go to `onDeleted`. */
+export async function lastValues(
+  brokers: Brokers,
+  topic: string,
+  onDeleted?: (key: string, timestampMs: number) => void,
+): Promise<Map<string, LastValue>> {
   const values = new Map<string, LastValue>();
   const { partitions } = await brokers.metadata(topic);
   const [led] = partitions;
@@ -168,8 +172,11 @@ export async function lastValues(brokers: Brokers, topic: string): Promise<Map<s
           const key = bytes.toString('utf8', keyStart, keyStart + Math.max(0, keyLength));
           const value = bytes.toString('utf8', valueStart, valueStart + Math.max(0, valueLength));
           const [offset, timestampMs] = [header.baseOffset + offsetDelta, header.baseTimestampMs + timestampDelta];
-          if (valueLength < 0) values.delete(key);
-          else values.set(key, { value, offset, timestampMs });
+          if (valueLength >= 0) values.set(key, { value, offset, timestampMs });
+          else {
+            values.delete(key);
+            onDeleted?.(key, timestampMs);
+          }
         },
       );
     }

@@ -1,4 +1,7 @@
+import { DeferredMembership } from '../cluster/membership/deferred-membership.ts';
+import { findClusters } from '../cluster/membership/log-topic/find-cluster.ts';
 import { LogMembership } from '../cluster/membership/log-topic/log-membership.ts';
+import type { MemberSet } from '../cluster/membership/member-set.ts';
 import type { Membership } from '../cluster/membership/membership.ts';
 import { StaticMembership } from '../cluster/membership/static-membership.ts';
 import { ZookeeperMembership } from '../cluster/membership/zookeeper/zookeeper-membership.ts';
@@ -10,6 +13,7 @@ import type { Logger } from '../runtime/logger.ts';
 import type { Config } from './config.ts';
 
 const zookeeperSessionTimeoutMs = 10_000;
+const defaultClusterName = 'bitacora';
 
 /** How this node finds the others. */
 export function membershipOf(
@@ -29,12 +33,28 @@ export function membershipOf(
     const sessionTimeoutMs = zookeeperSessionTimeoutMs;
     return new ZookeeperMembership({ connect, sessionTimeoutMs, secret, clock, logger, onFatal });
   }
-  const topic = `${config.topics[0]}${membersSuffix}`;
-  return new LogMembership({
-    log: kafka.topic(topic, { readsFromLeaders: true }),
-    secret,
-    clock,
-    logger: logger.child({ topic }),
-    onFatal,
+  const named = (name: string, members?: MemberSet): Membership => {
+    const topic = `${name}${membersSuffix}`;
+    const log = kafka.topic(topic, { readsFromLeaders: true });
+    return new LogMembership({ log, secret, members, clock, logger: logger.child({ topic }), onFatal });
+  };
+  if (config.clusterName !== undefined) return named(config.clusterName);
+  if (!config.hasTablesFromFile) return named(config.tables[0].topic);
+  // A cluster that moves from KAFKA_TOPIC to the file is named after one of its tables.
+  const former = config.tables.flatMap(({ name, topic }) => [name, topic]).sort();
+  const names = [...new Set([...former, defaultClusterName])];
+  return new DeferredMembership(async ({ id }, members, signal) => {
+    const found = await findClusters({ kafka, names, id, secret, clock, logger }, signal);
+    if (found === undefined) return undefined;
+    const [name = defaultClusterName, ...others] = found;
+    const cure = `add the line "clusterName: ${name}" to the configuration file of all its nodes`;
+    if (others.length > 0) {
+      logger.warn(
+        `this node fits several clusters (${found.join(', ')}), and joins "${name}"; if that is right, ${cure}`,
+      );
+    } else if (name !== defaultClusterName) {
+      logger.warn(`this node joins the cluster in topic "${name}${membersSuffix}"; to keep that for good, ${cure}`);
+    }
+    return named(name, members);
   });
 }

@@ -17,6 +17,8 @@ export interface LogMembershipOptions {
   readonly log: Log;
   /** CLUSTER_SECRET: only heartbeats that are signed with it count. */
   readonly secret?: string | undefined;
+  /** The set to keep up to date. Absent: a new one. */
+  readonly members?: MemberSet | undefined;
   readonly clock: Clock;
   /** Names the topic in each line. */
   readonly logger: Logger;
@@ -49,7 +51,7 @@ const leaveWithinMs = 1_000;
  */
 export class LogMembership implements Membership {
   readonly registry = 'topic';
-  readonly members = new MemberSet();
+  readonly members: MemberSet;
   readonly #options: LogMembershipOptions;
   readonly #roster = new Roster({ expireAfterMs, forgetAfterMs, nodesMax });
   readonly #follower: Follower;
@@ -81,6 +83,7 @@ export class LogMembership implements Membership {
 
   constructor(options: LogMembershipOptions) {
     this.#options = options;
+    this.members = options.members ?? new MemberSet();
     const { log, clock, logger } = options;
     this.#follower = new Follower({
       log,
@@ -288,7 +291,7 @@ export class LogMembership implements Membership {
     logger.warn(
       secret === undefined
         ? `ignoring ${count} entries of this topic that no node has written: if the topic is in use for something else, ` +
-            'set another KAFKA_TOPIC, or let nodes find each other by PEERS or ZOOKEEPER_HOST'
+            'set another CLUSTER_NAME, or let nodes find each other by PEERS or ZOOKEEPER_HOST'
         : `ignoring entries of this topic that are not signed with this node's CLUSTER_SECRET (${count} so far): ` +
             'set the same secret on all nodes; if they have it, somebody else writes to this topic',
     );

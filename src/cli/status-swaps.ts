@@ -1,0 +1,107 @@
+import { type PeerHttp, PeerRequestError } from '../cluster/peer.ts';
+import { printable } from '../runtime/terminal-text.ts';
+import { textTable } from './output.ts';
+import type { NodeState, Problem } from './status-report.ts';
+
+/** One table at one node. */
+export interface NodeTable {
+  readonly table: string;
+  /** The topic that reads come from. */
+  readonly topic: string;
+  /** `topic` is the one that the table switches to. */
+  readonly swap?: { readonly topic: string; readonly state: string; readonly reason?: string };
+}
+
+/** A table that is being swapped, or that nodes of one cluster serve from different topics. */
+export interface Swap {
+  readonly table: string;
+  /** The topic that it switches to; undefined: no node tells. */
+  readonly topic: string | undefined;
+  readonly nodes: readonly {
+    readonly id: string;
+    readonly topic: string;
+    readonly switched: boolean | undefined;
+    readonly state: string | undefined;
+    readonly reason: string | undefined;
+  }[];
+}
+
+const bodyBytesMax = 4 * 1024 * 1024;
+const reasonLengthMax = 1_000;
+
+/** Asks `/health/ready`, since `/tables` needs a login. Rejects with a `PeerRequestError`. */
+export async function askTables(http: PeerHttp, timeoutMs: number): Promise<NodeTable[]> {
+  const { body } = await http.send({ path: '/health/ready', accept: 'application/json', timeoutMs, bodyBytesMax });
+  try {
+    return parseTables(body.toString());
+  } catch {
+    throw new PeerRequestError('failed', 'it does not list its tables');
+  }
+}
+
+/** Throws if the text is not what a node says. */
+export function parseTables(text: string): NodeTable[] {
+  const { partitions, swaps = [] } = JSON.parse(text) as Record<'partitions' | 'swaps', Record<string, unknown>[]>;
+  const topics = new Map<string, Set<string>>();
+  for (const { table, topic = table } of partitions) {
+    if (isName(table) && isName(topic)) topics.set(table, (topics.get(table) ?? new Set<string>()).add(topic));
+  }
+  return [...topics].map(([table, [first, second]]) => {
+    const { topic, state, reason } = swaps.find((each) => each.table === table) ?? { topic: second, state: 'reading' };
+    if (!isName(topic) || !isName(state)) return { table, topic: first! };
+    const served = state === 'switched' ? topic : first === topic ? (second ?? first) : first!;
+    const why = typeof reason === 'string' && { reason: reason.slice(0, reasonLengthMax) };
+    return { table, topic: served, swap: { topic, state, ...why } };
+  });
+}
+
+/** Other clusters on the same Kafka may have tables of the same name. Nodes that were named, and not found, count as one cluster. */
+export function swapsOf(nodes: readonly NodeState[]): Swap[] {
+  const groups = new Map<string, (NodeTable & { readonly id: string })[]>();
+  for (const { id, firstTopic = '', served = [] } of nodes) {
+    for (const each of served) {
+      const key = `${firstTopic} ${each.table}`;
+      groups.set(key, [...(groups.get(key) ?? []), { ...each, id }]);
+    }
+  }
+  return [...groups.values()]
+    .filter((group) => group.some(({ topic, swap }) => swap !== undefined || topic !== group[0]!.topic))
+    .map((group) => {
+      const target = group.find(({ swap }) => swap !== undefined)?.swap?.topic;
+      const nodes = group.map(({ id, topic, swap }) => {
+        const switched = target === undefined ? undefined : topic === target;
+        return { id, topic, switched, state: swap?.state, reason: swap?.reason };
+      });
+      return { table: group[0]!.table, topic: target, nodes };
+    });
+}
+
+/** A swap that is under way is no problem. One that has failed is. */
+export function swapProblems(swaps: readonly Swap[]): Problem[] {
+  return swaps.flatMap(({ table, topic, nodes }) =>
+    nodes
+      .filter(({ state }) => state === 'failed')
+      .map(({ id, reason = 'its log says why' }) => ({
+        problem: `Node ${id} cannot switch table "${table}" to topic "${topic}": ${reason.replace(/\.$/, '')}.`,
+        advice: 'Fix the reason, or change the topic back in the configuration file of all nodes.',
+      })),
+  );
+}
+
+export function swapText({ table, topic: target, nodes }: Swap): string {
+  const done = nodes.filter(({ switched }) => switched).length;
+  const title =
+    target === undefined
+      ? `Nodes serve table "${table}" from different topics.`
+      : `Table "${table}" is switching to topic "${target}". Nodes that have switched: ${done} of ${nodes.length}.`;
+  const rows = nodes.map(({ id, topic, switched, state = 'waiting', reason }) => {
+    const why = state === 'waiting' && reason !== undefined ? `: ${printable(reason)}` : '';
+    return [id, topic, switched === undefined ? undefined : switched ? 'switched' : `${state}${why}`];
+  });
+  return `${title}\n${textTable(['NODE', 'SERVES TOPIC', 'SWAP'], rows)}`;
+}
+
+/** Names go to a terminal. */
+function isName(value: unknown): value is string {
+  return typeof value === 'string' && /^[\w.-]{1,249}$/.test(value);
+}

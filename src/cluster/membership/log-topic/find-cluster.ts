@@ -1,0 +1,94 @@
+import type { KafkaClient } from '../../../kafka/client.ts';
+import { asLogError } from '../../../kafka/connection/client-error.ts';
+import { membersSuffix } from '../../../runtime/access.ts';
+import { Backoff, type Clock, pause, unlessAborted } from '../../../runtime/clock.ts';
+import { rootMessage } from '../../../runtime/errors.ts';
+import type { Logger } from '../../../runtime/logger.ts';
+import { topicName } from '../../../table/peers.ts';
+import { parseHeartbeat } from './heartbeat.ts';
+import { heartbeatEveryMs } from './log-membership.ts';
+
+export interface ClusterSearch {
+  readonly kafka: Pick<KafkaClient, 'topicNames' | 'compactedTopic'>;
+  /** The names that the cluster may have, the preferred one first. */
+  readonly names: readonly string[];
+  /** This node's id. */
+  readonly id: string;
+  /** CLUSTER_SECRET: only heartbeats that are signed with it count. */
+  readonly secret: string | undefined;
+  readonly clock: Clock;
+  readonly logger: Logger;
+}
+
+/** A cluster whose topic has heartbeats. */
+interface Sighting {
+  readonly name: string;
+  /** The offset of the latest heartbeat. */
+  readonly offset: number;
+  /** When this node last wrote a heartbeat or a tombstone there, by its own clock; 0: never. */
+  readonly ownMs: number;
+}
+
+/** So that a Kafka that is just starting causes no warning. */
+const failuresBeforeWarning = 5;
+
+/**
+ * Returns the names whose members' topics have heartbeats, the best first. It asks until Kafka answers, since a guess could split a
+ * cluster. undefined: `signal` has aborted.
+ */
+export async function findClusters(search: ClusterSearch, signal: AbortSignal): Promise<string[] | undefined> {
+  const { clock, logger } = search;
+  const backoff = new Backoff(250, 5_000);
+  for (let failures = 1; !signal.aborted; failures += 1) {
+    try {
+      return await unlessAborted(ranked(search, signal), signal);
+    } catch (error) {
+      const line = `this node cannot tell yet which cluster it belongs to: ${rootMessage(error)}; retrying. To skip this, set clusterName`;
+      if (failures === failuresBeforeWarning) logger.warn(line);
+      else logger.debug(line);
+    }
+    await pause(clock, backoff.nextMs(), signal);
+  }
+  return undefined;
+}
+
+/** Nodes that were killed leave heartbeats behind. So among several clusters, those that run come first, and then this node's last one. */
+async function ranked(search: ClusterSearch, signal: AbortSignal): Promise<string[]> {
+  // Kafka leaves out the topics that this user may not see.
+  const topics = new Set(await search.kafka.topicNames());
+  const existing = search.names.filter((name) => topics.has(name + membersSuffix));
+  const first = await sightings(search, existing, signal);
+  const names = first.map(({ name }) => name);
+  if (names.length < 2) return names;
+  await pause(search.clock, 2.5 * heartbeatEveryMs, signal);
+  const second = await sightings(search, names, signal);
+  const running = second.filter(({ name, offset }) => offset > first[names.indexOf(name)]!.offset);
+  return (running.length > 0 ? running : second).sort((a, b) => b.ownMs - a.ownMs).map(({ name }) => name);
+}
+
+async function sightings(search: ClusterSearch, names: readonly string[], signal: AbortSignal): Promise<Sighting[]> {
+  const found: Sighting[] = [];
+  for (const name of names) {
+    if (signal.aborted) break;
+    const sighting = await sight(search, name).catch((error: unknown) => {
+      const reason = asLogError(error, `read topic "${name}${membersSuffix}"`);
+      // A node that may not read a topic cannot have been a member there.
+      if (reason.code !== 'log_rejected') throw reason;
+    });
+    if (sighting) found.push(sighting);
+  }
+  return found;
+}
+
+async function sight({ kafka, id, secret }: ClusterSearch, name: string): Promise<Sighting | undefined> {
+  const topic = await kafka.compactedTopic(name + membersSuffix);
+  if (topic === undefined) return undefined;
+  const { description, values, deletedMs } = topic;
+  const signing = secret === undefined ? undefined : { secret, topic: topicName(description), freshFrom: 0 };
+  let latest = -1;
+  for (const [key, { value, offset }] of values) {
+    if (typeof parseHeartbeat(key, value, offset, signing) === 'object') latest = Math.max(latest, offset);
+  }
+  if (latest < 0) return undefined;
+  return { name, offset: latest, ownMs: values.get(id)?.timestampMs ?? deletedMs.get(id) ?? 0 };
+}

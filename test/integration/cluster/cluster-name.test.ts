@@ -1,0 +1,94 @@
+import { mkdtemp, rm, writeFile } from 'node:fs/promises';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { expect } from 'chai';
+import { CliProcess } from '../../support/cli-process.ts';
+import { kafkaName, type OwnKafka, ownKafka } from '../../support/kafka/kafka.ts';
+import { freePort } from '../../support/kafka/ports.ts';
+import { NodeProcess } from '../../support/node-process.ts';
+
+describe(`the name of a cluster, on ${kafkaName}`, function () {
+  this.timeout(90_000);
+  let kafka: OwnKafka;
+  let folder: string;
+  const nodes: NodeProcess[] = [];
+
+  before(async function () {
+    kafka = await ownKafka(this);
+    folder = await mkdtemp(join(tmpdir(), 'bitacora-cluster-name-'));
+  });
+  afterEach(() => Promise.all(nodes.splice(0).map((node) => node.stop())));
+  after(async () => folder && rm(folder, { recursive: true, force: true }));
+
+  async function start(environment: Record<string, string>): Promise<NodeProcess> {
+    const node = await NodeProcess.start({ BROKER_LIST: kafka.brokerList, ...environment });
+    nodes.push(node);
+    return node;
+  }
+
+  async function withFile(content: object, environment: Record<string, string> = {}): Promise<NodeProcess> {
+    const path = join(folder, `${nodes.length}.json`);
+    await writeFile(path, JSON.stringify(content));
+    return start({ CONFIG_FILE: path, ...environment });
+  }
+
+  function meet(...group: NodeProcess[]): Promise<unknown> {
+    const hasAll = async (node: NodeProcess): Promise<boolean> => {
+      const { members } = (await (await node.fetch('/cluster')).json()) as {
+        members: { url: string; ready: boolean }[];
+      };
+      return group.every(({ url }) => members.some((member) => member.url === url && member.ready));
+    };
+    return Promise.all(group.map((node) => node.until(() => hasAll(node))));
+  }
+
+  async function cli<T>(command: string): Promise<T> {
+    return JSON.parse((await new CliProcess(kafka, [command, '--json']).result()).stdout.toString()) as T;
+  }
+
+  async function clusterNames(): Promise<string[]> {
+    return (await cli<{ nodes: { firstTopic: string }[] }>('status')).nodes.map(({ firstTopic }) => firstTopic);
+  }
+
+  it('stays while nodes move one by one from KAFKA_TOPIC to a file with another order', async () => {
+    const old = [await start({ KAFKA_TOPIC: 'b,a' }), await start({ KAFKA_TOPIC: 'b,a' })] as const;
+    await meet(...old);
+    // A conditional write gives table a a side topic, which has no heartbeats.
+    const put = { method: 'PUT', headers: { 'If-None-Match': '*' } };
+    expect((await old[0].fetch('/rpc?table=a&key=k&value=v', put)).ok).to.equal(true);
+    const file = { tables: { a: {}, b: {} } };
+    await old[0].stop();
+    const first = await withFile(file);
+    await meet(first, old[1]);
+    await old[1].stop();
+    const second = await withFile(file);
+    await meet(first, second);
+    expect(await clusterNames()).to.deep.equal(['b', 'b']);
+    for (const { output } of [first, second]) expect(output.match(/clusterName: b\b/g)).to.have.length(1);
+  });
+
+  it('is bitacora for a new cluster in any order, and doctor checks tables whose topics have other names', async () => {
+    const [c, d] = [{ topic: 'c-1' }, { topic: 'd-1' }];
+    const group = [await withFile({ tables: { c, d } }), await withFile({ defaultTable: 'c', tables: { d, c } })];
+    await meet(...group);
+    expect(await clusterNames()).to.deep.equal(['bitacora', 'bitacora']);
+    const { problems } = await cli<{ problems: { problem: string }[] }>('doctor');
+    expect(problems.map(({ problem }) => problem.split(':')[0])).to.deep.equal([
+      'Topic "c-1" has only one copy',
+      'Topic "d-1" has only one copy',
+    ]);
+  });
+
+  it('is CLUSTER_NAME, whatever the tables are', async () => {
+    const named = await start({ KAFKA_TOPIC: 'e,f', CLUSTER_NAME: 'shop' });
+    await meet(named, await withFile({ clusterName: 'shop', tables: { f: {}, e: {} } }));
+    expect(await clusterNames()).to.deep.equal(['shop', 'shop']);
+  });
+
+  it('does not keep a node from starting or stopping while Kafka is away', async () => {
+    const node = await withFile({ tables: { g: {} } }, { BROKER_LIST: `127.0.0.1:${await freePort()}` });
+    await node.until(async () => node.output.includes('Kafka is not available'));
+    expect(await node.status()).to.include({ state: 'connecting' });
+    expect(await node.stop()).to.equal(0);
+  });
+});

@@ -1,0 +1,47 @@
+import { expect } from 'chai';
+import { type NodeState, problemsOf, reportText } from '../../../src/cli/status-report.ts';
+import { parseTables } from '../../../src/cli/status-swaps.ts';
+import { parseHealth } from '../../../src/cluster/health.ts';
+
+/** A node of the cluster `firstTopic` whose table "prices" has partitions of these topics. */
+function node(id: string, topics: string[], swap?: object, firstTopic = 'shop'): NodeState {
+  const partitions = topics.map((topic) => ({ table: 'prices', topic, partition: 0, position: 0, end: 0, lag: 0 }));
+  const swaps = swap && [{ table: 'prices', topic: 'new', ...swap }];
+  const well = { status: 'ready', node: id, instance: 'i', state: 'serving', lagMs: 0, splitKeys: 0 };
+  const text = JSON.stringify({ ...well, partitions, swaps });
+  return { id, health: parseHealth(text)!, heardMs: 0, firstTopic, served: parseTables(text) };
+}
+
+function report(...nodes: NodeState[]): string {
+  const findings = { kafka: { brokers: [], partitions: [] }, controllers: undefined, nodes };
+  return reportText(findings, problemsOf(findings)).replace(/ +/g, ' ');
+}
+
+describe('swaps in bitacora status', () => {
+  it('show which nodes have switched, and are no problem', () => {
+    const text = report(
+      node('a:1', ['new'], { state: 'switched' }),
+      node('b:1', ['new', 'old'], { state: 'reading' }),
+      node('c:1', ['old'], { state: 'waiting', reason: 'its file has the old topic' }),
+    );
+    expect(text).to.match(/^All is well/);
+    expect(text.split('\n').slice(-5)).to.deep.equal([
+      'Table "prices" is switching to topic "new". Nodes that have switched: 1 of 3.',
+      'NODE SERVES TOPIC SWAP',
+      'a:1 new switched',
+      'b:1 old reading',
+      'c:1 old waiting: its file has the old topic',
+    ]);
+  });
+
+  it('are a problem when they fail', () => {
+    const text = report(node('a:1', ['old'], { state: 'failed', reason: 'no memory' }));
+    expect(text).to.include('✗ Node a:1 cannot switch table "prices" to topic "new": no memory.');
+  });
+
+  it('are not taken from the tables of another cluster', () => {
+    const own = node('a:1', ['old']);
+    expect(report(own, node('b:1', ['new']))).to.include('Nodes serve table "prices" from different topics.');
+    expect(report(own, node('b:1', ['new'], undefined, 'lab'))).to.not.include('SERVES TOPIC');
+  });
+});
