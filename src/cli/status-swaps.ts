@@ -41,17 +41,16 @@ export async function askTables(http: PeerHttp, timeoutMs: number): Promise<Node
 
 /** Throws if the text is not what a node says. */
 export function parseTables(text: string): NodeTable[] {
-  const { partitions, swaps = [] } = JSON.parse(text) as Record<'partitions' | 'swaps', Record<string, unknown>[]>;
-  const topics = new Map<string, Set<string>>();
-  for (const { table, topic = table } of partitions) {
-    if (isName(table) && isName(topic)) topics.set(table, (topics.get(table) ?? new Set<string>()).add(topic));
-  }
-  return [...topics].map(([table, [first, second]]) => {
-    const { topic, state, reason } = swaps.find((each) => each.table === table) ?? { topic: second, state: 'reading' };
-    if (!isName(topic) || !isName(state)) return { table, topic: first! };
-    const served = state === 'switched' ? topic : first === topic ? (second ?? first) : first!;
-    const why = typeof reason === 'string' && { reason: reason.slice(0, reasonLengthMax) };
-    return { table, topic: served, swap: { topic, state, ...why } };
+  type Fields = Record<string, unknown>;
+  const page = JSON.parse(text) as { tables?: Record<string, Fields>; partitions: Fields[]; swaps?: Fields[] };
+  // In older versions, each table has the name of its topic.
+  const tables = page.tables ?? Object.fromEntries(page.partitions.map(({ table }): [string, Fields] => [String(table), {}]));
+  return Object.entries(tables).flatMap(([table, { topic = table, next }]): NodeTable[] => {
+    if (!isName(table) || !isName(topic)) return [];
+    const swap = page.swaps?.find((each) => each.table === table) ?? { topic: next, state: 'preparing' };
+    if (!isName(swap.topic) || !isName(swap.state)) return [{ table, topic }];
+    const why = typeof swap.reason === 'string' && { reason: swap.reason.slice(0, reasonLengthMax) };
+    return [{ table, topic, swap: { topic: swap.topic, state: swap.state, ...why } }];
   });
 }
 

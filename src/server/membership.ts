@@ -17,7 +17,7 @@ const defaultClusterName = 'bitacora';
 
 /** How this node finds the others. */
 export function membershipOf(
-  config: Config,
+  config: Config & { readonly kafkaTopic?: Config['topics'] },
   kafka: KafkaClient,
   logger: Logger,
   onFatal: (error: FatalError) => void,
@@ -39,7 +39,8 @@ export function membershipOf(
     return new LogMembership({ log, secret, members, clock, logger: logger.child({ topic }), onFatal });
   };
   if (config.clusterName !== undefined) return named(config.clusterName);
-  if (!config.hasTablesFromFile) return named(config.tables[0].topic);
+  // DEFAULT_TABLE changes the order of `topics`, and must not change the cluster.
+  if (!config.hasTablesFromFile) return named((config.kafkaTopic ?? config.topics)[0]);
   // A cluster that moves from KAFKA_TOPIC to the file is named after one of its tables.
   const former = config.tables.flatMap(({ name, topic }) => [name, topic]).sort();
   const names = [...new Set([...former, defaultClusterName])];

@@ -51,7 +51,7 @@ describe(`the name of a cluster, on ${kafkaName}`, function () {
   }
 
   it('stays while nodes move one by one from KAFKA_TOPIC to a file with another order', async () => {
-    const old = [await start({ KAFKA_TOPIC: 'b,a' }), await start({ KAFKA_TOPIC: 'b,a' })] as const;
+    const old = [await start({ KAFKA_TOPIC: 'b,a' }), await start({ KAFKA_TOPIC: 'b,a', DEFAULT_TABLE: 'a' })] as const;
     await meet(...old);
     // A conditional write gives table a a side topic, which has no heartbeats.
     const put = { method: 'PUT', headers: { 'If-None-Match': '*' } };

@@ -3,12 +3,11 @@ import { type NodeState, problemsOf, reportText } from '../../../src/cli/status-
 import { parseTables } from '../../../src/cli/status-swaps.ts';
 import { parseHealth } from '../../../src/cluster/health.ts';
 
-/** A node of the cluster `firstTopic` whose table "prices" has partitions of these topics. */
-function node(id: string, topics: string[], swap?: object, firstTopic = 'shop'): NodeState {
-  const partitions = topics.map((topic) => ({ table: 'prices', topic, partition: 0, position: 0, end: 0, lag: 0 }));
+/** A node of the cluster `firstTopic` that serves the table "prices" from `topic`. */
+function node(id: string, [topic, next]: string[], swap?: object, firstTopic = 'shop'): NodeState {
   const swaps = swap && [{ table: 'prices', topic: 'new', ...swap }];
   const well = { status: 'ready', node: id, instance: 'i', state: 'serving', lagMs: 0, splitKeys: 0 };
-  const text = JSON.stringify({ ...well, partitions, swaps });
+  const text = JSON.stringify({ ...well, partitions: [], tables: { prices: { topic, next } }, swaps });
   return { id, health: parseHealth(text)!, heardMs: 0, firstTopic, served: parseTables(text) };
 }
 
@@ -21,7 +20,7 @@ describe('swaps in bitacora status', () => {
   it('show which nodes have switched, and are no problem', () => {
     const text = report(
       node('a:1', ['new'], { state: 'switched' }),
-      node('b:1', ['new', 'old'], { state: 'reading' }),
+      node('b:1', ['old', 'new'], { state: 'reading' }),
       node('c:1', ['old'], { state: 'waiting', reason: 'its file has the old topic' }),
     );
     expect(text).to.match(/^All is well/);
