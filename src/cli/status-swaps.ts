@@ -44,7 +44,8 @@ export function parseTables(text: string): NodeTable[] {
   type Fields = Record<string, unknown>;
   const page = JSON.parse(text) as { tables?: Record<string, Fields>; partitions: Fields[]; swaps?: Fields[] };
   // In older versions, each table has the name of its topic.
-  const tables = page.tables ?? Object.fromEntries(page.partitions.map(({ table }): [string, Fields] => [String(table), {}]));
+  const tables =
+    page.tables ?? Object.fromEntries(page.partitions.map(({ table }): [string, Fields] => [String(table), {}]));
   return Object.entries(tables).flatMap(([table, { topic = table, next }]): NodeTable[] => {
     if (!isName(table) || !isName(topic)) return [];
     const swap = page.swaps?.find((each) => each.table === table) ?? { topic: next, state: 'preparing' };
