@@ -46,9 +46,9 @@ export function parseTables(text: string): NodeTable[] {
   // In older versions, each table has the name of its topic.
   const tables =
     page.tables ?? Object.fromEntries(page.partitions.map(({ table }): [string, Fields] => [String(table), {}]));
-  return Object.entries(tables).flatMap(([table, { topic = table, next }]): NodeTable[] => {
+  return Object.entries(tables).flatMap(([table, { topic = table }]): NodeTable[] => {
     if (!isName(table) || !isName(topic)) return [];
-    const swap = page.swaps?.find((each) => each.table === table) ?? { topic: next, state: 'preparing' };
+    const swap = page.swaps?.find((each) => each.table === table) ?? {};
     if (!isName(swap.topic) || !isName(swap.state)) return [{ table, topic }];
     const why = typeof swap.reason === 'string' && { reason: swap.reason.slice(0, reasonLengthMax) };
     return [{ table, topic, swap: { topic: swap.topic, state: swap.state, ...why } }];

@@ -4,10 +4,10 @@ import { parseTables } from '../../../src/cli/status-swaps.ts';
 import { parseHealth } from '../../../src/cluster/health.ts';
 
 /** A node of the cluster `firstTopic` that serves the table "prices" from `topic`. */
-function node(id: string, [topic, next]: string[], swap?: object, firstTopic = 'shop'): NodeState {
+function node(id: string, topic: string, swap?: object, firstTopic = 'shop'): NodeState {
   const swaps = swap && [{ table: 'prices', topic: 'new', ...swap }];
   const well = { status: 'ready', node: id, instance: 'i', state: 'serving', lagMs: 0, splitKeys: 0 };
-  const text = JSON.stringify({ ...well, partitions: [], tables: { prices: { topic, next } }, swaps });
+  const text = JSON.stringify({ ...well, partitions: [], tables: { prices: { topic } }, swaps });
   return { id, health: parseHealth(text)!, heardMs: 0, firstTopic, served: parseTables(text) };
 }
 
@@ -19,9 +19,9 @@ function report(...nodes: NodeState[]): string {
 describe('swaps in bitacora status', () => {
   it('show which nodes have switched, and are no problem', () => {
     const text = report(
-      node('a:1', ['new'], { state: 'switched' }),
-      node('b:1', ['old', 'new'], { state: 'reading' }),
-      node('c:1', ['old'], { state: 'waiting', reason: 'its file has the old topic' }),
+      node('a:1', 'new', { state: 'switched' }),
+      node('b:1', 'old', { state: 'reading' }),
+      node('c:1', 'old', { state: 'waiting', reason: 'its file has the old topic' }),
     );
     expect(text).to.match(/^All is well/);
     expect(text.split('\n').slice(-5)).to.deep.equal([
@@ -34,13 +34,13 @@ describe('swaps in bitacora status', () => {
   });
 
   it('are a problem when they fail', () => {
-    const text = report(node('a:1', ['old'], { state: 'failed', reason: 'no memory' }));
+    const text = report(node('a:1', 'old', { state: 'failed', reason: 'no memory' }));
     expect(text).to.include('✗ Node a:1 cannot switch table "prices" to topic "new": no memory.');
   });
 
   it('are not taken from the tables of another cluster', () => {
-    const own = node('a:1', ['old']);
-    expect(report(own, node('b:1', ['new']))).to.include('Nodes serve table "prices" from different topics.');
-    expect(report(own, node('b:1', ['new'], undefined, 'lab'))).to.not.include('SERVES TOPIC');
+    const own = node('a:1', 'old');
+    expect(report(own, node('b:1', 'new'))).to.include('Nodes serve table "prices" from different topics.');
+    expect(report(own, node('b:1', 'new', undefined, 'lab'))).to.not.include('SERVES TOPIC');
   });
 });

@@ -1,0 +1,101 @@
+import { mkdtemp, rename, rm, writeFile } from 'node:fs/promises';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { expect } from 'chai';
+import type { Browser, Page } from 'playwright-core';
+import { startBrowser } from '../support/browser.ts';
+import { CliProcess } from '../support/cli-process.ts';
+import { kafkaName, type OwnKafka, orSkip, ownKafka } from '../support/kafka/kafka.ts';
+import { NodeProcess } from '../support/node-process.ts';
+
+describe(`the console and bitacora status while tables change, on ${kafkaName}`, function () {
+  this.timeout(90_000);
+  const nodes: NodeProcess[] = [];
+  const errors: string[] = [];
+  const first = { main: {}, next: { topic: 'prices-2' } };
+  let kafka: OwnKafka;
+  let browser: Browser;
+  let folder: string;
+
+  async function setTables(tables: object, at = [0, 1]): Promise<void> {
+    for (const i of at) {
+      await writeFile(join(folder, 'new'), JSON.stringify({ tables }));
+      await rename(join(folder, 'new'), join(folder, `${i}.json`));
+    }
+  }
+
+  async function open(hash: string): Promise<Page> {
+    const page = await browser.newPage();
+    page.on('pageerror', ({ message }) => errors.push(message));
+    await page.goto(`${nodes[0]!.url}/${hash}`);
+    return page;
+  }
+
+  const shows = (page: Page, text: string) => page.getByText(text).first().waitFor();
+  const put = (table: string, key: string, value: string) =>
+    nodes[0]!.until(
+      async () => (await nodes[0]!.fetch(`/rpc?table=${table}&key=${key}&value=${value}`, { method: 'PUT' })).ok,
+    );
+
+  before(async function () {
+    kafka = await ownKafka(this);
+    browser = await orSkip(this, startBrowser({ hosts: [] }));
+    folder = await mkdtemp(join(tmpdir(), 'bitacora-console-tables-'));
+    await setTables({ ...first, prices: { topic: 'prices-1' } });
+    for (const i of [0, 1]) {
+      nodes.push(await NodeProcess.start({ BROKER_LIST: kafka.brokerList, CONFIG_FILE: join(folder, `${i}.json`) }));
+    }
+    for (const node of nodes) await node.ready();
+    await put('main', 'k', 'of-main');
+    await put('prices', 'k', 'before-swap');
+    await put('next', 'k', 'after-swap');
+    await put('next', 'only-new', 'v');
+  });
+  afterEach(() => expect(errors).to.deep.equal([]));
+  after(async () => {
+    await Promise.all(nodes.map((node) => node.kill()));
+    await browser?.close();
+    if (folder) await rm(folder, { recursive: true, force: true });
+  });
+
+  it('says that a table was closed, and shows it again when it is back', async () => {
+    const [keys, changes] = [await open('#/keys/next?key=k'), await open('#/changes/next')];
+    await shows(keys, 'after-swap');
+    await shows(changes, 'Waiting for changes');
+    await setTables({ main: {}, prices: { topic: 'prices-1' } });
+    for (const page of [keys, changes]) await shows(page, 'This node no longer serves the table “next”.');
+    expect(await keys.content()).to.not.include('of-main');
+    await setTables({ ...first, prices: { topic: 'prices-1' } });
+    await keys.getByRole('link', { name: 'only-new' }).waitFor();
+    await shows(changes, 'The list began again');
+    await put('next', 'later', 'written-later');
+    await shows(changes, 'written-later');
+    await Promise.all([keys.close(), changes.close()]);
+  });
+
+  it('shows which nodes have switched, and then the keys of the new topic', async () => {
+    await setTables({ main: {}, prices: { topic: 'prices-1' } });
+    for (const node of nodes) await node.until(async () => (await node.tables()).length === 2);
+    const [overview, keys] = [await open('#/'), await open('#/keys/prices?key=k')];
+    const detail = keys.getByRole('region', { name: 'Chosen key' });
+    await detail.getByText('before-swap').waitFor();
+    await shows(overview, `127.0.0.1:${nodes[1]!.port}`);
+    const swapped = { main: {}, prices: { topic: 'prices-2' } };
+    await setTables(swapped, [0]);
+    await shows(overview, 'To topic prices-2. Nodes that have switched: 1 of 2.');
+    const rows = overview.getByRole('region', { name: 'Swap of prices' }).getByRole('row');
+    expect((await rows.allTextContents()).join('\n'))
+      .to.match(new RegExp(`:${nodes[0]!.port} this nodeSwitched.*prices-2$`, 'm'))
+      .and.match(new RegExp(`:${nodes[1]!.port}Not yetprices-1$`, 'm'));
+    await shows(keys, 'Writes are refused until all nodes have switched.');
+    await detail.getByText('after-swap').waitFor();
+    await keys.getByRole('link', { name: 'only-new' }).waitFor();
+
+    const status = (await new CliProcess(kafka, ['status']).result()).stdout.toString();
+    expect(status).to.include('Table "prices" is switching to topic "prices-2". Nodes that have switched: 1 of 2.');
+    expect(status).to.match(new RegExp(`:${nodes[1]!.port} +prices-1 +waiting`));
+
+    await setTables(swapped, [1]);
+    await overview.getByRole('heading', { name: 'Swap of prices' }).waitFor({ state: 'detached' });
+  });
+});
