@@ -10,6 +10,7 @@ import type { Bench, BenchContext } from './bench.ts';
 import { broker } from './broker.ts';
 import { embed } from './embed.ts';
 import { http } from './http.ts';
+import { importBench } from './import.ts';
 import { KafkaProcess } from './kafka-process.ts';
 import { load } from './load.ts';
 import { lookup } from './lookup.ts';
