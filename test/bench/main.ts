@@ -46,6 +46,7 @@ const benches: readonly Bench[] = [
   append,
   write,
   load,
+  importBench,
   partitions,
   watch,
   nodes,
