@@ -27,7 +27,7 @@ type Values = ValuesOf<typeof options>;
 
 export type Config = Omit<
   Values,
-  keyof typeof kafkaOptions | 'avroPort' | 'nodename' | 'kafkaTopic' | 'peers' | 'shard' | 'replicas'
+  keyof typeof kafkaOptions | 'avroPort' | 'nodename' | 'peers' | 'shard' | 'replicas'
 > & {
   /** The topics of `tables`. */
   readonly topics: Values['kafkaTopic'];

@@ -17,7 +17,7 @@ const defaultClusterName = 'bitacora';
 
 /** How this node finds the others. */
 export function membershipOf(
-  config: Config & { readonly kafkaTopic?: Config['topics'] },
+  config: Config,
   kafka: KafkaClient,
   logger: Logger,
   onFatal: (error: FatalError) => void,
@@ -40,7 +40,7 @@ export function membershipOf(
   };
   if (config.clusterName !== undefined) return named(config.clusterName);
   // DEFAULT_TABLE changes the order of `topics`, and must not change the cluster.
-  if (!config.hasTablesFromFile) return named((config.kafkaTopic ?? config.topics)[0]);
+  if (!config.hasTablesFromFile) return named(config.kafkaTopic[0]);
   // A cluster that moves from KAFKA_TOPIC to the file is named after one of its tables.
   const former = config.tables.flatMap(({ name, topic }) => [name, topic]).sort();
   const names = [...new Set([...former, defaultClusterName])];

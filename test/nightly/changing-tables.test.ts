@@ -4,21 +4,25 @@ import { expect } from 'chai';
 import { onLinuxOnly, residentMib } from '../support/broker/process-use.ts';
 import { ConfiguredNodes, filledTopic, swapUnderReads, type TablesInFile } from '../support/configured-nodes.ts';
 import { until } from '../support/conformance/until.ts';
-import { kafkaName, sharedKafka } from '../support/kafka/kafka.ts';
+import { type Kafka, kafkaName, sharedKafka } from '../support/kafka/kafka.ts';
 
 const rounds = Number(process.env.TABLE_ROUNDS ?? 50);
 
 describe(`tables that change while nodes run, on ${kafkaName}`, function () {
   this.timeout(1_800_000);
+  let kafka: Kafka;
 
-  it('swaps 1 million keys at three nodes under reads, and swaps them back', async function () {
-    const reads = await swapUnderReads(await sharedKafka(this), 1_000_000, [{}, { READ_THREADS: '1' }, {}]);
+  before(async function () {
+    kafka = await sharedKafka(this);
+  });
+
+  it('swaps 1 million keys at three nodes under reads, and swaps them back', async () => {
+    const reads = await swapUnderReads(kafka, 1_000_000, [{}, { READ_THREADS: '1' }, {}]);
     console.log(`      ${reads} reads`);
   });
 
   it(`returns memory, open files and metrics after 200 tables were opened and closed ${rounds} times`, async function () {
     onLinuxOnly(this);
-    const kafka = await sharedKafka(this);
     const nodes = new ConfiguredNodes(kafka);
     const first = { first: { topic: await filledTopic(kafka, 'v', 1) } };
     const many: TablesInFile = { ...first };

@@ -8,6 +8,9 @@ import { chunksOf } from './write-rows.ts';
 /** These errors are about one row. */
 const misfitCodes = /^(parameter_invalid|value_mismatch|value_too_large|key_\w+)$/;
 
+/** No key of this size is too long. */
+const smallBytes = 65_536;
+
 /**
  * Throws a `RowError` about the first row that the target would refuse. It removes the keys of the file from `stale`, so that those to
  * delete are left.
@@ -19,11 +22,13 @@ export async function checkRows(
   onProgress: (rows: number) => void,
 ): Promise<void> {
   const { hasKeyFormat, hasValueFormat } = target;
+  const asksTarget = hasKeyFormat || hasValueFormat || stale.size > 0;
+  if (!asksTarget && (file.bytesMax ?? Number.POSITIVE_INFINITY) <= Math.min(smallBytes, target.valueBytesMax)) return;
   const lines = new Map<string, number>();
   let checked = 0;
   for await (const rows of chunksOf(file.rows())) {
     for (const row of rows) checkSizes(row, target);
-    if (hasKeyFormat || hasValueFormat || stale.size > 0) {
+    if (asksTarget) {
       for (const [i, id] of (await idsOf(rows, target)).entries()) {
         const { line, key } = rows[i]!;
         const before = lines.get(id);

@@ -47,6 +47,7 @@ export async function checkCsv(text: FileText, start: string, options: RowOption
   const isComposite = keyIndexes.length > 1;
   let keys = new KeySet(isComposite);
   let count = 0;
+  let lengthMax = 0;
   for await (const records of bodyOf(text, layout)) {
     for (const { line, cells } of records) {
       for (const index of keyIndexes) {
@@ -54,7 +55,12 @@ export async function checkCsv(text: FileText, start: string, options: RowOption
         throw new RowError(`line ${line} has no key: fill in its ${shown(headings[index]!.name)}, or remove the row`);
       }
       if (!isComposite) keys.add(textOf(cells[keyIndexes[0]!]!, isDump), line);
-      for (let index = 0; index < evidence.length; index += 1) evidence[index]?.add(cells[index]!, line);
+      let length = cells[keyIndexes[0]!]!.includes('\0') ? Number.POSITIVE_INFINITY : 0;
+      for (let index = 0; index < evidence.length; index += 1) {
+        evidence[index]?.add(cells[index]!, line);
+        length += cells[index]!.length;
+      }
+      if (length > lengthMax) lengthMax = length;
       for (const index of toVerify) verify(headings[index]!, cells[index]!, line, options.decimal);
     }
     count += records.length;
@@ -89,6 +95,8 @@ export async function checkCsv(text: FileText, start: string, options: RowOption
     columns: valueColumns.map(({ name, type }) => ({ name, type })),
     keyColumns: keyColumns.map(({ name }) => name),
     notes,
+    // An escape has six bytes, and so have the quotes and marks around a member.
+    bytesMax: 6 * headings.reduce((sum, { name }) => sum + name.length + 2, lengthMax),
     keys,
     async *rows(): AsyncIterable<readonly Row[]> {
       for await (const records of bodyOf(text, layout)) {

@@ -28,12 +28,13 @@ export async function checkRowFile(source: string | Readable, options: RowOption
   const bytes = await openBytes(source);
   try {
     const text = new FileText(bytes, options.encoding);
-    const { columns, keyColumns, notes, keys, rows } = await check(text, options);
+    const { columns, keyColumns, notes, bytesMax, keys, rows } = await check(text, options);
     const encodingNote = 'The file is not UTF-8, and is read as Windows-1252. If letters look wrong, set --encoding.';
     return {
       columns,
       keyColumns,
       notes: text.isWindows1252 ? [...notes, encodingNote] : notes,
+      bytesMax,
       count: keys.size,
       hasKey: (key) => keys.has(key),
       rows,
