@@ -1,5 +1,5 @@
 import { FatalError } from '../runtime/errors.ts';
-import { readPositionals, suggestion, UsageError } from '../runtime/options/read-options.ts';
+import { readPositionals, suggestion, UsageError, withoutDashedValues } from '../runtime/options/read-options.ts';
 import { printable } from '../runtime/terminal-text.ts';
 import { packageVersion } from '../runtime/version.ts';
 import { readWithFile } from '../server/config-file.ts';
@@ -31,7 +31,10 @@ export async function dispatch(
   const path = command?.path ?? group;
   const rest = words.slice(path.length);
   // After `--`, nothing is a flag.
-  const flags = rest.includes('--') ? rest.slice(0, rest.indexOf('--')) : rest;
+  const flags = withoutDashedValues(
+    command?.flags ?? {},
+    rest.includes('--') ? rest.slice(0, rest.indexOf('--')) : rest,
+  );
   try {
     if (flags.some((word) => helpWords.includes(word)) || (command === undefined && rest[0] === 'help')) {
       await output.write(command === undefined ? overview(commands, group) : commandHelp(command));

@@ -34,6 +34,8 @@ export interface Option<T = unknown> {
   readonly defaultNote?: string;
   /** The flag may be repeated. */
   readonly many?: true;
+  /** The word after the flag is its value even if it begins with one dash, as in `--sort -price`. */
+  readonly mayBeginWithDash?: true;
   /** Taken from the variable, or from the file that NAME_FILE names, but not from a flag, which everybody on the machine can see. */
   readonly secret?: true;
   /** Not shown in errors, because it may have a password by mistake. Secrets never are. */

@@ -244,12 +244,24 @@ function readFlags(options: Options, argv: readonly string[]) {
     if (!takesValue(options[name]!)) {
       if (value !== undefined) throw new UsageError(`${flag} takes no value`);
     } else if (value === undefined) throw new UsageError(`${flag} needs a value`);
-    else if (!inlineValue && /^-(?!\d+$)./.test(value)) {
+    else if (!inlineValue && looksLikeFlag(value, options[name] as Option)) {
       throw new UsageError(`${flag} needs a value; write ${flag}=VALUE if it starts with a dash`);
     }
     flagTexts.set(name, [...(flagTexts.get(name) ?? []), value ?? '']);
   }
   return { flagTexts, positionals };
+}
+
+function looksLikeFlag(value: string, { mayBeginWithDash }: Option): boolean {
+  return mayBeginWithDash ? value.startsWith('--') : /^-(?!\d+$)./.test(value);
+}
+
+/** The arguments without values such as the `-v` of `--sort -v`, which are no flags. */
+export function withoutDashedValues(options: Options, argv: readonly string[]): string[] {
+  const flags = Object.entries(options).flatMap(([name, option]) =>
+    takesValue(option) && option.mayBeginWithDash ? flagsOf(name, option) : [],
+  );
+  return argv.filter((word, at) => word.startsWith('--') || !flags.includes(argv[at - 1] ?? ''));
 }
 
 /** The first reading that is valid counts, so tidying never changes a value that can be used as it is. */
