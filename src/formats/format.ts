@@ -28,8 +28,20 @@ export interface Format {
   keyHeaders?(likeness: () => Promise<Likeness>): Promise<IdHeaders> | undefined;
   /** Whether `bytesOf` has use for a `Likeness`. */
   readonly followsStored?: boolean;
+  /** Absent: queries take every value for JSON as it is stored. */
+  readonly documents?: Documents | undefined;
   /** Absent: keys in this format are their bytes. */
   readonly spellings?: Spellings | undefined;
+}
+
+/** How queries see values that are not stored as the JSON that they mean. */
+export interface Documents {
+  /** Whether the stored bytes are that JSON after all. `firstByte` of an empty value is -1 or NaN. */
+  isAsStored(firstByte: number, contentType: string | undefined): boolean;
+  /** The JSON that a read shows. undefined: the value cannot be decoded, or not yet. */
+  shown(latin1: string, contentType: string | undefined): string | undefined;
+  /** The same, but every integer and decimal is a number, and a time has nine digits after the second. */
+  comparable(latin1: string, contentType: string | undefined): string | undefined;
 }
 
 /** Bytes, with the headers that their record needs if those name the schema. */

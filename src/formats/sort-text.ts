@@ -6,7 +6,7 @@ import { partsOf } from './numbers.ts';
 // A *sort text* stands for a JSON value, with one byte for each character. Equal values have the same one, however they are written, and
 // the texts sort as the values do: null, numbers, strings by code point, objects field by field, arrays, false, true.
 
-const tags = {
+export const tags = {
   null: '\x01',
   below: '\x02',
   zero: '\x03',
@@ -165,11 +165,11 @@ function stringText(quoted: string): string {
   return tags.string + closed(utf8Of(JSON.parse(quoted) as string).toString('latin1'));
 }
 
-function closed(bytes: string): string {
+export function closed(bytes: string): string {
   return `${bytes.replaceAll(end, `${end}\xff`)}${end}\x01`;
 }
 
-function numberText(number: string): string {
+export function numberText(number: string): string {
   const { isNegative, digits, exponent } = partsOf(number);
   return digits === '' ? tags.zero : digitsText(digits, exponent, isNegative ? 0xff : 0);
 }

@@ -240,6 +240,11 @@ export const errorTable = {
     title: 'This node has not caught up, so it cannot tell whether the key exists',
     cure: 'Ask another node, or try again after `Retry-After`; `/health/ready` shows the progress.',
   },
+  query_too_slow: {
+    status: 422,
+    title: 'The query takes too long',
+    cure: 'Add the [index](QUERIES.md#indexes) that `detail` names, or raise `READ_TIMEOUT_MS`.',
+  },
   scan_not_ready: {
     status: 503,
     title: 'This node is still sorting its keys and cannot scan yet',

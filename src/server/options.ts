@@ -20,6 +20,7 @@ import {
 } from '../runtime/options/option-types.ts';
 import { byteSize, milliseconds } from '../runtime/options/quantities.ts';
 import type { Options } from '../runtime/options/read-options.ts';
+import { indexEntries } from './index-settings.ts';
 import { registryOptions } from './registry-options.ts';
 
 /** Created wherever it is missing. */
@@ -198,7 +199,12 @@ export const options = {
     env: 'ORDERED_INDEX',
     type: onOff,
     default: 'on',
-    help: 'Keep keys in order, which scans need. off saves about 17 bytes per key.',
+    help: 'Keep keys in order, which scans, watches and queries need. off saves about 17 bytes per key.',
+  },
+  indexes: {
+    env: 'INDEXES',
+    type: indexEntries,
+    help: 'Fields of values to keep an index on, such as ean,category+price. Indexes make queries faster, and never change their results. See docs/QUERIES.md.',
   },
   snapshotIntervalMs: {
     env: 'SNAPSHOT_INTERVAL_MS',
@@ -228,7 +234,7 @@ export const options = {
     env: 'READ_TIMEOUT_MS',
     type: milliseconds(10, 300_000),
     default: '5000',
-    help: 'How long a session or linearizable read may wait until this node is current enough, and a scan or watch until its keys are sorted.',
+    help: 'How long a session or linearizable read may wait until this node is current enough, and a scan or watch until its keys are sorted. A query may take as long again.',
   },
   readyLagMaxMs: {
     env: 'READY_LAG_MAX_MS',

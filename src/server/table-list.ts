@@ -2,6 +2,7 @@ import { FatalError } from '../runtime/errors.ts';
 import { nameSuggestion } from '../runtime/options/file-options.ts';
 import type { ValuesOf } from '../runtime/options/read-options.ts';
 import type { ConfigFile, FileTable } from './config-file.ts';
+import { problemOf } from './index-settings.ts';
 import { options } from './options.ts';
 import { type TableList, type TableSettings, tableOptions } from './table-settings.ts';
 
@@ -33,6 +34,15 @@ export function tableList(values: Values, file: ConfigFile | undefined, listed =
     }
     const place = listed?.find((_, at) => tables[at]![option] === 'registry')?.places[option];
     if (place !== undefined) throw new FatalError(`${place}: ${option} is "registry": set SCHEMA_REGISTRY_URL too`);
+  }
+  const stranger = values.indexes?.find(({ table }) => table !== undefined && !names.includes(table))?.table;
+  if (stranger !== undefined) {
+    throw new FatalError(`INDEXES has an index for "${stranger}", which ${list} does not name: correct one of them`);
+  }
+  for (const { name, indexes, orderedIndex } of tables) {
+    const isUseless = indexes.length > 0 && orderedIndex === 'off';
+    const problem = isUseless ? 'queries need ORDERED_INDEX=on' : problemOf(indexes);
+    if (problem !== undefined) throw new FatalError(`table "${name}" cannot have its indexes: ${problem}`);
   }
   const { defaultTable = names[0]! } = values;
   const first = tables.find(({ name }) => name === defaultTable);

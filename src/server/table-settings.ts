@@ -5,6 +5,8 @@ import { valueIn } from '../runtime/options/file-options.ts';
 import { type OptionType, oneOf, topicName } from '../runtime/options/option-types.ts';
 import type { ValuesOf } from '../runtime/options/read-options.ts';
 import type { YamlValue } from '../runtime/options/yaml-file.ts';
+import type { IndexList } from '../table/table.ts';
+import { indexListSchema, readIndexList } from './index-settings.ts';
 import { options } from './options.ts';
 
 type Values = ValuesOf<typeof options>;
@@ -41,6 +43,14 @@ export const tableOptions = {
   kafkaPartitions: likeNode('kafkaPartitions', 'Number of partitions if this node creates the topic.'),
   partitioner: likeNode('partitioner', 'How this node chooses the partition to write a key to.'),
   orderedIndex: likeNode('orderedIndex', 'Keep keys in order, which scans need.'),
+  indexes: {
+    type: { label: 'a list of fields, or of lists of fields', placeholder: 'FIELD', parse: (text) => text },
+    schema: indexListSchema,
+    help: 'Indexes for queries, such as [ean, [category, price]]. They replace those of INDEXES.',
+    read: readIndexList,
+    fallback: ({ indexes = [] }, name): IndexList =>
+      indexes.filter(({ table = name }) => table === name).map(({ fields }) => fields),
+  },
 } as const satisfies Record<string, TableOption>;
 
 function single<T>(type: OptionType<T>, fallback: TableOption<T>['fallback'], help: string): TableOption<T> {

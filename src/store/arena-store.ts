@@ -8,6 +8,7 @@ import type { KeyHash } from './key-hash.ts';
 import { hashesById, pageOf } from './key-pages.ts';
 import { KeyTable } from './key-table.ts';
 import { OrderedIndex } from './ordered-index.ts';
+import { Rows } from './rows.ts';
 import type { NewsPort, Share, SharedStore } from './share.ts';
 import type {
   ChangedKeys,
@@ -77,6 +78,7 @@ const unchangedPerPageMax = 2_000;
 export class ArenaStore implements Store {
   tombstoneRetentionMs: number;
   observer: KeyObserver | undefined;
+  readonly rows: Rows | undefined;
   readonly #sizes: ArenaSizes;
   #hash: KeyHash;
   readonly #entries: Entries;
@@ -108,6 +110,7 @@ export class ArenaStore implements Store {
     this.#table = new KeyTable(this.#entries, sizes.segmentSlots, share);
     this.#table.show();
     this.#index = ordered ? new OrderedIndex(this.#entries, sizes.leafIds) : undefined;
+    this.rows = this.#index && new Rows(this.#entries, this.#index);
     this.#compactor = new Compactor(
       this.#entries,
       (reference, entry) => this.#relocate(reference, entry),
@@ -128,13 +131,13 @@ export class ArenaStore implements Store {
 
   get memory(): StoreMemory {
     const { capacityBytes, usedBytes, deadBytes } = this.#entries.arena;
+    const orderBytes = this.#index === undefined ? 0 : this.#index.bytes + this.#entries.idBytes;
     return {
       tableBytes: this.#table.bytes,
       liveBytes: usedBytes - deadBytes,
       deadBytes,
       unusedBytes: capacityBytes - usedBytes,
-      indexBytes:
-        (this.#index === undefined ? 0 : this.#index.bytes + this.#entries.idBytes) + (this.observer?.bytes ?? 0),
+      indexBytes: orderBytes + (this.observer?.bytes ?? 0) + (this.rows?.observer?.bytes ?? 0),
     };
   }
 
@@ -287,6 +290,7 @@ export class ArenaStore implements Store {
     this.#keyBytes = 0;
     this.#valueBytes = 0;
     this.observer?.cleared();
+    this.rows?.cleared();
   }
 
   *entries(nowMs: number): IterableIterator<[key: Buffer, value: StoredValue]> {
@@ -391,6 +395,7 @@ export class ArenaStore implements Store {
     const table = this.#table;
     const hash = record.hash ?? this.#hash(buffer, keyStart, keyEnd);
     let oldReference = table.find(hash, buffer, keyStart, keyEnd);
+    const keyId = oldReference === 0 ? -1 : entries.cursor.id;
     let id = -1;
     let isBeaten = false;
     let isSplit = false;
@@ -409,6 +414,7 @@ export class ArenaStore implements Store {
       }
       isSplit = isBeaten || (this.#beaten > 0 && table.find(hash ^ 1, buffer, keyStart, keyEnd) !== 0);
     }
+    if (keyId >= 0) this.rows?.observer?.changing(keyId);
     const slotHash = isBeaten ? hash ^ 1 : hash;
     const bytes = entryBytes(record, isTombstone, droppableAtMs, entries.hasIds);
     const reference = entries.arena.reserve(bytes);
@@ -432,6 +438,7 @@ export class ArenaStore implements Store {
     else this.#values += 1;
     if (isSplit) this.#elect(hash, buffer, keyStart, keyEnd);
     this.#compactor.written(bytes);
+    this.rows?.observer?.changed(keyId >= 0 ? keyId : id);
     if (oldReference === 0 && !isBeaten)
       this.observer?.added(buffer.subarray(keyStart, keyEnd), hash >>> 0, record.timestampMs);
     return true;
@@ -546,6 +553,8 @@ export class ArenaStore implements Store {
     this.#droppedTo[partition] = Math.max(offset + 1, this.#droppedTo[partition] ?? 0);
     const { bytes } = chunk;
     const hash = this.#hash(bytes, keyStart, keyEnd);
+    const keyId = entries.cursor.isBeaten ? -1 : entries.cursor.id;
+    if (keyId >= 0) this.rows?.observer?.changing(keyId);
     if (this.#beaten > 0 && !entries.cursor.isBeaten) this.#elect(hash, bytes, keyStart, keyEnd, true);
     const { isBeaten, id } = entries.read(reference);
     this.#table.remove(isBeaten ? hash ^ 1 : hash, reference);
@@ -554,6 +563,7 @@ export class ArenaStore implements Store {
     if (entries.hasIds) entries.removeId(id);
     if (!isBeaten) this.observer?.removed(bytes.subarray(keyStart, keyEnd), hash >>> 0);
     this.#compactor.owe(this.#giveUp(reference));
+    if (keyId >= 0) this.rows?.observer?.changed(keyId);
   }
 
   #relocate(reference: number, { chunk, keyStart, keyEnd, bytes, id, isBeaten }: EntryCursor): void {

@@ -115,6 +115,27 @@ export class SortedTexts {
     }
   }
 
+  /** All texts before `last`, from the highest down. The set must not change meanwhile. */
+  *before(last: string): Generator<string, void> {
+    if (this.#leaves.length === 0) return;
+    this.#seek(last);
+    const first = this.#leaf;
+    for (let number = first; number >= 0; number -= 1) {
+      const texts = this.#textsOf(this.#leaves[number]!);
+      for (let i = texts.length - 1; i >= 0; i -= 1) if (number < first || texts[i]! < last) yield texts[i]!;
+    }
+  }
+
+  /** About how many bytes the texts from `from` on and before `to` take. */
+  bytesBetween(from: string, to: string): number {
+    if (this.#leaves.length === 0) return 0;
+    this.#seek(from);
+    const [leaf, at] = [this.#leaf, this.#at];
+    this.#seek(to);
+    if (this.#leaf <= leaf) return Math.max(0, this.#at - at);
+    return this.#leaves[leaf]!.end - at + 0.75 * this.#leafBytes * (this.#leaf - leaf - 1) + this.#at;
+  }
+
   clear(): void {
     this.#replace(0, this.#leaves.length, []);
   }

@@ -1,5 +1,6 @@
 import type { Memory } from './chunk-arena.ts';
 import type { Copy } from './copies.ts';
+import type { Rows } from './rows.ts';
 import type { NewsPort, SharedStore } from './share.ts';
 
 /**
@@ -44,6 +45,9 @@ export interface Store {
   keysWithHash(hash: number, nowMs: number): { readonly key: Buffer; readonly copy: KeyCopy }[];
 
   observer: KeyObserver | undefined;
+
+  /** For queries. Absent: the store keeps no order. */
+  readonly rows?: Rows | undefined;
 
   /** For `touch` and `RecordView.hash`. */
   hashOf(buffer: Buffer, keyStart: number, keyEnd: number): number;

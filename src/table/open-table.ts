@@ -19,7 +19,7 @@ import { Replica, type ReplicaOptions } from './replica/replica.ts';
 import { Holders } from './shard/holders.ts';
 import type { Shard } from './shard/shard.ts';
 import { ShardedTable } from './shard/sharded-table.ts';
-import { Table, type TableLimits } from './table.ts';
+import { type IndexList, Table, type TableLimits } from './table.ts';
 import type { Operation } from './write/operation.ts';
 import type { WritesOptions } from './write/writes.ts';
 
@@ -42,6 +42,8 @@ export interface OpenTableOptions extends TableLimits {
   readonly refuseWrites?: WritesOptions['refuseWrites'];
   /** Whether there may be scans, which take memory for the order of the keys. */
   readonly ordered: boolean;
+  /** Needs `ordered`. */
+  readonly indexes?: IndexList | undefined;
   /** Absent: every start reads the whole topic. */
   readonly snapshots?: { readonly path: string; readonly intervalMs: number } | undefined;
   /** Other nodes that hold the same topic. */

@@ -1,11 +1,13 @@
 import { type Bytes, type Likeness, plain, type TableFormat } from '../formats/format.ts';
 import { betterFormats } from '../formats/formats.ts';
+import type { Query } from '../formats/query/query.ts';
 import type { HeaderList } from '../kafka/log.ts';
 import { BitacoraError } from '../runtime/errors.ts';
 import type { Service } from '../runtime/lifecycle.ts';
 import type { Metrics } from '../runtime/metrics.ts';
 import type { Store, StoredValue, ValueView } from '../store/store.ts';
 import type { Partitioning } from './homes.ts';
+import { FieldIndexes, type IndexList } from './index/field-indexes.ts';
 import { checkKey } from './keys.ts';
 import {
   type CallOutcome,
@@ -17,6 +19,7 @@ import {
   type Reading,
   topicName,
 } from './peers.ts';
+import { type QueryResult, QueryRun } from './query/query-run.ts';
 import { ConsistentReads, notYet } from './read/consistent-reads.ts';
 import { Lookups, type MissLookupPolicy, notCaughtUp, readingOf } from './read/lookup.ts';
 import { Scan } from './read/scan.ts';
@@ -46,8 +49,10 @@ import {
 
 export type { HeaderList } from '../kafka/log.ts';
 export type { Memory, StoredValue, ValueView } from '../store/store.ts';
+export type { IndexList } from './index/field-indexes.ts';
 export { keyBytesMax } from './keys.ts';
 export type { CallOutcome, Consistency, HolderAnswer, HolderQuestion, OwnerCall, Reading } from './peers.ts';
+export type { QueryResult } from './query/query-run.ts';
 export { type KeyRange, type Scan, type ScanPage, scanLimitMax } from './read/scan.ts';
 export { findWrites, type GivenKey, keysToRead, type ReadKeys, type RowWrite, writeRows } from './rows/row-requests.ts';
 export type { Change, ChangeListener, ChangePage, WatchedKeys, WatchRequest } from './watch/changes.ts';
@@ -67,6 +72,7 @@ export interface TableLimits {
 }
 
 export interface TableParts extends TableLimits, WritesOptions {
+  readonly indexes?: IndexList | undefined;
   /** By default, that of the topic. */
   readonly name?: string;
   /** How its keys and values are written, for front ends that show them. Here they are bytes. */
@@ -100,6 +106,8 @@ export class Table implements Service {
   readonly store: Store;
   /** undefined: a key is its bytes. */
   readonly keys: KeyFinder | undefined;
+  /** undefined: the table keeps no order, and so has no queries. */
+  readonly indexes: FieldIndexes | undefined;
   readonly #parts: TableParts;
   readonly #lookups: Lookups | undefined;
   protected readonly reads: ConsistentReads;
@@ -121,8 +129,11 @@ export class Table implements Service {
     const { format, reads, writes: agreement } = this;
     const [values, read] = [format.keyValues, this.read.bind(this)];
     this.keys = values && new KeyFinder({ ...parts, format, values, reads, agreement, read });
+    this.indexes = store.rows && new FieldIndexes({ ...parts, rows: store.rows, format: format.value });
+    this.indexes?.set(parts.indexes ?? []);
     replica.onComplete = () => {
       this.keys?.begin();
+      this.indexes?.begin();
       void this.#advise();
     };
     metrics.counter({
@@ -156,6 +167,7 @@ export class Table implements Service {
   async #end(replicaEnded: Promise<void>): Promise<void> {
     const { log } = this.#parts;
     this.keys?.index.stop();
+    this.indexes?.stop();
     // Side by side, so that a write that hangs does not cost the last snapshot.
     await Promise.all([log.drain?.(), replicaEnded]);
     await this.writes.stop();
@@ -374,6 +386,28 @@ export class Table implements Service {
     await Promise.all([scan.sorted(), consistency.level === 'local' ? undefined : this.reads.reach(consistency)]);
     scan.check();
     return scan;
+  }
+
+  /** Rejects as `scan` does, or with `query_too_slow` or `schema_unavailable`. */
+  query(query: Query, consistency: Consistency): Promise<QueryResult> {
+    return this.queryHere(query, consistency);
+  }
+
+  /** Answers from this node's memory, whatever part of the table that is. */
+  protected async queryHere(query: Query, consistency: Consistency): Promise<QueryResult> {
+    const { replica, readTimeoutMs: timeoutMs, clock } = this.#parts;
+    const { keys, store, format } = this;
+    const scan = new Scan(this.#parts);
+    const sorted = scan.sorted();
+    if (sorted !== undefined) await sorted;
+    if (consistency.level !== 'local') await this.reads.reach(consistency);
+    if (keys !== undefined && !keys.values.areUnique && !keys.isPlain) await keys.ready(true);
+    scan.check();
+    const [rows, indexes, positions] = [store.rows!, this.indexes!, () => replica.positions];
+    return new QueryRun(
+      { rows, indexes, format: format.value, keys: keys?.index, positions, timeoutMs, clock },
+      query,
+    ).result();
   }
 
   /**

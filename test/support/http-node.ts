@@ -101,6 +101,7 @@ export interface NodeOptions {
   /** Whether the node keeps its keys in order; `unfinished`: it would, and comes to no end. `on` by default. */
   orderedIndex?: 'on' | 'off' | 'unfinished';
   format?: TableFormat;
+  indexes?: readonly (readonly string[])[];
   memory?: MemoryBudget;
   host?: string;
   /** true by default. */
@@ -144,6 +145,7 @@ export async function startNode(options: NodeOptions = {}): Promise<TestNode> {
     log,
     partitions,
     partitioner: 'murmur2',
+    indexes: options.indexes,
     ordered: orderedIndex !== 'off',
     peers: cluster,
     missLookup: options.missLookup ?? 'always',

@@ -156,7 +156,7 @@ export const originList: OptionType<readonly string[]> = {
 };
 
 /** Entries separated by commas; undefined unless all are valid. */
-function listOf<T>(value: string, parse: (entry: string) => T | undefined): readonly T[] | undefined {
+export function listOf<T>(value: string, parse: (entry: string) => T | undefined): readonly T[] | undefined {
   const entries = value.split(',').map((entry) => parse(tidied(entry)));
   return entries.includes(undefined) ? undefined : (entries as T[]);
 }

@@ -1,3 +1,4 @@
+import { type Query, withinPrefixes } from '../../formats/query/query.ts';
 import { allows, type Entry, prefixesOf, type Right } from '../../runtime/access.ts';
 import { BitacoraError } from '../../runtime/errors.ts';
 import type {
@@ -14,6 +15,7 @@ import type {
   Operation,
   OperationKeys,
   OwnerCall,
+  QueryResult,
   Reading,
   Readings,
   Rehomed,
@@ -147,6 +149,14 @@ class GuardedTable implements ClientTable {
       page: (range: KeyRange) => scan.page(checked(range)),
       pages: (range: KeyRange) => scan.pages(checked(range)),
     };
+  }
+
+  /** Covers only the keys that the client may read. */
+  async query(query: Query, consistency: Consistency): Promise<QueryResult> {
+    const allowed = prefixesOf(this.#entry, 'read', this.#table.name).map((prefix) => Buffer.from(prefix, 'latin1'));
+    const within = withinPrefixes(query, allowed);
+    if (within.prefixes.length === 0) this.check('read', query.prefixes[0] ?? noBytes);
+    return this.#table.query(within, consistency);
   }
 
   /** Checks the rights before and after the wait, so that a client gets nothing after it has lost them. */

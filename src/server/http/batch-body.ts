@@ -49,7 +49,7 @@ export async function parseBatch(
   table: ValueTable & TableNames,
   nowMs: number,
 ): Promise<Batch> {
-  const utf8 = utf8Of(body ?? Buffer.alloc(0));
+  const utf8 = bodyInUtf8(body ?? Buffer.alloc(0));
   const values = countValues(utf8, bodyValuesMax);
   const parsed = parseObject(utf8, bodyValuesMax, values);
   if (parsed === undefined) {
@@ -141,7 +141,7 @@ function isText(value: unknown): boolean {
   return typeof value === 'string' && !(/[\ud800-\udfff]/.test(value) && /\p{Surrogate}/u.test(value));
 }
 
-function utf8Of(body: Buffer): Buffer {
+export function bodyInUtf8(body: Buffer): Buffer {
   try {
     return toUtf8(body);
   } catch (error) {

@@ -33,6 +33,7 @@ import type { ApiContext, NodeIdentity, Operation, OwnFacts } from './operation.
 import { groupsLimit } from './own.ts';
 import { type PlainRead, PlainReads, type Recalled } from './plain-reads.ts';
 import { basicChallenge, problemOf } from './problem.ts';
+import { queryBodyLimit } from './query.ts';
 import { RequestBorder } from './request-border.ts';
 import { type Durations, RequestMetrics } from './request-metrics.ts';
 import { RequestTurns } from './request-turns.ts';
@@ -117,7 +118,13 @@ export class HttpServer implements Service {
     };
     this.#guard = new WebGuard({ nodeId: identity.id, anyHost, allowedOrigins });
     const groups = groupsLimit(valueBytesMax);
-    this.#bodyLimits = { value: valueLimit(valueBytesMax), batch: batchBodyLimit, groups, question: groups };
+    this.#bodyLimits = {
+      value: valueLimit(valueBytesMax),
+      batch: batchBodyLimit,
+      groups,
+      question: groups,
+      query: queryBodyLimit,
+    };
     this.#requests = new RequestMetrics(metrics);
     this.#plainReads = new PlainReads({
       guard: this.#guard,

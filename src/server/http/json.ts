@@ -21,6 +21,8 @@ export interface EntryOptions {
   /** From `namedTopic`. */
   readonly topic?: string | undefined;
   readonly keysOnly?: boolean;
+  /** In place of the value as the format shows it. */
+  readonly valueJson?: string | undefined;
   readonly headers?: HeaderList | undefined;
 }
 
@@ -28,9 +30,12 @@ export interface EntryOptions {
 export function jsonEntry(format: TableFormat, key: Buffer, stored: StoredValue, options: EntryOptions): string {
   const { version: [partition, offset, timestamp] = versionText(stored), source, keysOnly = false, headers } = options;
   const { expiresAtMs, contentType } = stored;
+  const { valueJson } = options;
   return (
     `{${format.key.members(key.toString('latin1'))}` +
-    (keysOnly ? '' : `,${format.value.members(stored.latin1, contentType)}`) +
+    (keysOnly
+      ? ''
+      : `,${valueJson === undefined ? format.value.members(stored.latin1, contentType) : `"value":${valueJson}`}`) +
     `,"partition":${partition},"offset":${offset},"timestamp":${timestamp}` +
     topicMember(options.topic) +
     (expiresAtMs === undefined ? '' : `,"expiresAt":${expiresAtMs}`) +

@@ -26,6 +26,7 @@ export function openApi(version: string, valueBytesMax: number): Json {
       description: 'Groups of writes. Each group is made completely or not at all.',
       content: anyObject,
     },
+    query: { required: true, description: 'What to find.', content: jsonContent('Query') },
     question: { required: true, description: 'Keys or a range of keys.', content: anyObject },
   };
   const describe = (operationId: string, operation: Operation): Json => {
@@ -264,7 +265,7 @@ const written = object({
   'reason?': { type: 'string', description: 'Why reads do not see the write for some time.' },
 });
 const change = object({
-  event: choice('put', 'delete', 'synced', 'bookmark'),
+  event: choice('put', 'delete', 'synced', 'bookmark', 'reset'),
   id: { ...string, description: 'The position after the event, for Last-Event-ID.' },
   'key?': string,
   ...{ 'keyEncoding?': base64, 'value?': stored, 'encoding?': base64, ...decoded },
@@ -309,6 +310,21 @@ const schemas = {
     'after?': { ...string, description: 'Where to continue; absent on the last page.' },
     'afterEncoding?': base64,
     position,
+  }),
+  Query: object({
+    'where?': { type: 'object', additionalProperties: true, description: 'A filter, as in MongoDB.' },
+    'sort?': { type: 'array', items: string },
+    'fields?': { type: 'array', items: string },
+    ...{ 'limit?': integer, 'after?': string, 'prefix?': string, 'count?': { type: 'boolean' } },
+  }),
+  QueryPage: object({
+    entries: { type: 'array', items: entry },
+    'after?': { ...string, description: 'Where to continue; absent on the last page.' },
+    'count?': integer,
+    position,
+    index: { description: 'The fields of the index that was used, or null.' },
+    examined: integer,
+    'notJson?': integer,
   }),
   Written: written,
   Rehomed: object({ table: string, 'before?': homes, 'after?': homes, removedRecords: integer }),
@@ -364,6 +380,9 @@ const results: Readonly<Record<ResultName, Result>> = {
         content: jsonContent('BatchAnswers'),
       },
     },
+  },
+  matches: {
+    responses: { 200: { description: 'The matches.', headers: positionsHeader, content: jsonContent('QueryPage') } },
   },
   entries: {
     responses: {

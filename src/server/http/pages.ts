@@ -77,6 +77,7 @@ GET    /rpc?key=K          reads a key
 PUT    /rpc?key=K&value=V  sets it
 DELETE /rpc?key=K          deletes it
 GET    /rpc/scan?prefix=P  lists keys
+POST   /rpc/query          finds values by their fields
 GET    /rpc/watch          streams changes
 GET    /health/ready       tells whether the node has caught up
 GET    /openapi.json       describes all requests
@@ -211,6 +212,7 @@ function showTables({ tables }: ApiContext, response: Response): void {
         ...shown,
         ...more,
         retention: limits,
+        indexes: table.indexes?.all.length ? table.indexes.status : undefined,
         swap: tables.changes.swapOf(table.name),
         betterFormats: table.betterFormats,
       };

@@ -1,3 +1,4 @@
+import { isUtf8 } from 'node:buffer';
 import { type PartitionerName, partitioners } from '../../kafka/partitioner.ts';
 import { BitacoraError } from '../../runtime/errors.ts';
 import { type HeaderList, scanLimitMax } from '../../table/table.ts';
@@ -25,7 +26,7 @@ export const key: Parameter<Buffer> = {
   read: (bytes) => bytes,
 };
 export const table: Parameter<string | undefined> = {
-  description: 'The table, by the name of its topic. By default, the first one that the node serves.',
+  description: 'The name of the table. By default, the first one that the node serves.',
   schema: { type: 'string' },
   read: (bytes) => bytes.toString('latin1'),
 };
@@ -60,6 +61,12 @@ export const order: Parameter<'bytes' | 'key' | undefined> = {
   absent: undefined,
 };
 export const limit = integer('The most entries to return. A page may have fewer.', scanLimitMax, 100);
+export const where = text('A filter in JSON, such as {"price":{"$lt":5}}.');
+export const sort = names('Fields to sort by, separated by commas. One with - before it descends.');
+export const fields = names('Return only these fields of each value, separated by commas.');
+export const queryLimit = integer('The most entries to return, 100 by default. A page may have fewer.', scanLimitMax);
+export const queryAfter = text('The `after` of the previous page.');
+export const count = flag('Count the matches, and return none.');
 export const keysOnly = flag('Leave values out.');
 export const atomic = flag('Make all writes or none. Their keys must belong to one partition.');
 export const sha256: Parameter<string> = {
@@ -85,6 +92,22 @@ export const initial = flag('Begin with the entries that exist.');
 
 function bytes(description: string): Parameter<Buffer | undefined> {
   return { description, schema: { type: 'string' }, read: (given) => given };
+}
+
+function text(description: string): Parameter<string | undefined> {
+  return {
+    description,
+    schema: { type: 'string' },
+    read(given, name) {
+      if (isUtf8(given)) return given.toString('utf8');
+      throw new BitacoraError('parameter_invalid', `"${name}" must be text in UTF-8.`);
+    },
+  };
+}
+
+function names(description: string): Parameter<readonly string[] | undefined> {
+  const { schema, read } = text(description);
+  return { description, schema, read: (given, name) => read(given, name)!.split(',') };
 }
 
 /** The first value is the default. */

@@ -6,6 +6,8 @@ import {
   after,
   atomic,
   consistency,
+  count,
+  fields,
   from,
   headers,
   initial,
@@ -18,10 +20,13 @@ import {
   partitioner,
   prefix,
   Query,
+  queryAfter,
+  queryLimit,
   readQuery,
   recordName,
   removeOldRecords,
   sha256,
+  sort,
   table,
   to,
   ttlMs,
@@ -29,7 +34,9 @@ import {
   value,
   wait,
   watchedKey,
+  where,
 } from './parameters.ts';
+import { queryByBody, queryByParameters } from './query.ts';
 import { peekKey, readKey } from './read.ts';
 import { rehomeKeys } from './rehome.ts';
 import { scanKeys } from './scan.ts';
@@ -56,6 +63,20 @@ const put = {
   returns: 'written',
   errors: ['value_missing', 'value_ambiguous'],
   handle: putKey,
+} as const;
+
+const query = {
+  summary: 'Finds, sorts or counts values by their fields.',
+  needs: 'read',
+  returns: 'matches',
+  errors: [
+    'query_too_slow',
+    'scan_disabled',
+    'not_caught_up',
+    'scan_not_ready',
+    'schema_unavailable',
+    'request_malformed',
+  ],
 } as const;
 
 /**
@@ -154,6 +175,31 @@ export const routes: Readonly<Record<string, Route>> = {
       returns: 'entries',
       errors: ['scan_disabled', 'not_caught_up', 'scan_not_ready'],
       handle: scanKeys,
+    }),
+  },
+  '/rpc/query': {
+    GET: operation({
+      ...query,
+      id: 'find',
+      query: new Query({
+        table,
+        where,
+        sort,
+        fields,
+        limit: queryLimit,
+        after: queryAfter,
+        prefix,
+        count,
+        consistency,
+      }),
+      handle: queryByParameters,
+    }),
+    POST: operation({
+      ...query,
+      id: 'query',
+      query: new Query({ table, prefix, consistency }),
+      body: 'query',
+      handle: queryByBody,
     }),
   },
   '/rpc/watch': {

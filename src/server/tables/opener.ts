@@ -79,6 +79,7 @@ export function tableOpener(parts: OpenerParts): Opener {
       refuseWrites,
       partitioner: settings.partitioner,
       ordered: settings.orderedIndex === 'on',
+      indexes: settings.indexes,
       snapshots: intervalMs === 0 ? undefined : { path, intervalMs },
       peers: cluster,
       operations: redisOperations,

@@ -37,12 +37,13 @@ export class Reading {
 
   /** Whether it can take the settings without reading the topic again. */
   fits(settings: TableSettings): boolean {
-    return isDeepStrictEqual({ ...this.settings, readOnly: settings.readOnly }, settings);
+    return isDeepStrictEqual({ ...this.settings, readOnly: settings.readOnly, indexes: settings.indexes }, settings);
   }
 
   adopt(settings: TableSettings): void {
     this.settings = settings;
     this.table.setReadOnly(settings.readOnly);
+    this.table.indexes?.set(settings.indexes);
   }
 
   /** Two readings of one table would add up in the metrics. */

@@ -109,6 +109,10 @@ export class ShardedTable extends Table {
     return new ShardedScan(this.#own, { consistency, read, finder: asRows ? this.keys : undefined });
   }
 
+  override async query(): Promise<never> {
+    throw new BitacoraError('scan_disabled', 'This node has a SHARD, and cannot answer queries.');
+  }
+
   /** Watches see only what this node keeps. */
   override watch(request: WatchRequest): Promise<ChangePage> {
     const { keys } = request;

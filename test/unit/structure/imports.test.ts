@@ -30,10 +30,11 @@ const doors: Readonly<Record<string, readonly string[]>> = {
     'codec.ts',
     'key-values.ts',
     'sort-text.ts',
+    'query/',
   ],
   store: [
     ...['store.ts', 'arena-store.ts', 'copies.ts', 'key-hash.ts', 'entry-layout.ts', 'expiry.ts', 'snapshot/'],
-    ...['share.ts', 'shared-reader.ts', 'sorted-texts.ts'],
+    ...['share.ts', 'shared-reader.ts', 'sorted-texts.ts', 'rows.ts'],
   ],
   kafka: [
     ...['admin.ts', 'client.ts', 'log.ts', 'options.ts', 'partitioner.ts', 'transactions.ts', 'follow/', 'protocol/'],

@@ -1,0 +1,74 @@
+import type { Bytes, Format } from '../format.ts';
+import type { Projection } from './projection.ts';
+import { closeBrace, type Document, documentOf, isValid, openBrace, skipSpace } from './scanner.ts';
+
+/** `lacking`: the value names a schema that is not here. `prepare` of the format gets it. */
+export type NoDocument = 'not JSON' | 'lacking';
+
+/** Makes documents of the stored values of a table. */
+export class DocumentReader {
+  readonly #format: Format;
+  readonly #document: Document = documentOf('');
+
+  constructor(format: Format) {
+    this.#format = format;
+  }
+
+  /** Whether values may need a schema, and so their content type. */
+  get decodes(): boolean {
+    return this.#format.documents !== undefined;
+  }
+
+  /** The result is valid until the next call. Before a match counts, `isJson` has to confirm it. */
+  read(bytes: Buffer, start: number, end: number, contentType: string | undefined): Document | NoDocument {
+    const { documents } = this.#format;
+    if (documents !== undefined && !documents.isAsStored(start < end ? bytes[start]! : -1, contentType)) {
+      const latin1 = bytes.toString('latin1', start, end);
+      const json = documents.comparable(latin1, contentType);
+      if (json !== undefined) return documentOf(json, true);
+      return this.#format.lacksSchema?.(latin1, contentType) ? 'lacking' : 'not JSON';
+    }
+    const document = this.#document;
+    document.bytes = bytes;
+    document.start = skipSpace(bytes, start, end);
+    document.end = end;
+    const looksRight = document.start < end && bytes[document.start] === openBrace && bytes[end - 1] === closeBrace;
+    return looksRight || isValid(document) ? document : 'not JSON';
+  }
+
+  /** Like `read`, for a value outside of the store. The result is JSON, and stays valid. */
+  of({ latin1, contentType }: Bytes): Document | NoDocument {
+    const bytes = Buffer.from(latin1, 'latin1');
+    const document = this.read(bytes, 0, bytes.length, contentType);
+    if (typeof document === 'string') return document;
+    return isJson(document)
+      ? { bytes: document.bytes, start: document.start, end: document.end, isTyped: document.isTyped }
+      : 'not JSON';
+  }
+
+  /** Lets go of the last bytes, which may be a large part of a store. */
+  release(): void {
+    this.#document.bytes = noBytes;
+  }
+}
+
+const noBytes = Buffer.alloc(0);
+
+export function isJson(document: Document): boolean {
+  return document.isTyped || isValid(document);
+}
+
+/** The JSON that a client gets for a value that has matched. */
+export function shownJson(
+  { documents }: Format,
+  { latin1, contentType }: Bytes,
+  fields: Projection | undefined,
+): string {
+  const isAsStored = documents?.isAsStored(latin1.charCodeAt(0), contentType) ?? true;
+  const json = isAsStored ? utf8Of(latin1) : (documents!.shown(latin1, contentType) ?? 'null');
+  return fields === undefined ? json : fields.of(json);
+}
+
+function utf8Of(latin1: string): string {
+  return /[\x80-\xff]/.test(latin1) ? Buffer.from(latin1, 'latin1').toString('utf8') : latin1;
+}

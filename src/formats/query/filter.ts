@@ -1,0 +1,225 @@
+import { itemsOf, membersOf } from '../json-text.ts';
+import { Constant, isTypedAt } from './constant.ts';
+import { invalid, Path, shown, type Visitor } from './path.ts';
+import { type Document, documentOf, isValid, missing } from './scanner.ts';
+import { kindAt, kinds, successor, textAt } from './value-text.ts';
+
+/** Sort texts from `from` on, and before `to`. */
+export type TextRange = readonly [from: string, to: string];
+
+/** In every document that matches, the path leads to a value whose sort text is in one of the ranges. Whole arrays are not meant. */
+export interface Condition {
+  readonly path: Path;
+  readonly ranges: readonly TextRange[];
+  /** Set if each range is one value. */
+  readonly points?: readonly string[];
+}
+
+/** A filter, or a part of one. */
+export interface Clause {
+  /** The document need not be valid JSON, but then the result means nothing. */
+  matches(document: Document): boolean;
+  /** What indexes can use. */
+  readonly conditions: readonly Condition[];
+  /** Of each list, one clause holds. */
+  readonly alternatives: readonly (readonly Clause[])[];
+}
+
+export const filterLimits = { bytes: 65_536, depth: 16, operators: 200, inValues: 1_000 } as const;
+
+const known = '$eq, $ne, $gt, $gte, $lt, $lte, $in, $nin, $exists, $prefix and $not for a field, and $and and $or';
+
+/** A subset of MongoDB's filters. docs/QUERIES.md describes it. */
+export class Filter implements Clause {
+  /** As the client has written it. */
+  readonly json: string;
+  readonly matches: Clause['matches'];
+  readonly conditions: Clause['conditions'];
+  readonly alternatives: Clause['alternatives'];
+  #operators = 0;
+
+  /** Throws `parameter_invalid`. */
+  static parse(json: string): Filter {
+    return new Filter(json);
+  }
+
+  private constructor(json: string) {
+    if (Buffer.byteLength(json) > filterLimits.bytes)
+      throw invalid(`A filter may have up to ${filterLimits.bytes} bytes.`);
+    if (!isValid(documentOf(json)))
+      throw invalid('The filter is not JSON, or is nested too deeply. Write one like {"price":{"$lt":5}}.');
+    this.json = json;
+    const { matches, conditions, alternatives } = this.#filter(json.trim(), 1);
+    [this.matches, this.conditions, this.alternatives] = [matches, conditions, alternatives];
+  }
+
+  #filter(json: string, depth: number): Clause {
+    if (!json.startsWith('{')) throw invalid(`A filter must be an object such as {"price":5}, not ${shown(json)}.`);
+    checkDepth(depth);
+    return all(
+      membersOf(json).map(([name, value]) => {
+        if (!name.startsWith('$')) return this.#field(new Path(name), value, depth);
+        if (name !== '$and' && name !== '$or') throw unknown(name);
+        this.#count();
+        const items = value.startsWith('[') ? itemsOf(value) : [];
+        if (items.length === 0) throw invalid(`${name} takes an array of one or more filters.`);
+        const clauses = items.map((item) => this.#filter(item, depth + 1));
+        return name === '$and' ? all(clauses) : any(clauses);
+      }),
+    );
+  }
+
+  #field(path: Path, json: string, depth: number): Clause {
+    const operators = operatorsIn(json) ?? [['$eq', json]];
+    return all(operators.map(([name, value]) => this.#operator(path, name, value, depth)));
+  }
+
+  #operator(path: Path, name: string, json: string, depth: number): Clause {
+    this.#count();
+    switch (name) {
+      case '$eq':
+      case '$ne': {
+        const equal = oneOf(path, [constantOf(json)]);
+        return name === '$eq' ? equal : not(equal);
+      }
+      case '$in':
+      case '$nin': {
+        const listed = oneOf(path, constantsOf(name, json));
+        return name === '$in' ? listed : not(listed);
+      }
+      case '$gt':
+      case '$gte':
+      case '$lt':
+      case '$lte':
+        return compared(path, constantOf(json), name.startsWith('$g'), name.endsWith('e'));
+      case '$exists': {
+        if (!['true', 'false', '1', '0'].includes(json)) throw invalid('$exists takes true or false.');
+        const exists = clauseOf(path, (_, at) => at !== missing);
+        return json === 'true' || json === '1' ? exists : not(exists);
+      }
+      case '$prefix':
+        return prefixed(path, constantOf(json));
+      case '$not':
+        checkDepth(depth + 1);
+        if (operatorsIn(json) === undefined) throw invalid('$not takes operators, such as {"$not":{"$gt":5}}.');
+        return not(this.#field(path, json, depth + 1));
+      default:
+        throw name.startsWith('$')
+          ? unknown(name)
+          : invalid(`${shown(name)} stands among operators. Write "${path.name}.NAME" for a field inside.`);
+    }
+  }
+
+  #count(): void {
+    this.#operators += 1;
+    if (this.#operators > filterLimits.operators)
+      throw invalid(`A filter may have up to ${filterLimits.operators} conditions.`);
+  }
+}
+
+function checkDepth(depth: number): void {
+  if (depth > filterLimits.depth) throw invalid(`A filter may be nested up to ${filterLimits.depth} levels.`);
+}
+
+function unknown(name: string): Error {
+  return invalid(`There is no operator ${shown(name)} at this place. There are ${known}.`);
+}
+
+/** undefined: it is a value. An object with any operator is not one, so that a mistake is refused instead of matching nothing. */
+function operatorsIn(json: string): [name: string, json: string][] | undefined {
+  const members = json.startsWith('{') ? membersOf(json) : [];
+  return members.some(([name]) => name.startsWith('$')) ? members : undefined;
+}
+
+function constantOf(json: string): Constant {
+  if (/^[-\d.]+e[+-]?0*[1-9]\d{4}/i.test(json))
+    throw invalid('A number in a filter may have an exponent of up to four digits.');
+  if (
+    /\\ud[89a-f]|[\ud800-\udfff]/i.test(json) &&
+    json.startsWith('"') &&
+    /\p{Surrogate}/u.test(JSON.parse(json) as string)
+  ) {
+    throw invalid('A text in the filter has half of a surrogate pair.');
+  }
+  return new Constant(json);
+}
+
+function constantsOf(operator: string, json: string): Constant[] {
+  const items = json.startsWith('[') ? itemsOf(json) : undefined;
+  if (
+    items === undefined ||
+    items.length > filterLimits.inValues ||
+    items.some((item) => operatorsIn(item) !== undefined)
+  ) {
+    throw invalid(`${operator} takes an array of up to ${filterLimits.inValues} values, without operators.`);
+  }
+  return items.map(constantOf);
+}
+
+function clauseOf(path: Path, visit: Visitor, condition?: Omit<Condition, 'path'>): Clause {
+  const conditions = condition === undefined ? [] : [{ path, ...condition }];
+  return { matches: (document) => path.some(document, visit), conditions, alternatives: [] };
+}
+
+function all(clauses: readonly Clause[]): Clause {
+  if (clauses.length === 1) return clauses[0]!;
+  return {
+    matches(document) {
+      for (const clause of clauses) if (!clause.matches(document)) return false;
+      return true;
+    },
+    conditions: clauses.flatMap(({ conditions }) => conditions),
+    alternatives: clauses.flatMap(({ alternatives }) => alternatives),
+  };
+}
+
+function any(clauses: readonly Clause[]): Clause {
+  if (clauses.length === 1) return clauses[0]!;
+  return {
+    matches: (document) => clauses.some((each) => each.matches(document)),
+    conditions: [],
+    alternatives: [clauses],
+  };
+}
+
+function not(clause: Clause): Clause {
+  return { matches: (document) => !clause.matches(document), conditions: [], alternatives: [] };
+}
+
+function meaningsOf(constant: Constant): Constant[] {
+  return constant.typed === undefined ? [constant] : [constant, constant.typed];
+}
+
+function oneOf(path: Path, constants: readonly Constant[]): Clause {
+  const meanings = constants.flatMap(meaningsOf);
+  const points = [...new Set(meanings.map(({ text }) => text))];
+  const hasArray = constants.some(({ kind }) => kind === kinds.array);
+  const condition = hasArray ? undefined : { points, ranges: points.map((text) => [text, successor(text)] as const) };
+  const [only] = constants;
+  if (constants.length === 1) return clauseOf(path, (document, at) => only!.compare(document, at) === 0, condition);
+  const [texts, typedTexts] = [new Set(constants.map(({ text }) => text)), new Set(points)];
+  const present = new Set(meanings.map(({ kind }) => kind));
+  const isListed: Visitor = (document, at) =>
+    present.has(kindAt(document, at)) && (isTypedAt(document, at) ? typedTexts : texts).has(textAt(document, at));
+  return clauseOf(path, isListed, condition);
+}
+
+function compared(path: Path, constant: Constant, isAbove: boolean, includes: boolean): Clause {
+  const ranges = meaningsOf(constant).map(({ text, kind }): TextRange => {
+    const bound = isAbove === includes ? text : successor(text);
+    return isAbove ? [bound, kind.to] : [kind.from, bound];
+  });
+  const holds: Visitor = (document, at) => {
+    const order = constant.compare(document, at);
+    return order === 0 ? includes : isAbove ? order > 0 : order < 0;
+  };
+  return clauseOf(path, holds, constant.kind === kinds.array ? undefined : { ranges });
+}
+
+function prefixed(path: Path, { kind, text }: Constant): Clause {
+  if (kind !== kinds.string) throw invalid('$prefix takes text.');
+  // Without the two characters that end a string.
+  const start = text.slice(0, -2);
+  const begins: Visitor = (document, at) => kindAt(document, at) === kind && textAt(document, at).startsWith(start);
+  return clauseOf(path, begins, { ranges: [[start, successor(start)]] });
+}

@@ -1,0 +1,77 @@
+import { BitacoraError } from '../../runtime/errors.ts';
+import { type Document, findMember, firstItem, missing, nextItem, openBrace, openBracket } from './scanner.ts';
+
+/** Gets a value, or `missing`, and returns true to end the search. `isSpread`: it is an array whose items came before. */
+export type Visitor = (document: Document, at: number, isSpread: boolean) => boolean;
+
+const partsMax = 16;
+const lengthMax = 1_000;
+
+export function invalid(detail: string): BitacoraError {
+  return new BitacoraError('parameter_invalid', detail);
+}
+
+/** A text of the client, for an error. */
+export function shown(text: string): string {
+  return JSON.stringify(text.slice(0, 100));
+}
+
+/** A field, or one inside others: `address.city`, `items.0.price`. It leads to several values where it meets arrays, as in MongoDB. */
+export class Path {
+  readonly name: string;
+  readonly parts: readonly string[];
+  /** Whether the last search has met an array. */
+  hasMetArray = false;
+  readonly #names: readonly Buffer[];
+  /** For each part, the item of an array that it may mean; -1: none. */
+  readonly #indexes: readonly number[];
+
+  /** Throws `parameter_invalid`. */
+  constructor(name: string) {
+    this.name = name;
+    this.parts = name.split('.', partsMax + 1);
+    if (name.length > lengthMax || this.parts.length > partsMax) {
+      throw invalid(
+        `The field ${shown(name)} is too long: up to ${lengthMax} characters in ${partsMax} parts are allowed.`,
+      );
+    }
+    if (this.parts.includes(''))
+      throw invalid(`The field ${shown(name)} has an empty part. A dot stands between two names.`);
+    if (/\p{Surrogate}/u.test(name)) throw invalid('The name of a field has half of a surrogate pair.');
+    this.#names = this.parts.map((part) => Buffer.from(part));
+    this.#indexes = this.parts.map((part) => (/^(0|[1-9]\d*)$/.test(part) ? Number(part) : -1));
+  }
+
+  /** Whether the visitor returns true for one of the values. A document that is no object has no fields. */
+  some(document: Document, visit: Visitor): boolean {
+    this.hasMetArray = false;
+    if (document.bytes[document.start] !== openBrace) return visit(document, missing, false);
+    return this.#from(document, document.start, 0, visit);
+  }
+
+  #from(document: Document, start: number, first: number, visit: Visitor): boolean {
+    const { bytes, end } = document;
+    const names = this.#names;
+    let at = start;
+    let depth = first;
+    for (; depth < names.length && bytes[at] === openBrace; depth += 1) {
+      at = findMember(bytes, at, end, names[depth]!);
+      if (at === missing) return visit(document, missing, false);
+    }
+    const isLast = depth === names.length;
+    if (bytes[at] !== openBracket) return visit(document, isLast ? at : missing, false);
+    this.hasMetArray = true;
+    for (let item = firstItem(bytes, at, end), i = 0; item !== missing; item = nextItem(bytes, item, end), i += 1) {
+      if (isLast ? visit(document, item, false) : this.#inItem(document, item, i, depth, visit)) return true;
+    }
+    return isLast && visit(document, at, true);
+  }
+
+  #inItem(document: Document, item: number, index: number, depth: number, visit: Visitor): boolean {
+    const first = document.bytes[item];
+    if (first === openBrace && this.#from(document, item, depth, visit)) return true;
+    if (index !== this.#indexes[depth]) return false;
+    if (depth + 1 === this.#names.length) return visit(document, item, false);
+    return (first === openBrace || first === openBracket) && this.#from(document, item, depth + 1, visit);
+  }
+}

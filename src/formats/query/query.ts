@@ -1,0 +1,69 @@
+import { Filter } from './filter.ts';
+import { Order, type Place } from './order.ts';
+import { invalid } from './path.ts';
+import { Projection } from './projection.ts';
+
+/** A query as a client gives it. */
+export interface QueryTexts {
+  /** JSON. By default, every value that is JSON matches. */
+  readonly where?: string | undefined;
+  readonly sort?: readonly string[] | undefined;
+  readonly fields?: readonly string[] | undefined;
+  readonly limit?: number | undefined;
+  readonly after?: string | undefined;
+  readonly prefix?: Buffer | undefined;
+  readonly count?: boolean | undefined;
+}
+
+export interface Query {
+  readonly texts: QueryTexts;
+  readonly filter: Filter;
+  readonly order: Order;
+  /** undefined: whole values. */
+  readonly fields: Projection | undefined;
+  readonly limit: number;
+  readonly after: Place | undefined;
+  /** Only keys that begin with one of these. None begins with another, and they are in order. */
+  readonly prefixes: readonly Buffer[];
+  readonly isCount: boolean;
+}
+
+export const queryLimitMax = 10_000;
+const defaultLimit = 100;
+const everyKey = Buffer.alloc(0);
+
+/** Throws `parameter_invalid`. */
+export function parseQuery(texts: QueryTexts): Query {
+  const { where = '{}', sort = [], fields, limit = defaultLimit, after, prefix = everyKey, count = false } = texts;
+  const useless = count
+    ? (['sort', 'fields', 'limit', 'after'] as const).find((name) => texts[name] !== undefined)
+    : undefined;
+  if (useless !== undefined) throw invalid(`A count returns no entries, so leave "${useless}" out.`);
+  if (!Number.isInteger(limit) || limit < 1 || limit > queryLimitMax) {
+    throw invalid(`"limit" must be a whole number from 1 to ${queryLimitMax}.`);
+  }
+  const order = new Order(sort);
+  return {
+    texts,
+    filter: Filter.parse(where),
+    order,
+    fields: fields && new Projection(fields),
+    limit,
+    after: after === undefined ? undefined : order.parse(after),
+    prefixes: [prefix],
+    isCount: count,
+  };
+}
+
+/** The query for those of its keys that begin with one of the prefixes. */
+export function withinPrefixes(query: Query, allowed: readonly Buffer[]): Query {
+  const begins = (key: Buffer, prefix: Buffer): boolean => key.subarray(0, prefix.length).equals(prefix);
+  const both = query.prefixes.flatMap((asked) =>
+    allowed.flatMap((each) => (begins(asked, each) ? [asked] : begins(each, asked) ? [each] : [])),
+  );
+  const prefixes: Buffer[] = [];
+  for (const prefix of both.sort(Buffer.compare)) {
+    if (prefixes.length === 0 || !begins(prefix, prefixes.at(-1)!)) prefixes.push(prefix);
+  }
+  return { ...query, prefixes };
+}

@@ -1,0 +1,193 @@
+import { isUtf8 } from 'node:buffer';
+
+/*
+ * Finds values in the bytes of JSON without making objects of them. Only `isValid` checks the syntax. The others end at `end` whatever the
+ * bytes are, so most values that a query rejects are never checked.
+ */
+
+/** A JSON value in `bytes[start, end)`. */
+export interface Document {
+  bytes: Buffer;
+  start: number;
+  end: number;
+  /** A schema has made it, so its numbers and times may be shown as text. */
+  isTyped: boolean;
+}
+
+/** In place of a position. */
+export const missing = -1;
+
+export const quote = 0x22;
+export const backslash = 0x5c;
+export const openBrace = 0x7b;
+export const closeBrace = 0x7d;
+export const openBracket = 0x5b;
+const closeBracket = 0x5d;
+const comma = 0x2c;
+const colon = 0x3a;
+/** As for values of the format `json`. */
+export const depthMax = 100;
+
+export function documentOf(json: string, isTyped = false): Document {
+  const bytes = Buffer.from(json);
+  return { bytes, start: skipSpace(bytes, 0, bytes.length), end: bytes.length, isTyped };
+}
+
+export function skipSpace(bytes: Buffer, start: number, end: number): number {
+  let at = start;
+  while (at < end && bytes[at]! <= 0x20 && isSpace(bytes[at]!)) at += 1;
+  return at;
+}
+
+function isSpace(byte: number): boolean {
+  return byte === 0x20 || byte === 0x0a || byte === 0x0d || byte === 0x09;
+}
+
+/** The position after the string that begins at `start`. */
+export function skipString(bytes: Buffer, start: number, end: number): number {
+  for (let at = start + 1; at < end; at += 1) {
+    const byte = bytes[at]!;
+    if (byte === quote) return at + 1;
+    if (byte === backslash) at += 1;
+  }
+  return end;
+}
+
+/** The position after the value that begins at `start`. */
+export function skipValue(bytes: Buffer, start: number, end: number): number {
+  const first = bytes[start]!;
+  if (first === quote) return skipString(bytes, start, end);
+  let at = start + 1;
+  if (first !== openBrace && first !== openBracket) {
+    for (; at < end; at += 1) {
+      const byte = bytes[at]!;
+      if (byte === comma || byte <= 0x20 || (byte | 0x20) === closeBrace) break;
+    }
+    return at;
+  }
+  // Brackets differ from braces in one bit.
+  for (let depth = 1; at < end; at += 1) {
+    const byte = bytes[at]!;
+    if (byte === quote) at = skipString(bytes, at, end) - 1;
+    else if ((byte | 0x20) === openBrace) depth += 1;
+    else if ((byte | 0x20) === closeBrace && --depth === 0) return at + 1;
+  }
+  return end;
+}
+
+/** The first item of the array, or the name of the first member of the object, that begins at `start`. */
+export function firstItem(bytes: Buffer, start: number, end: number): number {
+  const at = skipSpace(bytes, start + 1, end);
+  return at >= end || (bytes[at]! | 0x20) === closeBrace ? missing : at;
+}
+
+/** The item, or the name of the member, that follows the value at `start`. */
+export function nextItem(bytes: Buffer, start: number, end: number): number {
+  const after = skipSpace(bytes, skipValue(bytes, start, end), end);
+  const at = bytes[after] === comma ? skipSpace(bytes, after + 1, end) : end;
+  return at >= end ? missing : at;
+}
+
+/** The value of the member whose name ends at `nameEnd`. */
+export function valueAfter(bytes: Buffer, nameEnd: number, end: number): number {
+  const at = skipSpace(bytes, skipSpace(bytes, nameEnd, end) + 1, end);
+  return at >= end ? missing : at;
+}
+
+/** The value of the first member with this name, in the object at `start`. */
+export function findMember(bytes: Buffer, start: number, end: number, name: Buffer): number {
+  const { length } = name;
+  for (let at = firstItem(bytes, start, end); at !== missing; ) {
+    let same = 0;
+    while (same < length && bytes[at + 1 + same] === name[same] && name[same] !== backslash && name[same] !== quote)
+      same += 1;
+    const next = bytes[at + 1 + same];
+    const nameEnd = skipString(bytes, at + same, end);
+    const value = valueAfter(bytes, nameEnd, end);
+    if (value === missing || (same === length && next === quote)) return value;
+    if (next === backslash && unescaped(bytes, at, nameEnd).equals(name)) return value;
+    at = nextItem(bytes, value, end);
+  }
+  return missing;
+}
+
+/** The UTF-8 of the string in `bytes[start, end)`. */
+export function unescaped(bytes: Buffer, start: number, end: number): Buffer {
+  try {
+    return Buffer.from(String(JSON.parse(bytes.toString('utf8', start, end))));
+  } catch {
+    return bytes.subarray(start, end);
+  }
+}
+
+/** Whether a string that `isValid` has passed over has bytes beyond ASCII. */
+let hasHighBytes = false;
+
+/** Whether it is JSON in UTF-8, and not nested too deeply. */
+export function isValid({ bytes, start, end }: Document): boolean {
+  hasHighBytes = false;
+  const after = checkValue(bytes, start, end, 0);
+  return (
+    after !== missing && skipSpace(bytes, after, end) === end && (!hasHighBytes || isUtf8(bytes.subarray(start, end)))
+  );
+}
+
+/** Each of these returns the position after what it has checked, or `missing`. */
+function checkValue(bytes: Buffer, start: number, end: number, depth: number): number {
+  if (start >= end) return missing;
+  const first = bytes[start]!;
+  if (first === quote) return checkString(bytes, start, end);
+  if (first !== openBrace && first !== openBracket) return checkWord(bytes, start, end);
+  const closing = first === openBrace ? closeBrace : closeBracket;
+  let at = skipSpace(bytes, start + 1, end);
+  if (depth >= depthMax || at >= end) return missing;
+  if (bytes[at] === closing) return at + 1;
+  for (;;) {
+    if (first === openBrace) {
+      at = bytes[at] === quote ? checkString(bytes, at, end) : missing;
+      if (at === missing) return missing;
+      at = skipSpace(bytes, at, end);
+      if (bytes[at] !== colon) return missing;
+      at = skipSpace(bytes, at + 1, end);
+    }
+    at = checkValue(bytes, at, end, depth + 1);
+    if (at === missing) return missing;
+    at = skipSpace(bytes, at, end);
+    if (at >= end) return missing;
+    if (bytes[at] !== comma) return bytes[at] === closing ? at + 1 : missing;
+    at = skipSpace(bytes, at + 1, end);
+  }
+}
+
+function checkString(bytes: Buffer, start: number, end: number): number {
+  for (let at = start + 1; at < end; at += 1) {
+    const byte = bytes[at]!;
+    if (byte === quote) return at + 1;
+    if (byte < 0x20) return missing;
+    if (byte > 0x7f) hasHighBytes = true;
+    if (byte !== backslash) continue;
+    if (!/^(["\\/bfnrt]|u[\da-fA-F]{4})/.test(bytes.toString('latin1', at + 1, Math.min(end, at + 6)))) return missing;
+    at += 1;
+  }
+  return missing;
+}
+
+const words: readonly Buffer[] = ['true', 'false', 'null'].map((word) => Buffer.from(word));
+
+function checkWord(bytes: Buffer, start: number, end: number): number {
+  if (bytes[start]! > 0x39) {
+    const word = words.find((each) => start + each.length <= end && each.every((byte, i) => byte === bytes[start + i]));
+    return word === undefined ? missing : start + word.length;
+  }
+  let at = bytes[start] === 0x2d ? start + 1 : start;
+  at = bytes[at] === 0x30 && at < end ? at + 1 : checkDigits(bytes, at, end);
+  if (at !== missing && at < end && bytes[at] === 0x2e) at = checkDigits(bytes, at + 1, end);
+  if (at === missing || at === end || (bytes[at]! | 0x20) !== 0x65) return at;
+  return checkDigits(bytes, bytes[at + 1] === 0x2b || bytes[at + 1] === 0x2d ? at + 2 : at + 1, end);
+}
+
+function checkDigits(bytes: Buffer, start: number, end: number): number {
+  let at = start;
+  while (at < end && bytes[at]! >= 0x30 && bytes[at]! <= 0x39) at += 1;
+  return at === start ? missing : at;
+}

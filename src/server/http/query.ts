@@ -1,0 +1,96 @@
+import { shownJson } from '../../formats/query/documents.ts';
+import { parseQuery, type QueryTexts } from '../../formats/query/query.ts';
+import { documentOf, isValid } from '../../formats/query/scanner.ts';
+import { BitacoraError } from '../../runtime/errors.ts';
+import { paced } from '../../runtime/turns.ts';
+import type { Consistency } from '../../table/table.ts';
+import { namedTopic } from '../other-topic.ts';
+import { bodyInUtf8 } from './batch-body.ts';
+import type { BodyLimit } from './body.ts';
+import { jsonEntry } from './json.ts';
+import { invalid, memberTexts, text } from './json-members.ts';
+import type { Call } from './operation.ts';
+import { consistencyOf } from './read.ts';
+import { formatPositions, positionField, staleField } from './session-position.ts';
+
+const bodyBytesMax = 256 * 1024;
+/** Decoded values may be much larger than the stored ones. */
+const responseLengthMax = 16 * 1024 * 1024;
+const members = ['where', 'sort', 'fields', 'limit', 'after', 'prefix', 'count'];
+
+export const queryBodyLimit: BodyLimit = {
+  bytesMax: bodyBytesMax,
+  code: 'body_too_large',
+  detail: `The body of a query may have up to ${bodyBytesMax} bytes.`,
+};
+
+interface Values {
+  readonly consistency: Consistency['level'];
+}
+
+/** `GET /rpc/query`. */
+export function queryByParameters(call: Call<Values & QueryTexts>): Promise<void> {
+  return respond(call, call.values);
+}
+
+/** `POST /rpc/query`. Any content type is taken, because the body can only be JSON. */
+export function queryByBody(call: Call<Values & Pick<QueryTexts, 'prefix'>>): Promise<void> {
+  const bytes = bodyInUtf8(call.body ?? Buffer.alloc(0));
+  const json = bytes.toString('utf8').trim();
+  if (!json.startsWith('{') || !isValid(documentOf(json))) {
+    throw new BitacoraError('request_malformed', 'The body must be a JSON object, such as {"where":{"price":5}}.');
+  }
+  const texts = memberTexts(json, members, 'the body');
+  const member = (name: string): unknown => (texts.has(name) ? JSON.parse(texts.get(name)!) : undefined);
+  const [limit, after, prefix, count] = ['limit', 'after', 'prefix', 'count'].map(member);
+  if (count !== undefined && typeof count !== 'boolean') throw invalid('"count" must be true or false.');
+  if (prefix !== undefined && call.values.prefix !== undefined) {
+    throw new BitacoraError('parameter_repeated', '"prefix" is in the query and in the body; send it once.');
+  }
+  return respond(call, {
+    where: texts.get('where'),
+    sort: namesIn(member('sort'), 'sort'),
+    fields: namesIn(member('fields'), 'fields'),
+    limit: limit === undefined || typeof limit === 'number' ? limit : Number.NaN,
+    after: after === undefined ? undefined : text(after, '"after"').toString(),
+    prefix: prefix === undefined ? call.values.prefix : text(prefix, '"prefix"'),
+    count,
+  });
+}
+
+function namesIn(value: unknown, place: string): readonly string[] | undefined {
+  if (value === undefined || (Array.isArray(value) && value.every((name) => typeof name === 'string'))) return value;
+  throw invalid(`"${place}" must be an array of names, such as ["${place === 'sort' ? '-' : ''}price"].`);
+}
+
+async function respond({ api, table, values, request, response }: Call<Values>, texts: QueryTexts): Promise<void> {
+  const query = parseQuery(texts);
+  const result = await table.query(query, consistencyOf(values.consistency, request, table));
+  const { format } = table;
+  const topic = namedTopic(table);
+  const pace = paced();
+  let { after } = result;
+  let entries = '';
+  for (const [i, [key, stored, place]] of result.entries.entries()) {
+    const waiting = format.key.prepare?.(key.toString('latin1')) ?? pace();
+    if (waiting !== undefined) await waiting;
+    const valueJson = shownJson(format.value, stored, query.fields);
+    entries += (i === 0 ? '' : ',') + jsonEntry(format, key, stored, { topic, valueJson });
+    if (entries.length < responseLengthMax || i === result.entries.length - 1) continue;
+    after = place;
+    break;
+  }
+  const { count, index = null, examined, notJson } = result;
+  const position = formatPositions(result.positions.entries(), topic);
+  const rest = {
+    after: after && query.order.format(after),
+    count,
+    position,
+    index,
+    examined,
+    notJson: notJson || undefined,
+  };
+  const body = Buffer.from(`{"entries":[${entries}],${JSON.stringify(rest).slice(1)}\n`);
+  const fields = `Content-Type: application/json; charset=utf-8\r\n${positionField(position)}${staleField(table)}`;
+  api.responses.send(request, response, 200, fields, body);
+}

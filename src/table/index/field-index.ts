@@ -1,0 +1,71 @@
+import { Path } from '../../formats/query/path.ts';
+import type { Document } from '../../formats/query/scanner.ts';
+import { nullText, textAt } from '../../formats/query/value-text.ts';
+import { SortedTexts } from '../../store/sorted-texts.ts';
+
+/** The first character of an entry. A query looks into each section. */
+export const sections = {
+  /** Documents with one whole value for each field. Only here is the order that of a sort. */
+  single: 's',
+  /** Documents with arrays, or with values that were cut. They have an entry for each combination. */
+  several: 'm',
+  /** Documents with too many combinations, or whose schema was missing. Each query examines them. */
+  unindexed: 'u',
+} as const;
+
+/** Longer sort texts are cut. */
+export const textBytesMax = 256;
+const entriesMax = 256;
+const unindexed: readonly string[] = [sections.unindexed];
+
+/** Finds documents by the values of some fields. Each entry is a section, a sort text for each field, and the id of the key. */
+export class FieldIndex {
+  /** The fields, separated by commas. */
+  readonly name: string;
+  readonly paths: readonly Path[];
+  readonly texts = new SortedTexts();
+  /** It has the keys with ids below this. */
+  builtTo = 0;
+  /** Why it was given up, as text for users. */
+  failure: string | undefined;
+  #values: string[] = [];
+
+  constructor(fields: readonly string[]) {
+    this.name = fields.join();
+    this.paths = fields.map((field) => new Path(field));
+  }
+
+  get isBuilt(): boolean {
+    return this.builtTo === Number.POSITIVE_INFINITY;
+  }
+
+  /** The entries of a document, without the id. One may come several times. */
+  entriesOf(document: Document | 'lacking'): readonly string[] {
+    if (document === 'lacking') return unindexed;
+    let entries = [''];
+    let isSingle = true;
+    for (const path of this.paths) {
+      const values: string[] = [];
+      this.#values = values;
+      if (path.some(document, this.#visit) || values.length * entries.length > entriesMax) return unindexed;
+      if (values.length === 0) values.push(nullText);
+      isSingle &&= !path.hasMetArray && values[0]!.length < textBytesMax;
+      if (isSingle) entries[0] += values[0]!;
+      else entries = entries.flatMap((entry) => values.map((value) => entry + value));
+    }
+    return isSingle ? [sections.single + entries[0]] : entries.map((entry) => sections.several + entry);
+  }
+
+  clear(): void {
+    this.texts.clear();
+    this.builtTo = 0;
+    this.failure = undefined;
+  }
+
+  readonly #visit = (document: Document, at: number, isSpread: boolean): boolean =>
+    !isSpread && this.#values.push(cut(textAt(document, at))) > entriesMax;
+}
+
+export function cut(text: string): string {
+  return text.length > textBytesMax ? text.slice(0, textBytesMax) : text;
+}

@@ -1,0 +1,194 @@
+import type { Format } from '../../formats/format.ts';
+import { DocumentReader, type NoDocument } from '../../formats/query/documents.ts';
+import type { Document } from '../../formats/query/scanner.ts';
+import type { Clock } from '../../runtime/clock.ts';
+import { BitacoraError } from '../../runtime/errors.ts';
+import type { Logger } from '../../runtime/logger.ts';
+import { nextTurn, turnMs } from '../../runtime/turns.ts';
+import type { EntryCursor } from '../../store/entry-layout.ts';
+import type { RowObserver, Rows } from '../../store/rows.ts';
+import { uint32Text } from '../../store/sorted-texts.ts';
+import type { MemoryBudget } from '../replica/memory-budget.ts';
+import { FieldIndex, sections } from './field-index.ts';
+
+/** For each index, its fields. */
+export type IndexList = readonly (readonly string[])[];
+
+export interface IndexStatus {
+  readonly fields: readonly string[];
+  readonly state: 'building' | 'ready' | 'failed';
+  readonly reason?: string | undefined;
+  readonly bytes: number;
+}
+
+export interface FieldIndexesOptions {
+  readonly rows: Rows;
+  readonly format: Format;
+  readonly memory?: MemoryBudget | undefined;
+  readonly clock: Clock;
+  readonly logger: Logger;
+}
+
+const none: readonly string[] = [];
+/** A step of the build looks at the clock after so many bytes. */
+const bytesPerLook = 32 * 1024;
+
+/** Keeps the indexes of a table equal to its store, and tells running queries what changes. See docs/adr/0027-queries.md. */
+export class FieldIndexes implements RowObserver {
+  all: readonly FieldIndex[] = [];
+  /** Counts how often the store was cleared. */
+  clearings = 0;
+  readonly #options: FieldIndexesOptions;
+  readonly #reader: DocumentReader;
+  /** For each running query, the ids that have changed. */
+  readonly #changes = new Set<Set<number>>();
+  /** For each index, the entries of the key that is changing. */
+  readonly #before: (readonly string[])[] = [];
+  #isComplete = false;
+  #isBuilding = false;
+
+  constructor(options: FieldIndexesOptions) {
+    this.#options = options;
+    this.#reader = new DocumentReader(options.format);
+    options.rows.observer = this;
+  }
+
+  get bytes(): number {
+    return this.all.reduce((sum, { texts }) => sum + texts.bytes, 0);
+  }
+
+  get status(): IndexStatus[] {
+    return this.all.map(({ paths, failure, isBuilt, texts }) => ({
+      fields: paths.map(({ name }) => name),
+      state: failure !== undefined ? 'failed' : isBuilt ? 'ready' : 'building',
+      reason: failure,
+      bytes: texts.bytes,
+    }));
+  }
+
+  /** Keeps the indexes that it has already. Throws `parameter_invalid`. */
+  set(list: IndexList): void {
+    const known = new Map(this.all.map((index) => [JSON.stringify(index.paths.map(({ name }) => name)), index]));
+    const all = list.map((fields) => known.get(JSON.stringify(fields)) ?? new FieldIndex(fields));
+    // A query that is under way notices that its index is no longer built.
+    for (const index of this.all) if (!all.includes(index)) index.clear();
+    this.all = all;
+    void this.#build();
+  }
+
+  /** Memory has the whole topic. */
+  begin(): void {
+    this.#isComplete = true;
+    void this.#build();
+  }
+
+  stop(): void {
+    this.#isComplete = false;
+  }
+
+  /** Adds the id of each key that changes to the set, until the returned function is called. */
+  track(changes: Set<number>): () => void {
+    this.#changes.add(changes);
+    return () => this.#changes.delete(changes);
+  }
+
+  changing(id: number): void {
+    const { all } = this;
+    let document: Document | NoDocument | undefined;
+    for (let i = 0; i < all.length; i += 1) {
+      if (id >= all[i]!.builtTo) continue;
+      document ??= this.#documentOf(id);
+      this.#before[i] = document === 'not JSON' ? none : all[i]!.entriesOf(document);
+    }
+  }
+
+  changed(id: number): void {
+    const { all } = this;
+    if (this.#changes.size > 0) for (const changes of this.#changes) changes.add(id);
+    if (all.length === 0) return;
+    let document: Document | NoDocument | undefined;
+    const suffix = uint32Text(id);
+    for (let i = 0; i < all.length; i += 1) {
+      const { builtTo, texts } = all[i]!;
+      if (id >= builtTo) continue;
+      document ??= this.#documentOf(id);
+      const after = document === 'not JSON' ? none : all[i]!.entriesOf(document);
+      let before = this.#before[i] ?? none;
+      this.#before[i] = none;
+      // The schema of the value may have come since it was indexed.
+      if (this.#reader.decodes && before !== none && texts.delete(sections.unindexed + suffix)) before = none;
+      if (before.length === 1 && after.length === 1 && before[0] === after[0]) continue;
+      for (const entry of before) texts.delete(entry + suffix);
+      for (const entry of after) texts.add(entry + suffix);
+    }
+  }
+
+  cleared(): void {
+    this.clearings += 1;
+    this.#isComplete = false;
+    this.#reader.release();
+    for (const index of this.all) index.clear();
+  }
+
+  #documentOf(id: number): Document | NoDocument {
+    const entry = this.#options.rows.valueOf(id);
+    return entry === undefined ? 'not JSON' : documentIn(this.#reader, entry);
+  }
+
+  async #build(): Promise<void> {
+    if (this.#isBuilding) return;
+    this.#isBuilding = true;
+    for (await nextTurn(); this.#isComplete; await nextTurn()) {
+      const open = this.all.filter(({ isBuilt, failure }) => !isBuilt && failure === undefined);
+      if (open.length === 0) break;
+      try {
+        this.#options.memory?.requireRoom(0);
+        await this.#buildSome(open);
+      } catch (error) {
+        for (const index of open) this.#giveUp(index, error);
+      }
+    }
+    this.#isBuilding = false;
+  }
+
+  /** Takes one turn. If it meets a value whose schema is missing, it returns the request for that. */
+  #buildSome(open: readonly FieldIndex[]): Promise<unknown> | undefined {
+    const { rows, format, clock } = this.#options;
+    const untilMs = clock.monotonicMs() + turnMs;
+    let bytes = 0;
+    for (let id = Math.min(...open.map(({ builtTo }) => builtTo)); id < rows.idEnd; id += 1) {
+      const entry = rows.valueOf(id);
+      const document = entry === undefined ? 'not JSON' : documentIn(this.#reader, entry);
+      const suffix = uint32Text(id);
+      for (const index of open) {
+        if (index.builtTo !== id) continue;
+        if (document !== 'not JSON') for (const each of index.entriesOf(document)) index.texts.add(each + suffix);
+        index.builtTo = id + 1;
+      }
+      if (document === 'lacking') {
+        const { latin1, contentType } = entry!.copy();
+        return format.prepare?.(latin1, contentType);
+      }
+      bytes += entry?.bytes ?? 64;
+      if (bytes < bytesPerLook) continue;
+      if (clock.monotonicMs() > untilMs) return undefined;
+      bytes = 0;
+    }
+    for (const index of open) index.builtTo = Number.POSITIVE_INFINITY;
+    return undefined;
+  }
+
+  #giveUp(index: FieldIndex, error: unknown): void {
+    index.clear();
+    const isFull = error instanceof BitacoraError && error.code === 'memory_full';
+    index.failure = isFull ? 'it does not fit into 90% of MEMORY_MAX' : String(error);
+    this.#options.logger.error(`the index on ${index.name} was given up, so queries work without it: ${index.failure}`);
+  }
+}
+
+export function documentIn(reader: DocumentReader, entry: EntryCursor): Document | NoDocument {
+  const { chunk, contentTypeStart, contentTypeEnd } = entry;
+  const hasType = contentTypeStart >= 0 && reader.decodes;
+  const contentType = hasType ? chunk.bytes.toString('latin1', contentTypeStart, contentTypeEnd) : undefined;
+  return reader.read(chunk.bytes, entry.valueStart, entry.valueEnd, contentType);
+}

@@ -1,0 +1,107 @@
+import type { Clause, Condition, TextRange } from '../../formats/query/filter.ts';
+import type { Query } from '../../formats/query/query.ts';
+import { successor } from '../../formats/query/value-text.ts';
+import { cut, type FieldIndex, sections, textBytesMax } from '../index/field-index.ts';
+
+/** Entries of an index to examine. */
+export interface Stretch {
+  readonly index: FieldIndex;
+  readonly from: string;
+  readonly to: string;
+  /** Set if they are in the order of the query's first sort field, whose text follows this beginning. */
+  readonly sortedAfter: string | undefined;
+}
+
+/** Stretches that have an entry for every document that matches. */
+export type Plan = readonly Stretch[];
+
+/** Limits the combinations of values in several `$in`. */
+const beginningsMax = 4_000;
+const entryBytes = 12;
+
+/** The cheapest way through indexes. undefined: none helps. */
+export function planOf({ filter, order, limit, isCount }: Query, indexes: readonly FieldIndex[]): Plan | undefined {
+  const built = indexes.filter(({ isBuilt }) => isBuilt);
+  return built.length === 0 ? undefined : cheapest(filter, built, order.fields[0]?.path.name, isCount ? 0 : limit);
+}
+
+function cheapest(
+  clause: Clause,
+  indexes: readonly FieldIndex[],
+  sortedBy: string | undefined,
+  limit: number,
+): Plan | undefined {
+  const plans = indexes.flatMap((index) => {
+    const plan = planIn(index, clause.conditions, sortedBy);
+    return plan === undefined ? [] : [plan];
+  });
+  for (const clauses of clause.alternatives) {
+    const parts = clauses.map((each) => cheapest(each, indexes, undefined, limit));
+    if (!parts.includes(undefined)) plans.push((parts as Plan[]).flat());
+  }
+  if (plans.length < 2) return plans[0];
+  const sizes = plans.map((plan) =>
+    plan.reduce((sum, { index, from, to }) => sum + index.texts.bytesBetween(from, to), 1),
+  );
+  const smallest = Math.min(...sizes);
+  // A sorted walk ends at the limit, which it reaches the sooner the more of its entries match.
+  const costs = sizes.map((size, i) =>
+    plans[i]!.some(({ sortedAfter }) => sortedAfter !== undefined)
+      ? Math.min(size, (limit * entryBytes * size) / smallest)
+      : size,
+  );
+  return plans[costs.indexOf(Math.min(...costs))];
+}
+
+function planIn(index: FieldIndex, all: readonly Condition[], sortedBy: string | undefined): Plan | undefined {
+  let beginnings = [''];
+  let fixed = 0;
+  let conditions: readonly Condition[] = [];
+  for (; fixed < index.paths.length; fixed += 1) {
+    const { name } = index.paths[fixed]!;
+    conditions = all.filter(({ path }) => path.name === name);
+    const points = conditions.find((each) => each.points !== undefined)?.points;
+    if (points === undefined || beginnings.length * points.length > beginningsMax) break;
+    beginnings = beginnings.flatMap((beginning) => points.map((point) => beginning + cut(point)));
+    conditions = [];
+  }
+  const isSorted = sortedBy !== undefined && index.paths[fixed]?.name === sortedBy;
+  if (conditions.some(({ ranges }) => ranges.length * beginnings.length > beginningsMax)) conditions = [];
+  if (fixed === 0 && conditions.length === 0 && !isSorted) return undefined;
+  const stretches = (section: string, ranges: readonly TextRange[] | undefined): Stretch[] =>
+    beginnings.flatMap((rest) => {
+      const beginning = section + rest;
+      const sortedAfter = isSorted && section === sections.single ? beginning : undefined;
+      if (ranges === undefined) return [{ index, from: beginning, to: successor(beginning), sortedAfter }];
+      return ranges.map(([from, to]) => {
+        const end = to.length > textBytesMax ? successor(cut(to)) : to;
+        return { index, from: beginning + cut(from), to: beginning + end, sortedAfter };
+      });
+    });
+  const ranges = conditions.map((condition) => condition.ranges);
+  return [
+    ...stretches(sections.single, ranges.length === 0 ? undefined : ranges.reduce(common)),
+    // Each condition may hold for another item of an array.
+    ...stretches(sections.several, ranges[0]),
+    { index, from: sections.unindexed, to: successor(sections.unindexed), sortedAfter: undefined },
+  ];
+}
+
+function common(these: readonly TextRange[], those: readonly TextRange[]): readonly TextRange[] {
+  const pairs = these.flatMap(([from, to]) =>
+    those.map(([otherFrom, otherTo]): TextRange => [from > otherFrom ? from : otherFrom, to < otherTo ? to : otherTo]),
+  );
+  return [
+    ...new Map(
+      pairs.filter(([from, to]) => from < to).map((range) => [`${range[0].length} ${range.join('')}`, range]),
+    ).values(),
+  ];
+}
+
+/** The fields of an index that would help the query: those with one value, then that of the sort or of a range. */
+export function helpfulIndex({ filter: { conditions }, order }: Query): readonly string[] {
+  const names = (isPoint: boolean): string[] =>
+    conditions.filter(({ points }) => (points !== undefined) === isPoint).map(({ path }) => path.name);
+  const last = order.fields[0]?.path.name ?? names(false)[0];
+  return [...new Set([...names(true), ...(last === undefined ? [] : [last])])];
+}

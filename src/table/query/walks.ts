@@ -1,0 +1,85 @@
+import type { Query } from '../../formats/query/query.ts';
+import { successor } from '../../formats/query/value-text.ts';
+import type { EntryCursor } from '../../store/entry-layout.ts';
+import type { Rows } from '../../store/rows.ts';
+import type { Best } from './best.ts';
+import type { Plan, Stretch } from './plan.ts';
+
+/**
+ * Gives ids to `examine` until that returns false, and returns whether none is left. The next call goes on from there, and the store may
+ * change in between.
+ */
+export type Walk = (examine: (id: number) => boolean) => boolean;
+
+/** Together they come to every key that may be on the page. */
+export function walksOf(query: Query, plan: Plan | undefined, rows: Rows, best: Best): Walk[] {
+  if (plan !== undefined) return plan.map((stretch) => indexWalk(stretch, query, best));
+  const isByKey = !query.isCount && query.order.fields.length === 0;
+  if (!isByKey && query.prefixes[0]?.length === 0) return [idWalk(rows)];
+  const after = Buffer.from(query.after?.text ?? '', 'latin1');
+  return query.prefixes.map((prefix) => {
+    const first = isByKey && after.compare(prefix) > 0 ? after : prefix;
+    return keyWalk(rows, prefix, first, () => isByKey && best.bound !== undefined);
+  });
+}
+
+/** Entries of neighboring ids mostly lie side by side in memory. */
+export function idWalk(rows: Rows): Walk {
+  let next = 0;
+  return (examine) => {
+    while (next < rows.idEnd) if (!examine(next++)) return false;
+    return true;
+  };
+}
+
+function keyWalk(rows: Rows, prefix: Buffer, first: Buffer, hasEnough: () => boolean): Walk {
+  let from = first;
+  return (examine) => {
+    for (const id of rows.idsFrom(from)) {
+      if (hasEnough() || (prefix.length > 0 && !hasPrefix(rows.entryOf(id)!, prefix))) break;
+      if (examine(id)) continue;
+      from = Buffer.from(`${rows.entryOf(id)!.keyText}\0`, 'latin1');
+      return false;
+    }
+    return true;
+  };
+}
+
+function indexWalk({ index, sortedAfter, ...range }: Stretch, { order, after }: Query, best: Best): Walk {
+  let { from, to } = range;
+  const descends = sortedAfter !== undefined && order.fields[0]!.isDescending;
+  /** Leaves out the entries whose first sort field is lower than `low`, or higher than `high`. */
+  const narrow = (low: string | undefined, high: string | undefined): void => {
+    if (low !== undefined && sortedAfter + low > from) from = sortedAfter + low;
+    const end = high === undefined ? to : successor(sortedAfter + high);
+    if (end < to) to = end;
+  };
+  let bound: Best['bound'];
+  if (sortedAfter !== undefined) narrow(descends ? undefined : after?.first, descends ? after?.first : undefined);
+  return (examine) => {
+    for (const text of descends ? index.texts.before(to) : index.texts.from(from)) {
+      if (sortedAfter !== undefined && bound !== best.bound) {
+        ({ bound } = best);
+        narrow(descends ? bound!.first : undefined, descends ? undefined : bound!.first);
+      }
+      if (descends ? text < from : text >= to) break;
+      if (examine(idIn(text))) continue;
+      if (descends) to = text;
+      else from = `${text}\0`;
+      return false;
+    }
+    return true;
+  };
+}
+
+function idIn(text: string): number {
+  let id = 0;
+  for (let i = text.length - 4; i < text.length; i += 1) id = id * 256 + text.charCodeAt(i);
+  return id;
+}
+
+export function hasPrefix({ chunk: { bytes }, keyStart, keyEnd }: EntryCursor, prefix: Buffer): boolean {
+  if (keyEnd - keyStart < prefix.length) return false;
+  for (let i = 0; i < prefix.length; i += 1) if (bytes[keyStart + i] !== prefix[i]) return false;
+  return true;
+}
