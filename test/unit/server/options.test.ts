@@ -128,6 +128,14 @@ const samples: Readonly<Record<OptionName, { text: string; value: unknown; bad: 
   schemaRegistryApicurioId: { text: 'contentId', value: 'contentId', bad: ['content'] },
   schemaRegistryKeyPassword: { text: '', value: undefined, bad: [] },
   orderedIndex: { text: 'off', value: 'off', bad: ['auto', 'of'] },
+  indexes: {
+    text: 'ean, products:category+price',
+    value: [
+      { table: undefined, fields: ['ean'] },
+      { table: 'products', fields: ['category', 'price'] },
+    ],
+    bad: ['a..b', 'a+a', '-price', '[a,b]', 'a,'],
+  },
   snapshotIntervalMs: { text: '0', value: 0, bad: ['-1', '86400001', '25h'] },
   memoryMax: { text: '1073741824', value: 1_073_741_824, bad: ['1GiBs', '1000'] },
   valueBytesMax: { text: '67108864', value: 67_108_864, bad: ['0', '67108865', '65Mi', '1_000', '∞'] },
