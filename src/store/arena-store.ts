@@ -310,7 +310,7 @@ export class ArenaStore implements Store {
 
   /** Starts a pass over all entries. It is invalid once the store is cleared. */
   dump(): StoreDump {
-    return new StoreDump(this.#entries, this.#table);
+    return new StoreDump(this.#entries, this.#table, this.#isIndexed ? this.#index : undefined);
   }
 
   /** Clears the store, to be filled from a dump whose key hashes were made with `hash`. */

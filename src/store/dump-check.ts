@@ -1,6 +1,7 @@
 import { Chunk, granuleBytes } from './chunk-arena.ts';
 import { CopyCount } from './copies.ts';
 import { EntryCursor } from './entry-layout.ts';
+import { IdSet } from './id-set.ts';
 import type { KeyHash } from './key-hash.ts';
 import { slotBytes } from './store-dump.ts';
 
@@ -26,12 +27,16 @@ export class DumpCheck {
   readonly #hash: KeyHash;
   readonly #hasIds: boolean;
   readonly #entry: EntryCursor;
+  readonly #idEnd: number | undefined;
+  readonly #ids = new IdSet();
   #entries = 0;
   #lastHash = 0;
   /** Copies of keys with the last hash. */
   #keys = new Set<string>();
 
-  constructor(hash: KeyHash, hasIds: boolean) {
+  /** See `DumpTotals` for `idEnd`. */
+  constructor(hash: KeyHash, hasIds: boolean, idEnd?: number) {
+    this.#idEnd = idEnd;
     this.#hash = hash;
     this.#hasIds = hasIds;
     this.#entry = new EntryCursor(hasIds);
@@ -75,7 +80,8 @@ export class DumpCheck {
       return 'the content type does not end where the key starts';
     if (entry.isDead) return 'the entry is marked as deleted';
     if (!Number.isSafeInteger(entry.offset)) return 'the offset is too large';
-    if (this.#hasIds && entry.id !== this.#entries) return `the entry has id ${entry.id}, not ${this.#entries}`;
+    const idFault = this.#hasIds ? this.#idFault(entry.id) : undefined;
+    if (idFault !== undefined) return idFault;
     if ((this.#hash(chunk.bytes, keyStart, keyEnd) ^ Number(entry.isBeaten)) >>> 0 !== hash)
       return 'the slot’s hash does not match the key';
     if (hash < this.#lastHash) return 'the hashes are out of order';
@@ -84,6 +90,15 @@ export class DumpCheck {
     const key = `${entry.isBeaten ? entry.partition : ''} ${entry.keyText}`;
     if (this.#keys.has(key)) return 'the key occurs twice';
     this.#keys.add(key);
+    return undefined;
+  }
+
+  #idFault(id: number): string | undefined {
+    if (this.#idEnd === undefined)
+      return id === this.#entries ? undefined : `the entry has id ${id}, not ${this.#entries}`;
+    if (id < 0 || id >= this.#idEnd) return `the entry has id ${id}, but ids end at ${this.#idEnd}`;
+    if (this.#ids.has(id)) return `the id ${id} occurs twice`;
+    this.#ids.add(id);
     return undefined;
   }
 }

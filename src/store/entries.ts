@@ -1,9 +1,18 @@
 import { type Chunk, ChunkArena } from './chunk-arena.ts';
 import { EntryCursor } from './entry-layout.ts';
+import type { IdSet } from './id-set.ts';
 import { PagedUint32 } from './paged-uint32.ts';
 import type { Share } from './share.ts';
 
 const firstBit = 1 << 31;
+
+/** The order of keys that a dump had. */
+export interface SavedOrder {
+  /** See `keyOrderPieces`. */
+  readonly pieces: readonly Buffer[];
+  /** The ids that still belong to the keys that had them in the dump, without those of beaten copies. */
+  readonly ids: IdSet;
+}
 
 export interface KeysByReference {
   hasKey(reference: number, bytes: Buffer, start: number, end: number): boolean;
@@ -44,6 +53,10 @@ export class Entries implements KeysByReference, KeysById {
   readonly hasIds: boolean;
   /** By partition: entries below this offset come from a snapshot that did not note headers. All cursors share this array. */
   readonly headersKnownFrom: number[] = [];
+  /** Set by a restore, until the keys are in order. */
+  savedOrder: SavedOrder | undefined;
+  /** Dumps under way that keep ids. No id is reused meanwhile, so that each means one key in the whole dump. */
+  idHolders = 0;
   /** By id; 0 if no key has it. */
   readonly #references = new PagedUint32();
   readonly #freeIds = new PagedUint32();
@@ -63,6 +76,11 @@ export class Entries implements KeysByReference, KeysById {
     return this.#references.length;
   }
 
+  /** Ids below `idEnd` that no key has. */
+  get freeIdCount(): number {
+    return this.#freeIds.length;
+  }
+
   /** Memory for finding entries by id. */
   get idBytes(): number {
     return this.#references.bytes + this.#freeIds.bytes;
@@ -75,13 +93,18 @@ export class Entries implements KeysByReference, KeysById {
 
   /** Returns an id for a new key. With `isFresh`, no other key ever had it. */
   addId(reference: number, isFresh: boolean): number {
-    if (this.#freeIds.length > 0 && !isFresh) {
+    if (this.#freeIds.length > 0 && !isFresh && this.idHolders === 0) {
       const id = this.#freeIds.pop();
       this.#references.set(id, reference);
       return id;
     }
     this.#references.push(reference);
     return this.#references.length - 1;
+  }
+
+  /** Makes room for the ids of a dump. Each must then get `moveId` or `removeId`. */
+  extendIds(idEnd: number): void {
+    this.#references.extend(idEnd);
   }
 
   moveId(id: number, reference: number): void {
@@ -91,6 +114,7 @@ export class Entries implements KeysByReference, KeysById {
   removeId(id: number): void {
     this.#references.set(id, 0);
     this.#freeIds.push(id);
+    this.savedOrder?.ids.delete(id);
   }
 
   clear(): void {
@@ -98,6 +122,7 @@ export class Entries implements KeysByReference, KeysById {
     this.headersKnownFrom.length = 0;
     this.#references.clear();
     this.#freeIds.clear();
+    this.savedOrder = undefined;
   }
 
   /** Decodes the entry at `reference`. The result is valid until the next call of any method that reads an entry. */

@@ -133,9 +133,24 @@ export function toggleBeaten(chunk: Chunk, position: number): void {
 
 /** Replaces the id of an entry in an ordered store. */
 export function writeId({ bytes, view }: Chunk, position: number, id: number): void {
+  view.setInt32(idPosition(bytes, position), id, true);
+}
+
+/** The id of an entry in an ordered store, without decoding the rest; -1 if `bytes` ends before it. */
+export function readId(bytes: Buffer, position: number): number {
+  const at = idPosition(bytes, position);
+  if (at + idBytes > bytes.length) return -1;
+  return bytes[at]! | (bytes[at + 1]! << 8) | (bytes[at + 2]! << 16) | (bytes[at + 3]! << 24);
+}
+
+export function isBeatenAt(bytes: Buffer, position: number): boolean {
+  return (bytes[position]! & beatenBit) !== 0;
+}
+
+function idPosition(bytes: Buffer, position: number): number {
   let at = position;
-  for (let varints = 0; varints < 4; at += 1) if (bytes[at]! < 0x80) varints += 1;
-  view.setInt32(at, id, true);
+  for (let varints = 0; varints < 4 && at < bytes.length; at += 1) if (bytes[at]! < 0x80) varints += 1;
+  return at;
 }
 
 function traitsOf(record: RecordView, isTombstone: boolean, droppableAtMs: number | undefined): number {

@@ -104,6 +104,20 @@ export class OrderedIndex {
     }
   }
 
+  /** Fills `target` with the ids of the keys from `first` on, as little-endian numbers of four bytes. Returns how many bytes they take. */
+  copyFrom(first: Buffer, target: Buffer): number {
+    if (this.#leaves.length === 0) return 0;
+    this.#seek(first, 0, first.length);
+    const view = new DataView(target.buffer, target.byteOffset, target.length);
+    let [at, end] = [this.#at, 0];
+    for (let number = this.#leaf; number < this.#leaves.length && end < target.length; number += 1) {
+      const { ids, count } = this.#leaves[number]!;
+      for (; at < count && end < target.length; at += 1, end += 4) view.setUint32(end, ids[at]!, true);
+      at = 0;
+    }
+    return end;
+  }
+
   clear(): void {
     this.#leaves = [];
     this.#count = 0;

@@ -30,6 +30,12 @@ export class PagedUint32 {
     this.#length += 1;
   }
 
+  /** Adds zeros up to `length`. Nothing may have been popped before. */
+  extend(length: number): void {
+    while (this.#pages.length * pageLength < length) this.#pages.push(new Uint32Array(pageLength));
+    this.#length = length;
+  }
+
   pop(): number {
     this.#length -= 1;
     const value = this.get(this.#length);

@@ -1,8 +1,10 @@
 import { Chunk, copyBytes, granuleBytes } from './chunk-arena.ts';
 import { CopyCount } from './copies.ts';
+import { type DumpPart, keyOrderName, keyOrderPieces } from './dump-parts.ts';
 import type { Entries } from './entries.ts';
 import { EntryCursor, writeId } from './entry-layout.ts';
 import type { KeyTable } from './key-table.ts';
+import type { OrderedIndex } from './ordered-index.ts';
 
 /** Size of a block, unless it has only one entry. */
 export const blockBytesMax = 1024 * 1024;
@@ -13,6 +15,8 @@ export const slotBytes = 8;
 /** How much of each entry to load into the cache ahead. */
 const touchedBytes = 192;
 const cacheLineBytes = 64;
+/** A dump renumbers the ids if more than this many, and more than half of all, are free. Each free id takes 8 bytes of memory. */
+const freeIdsMax = 1_000_000;
 
 /** A hash and a slot number are combined into one number, which sorts by hash. */
 const slotsMax = 2 ** 21;
@@ -49,7 +53,7 @@ export class EntryBlock {
     return this.count === 0 || (this.count < blockEntriesMax && this.#chunk.end + bytes <= this.#chunk.capacity);
   }
 
-  /** Adds the entry at `position` of its chunk. An `id` of -1 is none. */
+  /** Adds the entry at `position` of its chunk. An `id` of -1 leaves it as it is. */
   add(hash: number, entry: EntryCursor, position: number, id: number): void {
     if (entry.bytes > this.#chunk.capacity) this.#chunk = new Chunk(new ArrayBuffer(entry.bytes));
     const chunk = this.#chunk;
@@ -84,13 +88,15 @@ export class EntryBlock {
  * not the store at one moment: changes behind the current hash are missing, changes ahead of it are included. Reading
  * the log again from where it was before the first step fixes that, because the store keeps the higher offset.
  *
- * Entries are numbered with new ids, since the store's ids have gaps and may have been reused between two steps.
+ * If the store's keys are in order, entries keep their ids, and the order follows them. Else they get new ids, without gaps.
  */
 export class StoreDump {
   /** Of the entries taken so far. */
   readonly copies = new CopyCount();
   readonly #entries: Entries;
   readonly #table: KeyTable;
+  /** undefined: the dump renumbers the ids. */
+  readonly #index: OrderedIndex | undefined;
   readonly #blockBytes: number;
   readonly #entry: EntryCursor;
   readonly #spare: EntryBlock[] = [];
@@ -101,7 +107,9 @@ export class StoreDump {
   /** Keeps the compiler from removing the reads. */
   readonly #touched = new Uint32Array(1);
 
-  constructor(entries: Entries, table: KeyTable) {
+  constructor(entries: Entries, table: KeyTable, index: OrderedIndex | undefined) {
+    this.#index = entries.freeIdCount > Math.max(freeIdsMax, entries.idEnd / 2) ? undefined : index;
+    if (this.#index !== undefined) entries.idHolders += 1;
     this.#entries = entries;
     this.#table = table;
     // A block must fit into one chunk.
@@ -114,10 +122,26 @@ export class StoreDump {
     return this.#nextHash === 2 ** 32;
   }
 
+  /** All ids so far are below this; undefined: the dump renumbers them. */
+  get idEnd(): number | undefined {
+    return this.#index === undefined ? undefined : this.#entries.idEnd;
+  }
+
+  /** The orders to write after the last block. */
+  get parts(): readonly DumpPart[] {
+    return this.#index === undefined ? [] : [{ ...keyOrderName, pieces: keyOrderPieces(this.#index, this.#entries) }];
+  }
+
+  /** Call it once, whether the dump is complete or not. */
+  close(): void {
+    if (this.#index !== undefined) this.#entries.idHolders -= 1;
+  }
+
   /** Takes the next keys. Returns the blocks that are complete; the last step returns all that is left. */
   step(): readonly EntryBlock[] {
     if (this.isDone) return [];
     const { arena, hasIds } = this.#entries;
+    const renumbers = hasIds && this.#index === undefined;
     const { slots, end } = this.#table.segmentAt(this.#nextHash);
     const complete: EntryBlock[] = [];
     let [taken, bytes, lastPair] = [0, 0, -1];
@@ -140,7 +164,7 @@ export class StoreDump {
         complete.push(this.#block);
         this.#block = this.#spare.pop() ?? new EntryBlock(this.#blockBytes);
       }
-      this.#block.add(hash, this.#entry, position, hasIds ? this.#taken : -1);
+      this.#block.add(hash, this.#entry, position, renumbers ? this.#taken : -1);
       if (this.#entry.isBeaten) this.copies.add(hash, this.#entry.keyText);
       this.#taken += 1;
       taken += 1;

@@ -1,10 +1,13 @@
 import { granuleBytes } from './chunk-arena.ts';
 import type { Entries } from './entries.ts';
+import { isBeatenAt, readId } from './entry-layout.ts';
+import { IdSet } from './id-set.ts';
 import type { KeyTable } from './key-table.ts';
 import { slotBytes } from './store-dump.ts';
 
 /** Random hashes never collide this often. In a damaged file they might, and each entry would cost a search through all others. */
 const keysOfHashMax = 1_024;
+const idsPerStep = 131_072;
 
 /** The sums of all blocks in a dump. */
 export interface DumpTotals {
@@ -15,6 +18,8 @@ export interface DumpTotals {
   readonly splitKeys: number;
   readonly keyBytes: number;
   readonly valueBytes: number;
+  /** All ids are below this. undefined: the entries are numbered from 0, or have no ids. */
+  readonly idEnd?: number | undefined;
 }
 
 /** Where to put the entries of a block. */
@@ -34,6 +39,9 @@ export class StoreRestore {
   readonly #onFinish: () => void;
   /** The older copies of a key all have one hash. */
   readonly #entriesOfHashMax: number;
+  readonly #idEnd: number | undefined;
+  readonly #winners: IdSet;
+  readonly #beaten = new IdSet();
   #lastHash = 0;
   #entriesOfHash = 0;
 
@@ -43,11 +51,16 @@ export class StoreRestore {
     this.#presizing = table.presize(totals.entries);
     this.#onFinish = onFinish;
     this.#entriesOfHashMax = keysOfHashMax + totals.beaten;
+    this.#idEnd = entries.hasIds ? totals.idEnd : undefined;
+    this.#winners = new IdSet(this.#idEnd);
   }
 
   /** Makes room in steps. Call it until it returns true, then add the first block. */
   prepare(): boolean {
-    return this.#presizing.next().done === true;
+    const entries = this.#entries;
+    if (entries.idEnd >= (this.#idEnd ?? 0)) return this.#presizing.next().done === true;
+    entries.extendIds(Math.min(this.#idEnd!, entries.idEnd + idsPerStep));
+    return false;
   }
 
   /** Reserves memory for the entries of the next block; undefined: such a block does not fit into this store. */
@@ -61,7 +74,7 @@ export class StoreRestore {
 
   /** Adds the slots of a block whose entries are in place. Returns false if they do not match. */
   add({ reference, bytes }: BlockPlace, slots: Buffer): boolean {
-    const { hasIds } = this.#entries;
+    const isNumbered = this.#entries.hasIds && this.#idEnd === undefined;
     const granules = bytes.length / granuleBytes;
     const view = new DataView(slots.buffer, slots.byteOffset, slots.length);
     let last = -1;
@@ -71,10 +84,35 @@ export class StoreRestore {
       last = granule;
       if (!this.#isNextHash(view.getUint32(at, true))) return false;
       this.#table.add(view.getInt32(at, true), reference + granule);
-      // The entries of a dump are numbered, and `addId` returns the same numbers.
-      if (hasIds) this.#entries.addId(reference + granule, true);
+      // `addId` counts from 0, as the dump did.
+      if (isNumbered) this.#entries.addId(reference + granule, true);
+    }
+    return this.#idEnd === undefined || this.#addIds(reference, bytes, view, this.#idEnd);
+  }
+
+  /** Each id is a cache miss. In a loop of their own, the misses overlap. */
+  #addIds(reference: number, bytes: Buffer, slots: DataView, idEnd: number): boolean {
+    for (let at = 0; at < slots.byteLength; at += slotBytes) {
+      const granule = slots.getUint32(at + 4, true);
+      const id = readId(bytes, granule * granuleBytes);
+      if (id < 0 || id >= idEnd || this.#winners.has(id) || this.#beaten.has(id)) return false;
+      (isBeatenAt(bytes, granule * granuleBytes) ? this.#beaten : this.#winners).add(id);
+      this.#entries.moveId(id, reference + granule);
     }
     return true;
+  }
+
+  /** Frees the ids that no entry has, in steps. Run it after the last block. */
+  *freeIds(): Generator<void, void> {
+    for (let id = 0; id < (this.#idEnd ?? 0); id += 1) {
+      if (this.#entries.referenceOf(id) === 0) this.#entries.removeId(id);
+      if (id % idsPerStep === idsPerStep - 1) yield;
+    }
+  }
+
+  /** Spares the store the sorting of its keys. The pieces are those of `keyOrderPieces`. */
+  useKeyOrder(pieces: readonly Buffer[]): void {
+    this.#entries.savedOrder = { pieces, ids: this.#winners };
   }
 
   /** Hashes are in order in a dump. */

@@ -12,6 +12,8 @@ interface KeptBlock extends Pick<DumpTotals, 'tombstones' | 'keyBytes' | 'valueB
 /** A dump that is kept in memory. */
 export class DumpedStore {
   readonly blocks: readonly KeptBlock[];
+  readonly keyOrder: Buffer[] = [];
+  readonly #idEnd: number | undefined;
   readonly #copies: Pick<DumpTotals, 'beaten' | 'splitKeys'>;
 
   /** `between` is called after each step. */
@@ -26,6 +28,12 @@ export class DumpedStore {
       }
       between();
     }
+    this.#idEnd = dump.idEnd;
+    for (const piece of dump.parts[0]?.pieces ?? []) {
+      this.keyOrder.push(piece);
+      between();
+    }
+    dump.close();
     this.blocks = blocks;
     this.#copies = dump.copies;
   }
@@ -36,7 +44,7 @@ export class DumpedStore {
     const entries = sum('count');
     const { beaten, splitKeys } = this.#copies;
     const bytes = { keyBytes: sum('keyBytes'), valueBytes: sum('valueBytes') };
-    return { entries, tombstones: sum('tombstones'), beaten, splitKeys, ...bytes };
+    return { entries, tombstones: sum('tombstones'), beaten, splitKeys, idEnd: this.#idEnd, ...bytes };
   }
 
   restoreTo(store: ArenaStore, hash: KeyHash): void {
@@ -48,6 +56,8 @@ export class DumpedStore {
       entries.copy(place.bytes);
       if (!restore.add(place, slots)) throw new Error('the slots of a block do not fit it');
     }
+    for (const _ of restore.freeIds());
+    if (this.#idEnd !== undefined) restore.useKeyOrder(this.keyOrder);
     restore.finish();
   }
 }

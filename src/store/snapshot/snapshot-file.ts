@@ -2,6 +2,7 @@ import { createHash } from 'node:crypto';
 import { mkdir, readdir, rename, rm } from 'node:fs/promises';
 import { basename, dirname, join } from 'node:path';
 import type { ArenaStore } from '../arena-store.ts';
+import { keyOrderName, type PartName } from '../dump-parts.ts';
 import { entryLayoutVersion } from '../entry-layout.ts';
 import { type HashSeed, keyHash } from '../key-hash.ts';
 import { SnapshotFault, type SnapshotHeader } from './snapshot-format.ts';
@@ -67,8 +68,13 @@ export class SnapshotFile {
     }
   }
 
-  /** Fills the store, which then uses the hash seed of the snapshot. If it rejects, the store is empty. */
-  async restore(snapshot: SnapshotReader, signal: AbortSignal): Promise<void> {
+  /**
+   * Fills the store, which then uses the hash seed of the snapshot. If it rejects, the store is empty. Returns the errors of orders that cannot
+   * be read, which the store does without.
+   */
+  async restore(snapshot: SnapshotReader, signal: AbortSignal): Promise<readonly unknown[]> {
+    const faults: unknown[] = [];
+    const readPart = (name: PartName) => snapshot.readPart(name).catch((error: unknown) => void faults.push(error));
     const { header, summary } = snapshot;
     const hash = keyHash(header.seed);
     const restore = this.#store.restore(hash, summary, header.headersKnownFrom ?? summary.knownTo);
@@ -77,7 +83,12 @@ export class SnapshotFile {
         throw new SnapshotFault(0, 'the entries do not fit this store');
       }
       await snapshot.restoreTo(restore, signal);
+      const keyOrder = await readPart(keyOrderName);
+      signal.throwIfAborted();
+      if (keyOrder !== undefined) restore.useKeyOrder(keyOrder);
+      restore.finish();
       this.#seed = header.seed;
+      return faults;
     } catch (error) {
       this.#store.clear();
       throw error;
@@ -90,7 +101,11 @@ export class SnapshotFile {
     const header = { ...subject, entryLayout: entryLayoutVersion, ordered, seed: this.#seed, headersKnownFrom };
     await mkdir(dirname(this.path), { recursive: true });
     const writing = { path: this.path, header, dump: this.#store.dump(), reach, signal };
-    return writeSnapshot(this.#disk === undefined ? writing : { ...writing, disk: this.#disk });
+    try {
+      return await writeSnapshot(this.#disk === undefined ? writing : { ...writing, disk: this.#disk });
+    } finally {
+      writing.dump.close();
+    }
   }
 
   /** Gives the file another name, so that no later snapshot replaces it. Returns its new path. */

@@ -1,15 +1,21 @@
+import type { PartName } from '../dump-parts.ts';
 import { entryBytesMin } from '../entry-layout.ts';
 import { blockBytesMax, blockEntriesMax, slotBytes } from '../store-dump.ts';
 import { checksum } from './file-bytes.ts';
 
 /*
- * The format of a snapshot, described in docs/SNAPSHOT.md: header, blocks, index of the blocks, summary, and a footer
+ * The format of a snapshot, described in docs/SNAPSHOT.md: header, blocks, parts, index of the blocks, summary, and a footer
  * of fixed length that leads to the rest. Lengths are compared with the size of the file before memory is allocated for
  * them.
  */
 
-const startMagic = Buffer.from('BITASNP\x01', 'latin1');
-const endMagic = Buffer.from('BITAEND\x01', 'latin1');
+const startMagic = Buffer.from('BITASNP\x02', 'latin1');
+const endMagic = Buffer.from('BITAEND\x02', 'latin1');
+/** Version 1 has no parts and no `idEnd`. */
+const versionMin = 1;
+/** Entries hold ids as signed numbers. */
+const idEndMax = 2 ** 31;
+export const versionAt = startMagic.length - 1;
 /** Magic number and length of the header. */
 export const headerStartBytes = 12;
 const checksumBytes = 4;
@@ -66,6 +72,17 @@ export interface SnapshotSummary {
   readonly splitKeys: number;
   readonly keyBytes: number;
   readonly valueBytes: number;
+  /** See `DumpTotals`. */
+  readonly idEnd?: number | undefined;
+  /** In the order of the file. Only with `idEnd`. */
+  readonly parts?: readonly PartRow[] | undefined;
+}
+
+/** Describes a `DumpPart` in the file. */
+export interface PartRow extends PartName {
+  /** By piece. */
+  readonly lengths: readonly number[];
+  readonly checksums: readonly number[];
 }
 
 export interface BlockRow {
@@ -92,6 +109,16 @@ export function blockBytes({ count, entryBytes }: BlockRow): number {
   return count * slotBytes + entryBytes;
 }
 
+export function partBytes({ lengths }: PartRow): number {
+  return lengths.reduce((sum, length) => sum + length, 0);
+}
+
+/** Whether `bytes` are `magic`, with any version that can be read as the last byte. */
+function isMagic(bytes: Buffer, magic: Buffer): boolean {
+  const version = bytes.at(-1)!;
+  return bytes.subarray(0, -1).equals(magic.subarray(0, -1)) && version >= versionMin && version <= magic.at(-1)!;
+}
+
 export function encodeHeader(header: SnapshotHeader): Buffer {
   const text = Buffer.from(JSON.stringify(header));
   const bytes = Buffer.concat([startMagic, Buffer.alloc(4), text, Buffer.alloc(checksumBytes)]);
@@ -103,7 +130,7 @@ export function encodeHeader(header: SnapshotHeader): Buffer {
 
 /** The length of the whole header, from its first `headerStartBytes`. */
 export function headerBytes(start: Buffer, fileBytes: number): number {
-  if (start.length < headerStartBytes || !start.subarray(0, startMagic.length).equals(startMagic)) {
+  if (start.length < headerStartBytes || !isMagic(start.subarray(0, startMagic.length), startMagic)) {
     throw new SnapshotFault(0, 'this is not a snapshot of a known version');
   }
   const length = start.readUInt32LE(startMagic.length);
@@ -170,7 +197,7 @@ export function encodeTail(rows: readonly BlockRow[], summary: SnapshotSummary):
 /** The length of index, summary and footer together, from the footer. */
 export function tailBytes(footer: Buffer, fileBytes: number): number {
   const at = fileBytes - footerBytes;
-  if (footer.length < footerBytes || !footer.subarray(footerBytes - endMagic.length).equals(endMagic)) {
+  if (footer.length < footerBytes || !isMagic(footer.subarray(footerBytes - endMagic.length), endMagic)) {
     throw new SnapshotFault(Math.max(0, at), 'the end is missing');
   }
   const [rows, length] = [footer.readUInt32LE(0), footer.readUInt32LE(4)];
@@ -209,7 +236,6 @@ export function decodeTail(
     rows.push(row);
     blocksEnd += blockBytes(row);
   }
-  if (blocksEnd !== start) throw new SnapshotFault(start, `the index says that the blocks end at byte ${blocksEnd}`);
   const summaryAt = start + indexBytes;
   const fields = parseObject(bytes.toString('utf8', indexBytes, end), summaryAt);
   const summary = {
@@ -222,13 +248,32 @@ export function decodeTail(
     splitKeys: fields.splitKeys === undefined ? 0 : wholeNumber(fields, 'splitKeys', summaryAt),
     keyBytes: wholeNumber(fields, 'keyBytes', summaryAt),
     valueBytes: wholeNumber(fields, 'valueBytes', summaryAt),
+    ...(fields.idEnd !== undefined && decodeParts(fields, summaryAt)),
   };
+  for (const part of summary.parts ?? []) blocksEnd += partBytes(part);
+  if (blocksEnd !== start) throw new SnapshotFault(start, `the index says that the blocks end at byte ${blocksEnd}`);
   const totals = totalsOf(rows);
   for (const name of ['entries', 'tombstones', 'keyBytes', 'valueBytes'] as const) {
     if (summary[name] !== totals[name])
       throw new SnapshotFault(summaryAt, `the summary’s ${name} do not match the blocks`);
   }
   return { rows, summary };
+}
+
+function decodeParts(fields: Fields, byte: number): Pick<SnapshotSummary, 'idEnd' | 'parts'> {
+  const idEnd = wholeNumber(fields, 'idEnd', byte);
+  if (idEnd > idEndMax) throw notOf('idEnd', byte);
+  if (!Array.isArray(fields.parts)) throw notOf('parts', byte);
+  const parts = fields.parts.map((part: Fields | null) => {
+    if (part === null) throw notOf('parts', byte);
+    return {
+      name: string(part, 'name', byte),
+      version: wholeNumber(part, 'version', byte),
+      lengths: wholeNumbers(part, 'lengths', 0, byte),
+      checksums: wholeNumbers(part, 'checksums', 0, byte),
+    };
+  });
+  return { idEnd, parts };
 }
 
 /** Only a single entry may be longer than a block. */

@@ -1,6 +1,7 @@
 import { type FileHandle, open } from 'node:fs/promises';
 import { setImmediate as yieldToEventLoop } from 'node:timers/promises';
 import { DumpCheck } from '../dump-check.ts';
+import type { PartName } from '../dump-parts.ts';
 import { entryLayoutVersion } from '../entry-layout.ts';
 import { keyHash } from '../key-hash.ts';
 import { slotBytes } from '../store-dump.ts';
@@ -14,10 +15,12 @@ import {
   footerBytes,
   headerBytes,
   headerStartBytes,
+  partBytes,
   SnapshotFault,
   type SnapshotHeader,
   type SnapshotSummary,
   tailBytes,
+  versionAt,
 } from './snapshot-format.ts';
 
 /** Blocks that are read at once. With single ones, waking the thread that reads would cost this one a third of its time. */
@@ -83,6 +86,7 @@ export class SnapshotReader {
       const blocksStart = headerBytes(start, size);
       const header = decodeHeader(await read(handle, 0, blocksStart));
       const footer = await read(handle, size - footerBytes, footerBytes);
+      if (footer.at(-1) !== start[versionAt]) throw new SnapshotFault(size - 1, 'the end has another version');
       const tailStart = size - tailBytes(footer, size);
       if (tailStart < blocksStart) throw new SnapshotFault(size - footerBytes, 'the index is longer than the file');
       const tail = decodeTail(await read(handle, tailStart, size - tailStart), { start: tailStart, blocksStart });
@@ -129,7 +133,28 @@ export class SnapshotReader {
     } finally {
       await Promise.allSettled(reads.map(({ done }) => done));
     }
-    restore.finish();
+    for (const _ of restore.freeIds()) await yieldToEventLoop();
+  }
+
+  /** The pieces of a part, each with the right checksum; undefined if the snapshot has no such part. */
+  async readPart({ name, version }: PartName): Promise<Buffer[] | undefined> {
+    let byte = this.#rows.reduce((end, row) => end + blockBytes(row), this.#blocksStart);
+    for (const part of this.summary.parts ?? []) {
+      if (part.name !== name || part.version !== version) {
+        byte += partBytes(part);
+        continue;
+      }
+      const pieces: Buffer[] = [];
+      for (const [i, length] of part.lengths.entries()) {
+        const piece = await read(this.#handle, byte, length);
+        if (checksum(piece) !== part.checksums[i])
+          throw new SnapshotFault(byte, `the checksum of the order of ${name} is wrong`);
+        pieces.push(piece);
+        byte += length;
+      }
+      return pieces;
+    }
+    return undefined;
   }
 
   /** Checks the whole file. Rejects with the first fault. */
@@ -139,7 +164,7 @@ export class SnapshotReader {
       const what = `this version can only check snapshots with entry layout ${entryLayoutVersion}, not ${entryLayout}`;
       throw new SnapshotFault(headerStartBytes, what);
     }
-    const check = new DumpCheck(keyHash(seed), ordered);
+    const check = new DumpCheck(keyHash(seed), ordered, this.summary.idEnd);
     let byte = this.#blocksStart;
     for (const row of this.#rows) {
       const slots = await read(this.#handle, byte, row.count * slotBytes);
@@ -157,6 +182,7 @@ export class SnapshotReader {
       if (check.copies[name] !== this.summary[name])
         throw new SnapshotFault(byte, `the summary’s ${name} do not match the blocks`);
     }
+    for (const part of this.summary.parts ?? []) await this.readPart(part);
   }
 
   async close(): Promise<void> {

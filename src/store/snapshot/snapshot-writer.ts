@@ -10,6 +10,7 @@ import {
   type BlockRow,
   encodeHeader,
   encodeTail,
+  type PartRow,
   type SnapshotHeader,
   type SnapshotSummary,
   totalsOf,
@@ -106,7 +107,20 @@ async function writeAll(
   await underway;
   const totals = totalsOf(rows);
   const { beaten, splitKeys } = dump.copies;
-  await write([encodeTail(rows, { ...reach(), ...totals, beaten, splitKeys })]);
+  const summary = { ...reach(), ...totals, beaten, splitKeys };
+  const { idEnd } = dump;
+  const parts: PartRow[] = [];
+  for (const { name, version, pieces } of dump.parts) {
+    const [lengths, checksums]: [number[], number[]] = [[], []];
+    for (const piece of pieces) {
+      lengths.push(piece.length);
+      checksums.push(checksum(piece));
+      await (piece.length > 0 ? write([piece]) : yieldToEventLoop());
+      signal.throwIfAborted();
+    }
+    parts.push({ name, version, lengths, checksums });
+  }
+  await write([encodeTail(rows, idEnd === undefined ? summary : { ...summary, idEnd, parts })]);
   return { bytes: position, keys: valuesAmong({ ...totals, beaten }) };
 }
 

@@ -178,7 +178,9 @@ export class SnapshotKeeper {
       if (refusal !== undefined) return refusal;
       const startedMs = clock.monotonicMs();
       homes.records.resumed(header.owners);
-      await file.restore(snapshot, signal);
+      for (const fault of await file.restore(snapshot, signal)) {
+        logger.warn(`cannot use an order in the snapshot ${file.path}: ${rootMessage(fault)}; sorting again`);
+      }
       const seconds = ((clock.monotonicMs() - startedMs) / 1000).toFixed(1);
       const keys = valuesAmong(summary);
       logger.info(`resumed from the snapshot: ${keys} keys in ${seconds} s`);

@@ -12,7 +12,7 @@ import { type SnapshotHandle, SnapshotReader } from '../../../../src/store/snaps
 import { slotBytes } from '../../../../src/store/store-dump.ts';
 import { eachSeed, fuzzCount } from '../../../support/fuzz.ts';
 import { mutated, type Random } from '../../../support/protocol/mutations.ts';
-import { SnapshotRig } from '../../../support/snapshot-rig.ts';
+import { reach, SnapshotRig, subject } from '../../../support/snapshot-rig.ts';
 
 const count = fuzzCount(4_000);
 const never = new AbortController().signal;
@@ -26,7 +26,9 @@ describe('a changed snapshot', function () {
   after(() => rig.close());
 
   it('is refused, or restored to a store that can be read, also if its checksums are right', async () => {
-    await rig.write('a');
+    const filled = rig.filled('a');
+    while (!filled.store.buildIndex());
+    await filled.file.write(subject, reach, never);
     const whole = await readFile(rig.path);
     let restored = 0;
     await eachSeed(

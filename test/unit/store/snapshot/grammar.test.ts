@@ -66,27 +66,31 @@ function takeEntry(bytes: Bytes, start: number, ordered: boolean): { key: string
 }
 
 describe('bytes of a snapshot', () => {
-  for (const ordered of [true, false]) {
-    it(`are those of docs/SNAPSHOT.md (${ordered ? 'in order' : 'in no order'})`, async () => {
+  for (const state of ['sorted', 'not sorted yet', 'in no order']) {
+    const ordered = state !== 'in no order';
+    it(`are those of docs/SNAPSHOT.md (${state})`, async () => {
       const rig = new SnapshotRig({ ordered });
       await rig.open();
       try {
-        await rig.write('mark');
+        const filled = rig.filled('mark');
+        if (state === 'sorted') while (!filled.store.buildIndex());
+        await filled.file.write(subject, reach, new AbortController().signal);
         const file = await readFile(rig.path);
         const bytes = new Bytes(file);
-        expect(bytes.text(8)).to.equal('BITASNP\x01');
+        expect(bytes.text(8)).to.equal('BITASNP\x02');
         const header = JSON.parse(bytes.text(bytes.uint32())) as Record<string, unknown>;
         expect(header).to.deep.equal({ ...subject, entryLayout: 2, ordered, seed: [7, -8], headersKnownFrom: [] });
         expect(crc32c(file.subarray(0, bytes.at))).to.equal(bytes.uint32());
 
         const footer = new Bytes(file.subarray(-20));
         const [rows, summaryLength, tailSum] = [footer.uint32(), footer.uint32(), footer.uint32()];
-        expect(footer.text(8)).to.equal('BITAEND\x01');
+        expect(footer.text(8)).to.equal('BITAEND\x02');
         const indexAt = file.length - 20 - summaryLength - rows * 24;
         expect(crc32c(file.subarray(indexAt, -12))).to.equal(tailSum);
         const index = new Bytes(file.subarray(indexAt));
 
         const found = new Map<string, Record<string, unknown>>();
+        const keysById = new Map<unknown, string>();
         let lastHash = 0;
         for (let row = 0; row < rows; row += 1) {
           const [count, entryBytes, sum] = [index.uint32(), index.uint32(), index.uint32()];
@@ -99,7 +103,8 @@ describe('bytes of a snapshot', () => {
             expect(bytes.at).to.equal(start + 8 * granule);
             const { key, fields } = takeEntry(bytes, start, ordered);
             const { id, ...rest } = fields;
-            if (ordered) expect(id).to.equal(found.size);
+            if (state === 'not sorted yet') expect(id).to.equal(found.size);
+            keysById.set(id, key);
             expect(keyHash([7, -8])(Buffer.from(key), 0, key.length) >>> 0).to.equal(hash);
             expect(hash).to.be.at.least(lastHash);
             lastHash = hash;
@@ -112,9 +117,16 @@ describe('bytes of a snapshot', () => {
           expect(bytes.at).to.equal(start + entryBytes);
           expect([tombstones, keyBytes, valueBytes]).to.deep.equal(counts);
         }
+        let orders = {};
+        if (state === 'sorted') {
+          const checksums = [crc32c(file.subarray(bytes.at, indexAt))];
+          orders = { idEnd: keyCount, parts: [{ name: 'keys', version: 1, lengths: [4 * keyCount], checksums }] };
+          const keys = Array.from({ length: keyCount }, () => keysById.get(bytes.uint32()));
+          expect(keys).to.deep.equal([...found.keys()].sort());
+        }
         expect(bytes.at).to.equal(indexAt);
         const { entries, tombstones, keyBytes, valueBytes, ...rest } = JSON.parse(index.text(summaryLength));
-        expect(rest).to.deep.equal({ ...reach(), beaten: 0, splitKeys: 0 });
+        expect(rest).to.deep.equal({ ...reach(), beaten: 0, splitKeys: 0, ...orders });
         expect([entries, tombstones]).to.deep.equal([keyCount, 5]);
         const all = [...found];
         expect(keyBytes).to.equal(all.reduce((total, [key]) => total + key.length, 0));

@@ -1,0 +1,30 @@
+/** A set of ids, with one bit for each. */
+export class IdSet {
+  #bits: Buffer;
+
+  /** Takes the result of `bits`, or the end of the ids to make room for. The set grows for others. */
+  constructor(from: Buffer | number = 0) {
+    this.#bits = typeof from === 'number' ? Buffer.alloc((from >>> 3) + 1) : from;
+  }
+
+  /** Id 0 is the lowest bit of the first byte. The buffer changes with the set. */
+  get bits(): Buffer {
+    return this.#bits;
+  }
+
+  has(id: number): boolean {
+    return id >>> 3 < this.#bits.length && (this.#bits[id >>> 3]! & (1 << (id & 7))) !== 0;
+  }
+
+  add(id: number): void {
+    if (id >>> 3 >= this.#bits.length) this.#bits = Buffer.concat([this.#bits], 2 * (id >>> 3) + 1);
+    this.#bits[id >>> 3]! |= 1 << (id & 7);
+  }
+
+  /** Returns false if the set does not have the id. */
+  delete(id: number): boolean {
+    if (!this.has(id)) return false;
+    this.#bits[id >>> 3]! ^= 1 << (id & 7);
+    return true;
+  }
+}
