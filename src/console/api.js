@@ -157,9 +157,10 @@ const reset = { event: 'reset', partition: -1, offset: -1 };
  * was hidden, it continues after the last change. `onProblem` gets the reason while there is no connection, then undefined.
  * The event `reset` means that changes were missed, for example because the table has switched to another topic.
  * @param {string} query
- * @param {{ signal: AbortSignal, onEvents: (events: any[]) => unknown, onProblem: (error?: Error) => void }} options
+ * @param {{ signal: AbortSignal, onEvents: (events: any[]) => unknown, onProblem: (error?: Error) => void,
+ *   onOpen?: () => unknown }} options `onOpen` runs after each connection, before its events
  */
-export async function watch(query, { signal, onEvents, onProblem }) {
+export async function watch(query, { signal, onEvents, onProblem, onOpen }) {
   let id = '';
   let hasMissed = false;
   while (!signal.aborted) {
@@ -173,6 +174,7 @@ export async function watch(query, { signal, onEvents, onProblem }) {
         headers,
         signal: AbortSignal.any([signal, hidden.signal]),
       });
+      await onOpen?.();
       onProblem();
       if (hasMissed) await onEvents([reset]);
       hasMissed = false;

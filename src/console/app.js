@@ -27,14 +27,15 @@ function part(id) {
   return /** @type {HTMLElement} */ (document.getElementById(id));
 }
 
-/** `#/keys/TABLE?prefix=P&key=K`. Keys may have any bytes, so they stay percent-encoded. */
+/** `#/keys/TABLE?prefix=P&filter=F&sort=S&key=K`. Keys may have any bytes, so they stay percent-encoded. */
 function route() {
   const [path = '', query = ''] = location.hash.slice(1).split('?');
   const [, name = '', table = ''] = path.split('/');
-  const values = new Map(query.split('&').map((each) => /** @type {[string, string]} */ (each.split('='))));
+  const values = new Map(query.split('&').map((each) => /** @type {[string, string]} */ (each.split(/=(.*)/s))));
   const value = (/** @type {string} */ key) => canonical(values.get(key) ?? '');
   const known = seen.has(table) ? table : (status?.tables[0]?.table ?? '');
-  return { name, place: { table: known, prefix: value('prefix'), after: value('after'), key: value('key') } };
+  const search = { prefix: value('prefix'), filter: value('filter'), sort: value('sort'), after: value('after') };
+  return { name, place: { table: known, ...search, key: value('key') } };
 }
 
 /** As links have it, however somebody has typed it. @param {string} parameter */
@@ -56,8 +57,9 @@ function open() {
     scrollTo(0, 0);
   }
   shown = name === 'keys' || name === 'changes' ? place.table : '';
-  if (name === 'keys') openKeys(place, () => render());
-  else if (name === 'changes') openChanges(place, () => render());
+  const format = () => shownTable()?.format.value;
+  if (name === 'keys') openKeys(place, () => render(), format);
+  else if (name === 'changes') openChanges(place, () => render(), format);
   render();
 }
 
@@ -101,7 +103,7 @@ function render(withMain = true) {
 
 function tableNotice() {
   if (status === undefined || shown === '') return undefined;
-  const table = status.tables.find((each) => each.table === shown);
+  const table = shownTable();
   if (table === undefined) return `This node no longer serves the table “${shown}”.`;
   if (table.swap === undefined) return undefined;
   if (table.swap.state === 'failed')
@@ -110,8 +112,12 @@ function tableNotice() {
 }
 
 /** undefined if the table that the page shows is closed. */
+function shownTable() {
+  return status?.tables.find((each) => each.table === shown);
+}
+
 function shownTopic() {
-  const table = status?.tables.find((each) => each.table === shown);
+  const table = shownTable();
   return table && (table.topic ?? table.table);
 }
 
@@ -168,6 +174,7 @@ function begin(user) {
 async function poll() {
   const isFirst = status === undefined;
   const namesBefore = tableNames();
+  const keysBefore = shownTable()?.keys;
   const options = { signal: AbortSignal.timeout(pollTimeoutMs) };
   try {
     const [{ tables }, { members }, metrics] = await Promise.all([
@@ -189,7 +196,7 @@ async function poll() {
     for (const each of [...(status?.tables ?? []), ...(status?.members ?? [])]) each.state = 'outdated';
   }
   if (isFirst && status !== undefined) open();
-  else render(page === '' || needsLogin() || tableNames() !== namesBefore);
+  else render(page === '' || needsLogin() || tableNames() !== namesBefore || shownTable()?.keys !== keysBefore);
 }
 
 addEventListener('hashchange', open);

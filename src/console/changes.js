@@ -1,11 +1,20 @@
 // Changes as they happen.
 import { eventsMax, watch } from './api.js';
 import { button, h } from './dom.js';
+import { changedNames, fieldsOf } from './fields.js';
 import { entryTable, toolbar } from './list.js';
+import { readAll, readPage } from './query.js';
+
+/** An event has only the new value, so the page keeps earlier ones to compare with. */
+const knownMax = { rows: 10_000, characters: 4_000_000 };
+const fieldsMax = 20;
 
 let place = { table: '', prefix: '' };
 /** The newest first. @type {(import('./api.js').Entry & { event: string, reason?: string })[]} */
 let changes = [];
+/** The latest version of each key that the page has seen. @type {Map<string, import('./fields.js').Row>} */
+const known = new Map();
+let knownCharacters = 0;
 let isPaused = false;
 let wasReset = false;
 /** @type {Error | undefined} */
@@ -16,22 +25,33 @@ let render = () => {};
 /** @type {ReturnType<typeof setTimeout> | undefined} */
 let drawing;
 
-/** @param {typeof place} next @param {() => void} draw */
-export function openChanges(next, draw) {
+/** @param {typeof place} next @param {() => void} draw @param {() => string | undefined} format of the values */
+export function openChanges(next, draw, format) {
   closeChanges();
   place = next;
   render = draw;
   leave = new AbortController();
+  const { signal } = leave;
+  let hasRead = false;
   void watch(`table=${next.table}&prefix=${next.prefix}`, {
-    signal: leave.signal,
+    signal,
     onProblem: (error) => {
       problem = error;
       render();
     },
+    onOpen: async () => {
+      // Without earlier values, the page shows whole ones.
+      if (!hasRead) await readKnown({ signal, format: format() }).catch(() => {});
+      hasRead = true;
+    },
     onEvents: (events) => {
+      if (signal.aborted) return;
+      for (const event of events) compare(event, format());
       if (events.length === 0 || (isPaused && events[0].event !== 'reset')) return;
-      if (events[0].event === 'reset') [changes, wasReset] = [[], true];
-      else changes = [...events.reverse(), ...changes].slice(0, eventsMax);
+      if (events[0].event === 'reset') {
+        [changes, wasReset] = [[], true];
+        forgetAll();
+      } else changes = [...events.reverse(), ...changes].slice(0, eventsMax);
       // A table may change a thousand times a second.
       drawing ??= setTimeout(() => {
         drawing = undefined;
@@ -41,11 +61,60 @@ export function openChanges(next, draw) {
   });
 }
 
+/** @param {import('./query.js').Options} options */
+async function readKnown(options) {
+  const search = { ...place, filter: '', sort: '', after: '' };
+  if (!(await readPage(search, 100, options)).rows.some(({ fields }) => fields)) return;
+  for (const row of (await readAll(search, knownMax, options)).rows) remember(row);
+}
+
+/** Forgets the keys that have not changed for the longest time, to make room. @param {import('./fields.js').Row} row */
+function remember(row) {
+  const length = (/** @type {typeof row | undefined} */ each) => (each?.valueJson ?? each?.value ?? '').length;
+  const forget = (/** @type {string} */ key) => {
+    knownCharacters -= length(known.get(key));
+    known.delete(key);
+  };
+  forget(row.key);
+  if (row.fields === undefined) return;
+  known.set(row.key, row);
+  knownCharacters += length(row);
+  for (const key of known.keys()) {
+    if (known.size <= knownMax.rows && knownCharacters <= knownMax.characters) break;
+    forget(key);
+  }
+}
+
+function forgetAll() {
+  known.clear();
+  knownCharacters = 0;
+}
+
+/** Gives the event a view of the fields that it changes. @param {any} event @param {string | undefined} format */
+function compare(event, format) {
+  const { fields: before, partition, offset = 0 } = known.get(event.key) ?? {};
+  // The page may have read a later version than this event has.
+  if (partition === event.partition && offset >= event.offset) return;
+  const after = event.event === 'put' ? fieldsOf(event, format) : undefined;
+  remember({ ...event, fields: after });
+  const names = changedNames(before, after);
+  if (names.length === 0) return;
+  const side = (/** @type {string} */ tag, /** @type {string | undefined} */ json) =>
+    json === undefined ? h('i.muted', 'none') : h(tag, json.length > 200 ? `${json.slice(0, 200)}…` : json);
+  event.difference = () => [
+    ...names
+      .slice(0, fieldsMax)
+      .map((name) => h('div', h('b', name), ' ', side('del', before?.get(name)), ' → ', side('ins', after?.get(name)))),
+    names.length > fieldsMax && h('div.muted', `and ${names.length - fieldsMax} more`),
+  ];
+}
+
 export function closeChanges() {
   leave.abort();
   clearTimeout(drawing);
   drawing = undefined;
   changes = [];
+  forgetAll();
   isPaused = wasReset = false;
   problem = undefined;
 }

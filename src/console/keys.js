@@ -1,17 +1,46 @@
 // The key browser: a page of keys, and one of them in detail.
-import { ApiError, keyParameter, keyText, parseEntries, request } from './api.js';
+import { ApiError, keyText, watch } from './api.js';
+import { csvOf } from './csv.js';
 import { button, count, h } from './dom.js';
+import { changedNames, namesOf } from './fields.js';
 import { beginNew, closeKey, keyDetail, openKey } from './key.js';
 import { entryTable, toolbar } from './list.js';
+import { isQuery, readAll, readCount, readPage } from './query.js';
+import { columnsMax, filterBar, rowTable } from './rows.js';
 
-/** @typedef {{ table: string, prefix: string, after: string, key: string }} Place what the address names; all percent-encoded */
+/** @typedef {import('./query.js').Search & { key: string }} Place what the address names; all percent-encoded */
+/** @typedef {{ query: string, stop: AbortController, problem?: Error | undefined }} Live */
 
 const pageKeys = 100;
-
+const downloadMax = { rows: 100_000, characters: 50_000_000 };
 /** @type {Place} */
-let place = { table: '', prefix: '', after: '', key: '' };
-/** @type {{ entries: import('./api.js').Entry[], after?: string, afterEncoding?: string } | undefined} */
+const nowhere = { table: '', prefix: '', filter: '', sort: '', after: '', key: '' };
+
+let place = nowhere;
+/** @type {import('./query.js').Page | undefined} */
 let list;
+/** Whether most values of the last page were JSON objects. */
+let hasObjects = false;
+/** The columns keep their order from page to page. @type {string[]} */
+let names = [];
+/** @type {Map<string, string[]>} */
+let changed = new Map();
+/** The count of all pages, or why the node could not count. @type {number | Error | undefined} */
+let total;
+/** The rows on the screen are those of an earlier address. */
+let isBusy = false;
+let isLive = true;
+/** The watch that keeps the rows current. @type {Live | undefined} */
+let live;
+/** Something has changed since the last load began. */
+let isStale = false;
+/** Until a load has ended and the node has had a rest, changes only set `isStale`. */
+let isResting = false;
+/** @type {{ isBusy?: boolean, text?: string, problem?: string }} */
+let saving = {};
+let leaveSearch = new AbortController();
+/** @type {() => string | undefined} */
+let format = () => undefined;
 /** @type {Error | undefined} */
 let problem;
 /** Where the pages up to this one begin. @type {string[]} */
@@ -27,17 +56,32 @@ function address(change) {
   return `#/keys/${table}?${parts.map((part) => part.join('=')).join('&')}`;
 }
 
-/** Loads what the address names. @param {Place} next @param {() => void} draw */
-export function openKeys(next, draw) {
+/** Loads what the address names. @param {Place} next @param {() => void} draw @param {typeof format} formatOfValues */
+export function openKeys(next, draw, formatOfValues) {
   render = draw;
-  const isSameList = next.table === place.table && next.prefix === place.prefix;
+  format = formatOfValues;
+  const isSameKeys = next.table === place.table && next.prefix === place.prefix;
+  const isSameMatches = isSameKeys && next.filter === place.filter;
+  const isSameList = isSameMatches && next.sort === place.sort;
   const isSamePage = isSameList && next.after === place.after;
   const isSameKey = next.table === place.table && next.key === place.key;
   const left = address({});
-  if (next.table !== place.table) list = undefined;
+  if (next.table !== place.table) [list, hasObjects] = [undefined, false];
+  // The browser's Back button changes the filter while its field may have the focus.
+  const input = /** @type {HTMLInputElement | null} */ (document.querySelector('#filter input'));
+  if (input !== null && next.filter !== place.filter) input.value = keyText(next.filter);
   place = next;
-  if (!isSameList) trail = [''];
+  if (!isSameKeys) names = [];
+  if (!isSameMatches) total = undefined;
+  if (!isSameList) {
+    trail = [''];
+    leaveSearch.abort();
+    leaveSearch = new AbortController();
+    saving = {};
+  }
   if (!trail.includes(next.after)) trail.push(next.after);
+  isBusy ||= !isSamePage;
+  if (!isSamePage) document.getElementById('rows')?.scrollTo({ top: 0 });
   if (!isSamePage || next.key === '') void load();
   if (isSameKey) return;
   // On a phone, the list and the key take turns, and the focus must not be on what is hidden or gone.
@@ -50,7 +94,7 @@ export function openKeys(next, draw) {
   openKey(next, {
     render,
     onLoaded: (entry) => {
-      if (list) list.entries = list.entries.map((each) => (each.key === entry.key ? entry : each));
+      if (list && !showsRows()) list.rows = list.rows.map((each) => (each.key === entry.key ? entry : each));
     },
     onWritten: (key) => {
       void load();
@@ -61,9 +105,12 @@ export function openKeys(next, draw) {
 
 export function closeKeys() {
   leave.abort();
+  leaveSearch.abort();
   closeKey();
-  place = { table: '', prefix: '', after: '', key: '' };
+  place = nowhere;
   list = problem = undefined;
+  hasObjects = false;
+  follow();
 }
 
 /** The table was closed, opened, or switched to another topic. The open key has a watch of its own. */
@@ -71,24 +118,103 @@ export function reloadKeys() {
   void load();
 }
 
-async function load() {
+function showsRows() {
+  return hasObjects || isQuery(place);
+}
+
+/** @param {boolean} [isUpdate] a change has caused it, not the user */
+async function load(isUpdate = false) {
   leave.abort();
   leave = new AbortController();
   const { signal } = leave;
-  const { table, prefix, after } = place;
-  // A prefix goes by bytes, and so its keys are found fastest in their order.
-  const range = `${prefix ? `&prefix=${prefix}` : '&order=key'}${after && `&after=${after}`}`;
+  const startMs = performance.now();
+  [isStale, isResting] = [false, true];
   try {
-    const response = await request(`/rpc/scan?table=${table}&limit=${pageKeys}${range}`, { signal });
-    list = parseEntries(await response.text());
+    const page = await readPage(place, pageKeys, { signal, format: format() });
+    const before = new Map(isUpdate ? list?.rows.map(({ key, fields }) => [key, fields]) : []);
+    changed = new Map(page.rows.map(({ key, fields }) => [key, changedNames(before.get(key), fields)]));
+    [list, isBusy] = [page, false];
+    const present = new Set(namesOf(page.rows));
+    names = [...new Set([...names.filter((name) => isQuery(place) || present.has(name)), ...present])];
+    if (page.rows.length > 0) hasObjects = page.rows.filter(({ fields }) => fields).length > page.rows.length / 2;
     problem = undefined;
+    if (place.after === '' && page.next === undefined) total = page.rows.length;
+    // The node's status has the count of a whole table.
+    else if (!isQuery(place) && place.prefix === '') total = undefined;
+    // A count that ran out of time would do so after every change.
+    else if (showsRows() && !(isUpdate && total instanceof Error)) {
+      render();
+      const counted = await readCount(place, signal).catch((error) => error);
+      if (signal.aborted) return;
+      total = counted;
+    }
   } catch (error) {
     if (signal.aborted) return;
     problem = /** @type {Error} */ (error);
     // The node is still reading the topic.
     if (error instanceof ApiError && error.status === 503) setTimeout(() => signal.aborted || load(), 2_000);
   }
+  // However busy the table is, this page takes at most a tenth of the node's time.
+  const restMs = Math.max(1_000, 9 * (performance.now() - startMs));
+  setTimeout(() => {
+    if (signal.aborted) return;
+    isResting = false;
+    if (isStale && live !== undefined) void load(true);
+  }, restMs);
+  follow();
   render();
+}
+
+/** Starts or stops the watch, as the page needs it. */
+function follow() {
+  // The node would refuse the same request again.
+  const isRefused = problem !== undefined && !(problem instanceof TypeError);
+  const query = isLive && showsRows() && !isRefused ? `table=${place.table}&prefix=${place.prefix}` : undefined;
+  if (query === live?.query) return;
+  live?.stop.abort();
+  live = undefined;
+  if (query === undefined) return;
+  /** @type {Live} */
+  const own = { query, stop: new AbortController() };
+  live = own;
+  const update = () => {
+    isStale = true;
+    if (!isResting) void load(true);
+  };
+  void watch(query, {
+    signal: own.stop.signal,
+    onEvents: (events) => events.length > 0 && update(),
+    // A key may have changed before the watch began.
+    onOpen: update,
+    onProblem: (error) => {
+      own.problem = error;
+      render();
+    },
+  });
+}
+
+async function download() {
+  if (saving.isBusy) return;
+  const { signal } = leaveSearch;
+  saving = { isBusy: true, text: 'Reading the rows …' };
+  render();
+  try {
+    const { rows, isWhole } = await readAll(place, downloadMax, { signal, format: format() });
+    const href = URL.createObjectURL(new Blob([csvOf(rows)], { type: 'text/csv' }));
+    h('a', { href, download: `${place.table}.csv` }).click();
+    setTimeout(() => URL.revokeObjectURL(href), 60_000);
+    const cut = `The file has only the first ${count(rows.length)} rows: a download ends at 100,000 rows or 50 MB. Narrow the filter, or run "bitacora dump".`;
+    saving = isWhole ? { text: `Downloaded ${rowCount(rows.length)}.` } : { problem: cut };
+  } catch (error) {
+    if (signal.aborted) return;
+    saving = { problem: `Nothing was downloaded. ${/** @type {Error} */ (error).message}` };
+  }
+  render();
+}
+
+/** @param {number} rows */
+function rowCount(rows) {
+  return rows === 1 ? '1 row' : `${count(rows)} rows`;
 }
 
 /** @param {import('./api.js').Table[]} tables */
@@ -96,12 +222,22 @@ export function keysPage(tables) {
   const table = tables.find((each) => each.table === place.table);
   const detail = keyDetail(table, address({ key: '' }));
   const create = table !== undefined && !table.readOnly && button('New key', beginNew, { id: 'new', class: 'primary' });
+  const filter = (/** @type {string} */ text) => {
+    const next = encodeURIComponent(text);
+    if (next === place.filter) void load();
+    else location.assign(address({ filter: next, after: '' }));
+  };
   return [
     h('h1.hidden', 'Keys'),
     h(
       'div',
-      { id: 'browser', class: detail && 'open' },
-      h('section', { id: 'list', 'aria-label': 'Keys' }, toolbar('keys', tables, place, create), listView(table)),
+      { id: 'browser', class: detail ? 'open' : showsRows() && 'wide' },
+      h(
+        'section',
+        { id: 'list', 'aria-label': 'Keys' },
+        toolbar('keys', tables, place, showsRows() && filterBar(keyText(place.filter), filter), create),
+        listView(table),
+      ),
       h(
         'section',
         { id: 'detail', 'aria-label': 'Chosen key', tabindex: -1 },
@@ -116,22 +252,65 @@ function listView(table) {
   if (table === undefined) return h('p.empty', 'Choose another table.');
   if (problem !== undefined) return h('p.problem', { role: 'alert' }, problem.message);
   if (list === undefined) return h('p.hint', 'Loading …');
-  const { entries, after, afterEncoding } = list;
-  if (entries.length === 0 && after === undefined && place.after === '') return emptyList(table?.readOnly);
+  const { rows, next } = list;
+  const isPart = place.after !== '' || next !== undefined;
+  if (rows.length === 0 && !isPart && !isQuery(place)) return emptyList(table.readOnly);
   const previous = trail[trail.indexOf(place.after) - 1];
-  const next = after && keyParameter(after, afterEncoding);
+  const links = [
+    previous !== undefined && h('a', { href: address({ after: previous, key: '' }) }, '← Previous'),
+    next && h('a', { href: address({ after: next, key: '' }) }, 'Next →'),
+  ];
+  const pages = (/** @type {import('./dom.js').Child} */ text) =>
+    h('nav.pages', { id: 'pages', 'aria-label': 'Pages of keys' }, text, links);
   // A table's count has older spellings of keys too, so a whole list goes by its own length.
-  const isPart = place.after !== '' || after !== undefined;
-  const all = place.prefix === '' && table && isPart ? ` of ${count(table.keys)}` : '';
+  const isTable = place.prefix === '' && !isQuery(place) && isPart;
+  if (showsRows())
+    return [
+      ...rowsView(list, isTable ? table.keys : total),
+      isPart && pages(h('span', `${rowCount(rows.length)} on this page`)),
+    ];
   return [
-    entryTable(entries, (key) => address({ key }), place.key),
+    entryTable(rows, (key) => address({ key }), place.key),
+    pages(h('span', { role: 'status' }, `${count(rows.length)}${isTable ? ` of ${count(table.keys)}` : ''} keys`)),
+  ];
+}
+
+/** @param {import('./query.js').Page} page @param {typeof total} all */
+function rowsView({ rows, next, notJson }, all) {
+  const toggle = () => {
+    isLive = !isLive;
+    follow();
+    render();
+  };
+  const counted = typeof all === 'number' ? rowCount(all) : all === undefined ? 'Counting …' : 'Not counted';
+  const problems = [all instanceof Error && all.message, live?.problem?.message, saving.problem];
+  const hints = [
+    notJson && 'Values that are not JSON are left out.',
+    names.length > columnsMax && `The first ${columnsMax} of ${count(names.length)} fields are shown.`,
+    saving.text,
+  ];
+  const view = {
+    names: names.slice(0, columnsMax),
+    sort: keyText(place.sort),
+    current: place.key,
+    changed,
+    isBusy,
+    address,
+  };
+  return [
     h(
-      'nav.pages',
-      { 'aria-label': 'Pages of keys' },
-      h('span', { role: 'status' }, `${count(entries.length)}${all} keys`),
-      previous !== undefined && h('a', { href: address({ after: previous, key: '' }) }, '← Previous'),
-      next && h('a', { href: address({ after: next, key: '' }) }, 'Next →'),
+      'div.result',
+      { id: 'result' },
+      h('p', { role: 'status' }, h('strong', counted), h('span.muted', hints.filter(Boolean).join(' '))),
+      button('Live', toggle, { id: 'live', class: live && !live.problem && 'on', 'aria-pressed': String(isLive) }),
+      button('Download CSV', download, { title: 'All pages, up to 100,000 rows or 50 MB' }),
     ),
+    h(
+      'div',
+      { id: 'troubles' },
+      problems.map((text) => text && h('p.problem', { role: 'alert' }, text)),
+    ),
+    rows.length > 0 ? rowTable(rows, view) : h('p.empty', next ? 'No row on this page matches.' : 'No row matches.'),
   ];
 }
 

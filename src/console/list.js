@@ -10,12 +10,13 @@ let typing;
  * The choice of a table and a prefix.
  * @param {string} page
  * @param {import('./api.js').Table[]} tables
- * @param {{ table: string, prefix: string }} chosen
+ * @param {{ table: string, prefix: string, filter?: string, sort?: string }} chosen
  * @param {...import('./dom.js').Child} more
  */
-export function toolbar(page, tables, { table, prefix }, ...more) {
+export function toolbar(page, tables, { table, prefix, filter, sort }, ...more) {
+  const kept = `${filter ? `&filter=${filter}` : ''}${sort ? `&sort=${sort}` : ''}`;
   const search = (/** @type {string} */ text) =>
-    location.replace(`#/${page}/${table}?prefix=${encodeURIComponent(text)}`);
+    location.replace(`#/${page}/${table}?prefix=${encodeURIComponent(text)}${kept}`);
   const choose = (/** @type {Event & { target: HTMLSelectElement }} */ { target }) =>
     location.assign(`#/${page}/${target.value}`);
   const options = tables.map((each) => h('option', { selected: each.table === table }, each.table));
@@ -39,21 +40,23 @@ export function toolbar(page, tables, { table, prefix }, ...more) {
 
 /**
  * Keys with the beginning of their values. Arrow keys go from key to key.
- * @param {(import('./api.js').Entry & { event?: string, reason?: string })[]} entries
+ * @param {(import('./api.js').Entry & { event?: string, reason?: string, difference?: () => Node[] })[]} entries
  * @param {(key: string) => string} address
  * @param {string} [current]
  */
 export function entryTable(entries, address, current) {
   const titles = ['Key', 'Value', 'Version', 'Written', 'Expires'].map((title) => h('th', { scope: 'col' }, title));
   const rows = entries.map((entry) => {
-    const { partition, offset, timestamp, expiresAt, event, reason } = entry;
+    const { partition, offset, timestamp, expiresAt, event, reason, difference } = entry;
     const key = keyParameter(entry.key, entry.keyEncoding);
     const isCurrent = key === current;
     return h(
       'tr',
       { id: `${event === undefined ? key : offset}-${partition}` },
       h('td', h('a', { href: address(key), 'aria-current': isCurrent && 'true' }, keyText(key))),
-      h('td', event === 'delete' ? h('span.muted', reason) : preview(entry)),
+      difference
+        ? h('td.difference', difference())
+        : h('td', event === 'delete' ? h('span.muted', reason) : preview(entry)),
       h('td', `${partition}-${offset}`),
       h('td', shortTime(timestamp)),
       h('td', expiresAt !== undefined && shortTime(expiresAt)),
@@ -63,7 +66,7 @@ export function entryTable(entries, address, current) {
 }
 
 /** @param {KeyboardEvent} event */
-function moveFocus(event) {
+export function moveFocus(event) {
   const step = { ArrowDown: 1, ArrowUp: -1 }[event.key];
   if (step === undefined) return;
   const links = [.../** @type {Element} */ (event.currentTarget).querySelectorAll('a')];

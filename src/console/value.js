@@ -123,6 +123,14 @@ export function preview({ value, valueJson, encoding, decodeError }) {
   return [decodeError !== undefined && h('span.bad', 'not decoded '), text.slice(0, 200).replace(/\s+/g, ' ')];
 }
 
+/** What a list shows of a field: text without its quotes, everything else as JSON. @param {string | undefined} json */
+export function fieldView(json) {
+  if (json === undefined) return undefined;
+  if (json === 'null' || json === '""') return h('i.muted', json);
+  if (json.startsWith('"')) return /** @type {string} */ (JSON.parse(json)).slice(0, 200);
+  return /^[[{]/.test(json) ? h('code', json.slice(0, 200)) : json;
+}
+
 /** For the editor: JSON indented, everything else as it is. @param {Forms} forms */
 export function editable({ json, text }) {
   return json === undefined ? text : indent(json);

@@ -1,7 +1,7 @@
-import axe from 'axe-core';
 import { expect } from 'chai';
 import type { Browser, BrowserContext, Locator, Page } from 'playwright-core';
 import { AccessFile, tokenOf } from '../support/access-file.ts';
+import { expectAccessible } from '../support/accessible.ts';
 import { startBrowser } from '../support/browser.ts';
 import { HeldLog, startNode } from '../support/http-node.ts';
 import { kafkaName, orSkip, ownKafka, sharedKafka } from '../support/kafka/kafka.ts';
@@ -62,21 +62,6 @@ describe(`the console in Chromium, on ${kafkaName}`, () => {
   const detail = () => page.getByRole('region', { name: 'Chosen key' });
   const shows = (text: string | RegExp, within: Page | Locator = page) => within.getByText(text).first().waitFor();
 
-  /** In both themes, and nothing is cut off on a phone. */
-  const expectAccessible = async (): Promise<void> => {
-    const size = page.viewportSize()!;
-    await page.setViewportSize({ width: 360, height: 740 });
-    expect(await page.evaluate('document.documentElement.scrollWidth')).to.equal(360);
-    await page.setViewportSize(size);
-    await page.evaluate(axe.source);
-    for (const colorScheme of ['light', 'dark'] as const) {
-      await page.emulateMedia({ colorScheme });
-      const { violations } = (await page.evaluate('axe.run()')) as axe.AxeResults;
-      const found = violations.map(({ id, nodes }) => `${colorScheme} ${id}: ${nodes.map(({ html }) => html).join()}`);
-      expect(found).to.deep.equal([]);
-    }
-  };
-
   it('warns before a change for which a node would write records of its own into the topic', async function () {
     const topic = freshTopicName('console-clubs');
     await createTopic(await sharedKafka(this), `${topic}-members`);
@@ -91,7 +76,7 @@ describe(`the console in Chromium, on ${kafkaName}`, () => {
       for (const action of ['Delete', 'Edit']) {
         await click(action);
         await shows(new RegExp(`Other consumers .* may fail on them. .*${topic}-members`), detail());
-        await expectAccessible();
+        await expectAccessible(page);
         await click('Cancel');
       }
     } finally {
@@ -115,7 +100,7 @@ describe(`the console in Chromium, on ${kafkaName}`, () => {
     await page.getByRole('img', { name: 'Reads: ' }).hover({ position: { x: 5, y: 30 } });
     await page.getByRole('img', { name: /^Reads: .+ ago, at most/ }).waitFor();
     expect(await link.evaluate((element) => element === element.ownerDocument.activeElement)).to.equal(true);
-    await expectAccessible();
+    await expectAccessible(page);
   });
 
   it('pages through a table, and never asks for all of it', async () => {
@@ -138,7 +123,7 @@ describe(`the console in Chromium, on ${kafkaName}`, () => {
     await page.getByRole('searchbox').fill('none');
     await shows('No key begins with “none”.');
     expect(scans.every((url) => url.includes('limit=100&'))).to.equal(true);
-    await expectAccessible();
+    await expectAccessible(page);
   });
 
   it('shows either the keys or one of them on a phone, and keeps the focus where the user is', async () => {
@@ -171,7 +156,7 @@ describe(`the console in Chromium, on ${kafkaName}`, () => {
     await open(`#/keys/${users}`);
     await page.getByRole('link', { name: '\\xff\\x00' }).click();
     await shows('bytes', value);
-    await expectAccessible();
+    await expectAccessible(page);
   });
 
   it('creates a key, but not over one that exists', async () => {
@@ -180,10 +165,10 @@ describe(`the console in Chromium, on ${kafkaName}`, () => {
     await click('New key');
     await page.getByLabel('Key', { exact: true }).fill('taken');
     await page.getByRole('textbox', { name: 'Value' }).fill('{"mine": true}');
-    await expectAccessible();
+    await expectAccessible(page);
     await click('Save');
     await shows('This key exists already.');
-    await expectAccessible();
+    await expectAccessible(page);
     await click('Keep the stored one');
     await shows('theirs', detail());
     await click('New key');
@@ -207,7 +192,7 @@ describe(`the console in Chromium, on ${kafkaName}`, () => {
     await shows('Somebody has changed this key since you opened it.');
     expect(await page.locator('mark').allTextContents()).to.deep.equal(['  "count": 3\n', '  "count": 2\n']);
     expect(await stored('stock')).to.include({ value: '{"count":3}' });
-    await expectAccessible();
+    await expectAccessible(page);
     await click('Save mine');
     await shows('Saved.');
     const entry = await stored('stock');
@@ -238,7 +223,7 @@ describe(`the console in Chromium, on ${kafkaName}`, () => {
     while (!(await first.isVisible())) await put('live:1', 'a');
     await nodes[1]!.fetch('/rpc?key=live:1', { method: 'DELETE' });
     await shows('deleted', page.getByRole('table'));
-    await expectAccessible();
+    await expectAccessible(page);
     await first.click();
     await shows('This key has no value.');
     await put('live:1', 'b');
@@ -260,7 +245,7 @@ describe(`the console in Chromium, on ${kafkaName}`, () => {
       await page.goto(`${guarded.url}/#/keys/${users}?key=secret`);
       await logIn('ana', 'wrong');
       await shows('The name or the token is wrong.');
-      await expectAccessible();
+      await expectAccessible(page);
       await logIn('ana');
       await shows('treasure', detail());
       await click('Edit');
@@ -272,7 +257,7 @@ describe(`the console in Chromium, on ${kafkaName}`, () => {
       await click('Log out ana');
       await logIn('guest');
       await shows(`In table "${users}", "guest" may read nothing.`);
-      await expectAccessible();
+      await expectAccessible(page);
     } finally {
       await guarded.kill();
       file.remove();
@@ -294,7 +279,7 @@ describe(`the console in Chromium, on ${kafkaName}`, () => {
       await kafka.kill();
       await allShow('Kafka not reachable');
       await shows('writes fail and reads may be out of date', page.getByRole('status'));
-      await expectAccessible();
+      await expectAccessible(page);
       await kafka.start();
       await allShow('Ready');
       expect(await page.locator('#notice').textContent()).to.equal('');
@@ -316,7 +301,7 @@ describe(`the console in Chromium, on ${kafkaName}`, () => {
       await page.goto(`http://127.0.0.1:${node.port}/`);
       await shows('Catching up');
       await page.getByRole('progressbar', { name: 'Catching up' }).waitFor();
-      await expectAccessible();
+      await expectAccessible(page);
       log.release();
       await shows('Ready', page.getByRole('row', { name: 'test' }));
     } finally {

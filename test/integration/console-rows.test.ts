@@ -1,0 +1,161 @@
+import { readFile } from 'node:fs/promises';
+import { expect } from 'chai';
+import type { Browser, Page } from 'playwright-core';
+import { expectAccessible } from '../support/accessible.ts';
+import { startBrowser } from '../support/browser.ts';
+import { ask } from '../support/http-client.ts';
+import { startReadyNode, type TestNode, until } from '../support/http-node.ts';
+import { orSkip } from '../support/kafka/kafka.ts';
+import { batchOf, products } from '../support/products.ts';
+
+describe('rows in the console', () => {
+  const catalog = products(1_000);
+  const cheapBikes = catalog.filter(({ value }) => value.category === 'bikes' && value.price < 2_000);
+  let browser: Browser;
+  let page: Page;
+  let node: TestNode;
+  let errors: string[];
+
+  before(async function () {
+    browser = await orSkip(this, startBrowser({ hosts: [] }));
+    node = await startReadyNode({ valueBytesMax: 1_000_000 });
+    const headers = { 'Content-Type': 'application/json' };
+    const { status } = await ask(node, 'POST', '/rpc/batch', { headers, body: batchOf(catalog) });
+    expect(status).to.equal(200);
+    await put('x:1', '{"id":9007199254740993,"text":"<b>bold</b>"}');
+    await put('x:2', '{"id":9007199254740992,"text":"=1+1"}');
+    await put('x:3', 'plain text');
+  });
+  beforeEach(async () => {
+    page = await browser.newPage();
+    errors = [];
+    page.on('pageerror', ({ message }) => errors.push(message));
+  });
+  afterEach(async () => {
+    await page.close();
+    expect(errors).to.deep.equal([]);
+  });
+  after(async () => {
+    await browser?.close();
+    await node?.stop();
+  });
+
+  const put = (key: string, body: string) => ask(node, 'PUT', `/rpc?key=${key}`, { body });
+  const open = (hash: string) => page.goto(`http://127.0.0.1:${node.port}/#/${hash}`);
+  const shows = (text: string) => page.getByText(text, { exact: true }).first().waitFor();
+  const button = (name: string) => page.getByRole('button', { name, exact: true });
+  const bar = () => page.getByRole('searchbox', { name: 'Filter' });
+  const lines = async () =>
+    (await page.locator('tbody tr').allInnerTexts()).map((text) => text.trim().split('\t').join('|'));
+  const filter = async (text: string) => {
+    await bar().fill(text);
+    await bar().press('Enter');
+  };
+  const expectKeys = async (expected: readonly { key: string }[]) => {
+    const keys = expected.map(({ key }) => key);
+    const shown = () => page.locator('tbody a').allTextContents();
+    const deadlineMs = Date.now() + 20_000;
+    await until(async () => String(await shown()) === String(keys) || Date.now() > deadlineMs);
+    expect(await shown()).to.deep.equal(keys);
+  };
+  const download = async () => {
+    const [file] = await Promise.all([page.waitForEvent('download'), button('Download CSV').click()]);
+    return readFile(await file.path(), 'utf8');
+  };
+
+  it('filters, counts, sorts and pages, and a link keeps all of it', async () => {
+    await open('keys/test?prefix=sku:');
+    await shows('1,000 rows');
+    expect(await page.locator('thead th').allTextContents()).to.deep.equal(['Key', ...Object.keys(catalog[0]!.value)]);
+    await filter('category=bikes and price<2000');
+    await shows(`${cheapBikes.length} rows`);
+    await button('price').press('Enter');
+    await expectKeys(cheapBikes.toSorted((a, b) => a.value.price - b.value.price).slice(0, 100));
+    await page.keyboard.press('Enter');
+    const dearestFirst = cheapBikes.toSorted((a, b) => b.value.price - a.value.price);
+    await expectKeys(dearestFirst.slice(0, 100));
+    await page.getByRole('link', { name: 'Next' }).click();
+    await expectKeys(dearestFirst.slice(100));
+    await page.reload();
+    await expectKeys(dearestFirst.slice(100));
+    expect(await bar().inputValue()).to.equal('category=bikes and price<2000');
+    expect(await page.locator('[aria-sort=descending]').textContent()).to.equal('price');
+    const keys = (await download()).split('\n').map((line) => line.split(',')[0]);
+    expect(keys.slice(1, -1)).to.deep.equal(dearestFirst.map(({ key }) => key));
+  });
+
+  it('keeps digits and text as they are, in cells, filters and files', async () => {
+    await open('keys/test?prefix=x:');
+    await shows('3 rows');
+    expect(await lines()).to.deep.equal([
+      'x:1|9007199254740993|<b>bold</b>',
+      'x:2|9007199254740992|=1+1',
+      'x:3|plain text',
+    ]);
+    expect(await download()).to.equal(
+      "_key,id,text,_value\nx:1,9007199254740993,<b>bold</b>,\nx:2,9007199254740992,'=1+1,\nx:3,,,plain text\n",
+    );
+    await button('id').click();
+    await expectKeys([{ key: 'x:2' }, { key: 'x:1' }]);
+    await expectAccessible(page);
+    await filter('id=9007199254740993');
+    await expectKeys([{ key: 'x:1' }]);
+  });
+
+  it('says what is wrong with a filter, in its own words or in those of the node', async () => {
+    await open('keys/test?filter=name=City bike');
+    await page.getByRole('alert').getByText('“bike” is not a condition.').waitFor();
+    await filter('{"name":{"$regex":"^City"}}');
+    await page.getByRole('alert').getByText('$regex').waitFor();
+    await filter('category=boats');
+    await shows('No row matches.');
+  });
+
+  it('follows changes until the user turns that off', async () => {
+    await put('live:1', '{"stock":1}');
+    await open('keys/test?prefix=live:&filter=stock>0&sort=-stock');
+    await shows('1 row');
+    await put('live:2', '{"stock":5}');
+    await expectKeys([{ key: 'live:2' }, { key: 'live:1' }]);
+    await put('live:1', '{"stock":0}');
+    await expectKeys([{ key: 'live:2' }]);
+    const isWatch = (request: { url(): string }) => request.url().includes('/rpc/watch');
+    await Promise.all([page.waitForEvent('requestfailed', isWatch), button('Live').click()]);
+    await put('live:2', '{"stock":77}');
+    await button('Live').click();
+    await shows('77');
+  });
+
+  it('opens, edits and deletes a row on a phone, and keeps the filter', async () => {
+    await page.setViewportSize({ width: 360, height: 740 });
+    await put('edit:1', '{"state":"open","note":"first"}');
+    await open('keys/test?filter=state=open');
+    await page.getByRole('cell', { name: 'first' }).click();
+    await button('Edit').click();
+    await page.getByRole('textbox', { name: 'Value' }).fill('{"state":"open","note":"second"}');
+    await button('Save').click();
+    await shows('Saved.');
+    await page.getByRole('link', { name: '← Keys' }).click();
+    await page.getByRole('cell', { name: 'second' }).click();
+    await button('Delete').click();
+    await page.getByRole('group', { name: 'Delete this key?' }).getByRole('button', { name: 'Delete' }).click();
+    await shows('Deleted.');
+    await page.getByRole('link', { name: '← Keys' }).click();
+    await shows('No row matches.');
+  });
+
+  it('shows in Changes which fields have changed', async () => {
+    await put('diff:1', '{"same":1,"id":9007199254740992,"gone":true}');
+    const read = page.waitForResponse(/rpc\/scan.*limit=10000/);
+    await open('changes/test?prefix=diff:');
+    await read;
+    await put('diff:1', '{"same":1,"id":9007199254740993,"new":"1"}');
+    await page.locator('.difference').waitFor();
+    expect(await page.locator('.difference div').allTextContents()).to.deep.equal([
+      'id 9007199254740992 → 9007199254740993',
+      'new none → "1"',
+      'gone true → none',
+    ]);
+    await expectAccessible(page);
+  });
+});
