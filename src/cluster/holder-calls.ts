@@ -13,7 +13,7 @@ const rangeBounds = ['prefix', 'from', 'to', 'after'] as const;
 const pageEntriesMax = 500;
 
 export function encodeQuestion(question: HolderQuestion): Buffer {
-  const { topic, partitions, consistency, keys, withValues, range, meant, orders } = question;
+  const { topic, partitions, consistency, keys, withValues, range, meant, query, orders } = question;
   const { level } = consistency;
   const positions = level === 'session' ? [...consistency.positions] : undefined;
   const bounds = range && Object.fromEntries(rangeBounds.map((name) => [name, range[name]?.toString('base64')]));
@@ -22,6 +22,7 @@ export function encodeQuestion(question: HolderQuestion): Buffer {
     keys: keys.map(base64Of),
     range: range && { ...bounds, limit: range.limit, byValue: range.byValue || undefined },
     meant: meant && { texts: meant.texts.map(base64Of), keys: meant.keys.map(base64Of) },
+    query: query && { ...query, prefixes: query.prefixes.map(base64Of) },
     orders,
   });
   return Buffer.from(text);
@@ -29,12 +30,21 @@ export function encodeQuestion(question: HolderQuestion): Buffer {
 
 /** Returns undefined if no node would send this. */
 export function parseQuestion(body: Fields): HolderQuestion | undefined {
-  const { topic, partitions, level, positions = [], keys, withValues, range, meant, orders } = body;
+  const { topic, partitions, level, positions = [], keys, withValues, range, meant, query, orders } = body;
   if (typeof topic !== 'string' || !isList(partitions, isCount) || partitions.length > partitionsMax) return undefined;
   if (!isList(keys, isText) || typeof withValues !== 'boolean' || !isList(positions, isPair)) return undefined;
   if (level !== 'local' && level !== 'session' && level !== 'linearizable') return undefined;
   const consistency: Consistency = level === 'session' ? { level, positions: new Map(positions) } : { level };
   const question = { topic, partitions, consistency, keys: keys.map(bytesOf), withValues, timeoutMs: 0 };
+  if (query !== undefined) {
+    const { where, sort, limit, after, count, prefixes } = (query ?? {}) as Fields;
+    if (!isText(where) || !isList(prefixes, isText) || !isOptional(sort, isNames)) return undefined;
+    if (!isOptional(limit, isCount) || !isOptional(after, isText)) return undefined;
+    return {
+      ...question,
+      query: { where, sort, limit, after, count: count === true, prefixes: prefixes.map(bytesOf) },
+    };
+  }
   if (meant !== undefined) {
     const { texts, keys: others } = (meant ?? {}) as Fields;
     if (!isList(texts, isText) || !isList(others, isText)) return undefined;
@@ -56,7 +66,16 @@ export function parseQuestion(body: Fields): HolderQuestion | undefined {
   };
 }
 
-export function encodeHeld({ partitions, positions, owners, copies, keys, after, orders }: HolderAnswer): Buffer {
+export function encodeHeld({
+  partitions,
+  positions,
+  owners,
+  copies,
+  keys,
+  after,
+  orders,
+  matches,
+}: HolderAnswer): Buffer {
   const values: Buffer[] = [];
   const rows = copies.map((each) =>
     each.map(({ partition, offset, timestampMs, isTombstone, isLive, found }) => {
@@ -75,6 +94,7 @@ export function encodeHeld({ partitions, positions, owners, copies, keys, after,
     keys: keys.map(base64Of),
     after: after && base64Of(after),
     orders,
+    matches,
   };
   return Buffer.concat([Buffer.from(`${JSON.stringify(head)}\n`), ...values]);
 }
@@ -93,7 +113,7 @@ export function parseHeld(raw: RawAnswer, question: HolderQuestion): HolderAnswe
 
 /** Errors that say something about the question, and not about this node's right to ask it. */
 function errorOf({ code, detail }: Fields, { status, headers }: RawAnswer): BitacoraError | undefined {
-  if (status !== 503 && status !== 409 && status !== 501) return undefined;
+  if (![409, 422, 501, 503].includes(status)) return undefined;
   if (!isText(code) || !Object.hasOwn(errorTable, code) || !isText(detail)) return undefined;
   const known = code as ErrorCode;
   if (errorTable[known].status !== status) return undefined;
@@ -104,15 +124,15 @@ function errorOf({ code, detail }: Fields, { status, headers }: RawAnswer): Bita
 }
 
 function answerOf(head: Fields, values: Buffer, question: HolderQuestion): HolderAnswer | undefined {
-  const { partitions, positions, owners, copies, keys, after, orders } = head;
+  const { partitions, positions, owners, copies, keys, after, orders, matches } = head;
   if (!isCount(partitions) || partitions > partitionsMax || !isList(positions, isCount)) return undefined;
   if (positions.length !== question.partitions.length || !isList(copies, Array.isArray)) return undefined;
   if (!isList(owners, isOwner) || owners.length !== positions.length) return undefined;
   // Without an answer to the first key, this node would ask again and again.
   if (copies.length > question.keys.length || (copies.length === 0 && question.keys.length > 0)) return undefined;
-  if (!isList(keys, isText) || (question.meant === undefined && keys.length > (question.range?.limit ?? 0)))
-    return undefined;
-  if (after !== undefined && !isText(after)) return undefined;
+  const keysMax = (question.range ?? question.query)?.limit ?? 0;
+  if (!isList(keys, isText) || (question.meant === undefined && keys.length > keysMax)) return undefined;
+  if (!isOptional(after, isText) || (matches !== undefined && !areMatches(matches, keys.length))) return undefined;
   let at = 0;
   const parsed = copies.map((rows: readonly unknown[]) =>
     rows.map((row) => {
@@ -131,7 +151,14 @@ function answerOf(head: Fields, values: Buffer, question: HolderQuestion): Holde
     keys: keys.map(bytesOf),
     after: after && bytesOf(after),
     ...(isList(orders, isNames) && { orders }),
+    ...(matches !== undefined && { matches: matches as HolderAnswer['matches'] }),
   } as HolderAnswer;
+}
+
+function areMatches(matches: unknown, keys: number): boolean {
+  const { places, after, count, index, examined, notJson } = (matches ?? {}) as Fields;
+  const hasPlaces = isList(places, isText) && places.length === keys && isOptional(after, isText);
+  return hasPlaces && isOptional(count, isCount) && isOptional(index, isText) && isCount(examined) && isCount(notJson);
 }
 
 function copyOf(row: unknown, values: Buffer, at: number): Copy | undefined {
@@ -186,6 +213,10 @@ function isCount(value: unknown): value is number {
 
 function isPair(value: unknown): value is [number, number] {
   return isList(value, isCount) && value.length === 2;
+}
+
+function isOptional<T>(value: unknown, is: (value: unknown) => value is T): value is T | undefined {
+  return value === undefined || is(value);
 }
 
 function isList<T>(value: unknown, isItem: (item: unknown) => item is T): value is readonly T[] {

@@ -51,10 +51,33 @@ export interface HolderQuestion {
   readonly range?: KeyRange | undefined;
   /** Asks for the stored keys that the texts may mean, and for all spellings of the keys. */
   readonly meant?: { readonly texts: readonly Buffer[]; readonly keys: readonly Buffer[] } | undefined;
+  /** Asks for the keys whose values in these partitions match. */
+  readonly query?: HolderQuery | undefined;
   /** With a range by value: the orders of fields that the sender has seen. */
   readonly orders?: FieldNames | undefined;
   /** How long the sender waits. */
   readonly timeoutMs: number;
+}
+
+/** As `parseQuery` takes it, but with several prefixes. */
+export interface HolderQuery {
+  readonly where: string;
+  readonly sort?: readonly string[] | undefined;
+  readonly limit?: number | undefined;
+  readonly after?: string | undefined;
+  readonly count?: boolean | undefined;
+  readonly prefixes: readonly Buffer[];
+}
+
+/** What a node says of a query, besides the keys. */
+export interface HeldMatches {
+  /** For each key, as `Order.format` writes it. */
+  readonly places: readonly string[];
+  readonly after: string | undefined;
+  readonly count: number | undefined;
+  readonly index: string | undefined;
+  readonly examined: number;
+  readonly notJson: number;
 }
 
 type FieldNames = readonly (readonly string[])[];
@@ -68,8 +91,10 @@ export interface HolderAnswer {
   readonly owners: readonly (string | undefined)[];
   /** Copies in these partitions for the first keys of the question, at least one. The others did not fit. */
   readonly copies: readonly (readonly KeyCopy[])[];
-  /** In the range, in order; or those that are meant. */
+  /** In the range, in order; or those that are meant, or that match. */
   readonly keys: readonly Buffer[];
+  /** Absent although a query was asked: the node is too old. */
+  readonly matches?: HeldMatches | undefined;
   readonly orders?: FieldNames | undefined;
   /** Where to continue in the range; undefined: these were all. */
   readonly after: Buffer | undefined;

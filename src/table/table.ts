@@ -394,7 +394,11 @@ export class Table implements Service {
   }
 
   /** Answers from this node's memory, whatever part of the table that is. */
-  protected async queryHere(query: Query, consistency: Consistency): Promise<QueryResult> {
+  protected async queryHere(
+    query: Query,
+    consistency: Consistency,
+    partitions?: ReadonlySet<number>,
+  ): Promise<QueryResult> {
     const { replica, readTimeoutMs: timeoutMs, clock } = this.#parts;
     const { keys, store, format } = this;
     const scan = new Scan(this.#parts);
@@ -405,7 +409,7 @@ export class Table implements Service {
     scan.check();
     const [rows, indexes, positions] = [store.rows!, this.indexes!, () => replica.positions];
     return new QueryRun(
-      { rows, indexes, format: format.value, keys: keys?.index, positions, timeoutMs, clock },
+      { rows, indexes, format: format.value, keys: keys?.index, partitions, positions, timeoutMs, clock },
       query,
     ).result();
   }

@@ -123,7 +123,7 @@ class GuardedTable implements ClientTable {
 
   async hold(question: HolderQuestion): Promise<HolderAnswer> {
     for (const key of question.keys) this.check('read', key);
-    if (question.meant !== undefined) this.check('read', noBytes);
+    if (question.meant !== undefined || question.query !== undefined) this.check('read', noBytes);
     if (question.range !== undefined) this.check('read', question.range.prefix ?? noBytes);
     return this.#table.hold(question);
   }

@@ -21,6 +21,8 @@ export interface QueryParts {
   readonly format: Format;
   /** undefined: a key is its bytes. */
   readonly keys: KeyIndex | undefined;
+  /** Only values in these count. undefined: all. */
+  readonly partitions: ReadonlySet<number> | undefined;
   /** By partition, the next offset to apply. */
   positions(): readonly number[];
   readonly timeoutMs: number;
@@ -117,9 +119,11 @@ export class QueryRun {
 
   /** Returns whether the slice goes on. */
   readonly #examine = (id: number): boolean => {
-    const entry = this.#parts.rows.valueOf(id);
+    const { rows, partitions } = this.#parts;
+    const entry = rows.valueOf(id);
     this.#bytes += entry === undefined ? 64 : entry.bytes;
-    if (entry?.isLive(this.#nowMs) && (this.#prefixes?.some((prefix) => hasPrefix(entry, prefix)) ?? true)) {
+    const isWanted = entry !== undefined && (partitions?.has(entry.partition) ?? true);
+    if (isWanted && entry.isLive(this.#nowMs) && (this.#prefixes?.some((prefix) => hasPrefix(entry, prefix)) ?? true)) {
       this.#examined += 1;
       this.#consider(id, entry);
       if (this.#lacking !== undefined) return false;
@@ -167,11 +171,7 @@ export class QueryRun {
     const { latin1, contentType } = this.#lacking!;
     this.#lacking = undefined;
     await format.prepare?.(latin1, contentType);
-    if (!format.lacksSchema?.(latin1, contentType)) return;
-    throw new BitacoraError(
-      'schema_unavailable',
-      'The registry has not returned the schema of a value that may match.',
-    );
+    if (format.lacksSchema?.(latin1, contentType)) throw missingSchema();
   }
 
   #page(plan: Plan | undefined): QueryResult {
@@ -206,6 +206,10 @@ export class QueryRun {
     const how = plan === undefined ? 'without an index' : `with the index on ${nameOf(plan)}`;
     return new BitacoraError('query_too_slow', `The query did not end within ${timeoutMs} ms ${how}. ${cure}`);
   }
+}
+
+export function missingSchema(): BitacoraError {
+  return new BitacoraError('schema_unavailable', 'The registry has not returned the schema of a value that may match.');
 }
 
 function nameOf(plan: Plan): string {

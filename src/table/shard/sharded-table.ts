@@ -1,9 +1,11 @@
+import { parseQuery, type Query, withinPrefixes } from '../../formats/query/query.ts';
 import { BitacoraError } from '../../runtime/errors.ts';
 import { bestOf } from '../../store/copies.ts';
 import type { KeyCopy, StoredValue } from '../../store/store.ts';
 import {
   type Consistency,
   type HolderAnswer,
+  type HolderQuery,
   type HolderQuestion,
   type Peeked,
   type Reading,
@@ -15,11 +17,12 @@ import { ValueRoom } from '../read/value-room.ts';
 import type { ReplicaStatus } from '../replica/replica.ts';
 import { RowScan } from '../rows/row-scan.ts';
 import { errorAsAnswer } from '../slices.ts';
-import { type Readings, Table, type TableParts } from '../table.ts';
+import { type QueryResult, type Readings, Table, type TableParts } from '../table.ts';
 import type { ChangePage, WatchRequest } from '../watch/changes.ts';
 import { firstPartitions, type HeldCopies, type Holders } from './holders.ts';
 import type { Shard } from './shard.ts';
 import { gatherKeys } from './sharded-keys.ts';
+import { ShardedQuery } from './sharded-query.ts';
 import { ShardedScan } from './sharded-scan.ts';
 
 export interface ShardedTableParts extends TableParts {
@@ -109,8 +112,15 @@ export class ShardedTable extends Table {
     return new ShardedScan(this.#own, { consistency, read, finder: asRows ? this.keys : undefined });
   }
 
-  override async query(): Promise<never> {
-    throw new BitacoraError('scan_disabled', 'This node has a SHARD, and cannot answer queries.');
+  override async query(query: Query, consistency: Consistency): Promise<QueryResult> {
+    const { holders, replica, readTimeoutMs: timeoutMs, clock } = this.#own;
+    const { partitions } = replica;
+    if (partitions === undefined) throw notCaughtUp('A query would leave keys out.');
+    const { keys, format } = this;
+    const finder = keys === undefined || keys.values.areUnique || keys.isPlain ? undefined : keys;
+    const read = this.#readMany.bind(this);
+    const parts = { holders, partitions, format: format.value, finder, read, timeoutMs, clock };
+    return new ShardedQuery(parts, query).result(consistency);
   }
 
   /** Watches see only what this node keeps. */
@@ -159,17 +169,18 @@ export class ShardedTable extends Table {
     const spellings = meant && (await finder?.meant(meant.texts, meant.keys));
     if (range !== undefined) await scan.fetch(range);
     const page = range && scan.page({ ...range, keysOnly: true });
+    const found = question.query && (await this.#matches(question.query, partitions));
     if (!replica.hasCaughtUp) throw notCaughtUp('Another node has to answer.');
     const copies: KeyCopy[][] = [];
     let bytes = 0;
     const nowMs = clock.nowMs();
     for (const key of keys) {
-      const found = store.copies(key, nowMs, withValues).filter(({ partition }) => partitions.includes(partition));
-      const best = bestOf(found);
+      const held = store.copies(key, nowMs, withValues).filter(({ partition }) => partitions.includes(partition));
+      const best = bestOf(held);
       bytes += best?.found?.latin1.length ?? 0;
       if (bytes > heldBytesMax && copies.length > 0) break;
       // No other value can count.
-      copies.push(found.map((copy) => (copy === best ? copy : { ...copy, found: undefined })));
+      copies.push(held.map((copy) => (copy === best ? copy : { ...copy, found: undefined })));
     }
     return {
       partitions: replica.partitions!,
@@ -179,6 +190,21 @@ export class ShardedTable extends Table {
       keys: spellings ?? page?.entries.map(([key]) => key) ?? [],
       ...(range?.byValue && { orders: finder!.values.orders.all }),
       after: page?.after,
+      ...found,
+    };
+  }
+
+  async #matches(
+    { prefixes, ...texts }: HolderQuery,
+    partitions: readonly number[],
+  ): Promise<Pick<HolderAnswer, 'keys' | 'matches'>> {
+    const query = withinPrefixes(parseQuery(texts), prefixes);
+    const { order } = query;
+    const { entries, after, count, index, examined, notJson } = await this.queryHere(query, local, new Set(partitions));
+    const places = entries.map(([, , place]) => order.format(place));
+    return {
+      keys: entries.map(([key]) => key),
+      matches: { places, after: after && order.format(after), count, index, examined, notJson },
     };
   }
 

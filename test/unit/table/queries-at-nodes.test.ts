@@ -1,0 +1,86 @@
+import { expect } from 'chai';
+import { tableFormat } from '../../../src/formats/formats.ts';
+import { parseQuery, type QueryTexts } from '../../../src/formats/query/query.ts';
+import { partitioners } from '../../../src/kafka/partitioner.ts';
+import type { BitacoraError } from '../../../src/runtime/errors.ts';
+import { until } from '../../support/conformance/until.ts';
+import { testCount } from '../../support/counts.ts';
+import { Random } from '../../support/protocol/mutations.ts';
+import { type ShardNode, shardNodes } from '../../support/shard-rig.ts';
+
+const partitions = 6;
+const linearizable = { level: 'linearizable' } as const;
+const jsonKeys = () => tableFormat({ topic: 'topic', key: 'json', value: 'json', registry: undefined });
+
+describe('queries at nodes that keep a part of the table each', () => {
+  let nodes: ShardNode[];
+  afterEach(() => Promise.all(nodes.map(({ table }) => table.stop())));
+
+  /** Asks for each page at another node. */
+  async function ids(texts: QueryTexts): Promise<number[]> {
+    const found: number[] = [];
+    for (
+      let [page, after]: [number, string | undefined] = [0, undefined];
+      page === 0 || after !== undefined;
+      page += 1
+    ) {
+      const query = parseQuery({ ...texts, after });
+      const result = await nodes[page % nodes.length]!.table.query(query, linearizable);
+      expect(result.entries.length).to.be.at.most(query.limit);
+      found.push(...result.entries.map(([, { latin1 }]) => JSON.parse(latin1).id));
+      after = result.after && query.order.format(result.after);
+    }
+    return found;
+  }
+
+  for (const keys of ['at home', 'in any partition', 'in several spellings'] as const) {
+    for (let seed = 1; seed <= testCount(10); seed += 1) {
+      it(`cover the whole table, with keys ${keys}, seed ${seed}`, async () => {
+        const random = new Random(seed);
+        const isSpelled = keys === 'in several spellings';
+        const partitioner = keys === 'at home' ? 'murmur2' : 'auto';
+        const rig = await shardNodes(3, {
+          partitions,
+          replicas: 1 + (seed % 2),
+          partitioner,
+          ...(isSpelled && { format: jsonKeys }),
+        });
+        ({ nodes } = rig);
+        nodes[1]!.table.indexes!.set([['price']]);
+        const prices = new Map<number, number>();
+        for (let step = 1; step <= 200; step += 1) {
+          const id = random.below(60);
+          const key = Buffer.from(isSpelled ? `{"id":${' '.repeat(random.below(3))}${id}}` : `k${id}`);
+          const price = random.below(5) === 0 ? undefined : random.below(20);
+          const partition =
+            keys === 'in any partition' ? random.below(partitions) : partitioners.murmur2(key, partitions);
+          rig.topic.appendForeign(
+            partition,
+            key,
+            price === undefined ? null : Buffer.from(JSON.stringify({ id, price })),
+            step,
+          );
+          if (price === undefined) prices.delete(id);
+          else prices.set(id, price);
+        }
+        await until(() => nodes[1]!.table.indexes!.status[0]!.state === 'ready');
+        const where = '{"price":{"$gte":8}}';
+        const expected = [...prices].filter(([, price]) => price >= 8).sort(([a, x], [b, y]) => y - x || a - b);
+        expect(await ids({ where, sort: ['-price', 'id'], limit: 4 })).to.deep.equal(expected.map(([id]) => id));
+        expect(await ids({ where, limit: 7 })).to.have.members(expected.map(([id]) => id));
+        for (const { table } of nodes) {
+          expect((await table.query(parseQuery({ where, count: true }), linearizable)).count).to.equal(expected.length);
+        }
+      });
+    }
+  }
+
+  it('are refused if a part is missing', async () => {
+    ({ nodes } = await shardNodes(3, { partitions, replicas: 1 }));
+    nodes[2]!.reach = 'away';
+    const refusal = await nodes[0]!.table
+      .query(parseQuery({}), { level: 'local' })
+      .catch((error: BitacoraError) => error);
+    expect(refusal).to.include({ code: 'partition_unavailable' });
+  });
+});
