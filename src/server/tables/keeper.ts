@@ -113,8 +113,6 @@ export class TableKeeper implements Service {
     // First, because a table may give up a topic that a new one takes.
     for (const settings of list) known.get(settings.name)?.want(settings);
     this.#slots = new Map(list.map((each) => [each.name, known.get(each.name) ?? new Slot(this.#host, each, 'added')]));
-    if (list[0].name !== this.#list[0].name)
-      logger.warn(`requests that name no table go to "${list[0].name}" from now on`);
     this.#list = list;
     this.#publish();
   }
