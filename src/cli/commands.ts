@@ -12,6 +12,7 @@ import { groupCommands } from './group-commands.ts';
 import { importCommand } from './import-command.ts';
 import { loadCommand } from './load-command.ts';
 import { produceCommand } from './produce-command.ts';
+import { queryCommand } from './query-command.ts';
 import { rehomeCommand } from './rehome-command.ts';
 import { snapshotCommands } from './snapshot-commands.ts';
 import { snapshotLoadCommand } from './snapshot-load.ts';
@@ -29,6 +30,7 @@ const tools: readonly Command[] = [
   configCommand,
   rehomeCommand,
   ...dataCommands,
+  queryCommand,
   loadCommand,
   dumpCommand,
   ...topicCommands,

@@ -3,7 +3,18 @@ import type { Ticket } from './session.ts';
 
 export interface CallOptions {
   /** A message of `schemas/database.avdl`. Empty for Avro's ping, which every node answers with null. */
-  readonly message: 'get' | 'put' | 'remove' | 'expire' | 'multiGet' | 'multiPut' | 'scan' | 'watch' | '';
+  readonly message:
+    | 'get'
+    | 'put'
+    | 'remove'
+    | 'expire'
+    | 'multiGet'
+    | 'multiPut'
+    | 'scan'
+    | 'watch'
+    | 'query'
+    | 'count'
+    | '';
   /** Called for each attempt, since the positions of a session advance. */
   readonly parameters: () => unknown;
   /** Size of the keys and values. */

@@ -1,3 +1,4 @@
+import { checkOptions, fieldNames, parseExactly, type Where, whereJson } from '../formats/query/javascript.ts';
 import {
   addressesOf,
   type Bytes,
@@ -23,10 +24,13 @@ import { SessionPositions } from './session.ts';
 import { type Change, Watches, type WatchOptions } from './watches.ts';
 import type {
   ConsistencySymbol,
+  CountedData,
   EachFailure,
   EachReading,
   EachWritten,
   PositionData,
+  QueryFactsData,
+  QueryPageData,
   ReadingData,
   ScanPageData,
   WaitSymbol,
@@ -34,6 +38,7 @@ import type {
   WrittenData,
 } from './wire/database-data.ts';
 
+export type { Where } from '../formats/query/javascript.ts';
 export type { Bytes, OnlyIf } from './arguments.ts';
 export type { TlsOptions } from './connection.ts';
 export { DatabaseError } from './errors.ts';
@@ -104,6 +109,29 @@ export interface ScannedEntry extends ScannedKey {
   readonly value: Buffer;
 }
 
+export interface CountOptions extends ReadOptions {
+  /** By default, every value that is JSON matches. */
+  readonly where?: Where;
+  /** Only keys that begin with this. */
+  readonly prefix?: Bytes;
+}
+
+export interface QueryOptions extends CountOptions {
+  /** Fields, of which `-price` is descending. Keys decide last. */
+  readonly sort?: readonly string[];
+  /** Return only these fields of each value. */
+  readonly fields?: readonly string[];
+  /** The most entries to return. Unlimited by default. */
+  readonly limit?: number;
+}
+
+export interface Match<T = unknown> extends ScannedKey {
+  /** Nobody checks that it really is a `T`. A number that JavaScript would round is a string with all its digits. */
+  readonly value: T;
+  /** The same as text. */
+  readonly json: string;
+}
+
 export interface WriteOptions {
   /** `applied` (default): resolve when reads at the node see the write. `logged`: resolve as soon as Kafka has it. */
   readonly wait?: 'applied' | 'logged';
@@ -144,6 +172,8 @@ export interface Written {
 const defaultTimeoutMs = 15_000;
 /** The node may return fewer. */
 const pageEntries = 1_000;
+/** Without an index, each page of a sorted query reads the whole table, so pages are as large as a node allows. */
+const queryPageEntries = 5_000;
 const noBytes = Buffer.alloc(0);
 const waits: Readonly<Record<'applied' | 'logged', WaitSymbol>> = { applied: 'APPLIED', logged: 'LOGGED' };
 const consistencies: Readonly<Record<Consistency, ConsistencySymbol>> = {
@@ -267,6 +297,67 @@ export class Client {
   }
 
   /**
+   * The entries whose values match a filter, fetched page by page. The query continues at another node if its node fails. An entry whose sort
+   * fields change meanwhile may come twice, or not at all.
+   */
+  async *query<T = unknown>(options: QueryOptions = {}): AsyncGenerator<Match<T>, void> {
+    checkOptions('query', options, ['where', 'sort', 'fields', 'limit', 'prefix', 'consistency']);
+    const query = {
+      ...this.#filterOf(options),
+      sort: fieldNames('sort', options.sort ?? []),
+      fields: options.fields === undefined ? null : fieldNames('fields', options.fields),
+    };
+    let left = options.limit === undefined ? Number.POSITIVE_INFINITY : countOf('limit', options.limit);
+    let after: string | null = null;
+    do {
+      const limit = Math.min(left, queryPageEntries);
+      const page: QueryPageData = await this.#ask<QueryPageData>('query', { ...query, after, limit });
+      if (page.entries.length > limit || (after !== null && page.after === after)) throw wrongPage('query');
+      for (const { key, json, partition, offset, timestampMs, expiresAtMs, contentType } of page.entries) {
+        const match: Match<T> = {
+          key,
+          value: parseExactly(json) as T,
+          json,
+          partition,
+          offset,
+          timestampMs,
+          expiresAtMs: expiresAtMs ?? undefined,
+          contentType: contentType ?? undefined,
+        };
+        yield withTopic(match, page.topic);
+      }
+      left -= page.entries.length;
+      after = page.after;
+    } while (after !== null && left > 0);
+  }
+
+  /** How many entries `query` would return. */
+  async count(options: CountOptions = {}): Promise<number> {
+    checkOptions('count', options, ['where', 'prefix', 'consistency']);
+    return (await this.#ask<CountedData>('count', this.#filterOf(options))).count;
+  }
+
+  #filterOf({ where, prefix = noBytes, consistency = 'session' }: CountOptions): FilterRequest {
+    return {
+      table: this.#table,
+      where: whereJson(where),
+      prefix: bytesOf('prefix', prefix),
+      consistency: choiceOf('consistency', consistencies, consistency),
+    };
+  }
+
+  async #ask<T extends QueryFactsData>(
+    message: 'query' | 'count',
+    request: FilterRequest & Record<string, unknown>,
+  ): Promise<T> {
+    const bytes = request.where.length + request.prefix.length;
+    const parameters = () => ({ ...request, positions: this.#positionsFor(request.consistency) });
+    const found = (await this.#calls.call({ message, bytes, parameters })) as T;
+    for (const { partition, position } of found.positions) this.#positions.saw(partition, position, found.topic);
+    return found;
+  }
+
+  /**
    * Returns the entries of a key, of the keys that begin with a prefix, or of all keys, and then every change to them. It does not end by itself:
    * if the node fails, it continues on another one, and waits until there is one. `break` and `close` end it.
    */
@@ -383,6 +474,13 @@ function sizeOf(list: readonly Buffer[]): number {
   return list.reduce((bytes, { length }) => bytes + length, 0);
 }
 
+type FilterRequest = {
+  readonly table: string | null;
+  readonly where: string;
+  readonly prefix: Buffer;
+  readonly consistency: ConsistencySymbol;
+};
+
 interface PageRequest {
   readonly after: Buffer | null;
   readonly limit: number;
@@ -396,7 +494,11 @@ function checkPage({ entries, after: next }: ScanPageData, { after, limit, keysO
   const isStill = next !== null && after !== null && Buffer.compare(next, after) <= 0;
   const matches = entries.length <= limit && entries.every(({ value }) => (value === null) === keysOnly);
   if (matches && isForward && !isStill) return;
-  throw new DatabaseError('internal', 'The node returned a page that does not match the scan.', 500);
+  throw wrongPage('scan');
+}
+
+function wrongPage(message: 'scan' | 'query'): DatabaseError {
+  return new DatabaseError('internal', `The node returned a page that does not match the ${message}.`, 500);
 }
 
 /** Throws a `DatabaseError` when the number of results is wrong: it is unknown which result belongs to which key. */

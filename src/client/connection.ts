@@ -292,8 +292,11 @@ export class NodeConnection {
     const known = this.#types.get(message);
     if (known !== undefined) return known;
     const [ours, theirs] = [own.messages.get(message)!, this.#server.messages.get(message)];
+    if (theirs === undefined) {
+      const detail = `The node has no such message: ${message}. It is of an older version than this client; upgrade it.`;
+      throw new DatabaseError('message_unknown', detail, 404);
+    }
     try {
-      if (theirs === undefined) throw new Error('it has no such message');
       const types = {
         prefix: Buffer.concat([Buffer.from([0]), text.toBuffer(message)]),
         requestType: ours.requestType,

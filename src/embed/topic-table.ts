@@ -1,3 +1,5 @@
+import { plain } from '../formats/format.ts';
+import { parseQuery, type Query, queryLimitMax } from '../formats/query/query.ts';
 import type { Log, RecordSlices } from '../kafka/log.ts';
 import { Backoff, pause, systemClock } from '../runtime/clock.ts';
 import { BitacoraError, type FatalError } from '../runtime/errors.ts';
@@ -8,6 +10,7 @@ import { contentTypeOf } from '../table/replica/apply.ts';
 import {
   type ChangePage,
   type GivenKey,
+  type QueryResult,
   type Table,
   type WatchPosition,
   type Written,
@@ -16,6 +19,7 @@ import {
 import { DecodedValues } from './decoded-values.ts';
 import { Kafka, type KafkaOptions, noAnswer, whileOpen } from './kafka.ts';
 import { Openable, whenOpen } from './openable.ts';
+import { type CountOptions, countTexts, type FindOptions, findTexts, type Indexes, indexListOf } from './queries.ts';
 import {
   asBuffer,
   bytes,
@@ -25,6 +29,7 @@ import {
   formatOf,
   type KeysByValue,
   keysByValue,
+  queriedAs,
   string,
 } from './value-formats.ts';
 
@@ -46,6 +51,8 @@ interface TableOptions<V, K> {
   readonly createWithPartitions?: number;
   /** Open the topic although Kafka deletes its old records. A value vanishes when Kafka deletes its record. */
   readonly allowRetention?: boolean;
+  /** Fields by which `find` and `count` are fast, such as `['ean', ['category', 'price']]`. They never change results. */
+  readonly indexes?: Indexes;
   /** Keeps a snapshot in this file, so that the next start need not read the whole topic. */
   readonly snapshotPath?: string;
   /** Called while the topic is read for the first time. */
@@ -139,6 +146,7 @@ export class TopicTable<V, K = string> extends Openable {
     super();
     const { topic, createWithPartitions, snapshotPath } = options;
     this.#options = options;
+    const indexes = indexListOf(options.indexes ?? []);
     this.#kafka = 'kafka' in options ? options.kafka : new Kafka(options);
     const { client, logger, writeTimeoutMs } = this.#kafka;
     // Without a format, the type parameters have their defaults.
@@ -146,6 +154,7 @@ export class TopicTable<V, K = string> extends Openable {
     this.#key = formatOf(options.key ?? (string as Format<unknown> as Format<K>), { topic, part: 'key', logger });
     this.#byValue = keysByValue(this.#key);
     this.#decoded = new DecodedValues((this.#key as Format<unknown>) === string);
+    const queried = queriedAs(this.#value, indexes.length > 0);
     let fail = (_error: BitacoraError): void => {};
     const failed = new Promise<never>((_, reject) => {
       fail = reject;
@@ -154,7 +163,8 @@ export class TopicTable<V, K = string> extends Openable {
     this.#table = makeTable({
       topic,
       log: this.#log,
-      ...(this.#byValue && { format: this.#byValue.format }),
+      format: { ...(this.#byValue?.format ?? plain), value: queried },
+      indexes,
       partitions: createWithPartitions ?? 1,
       whyNotCreate: async () =>
         createWithPartitions === undefined
@@ -232,6 +242,37 @@ export class TopicTable<V, K = string> extends Openable {
       }
       after = page.after;
     } while (after !== undefined);
+  }
+
+  /**
+   * The entries whose values match a filter, page by page. Each page is of one moment, so an entry whose sort fields change meanwhile may come
+   * twice, or not at all.
+   */
+  async *find(options: FindOptions = {}): AsyncGenerator<[K, Entry<V>], void> {
+    const texts = findTexts(options);
+    const query = parseQuery({ ...texts, limit: undefined });
+    let left = texts.limit;
+    let after: Query['after'];
+    do {
+      const page = await this.#query({ ...query, after, limit: Math.min(left, queryLimitMax) });
+      for (const [key, stored] of page.entries) {
+        const name = this.#nameOf(key);
+        const entry = name && this.#entryOf(key, stored);
+        if (entry === undefined) continue;
+        left -= 1;
+        yield [name!.key, entry];
+      }
+      after = page.after;
+    } while (after !== undefined && left > 0);
+  }
+
+  /** How many values match a filter. */
+  async count(options: CountOptions = {}): Promise<number> {
+    return (await this.#query(parseQuery(countTexts(options)))).count!;
+  }
+
+  #query(query: Query): Promise<QueryResult> {
+    return this.#whenReady(() => this.#table.query(query, { level: 'local' }));
   }
 
   /** The entries that exist, then `synced`, then every change. Ends with `break`, or when the table is closed. */

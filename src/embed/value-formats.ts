@@ -1,13 +1,14 @@
 import { isUtf8 } from 'node:buffer';
 import { avroCodec } from '../formats/avro/codec.ts';
-import type { Likeness, TableFormat } from '../formats/format.ts';
+import { attempt } from '../formats/codec.ts';
+import { type Likeness, plain, type Format as StoredFormat, type TableFormat } from '../formats/format.ts';
 import { tableFormat } from '../formats/formats.ts';
-import { parseNumbersAsText } from '../formats/json-text.ts';
-import { fitsFloat, isSameNumber } from '../formats/numbers.ts';
+import { parseExactly } from '../formats/query/javascript.ts';
 import { faultOf, type RegistryConnection, SchemaRegistry } from '../formats/registry.ts';
 import { systemClock } from '../runtime/clock.ts';
 import { BitacoraError } from '../runtime/errors.ts';
 import type { Logger } from '../runtime/logger.ts';
+import { comparableJson } from './decoded-json.ts';
 
 /** How values, or keys, of the type `T` are written as bytes. */
 export interface Format<T> {
@@ -40,6 +41,29 @@ const likeStored = new WeakMap<object, EncodeLike<never>>();
 /** undefined: the bytes of this format follow from the value alone. */
 export function encodeLike<T>(format: Format<T>): EncodeLike<T> | undefined {
   return likeStored.get(format) as EncodeLike<T> | undefined;
+}
+
+const queried = new WeakMap<object, StoredFormat>();
+
+/** How queries see the values of a format. Throws `parameter_invalid` if it cannot have indexes. */
+export function queriedAs<T>(format: Format<T>, hasIndexes: boolean): StoredFormat {
+  const known = queried.get(format);
+  if (known !== undefined) return known;
+  // An index would miss the values that it has met before they could be decoded.
+  if (hasIndexes && format.prepare !== undefined) {
+    throw new BitacoraError(
+      'parameter_invalid',
+      'A format of your own that has `prepare` cannot have indexes. Leave them out: `find` works without them.',
+    );
+  }
+  return decodedBy((buffer, contentType) => comparableJson(format.decode(buffer, contentType)));
+}
+
+/** `comparable` returns JSON as `Documents.comparable` does, or throws. */
+function decodedBy(comparable: (buffer: Buffer, contentType: string | undefined) => string | undefined): StoredFormat {
+  const read = (latin1: string, contentType: string | undefined): string | undefined =>
+    attempt(() => comparable(Buffer.from(latin1, 'latin1'), contentType));
+  return { ...plain.value, documents: { isAsStored: () => false, shown: read, comparable: read } };
 }
 
 /** A format that depends on the topic. */
@@ -83,6 +107,8 @@ export const string: Format<string> = {
   },
 };
 
+queried.set(bytes, plain.value).set(string, plain.value);
+
 /** JSON. Nobody checks that a value really is a `T`. A number that JavaScript would round is read as a string with all its digits. */
 export function json<T>(): Format<T> {
   const encode = (value: T): Buffer => Buffer.from(jsonOf(value));
@@ -91,16 +117,22 @@ export function json<T>(): Format<T> {
     format: tableFormat({ topic: '', key: 'json', value: 'auto', registry: undefined }),
     textOf: encode,
   }));
+  queried.set(format, plain.value);
   return format;
 }
 
 /** Avro's binary encoding, without a registry: every value was written with this schema. docs/FORMATS.md says how its types look in JSON. */
 export function avro<T>(schema: object | string): Format<T> {
   const codec = avroCodec(typeof schema === 'string' ? schema : JSON.stringify(schema), []);
-  return {
+  const format: Format<T> = {
     encode: (value) => codec.write(jsonOf(value)),
     decode: (buffer) => JSON.parse(codec.read(buffer)) as T,
   };
+  queried.set(
+    format,
+    decodedBy((buffer) => codec.comparable!(buffer)),
+  );
+  return format;
 }
 
 type Members = Partial<Record<FormatPlace['part'], unknown>> & { readonly decodeError?: string };
@@ -133,6 +165,7 @@ export function registry<T>(connection: RegistryOptions): FormatOf<T> {
     const textOf = (key: T): Buffer => asBuffer(string.encode(typeof key === 'string' ? key : jsonOf(key)) as Buffer);
     likeStored.set(typed, (value, likeness) => format.bytesOf(Buffer.from(jsonOf(value)), 'json', likeness));
     byValue.set(typed, () => ({ format: table, textOf }));
+    queried.set(typed, format);
     return typed;
   };
 }
@@ -155,13 +188,6 @@ function jsonOf(value: unknown): string {
     if (typeof member !== 'number' || Number.isFinite(member)) return member;
     throw new TypeError(`there is no JSON for ${member}${name === '' ? '' : ` in ${JSON.stringify(name)}`}`);
   });
-}
-
-/** An integer stays a number only if JavaScript would write the same one again. */
-function parseExactly(text: string): unknown {
-  return parseNumbersAsText(text, (number) =>
-    /^-?\d+$/.test(number) ? !isSameNumber(number, String(Number(number))) : !fitsFloat(number, 64),
-  );
 }
 
 function kindOf(value: unknown): string {

@@ -1,11 +1,7 @@
-import { Path } from '../formats/query/path.ts';
-import { BitacoraError } from '../runtime/errors.ts';
+import { indexesMax, indexesProblem, indexFieldsMax } from '../formats/query/index-list.ts';
 import { listOf, type OptionType } from '../runtime/options/option-types.ts';
 import type { YamlValue } from '../runtime/options/yaml-file.ts';
 import type { IndexList } from '../table/table.ts';
-
-const indexesMax = 16;
-const fieldsMax = 8;
 
 /** One entry of INDEXES. */
 export interface IndexEntry {
@@ -21,7 +17,7 @@ export const indexEntries: OptionType<readonly IndexEntry[]> = {
     listOf(text, (entry) => {
       const [, table, names] = /^(?:([\w.-]+):)?([^:[\]]+)$/.exec(entry) ?? [];
       const fields = names?.split('+').map((name) => name.trim());
-      return fields === undefined || problemOf([fields]) !== undefined ? undefined : { table, fields };
+      return fields === undefined || indexesProblem([fields]) !== undefined ? undefined : { table, fields };
     }),
 };
 
@@ -30,7 +26,7 @@ const field = { type: 'string', minLength: 1 };
 export const indexListSchema: object = {
   type: 'array',
   maxItems: indexesMax,
-  items: { anyOf: [field, { type: 'array', items: field, minItems: 1, maxItems: fieldsMax }] },
+  items: { anyOf: [field, { type: 'array', items: field, minItems: 1, maxItems: indexFieldsMax }] },
 };
 
 /** Reads `[ean, [category, price]]`. Throws a `FatalError`. */
@@ -39,25 +35,7 @@ export function readIndexList(entry: YamlValue): IndexList {
   const joined = list.find(([name, other]) => other === undefined && name!.includes('+'));
   const problem = joined
     ? `write [${joined[0]!.split('+').join(', ')}] for one index on several fields`
-    : problemOf(list);
+    : indexesProblem(list);
   if (problem !== undefined) throw entry.fault(`${entry.name}: ${problem}`);
   return list;
-}
-
-/** Why a table cannot have these indexes; undefined: it can. */
-export function problemOf(list: IndexList): string | undefined {
-  if (list.length > indexesMax) return `a table may have up to ${indexesMax} indexes`;
-  if (new Set(list.map((fields) => JSON.stringify(fields))).size < list.length) return 'an index is there twice';
-  for (const fields of list) {
-    if (fields.length > fieldsMax) return `an index may have up to ${fieldsMax} fields`;
-    if (new Set(fields).size < fields.length) return 'an index has a field twice';
-    if (fields.some((name) => name.startsWith('-'))) return 'an index serves both directions, so leave the - out';
-    try {
-      for (const name of fields) new Path(name);
-    } catch (error) {
-      if (error instanceof BitacoraError) return error.detail;
-      throw error;
-    }
-  }
-  return undefined;
 }

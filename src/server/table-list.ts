@@ -1,8 +1,8 @@
+import { indexesProblem } from '../formats/query/index-list.ts';
 import { FatalError } from '../runtime/errors.ts';
 import { nameSuggestion } from '../runtime/options/file-options.ts';
 import type { ValuesOf } from '../runtime/options/read-options.ts';
 import type { ConfigFile, FileTable } from './config-file.ts';
-import { problemOf } from './index-settings.ts';
 import { options } from './options.ts';
 import { type TableList, type TableSettings, tableOptions } from './table-settings.ts';
 
@@ -41,7 +41,7 @@ export function tableList(values: Values, file: ConfigFile | undefined, listed =
   }
   for (const { name, indexes, orderedIndex } of tables) {
     const isUseless = indexes.length > 0 && orderedIndex === 'off';
-    const problem = isUseless ? 'queries need ORDERED_INDEX=on' : problemOf(indexes);
+    const problem = isUseless ? 'queries need ORDERED_INDEX=on' : indexesProblem(indexes);
     if (problem !== undefined) throw new FatalError(`table "${name}" cannot have its indexes: ${problem}`);
   }
   const { defaultTable = names[0]! } = values;

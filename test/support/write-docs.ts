@@ -174,7 +174,7 @@ function cliPage(): string {
     '',
     'Generated from `src/cli` by `npm run docs`.',
     '',
-    '`get`, `set`, `delete`, `scan` and `watch` read and write the data of a node: the one at `http://localhost:8082`, unless you set `BITACORA_URL`',
+    '`get`, `set`, `delete`, `scan`, `watch` and [`query`](QUERIES.md) read and write the data of a node: the one at `http://localhost:8082`, unless you set `BITACORA_URL`',
     'or `--node`. If it has an `ACCESS_FILE`, set `BITACORA_TOKEN`.',
     '',
     '```console',

@@ -58,6 +58,24 @@ export interface ScanPageData {
   readonly topic: string | null;
 }
 
+/** What `QueryPage` and `Counted` have in common. */
+export interface QueryFactsData {
+  readonly index: string | null;
+  readonly examined: number;
+  readonly notJson: number;
+  readonly positions: readonly PositionData[];
+  readonly topic: string | null;
+}
+
+export interface QueryPageData extends QueryFactsData {
+  readonly entries: readonly (VersionData & { readonly key: Buffer; readonly json: string })[];
+  readonly after: string | null;
+}
+
+export interface CountedData extends QueryFactsData {
+  readonly count: number;
+}
+
 export interface ChangePageData {
   readonly changes: readonly (VersionData & {
     readonly key: Buffer;
@@ -97,6 +115,18 @@ export interface ScanParameters extends ReadParameters {
   readonly after: Buffer | null;
   readonly limit: number;
   readonly keysOnly: boolean;
+}
+
+export interface CountParameters extends ReadParameters {
+  readonly where: string;
+  readonly prefix: Buffer;
+}
+
+export interface QueryParameters extends CountParameters {
+  readonly sort: readonly string[];
+  readonly fields: readonly string[] | null;
+  readonly after: string | null;
+  readonly limit: number;
 }
 
 export interface WatchParameters {

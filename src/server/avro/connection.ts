@@ -320,8 +320,8 @@ export class Connection {
       this.#respondSuccess(serial, handshake, method, value);
       return;
     }
-    const { mayWait } = method.handler;
-    const requestBytes = body.length + bytesOfValue * walk.values + (mayWait ? pageBytes : 0);
+    const { mayWait, keepsPage } = method.handler;
+    const requestBytes = body.length + bytesOfValue * walk.values + (mayWait || keepsPage ? pageBytes : 0);
     this.#openCalls += 1;
     this.#callBytes += requestBytes;
     this.#options.held.callBytes += requestBytes;

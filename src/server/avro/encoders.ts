@@ -150,6 +150,11 @@ export const changesEncoder: Encoder<WithTopic<ChangePage>> = {
   },
 };
 
+/** A producer may give a record any 64 bits as its time: the nearest one that avsc can read stands for it. */
+export function writableTimeMs(timestampMs: number): number {
+  return Math.max(-exactMax, Math.min(exactMax, timestampMs));
+}
+
 function readingBytesMax({ found, topic }: WithTopic<Reading>): number {
   return (found === undefined ? overheadBytesMax : storedBytesMax(found)) + topicBytesMax(topic);
 }
@@ -190,8 +195,7 @@ function writeTopic(buffer: Buffer, start: number, topic: string | undefined): n
 function writeVersion(buffer: Buffer, start: number, stored: Omit<StoredValue, 'value' | 'latin1'>): number {
   const { partition, offset, timestampMs, expiresAtMs, contentType } = stored;
   let at = writeLong(buffer, writeLong(buffer, start, partition), offset);
-  // A producer may give a record any 64 bits as its time: the nearest one that avsc can read stands for it.
-  at = writeLong(buffer, at, Math.max(-exactMax, Math.min(exactMax, timestampMs)));
+  at = writeLong(buffer, at, writableTimeMs(timestampMs));
   buffer[at++] = expiresAtMs === undefined ? firstBranch : secondBranch;
   if (expiresAtMs !== undefined) at = writeLong(buffer, at, expiresAtMs);
   buffer[at++] = contentType === undefined ? firstBranch : secondBranch;

@@ -1,9 +1,11 @@
 import { isUtf8 } from 'node:buffer';
 import type {
   ConditionData,
+  CountParameters,
   EachWritten,
   FailureData,
   PositionData,
+  QueryParameters,
   ReadParameters,
   ScanParameters,
   WaitSymbol,
@@ -37,6 +39,7 @@ import {
 import type { ClientTable } from '../tables.ts';
 import { changesEncoder, LazyPage, readingEncoder, readingsEncoder, scanEncoder, type WithTopic } from './encoders.ts';
 import { LongPoll, type ServedProtocol, StartedCall } from './protocols.ts';
+import { counted, queryPage } from './queries.ts';
 
 /** Keys or writes of one call. */
 export const batchMax = 5_000;
@@ -158,6 +161,18 @@ export function databaseMessages(clock: Clock, responseBytesMax: number): Served
             ? { ...page, topic: namedTopic(table) }
             : waitFor(table, { ...request, after: page.position, waitMs });
         },
+      },
+      query: {
+        needs: 'read',
+        keepsPage: true,
+        run: (parameters: QueryParameters, table) =>
+          inSession(parameters, table, (consistency) => queryPage(parameters, table, consistency)),
+      },
+      count: {
+        needs: 'read',
+        keepsPage: true,
+        run: (parameters: CountParameters, table) =>
+          inSession(parameters, table, (consistency) => counted(parameters, table, consistency)),
       },
     },
   };

@@ -19,6 +19,8 @@ export interface Handler {
   /** What a client must have if there is an ACCESS_FILE. */
   readonly needs: Right;
   readonly mayWait?: boolean;
+  /** The call keeps a page of entries, or a mark for each key, which counts as memory of its request. */
+  readonly keepsPage?: boolean;
   /**
    * Takes the parameters, and the table that they name, as the client may use it. Returns the response or a promise of it. Throws or
    * rejects with an error.

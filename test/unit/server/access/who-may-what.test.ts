@@ -123,6 +123,8 @@ describe('access control', () => {
         multiPut: { writes: [write] },
         scan: {},
         watch: {},
+        query: {},
+        count: {},
       },
       ...{ getValue: { key: 'k' }, setValue: { key: 'k', value: 'v' }, delete: { key: 'k' } },
     };

@@ -1,0 +1,64 @@
+import { indexesProblem } from '../formats/query/index-list.ts';
+import { checkOptions, fieldNames, type Where, whereJson } from '../formats/query/javascript.ts';
+import type { QueryTexts } from '../formats/query/query.ts';
+import { BitacoraError } from '../runtime/errors.ts';
+import type { IndexList } from '../table/table.ts';
+
+export interface CountOptions {
+  /** By default, every value that is JSON matches. */
+  readonly where?: Where;
+  /** Only keys whose bytes begin with this. */
+  readonly prefix?: string | Uint8Array;
+}
+
+export interface FindOptions extends CountOptions {
+  /** Fields, of which `-price` is descending. The bytes of keys decide last. */
+  readonly sort?: readonly string[];
+  /** The most entries to return. Unlimited by default. */
+  readonly limit?: number;
+}
+
+/** For each index, its field or fields. */
+export type Indexes = readonly (string | readonly string[])[];
+
+/** Throws `parameter_invalid`. The limit is that of all pages together. */
+export function findTexts(options: FindOptions): QueryTexts & { readonly limit: number } {
+  return checked(() => {
+    checkOptions('find', options, ['where', 'sort', 'limit', 'prefix']);
+    const { sort = [], limit = Number.MAX_SAFE_INTEGER } = options;
+    if (!Number.isSafeInteger(limit) || limit < 1) throw new TypeError('limit must be an integer of 1 or more');
+    return { ...filterTexts(options), sort: fieldNames('sort', sort), limit };
+  });
+}
+
+/** Throws `parameter_invalid`. */
+export function countTexts(options: CountOptions): QueryTexts {
+  return checked(() => {
+    checkOptions('count', options, ['where', 'prefix']);
+    return { ...filterTexts(options), count: true };
+  });
+}
+
+/** Throws `parameter_invalid`. */
+export function indexListOf(indexes: Indexes): IndexList {
+  return checked(() => {
+    if (!Array.isArray(indexes))
+      throw new TypeError("indexes must be an array, such as ['ean', ['category', 'price']]");
+    const list = Array.from(indexes, (index) => fieldNames('an index', typeof index === 'string' ? [index] : index));
+    const problem = indexesProblem(list);
+    if (problem !== undefined) throw new TypeError(`indexes: ${problem.replace(/\.$/, '')}`);
+    return list;
+  });
+}
+
+function filterTexts({ where, prefix = '' }: CountOptions): QueryTexts {
+  return { where: whereJson(where), prefix: Buffer.from(prefix as string) };
+}
+
+function checked<T>(read: () => T): T {
+  try {
+    return read();
+  } catch (error) {
+    throw error instanceof TypeError ? new BitacoraError('parameter_invalid', `${error.message}.`) : error;
+  }
+}

@@ -1,0 +1,24 @@
+import { BitacoraError } from '../../runtime/errors.ts';
+import { Path } from './path.ts';
+
+export const indexesMax = 16;
+export const indexFieldsMax = 8;
+
+/** Why a table cannot have these indexes; undefined: it can. */
+export function indexesProblem(list: readonly (readonly string[])[]): string | undefined {
+  if (list.length > indexesMax) return `a table may have up to ${indexesMax} indexes`;
+  if (new Set(list.map((fields) => JSON.stringify(fields))).size < list.length) return 'an index is there twice';
+  for (const fields of list) {
+    if (fields.length === 0) return 'an index needs a field';
+    if (fields.length > indexFieldsMax) return `an index may have up to ${indexFieldsMax} fields`;
+    if (new Set(fields).size < fields.length) return 'an index has a field twice';
+    if (fields.some((name) => name.startsWith('-'))) return 'an index serves both directions, so leave the - out';
+    try {
+      for (const name of fields) new Path(name);
+    } catch (error) {
+      if (error instanceof BitacoraError) return error.detail;
+      throw error;
+    }
+  }
+  return undefined;
+}

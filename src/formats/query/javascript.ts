@@ -1,0 +1,85 @@
+import { isDate } from 'node:util/types';
+import { parseNumbersAsText } from '../json-text.ts';
+import { fitsFloat, isSameNumber } from '../numbers.ts';
+
+// Filters and values as JavaScript programs have them, for the client and the library.
+
+/** A `Date` stands for its ISO text in UTC. */
+export type Constant = string | number | bigint | boolean | null | Date;
+
+/** A filter of docs/QUERIES.md, such as `{ category: 'bikes', price: { $lt: 500 } }`. */
+export interface Where {
+  readonly [fieldOrOperator: string]: WhereValue;
+}
+
+export type WhereValue = Constant | Where | readonly WhereValue[];
+
+/** More than any filter may have. It ends the walk through an object that contains itself. */
+const depthMax = 100;
+
+/** Throws a `TypeError` for all that `JSON.stringify` would drop or change, since the filter would then match other entries. */
+export function whereJson(where: Where | undefined): string {
+  if (where === undefined) return '{}';
+  if (!isPlainObject(where))
+    throw new TypeError(`where must be an object, such as { price: { $lt: 500 } }, not ${kindOf(where)}`);
+  return jsonOf(where, 'where', 0);
+}
+
+function jsonOf(value: unknown, path: string, depth: number): string {
+  if (depth > depthMax) throw new TypeError('where is nested too deep, or contains itself');
+  if (typeof value === 'bigint') return String(value);
+  if (value === null || typeof value === 'string' || typeof value === 'boolean' || Number.isFinite(value))
+    return JSON.stringify(value);
+  if (isDate(value) && !Number.isNaN(value.getTime())) return `"${value.toISOString()}"`;
+  if (Array.isArray(value)) return `[${Array.from(value, (item, at) => jsonOf(item, `${path}[${at}]`, depth + 1))}]`;
+  if (!isPlainObject(value)) throw new TypeError(`${path} is ${kindOf(value)}. ${adviceFor(value)}`);
+  if (Object.getOwnPropertySymbols(value).length > 0)
+    throw new TypeError(`${path} has a symbol as a name. Operators are text, such as $lt`);
+  const members = Object.entries(value).map(
+    ([name, member]) => `${JSON.stringify(name)}:${jsonOf(member, `${path}.${name}`, depth + 1)}`,
+  );
+  return `{${members}}`;
+}
+
+function adviceFor(value: unknown): string {
+  if (value === undefined) return 'Leave the condition out, or write null to find values without the field';
+  if (value instanceof RegExp) return 'Filters have no regular expressions; $prefix finds text by its start';
+  return 'A filter takes text, finite numbers, bigint, true, false, null, valid dates, arrays and plain objects';
+}
+
+/** A copy of `sort` or `fields`. Throws a `TypeError`. */
+export function fieldNames(option: string, names: readonly string[]): string[] {
+  if (Array.isArray(names) && Array.from(names).every((name) => typeof name === 'string')) return [...names];
+  throw new TypeError(`${option} must be an array of names, such as ['${option === 'sort' ? '-' : ''}price']`);
+}
+
+/** Throws a `TypeError` for other options than `known`. A filter that is passed in place of the options would otherwise match everything. */
+export function checkOptions(method: string, options: object, known: readonly string[]): void {
+  if (typeof options !== 'object' || options === null)
+    throw new TypeError(`${method} takes an object, such as { where: { price: 5 } }`);
+  const [unknown] = Object.keys(options).filter((name) => !known.includes(name));
+  if (unknown === undefined) return;
+  throw new TypeError(
+    `${method} has no option ${JSON.stringify(unknown)}; it takes ${known.join(', ')}. Conditions belong in where`,
+  );
+}
+
+/** Like `JSON.parse`, but a number that JavaScript would round becomes a string. An integer stays a number only if JavaScript would write the same one again. */
+export function parseExactly(text: string): unknown {
+  return parseNumbersAsText(text, (number) =>
+    /^-?\d+$/.test(number) ? !isSameNumber(number, String(Number(number))) : !fitsFloat(number, 64),
+  );
+}
+
+function isPlainObject(value: unknown): value is Record<string, unknown> {
+  if (typeof value !== 'object' || value === null) return false;
+  // Test runners make objects in another realm, which has its own `Object.prototype`.
+  const prototype: unknown = Object.getPrototypeOf(value);
+  return prototype === null || Object.getPrototypeOf(prototype) === null;
+}
+
+function kindOf(value: unknown): string {
+  if (isDate(value)) return Number.isNaN(value.getTime()) ? 'an invalid Date' : 'a Date';
+  if (typeof value === 'object' && value !== null) return `of the class ${value.constructor?.name}`;
+  return value === undefined || value === null || typeof value === 'number' ? String(value) : `a ${typeof value}`;
+}

@@ -1,0 +1,151 @@
+import { expect } from 'chai';
+import {
+  avro,
+  BitacoraError,
+  type FindOptions,
+  type Format,
+  json,
+  type OpenTableOptions,
+  openTable,
+  string,
+  type TopicTable,
+} from '../../../src/embed/embed.ts';
+import { type Kafka, kafkaName, sharedKafka } from '../../support/kafka/kafka.ts';
+import { createTopic, freshTopicName } from '../../support/kafka/topics.ts';
+
+const payment = {
+  type: 'record',
+  name: 'Payment',
+  fields: [
+    { name: 'id', type: 'long' },
+    { name: 'amount', type: { type: 'bytes', logicalType: 'decimal', precision: 9, scale: 2 } },
+    { name: 'at', type: { type: 'long', logicalType: 'timestamp-micros' } },
+  ],
+};
+const payments = {
+  a: { id: '9007199254740993', amount: '100.00', at: '2030-01-01T00:00:00.000001Z' },
+  b: { id: '9007199254740992', amount: '9.50', at: '2030-01-01T00:00:00Z' },
+  c: { id: 7, amount: '20.00', at: '2029-01-01T00:00:00Z' },
+};
+
+describe(`table.find on ${kafkaName}`, () => {
+  let kafka: Kafka;
+  let topic: string;
+  const open: { close(): Promise<void> }[] = [];
+
+  before(async function () {
+    kafka = await sharedKafka(this);
+  });
+  beforeEach(async () => {
+    topic = freshTopicName('find');
+    await createTopic(kafka, topic, { partitions: 2, config: { 'cleanup.policy': 'compact' } });
+  });
+  afterEach(() => Promise.all(open.splice(0).map((table) => table.close())));
+
+  async function tableOf<V, K = string>(
+    options: Partial<OpenTableOptions<V, K>>,
+    values: Readonly<Record<string, V>> = {},
+  ) {
+    const table = await openTable<V, K>({ brokers: kafka.brokerList.split(','), topic, ...options });
+    open.push(table);
+    await Promise.all(Object.entries(values).map(([key, value]) => table.put(key as K, value)));
+    return table;
+  }
+
+  async function keysOf<V, K>(table: TopicTable<V, K>, options: FindOptions): Promise<K[]> {
+    const keys: K[] = [];
+    for await (const [key] of table.find(options)) keys.push(key);
+    return keys;
+  }
+
+  async function expectTypes(table: TopicTable<object>): Promise<void> {
+    expect(await keysOf(table, { sort: ['-amount'] })).to.deep.equal(['a', 'c', 'b']);
+    expect(await keysOf(table, { where: { amount: { $gt: 10 } } })).to.deep.equal(['a', 'c']);
+    expect(await keysOf(table, { where: { id: 9007199254740993n } })).to.deep.equal(['a']);
+    expect(await keysOf(table, { where: { at: new Date('2030-01-01') } })).to.deep.equal(['b']);
+    expect(await keysOf(table, { where: { at: { $gt: new Date('2030-01-01') } } })).to.deep.equal(['a']);
+  }
+
+  for (const indexes of [[], ['price', ['category', 'price']]]) {
+    it(`filters, sorts and counts JSON with ${indexes.length} indexes, and sees its own writes`, async () => {
+      const bike = (price: number) => ({ category: 'bikes', price });
+      const values = {
+        'eu/1': bike(450),
+        'eu/2': bike(900),
+        'us/1': bike(499),
+        'us/2': { category: 'bells', price: 5 },
+      };
+      const table = await tableOf({ value: json<object>(), indexes }, values);
+      const where = { category: 'bikes', price: { $lt: 500 } };
+      expect(await keysOf(table, { where, sort: ['-price'] })).to.deep.equal(['us/1', 'eu/1']);
+      expect([await table.count({ where }), await table.count({ where, prefix: 'eu/' })]).to.deep.equal([2, 1]);
+      await table.put('eu/2', bike(1));
+      const found = await table.find({ where, sort: ['price'], limit: 1 }).next();
+      expect(found.value).to.deep.equal(['eu/2', table.get('eu/2')]);
+    });
+
+    it(`compares Avro's longs, decimals and times as such with ${indexes.length} indexes`, async () => {
+      await expectTypes(
+        await tableOf({ value: avro<object>(payment), indexes: indexes.length > 0 ? ['amount', 'at'] : [] }, payments),
+      );
+    });
+  }
+
+  it('finds JSON in text, and skips other text', async () => {
+    const table = await tableOf({ value: string }, { a: '{"n":1}', b: 'n is 1', c: '{"n":2}' });
+    expect((await table.find({ where: { n: 1 } }).next()).value?.[1].value).to.equal('{"n":1}');
+    expect(await keysOf(table, { where: { n: { $ne: 1 } } })).to.deep.equal(['c']);
+  });
+
+  it('sees what a format of the user decodes', async () => {
+    const value: Format<{ id: bigint; at: Date; tags: Set<string> }> = {
+      encode: ({ id, at, tags }) => Buffer.from([id, at.getTime(), ...tags].join()),
+      decode: (bytes) => {
+        const [id = '', at, ...tags] = bytes.toString().split(',');
+        return { id: BigInt(id), at: new Date(Number(at)), tags: new Set(tags) };
+      },
+    };
+    await tableOf({ value: string }, { undecodable: '{"id":1}' });
+    const table = await tableOf(
+      { value, indexes: ['tags'] },
+      {
+        a: { id: 2n ** 60n + 1n, at: new Date(5), tags: new Set(['x', 'y']) },
+        b: { id: 2n ** 60n, at: new Date(6), tags: new Set(['x']) },
+      },
+    );
+    expect(await keysOf(table, { sort: ['id'] })).to.deep.equal(['b', 'a']);
+    expect(await keysOf(table, { where: { tags: 'y' } })).to.deep.equal(['a']);
+    expect(await keysOf(table, { where: { at: new Date(6) } })).to.deep.equal(['b']);
+    const late = tableOf({ value: { ...value, prepare: () => undefined }, indexes: ['tags'] });
+    expect(await late.catch((thrown: unknown) => thrown)).to.include({ code: 'parameter_invalid' });
+  });
+
+  it('returns a key in JSON once, however it was spelled', async () => {
+    const raw = await tableOf({ value: string }, { '{"id":1}': '{"n":1}' });
+    await raw.put('{"id": 1}', '{"n":1}');
+    const table = await tableOf({ key: json<object>(), value: json<object>() });
+    expect(await keysOf(table, { where: { n: 1 } })).to.deep.equal([{ id: 1 }]);
+    expect(await table.count()).to.equal(1);
+  });
+
+  it('refuses what it would have to drop', async () => {
+    const table = await tableOf({ value: json<object>() }, { a: { n: 1 } });
+    const wrong = [
+      { n: 1 },
+      { where: { n: undefined } },
+      { where: { n: Number.NaN } },
+      { where: { n: /1/ } },
+      { where: { n: { $mod: 1 } } },
+      { limit: 0 },
+      { sort: 'n' },
+    ];
+    for (const [at, options] of wrong.entries()) {
+      const error = await keysOf(table, options as FindOptions).catch((thrown: unknown) => thrown);
+      expect(error, `${at}`).to.be.instanceOf(BitacoraError).and.include({ code: 'parameter_invalid' });
+    }
+    for (const indexes of ['n', [[]], [5]]) {
+      const error = await tableOf({ indexes: indexes as unknown as string[] }).catch((thrown: unknown) => thrown);
+      expect(error, JSON.stringify(indexes)).to.include({ code: 'parameter_invalid' });
+    }
+  });
+});

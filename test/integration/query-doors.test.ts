@@ -1,0 +1,166 @@
+import { expect } from 'chai';
+import { type Client, connect, type QueryOptions } from '../../src/client/client.ts';
+import { AccessFile, tokenOf } from '../support/access-file.ts';
+import { CliProcess } from '../support/cli-process.ts';
+import { type Kafka, kafkaName, sharedKafka } from '../support/kafka/kafka.ts';
+import { createTopic, freshTopicName } from '../support/kafka/topics.ts';
+import { NodeProcess } from '../support/node-process.ts';
+import { faultOf } from '../unit/client/fault.ts';
+
+const products = {
+  'eu:1': '{"category":"bikes","price":450,"name":"Montaña","id":9007199254740993,"v":2}',
+  'eu:2': '{"category":"bikes","price":900,"name":"Road","id":9007199254740992}',
+  'eu:3': '{"category":"bells","price":5,"since":"2030-01-31T12:00:00.000Z"}',
+  'us:1': '{"category":"bikes","price":499.5,"name":"Moto\\u001b","v":1}',
+};
+/** More than one page holds. */
+const manyCount = 10_500;
+
+describe(`queries by the command and the client, on ${kafkaName}`, function () {
+  this.timeout(120_000);
+  const [topic, many] = [freshTopicName('products'), freshTopicName('many')];
+  const access = new AccessFile({ ana: ['admin'], eu: [`read:${topic}/eu:`] });
+  const clients: Client[] = [];
+  let kafka: Kafka;
+  let node: NodeProcess;
+  let db: Client;
+
+  before(async function () {
+    kafka = await sharedKafka(this);
+    for (const each of [topic, many])
+      await createTopic(kafka, each, { partitions: 2, config: { 'cleanup.policy': 'compact' } });
+    node = await NodeProcess.start({
+      BROKER_LIST: kafka.brokerList,
+      KAFKA_TOPIC: `${topic},${many}`,
+      ACCESS_FILE: access.path,
+    });
+    node.token = tokenOf('ana');
+    await node.ready();
+    db = await clientOf('ana');
+    await db.putMany(Object.entries(products).map(([key, value]) => ({ key, value })));
+    const filler = await clientOf('ana', many);
+    for (let from = 0; from < manyCount; from += 3_500) {
+      await filler.putMany(
+        Array.from({ length: 3_500 }, (_, at) => ({ key: `k${from + at}`, value: `{"n":${from + at}}` })),
+      );
+    }
+    await filler.put('text', 'not JSON');
+    for (const each of [topic, many]) await node.until(async () => (await node.fetch(`/rpc/scan?table=${each}`)).ok);
+  });
+
+  after(async () => {
+    await Promise.all(clients.map((client) => client.close()));
+    await node?.kill();
+    access.remove();
+  });
+
+  async function clientOf(name: string, table = topic): Promise<Client> {
+    const client = await connect({ nodes: [`127.0.0.1:${node.avroPort}`], token: tokenOf(name), table });
+    clients.push(client);
+    return client;
+  }
+
+  describe('bitacora query', () => {
+    async function query(...argv: string[]) {
+      const cli = new CliProcess(kafka, ['query', ...argv], { BITACORA_URL: node.url, BITACORA_TOKEN: tokenOf('ana') });
+      const { code, stdout, stderr } = await cli.result();
+      return { code, lines: stdout.toString().split('\n').slice(0, -1), stderr };
+    }
+
+    it('prints a table', async () => {
+      expect(await query('--where', 'category=bikes', '--where', 'price<500', '--sort', '-price')).to.deep.equal({
+        code: 0,
+        stderr: '',
+        lines: [
+          'KEY   category  price  name        v                id',
+          'us:1  bikes     499.5  Moto\\u001b  1                 -',
+          'eu:1  bikes       450  Montaña     2  9007199254740993',
+        ],
+      });
+    });
+
+    it('prints chosen fields as JSON, and compares all digits', async () => {
+      const { lines } = await query('--where', 'id=9007199254740993', '--fields', 'id', '--json');
+      expect(lines).to.have.length(1);
+      expect(lines[0]).to.include('"key":"eu:1","value":{"id":9007199254740993}');
+    });
+
+    it('counts within a prefix', async () => {
+      expect((await query('--where', 'category=bikes', '--prefix', 'eu:', '--count')).lines).to.deep.equal(['2']);
+    });
+
+    it('says that it has stopped at the limit only if more entries match', async () => {
+      const cut = await query('--where', 'v>0', '--sort', '-v', '--fields', 'v', '--limit', '1');
+      expect(cut.lines).to.deep.equal(['KEY   v', 'eu:1  2']);
+      expect(cut.stderr).to.include('Stopped after 1; more entries match');
+      expect(await query('--where', 'v>0', '--limit', '2')).to.include({ code: 0, stderr: '' });
+    });
+
+    it('follows pages, and says that some values are not JSON', async () => {
+      const { lines, stderr } = await query('--table', many, '--sort', '-n', '--limit', 'all');
+      const numbers = lines.slice(1).map((line) => Number(line.split(/ +/)[1]));
+      expect(numbers).to.deep.equal(Array.from({ length: manyCount }, (_, at) => manyCount - 1 - at));
+      expect(stderr).to.equal('Some values are not JSON. They match no query.\n');
+    });
+
+    it('refuses what it cannot do', async () => {
+      expect(await query('--count', '--limit', '5')).to.include({ code: 2 });
+      expect((await query('--sort', '--json')).stderr).to.include('--sort needs a value');
+      const { code, stderr } = await query('--where', '{"name":{"$regex":"a"}}');
+      expect(code).to.equal(3);
+      expect(stderr).to.include('$regex');
+    });
+  });
+
+  describe('db.query', () => {
+    async function all<T>(entries: AsyncIterable<T>): Promise<T[]> {
+      const found: T[] = [];
+      for await (const entry of entries) found.push(entry);
+      return found;
+    }
+    const keysOf = async (options: QueryOptions, client = db) =>
+      (await all(client.query(options))).map(({ key }) => key.toString());
+
+    it('filters, sorts and counts', async () => {
+      const where = { category: 'bikes', price: { $lt: 500 } };
+      expect(await keysOf({ where, sort: ['-price'] })).to.deep.equal(['us:1', 'eu:1']);
+      expect(await keysOf({ where, sort: ['price'], limit: 1 })).to.deep.equal(['eu:1']);
+      expect([await db.count({ where }), await db.count({ where, prefix: 'us:' }), await db.count()]).to.deep.equal([
+        2, 1, 4,
+      ]);
+      expect(await keysOf({ where: { since: { $gt: new Date('2030-01-01') } } })).to.deep.equal(['eu:3']);
+    });
+
+    it('keeps all digits in both directions, and returns versions for conditional writes', async () => {
+      const [match, ...others] = await all(db.query({ where: { id: 9007199254740993n }, fields: ['name', 'id'] }));
+      expect(others).to.deep.equal([]);
+      expect(match!.value).to.deep.equal({ name: 'Montaña', id: '9007199254740993' });
+      expect(match!.json).to.include('"id":9007199254740993');
+      await db.put(match!.key, products['eu:1'], { onlyIf: match! });
+    });
+
+    it('follows pages up to the limit', async () => {
+      const keys = await keysOf({ sort: ['n'], limit: manyCount - 1 }, await clientOf('ana', many));
+      expect(keys).to.deep.equal(Array.from({ length: manyCount - 1 }, (_, at) => `k${at}`));
+    });
+
+    it('keeps results and counts within the prefixes of a token', async () => {
+      const eu = await clientOf('eu');
+      const where = { category: 'bikes' };
+      expect(await keysOf({ where, prefix: 'eu:' }, eu)).to.deep.equal(['eu:1', 'eu:2']);
+      expect(await eu.count({ where, prefix: 'eu:' })).to.equal(2);
+      expect(await keysOf({ where }, eu)).to.deep.equal(['eu:1', 'eu:2']);
+      expect([await eu.count({ where }), await eu.count({ prefix: 'e' })]).to.deep.equal([2, 3]);
+      for (const prefix of ['u', 'us:']) {
+        expect(await faultOf(keysOf({ where, prefix }, eu)), prefix).to.include({ code: 'access_denied' });
+        expect(await faultOf(eu.count({ where, prefix })), prefix).to.include({ code: 'access_denied' });
+      }
+    });
+
+    it('reports what the node refuses', async () => {
+      const fault = await faultOf(keysOf({ where: { name: { $regex: 'a' } } }));
+      expect(fault).to.include({ code: 'parameter_invalid', status: 400 });
+      expect(fault.message).to.include('$regex');
+    });
+  });
+});

@@ -1,0 +1,51 @@
+import { expect } from 'chai';
+import { filterOf } from '../../../src/cli/where.ts';
+import { UsageError } from '../../../src/runtime/options/read-options.ts';
+
+describe('the short syntax of filters', () => {
+  const filters: Readonly<Record<string, string>> = {
+    'category=bikes': '{"category":{"$eq":"bikes"}}',
+    'price<500': '{"price":{"$lt":500}}',
+    ' price <= -0.50 ': '{"price":{"$lte":-0.50}}',
+    'a.b>1e3': '{"a.b":{"$gt":1e3}}',
+    'id>=9007199254740993': '{"id":{"$gte":9007199254740993}}',
+    'gone!=null': '{"gone":{"$ne":null}}',
+    'new=true': '{"new":{"$eq":true}}',
+    'name^=Mo': '{"name":{"$prefix":"Mo"}}',
+    'ean^=400': '{"ean":{"$prefix":"400"}}',
+    'zip=01234': '{"zip":{"$eq":"01234"}}',
+    'zip="500"': '{"zip":{"$eq":"500"}}',
+    'size=S,M': '{"size":{"$eq":"S,M"}}',
+    'size=["S",1]': '{"size":{"$in":["S",1]}}',
+    'size!=["S"]': '{"size":{"$nin":["S"]}}',
+    'title=[draft]': '{"title":{"$eq":"[draft]"}}',
+    'url=a?b=c<d': '{"url":{"$eq":"a?b=c<d"}}',
+    'note=': '{"note":{"$eq":""}}',
+    'note="a","b":"c"': '{"note":{"$eq":"\\"a\\",\\"b\\":\\"c\\""}}',
+    'note={"$gt":1}': '{"note":{"$eq":"{\\"$gt\\":1}"}}',
+    '{"tags":{"$exists":true}}': '{"tags":{"$exists":true}}',
+  };
+  for (const [condition, filter] of Object.entries(filters)) {
+    it(`reads ${condition}`, () => expect(filterOf([condition])).to.equal(filter));
+  }
+
+  it('keeps each of several conditions, also of one field', () => {
+    expect(filterOf([])).to.equal('{}');
+    expect(filterOf(['a!=1', 'a!=2'])).to.equal('{"$and":[{"a":{"$ne":1}},{"a":{"$ne":2}}]}');
+  });
+
+  it('refuses what it would misread, and says what to write', () => {
+    const refused = {
+      price: "Quote it for the shell: 'price<500'",
+      '=5': 'expected a field',
+      'price==5': 'write = in place of ==',
+      'price=>5': 'write >= in place of =>',
+      'price<>5': 'write != in place of <>',
+      'price<[1]': 'a list goes only with = or !=',
+      '{price:5}': 'must be JSON',
+    };
+    for (const [condition, advice] of Object.entries(refused)) {
+      expect(() => filterOf([condition]), condition).to.throw(UsageError, advice);
+    }
+  });
+});

@@ -1,0 +1,81 @@
+import { expect } from 'chai';
+import { type Client, connect, type QueryOptions } from '../../../src/client/client.ts';
+import { faultOf } from './fault.ts';
+import { otherProtocol, ScriptedNode } from './scripted-node.ts';
+
+describe('a client that queries', () => {
+  let node: ScriptedNode;
+  let db: Client;
+
+  beforeEach(async () => {
+    node = await ScriptedNode.start();
+  });
+  afterEach(async () => {
+    await db.close();
+    await node.stop();
+  });
+
+  const open = async () => {
+    db = await connect({ nodes: [node.address], timeoutMs: 120_000 });
+  };
+  const facts = { index: null, examined: 1, notJson: 0, positions: [{ partition: 1, position: 9 }], topic: 'v2' };
+  const entry = {
+    key: Buffer.from('k'),
+    json: '1',
+    partition: 1,
+    offset: 7,
+    timestampMs: 5,
+    expiresAtMs: null,
+    contentType: null,
+  };
+
+  it('goes on after an empty page, and continues its session with the topic of the response', async () => {
+    await open();
+    node.onCall = (call) =>
+      call.answer({
+        ...facts,
+        ...(call.parameters.after === null ? { entries: [], after: 'a' } : { entries: [entry], after: null }),
+      });
+    expect((await db.query().next()).value).to.include({ value: 1, offset: 7, topic: 'v2' });
+    expect(node.calls[1]!.parameters).to.include({ after: 'a', consistency: 'SESSION' });
+    expect({ ...node.calls[1]!.parameters.positions[0] }).to.deep.equal({ partition: 1, position: 9, topic: 'v2' });
+  });
+
+  it('ends a query that makes no progress', async () => {
+    await open();
+    node.onCall = (call) => call.answer({ ...facts, entries: [], after: 'a' });
+    expect(await faultOf(db.query().next())).to.include({ code: 'internal' });
+  });
+
+  it('says that a node is too old', async () => {
+    node.protocol = otherProtocol(({ messages }) => {
+      delete messages.query;
+      delete messages.count;
+    });
+    await open();
+    for (const call of [() => db.query().next(), () => db.count()]) {
+      const { code, message } = await faultOf(call());
+      expect(code).to.equal('message_unknown');
+      expect(message).to.include('older version');
+    }
+  });
+
+  it('sends nothing if an argument is wrong', async () => {
+    await open();
+    const wrong = [
+      { category: 'bikes' },
+      { where: { a: undefined } },
+      { sort: '-price' },
+      { fields: [1] },
+      { limit: 0 },
+    ];
+    for (const options of wrong) {
+      const error = await db
+        .query(options as QueryOptions)
+        .next()
+        .catch((thrown: unknown) => thrown);
+      expect(error, JSON.stringify(options)).to.be.instanceOf(TypeError);
+    }
+    expect(node.calls).to.deep.equal([]);
+  });
+});
