@@ -135,7 +135,10 @@ async function load(isUpdate = false) {
     changed = new Map(page.rows.map(({ key, fields }) => [key, changedNames(before.get(key), fields)]));
     [list, isBusy] = [page, false];
     const present = new Set(namesOf(page.rows));
-    names = [...new Set([...names.filter((name) => isQuery(place) || present.has(name)), ...present])];
+    // Rows that lack the field come first, and the user needs its column to change the order.
+    const sortedBy = /^-?([^.,]+)$/.exec(keyText(place.sort))?.[1];
+    if (sortedBy !== undefined) present.add(sortedBy);
+    names = [...new Set([...names.filter((name) => present.has(name)), ...present])];
     if (page.rows.length > 0) hasObjects = page.rows.filter(({ fields }) => fields).length > page.rows.length / 2;
     problem = undefined;
     if (place.after === '' && page.next === undefined) total = page.rows.length;
@@ -250,7 +253,10 @@ export function keysPage(tables) {
 /** @param {import('./api.js').Table | undefined} table */
 function listView(table) {
   if (table === undefined) return h('p.empty', 'Choose another table.');
-  if (problem !== undefined) return h('p.problem', { role: 'alert' }, problem.message);
+  if (problem !== undefined) {
+    const all = isQuery(place) && h('a', { href: address({ filter: '', sort: '', after: '' }) }, 'Show all rows');
+    return [h('p.problem', { role: 'alert' }, problem.message), all];
+  }
   if (list === undefined) return h('p.hint', 'Loading …');
   const { rows, next } = list;
   const isPart = place.after !== '' || next !== undefined;

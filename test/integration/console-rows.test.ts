@@ -109,6 +109,10 @@ describe('rows in the console', () => {
     await page.getByRole('alert').getByText('$regex').waitFor();
     await filter('category=boats');
     await shows('No row matches.');
+    await open('keys/test?prefix=x:&filter=id==1');
+    await page.getByRole('link', { name: 'Show all rows' }).click();
+    await shows('3 rows');
+    expect(await bar().inputValue()).to.equal('');
   });
 
   it('follows changes until the user turns that off', async () => {
