@@ -1,0 +1,79 @@
+import { createRequire } from 'node:module';
+import { expect } from 'chai';
+import { guarded } from '../../../../src/cli/rows/dump-cells.ts';
+import { filterOf } from '../../../../src/cli/where.ts';
+
+// The console's modules are JavaScript, so they have no types here.
+const load = (name: string) => createRequire(import.meta.url)(`../../../../src/console/${name}.js`);
+const [where, { fieldsOf }, { csvOf }] = ['where', 'fields', 'csv'].map(load);
+
+describe("the console's filter bar", () => {
+  const outcome = (parse: typeof filterOf, conditions: string[]): string => {
+    try {
+      return parse(conditions);
+    } catch (error) {
+      expect((error as Error).message).to.match(/is not a condition|^--where is/);
+      return 'refused';
+    }
+  };
+
+  it('reads conditions as the command does', () => {
+    const fields = ['price', 'maker.zip', '__proto__', 'año', 'unit price', 'a"b', ''];
+    const signs = ['=', '!=', '<', '<=', '>', '>=', '^=', ' = ', '==', '<>', '=<', '=>', '~', ''];
+    const values = [
+      ...['bikes', '', '500', '-0.5e-3', '9007199254740993', '007', '1.', '+1', 'true', 'True', 'null', 'S,M', 'a=b'],
+      ...['"500"', '"a b"', '"open', '"a"b"', "'a'", 'a\\b', '["S",1.10]', '[]', '[S]', '{"a":1}', '😀'],
+    ];
+    const cases = fields.flatMap((field) => signs.flatMap((sign) => values.map((value) => [field + sign + value])));
+    cases.push([], ['a=1', 'a<2'], [' {"a":1e400}'], ['{a:1}'], ['{"a":1}', 'b=2']);
+    for (const conditions of cases) {
+      expect(outcome(where.filterOf, conditions), conditions.join(' ')).to.equal(outcome(filterOf, conditions));
+    }
+    expect(where.filterOf(['id=9007199254740993'])).to.equal('{"id":{"$eq":9007199254740993}}');
+  });
+
+  for (const [text, conditions] of Object.entries({
+    ' ': [],
+    'category=bikes  price<500': ['category=bikes', 'price<500'],
+    'a != 1 and b >= 2 AND and=and': ['a != 1', 'b >= 2', 'and=and'],
+    'name="salt and \\" pepper" a^=x': ['name="salt and \\" pepper"', 'a^=x'],
+    'size=["S", "] M"] b=[1, [2]]': ['size=["S", "] M"]', 'b=[1, [2]]'],
+    'note= price<5': ['note=', 'price<5'],
+    '{"a": 1, "b": "c and d"}': ['{"a": 1, "b": "c and d"}'],
+  })) {
+    it(`separates the conditions of ${text}`, () => expect(where.splitConditions(text)).to.deep.equal(conditions));
+  }
+
+  it('refuses a word that belongs to no condition', () => {
+    for (const text of ['name=City bike price<5', 'a=1 or a=2', 'name="City bike']) {
+      expect(() => where.filterOf(where.splitConditions(text))).to.throw(/^“(bike|or)” is not a condition/);
+    }
+  });
+});
+
+describe("the console's rows", () => {
+  const row = (key: string, value: string) => ({ key, value, fields: fieldsOf({ value }, 'auto') });
+
+  it('have the fields of an object, with all digits', () => {
+    const { fields } = row('k', ' { "n" : 1.10, "__proto__":{"a":[1,"},"]}, "\\"":"a, b", "":9007199254740993 }');
+    expect([...fields]).to.deep.equal([
+      ['n', '1.10'],
+      ['__proto__', '{"a":[1,"},"]}'],
+      ['"', '"a, b"'],
+      ['', '9007199254740993'],
+    ]);
+  });
+
+  it('have no fields for other values', () => {
+    for (const value of ['{"open":1', '[{"a":1}]', '{}', 'text']) expect(row('k', value).fields).to.equal(undefined);
+    expect(fieldsOf({ value: '{"a":"JSON in a string"}' }, 'json')).to.equal(undefined);
+  });
+
+  it('become CSV in which no text is a formula', () => {
+    const rows = [row('=k', '{"@a":"=1+1","n":-1.50}'), row('b', '{"n":null,"o":{"x":"ñ;"}}'), row('c', '-text')];
+    expect(csvOf(rows)).to.equal(`\ufeff_key,'@a,n,o,_value\n'=k,'=1+1,-1.50,,\nb,,,"{""x"":""ñ;""}",\nc,,,,'-text\n`);
+    for (const text of ['=a', '+a', '-a', '@a', "'a", ' a', '', 'a=']) {
+      expect(csvOf([row('k', JSON.stringify({ text }))])).to.equal(`_key,text\nk,${guarded(text)}\n`);
+    }
+  });
+});
