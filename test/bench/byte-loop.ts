@@ -20,8 +20,8 @@ export interface ByteLoad {
 /** What a connection begins with; what comes before the answer to it has ended is passed over. */
 export interface Greeting {
   readonly bytes: Buffer;
-  /** How the last line of what is answered begins. */
-  readonly endsWith: string;
+  /** Gets all that has come so far, with one character for each byte. */
+  isAnswered(received: string): boolean;
 }
 
 const headEndMark = Buffer.from('\r\n\r\n');
@@ -145,7 +145,7 @@ async function greeted({ port, greetingOf }: ByteLoad, connection: number): Prom
   if (greeting === undefined) return socket;
   socket.write(greeting.bytes);
   let received = '';
-  while (!received.split('\r\n').at(-2)?.startsWith(greeting.endsWith)) {
+  while (!greeting.isAnswered(received)) {
     const [chunk] = (await once(socket, 'data', { signal })) as [Buffer];
     received += chunk.toString('latin1');
   }

@@ -16,6 +16,7 @@ import { load } from './load.ts';
 import { lookup } from './lookup.ts';
 import { nodes } from './nodes.ts';
 import { partitions } from './partitions.ts';
+import { query } from './query.ts';
 import { read } from './read.ts';
 import { redis } from './redis.ts';
 import { replay } from './replay.ts';
@@ -49,6 +50,7 @@ const benches: readonly Bench[] = [
   importBench,
   partitions,
   watch,
+  query,
   nodes,
   broker,
   embed,

@@ -67,7 +67,10 @@ function redis(): Load {
 
 function nats(): Load {
   const requestsOf = (connection: number): Buffer[] => keysOf(connection).map((key) => natsGet(key, connection));
-  const greetingOf = (connection: number) => ({ bytes: natsGreeting(connection), endsWith: 'PONG' });
+  const greetingOf = (connection: number) => ({
+    bytes: natsGreeting(connection),
+    isAnswered: (received: string) => received.endsWith('PONG\r\n'),
+  });
   return overBytes({ requestsOf, greetingOf, answerEnd: natsAnswerEnd });
 }
 

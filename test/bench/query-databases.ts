@@ -1,0 +1,136 @@
+import { BSON, type Db } from 'mongodb';
+import type { Postgres } from '../support/debezium/postgres.ts';
+import { type ByteLoad, httpAnswerEnd } from './byte-loop.ts';
+import { productBatches, productIndexes } from './query-documents.ts';
+
+export type Question =
+  | { readonly kind: 'one'; readonly ean: number }
+  | { readonly kind: 'top'; readonly category: string }
+  | { readonly kind: 'scan'; readonly brand: string };
+
+/** A database as `byteLoop` sees it. Requests are prepared bytes of its own protocol, so that no driver is measured. */
+export interface Database extends Pick<ByteLoad, 'port' | 'greetingOf' | 'answerEnd'> {
+  request(question: Question): Buffer;
+}
+
+export const topLimit = 20;
+export const stockBelow = 5;
+const scanLimit = 1_000;
+
+function filterOf(question: Question): object {
+  if (question.kind === 'one') return { ean: question.ean };
+  if (question.kind === 'top') return { category: question.category };
+  return { brand: question.brand, stock: { $lt: stockBelow } };
+}
+
+export function bitacoraAt(port: number, method: 'GET' | 'POST'): Database {
+  const request = (question: Question): Buffer => {
+    const where = filterOf(question);
+    const rest = { one: { limit: 1 }, top: { sort: ['-price'], limit: topLimit }, scan: { limit: scanLimit } }[
+      question.kind
+    ];
+    const parameters = Object.entries({ where: JSON.stringify(where), ...rest }).map(
+      ([name, value]) => `${name}=${encodeURIComponent(String(value))}`,
+    );
+    const body = JSON.stringify({ where, ...rest });
+    return Buffer.from(
+      method === 'GET'
+        ? `GET /rpc/query?${parameters.join('&')} HTTP/1.1\r\nHost: 127.0.0.1\r\n\r\n`
+        : `POST /rpc/query HTTP/1.1\r\nHost: 127.0.0.1\r\nContent-Length: ${body.length}\r\n\r\n${body}`,
+    );
+  };
+  return { port, request, answerEnd: httpAnswerEnd };
+}
+
+const opMsg = 2013;
+/** The header of a message, its flags and the kind of its section. */
+const opMsgHeadBytes = 21;
+const cursorMark = Buffer.from('\x03cursor\0');
+
+export async function loadMongo(db: Db, port: number, documents: number): Promise<Database> {
+  const collection = db.collection<{ _id: string }>('products');
+  for (const products of productBatches(documents, 10_000)) {
+    await collection.insertMany(products.map((product) => Object.assign({ _id: product.sku }, product)));
+  }
+  await collection.createIndexes(
+    productIndexes.map((fields) => ({ key: Object.fromEntries(fields.map((field) => [field, 1])) })),
+  );
+  // Otherwise a checkpoint writes all of it during the measurement.
+  await db.admin().command({ fsync: 1 });
+  return {
+    port,
+    request(question) {
+      const rest = {
+        one: { limit: 1 },
+        top: { sort: { price: -1 }, limit: topLimit },
+        scan: { limit: scanLimit, batchSize: scanLimit },
+      }[question.kind];
+      const find = { find: 'products', filter: filterOf(question), ...rest, singleBatch: true, $db: db.databaseName };
+      const message = Buffer.concat([Buffer.alloc(opMsgHeadBytes), BSON.serialize(find)]);
+      message.writeInt32LE(message.length, 0);
+      message.writeInt32LE(opMsg, 12);
+      return message;
+    },
+    answerEnd(bytes, start, end) {
+      const after = end - start < 4 ? end + 1 : start + bytes.readInt32LE(start);
+      if (after > end) return -1;
+      const first = start + opMsgHeadBytes + 4;
+      if (cursorMark.every((byte, i) => bytes[first + i] === byte)) return after;
+      throw new Error(`unexpected answer: ${bytes.toString('latin1', start, after)}`);
+    },
+  };
+}
+
+const statements: Readonly<Record<Question['kind'], string>> = {
+  one: `SELECT doc FROM products WHERE (doc->'ean')::bigint = $1 LIMIT 1`,
+  top: `SELECT doc FROM products WHERE doc->>'category' = $1 ORDER BY (doc->'price')::numeric DESC LIMIT ${topLimit}`,
+  scan: `SELECT doc FROM products WHERE doc->>'brand' = $1 AND (doc->'stock')::numeric < ${stockBelow} LIMIT ${scanLimit}`,
+};
+
+/** A message of PostgreSQL's protocol. The first one of a connection has no type. */
+function message(type: string, body: string): string {
+  return type + int32(body.length + 4) + body;
+}
+
+function int32(number: number): string {
+  return String.fromCharCode(number >>> 24, (number >>> 16) & 0xff, (number >>> 8) & 0xff, number & 0xff);
+}
+
+export async function loadPostgres(postgres: Postgres, documents: number): Promise<Database> {
+  await postgres.sql(`ALTER SYSTEM SET shared_buffers = '2GB'; ALTER SYSTEM SET max_wal_size = '8GB';
+    ALTER SYSTEM SET maintenance_work_mem = '512MB'; CREATE TABLE products (key text, doc jsonb);`);
+  await postgres.restart();
+  for (const products of productBatches(documents, 100_000)) {
+    const rows = products.map((product) => `${product.sku}\t${JSON.stringify(product)}\n`);
+    await postgres.sql(`COPY products FROM STDIN;\n${rows.join('')}\\.\n`);
+  }
+  await postgres.sql(`ALTER TABLE products ADD PRIMARY KEY (key);
+    CREATE INDEX ON products (((doc->'ean')::bigint));
+    CREATE INDEX ON products ((doc->>'category'), ((doc->'price')::numeric));
+    CREATE INDEX ON products USING gin ((doc->'tags'));
+    VACUUM ANALYZE products; CHECKPOINT;`);
+  const prepare = Object.entries(statements).map(([name, sql]) => message('P', `${name}\0${sql}\0\0\0`));
+  const startup = message('', `${int32(3 << 16)}user\0postgres\0\0`);
+  const greeting = {
+    bytes: Buffer.from(startup + prepare.join('') + message('S', ''), 'latin1'),
+    isAnswered: (received: string) => received.endsWith(message('1', '') + message('Z', 'I')),
+  };
+  return {
+    port: postgres.port,
+    greetingOf: () => greeting,
+    request({ kind, ...rest }) {
+      const value = String(Object.values(rest)[0]);
+      const bind = message('B', `\0${kind}\0\0\0\0\x01${int32(value.length)}${value}\0\0`);
+      return Buffer.from(bind + message('E', `\0${int32(0)}`) + message('S', ''), 'latin1');
+    },
+    answerEnd(bytes, start, end) {
+      for (let at = start; at + 5 <= end; ) {
+        const type = String.fromCharCode(bytes[at]!);
+        at += 1 + bytes.readInt32BE(at + 1);
+        if (type === 'E') throw new Error(`unexpected answer: ${bytes.toString('latin1', start, end)}`);
+        if (type === 'Z' && at <= end) return at;
+      }
+      return -1;
+    },
+  };
+}
