@@ -16,6 +16,18 @@ export interface DumpPart extends PartName {
   readonly pieces: Iterable<Buffer>;
 }
 
+/** Has orders outside of the store that belong into its snapshots. */
+export interface PartKeeper {
+  /** Called before the first entry is taken. `end` follows, also if the dump fails. */
+  beginDump(): { readonly parts: readonly DumpPart[]; end(): void };
+  /** The parts that a dump would have now. */
+  readonly ready: readonly PartName[];
+  /** The parts that it can use. */
+  readonly wanted: readonly PartName[];
+  /** Called when the store has been filled, before it changes. */
+  restored(name: PartName, pieces: readonly Buffer[]): void;
+}
+
 export const keyOrderName: PartName = { name: 'keys', version: 1 };
 
 /** The ids in the order of their keys. It has each key once that the store has from the first piece to the last, and may have others. */

@@ -16,6 +16,16 @@ export class IdSet {
     return id >>> 3 < this.#bits.length && (this.#bits[id >>> 3]! & (1 << (id & 7))) !== 0;
   }
 
+  /** The lowest id from `start` on; infinite if there is none. */
+  firstFrom(start: number): number {
+    const bits = this.#bits;
+    for (let at = start >>> 3, mask = 0xff << (start & 7); at < bits.length; at += 1, mask = 0xff) {
+      const found = bits[at]! & mask;
+      if (found !== 0) return 8 * at + 31 - Math.clz32(found & -found);
+    }
+    return Number.POSITIVE_INFINITY;
+  }
+
   add(id: number): void {
     if (id >>> 3 >= this.#bits.length) this.#bits = Buffer.concat([this.#bits], 2 * (id >>> 3) + 1);
     this.#bits[id >>> 3]! |= 1 << (id & 7);

@@ -1,8 +1,14 @@
+import type { IdSet } from './id-set.ts';
+
+export { IdSet } from './id-set.ts';
+
 const leafBytesMax = 1_024;
 /** The object of a leaf, its buffer and its fence. */
 const leafOverheadBytes = 200;
 /** A length below this takes one byte, and any other one five. */
 const longLength = 0xff;
+/** Writing or loading a piece takes a millisecond or two. */
+const pieceBytes = 256 * 1024;
 
 /** Texts in order. Each is stored as the length that it shares with the one before, the length of the rest, and the rest. */
 class Leaf {
@@ -11,9 +17,8 @@ class Leaf {
   /** No text of this leaf sorts before it, and all of the previous leaf do. Unused in the first leaf. */
   readonly fence: string;
 
-  constructor(fence: string, capacity: number) {
-    // A slice would keep the whole text alive.
-    this.fence = Buffer.from(fence, 'latin1').toString('latin1');
+  constructor(fence: Buffer, capacity: number) {
+    this.fence = fence.toString('latin1');
     this.bytes = Buffer.allocUnsafeSlow(capacity);
   }
 }
@@ -43,6 +48,7 @@ export class SortedTexts {
   #shared = 0;
   #restStart = 0;
   #restEnd = 0;
+  #text = Buffer.alloc(0);
 
   /** Tests use small leaves. */
   constructor(leafBytes = leafBytesMax) {
@@ -134,6 +140,86 @@ export class SortedTexts {
     this.#seek(to);
     if (this.#leaf <= leaf) return Math.max(0, this.#at - at);
     return this.#leaves[leaf]!.end - at + 0.75 * this.#leafBytes * (this.#leaf - leaf - 1) + this.#at;
+  }
+
+  /**
+   * The leaves for a snapshot, each after its length in four bytes. The set may change between two pieces. They have each text that it has from
+   * the first piece to the last, and may have others, all in order.
+   */
+  *pieces(): Generator<Buffer, void> {
+    for (let next: string | undefined = ''; next !== undefined && this.#leaves.length > 0; ) {
+      const first: string = next;
+      this.#seek(first);
+      // The leaf may have been merged with one of the previous piece.
+      const rest = this.#textsOf(this.#leaves[this.#leaf]!).filter((text) => text >= first);
+      const stored = Buffer.from(storedOf(rest), 'latin1');
+      let [end, size] = [this.#leaf + 1, 4 + stored.length];
+      for (; end < this.#leaves.length && size < pieceBytes; end += 1) size += 4 + this.#leaves[end]!.end;
+      const piece = Buffer.allocUnsafeSlow(size);
+      let at = 0;
+      for (const leaf of [{ bytes: stored, end: stored.length }, ...this.#leaves.slice(this.#leaf + 1, end)]) {
+        at = piece.writeUInt32LE(leaf.end, at);
+        at += leaf.bytes.copy(piece, at, 0, leaf.end);
+      }
+      next = this.#leaves[end]?.fence;
+      yield piece;
+    }
+  }
+
+  /**
+   * Adds the next of `pieces`, without the texts whose last four bytes are an id in `omitted`. Between two calls, texts may be deleted but not
+   * added. Throws if the piece is malformed.
+   */
+  appendPiece(piece: Buffer, omitted: IdSet): void {
+    for (let at = 0; at < piece.length; ) {
+      const start = at + 4;
+      at = start + piece.readUInt32LE(at);
+      if (at > piece.length) throw new Error('a leaf is longer than its piece');
+      const whole = piece.subarray(start, at);
+      const stored = omitted.bits.length > 0 && this.#hasAny(whole, omitted) ? this.#without(whole, omitted) : whole;
+      if (stored.length === 0) continue;
+      this.#read(stored, 0);
+      const leaf = new Leaf(stored.subarray(this.#restStart, this.#restEnd), Math.max(this.#leafBytes, stored.length));
+      if (leaf.fence < (this.#leaves.at(-1)?.fence ?? '')) throw new Error('the leaves are out of order');
+      leaf.bytes.set(stored);
+      leaf.end = stored.length;
+      this.#leaves.push(leaf);
+      this.#heads.push(headOf(leaf.fence));
+      this.#capacity += leaf.bytes.length;
+    }
+  }
+
+  #hasAny(stored: Buffer, ids: IdSet): boolean {
+    for (let at = 0; at < stored.length; at = this.#restEnd) if (ids.has(this.#readId(stored, at))) return true;
+    return false;
+  }
+
+  #without(stored: Buffer, ids: IdSet): Buffer {
+    // A text takes over what it shared with an omitted one, which never takes more than that one and two long lengths.
+    const kept = Buffer.allocUnsafe(5 * stored.length);
+    let [end, shared] = [0, 0];
+    for (let at = 0; at < stored.length; at = this.#restEnd) {
+      const id = this.#readId(stored, at);
+      shared = Math.min(shared, this.#shared);
+      if (ids.has(id)) continue;
+      const length = this.#shared + this.#restEnd - this.#restStart;
+      end = writeLength(kept, writeLength(kept, end, shared), length - shared);
+      for (let i = shared; i < length; i += 1) kept[end++] = this.#text[i]!;
+      shared = length;
+    }
+    return kept.subarray(0, end);
+  }
+
+  /** Reads the entry after the one in `#text` into it, and returns its last four bytes. */
+  #readId(stored: Buffer, at: number): number {
+    this.#read(stored, at);
+    let length = this.#shared;
+    if (!(this.#restEnd <= stored.length && length <= this.#text.length)) throw new Error('a text is cut short');
+    if (length + stored.length > this.#text.length)
+      this.#text = Buffer.concat([this.#text], 2 * (length + stored.length));
+    const text = this.#text;
+    for (let i = this.#restStart; i < this.#restEnd; i += 1) text[length++] = stored[i]!;
+    return (text[length - 4]! << 24) | (text[length - 3]! << 16) | (text[length - 2]! << 8) | text[length - 1]!;
   }
 
   clear(): void {
@@ -241,12 +327,9 @@ export class SortedTexts {
   /** Puts leaves with these texts in the place of `count` others. */
   #replace(number: number, count: number, parts: readonly (readonly [fence: string, texts: string[]])[]): void {
     const leaves = parts.map(([fence, texts]) => {
-      const entries = texts.map((text, i) => {
-        const shared = sharedLength(texts[i - 1] ?? '', text);
-        return entryOf(shared, text.slice(shared));
-      });
-      const stored = entries.join('');
-      const leaf = new Leaf(fence, Math.max(this.#leafBytes, stored.length));
+      const stored = storedOf(texts);
+      // The fence is copied, since a slice would keep the whole text alive.
+      const leaf = new Leaf(Buffer.from(fence, 'latin1'), Math.max(this.#leafBytes, stored.length));
       splice(leaf, 0, 0, stored);
       this.#capacity += leaf.bytes.length;
       return leaf;
@@ -269,6 +352,20 @@ function headOf(text: string): number {
   let head = 0;
   for (let i = 0; i < 6; i += 1) head = head * 256 + (i < text.length ? text.charCodeAt(i) : 0);
   return head;
+}
+
+function storedOf(texts: readonly string[]): string {
+  const entries = texts.map((text, i) => {
+    const shared = sharedLength(texts[i - 1] ?? '', text);
+    return entryOf(shared, text.slice(shared));
+  });
+  return entries.join('');
+}
+
+/** Writes what `lengthOf` returns. */
+function writeLength(bytes: Buffer, at: number, length: number): number {
+  bytes[at] = Math.min(length, longLength);
+  return length < longLength ? at + 1 : bytes.writeUInt32BE(length, at + 1);
 }
 
 function entryOf(shared: number, rest: string): string {

@@ -10,6 +10,7 @@ import { type HashSeed, keyHash } from '../store/key-hash.ts';
 import type { Share } from '../store/share.ts';
 import { SnapshotFile } from '../store/snapshot/snapshot-file.ts';
 import { Homes, type PartitionerChoice } from './homes.ts';
+import { IndexKeeper } from './index/index-keeper.ts';
 import { keyBytesMax } from './keys.ts';
 import type { Peers } from './peers.ts';
 import type { MissLookupPolicy } from './read/lookup.ts';
@@ -101,13 +102,14 @@ export function openTable(options: OpenTableOptions): Table {
     metrics,
     onFatal,
   } = options;
+  const kept = snapshots && {
+    file: new SnapshotFile({ path: snapshots.path, store, seed }),
+    intervalMs: snapshots.intervalMs,
+  };
   const replica = new Replica({
     log,
     store,
-    snapshots: snapshots && {
-      file: new SnapshotFile({ path: snapshots.path, store, seed }),
-      intervalMs: snapshots.intervalMs,
-    },
+    snapshots: kept,
     homes,
     settings: { partitions, maxMessageBytes: maxMessageBytesFor(valueBytesMax) },
     whyNotCreate,
@@ -127,7 +129,9 @@ export function openTable(options: OpenTableOptions): Table {
     onFatal,
   });
   const parts = { ...options, store, replica, homes, missLookup };
-  if (shard === undefined) return new Table(parts);
-  const holders = new Holders({ ...options, shard, peers: options.peers!, replica, homes });
-  return new ShardedTable({ ...parts, shard, holders });
+  const holders = shard && new Holders({ ...options, shard, peers: options.peers!, replica, homes });
+  const table = shard === undefined ? new Table(parts) : new ShardedTable({ ...parts, shard, holders: holders! });
+  if (kept !== undefined && table.indexes !== undefined)
+    kept.file.keeper = new IndexKeeper(table.indexes, table.format);
+  return table;
 }

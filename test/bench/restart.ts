@@ -23,6 +23,9 @@ const pieceBytes = 1024 * 1024;
 interface Round {
   readonly replayed: Restarted;
   readonly resumed: Restarted;
+  /** With an index: the start that builds it, and the one after. */
+  readonly indexing: Restarted;
+  readonly indexed: Restarted;
   readonly snapshotBytes: number;
   readonly plainReadMs: number;
 }
@@ -57,8 +60,8 @@ async function roundOf(topic: FilledTopic, profileFolder: string | undefined): P
       // None but the one at the end.
       SNAPSHOT_INTERVAL_MS: '86400000',
     };
-    const run = async (resumes: boolean): Promise<Restarted> => {
-      const task: RestartTask = { environment, records: topic.records, resumes };
+    const run = async (resumes: boolean, more = {}): Promise<Restarted> => {
+      const task: RestartTask = { environment: { ...environment, ...more }, records: topic.records, resumes };
       const restarted = await askOnce<Restarted>('restart-contender.ts', task, withinMs, profileFolder);
       if (restarted.digest !== topic.digest) throw new Error('the node has read other values');
       return restarted;
@@ -68,7 +71,9 @@ async function roundOf(topic: FilledTopic, profileFolder: string | undefined): P
     const path = join(folder, 'snapshots', name!);
     const { size: snapshotBytes } = await stat(path);
     const plainReadMs = await readPlainly(path);
-    return { replayed, resumed: await run(true), snapshotBytes, plainReadMs };
+    const resumed = await run(true);
+    const indexing = await run(true, { INDEXES: 'price' });
+    return { replayed, resumed, indexing, indexed: await run(true, { INDEXES: 'price' }), snapshotBytes, plainReadMs };
   } finally {
     await rm(folder, { recursive: true });
   }
@@ -95,17 +100,26 @@ function measuresOf(records: number, rounds: readonly Round[]): Measure[] {
   const replays = row('from the beginning', 'ms', ({ replayed }) => replayed.startMs);
   const resumes = row('from the snapshot', 'ms', ({ resumed }) => resumed.startMs);
   const reads = row('reading the snapshot plainly', 'ms', ({ plainReadMs }) => plainReadMs);
+  const scans = row('from the snapshot, until scans are answered', 'ms', ({ resumed }) => resumed.orderedMs);
+  const indexedReads = row('from a snapshot with an index', 'ms', ({ indexed }) => indexed.startMs);
+  const queries = row('from that, until a query uses the index', 'ms', ({ indexed }) => indexed.queriedMs);
+  const orderAim = records === 10_000_000 ? { atMost: 1.5 } : undefined;
   const aim = records === 10_000_000 ? { atLeast: 10 } : undefined;
   return [
     replays,
     resumes,
     row('from the beginning, until scans are answered', 'ms', ({ replayed }) => replayed.orderedMs),
-    row('from the snapshot, until scans are answered', 'ms', ({ resumed }) => resumed.orderedMs),
+    scans,
+    row('from the snapshot, until a query uses a new index', 'ms', ({ indexing }) => indexing.queriedMs),
+    indexedReads,
+    queries,
     row('stopping, the snapshot written', 'ms', ({ replayed }) => replayed.stopMs),
     row('the snapshot', 'MB', ({ snapshotBytes }) => snapshotBytes / 1_000_000),
     reads,
     row('that, by the second', 'MB/s', ({ snapshotBytes, plainReadMs }) => snapshotBytes / 1_000 / plainReadMs),
     ratio(`${size}: from the beginning / from the snapshot`, replays.rounds, resumes.rounds, aim),
     ratio(`${size}: from the snapshot / reading it plainly`, resumes.rounds, reads.rounds),
+    ratio(`${size}: until scans / until reads`, scans.rounds, resumes.rounds, orderAim),
+    ratio(`${size}: until queries by an index / until reads`, queries.rounds, indexedReads.rounds, orderAim),
   ];
 }

@@ -2,7 +2,7 @@ import { createHash } from 'node:crypto';
 import { mkdir, readdir, rename, rm } from 'node:fs/promises';
 import { basename, dirname, join } from 'node:path';
 import type { ArenaStore } from '../arena-store.ts';
-import { keyOrderName, type PartName } from '../dump-parts.ts';
+import { keyOrderName, type PartKeeper, type PartName } from '../dump-parts.ts';
 import { entryLayoutVersion } from '../entry-layout.ts';
 import { type HashSeed, keyHash } from '../key-hash.ts';
 import { SnapshotFault, type SnapshotHeader } from './snapshot-format.ts';
@@ -14,6 +14,8 @@ import {
   type WrittenSnapshot,
   writeSnapshot,
 } from './snapshot-writer.ts';
+
+export type { DumpPart, PartKeeper, PartName } from '../dump-parts.ts';
 
 /** File systems allow 255 bytes, and unfinished files have a longer name. */
 const nameLengthMax = 200;
@@ -42,9 +44,12 @@ export function snapshotPath(dataDir: string, node: { topic: string; nodename: s
 /** The snapshot file of a node's store. */
 export class SnapshotFile {
   readonly path: string;
+  keeper: PartKeeper | undefined;
   readonly #store: ArenaStore;
   readonly #disk: SnapshotDisk | undefined;
   #seed: HashSeed;
+  /** The orders that were read at the start, or offered to the last snapshot. */
+  #savedOrders: readonly string[] = [];
 
   constructor({ path, store, seed, disk }: SnapshotFileOptions) {
     this.path = path;
@@ -56,6 +61,15 @@ export class SnapshotFile {
   /** Snapshots fit only stores with the same answer. */
   get ordered(): boolean {
     return this.#store.keepsOrder;
+  }
+
+  /** Whether a new snapshot would have an order that the last one lacks. */
+  get hasNewOrders(): boolean {
+    return this.#orders.some((name) => !this.#savedOrders.includes(name));
+  }
+
+  get #orders(): string[] {
+    return this.#store.isOrdered ? [keyOrderName, ...(this.keeper?.ready ?? [])].map(({ name }) => name) : [];
   }
 
   /** undefined: the file does not exist. Rejects like `SnapshotReader.open`. */
@@ -74,7 +88,12 @@ export class SnapshotFile {
    */
   async restore(snapshot: SnapshotReader, signal: AbortSignal): Promise<readonly unknown[]> {
     const faults: unknown[] = [];
-    const readPart = (name: PartName) => snapshot.readPart(name).catch((error: unknown) => void faults.push(error));
+    const found: string[] = [];
+    const readPart = async (part: PartName): Promise<Buffer[] | undefined> => {
+      const pieces = await snapshot.readPart(part).catch((error: unknown) => void faults.push(error));
+      if (pieces !== undefined) found.push(part.name);
+      return pieces;
+    };
     const { header, summary } = snapshot;
     const hash = keyHash(header.seed);
     const restore = this.#store.restore(hash, summary, header.headersKnownFrom ?? summary.knownTo);
@@ -84,10 +103,14 @@ export class SnapshotFile {
       }
       await snapshot.restoreTo(restore, signal);
       const keyOrder = await readPart(keyOrderName);
-      signal.throwIfAborted();
       if (keyOrder !== undefined) restore.useKeyOrder(keyOrder);
+      const parts: [PartName, Buffer[] | undefined][] = [];
+      for (const name of this.keeper?.wanted ?? []) parts.push([name, await readPart(name)]);
+      signal.throwIfAborted();
       restore.finish();
+      for (const [name, pieces] of parts) if (pieces !== undefined) this.keeper!.restored(name, pieces);
       this.#seed = header.seed;
+      this.#savedOrders = found;
       return faults;
     } catch (error) {
       this.#store.clear();
@@ -100,11 +123,17 @@ export class SnapshotFile {
     const { headersKnownFrom, keepsOrder: ordered } = this.#store;
     const header = { ...subject, entryLayout: entryLayoutVersion, ordered, seed: this.#seed, headersKnownFrom };
     await mkdir(dirname(this.path), { recursive: true });
-    const writing = { path: this.path, header, dump: this.#store.dump(), reach, signal };
+    const [dump, orders] = [this.#store.dump(), this.#orders];
+    // Parts refer to ids, so they do not fit a dump that renumbers them.
+    const kept = dump.idEnd === undefined ? undefined : this.keeper?.beginDump();
+    const writing = { path: this.path, header, dump, parts: kept?.parts, reach, signal };
     try {
-      return await writeSnapshot(this.#disk === undefined ? writing : { ...writing, disk: this.#disk });
+      const written = await writeSnapshot(this.#disk === undefined ? writing : { ...writing, disk: this.#disk });
+      this.#savedOrders = orders;
+      return written;
     } finally {
-      writing.dump.close();
+      kept?.end();
+      dump.close();
     }
   }
 

@@ -4,6 +4,7 @@ import * as files from 'node:fs/promises';
 import { dirname } from 'node:path';
 import { setImmediate as yieldToEventLoop } from 'node:timers/promises';
 import { valuesAmong } from '../copies.ts';
+import type { DumpPart } from '../dump-parts.ts';
 import type { EntryBlock, StoreDump } from '../store-dump.ts';
 import { checksum, transferFully } from './file-bytes.ts';
 import {
@@ -26,6 +27,8 @@ export interface SnapshotWriting {
   readonly path: string;
   readonly header: SnapshotHeader;
   readonly dump: StoreDump;
+  /** Written after those of the dump. */
+  readonly parts?: readonly DumpPart[] | undefined;
   /** Called after the last entry has been taken from the store. */
   readonly reach: () => SnapshotReach;
   readonly signal: AbortSignal;
@@ -71,7 +74,7 @@ export async function writeSnapshot(writing: SnapshotWriting): Promise<WrittenSn
 
 async function writeAll(
   handle: FileHandle,
-  { header, dump, reach, signal }: SnapshotWriting,
+  { header, dump, parts: others = [], reach, signal }: SnapshotWriting,
 ): Promise<WrittenSnapshot> {
   const rows: BlockRow[] = [];
   let position = 0;
@@ -110,7 +113,7 @@ async function writeAll(
   const summary = { ...reach(), ...totals, beaten, splitKeys };
   const { idEnd } = dump;
   const parts: PartRow[] = [];
-  for (const { name, version, pieces } of dump.parts) {
+  for (const { name, version, pieces } of [...dump.parts, ...others]) {
     const [lengths, checksums]: [number[], number[]] = [[], []];
     for (const piece of pieces) {
       lengths.push(piece.length);

@@ -1,7 +1,9 @@
 import { Path } from '../../formats/query/path.ts';
 import type { Document } from '../../formats/query/scanner.ts';
 import { nullText, textAt } from '../../formats/query/value-text.ts';
+import type { IdSet } from '../../store/sorted-texts.ts';
 import { SortedTexts } from '../../store/sorted-texts.ts';
+import type { SchemaSample } from './schema-samples.ts';
 
 /** The first character of an entry. A query looks into each section. */
 export const sections = {
@@ -18,6 +20,16 @@ export const textBytesMax = 256;
 const entriesMax = 256;
 const unindexed: readonly string[] = [sections.unindexed];
 
+/** An index as a snapshot has it. */
+export interface SavedIndex {
+  /** The pieces of `SortedTexts` that are not loaded yet. */
+  readonly pieces: Buffer[];
+  /** The ids that have changed since the dump began. The pieces do not count for them, so the build indexes their values. */
+  readonly changed: IdSet;
+  /** undefined once they are checked. No piece is loaded before. */
+  samples: readonly SchemaSample[] | undefined;
+}
+
 /** Finds documents by the values of some fields. Each entry is a section, a sort text for each field, and the id of the key. */
 export class FieldIndex {
   /** The fields, separated by commas. */
@@ -26,6 +38,8 @@ export class FieldIndex {
   readonly texts = new SortedTexts();
   /** It has the keys with ids below this. */
   builtTo = 0;
+  /** Set until it is built. It then also has those keys from `builtTo` on that are loaded and have not changed. */
+  saved: SavedIndex | undefined;
   /** Why it was given up, as text for users. */
   failure: string | undefined;
   #values: string[] = [];
@@ -59,6 +73,7 @@ export class FieldIndex {
   clear(): void {
     this.texts.clear();
     this.builtTo = 0;
+    this.saved = undefined;
     this.failure = undefined;
   }
 

@@ -2,14 +2,16 @@ import type { Format } from '../../formats/format.ts';
 import { DocumentReader, type NoDocument } from '../../formats/query/documents.ts';
 import type { Document } from '../../formats/query/scanner.ts';
 import type { Clock } from '../../runtime/clock.ts';
-import { BitacoraError } from '../../runtime/errors.ts';
+import { BitacoraError, rootMessage } from '../../runtime/errors.ts';
 import type { Logger } from '../../runtime/logger.ts';
 import { nextTurn, turnMs } from '../../runtime/turns.ts';
 import type { EntryCursor } from '../../store/entry-layout.ts';
 import type { RowObserver, Rows } from '../../store/rows.ts';
+import type { IdSet } from '../../store/sorted-texts.ts';
 import { uint32Text } from '../../store/sorted-texts.ts';
 import type { MemoryBudget } from '../replica/memory-budget.ts';
-import { FieldIndex, sections } from './field-index.ts';
+import { FieldIndex, type SavedIndex, sections } from './field-index.ts';
+import { SchemaSamples } from './schema-samples.ts';
 
 /** For each index, its fields. */
 export type IndexList = readonly (readonly string[])[];
@@ -38,10 +40,11 @@ export class FieldIndexes implements RowObserver {
   all: readonly FieldIndex[] = [];
   /** Counts how often the store was cleared. */
   clearings = 0;
+  readonly samples: SchemaSamples;
   readonly #options: FieldIndexesOptions;
   readonly #reader: DocumentReader;
-  /** For each running query, the ids that have changed. */
-  readonly #changes = new Set<Set<number>>();
+  /** For each running query or dump, the ids that have changed. */
+  readonly #changes = new Set<Set<number> | IdSet>();
   /** For each index, the entries of the key that is changing. */
   readonly #before: (readonly string[])[] = [];
   #isComplete = false;
@@ -50,6 +53,7 @@ export class FieldIndexes implements RowObserver {
   constructor(options: FieldIndexesOptions) {
     this.#options = options;
     this.#reader = new DocumentReader(options.format);
+    this.samples = new SchemaSamples(options.rows, options.format);
     options.rows.observer = this;
   }
 
@@ -87,7 +91,7 @@ export class FieldIndexes implements RowObserver {
   }
 
   /** Adds the id of each key that changes to the set, until the returned function is called. */
-  track(changes: Set<number>): () => void {
+  track(changes: Set<number> | IdSet): () => void {
     this.#changes.add(changes);
     return () => this.#changes.delete(changes);
   }
@@ -96,7 +100,10 @@ export class FieldIndexes implements RowObserver {
     const { all } = this;
     let document: Document | NoDocument | undefined;
     for (let i = 0; i < all.length; i += 1) {
-      if (id >= all[i]!.builtTo) continue;
+      if (id >= all[i]!.builtTo) {
+        if (all[i]!.saved !== undefined) this.#unload(all[i]!, id);
+        continue;
+      }
       document ??= this.#documentOf(id);
       this.#before[i] = document === 'not JSON' ? none : all[i]!.entriesOf(document);
     }
@@ -109,7 +116,8 @@ export class FieldIndexes implements RowObserver {
     let document: Document | NoDocument | undefined;
     const suffix = uint32Text(id);
     for (let i = 0; i < all.length; i += 1) {
-      const { builtTo, texts } = all[i]!;
+      const { builtTo, texts, saved } = all[i]!;
+      saved?.changed.add(id);
       if (id >= builtTo) continue;
       document ??= this.#documentOf(id);
       const after = document === 'not JSON' ? none : all[i]!.entriesOf(document);
@@ -127,12 +135,24 @@ export class FieldIndexes implements RowObserver {
     this.clearings += 1;
     this.#isComplete = false;
     this.#reader.release();
+    this.samples.clear();
     for (const index of this.all) index.clear();
   }
 
   #documentOf(id: number): Document | NoDocument {
     const entry = this.#options.rows.valueOf(id);
-    return entry === undefined ? 'not JSON' : documentIn(this.#reader, entry);
+    if (entry === undefined) return 'not JSON';
+    this.samples.note(entry);
+    return documentIn(this.#reader, entry);
+  }
+
+  /** Removes the entries that a saved index has loaded for a key. */
+  #unload(index: FieldIndex, id: number): void {
+    const { saved, texts } = index;
+    if (saved!.samples !== undefined || saved!.changed.has(id)) return;
+    const document = this.#documentOf(id);
+    const entries = document === 'not JSON' ? none : index.entriesOf(document);
+    for (const entry of [sections.unindexed, ...entries]) texts.delete(entry + uint32Text(id));
   }
 
   async #build(): Promise<void> {
@@ -143,7 +163,8 @@ export class FieldIndexes implements RowObserver {
       if (open.length === 0) break;
       try {
         this.#options.memory?.requireRoom(0);
-        await this.#buildSome(open);
+        const first = open.find(({ saved }) => saved !== undefined);
+        await (first === undefined ? this.#buildSome(open) : this.#loadSome(first, first.saved!));
       } catch (error) {
         for (const index of open) this.#giveUp(index, error);
       }
@@ -151,13 +172,39 @@ export class FieldIndexes implements RowObserver {
     this.#isBuilding = false;
   }
 
-  /** Takes one turn. If it meets a value whose schema is missing, it returns the request for that. */
-  #buildSome(open: readonly FieldIndex[]): Promise<unknown> | undefined {
+  /** Takes one turn. An index that cannot be loaded is built from all values. */
+  async #loadSome(index: FieldIndex, saved: SavedIndex): Promise<unknown> {
+    const { clock, logger } = this.#options;
+    const { pieces, changed, samples } = saved;
+    if (samples === undefined && pieces.length === 0) return this.#buildSome([index], changed);
+    try {
+      if (samples !== undefined && !(await this.samples.adopt(samples, changed)))
+        throw new Error('a schema of its values is missing or has changed');
+      if (index.saved !== saved) return undefined;
+      saved.samples = undefined;
+      const untilMs = clock.monotonicMs() + turnMs;
+      while (pieces.length > 0 && clock.monotonicMs() <= untilMs) index.texts.appendPiece(pieces.shift()!, changed);
+    } catch (error) {
+      if (index.saved !== saved) return undefined;
+      index.clear();
+      logger.warn(`cannot use the snapshot's index on ${index.name}: ${rootMessage(error)}; building it again`);
+    }
+    return undefined;
+  }
+
+  /** Takes one turn, and passes over the ids that are not in `only`. If it meets a value whose schema is missing, it returns the request for that. */
+  #buildSome(open: readonly FieldIndex[], only?: IdSet): Promise<unknown> | undefined {
     const { rows, format, clock } = this.#options;
     const untilMs = clock.monotonicMs() + turnMs;
     let bytes = 0;
     for (let id = Math.min(...open.map(({ builtTo }) => builtTo)); id < rows.idEnd; id += 1) {
+      if (only !== undefined) {
+        id = only.firstFrom(id);
+        if (id >= rows.idEnd) break;
+        open[0]!.builtTo = id;
+      }
       const entry = rows.valueOf(id);
+      if (entry !== undefined) this.samples.note(entry);
       const document = entry === undefined ? 'not JSON' : documentIn(this.#reader, entry);
       const suffix = uint32Text(id);
       for (const index of open) {
@@ -174,7 +221,10 @@ export class FieldIndexes implements RowObserver {
       if (clock.monotonicMs() > untilMs) return undefined;
       bytes = 0;
     }
-    for (const index of open) index.builtTo = Number.POSITIVE_INFINITY;
+    for (const index of open) {
+      index.builtTo = Number.POSITIVE_INFINITY;
+      index.saved = undefined;
+    }
     return undefined;
   }
 

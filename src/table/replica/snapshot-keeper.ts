@@ -254,9 +254,9 @@ export class SnapshotKeeper {
 
   /** Whether a new snapshot would be worth more than the last one. */
   #isDue({ topic: { topicId }, positions, logStarts, caughtUpAtMs, deleteRetentionMs }: Lineage): boolean {
-    const { clock } = this.#options;
+    const { clock, file } = this.#options;
     const saved = this.#saved;
-    if (saved === undefined || saved.topicId !== topicId) return true;
+    if (saved === undefined || saved.topicId !== topicId || file.hasNewOrders) return true;
     if (positions.some((position, partition) => position !== saved.positions[partition])) return true;
     // Values that Kafka has deleted must leave the disk too.
     if (logStarts.some((start, partition) => start !== saved.logStarts[partition])) return true;

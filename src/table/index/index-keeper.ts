@@ -1,0 +1,63 @@
+import type { TableFormat } from '../../formats/format.ts';
+import type { DumpPart, PartKeeper, PartName } from '../../store/snapshot/snapshot-file.ts';
+import { IdSet } from '../../store/sorted-texts.ts';
+import type { FieldIndex } from './field-index.ts';
+import type { FieldIndexes } from './field-indexes.ts';
+import type { SchemaSample } from './schema-samples.ts';
+
+/**
+ * Increase this with every change to what `FieldIndex.entriesOf` returns for a stored value, or to the leaves of `SortedTexts`. Nodes then
+ * rebuild their indexes once.
+ */
+const version = 1;
+
+/** Writes the indexes of a table into its snapshots, and hands them back at a start. */
+export class IndexKeeper implements PartKeeper {
+  readonly #indexes: FieldIndexes;
+  /** How values become documents. An index that was made in another way is not used. */
+  readonly #reading: string;
+
+  constructor(indexes: FieldIndexes, { names, value }: TableFormat) {
+    this.#indexes = indexes;
+    this.#reading = value.documents === undefined ? 'as stored' : `as ${names.value}`;
+  }
+
+  beginDump(): { readonly parts: readonly DumpPart[]; end(): void } {
+    const changed = new IdSet(Buffer.alloc(0));
+    const parts = this.#indexes.all
+      .filter(({ isBuilt }) => isBuilt)
+      .map((index) => ({ ...this.#nameOf(index), pieces: this.#piecesOf(index, changed) }));
+    return { parts, end: parts.length === 0 ? () => {} : this.#indexes.track(changed) };
+  }
+
+  get ready(): readonly PartName[] {
+    return this.#indexes.all.filter(({ isBuilt }) => isBuilt).map((index) => this.#nameOf(index));
+  }
+
+  get wanted(): readonly PartName[] {
+    return this.#indexes.all.map((index) => this.#nameOf(index));
+  }
+
+  restored({ name }: PartName, pieces: readonly Buffer[]): void {
+    const index = this.#indexes.all.find((each) => this.#nameOf(each).name === name);
+    const samples = pieces.at(-1);
+    if (index === undefined || pieces.length < 2 || samples!.length === 0) return;
+    index.saved = {
+      pieces: pieces.slice(0, -2),
+      changed: new IdSet(pieces.at(-2)!),
+      samples: JSON.parse(samples!.toString()) as SchemaSample[],
+    };
+  }
+
+  #nameOf({ paths }: FieldIndex): PartName {
+    return { name: `index ${JSON.stringify(paths.map(({ name }) => name))} ${this.#reading}`, version };
+  }
+
+  *#piecesOf(index: FieldIndex, changed: IdSet): Generator<Buffer, void> {
+    yield* index.texts.pieces();
+    // An index that was removed from the settings meanwhile has lost its entries.
+    const samples = index.isBuilt ? this.#indexes.samples.list() : undefined;
+    yield Buffer.from(changed.bits);
+    yield Buffer.from(samples === undefined ? '' : JSON.stringify(samples));
+  }
+}
