@@ -58,9 +58,11 @@ function protobufCodec(codec: Codec, inHeader: string | undefined): Codec {
     nameOf: (bytes) => open(bytes)[0],
     read: (bytes) => codec.read(indexed(bytes)),
     comparable: (bytes) => codec.comparable!(indexed(bytes)),
-    write(json, { name = names[0]! } = {}) {
+    queried: (bytes) => codec.queried!(indexed(bytes)),
+    write(json, { name = names[0]!, like, isEdit } = {}) {
       const indexes = indexesOf(name);
-      const data = codec.write(json, { name }).subarray(indexes.length);
+      const as = isEdit ? { name, isEdit, like: { codec, bytes: indexed(like!.bytes) } } : { name };
+      const data = codec.write(json, as).subarray(indexes.length);
       if (inHeader !== undefined) return data;
       const field = Buffer.concat([Buffer.of(nameTag), delimited(Buffer.from(name.slice(prefix.length)))]);
       return Buffer.concat([delimited(field), data]);

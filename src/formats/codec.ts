@@ -12,6 +12,11 @@ export interface Codec {
    * decimal is a number, and a time has nine digits after the second. Absent: `read` does that.
    */
   comparable?(bytes: Buffer): string;
+  /**
+   * Like `comparable`, for a value and not for a key: it is never written again. Times that are stored as text are comparable too, and
+   * fields that Protobuf leaves out have their default. Absent: `read` does that.
+   */
+  queried?(bytes: Buffer): string;
   /** The bytes for a value in JSON text. Throws a `MismatchError` if it does not fit the schema. */
   write(json: string, as?: WriteAs): Buffer;
   /** The full names of the records or messages that `write` can make. Without a name, it makes the first. */
@@ -24,12 +29,20 @@ export interface Codec {
   forConnect?(): Codec;
 }
 
+/** Which JSON to make of a value: that of `Codec.read`, `Codec.comparable` or `Codec.queried`. */
+export type View = 'shown' | 'comparable' | 'queried';
+
 /** What JSON does not say about a value. */
 export interface WriteAs {
   /** One of `Codec.names`. */
   readonly name?: string | undefined;
   /** The present value. Where JSON fits several types of a union, the one that it has stays. */
   readonly like?: { readonly codec: Codec; readonly bytes: Buffer } | undefined;
+  /**
+   * The JSON is a changed copy of `like`, which has this schema. So nothing that JSON does not show may get lost, and a missing field
+   * without a default is null if it may be: a merge patch has no other way to say null.
+   */
+  readonly isEdit?: boolean | undefined;
 }
 
 /** A value that does not fit its schema or format. The message names the field. */

@@ -24,6 +24,11 @@ export interface Format {
   lacksSchema?(latin1: string, contentType?: string): boolean;
   /** Throws or rejects with a `BitacoraError` if there are no bytes for `text`. */
   bytesOf(text: Buffer, form: Form, likeness?: Likeness): Encoded | Promise<Encoded>;
+  /**
+   * The bytes of a stored value after a change to its JSON, in the same schema and framing. `prepare` has to come first. Throws a
+   * `BitacoraError`. Absent: the bytes are the JSON.
+   */
+  edit?(stored: Bytes, change: (json: string) => string): Buffer;
   /** The headers that name the schema of a key without framing. undefined: the table has no such keys. */
   keyHeaders?(likeness: () => Promise<Likeness>): Promise<IdHeaders> | undefined;
   /** Whether `bytesOf` has use for a `Likeness`. */

@@ -1,8 +1,9 @@
 import { isUtf8 } from 'node:buffer';
 import { toUtf8 } from '../runtime/text-file.ts';
 import { MalformedError } from './avro/bounds.ts';
-import { integerJson, integerOf, jsonText, MismatchError, parseJson, utf8Of } from './codec.ts';
+import { attempt, integerJson, integerOf, jsonText, MismatchError, parseJson, utf8Of } from './codec.ts';
 import { ConnectFormat } from './connect/connect-format.ts';
+import { editWith } from './edit.ts';
 import {
   asItIs,
   asUtf8,
@@ -34,6 +35,8 @@ interface Fixed {
   read(bytes: Buffer): string;
   write(text: Buffer, form: Form): Buffer;
   readonly spellings?: Spellings;
+  /** The bytes are no text then, so only `read` gives their JSON. */
+  readonly isInteger?: boolean;
 }
 
 const fixedFormats: Readonly<Record<'string' | 'json' | 'int' | 'long', Fixed>> = {
@@ -88,12 +91,28 @@ function integer(bits: 32 | 64): Fixed {
     read: (key) => fixed.read(key).replaceAll('"', ''),
     write: (json) => fixed.write(Buffer.from(json), 'json'),
   };
-  return { ...fixed, spellings: { of: (key) => (key.length === size ? spelling : undefined), areUnique: true } };
+  const spellings: Spellings = { of: (key) => (key.length === size ? spelling : undefined), areUnique: true };
+  return { ...fixed, spellings, isInteger: true };
 }
 
-function fixedFormat(part: Part, { read, write, spellings }: Fixed, misfit: Misfit): Format {
+/** How patches and queries see an integer. */
+function asJson({ read, write }: Fixed): Pick<Format, 'edit' | 'documents'> {
+  const jsonOf = (latin1: string): string => read(Buffer.from(latin1, 'latin1'));
+  const bytesOf = (json: string): Buffer => write(Buffer.from(json), 'json');
+  return {
+    edit: ({ latin1 }, change) => editWith(() => jsonOf(latin1), change, bytesOf),
+    documents: {
+      isAsStored: () => false,
+      shown: (latin1) => attempt(() => jsonOf(latin1)),
+      comparable: (latin1) => attempt(() => jsonOf(latin1).replaceAll('"', '')),
+    },
+  };
+}
+
+function fixedFormat(part: Part, { read, write, spellings, isInteger }: Fixed, misfit: Misfit): Format {
   return {
     spellings,
+    ...(isInteger && asJson({ read, write })),
     members: (latin1) => {
       try {
         return jsonMember(part, read(Buffer.from(latin1, 'latin1')));

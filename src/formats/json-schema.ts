@@ -1,6 +1,7 @@
-import { format, type Schema, type SchemaDraft, Validator } from '@cfworker/json-schema';
-import { attempt, type Codec, jsonText, MismatchError } from './codec.ts';
+import { dereference, format, type Schema, type SchemaDraft, Validator } from '@cfworker/json-schema';
+import { attempt, type Codec, jsonText, MismatchError, type View } from './codec.ts';
 import { type Convert, type Converter, converterOf } from './connect/in-json-schema.ts';
+import { withComparableTimes } from './times-in-json.ts';
 
 // JSON Schema does not define it, and the library's regular expression for it takes forever on forty characters.
 format.url = format.uri!;
@@ -23,10 +24,12 @@ export function jsonSchemaCodec(schema: string, references: readonly Reference[]
   const validator = new Validator(parsed as Schema, draftOf(parsed), false);
   for (const { name, schema: referenced } of references) validator.addSchema(JSON.parse(referenced) as Schema, name);
   const comparesItems = [schema, ...references.map((each) => each.schema)].some((text) => text.includes('uniqueItems'));
+  const withTimes = timesOf(schema, references);
   let forConnect: Codec | undefined;
   const codec: Codec = {
-    forConnect: () => (forConnect ??= withConnectTypes(codec, converterOf(parsed))),
+    forConnect: () => (forConnect ??= withConnectTypes(codec, converterOf(parsed), withTimes)),
     read: jsonText,
+    queried: (bytes) => withTimes(jsonText(bytes).trim()),
     names: [typeof parsed === 'object' && typeof parsed.title === 'string' ? parsed.title : ''],
     write(json) {
       const bytes = Buffer.from(json);
@@ -44,11 +47,21 @@ export function jsonSchemaCodec(schema: string, references: readonly Reference[]
   return codec;
 }
 
+/** Returns what makes the times in a value comparable. */
+function timesOf(schema: string, references: readonly Reference[]): (json: string) => string {
+  const texts = [schema, ...references.map((each) => each.schema)];
+  if (!texts.some((text) => /"date-time"|io\.debezium\.time/.test(text))) return (json) => json;
+  const root = JSON.parse(schema) as Schema;
+  const byUri = dereference(root);
+  for (const { name, schema: text } of references) dereference({ ...(JSON.parse(text) as Schema), $id: name }, byUri);
+  return (json) => withComparableTimes(json, [root], (each) => byUri[String(each.__absolute_ref__ ?? each.$ref)]);
+}
+
 /** Decimals are written as the schema says, unless the present value has them in base64. */
-function withConnectTypes(codec: Codec, converter: Converter | undefined): Codec {
+function withConnectTypes(codec: Codec, converter: Converter | undefined, withTimes: (json: string) => string): Codec {
   if (converter === undefined) return codec;
-  const reader = (isComparable: boolean) => (bytes: Buffer) =>
-    converter(jsonText(bytes).trim(), (type, json) => type.show(json, isComparable), '');
+  const reader = (view: View) => (bytes: Buffer) =>
+    converter(jsonText(bytes).trim(), (type, json) => type.show(json, view), '');
   const hasBase64 = (bytes: Buffer): boolean => {
     let found = false;
     const look: Convert = (type, json) => {
@@ -60,8 +73,9 @@ function withConnectTypes(codec: Codec, converter: Converter | undefined): Codec
   };
   return {
     names: codec.names!,
-    read: reader(false),
-    comparable: reader(true),
+    read: reader('shown'),
+    comparable: reader('comparable'),
+    queried: (bytes) => withTimes(reader('queried')(bytes)),
     write(json, { like } = {}) {
       const text = jsonText(Buffer.from(json)).trim();
       const stored = (isNumeric: boolean): string =>

@@ -1,10 +1,12 @@
 import { BitacoraError } from '../runtime/errors.ts';
 import { type ApicurioManner, apicurioCodec, apicurioFramingBytes } from './apicurio.ts';
-import { attempt, type Codec } from './codec.ts';
+import { attempt, type Codec, MismatchError } from './codec.ts';
 import { rowOf } from './connect/change-events.ts';
+import { type Change, editJson, editWith, notJson } from './edit.ts';
 import { foreignFraming } from './foreign-framing.ts';
 import {
   type Bytes,
+  type Documents,
   type Encoded,
   type Form,
   type Format,
@@ -61,6 +63,14 @@ interface Decoded {
 export class RegistryFormat implements Format {
   readonly spellings: RegistrySpellings | undefined;
   readonly followsStored = true;
+  readonly documents: Documents = {
+    isAsStored: (firstByte, contentType) => this.#beginsPlain(firstByte, contentType),
+    shown: (latin1, contentType) => this.jsonOf(latin1, contentType),
+    comparable: (latin1, contentType) => {
+      const found = this.#decode(latin1, contentType, 'queried');
+      return typeof found === 'object' ? found.json : undefined;
+    },
+  };
   readonly #options: RegistryFormatOptions;
   readonly #latest: string;
 
@@ -112,6 +122,29 @@ export class RegistryFormat implements Format {
     return answer instanceof Promise
       ? answer.then((each) => this.#encode(text, form, each))
       : this.#encode(text, form, answer);
+  }
+
+  /** The value keeps its own schema, even if the subject has a later one. */
+  edit(stored: Bytes, change: Change): Buffer {
+    const { latin1, contentType } = stored;
+    const found = this.#isPlain(latin1, contentType) ? undefined : this.#decode(latin1, contentType);
+    if (found === undefined) return editJson(stored, change);
+    if (typeof found === 'string') {
+      if (!this.lacksSchema(latin1, contentType)) throw notJson(found);
+      throw new BitacoraError('schema_unavailable', `${found} Nothing was written. Try again later.`);
+    }
+    const { json, codec, candidate } = found;
+    const as = { name: codec.nameOf?.(candidate.data), like: { codec, bytes: candidate.data }, isEdit: true };
+    // Negative if a header has the start of the data: the indexes of a Protobuf message.
+    const framingBytes = latin1.length - candidate.data.length;
+    const write = (changed: string): Buffer => {
+      const data = codec.write(changed, as);
+      if (framingBytes >= 0) return Buffer.concat([Buffer.from(latin1.slice(0, framingBytes), 'latin1'), data]);
+      if (data.subarray(0, -framingBytes).equals(candidate.data.subarray(0, -framingBytes)))
+        return data.subarray(-framingBytes);
+      throw new MismatchError('its header names its message in a way that the node cannot write');
+    };
+    return editWith(() => json, change, write);
   }
 
   keyHeaders(likeness: () => Promise<Likeness>): Promise<IdHeaders> | undefined {
@@ -246,7 +279,11 @@ export class RegistryFormat implements Format {
   }
 
   /** A string says why the bytes cannot be decoded. undefined: they name no schema. */
-  #decode(latin1: string, contentType: string | undefined): Decoded | string | undefined {
+  #decode(
+    latin1: string,
+    contentType: string | undefined,
+    view: 'shown' | 'queried' = 'shown',
+  ): Decoded | string | undefined {
     const { registry, dialect } = this.#options;
     if (latin1.length > decodedBytesMax) return `It has more than ${decodedBytesMax} bytes.`;
     let problem: string | undefined;
@@ -260,8 +297,11 @@ export class RegistryFormat implements Format {
       try {
         const { apicurio } = candidate;
         const codec = apicurio ? apicurioCodec(this.#codecOf(schema), schema.type, apicurio) : this.#codecOf(schema);
-        const json = codec.read(candidate.data);
-        if (json.length > jsonLengthMin + jsonPerByteMax * candidate.data.length)
+        const { data } = candidate;
+        const json = view === 'queried' && codec.queried !== undefined ? codec.queried(data) : codec.read(data);
+        const lengthMax = jsonLengthMin + jsonPerByteMax * data.length;
+        // Queries see every value that reads show, however much the defaults add to it.
+        if (json.length > lengthMax && (view === 'shown' || codec.read(data).length > lengthMax))
           throw new Error(`its JSON has ${json.length} bytes`);
         return { json: dialect === 'debezium' ? rowOf(json.trim()) : json, schema, codec, candidate };
       } catch (error) {
@@ -281,7 +321,10 @@ export class RegistryFormat implements Format {
 
   /** Most values of most tables: nothing says that a schema was used. */
   #isPlain(latin1: string, contentType: string | undefined): boolean {
-    const first = latin1.charCodeAt(0);
+    return this.#beginsPlain(latin1.charCodeAt(0), contentType);
+  }
+
+  #beginsPlain(first: number, contentType: string | undefined): boolean {
     return this.#options.isAuto && first !== 0 && first !== 1 && schemaIdIn(contentType) === undefined;
   }
 

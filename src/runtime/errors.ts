@@ -34,7 +34,7 @@ export const errorTable = {
   body_unexpected: {
     status: 400,
     title: 'The request takes no body',
-    cure: 'Send it without a body. `PATCH` changes only the expiry: use `PUT` to change a value.',
+    cure: 'Send it without a body. `PATCH` takes only a [merge patch](API.md#changing-fields), with its content type.',
   },
   parameter_unknown: {
     status: 400,
@@ -112,6 +112,11 @@ export const errorTable = {
     status: 409,
     title: 'Only a node can write to this table; nothing was written',
     cure: 'Only from [`openTable`](EMBED.md) of release 0.1.0: upgrade it, or write through a node, with [`connect`](CLIENT.md).',
+  },
+  value_not_json: {
+    status: 409,
+    title: 'The stored value is not JSON, so a patch cannot change it',
+    cure: 'Replace the value with `PUT`, or check `VALUE_FORMAT`.',
   },
   rehome_refused: {
     status: 409,

@@ -59,8 +59,9 @@ export type { Change, ChangeListener, ChangePage, WatchedKeys, WatchRequest } fr
 export { formatWatchPosition, parseWatchPosition, type WatchPosition } from './watch/watch-position.ts';
 export type { Condition, Operation, OperationKeys, OwnedWrite, Transaction, WriteGroup } from './write/operation.ts';
 export { isTime } from './write/operations.ts';
+export { patchOperation } from './write/patch.ts';
 export type { Rehomed, RehomeRequest } from './write/rehome.ts';
-export type { Executed, Ownership, Written } from './write/writes.ts';
+export { type Executed, type Ownership, type Written, writtenOf } from './write/writes.ts';
 
 /** How a table treats its clients. */
 export interface TableLimits {

@@ -25,6 +25,11 @@ interface Member {
 /** Each changes a key whose value is 1 and expires. */
 const changes: Readonly<Record<string, (member: Member, key: string) => Promise<unknown>>> = {
   patch: ({ node }, key) => write(node, 'PATCH', `key=${key}&ttlMs=600000`),
+  async mergePatch({ node }, key) {
+    const headers = { 'Content-Type': 'application/merge-patch+json' };
+    const response = await node.fetch(`/rpc?key=${key}`, { method: 'PATCH', headers, body: '{"a":1}' });
+    expect(response.status, await response.text()).to.equal(200);
+  },
   keepHeaders: ({ node }, key) => write(node, 'PUT', `key=${key}&value=2&keepHeaders=true`),
   async avro({ node }, key) {
     const client = await connect({ nodes: [`127.0.0.1:${node.avroPort}`] });

@@ -57,16 +57,18 @@ export function avroCodec(schema: string, references: readonly string[], isConne
   const codec: Codec = {
     read: reader('shown'),
     comparable: hasChoices ? (bytes) => comparable(asWritten(bytes)) : comparable,
+    queried: reader('queried'),
     names: [Array.isArray(parsed) ? 'union' : typeNameOf(parsed, '')],
     onlyField: fields.length === 1 ? (fields[0] as { name: string }).name : undefined,
     forConnect: () => {
       forConnect ??= avroCodec(schema, references, true);
       return forConnect;
     },
-    write(json, { like } = {}) {
+    write(json, { like, isEdit = false } = {}) {
       const value = parseJson(json);
       if (type === primitives.bytes) return bytesOf(value) ?? mismatch('', type.label, value);
       const draft = new Draft();
+      draft.isEdit = isEdit;
       const stored = like && attempt(() => namedReaders.get(like.codec)?.(like.bytes));
       if (stored !== undefined) draft.branches = branchesIn(JSON.parse(stored), '', new Map());
       type.write(value, draft, '');

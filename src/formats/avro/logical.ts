@@ -101,6 +101,15 @@ export function withNanoseconds(text: string): string {
   return text.replace(/(:\d\d:\d\d)\.?(\d*)/, (_, time: string, digits: string) => `${time}.${digits.padEnd(9, '0')}`);
 }
 
+/** The JSON of a time that is stored as text, with nine digits after the second, and in UTC if it has a date and a zone. */
+export function comparableTime(json: string): string {
+  const text = (json.includes('\\') ? (JSON.parse(json) as string) : json.slice(1, -1)).toUpperCase();
+  const { parse, textOf } = timeTexts['long timestamp-nanos']!;
+  const nanos = parse(text);
+  if (nanos !== undefined) return `"${textOf(nanos) ?? text}"`;
+  return /^(\d{4}-\d\d-\d\dT)?\d\d:\d\d:\d\d(\.\d{1,9})?Z?$/.test(text) ? `"${withNanoseconds(text)}"` : json;
+}
+
 /** A `decimal` of a schema. undefined: its precision or scale is invalid, so that the value counts as bytes. */
 export class Decimals {
   readonly #scale: number;

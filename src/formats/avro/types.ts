@@ -1,8 +1,17 @@
-import { integerJson, integerOf, isUnsafeInteger, MismatchError, plainText, roundingError, utf8Of } from '../codec.ts';
-import { connectTimes, variableDecimal, variableDecimalName } from '../connect/types.ts';
+import {
+  integerJson,
+  integerOf,
+  isUnsafeInteger,
+  MismatchError,
+  plainText,
+  roundingError,
+  utf8Of,
+  type View,
+} from '../codec.ts';
+import { connectTimes, isTimeText, variableDecimal, variableDecimalName } from '../connect/types.ts';
 import { fitsFloat, shortFloat } from '../numbers.ts';
 import { depthMax, MalformedError, SchemaRefusedError, valuesMax, type Walk } from './bounds.ts';
-import { Decimals, type TimeText, timeTexts, withNanoseconds } from './logical.ts';
+import { comparableTime, Decimals, type TimeText, timeTexts, withNanoseconds } from './logical.ts';
 
 /** One type of a schema. JSON has one form for each value, so that what was read can be written again. docs/FORMATS.md lists them. */
 export interface Type {
@@ -16,8 +25,8 @@ export interface Type {
   accepts(value: unknown): boolean;
 }
 
-/** How to read values: as `Codec.read` or `Codec.comparable` has them, or with each value of a union as `{"\\0":[NAME,VALUE]}`. */
-export type Reading = 'shown' | 'comparable' | 'named';
+/** How to read values: as a `View`, or with each value of a union as `{"\\0":[NAME,VALUE]}`. */
+export type Reading = View | 'named';
 
 /** Types that have a name, so that others can refer to them, and what all types of a schema have in common. */
 export class Names extends Map<string, Type> {
@@ -40,6 +49,8 @@ export class Draft {
   isDefault = false;
   /** By path, the name of the type that a union should take if the value fits. */
   branches: ReadonlyMap<string, string> | undefined;
+  /** See `WriteAs`. */
+  isEdit = false;
   #values = 0;
   #depth = 0;
 
@@ -110,9 +121,16 @@ export function typeOf(schema: unknown, names: Names, namespace: string): Type {
         ? connectTimes[ownName]
         : timeTexts[`${schema.type} ${schema.logicalType}`];
       const type = typeOf(schema.type, names, namespace);
+      if (
+        names.reading === 'queried' &&
+        names.isConnect &&
+        type === primitives.string &&
+        isTimeText(schema['connect.name'])
+      )
+        return { ...type, read: (walk) => comparableTime(type.read(walk)) };
       if (time === undefined) return type;
       const text = dateOrTime(type, time);
-      return names.reading === 'comparable' ? { ...text, read: (walk) => withNanoseconds(text.read(walk)) } : text;
+      return isComparable(names) ? { ...text, read: (walk) => withNanoseconds(text.read(walk)) } : text;
     }
   }
 }
@@ -125,9 +143,13 @@ export function typeNameOf(schema: unknown, namespace: string): string {
   return isNamed ? fullName(schema.name as string, namespaceOf(schema, namespace)) : String(schema.type);
 }
 
+function isComparable({ reading }: Names): boolean {
+  return reading === 'comparable' || reading === 'queried';
+}
+
 /** For numbers that JSON may show as text. */
-function asNumber(type: Type, { reading }: Names): Type {
-  return reading === 'comparable' ? { ...type, read: (walk) => type.read(walk).replaceAll('"', '') } : type;
+function asNumber(type: Type, names: Names): Type {
+  return isComparable(names) ? { ...type, read: (walk) => type.read(walk).replaceAll('"', '') } : type;
 }
 
 /** Debezium's record of a scale and digits. */
@@ -136,7 +158,7 @@ function decimalRecord(type: Type, { reading }: Names): Type {
     JSON.parse(variableDecimal.store(JSON.stringify(value), path));
   return {
     label: 'a decimal number as text',
-    read: (walk) => variableDecimal.show(type.read(walk), reading === 'comparable'),
+    read: (walk) => variableDecimal.show(type.read(walk), reading === 'named' ? 'shown' : reading),
     write: (value, draft, path) => type.write(stored(value, path), draft, path),
     accepts: (value) => /^-?\d+(\.\d+)?$/.test(String(value)),
   };
@@ -432,8 +454,11 @@ function record(schema: Json, names: Names, namespace: string): Type {
       for (const field of fields) {
         const inner = pathTo(path, field.name);
         if (Object.hasOwn(members, field.name)) draft.nested(field.type, members[field.name], inner);
-        else if (field.default === undefined) throw new MismatchError(`the field ${shown(inner)} is missing`);
-        else {
+        else if (field.default === undefined) {
+          if (!draft.isEdit || !field.type.accepts(null))
+            throw new MismatchError(`the field ${shown(inner)} is missing`);
+          draft.nested(field.type, null, inner);
+        } else {
           const { isDefault } = draft;
           draft.isDefault = true;
           draft.nested(field.type, field.default, inner);

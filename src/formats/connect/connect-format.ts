@@ -1,7 +1,10 @@
 import { isUtf8 } from 'node:buffer';
-import { attempt, isJson, jsonText, MismatchError } from '../codec.ts';
+import { attempt, isJson, jsonText, MismatchError, type View } from '../codec.ts';
+import { type Change, editJson, editWith } from '../edit.ts';
 import {
   asUtf8,
+  type Bytes,
+  type Documents,
   type Form,
   type Format,
   jsonMember,
@@ -33,6 +36,11 @@ const envelopeBytesMin = '{"schema":null,"payload":0}'.length;
 export class ConnectFormat implements Format {
   readonly spellings: Spellings | undefined;
   readonly followsStored = true;
+  readonly documents: Documents = {
+    isAsStored: () => false,
+    shown: (latin1, contentType) => this.#document(latin1, contentType, 'shown'),
+    comparable: (latin1, contentType) => this.#document(latin1, contentType, 'queried'),
+  };
   readonly #options: ConnectFormatOptions;
   readonly #envelopes = new Envelopes();
   #keysHaveSchemas = false;
@@ -77,10 +85,7 @@ export class ConnectFormat implements Format {
     if (latin1.length > decodedBytesMax) return misfit(part, latin1, `It has more than ${decodedBytesMax} bytes.`);
     if (part === 'key' && oneInteger.test(latin1)) return jsonMember(part, latin1);
     try {
-      const { envelope, payload } = this.#envelopes.open(Buffer.from(latin1, 'latin1'));
-      const json = this.#options.isDebezium
-        ? this.#rowIn(envelope, payload)
-        : (envelope?.type.show(payload, false) ?? payload);
+      const json = this.#unframed(latin1, 'shown');
       return jsonMember(part, part === 'key' ? compact(json) : json);
     } catch (error) {
       return misfit(part, latin1, (error as Error).message);
@@ -113,6 +118,17 @@ export class ConnectFormat implements Format {
     }
   }
 
+  edit(stored: Bytes, change: Change): Buffer {
+    const { framed } = this.#options;
+    if (framed !== undefined && isFramed(stored.latin1.charCodeAt(0), stored.contentType))
+      return framed.edit(stored, change);
+    const bytes = Buffer.from(stored.latin1, 'latin1');
+    const { envelope, payload } = attempt(() => this.#envelopes.open(bytes)) ?? {};
+    if (envelope === undefined) return editJson(stored, change);
+    const read = (): string => envelope.type.show(payload!, 'shown');
+    return editWith(read, change, (json) => envelope.write(json, bytes));
+  }
+
   /** For a key that fits none of the table. */
   #keyOf(text: Buffer): Buffer {
     if (text[0]! < 2 || this.#envelopeOf(text) !== undefined) return text;
@@ -121,8 +137,17 @@ export class ConnectFormat implements Format {
     return isJson(text.toString('utf8')) ? text : Buffer.from(JSON.stringify(text.toString('utf8')));
   }
 
-  #rowIn(envelope: Envelope | undefined, payload: string): string {
-    return rowOf(envelope?.type.show(payload, false) ?? payload);
+  #document(latin1: string, contentType: string | undefined, view: 'shown' | 'queried'): string | undefined {
+    if (!isFramed(latin1.charCodeAt(0), contentType))
+      return latin1.length > decodedBytesMax ? undefined : attempt(() => this.#unframed(latin1, view));
+    return this.#options.framed?.documents[view === 'shown' ? 'shown' : 'comparable'](latin1, contentType);
+  }
+
+  /** The JSON of bytes that name no schema of the registry. Throws if they have none. */
+  #unframed(latin1: string, view: View): string {
+    const { envelope, payload } = this.#envelopes.open(Buffer.from(latin1, 'latin1'));
+    const json = envelope?.type.show(payload, view) ?? payload;
+    return this.#options.isDebezium ? rowOf(json) : json;
   }
 
   #envelopeOf(bytes: Buffer): Envelope | undefined {

@@ -38,7 +38,7 @@ export class Envelope implements Spelling {
       const payload = key.toString('latin1', this.opening.length, key.length - 1);
       if (this.#plain.test(payload)) return payload;
     }
-    return this.type.show(this.#envelopes.open(key).payload, true);
+    return this.type.show(this.#envelopes.open(key).payload, 'comparable');
   }
 
   /** Decimals are numbers if they are in `like`, which has this schema. */

@@ -1,12 +1,20 @@
-import { decimalText, scaledBytes, type TimeText, timeOfDay, timeTexts, withNanoseconds } from '../avro/logical.ts';
-import { integerJson, integerOf, MismatchError, parseJson } from '../codec.ts';
+import {
+  comparableTime,
+  decimalText,
+  scaledBytes,
+  type TimeText,
+  timeOfDay,
+  timeTexts,
+  withNanoseconds,
+} from '../avro/logical.ts';
+import { integerJson, integerOf, MismatchError, parseJson, type View } from '../codec.ts';
 import { itemsOf, membersOf } from '../json-text.ts';
 import { fitsFloat } from '../numbers.ts';
 
 /** One type of a schema of Kafka Connect. All values are valid JSON, as text, so that numbers keep their digits. */
 export interface ConnectType {
-  /** What to show for a value of a payload. One that does not fit the type stays as it is. `isComparable`: see `Codec.comparable`. */
-  show(json: string, isComparable: boolean): string;
+  /** What to show for a value of a payload. One that does not fit the type stays as it is. */
+  show(json: string, view: View): string;
   /** The reverse. `isNumeric`: decimals are numbers, as with `decimal.format=NUMERIC`. Throws a `MismatchError`. */
   store(json: string, path: string, isNumeric?: boolean): string;
   /** Whether a value of a payload has its decimals as numbers. undefined: it has none. Absent: no value has any. */
@@ -29,6 +37,11 @@ export const connectTimes: Readonly<Record<string, TimeText>> = {
   'io.debezium.time.NanoTimestamp': timeTexts['long local-timestamp-nanos']!,
 };
 
+/** Whether the logical type of this name is a time that Debezium writes as text. */
+export function isTimeText(name: unknown): boolean {
+  return typeof name === 'string' && /^io\.debezium\.time\.(Zoned|Iso)(Time|Timestamp)$/.test(name);
+}
+
 export const decimalName = 'org.apache.kafka.connect.data.Decimal';
 export const variableDecimalName = 'io.debezium.data.VariableScaleDecimal';
 const integerBits: Readonly<Record<string, number>> = { int8: 8, int16: 16, int32: 32, int64: 64 };
@@ -42,7 +55,7 @@ export function connectType(given: unknown): ConnectType {
   const schema = (typeof given === 'object' && given !== null ? given : {}) as Schema;
   const type = presentType(schema);
   return {
-    show: (json, isComparable) => (json === 'null' ? json : type.show(json, isComparable)),
+    show: (json, view) => (json === 'null' ? json : type.show(json, view)),
     isNumeric: (json) => (json === 'null' ? undefined : type.isNumeric?.(json)),
     store: (json, path, isNumeric) => {
       if (json !== 'null') return type.store(json, path, isNumeric);
@@ -68,7 +81,7 @@ function presentType(schema: Schema): ConnectType {
     case 'map':
       return map(connectType(schema.keys), connectType(schema.values));
     case 'string':
-      return checked('text', isString);
+      return isTimeText(name) ? timeText : anyText;
     case 'bytes':
       return checked('text in base64', (json) =>
         /^"([A-Za-z0-9+/]{4})*([A-Za-z0-9+/]{2}[A-Za-z0-9+/=]=)?"$/.test(json),
@@ -97,10 +110,15 @@ function checked(label: string, fits: (json: string) => boolean): ConnectType {
   };
 }
 
+const anyText = checked('text', isString);
+const timeText: ConnectType = {
+  show: (json, view) => (view === 'queried' && isString(json) ? comparableTime(json) : json),
+  store: anyText.store,
+};
+
 function integer(bits: number): ConnectType {
   return {
-    show: (json, isComparable) =>
-      isComparable || json.length < 16 || !isInteger(json) ? json : integerJson(BigInt(json)),
+    show: (json, view) => (view !== 'shown' || json.length < 16 || !isInteger(json) ? json : integerJson(BigInt(json))),
     store: (json, path) => {
       const value = isInteger(json) ? BigInt(json) : integerOf(parseJson(json), 64);
       const fits = value !== undefined && BigInt.asIntN(bits, value) === value;
@@ -112,10 +130,10 @@ function integer(bits: number): ConnectType {
 function time(bits: number, { textOf, parse }: TimeText): ConnectType {
   const number = integer(bits);
   return {
-    show: (json, isComparable) => {
+    show: (json, view) => {
       const text = isInteger(json) ? textOf(BigInt(json)) : undefined;
-      if (text === undefined) return number.show(json, isComparable);
-      return `"${isComparable ? withNanoseconds(text) : text}"`;
+      if (text === undefined) return number.show(json, view);
+      return `"${view === 'shown' ? text : withNanoseconds(text)}"`;
     },
     store: (json, path) => {
       const value = isString(json) ? parse(JSON.parse(json) as string) : undefined;
@@ -127,11 +145,11 @@ function time(bits: number, { textOf, parse }: TimeText): ConnectType {
 
 function decimal(scale: number): ConnectType {
   return {
-    show: (json, isComparable) => {
+    show: (json, view) => {
       // With `decimal.format=NUMERIC`, it is a number.
       const bytes = isString(json) ? bytesIn(json) : /e/i.test(json) ? scaledBytes(json, scale) : undefined;
       const text = bytes === undefined ? /^[-\d].*/.exec(json)?.[0] : decimalText(bytes, scale);
-      return text === undefined ? json : isComparable ? text : `"${text}"`;
+      return text === undefined ? json : view === 'shown' ? `"${text}"` : text;
     },
     isNumeric: (json) => !isString(json),
     store: (json, path, isNumeric) => {
@@ -153,10 +171,10 @@ function javaDecimal(bytes: Buffer, scale: number): string {
 
 /** Each value has its own scale. */
 export const variableDecimal: ConnectType = {
-  show: (json, isComparable) => {
+  show: (json, view) => {
     const { scale, value } = JSON.parse(json) as Schema;
     const text = typeof value === 'string' ? decimalText(Buffer.from(value, 'base64'), Number(scale)) : undefined;
-    return text === undefined ? json : isComparable ? text : `"${text}"`;
+    return text === undefined ? json : view === 'shown' ? `"${text}"` : text;
   },
   store: (json, path) => {
     const [, fraction = '', exponent = '0'] = /(?:\.(\d+))?(?:e([+-]?\d+))?$/i.exec(digitsIn(json).slice(0, 1_000))!;
@@ -168,12 +186,12 @@ export const variableDecimal: ConnectType = {
 function struct(fields: readonly Schema[]): ConnectType {
   const types = new Map(fields.map((field) => [String(field?.field), connectType(field)]));
   return {
-    show: (json, isComparable) => {
+    show: (json, view) => {
       if (!json.startsWith('{')) return json;
       const only = oneInteger.exec(json);
-      if (only !== null) return `{"${only[1]}":${types.get(only[1]!)?.show(only[2]!, isComparable) ?? only[2]}}`;
+      if (only !== null) return `{"${only[1]}":${types.get(only[1]!)?.show(only[2]!, view) ?? only[2]}}`;
       const texts = membersOf(json).map(
-        ([name, value]) => `${JSON.stringify(name)}:${types.get(name)?.show(value, isComparable) ?? value}`,
+        ([name, value]) => `${JSON.stringify(name)}:${types.get(name)?.show(value, view) ?? value}`,
       );
       return `{${texts.join()}}`;
     },
@@ -195,8 +213,7 @@ function struct(fields: readonly Schema[]): ConnectType {
 
 function array(item: ConnectType): ConnectType {
   return {
-    show: (json, isComparable) =>
-      json.startsWith('[') ? `[${itemsOf(json).map((each) => item.show(each, isComparable))}]` : json,
+    show: (json, view) => (json.startsWith('[') ? `[${itemsOf(json).map((each) => item.show(each, view))}]` : json),
     isNumeric: (json) => firstAnswer(json.startsWith('[') ? itemsOf(json) : [], (each) => item.isNumeric?.(each)),
     store: (json, path, isNumeric) => {
       const items = json.startsWith('[') ? itemsOf(json) : mismatch(path, 'an array', json);
@@ -217,7 +234,7 @@ function map(keys: ConnectType, values: ConnectType): ConnectType {
     return `[${pairs.map(([key, value]) => `[${convert(keys, key!)},${convert(values, value!)}]`)}]`;
   };
   return {
-    show: (json, isComparable) => converted(json, (type, each) => type.show(each, isComparable)) ?? json,
+    show: (json, view) => converted(json, (type, each) => type.show(each, view)) ?? json,
     isNumeric: (json) => {
       let answer: boolean | undefined;
       converted(json, (type, each) => {

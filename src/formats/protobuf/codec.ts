@@ -75,6 +75,7 @@ export function protobufCodec(schema: string, references: readonly string[], isC
   const firstFields = file.messages.length === 0 ? [] : typeAt([0]).fieldsArray;
   const hasConnectTypes = connectTypeNames.some((name) => root.lookup(name) !== null);
   const hasInherited = hasInheritedName(root);
+  const rewrite = isConnect ? comparableConnectType : undefined;
   let forConnect: Codec | undefined;
   return {
     ...(hasConnectTypes && { forConnect: () => (forConnect ??= protobufCodec(schema, references, true)) }),
@@ -86,10 +87,13 @@ export function protobufCodec(schema: string, references: readonly string[], isC
         isConnect ? rewritten(type, JSON.stringify(value), showConnectType) : JSON.stringify(value),
       ),
     comparable: (bytes) =>
-      decoded(bytes, (type, value) => comparableJson(type, value, isConnect ? comparableConnectType : undefined)),
-    write(json, { name } = {}) {
+      decoded(bytes, (type, value) => comparableJson(type, value, { view: 'comparable', rewrite })),
+    queried: (bytes) => decoded(bytes, (type, value) => comparableJson(type, value, { view: 'queried', rewrite })),
+    write(json, { name, like, isEdit } = {}) {
       const indexes = name === undefined ? [0] : places.get(name)!;
       const type = typeAt(indexes);
+      if (isEdit && hasUnknownFields(type, like!.bytes))
+        throw new MismatchError('it has fields that its schema lacks, which a patch would lose');
       const value = parseJson(prepared(type, json, isConnect));
       try {
         const message = protojson.fromJson(type, value);
@@ -202,6 +206,16 @@ function checkNumber(type: string, value: unknown, path: string): void {
       throw new Error(`the number in "${path}" would be rounded: write it as a whole number without an exponent`);
     }
   }
+}
+
+function hasUnknownFields(type: protobuf.Type, bytes: Buffer): boolean {
+  const walk = new Walk(bytes, 0);
+  messageIndexes(walk);
+  const lengthWith = (discardUnknown: boolean): number => {
+    const reader = Object.assign(protobuf.Reader.create(bytes.subarray(walk.at)), { discardUnknown });
+    return type.encode(type.decode(reader)).finish().length;
+  };
+  return lengthWith(false) !== lengthWith(true);
 }
 
 /** Which message of the file a value is: its index, then the index within that message, and so on. */

@@ -1,33 +1,59 @@
 import protobuf from 'protobufjs';
 import { withNanoseconds } from '../avro/logical.ts';
+import type { View } from '../codec.ts';
 import type { Rewrite } from './messages-in-json.ts';
 
 const longType = /^(\.google\.protobuf\.U?Int64Value|(u?int|sint|s?fixed)64)$/;
 
-/** As `Codec.comparable`, from what ProtoJSON has for a message. `rewrite` has the first say on each message. */
-export function comparableJson(type: protobuf.Type, value: unknown, rewrite?: Rewrite): string {
-  const own = rewrite?.(type.fullName, JSON.stringify(value));
+export interface Manner {
+  readonly view: Exclude<View, 'shown'>;
+  /** Has the first say on each message. */
+  readonly rewrite: Rewrite | undefined;
+}
+
+/** As `Codec.comparable` or `Codec.queried`, from what ProtoJSON has for a message. */
+export function comparableJson(type: protobuf.Type, value: unknown, manner: Manner): string {
+  const own = manner.rewrite?.(type.fullName, JSON.stringify(value));
   if (own !== undefined) return own;
   if (longType.test(type.fullName)) return String(value);
   if (type.fullName === '.google.protobuf.Timestamp') return withNanoseconds(JSON.stringify(value));
   if (type.fullName.startsWith('.google.protobuf.')) return JSON.stringify(value);
   const members = value as Readonly<Record<string, unknown>>;
-  const nameOf = (field: protobuf.Field): string => field.jsonName ?? field.name;
+  if (manner.view === 'queried') return withDefaults(type, members, manner);
   // A field that a later version has added must not change the value of a key that does not use it.
   // Only the numbers tell which is the later one: it may be declared anywhere, and registries print a `oneof` last.
   const fields = type.fieldsArray.toSorted((a, b) => a.id - b.id);
   const count = Math.max(1, fields.findLastIndex((field) => Object.hasOwn(members, nameOf(field))) + 1);
   const texts = fields.slice(0, count).map((field) => {
     const given = Object.hasOwn(members, nameOf(field)) ? members[nameOf(field)] : defaultOf(field);
-    return `${JSON.stringify(nameOf(field))}:${fieldJson(field, given, rewrite)}`;
+    return `${JSON.stringify(nameOf(field))}:${fieldJson(field, given, manner)}`;
   });
   return `{${texts.join()}}`;
 }
 
-function fieldJson(field: protobuf.Field, value: unknown, rewrite: Rewrite | undefined): string {
+/** A field that can be absent, and is, stays out. */
+function withDefaults(type: protobuf.Type, members: Readonly<Record<string, unknown>>, manner: Manner): string {
+  const texts: string[] = [];
+  for (const field of type.fieldsArray) {
+    const name = nameOf(field);
+    const isThere = Object.hasOwn(members, name);
+    const given = isThere ? members[name] : defaultOf(field);
+    if (isThere || given !== null) texts.push(`${JSON.stringify(name)}:${fieldJson(field, given, manner)}`);
+  }
+  // ProtoJSON has the names of extensions in brackets.
+  for (const [name, given] of Object.entries(members))
+    if (name.startsWith('[')) texts.push(`${JSON.stringify(name)}:${JSON.stringify(given)}`);
+  return `{${texts.join()}}`;
+}
+
+function nameOf(field: protobuf.Field): string {
+  return field.jsonName ?? field.name;
+}
+
+function fieldJson(field: protobuf.Field, value: unknown, manner: Manner): string {
   const { resolvedType, type } = field;
   const itemJson = (item: unknown): string => {
-    if (resolvedType instanceof protobuf.Type) return comparableJson(resolvedType, item, rewrite);
+    if (resolvedType instanceof protobuf.Type) return comparableJson(resolvedType, item, manner);
     return longType.test(type) ? String(item) : JSON.stringify(item);
   };
   if (value === null) return 'null';

@@ -21,11 +21,8 @@ export function valueLimit(bytesMax: number): BodyLimit {
 
 /** For an operation that takes no body, so that nobody believes that it had an effect. */
 export function noBody(method: string | undefined): BodyLimit {
-  const cure =
-    method === 'PATCH'
-      ? 'It changes only the expiry; to change the value, use PUT'
-      : 'Put its parameters into the query';
-  return { bytesMax: 0, code: 'body_unexpected', detail: `This ${method} request takes no body. ${cure}.` };
+  const detail = `This ${method} request takes no body. Put its parameters into the query.`;
+  return { bytesMax: 0, code: 'body_unexpected', detail };
 }
 
 export function mayHaveBody({ headers }: IncomingMessage): boolean {

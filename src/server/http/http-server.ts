@@ -120,6 +120,7 @@ export class HttpServer implements Service {
     const groups = groupsLimit(valueBytesMax);
     this.#bodyLimits = {
       value: valueLimit(valueBytesMax),
+      patch: valueLimit(valueBytesMax),
       batch: batchBodyLimit,
       groups,
       question: groups,

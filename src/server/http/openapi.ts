@@ -16,6 +16,10 @@ export function openApi(version: string, valueBytesMax: number): Json {
       description: `The value, up to ${valueBytesMax} bytes, in place of the parameter.`,
       content: { 'application/octet-stream': binary },
     },
+    patch: {
+      description: `A JSON merge patch (RFC 7396), up to ${valueBytesMax} bytes. The value keeps its expiry unless ttlMs is given. Without a body, only the expiry changes.`,
+      content: { 'application/merge-patch+json': { schema: { type: 'object' } } },
+    },
     batch: {
       required: true,
       description: 'The writes to make first, and the keys to read after them.',
@@ -82,6 +86,7 @@ function withoutBodies(operation: Json): Json {
 function commonErrors({ needs, query: { parameters }, body, returns }: Operation): ErrorCode[] {
   const login = needs === 'nothing' ? [] : (['login_required'] as const);
   if (typeof returns !== 'string') return [...login];
+  const makesValue = body === 'value' || body === 'patch';
   return [
     ...login,
     'access_denied',
@@ -94,8 +99,8 @@ function commonErrors({ needs, query: { parameters }, body, returns }: Operation
       : []),
     ...(returns === 'written' ? writeErrors : []),
     ...(body === undefined ? (['body_unexpected'] as const) : (['content_encoding_unsupported'] as const)),
-    ...(body === 'value' ? (['value_too_large', 'value_mismatch', 'memory_full'] as const) : []),
-    ...(body !== undefined && body !== 'value' ? (['body_too_large'] as const) : []),
+    ...(makesValue ? (['value_too_large', 'value_mismatch', 'memory_full'] as const) : []),
+    ...(body !== undefined && !makesValue ? (['body_too_large'] as const) : []),
   ];
 }
 

@@ -82,7 +82,7 @@ export interface Operation {
   /** Nodes send it to each other, with the topic as `table`. */
   readonly isForPeers?: boolean;
   readonly query: Query;
-  readonly body?: 'value' | 'batch' | 'groups' | 'question' | 'query';
+  readonly body?: 'value' | 'patch' | 'batch' | 'groups' | 'question' | 'query';
   /** What a success looks like: named in openapi.ts, or a page. */
   readonly returns: ResultName | PageResult;
   readonly errors: readonly ErrorCode[];

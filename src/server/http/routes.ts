@@ -41,7 +41,7 @@ import { peekKey, readKey } from './read.ts';
 import { rehomeKeys } from './rehome.ts';
 import { scanKeys } from './scan.ts';
 import { watchKeys } from './watch.ts';
-import { changeExpiry, deleteKey, putKey } from './write.ts';
+import { deleteKey, patchKey, putKey } from './write.ts';
 
 export type Route = Readonly<Partial<Record<'GET' | 'PUT' | 'POST' | 'PATCH' | 'DELETE', Operation>>>;
 
@@ -99,12 +99,13 @@ export const routes: Readonly<Record<string, Route>> = {
     POST: operation({ id: 'post', ...put }),
     PATCH: operation({
       id: 'expire',
-      summary: 'Changes when a value expires.',
+      summary: 'Changes fields of a value, or when it expires.',
       needs: 'write',
       query: new Query({ table, key, wait, ttlMs }),
+      body: 'patch',
       returns: 'written',
-      errors: ['key_not_found'],
-      handle: changeExpiry,
+      errors: ['key_not_found', 'body_unexpected', 'request_malformed', 'value_not_json'],
+      handle: patchKey,
     }),
     DELETE: operation({
       id: 'delete',

@@ -1,11 +1,14 @@
+import { patchText } from '../../formats/edit.ts';
 import { BitacoraError } from '../../runtime/errors.ts';
 import {
   type HeaderList,
   type OwnedWrite,
+  patchOperation,
   type RowWrite,
   type WriteOptions,
   type Written,
   writeRows,
+  writtenOf,
 } from '../../table/table.ts';
 import { namedTopic } from '../other-topic.ts';
 import type { ClientTable } from '../tables.ts';
@@ -74,17 +77,32 @@ export async function putKey(call: Call<PutValues>): Promise<void> {
   sendWritten(call, await writeRow(table, write, wait));
 }
 
-/** `PATCH /rpc`. Without `ttlMs`, the value no longer expires. */
-export async function changeExpiry(call: Call<Pick<PutValues, 'key' | 'wait' | 'ttlMs'>>): Promise<void> {
+/** `PATCH /rpc`. Without `ttlMs`, a patch keeps the expiry, and a request without a body removes it. */
+export async function patchKey(call: Call<Pick<PutValues, 'key' | 'wait' | 'ttlMs'>>): Promise<void> {
   const { key: text, wait, ttlMs } = call.values;
-  const { table, api, request } = call;
+  const { table, api, request, body } = call;
+  const patch = body === undefined || body.length === 0 ? undefined : checkedPatch(body, call);
   const expiresAtMs = ttlMs === undefined ? undefined : api.clock.nowMs() + ttlMs;
   const change = { key: { text }, value: Buffer.alloc(0), onlyIf: conditionOf(request, table) };
   const changed = await writeRows(table, [change], { wait, isNew: false }, async ([write]) => {
-    const { key, onlyIf } = write!;
-    return { key, written: await table.expireAt(key, expiresAtMs, { wait, onlyIf }) };
+    const { key, onlyIf, beatsMs } = write!;
+    if (patch === undefined) return { key, written: await table.expireAt(key, expiresAtMs, { wait, onlyIf }) };
+    const args = { key, patch, format: table.format.names.value, expiresAtMs, onlyIf, beatsMs };
+    const executed = await table.execute(patchOperation(table.format), args, { wait });
+    return { key, written: writtenOf(executed.records[0]!, executed) };
   });
   sendWritten(call, changed);
+}
+
+function checkedPatch(body: Buffer, { request }: Call): Buffer {
+  if (!/^application\/merge-patch\+json *(;|$)/i.test(request.headers['content-type'] ?? '')) {
+    const detail =
+      'To change fields, send the body with Content-Type: application/merge-patch+json. To replace the value, use PUT.';
+    throw new BitacoraError('body_unexpected', detail);
+  }
+  // A bad patch need not travel to the owner.
+  patchText(body);
+  return body;
 }
 
 /** `DELETE /rpc`. */

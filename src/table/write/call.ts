@@ -1,6 +1,6 @@
 import type { Composer, QueuedWrite } from '../../kafka/log.ts';
 import type { BitacoraError } from '../../runtime/errors.ts';
-import type { KeyCopy } from '../../store/store.ts';
+import type { KeyCopy, StoredValue } from '../../store/store.ts';
 import type { Operation, OperationKeys, Outcome, WrittenRecord } from './operation.ts';
 
 /** Room for the lengths, deltas and headers of a record. */
@@ -25,6 +25,12 @@ export class Call {
     this.keys = reads.length === 0 || reads === writes ? writes : [...writes, ...reads];
     this.bytes = bytesIn(args) + this.keys.length * frameBytes;
     this.deadlineMs = deadlineMs;
+  }
+
+  /** Has the operation prepare for the values. undefined: there is nothing to wait for. */
+  prepare(values: readonly (StoredValue | undefined)[]): Promise<unknown> | undefined {
+    const waits = values.flatMap((found) => (found && this.operation.prepare?.(found)) ?? []);
+    return waits.length === 0 ? undefined : Promise.all(waits);
   }
 }
 

@@ -25,6 +25,7 @@ export interface OldOwner {
 export async function runForOldOwner(call: Call, owner: OldOwner): Promise<Outcome> {
   for (;;) {
     const values = await Promise.all(call.keys.map((key) => owner.read(key)));
+    await call.prepare(values);
     const get = (key: Buffer): StoredValue | undefined => values[call.keys.findIndex((each) => each.equals(key))];
     const writes: OwnedWrite[] = [];
     const transaction: Transaction = {

@@ -13,6 +13,11 @@ export interface Operation<Args = never, Result = unknown> {
   isBlind?(args: Args): boolean;
   /** Whether a write of `run` may have `keepsHeaders`. The owner then fetches the headers first. */
   keepsHeaders?(args: Args): boolean;
+  /**
+   * Gets what `run` needs to understand the value of a key, such as its schema, while other writes go on. Never rejects. The key may have
+   * another value when `run` looks.
+   */
+  prepare?(found: StoredValue): Promise<unknown> | undefined;
   /** Checks arguments from another node. */
   accepts(args: unknown): boolean;
   /**

@@ -1,4 +1,5 @@
 import { BitacoraError } from '../../runtime/errors.ts';
+import type { StoredValue } from '../../store/store.ts';
 import {
   type Condition,
   type KeyWrite,
@@ -44,13 +45,19 @@ export const expireOperation: Operation<NewExpiry, undefined> = {
     return Buffer.isBuffer(key) && isTime(expiresAtMs) && (onlyIf === undefined || isCondition(onlyIf));
   },
   run(transaction, { key, expiresAtMs, onlyIf }) {
-    const found = transaction.get(key);
-    if (found === undefined) throw new BitacoraError('key_not_found', 'No value is stored under this key.');
-    if (onlyIf !== undefined && !meets(found, onlyIf)) throw conditionFailed(found);
+    const found = presentValue(transaction, key, onlyIf);
     transaction.write({ key, value: found.value, contentType: found.contentType, expiresAtMs, keepsHeaders: true });
     return undefined;
   },
 };
+
+/** The value that an operation changes. Throws `key_not_found` or `condition_failed`. */
+export function presentValue(transaction: Transaction, key: Buffer, onlyIf: Condition | undefined): StoredValue {
+  const found = transaction.get(key);
+  if (found === undefined) throw new BitacoraError('key_not_found', 'No value is stored under this key.');
+  if (onlyIf !== undefined && !meets(found, onlyIf)) throw conditionFailed(found);
+  return found;
+}
 
 /** Whether this may be the `expiresAtMs` of a write. */
 export function isTime(value: unknown): value is number | undefined {

@@ -58,7 +58,7 @@ export class Router {
     const { terms } = agreement;
     const isPlain = terms !== undefined && holders === undefined && !this.isRetiring && replica.hasCaughtUp;
     const owned = isPlain ? this.#partitions.get(this.#homeOf(call)) : undefined;
-    if (!owned?.isOwned) return this.#route(call, false);
+    if (!owned?.isOwned || call.operation.prepare !== undefined) return this.#route(call, false);
     return owned.run(call, { terms, elsewhere: undefined }).catch((error: unknown) => {
       if (hasCode(error, 'owner_changed')) return this.#route(call, true);
       throw blameQuota(log, error);
@@ -167,20 +167,23 @@ export class Router {
     const isLate = (): boolean => clock.monotonicMs() >= call.deadlineMs;
     const all = this.candidates(partition);
     const able = all.filter((node) => node === 'self' || !node.isOld || suitsOldOwner(call));
+    let outdated: Peer | undefined;
     for (const node of able) {
       if (isLate()) throw tooLate();
       if (node === 'self') return this.#runHere(call, partition);
       const outcome = await this.#forwarding.send(node, partition, call);
+      if (hasCode(outcome, 'message_unknown')) outdated = node;
       if (outcome === 'unsent' || (outcome instanceof BitacoraError && notHere.has(outcome.code))) continue;
       if (outcome instanceof BitacoraError) throw outcome;
       return outcome;
     }
     if (able.length < all.length) return runForOldOwner(call, { read, write: (each) => this.run(each), isLate });
+    if (outdated !== undefined && !this.#keeps(partition)) throw needsUpgrade(outdated, partition, call);
     throw this.#keeps(partition) ? notCaughtUp('No other node can make the write.') : holders!.unavailable(partition);
   }
 
   async #runHere(call: Call, partition: number): Promise<Outcome> {
-    const { agreement, holders, replica } = this.#options;
+    const { agreement, holders, replica, store, clock } = this.#options;
     // This node cannot run operations yet, and would take the partition from one that can.
     if (!replica.hasCaughtUp) throw notCaughtUp('Another node has to write.');
     const { terms } = agreement;
@@ -189,6 +192,10 @@ export class Router {
     if (holders !== undefined) {
       const withValues = !call.operation.isBlind?.(call.args);
       elsewhere = await holders.elsewhere(call.keys, { withValues, positions: agreement.active?.markers });
+    }
+    if (call.operation.prepare !== undefined) {
+      const here = call.keys.map((key) => store.get(key, clock.nowMs()));
+      await call.prepare([...here, ...(elsewhere ?? []).flat().map(({ found }) => found)]);
     }
     let owned = this.#partitions.get(partition);
     if (owned === undefined) {
@@ -216,6 +223,11 @@ export class Router {
     const detail = `The keys belong to partitions ${all.join(', ')}, but an atomic batch can only write to one. Nothing was written. ${advice}`;
     throw new BitacoraError('partitions_differ', detail);
   }
+}
+
+function needsUpgrade({ id }: Peer, partition: number, { operation }: Call): BitacoraError {
+  const detail = `The node ${id} keeps partition ${partition}, but its version is too old for the operation "${operation.name}". Nothing was written. Upgrade that node, or read the value and write it with If-Match.`;
+  return new BitacoraError('partition_unavailable', detail);
 }
 
 function hasCode(error: unknown, code: ErrorCode): boolean {

@@ -1,4 +1,4 @@
-import type { TableFormat } from '../../formats/format.ts';
+import { plain, type TableFormat } from '../../formats/format.ts';
 import type { Log } from '../../kafka/log.ts';
 import { membersSuffix } from '../../runtime/access.ts';
 import type { Clock } from '../../runtime/clock.ts';
@@ -30,6 +30,7 @@ import type {
   WrittenRecord,
 } from './operation.ts';
 import { expireOperation, writeOperation } from './operations.ts';
+import { patchOperation } from './patch.ts';
 import { headersOf, homeRecord } from './records.ts';
 import { type Rehomed, type RehomeRequest, rehome } from './rehome.ts';
 import { Router } from './router.ts';
@@ -46,7 +47,7 @@ export interface WritesOptions {
   readonly refuseWrites?: (() => BitacoraError | undefined) | undefined;
   /** false: this process never owns a partition, because no node can reach it. It writes like any other producer. */
   readonly isOwner?: boolean;
-  /** What other nodes may forward, besides writes and changes of the expiry. */
+  /** What other nodes may forward, besides writes, patches and changes of the expiry. */
   readonly operations?: readonly Operation[] | undefined;
   readonly log: Log;
   readonly store: Store;
@@ -121,7 +122,8 @@ export class Writes {
   constructor(options: WritesOptions, read: OldOwner['read']) {
     const { log, replica, homes, peers, holders, readOnly = false, operations = [], clock, logger } = options;
     this.#options = options;
-    this.#operations = new Map([writeOperation, expireOperation, ...operations].map((each) => [each.name, each]));
+    const own = [writeOperation, expireOperation, patchOperation(options.format ?? plain)];
+    this.#operations = new Map([...own, ...operations].map((each) => [each.name, each]));
     const recreates = () => this.#mayOwn;
     const timeoutMs = options.writeTimeoutMs;
     this.#side = new SideTopic({ log: log.beside(membersSuffix), recreates, timeoutMs, clock, logger });

@@ -24,6 +24,7 @@ const doors: Readonly<Record<string, readonly string[]>> = {
     'format.ts',
     'registry.ts',
     'schema-id.ts',
+    'edit.ts',
     'json-text.ts',
     'numbers.ts',
     'avro/',

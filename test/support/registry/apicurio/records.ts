@@ -65,6 +65,13 @@ export async function nodeWith(records: readonly HexRecord[], settings: Settings
       expect(answer.status, answer.text).to.equal(200);
       return last;
     },
+    /** The value that a merge patch leaves. */
+    async patch(text: string, json: unknown): Promise<string> {
+      const headers = { 'Content-Type': 'application/merge-patch+json' };
+      const answer = await ask(node, 'PATCH', `/rpc?key=${text}`, { body: JSON.stringify(json), headers });
+      expect(answer.status, answer.text).to.equal(200);
+      return node.table.peek(Buffer.from(records[0]!.key, 'hex')).found!.value.toString('hex');
+    },
     async stop() {
       await node.stop();
       registry.stop();

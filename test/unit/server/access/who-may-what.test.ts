@@ -44,7 +44,7 @@ describe('access control', () => {
         const { query, body } = routes[path]![method as 'GET']!;
         const groups = '{"topic":"-/test","partition":0,"timeoutMs":1,"groups":[]}';
         const question = '{"topic":"-/test","partitions":[0],"level":"local","keys":["aw=="],"withValues":true}';
-        const bodies = { value: 'v', batch: '{"keys":["k"]}', groups, question, query: '{}' };
+        const bodies = { patch: '', value: 'v', batch: '{"keys":["k"]}', groups, question, query: '{}' };
         const target = `${path}${'key' in query.parameters ? '?key=k' : ''}${'sha256' in query.parameters ? `?sha256=${sha256(Buffer.from(bodies[body!]))}` : ''}`;
         const type: Record<string, string> = body === 'batch' ? { 'Content-Type': 'application/json' } : {};
         for (const role of roles) {

@@ -66,6 +66,17 @@ describe("records of Apicurio 2's serializers", () => {
   }
 
   for (const record of records.filter(({ topic }) => !topic.endsWith('text'))) {
+    it(`are patched in their own framing: ${record.topic}`, async () => {
+      await start([record]);
+      const before = await node.get('42');
+      await node.patch('42', { name: 'Eva' });
+      expect(await node.get('42')).to.deep.include({
+        value: { ...(before.value as object), name: 'Eva' },
+        schema: before.schema,
+      });
+      expect(await node.patch('42', { name: 'Ana' })).to.equal(record.value);
+    });
+
     it(`are read, written back, added and deleted in their own framing: ${record.topic}`, async () => {
       await start([record]);
       const { key, value } = await node.get('42');

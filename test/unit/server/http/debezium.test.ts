@@ -1,5 +1,3 @@
-import { readFileSync } from 'node:fs';
-import { gunzipSync } from 'node:zlib';
 import avsc from 'avsc';
 import { expect } from 'chai';
 import { type FormatName, tableFormat } from '../../../../src/formats/formats.ts';
@@ -9,17 +7,8 @@ import { FastClock } from '../../../support/fast-clock.ts';
 import { ask } from '../../../support/http-client.ts';
 import { HeldLog, startNode, type TestNode, until } from '../../../support/http-node.ts';
 import { silentLogger } from '../../../support/kafka-log.ts';
+import { type Recorded, recorded } from '../../../support/schema-node.ts';
 import { registered, scriptedRegistry } from '../../../support/scripted-registry.ts';
-
-type Recorded = readonly [key: string | Buffer, value: string | Buffer | null];
-
-function recorded(topic: string): Recorded[] {
-  const lines = gunzipSync(readFileSync(`test/fixtures/debezium/${topic}.jsonl.gz`))
-    .toString()
-    .trim()
-    .split('\n');
-  return lines.map((line) => JSON.parse(line)).map(({ key, value }) => [key, value]);
-}
 
 describe('the topics of Kafka Connect and Debezium', () => {
   let node: TestNode;
