@@ -7,11 +7,13 @@ import {
   json,
   type OpenTableOptions,
   openTable,
+  registry,
   string,
   type TopicTable,
 } from '../../../src/embed/embed.ts';
 import { type Kafka, kafkaName, sharedKafka } from '../../support/kafka/kafka.ts';
 import { createTopic, freshTopicName } from '../../support/kafka/topics.ts';
+import { registered, scriptedRegistry } from '../../support/scripted-registry.ts';
 
 const payment = {
   type: 'record',
@@ -90,6 +92,21 @@ describe(`table.find on ${kafkaName}`, () => {
       );
     });
   }
+
+  it('does the same with a registry, also for values that were there before', async () => {
+    const schema = registered(payment, { id: 1 });
+    const server = await scriptedRegistry({
+      'schemas/ids/1': schema,
+      [`subjects/${topic}-value/versions/latest`]: schema,
+    });
+    try {
+      const value = registry<object>({ url: server.url });
+      await tableOf({ value }, payments);
+      await expectTypes(await tableOf({ value, indexes: ['amount'] }));
+    } finally {
+      await server.stop();
+    }
+  });
 
   it('finds JSON in text, and skips other text', async () => {
     const table = await tableOf({ value: string }, { a: '{"n":1}', b: 'n is 1', c: '{"n":2}' });
