@@ -18,6 +18,7 @@ export const tags = {
 const words: Readonly<Record<string, string>> = { null: tags.null, false: '\x08', true: '\x09' };
 const end = '\x00';
 const exponentMax = 0x7fff;
+const plainNumberBytesMax = 64;
 const token = /[\s,:]*("(?:[^"\\]+|\\.)*"|[[\]{}]|[^\s,:\]}]+)/y;
 const asciiWithoutEscapes = /^[ -[\]-~]*$/;
 /** Keys may be maps, each with names of its own. */
@@ -172,6 +173,34 @@ export function closed(bytes: string): string {
 export function numberText(number: string): string {
   const { isNegative, digits, exponent } = partsOf(number);
   return digits === '' ? tags.zero : digitsText(digits, exponent, isNegative ? 0xff : 0);
+}
+
+/** Like `numberText`, but faster. undefined: the bytes are not just digits with a sign and a point, or are many. */
+export function plainNumberText(bytes: Buffer, start: number, end: number): string | undefined {
+  if (end - start > plainNumberBytesMax) return undefined;
+  const mask = bytes[start] === 0x2d ? 0xff : 0;
+  let first = -1;
+  let last = -1;
+  let point = end;
+  for (let at = mask === 0 ? start : start + 1; at < end; at += 1) {
+    const byte = bytes[at]!;
+    if (byte > 0x30 && byte <= 0x39) {
+      if (first < 0) first = at;
+      last = at;
+    } else if (byte === 0x2e && point === end) point = at;
+    else if (byte !== 0x30) return undefined;
+  }
+  if (first < 0) return tags.zero;
+  const biased = (first < point ? point - first : point + 1 - first) + exponentMax;
+  const codes = [(mask === 0 ? tags.above : tags.below).charCodeAt(0), (biased >> 8) ^ mask, (biased & 0xff) ^ mask];
+  for (let at = first; at <= last; ) {
+    const tens = bytes[at]! - 0x30;
+    at += at + 1 === point ? 2 : 1;
+    codes.push((tens * 10 + (at <= last ? bytes[at]! - 0x30 : 0) + 1) ^ mask);
+    at += at + 1 === point ? 2 : 1;
+  }
+  codes.push(mask);
+  return String.fromCharCode(...codes);
 }
 
 /** The power of ten, then the digits in pairs, without the zeros at their end. Below zero, `mask` inverts all bytes. */

@@ -125,10 +125,33 @@ export class SortedTexts {
   *before(last: string): Generator<string, void> {
     if (this.#leaves.length === 0) return;
     this.#seek(last);
-    const first = this.#leaf;
+    const [first, firstEnd] = [this.#leaf, this.#at];
     for (let number = first; number >= 0; number -= 1) {
-      const texts = this.#textsOf(this.#leaves[number]!);
-      for (let i = texts.length - 1; i >= 0; i -= 1) if (number < first || texts[i]! < last) yield texts[i]!;
+      const { bytes, end: leafEnd } = this.#leaves[number]!;
+      const end = number === first ? firstEnd : leafEnd;
+      const all = bytes.toString('latin1', 0, end);
+      const starts: number[] = [];
+      for (let at = 0; at < end; at = this.#restEnd) {
+        this.#read(bytes, at);
+        starts.push(at);
+      }
+      // A text takes its beginning from the one after it, and the rest from its own entry and those before.
+      let beginning = '';
+      for (let i = starts.length - 1; i >= 0; i -= 1) {
+        this.#read(bytes, starts[i]!);
+        const shared = this.#shared;
+        let rest = all.slice(this.#restStart + Math.max(0, beginning.length - shared), this.#restEnd);
+        for (let j = i - 1, lacking = shared; lacking > beginning.length; j -= 1) {
+          this.#read(bytes, starts[j]!);
+          if (this.#shared >= lacking) continue;
+          const from = Math.max(this.#shared, beginning.length);
+          rest = all.slice(this.#restStart + from - this.#shared, this.#restStart + lacking - this.#shared) + rest;
+          lacking = from;
+        }
+        const text = beginning + rest;
+        yield text;
+        beginning = text.slice(0, shared);
+      }
     }
   }
 

@@ -394,25 +394,39 @@ export class Table implements Service {
     return this.queryHere(query, consistency);
   }
 
+  /** A local query that an index answers without any wait. undefined: use `query`. */
+  queryAtOnce(query: Query): QueryResult | undefined {
+    const { keys } = this;
+    const needsKeys = keys !== undefined && !keys.values.areUnique && !keys.isPlain;
+    if (this.shard !== undefined || needsKeys || !this.#parts.replica.hasCaughtUp || !this.store.isOrdered)
+      return undefined;
+    return this.#queryRun(query, undefined).resultAtOnce();
+  }
+
   /** Answers from this node's memory, whatever part of the table that is. */
   protected async queryHere(
     query: Query,
     consistency: Consistency,
     partitions?: ReadonlySet<number>,
   ): Promise<QueryResult> {
-    const { replica, readTimeoutMs: timeoutMs, clock } = this.#parts;
-    const { keys, store, format } = this;
+    const { keys } = this;
     const scan = new Scan(this.#parts);
     const sorted = scan.sorted();
     if (sorted !== undefined) await sorted;
     if (consistency.level !== 'local') await this.reads.reach(consistency);
     if (keys !== undefined && !keys.values.areUnique && !keys.isPlain) await keys.ready(true);
     scan.check();
+    return this.#queryRun(query, partitions).result();
+  }
+
+  #queryRun(query: Query, partitions: ReadonlySet<number> | undefined): QueryRun {
+    const { replica, readTimeoutMs: timeoutMs, clock } = this.#parts;
+    const { keys, store, format } = this;
     const [rows, indexes, positions] = [store.rows!, this.indexes!, () => replica.positions];
     return new QueryRun(
       { rows, indexes, format: format.value, keys: keys?.index, partitions, positions, timeoutMs, clock },
       query,
-    ).result();
+    );
   }
 
   /**

@@ -21,7 +21,7 @@ import { brands, categories, type Product, productAt } from './query-documents.t
 import { alternate, ratio } from './rounds.ts';
 
 const rounds = 3;
-const roundMs = 1_200;
+const roundMs = 1_000;
 const warmUpMs = 700;
 const loadWithinMs = 600_000;
 const writers = 256;
@@ -115,14 +115,23 @@ async function compare(
     for (const question of questions.slice(-checkedQuestions)) await check(name, database, question, products);
     const requests = questions.map((question) => database.request(question));
     const own = Array.from({ length: connections }, (_, i) => requests.filter((_, at) => at % connections === i));
-    const loop = (durationMs: number) =>
-      byteLoop({ ...database, connections, inFlight: 1, durationMs, requestsOf: (i) => own[i]!, staysAwake: false });
-    await loop(warmUpMs);
-    runs[name] = async () => {
-      const { perSecond, p50Us } = await loop(roundMs);
-      // Too few scans end within a round to count them.
-      return connections === 1 ? 1_000_000 / p50Us : perSecond;
+    const loop = async (durationMs: number): Promise<number> => {
+      // A scan is too long to leave out the one that ends after the round.
+      let [answers, startMs, endMs] = [0, 0, 0];
+      const requestsOf = (connection: number): Buffer[] => {
+        startMs = performance.now();
+        return own[connection]!;
+      };
+      const answerEnd = (bytes: Buffer, start: number, end: number): number => {
+        const after = database.answerEnd(bytes, start, end);
+        if (after >= 0) [answers, endMs] = [answers + 1, performance.now()];
+        return after;
+      };
+      await byteLoop({ ...database, connections, inFlight: 1, durationMs, requestsOf, answerEnd, staysAwake: false });
+      return (1_000 * answers) / (endMs - startMs);
     };
+    await loop(warmUpMs);
+    runs[name] = () => loop(roundMs);
   }
   const results = await alternate(rounds, runs);
   return [

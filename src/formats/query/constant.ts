@@ -31,7 +31,8 @@ export class Constant {
     this.#nearest = this.kind === kinds.number ? Number(json) : Number.NaN;
     this.#isShort = !Number.isNaN(shortNumberAt(document, 0));
     this.#bytes = this.kind === kinds.string ? Buffer.from(JSON.parse(json) as string) : undefined;
-    const typed = !hasTyped ? undefined : likeNumber.test(json) ? json.slice(1, -1) : timeOf(json);
+    const typed =
+      !hasTyped || this.kind !== kinds.string ? undefined : likeNumber.test(json) ? json.slice(1, -1) : timeOf(json);
     this.typed = typed === undefined ? undefined : new Constant(typed, false);
   }
 
@@ -78,7 +79,9 @@ function timeOf(json: string): string | undefined {
 /** NaN: the number has an exponent, or too many digits. */
 function shortNumberAt({ bytes, end }: Document, start: number): number {
   const isNegative = bytes[start] === 0x2d;
-  let [whole, digits, point] = [0, 0, -1];
+  let whole = 0;
+  let digits = 0;
+  let point = -1;
   for (let at = isNegative ? start + 1 : start; at < end; at += 1) {
     const byte = bytes[at]!;
     if (byte >= 0x30 && byte <= 0x39) {

@@ -12,7 +12,7 @@ export interface Condition {
   readonly path: Path;
   readonly ranges: readonly TextRange[];
   /** Set if each range is one value. */
-  readonly points?: readonly string[];
+  readonly points?: readonly string[] | undefined;
 }
 
 /** A filter, or a part of one. */
@@ -157,7 +157,7 @@ function constantsOf(operator: string, json: string): Constant[] {
 }
 
 function clauseOf(path: Path, visit: Visitor, condition?: Omit<Condition, 'path'>): Clause {
-  const conditions = condition === undefined ? [] : [{ path, ...condition }];
+  const conditions = condition === undefined ? [] : [{ path, ranges: condition.ranges, points: condition.points }];
   return { matches: (document) => path.some(document, visit), conditions, alternatives: [] };
 }
 
@@ -191,7 +191,7 @@ function meaningsOf(constant: Constant): Constant[] {
 }
 
 function oneOf(path: Path, constants: readonly Constant[]): Clause {
-  const meanings = constants.flatMap(meaningsOf);
+  const meanings = constants.length === 1 ? meaningsOf(constants[0]!) : constants.flatMap(meaningsOf);
   const points = [...new Set(meanings.map(({ text }) => text))];
   const hasArray = constants.some(({ kind }) => kind === kinds.array);
   const condition = hasArray ? undefined : { points, ranges: points.map((text) => [text, successor(text)] as const) };

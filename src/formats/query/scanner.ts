@@ -83,7 +83,11 @@ export function firstItem(bytes: Buffer, start: number, end: number): number {
 
 /** The item, or the name of the member, that follows the value at `start`. */
 export function nextItem(bytes: Buffer, start: number, end: number): number {
-  const after = skipSpace(bytes, skipValue(bytes, start, end), end);
+  return itemAfter(bytes, skipValue(bytes, start, end), end);
+}
+
+function itemAfter(bytes: Buffer, valueEnd: number, end: number): number {
+  const after = skipSpace(bytes, valueEnd, end);
   const at = bytes[after] === comma ? skipSpace(bytes, after + 1, end) : end;
   return at >= end ? missing : at;
 }
@@ -99,14 +103,20 @@ export function findMember(bytes: Buffer, start: number, end: number, name: Buff
   const { length } = name;
   for (let at = firstItem(bytes, start, end); at !== missing; ) {
     let same = 0;
-    while (same < length && bytes[at + 1 + same] === name[same] && name[same] !== backslash && name[same] !== quote)
+    let next = bytes[at + 1];
+    while (same < length && next === name[same] && next !== backslash && next !== quote) {
       same += 1;
-    const next = bytes[at + 1 + same];
+      next = bytes[at + 1 + same];
+    }
     const nameEnd = skipString(bytes, at + same, end);
-    const value = valueAfter(bytes, nameEnd, end);
+    // Most JSON has no spaces, and a scan spends its time here.
+    const isTight = nameEnd + 1 < end && bytes[nameEnd] === colon && bytes[nameEnd + 1]! > 0x20;
+    const value = isTight ? nameEnd + 1 : valueAfter(bytes, nameEnd, end);
     if (value === missing || (same === length && next === quote)) return value;
     if (next === backslash && unescaped(bytes, at, nameEnd).equals(name)) return value;
-    at = nextItem(bytes, value, end);
+    const after = skipValue(bytes, value, end);
+    const isFollowed = after + 1 < end && bytes[after] === comma && bytes[after + 1] === quote;
+    at = isFollowed ? after + 1 : itemAfter(bytes, after, end);
   }
   return missing;
 }
@@ -159,9 +169,16 @@ function checkValue(bytes: Buffer, start: number, end: number, depth: number): n
   }
 }
 
+/** 1 for each byte that needs no attention in a string. */
+const ordinary = new Uint8Array(256)
+  .fill(1, 0x20, 0x80)
+  .fill(0, quote, quote + 1)
+  .fill(0, backslash, backslash + 1);
+
 function checkString(bytes: Buffer, start: number, end: number): number {
   for (let at = start + 1; at < end; at += 1) {
     const byte = bytes[at]!;
+    if (ordinary[byte] === 1) continue;
     if (byte === quote) return at + 1;
     if (byte < 0x20) return missing;
     if (byte > 0x7f) hasHighBytes = true;

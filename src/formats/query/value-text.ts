@@ -1,4 +1,4 @@
-import { closed, numberText, tags } from '../sort-text.ts';
+import { closed, numberText, plainNumberText, tags } from '../sort-text.ts';
 import {
   backslash,
   type Document,
@@ -48,7 +48,10 @@ export function textAt(document: Document, at: number, depth = 0): string {
   const { bytes, end } = document;
   const kind = depth > depthMax ? kinds.null : kindAt(document, at);
   if (kind === kinds.string) return tags.string + stringText(bytes, at, skipString(bytes, at, end));
-  if (kind === kinds.number) return anyNumberText(bytes.toString('latin1', at, skipValue(bytes, at, end)));
+  if (kind === kinds.number) {
+    const after = skipValue(bytes, at, end);
+    return plainNumberText(bytes, at, after) ?? anyNumberText(bytes.toString('latin1', at, after));
+  }
   if (kind === kinds.null) return nullText;
   if (kind === kinds.boolean) return bytes[at] === 0x66 ? '\x08' : '\x09';
   let text = kind.from;

@@ -31,6 +31,7 @@ import { credentialsOf } from './credentials.ts';
 import { openApi } from './openapi.ts';
 import type { ApiContext, NodeIdentity, Operation, OwnFacts } from './operation.ts';
 import { groupsLimit } from './own.ts';
+import { answerPlainQuery } from './plain-queries.ts';
 import { type PlainRead, PlainReads, type Recalled } from './plain-reads.ts';
 import { basicChallenge, problemOf } from './problem.ts';
 import { queryBodyLimit } from './query.ts';
@@ -131,6 +132,7 @@ export class HttpServer implements Service {
       guard: this.#guard,
       responses: this.#api.responses,
       recall: (read) => this.#recall(read),
+      query: (query) => (this.#draining || isTracing() ? undefined : answerPlainQuery(query, options)),
     });
     this.#stalled = new StalledConnections(this.#sockets, clock);
     this.#turns = new RequestTurns(clock);
@@ -257,14 +259,15 @@ export class HttpServer implements Service {
     const border = new RequestBorder(socket);
     this.#borders.set(socket, border);
     const isTunnel = Tunnel.of(socket) !== undefined;
-    const respond = isTunnel ? () => false : this.#plainReads.responder(socket);
+    const respond = isTunnel ? () => undefined : this.#plainReads.responder(socket);
     const [parse] = socket.listeners('data') as ((bytes: Buffer) => void)[];
     if (parse === undefined) return;
     socket.off('data', parse);
     socket.on('data', (bytes: Buffer) => {
       const startedMs = clock.monotonicMs();
-      if (border.isReached && respond(bytes)) {
-        this.#requests.count('/rpc', plainGet, plainGet, clock.monotonicMs() - startedMs);
+      const answered = border.isReached ? respond(bytes) : undefined;
+      if (answered !== undefined) {
+        this.#requests.count(answered.route, answered, answered, clock.monotonicMs() - startedMs);
         return;
       }
       // `#settle` has switched the idle timeout off. Without it, a client that sends only a line end would stay connected forever.
@@ -403,8 +406,6 @@ export class HttpServer implements Service {
     this.#api.responses.send(request, response, status, login + fields + moreFields, body);
   }
 }
-
-const plainGet = { method: 'GET', statusCode: 200 };
 
 /** The span of a request for data, without keys and values. It ends with the response. */
 function spanOf(route: string, request: IncomingMessage, response: ServerResponse): RequestSpan | undefined {

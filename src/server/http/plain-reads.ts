@@ -6,6 +6,7 @@ import type { Credentials } from '../access/access.ts';
 import { credentialsOf } from './credentials.ts';
 import { prepareEntries } from './json.ts';
 import { readQuery } from './parameters.ts';
+import type { QueryResponse } from './query.ts';
 import { plainResponse, type Representation, representationOf } from './read.ts';
 import type { ResponseWriter } from './response-writer.ts';
 import type { WebGuard } from './web-guard.ts';
@@ -15,6 +16,21 @@ export interface PlainRead {
   readonly table: string | undefined;
   readonly key: Buffer;
   readonly credentials: Credentials | undefined;
+}
+
+/** A request to `/rpc/query`. */
+export interface PlainQuery {
+  readonly url: string;
+  /** undefined: the method is GET. */
+  readonly body: Buffer | undefined;
+  readonly credentials: Credentials | undefined;
+}
+
+/** A request that has its response, for the metrics. */
+export interface Answered {
+  readonly route: string;
+  readonly method: string;
+  readonly statusCode: number;
 }
 
 /** What memory has under the bytes that the key of a read stands for. */
@@ -31,6 +47,8 @@ export interface PlainReadsOptions {
   readonly responses: ResponseWriter;
   /** Returns the value in memory if the client may have it. May throw. undefined: only the whole server can respond. */
   recall(read: PlainRead): Recalled | undefined;
+  /** The same for a query. Absent: the whole server responds to all of them. */
+  query?(query: PlainQuery): QueryResponse | undefined;
 }
 
 /** The header fields of a request, as far as they matter to a plain read. */
@@ -42,15 +60,21 @@ interface Fields {
 
 const requestBytesMax = 8 * 1024;
 const requestLine = /^GET (\/rpc\?[!$-~]+) HTTP\/1\.1\r\n/;
+const queryLine = /^(GET|POST) (\/rpc\/query(?:\?[!$-~]+)?) HTTP\/1\.1\r\n/;
+const lengthLine = /\r\ncontent-length: ([1-9]\d{0,3})(?=\r\n)/i;
 const fieldLine = /^([\w-]+):[ \t]*([ -~]*?)[ \t]*$/;
 /** They change nothing about the response. A request with any other field but those that `#parse` names is not plain. */
-const ignoredFields = /^(x-[\w-]+|user-agent|accept-(encoding|language)|cache-control|pragma|sec-fetch-mode)$/;
+const ignoredFields =
+  /^(x-[\w-]+|user-agent|content-type|accept-(encoding|language)|cache-control|pragma|sec-fetch-mode)$/;
 const path = '/rpc';
+const answeredRead: Answered = { route: path, method: 'GET', statusCode: 200 };
+const answeredGet: Answered = { route: '/rpc/query', method: 'GET', statusCode: 200 };
+const answeredPost: Answered = { route: '/rpc/query', method: 'POST', statusCode: 200 };
 
 /**
- * Responds to the most frequent request, a read of one value in memory, without node:http, which takes more than half of the processor
- * time of such a request (`npm run bench -- http`). It recognizes only what it fully understands. Everything else is left to node:http: other
- * requests, errors, and requests that arrive in pieces.
+ * Responds to the most frequent requests, a read of one value in memory and a short query, without node:http, which takes more than half of the
+ * processor time of such a request (`npm run bench -- http`). It recognizes only what it fully understands. Everything else is left to node:http:
+ * other requests, errors, and requests that arrive in pieces.
  */
 export class PlainReads {
   readonly #options: PlainReadsOptions;
@@ -59,24 +83,55 @@ export class PlainReads {
     this.#options = options;
   }
 
-  /** Returns a function that takes bytes from the connection, and returns whether they were a request that now has its response. */
-  responder(socket: Socket): (bytes: Buffer) => boolean {
+  /** Returns a function that takes bytes from the connection. That returns undefined unless they were a request that now has its response. */
+  responder(socket: Socket): (bytes: Buffer) => Answered | undefined {
     /** A client sends the same fields again and again. */
     let last: Fields | undefined;
+    const fieldsOf = (text: string): Fields | undefined => {
+      if (last?.text !== text) last = this.#parse(text, socket);
+      return last;
+    };
     return (bytes) => {
-      if (bytes.length > requestBytesMax || bytes[0] !== 0x47) return false;
-      const text = bytes.toString('latin1');
-      const line = requestLine.exec(text);
-      if (line === null) return false;
-      const fieldsText = text.slice(line[0].length);
+      if (bytes.length > requestBytesMax) return undefined;
       try {
-        if (last?.text !== fieldsText) last = this.#parse(fieldsText, socket);
-        return last !== undefined && this.#respond(line[1]!, last, socket);
+        // Writes pass without becoming text.
+        if (bytes[0] !== 0x47 && (bytes[0] !== 0x50 || bytes[10] !== 0x71)) return undefined;
+        const text = bytes.toString('latin1');
+        const line = requestLine.exec(text);
+        if (line === null) return this.#respondToQuery(bytes, text, fieldsOf, socket);
+        const fields = fieldsOf(text.slice(line[0].length));
+        return fields !== undefined && this.#respond(line[1]!, fields, socket) ? answeredRead : undefined;
       } catch {
         // It gets the same error from the whole server, which also reports it.
-        return false;
+        return undefined;
       }
     };
+  }
+
+  #respondToQuery(
+    bytes: Buffer,
+    text: string,
+    fieldsOf: (text: string) => Fields | undefined,
+    socket: Socket,
+  ): Answered | undefined {
+    const { query, responses } = this.#options;
+    const line = queryLine.exec(text);
+    if (query === undefined || line === null) return undefined;
+    let head = text;
+    let body: Buffer | undefined;
+    if (line[1] === 'POST') {
+      const bodyAt = text.indexOf('\r\n\r\n') + 4;
+      const length = lengthLine.exec(text.slice(0, bodyAt));
+      if (length === null || bodyAt + Number(length[1]) !== bytes.length) return undefined;
+      // `#parse` refuses a second length.
+      head = text.slice(0, length.index) + text.slice(length.index + length[0].length, bodyAt);
+      body = bytes.subarray(bodyAt);
+    }
+    const fields = fieldsOf(head.slice(line[0].length));
+    const response = fields && query({ url: line[2]!, body, credentials: fields.credentials });
+    if (response === undefined) return undefined;
+    responses.sendTo(socket, 200, response.fields, response.body);
+    return body === undefined ? answeredGet : answeredPost;
   }
 
   #respond(url: string, { credentials, representation }: Fields, socket: Socket): boolean {

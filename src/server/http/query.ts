@@ -1,9 +1,9 @@
 import { shownJson } from '../../formats/query/documents.ts';
-import { parseQuery, type QueryTexts } from '../../formats/query/query.ts';
+import { parseQuery, type Query, type QueryTexts } from '../../formats/query/query.ts';
 import { documentOf, isValid } from '../../formats/query/scanner.ts';
 import { BitacoraError } from '../../runtime/errors.ts';
 import { paced } from '../../runtime/turns.ts';
-import type { Consistency } from '../../table/table.ts';
+import type { Consistency, QueryResult, Table } from '../../table/table.ts';
 import { namedTopic } from '../other-topic.ts';
 import { bodyInUtf8 } from './batch-body.ts';
 import type { BodyLimit } from './body.ts';
@@ -11,11 +11,13 @@ import { jsonEntry } from './json.ts';
 import { invalid, memberTexts, text } from './json-members.ts';
 import type { Call } from './operation.ts';
 import { consistencyOf } from './read.ts';
+import type { FieldText } from './response-writer.ts';
 import { formatPositions, positionField, staleField } from './session-position.ts';
 
 const bodyBytesMax = 256 * 1024;
 /** Decoded values may be much larger than the stored ones. */
 const responseLengthMax = 16 * 1024 * 1024;
+const atOnceLengthMax = 128 * 1024;
 const members = ['where', 'sort', 'fields', 'limit', 'after', 'prefix', 'count'];
 
 export const queryBodyLimit: BodyLimit = {
@@ -35,8 +37,12 @@ export function queryByParameters(call: Call<Values & QueryTexts>): Promise<void
 
 /** `POST /rpc/query`. Any content type is taken, because the body can only be JSON. */
 export function queryByBody(call: Call<Values & Pick<QueryTexts, 'prefix'>>): Promise<void> {
-  const bytes = bodyInUtf8(call.body ?? Buffer.alloc(0));
-  const json = bytes.toString('utf8').trim();
+  return respond(call, textsInBody(call.body ?? Buffer.alloc(0), call.values.prefix));
+}
+
+/** `givenPrefix` is the parameter of the request. */
+export function textsInBody(body: Buffer, givenPrefix: Buffer | undefined): QueryTexts {
+  const json = bodyInUtf8(body).toString('utf8').trim();
   if (!json.startsWith('{') || !isValid(documentOf(json))) {
     throw new BitacoraError('request_malformed', 'The body must be a JSON object, such as {"where":{"price":5}}.');
   }
@@ -44,18 +50,18 @@ export function queryByBody(call: Call<Values & Pick<QueryTexts, 'prefix'>>): Pr
   const member = (name: string): unknown => (texts.has(name) ? JSON.parse(texts.get(name)!) : undefined);
   const [limit, after, prefix, count] = ['limit', 'after', 'prefix', 'count'].map(member);
   if (count !== undefined && typeof count !== 'boolean') throw invalid('"count" must be true or false.');
-  if (prefix !== undefined && call.values.prefix !== undefined) {
+  if (prefix !== undefined && givenPrefix !== undefined) {
     throw new BitacoraError('parameter_repeated', '"prefix" is in the query and in the body; send it once.');
   }
-  return respond(call, {
+  return {
     where: texts.get('where'),
     sort: namesIn(member('sort'), 'sort'),
     fields: namesIn(member('fields'), 'fields'),
     limit: limit === undefined || typeof limit === 'number' ? limit : Number.NaN,
     after: after === undefined ? undefined : text(after, '"after"').toString(),
-    prefix: prefix === undefined ? call.values.prefix : text(prefix, '"prefix"'),
+    prefix: prefix === undefined ? givenPrefix : text(prefix, '"prefix"'),
     count,
-  });
+  };
 }
 
 function namesIn(value: unknown, place: string): readonly string[] | undefined {
@@ -80,17 +86,49 @@ async function respond({ api, table, values, request, response }: Call<Values>, 
     after = place;
     break;
   }
-  const { count, index = null, examined, notJson } = result;
-  const position = formatPositions(result.positions.entries(), topic);
-  const rest = {
-    after: after && query.order.format(after),
-    count,
-    position,
-    index,
-    examined,
-    notJson: notJson || undefined,
+  const { fields, body } = responseOf(table, query, result, entries, after);
+  api.responses.send(request, response, 200, fields, Buffer.from(body));
+}
+
+export interface QueryResponse {
+  readonly fields: FieldText;
+  readonly body: string;
+}
+
+/** The response to a local query that takes little work. undefined: this one takes more, or has to wait. */
+export function responseAtOnce(table: Table, texts: QueryTexts): QueryResponse | undefined {
+  const query = parseQuery(texts);
+  const result = table.queryAtOnce(query);
+  if (result === undefined) return undefined;
+  const { format } = table;
+  const topic = namedTopic(table);
+  let entries = '';
+  for (const [key, stored] of result.entries) {
+    if (entries.length + stored.latin1.length > atOnceLengthMax) return undefined;
+    if (format.key.prepare?.(key.toString('latin1')) !== undefined) return undefined;
+    const valueJson = shownJson(format.value, stored, query.fields);
+    entries += (entries === '' ? '' : ',') + jsonEntry(format, key, stored, { topic, valueJson });
+  }
+  return responseOf(table, query, result, entries, result.after);
+}
+
+function responseOf(
+  table: Call['table'],
+  { order }: Query,
+  { positions, count, index, examined, notJson }: QueryResult,
+  entries: string,
+  after: QueryResult['after'],
+): QueryResponse {
+  // Neither a position nor `after` needs escapes.
+  const position = formatPositions(positions.entries(), namedTopic(table));
+  const body =
+    `{"entries":[${entries}]` +
+    (after === undefined ? '' : `,"after":"${order.format(after)}"`) +
+    (count === undefined ? '' : `,"count":${count}`) +
+    `,"position":"${position}","index":${JSON.stringify(index ?? null)},"examined":${examined}` +
+    (notJson === 0 ? '}\n' : `,"notJson":${notJson}}\n`);
+  return {
+    fields: `Content-Type: application/json; charset=utf-8\r\n${positionField(position)}${staleField(table)}`,
+    body,
   };
-  const body = Buffer.from(`{"entries":[${entries}],${JSON.stringify(rest).slice(1)}\n`);
-  const fields = `Content-Type: application/json; charset=utf-8\r\n${positionField(position)}${staleField(table)}`;
-  api.responses.send(request, response, 200, fields, body);
 }

@@ -5,16 +5,20 @@ export class Best {
   /** The page ends here, and more matches follow. undefined: none is known to. */
   bound: Place | undefined;
   readonly #limit: number;
-  #places = new Map<number, Place>();
+  readonly #places = new Map<number, Place>();
 
   constructor(limit: number) {
     this.#limit = limit;
   }
 
+  get size(): number {
+    return this.#places.size;
+  }
+
   /** The place must not be beyond `bound`. */
   add(id: number, place: Place): void {
     this.#places.set(id, place);
-    if (this.#places.size > (this.bound === undefined ? 1 : 2) * this.#limit) this.#places = new Map(this.sorted());
+    if (this.#places.size > (this.bound === undefined ? 1 : 2) * this.#limit) this.sorted();
   }
 
   /** `bound` stays, so the page may have fewer entries than the limit. */
@@ -22,18 +26,27 @@ export class Best {
     this.#places.delete(id);
   }
 
+  /** Also drops the places beyond the limit. */
   sorted(): [id: number, place: Place][] {
-    const sorted = [...this.#places].sort(([, a], [, b]) => (a.text < b.text ? -1 : 1));
-    if (sorted.length <= this.#limit) return sorted;
-    this.bound = sorted[this.#limit - 1]![1];
-    return sorted.slice(0, this.#limit);
+    const sorted: [number, Place][] = [];
+    let isSorted = true;
+    for (const each of this.#places) {
+      isSorted &&= sorted.length === 0 || sorted[sorted.length - 1]![1].text < each[1].text;
+      sorted.push(each);
+    }
+    if (!isSorted) sorted.sort((a, b) => (a[1].text < b[1].text ? -1 : 1));
+    if (sorted.length > this.#limit) this.bound = sorted[this.#limit - 1]![1];
+    while (sorted.length > this.#limit) this.#places.delete(sorted.pop()![0]);
+    return sorted;
   }
 }
 
-/** The ids of all matches. Adding one twice changes nothing. */
+const noBits = new Uint8Array(0);
+
+/** A set of ids, such as those of all matches. Adding one twice changes nothing. */
 export class Counted {
   count = 0;
-  #bits = new Uint8Array(0);
+  #bits = noBits;
 
   add(id: number): void {
     const at = id >>> 3;
@@ -46,8 +59,12 @@ export class Counted {
     this.#bits[at]! |= 1 << (id & 7);
   }
 
+  has(id: number): boolean {
+    return id >>> 3 < this.#bits.length && (this.#bits[id >>> 3]! & (1 << (id & 7))) !== 0;
+  }
+
   remove(id: number): void {
-    if (((this.#bits[id >>> 3] ?? 0) & (1 << (id & 7))) === 0) return;
+    if (!this.has(id)) return;
     this.#bits[id >>> 3]! ^= 1 << (id & 7);
     this.count -= 1;
   }

@@ -31,10 +31,11 @@ function cheapest(
   sortedBy: string | undefined,
   limit: number,
 ): Plan | undefined {
-  const plans = indexes.flatMap((index) => {
+  const plans: Plan[] = [];
+  for (const index of indexes) {
     const plan = planIn(index, clause.conditions, sortedBy);
-    return plan === undefined ? [] : [plan];
-  });
+    if (plan !== undefined) plans.push(plan);
+  }
   for (const clauses of clause.alternatives) {
     const parts = clauses.map((each) => cheapest(each, indexes, undefined, limit));
     if (!parts.includes(undefined)) plans.push((parts as Plan[]).flat());
@@ -62,29 +63,32 @@ function planIn(index: FieldIndex, all: readonly Condition[], sortedBy: string |
     conditions = all.filter(({ path }) => path.name === name);
     const points = conditions.find((each) => each.points !== undefined)?.points;
     if (points === undefined || beginnings.length * points.length > beginningsMax) break;
-    beginnings = beginnings.flatMap((beginning) => points.map((point) => beginning + cut(point)));
+    const longer: string[] = [];
+    for (const beginning of beginnings) for (const point of points) longer.push(beginning + cut(point));
+    beginnings = longer;
     conditions = [];
   }
   const isSorted = sortedBy !== undefined && index.paths[fixed]?.name === sortedBy;
   if (conditions.some(({ ranges }) => ranges.length * beginnings.length > beginningsMax)) conditions = [];
   if (fixed === 0 && conditions.length === 0 && !isSorted) return undefined;
-  const stretches = (section: string, ranges: readonly TextRange[] | undefined): Stretch[] =>
-    beginnings.flatMap((rest) => {
+  const plan: Stretch[] = [];
+  const add = (section: string, ranges: readonly TextRange[] | undefined): void => {
+    for (const rest of beginnings) {
       const beginning = section + rest;
       const sortedAfter = isSorted && section === sections.single ? beginning : undefined;
-      if (ranges === undefined) return [{ index, from: beginning, to: successor(beginning), sortedAfter }];
-      return ranges.map(([from, to]) => {
+      if (ranges === undefined) plan.push({ index, from: beginning, to: successor(beginning), sortedAfter });
+      for (const [from, to] of ranges ?? []) {
         const end = to.length > textBytesMax ? successor(cut(to)) : to;
-        return { index, from: beginning + cut(from), to: beginning + end, sortedAfter };
-      });
-    });
+        plan.push({ index, from: beginning + cut(from), to: beginning + end, sortedAfter });
+      }
+    }
+  };
   const ranges = conditions.map((condition) => condition.ranges);
-  return [
-    ...stretches(sections.single, ranges.length === 0 ? undefined : ranges.reduce(common)),
-    // Each condition may hold for another item of an array.
-    ...stretches(sections.several, ranges[0]),
-    { index, from: sections.unindexed, to: successor(sections.unindexed), sortedAfter: undefined },
-  ];
+  add(sections.single, ranges.length === 0 ? undefined : ranges.reduce(common));
+  // Each condition may hold for another item of an array.
+  add(sections.several, ranges[0]);
+  plan.push({ index, from: sections.unindexed, to: successor(sections.unindexed), sortedAfter: undefined });
+  return plan;
 }
 
 function common(these: readonly TextRange[], those: readonly TextRange[]): readonly TextRange[] {

@@ -103,6 +103,15 @@ export class QueryRun {
     }
   }
 
+  /** Like `result`, if an index answers within one slice. Otherwise it returns undefined, and the run cannot be used again. */
+  resultAtOnce(): QueryResult | undefined {
+    const { rows, indexes } = this.#parts;
+    const plan = planOf(this.#query, indexes.all);
+    if (plan === undefined) return undefined;
+    const walks = walksOf(this.#query, plan, rows, this.#best);
+    return this.#slice(walks, 0) > walks.length ? this.#page(plan) : undefined;
+  }
+
   /** Works for one slice. Returns how many walks are done, and one more once nothing is left to examine again. */
   #slice(walks: readonly Walk[], first: number): number {
     const { clock } = this.#parts;
@@ -213,6 +222,7 @@ export function missingSchema(): BitacoraError {
 }
 
 function nameOf(plan: Plan): string {
+  if (plan.every(({ index }) => index === plan[0]!.index)) return plan[0]?.index.name ?? '';
   return [...new Set(plan.map(({ index }) => index.name))].join(' or ');
 }
 

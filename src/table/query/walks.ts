@@ -2,7 +2,7 @@ import type { Query } from '../../formats/query/query.ts';
 import { successor } from '../../formats/query/value-text.ts';
 import type { EntryCursor } from '../../store/entry-layout.ts';
 import type { Rows } from '../../store/rows.ts';
-import type { Best } from './best.ts';
+import { type Best, Counted } from './best.ts';
 import type { Plan, Stretch } from './plan.ts';
 
 /**
@@ -10,6 +10,11 @@ import type { Plan, Stretch } from './plan.ts';
  * change in between.
  */
 export type Walk = (examine: (id: number) => boolean) => boolean;
+
+/** So many keys show how rare matches are. */
+const sampleKeys = 4_096;
+/** About how many times longer a value takes in the order of keys than in that of ids. */
+const keyCost = 3;
 
 /** Together they come to every key that may be on the page. */
 export function walksOf(query: Query, plan: Plan | undefined, rows: Rows, best: Best): Walk[] {
@@ -19,7 +24,8 @@ export function walksOf(query: Query, plan: Plan | undefined, rows: Rows, best: 
   const after = Buffer.from(query.after?.text ?? '', 'latin1');
   return query.prefixes.map((prefix) => {
     const first = isByKey && after.compare(prefix) > 0 ? after : prefix;
-    return keyWalk(rows, prefix, first, () => isByKey && best.bound !== undefined);
+    const walk = keyWalk(rows, prefix, first, () => isByKey && best.bound !== undefined);
+    return prefix.length === 0 ? whileItPays(walk, rows, best, query.limit) : walk;
   });
 }
 
@@ -29,6 +35,25 @@ export function idWalk(rows: Rows): Walk {
   return (examine) => {
     while (next < rows.idEnd) if (!examine(next++)) return false;
     return true;
+  };
+}
+
+/** A walk by key ends with the page, but jumps about in memory. If matches turn out to be rare, the other keys are walked by id. */
+function whileItPays(byKey: Walk, rows: Rows, best: Best, limit: number): Walk {
+  const seen = new Counted();
+  let byId: Walk | undefined;
+  const pays = (): boolean =>
+    best.bound !== undefined ||
+    seen.count < sampleKeys ||
+    (seen.count * limit) / (best.size + 1) < rows.idEnd / keyCost;
+  return (examine) => {
+    if (byId !== undefined) return byId((id) => seen.has(id) || examine(id));
+    const isDone = byKey((id) => {
+      seen.add(id);
+      return examine(id) && pays();
+    });
+    if (!pays()) byId = idWalk(rows);
+    return isDone;
   };
 }
 
@@ -45,8 +70,9 @@ function keyWalk(rows: Rows, prefix: Buffer, first: Buffer, hasEnough: () => boo
   };
 }
 
-function indexWalk({ index, sortedAfter, ...range }: Stretch, { order, after }: Query, best: Best): Walk {
-  let { from, to } = range;
+function indexWalk(stretch: Stretch, { order, after }: Query, best: Best): Walk {
+  const { index, sortedAfter } = stretch;
+  let { from, to } = stretch;
   const descends = sortedAfter !== undefined && order.fields[0]!.isDescending;
   /** Leaves out the entries whose first sort field is lower than `low`, or higher than `high`. */
   const narrow = (low: string | undefined, high: string | undefined): void => {

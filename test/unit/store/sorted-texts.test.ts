@@ -23,6 +23,7 @@ describe('sorted texts', () => {
         if (step % 100 > 0) continue;
         const first = anyText();
         expect([...texts.from(first)]).to.deep.equal([...model].filter((each) => each >= first).sort());
+        expect([...texts.before(first)].reverse()).to.deep.equal([...model].filter((each) => each < first).sort());
       }
       for (const text of model) texts.delete(text);
       expect([[...texts.from('')], texts.bytes]).to.deep.equal([[], 0]);

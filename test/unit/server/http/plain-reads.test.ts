@@ -2,6 +2,7 @@ import { subscribe, unsubscribe } from 'node:diagnostics_channel';
 import { expect } from 'chai';
 import { tableFormat } from '../../../../src/formats/formats.ts';
 import { AccessFile, basic } from '../../../support/access-file.ts';
+import { until } from '../../../support/conformance/until.ts';
 import { ask } from '../../../support/http-client.ts';
 import { startReadyNode, type TestNode } from '../../../support/http-node.ts';
 import { HttpSocket } from '../../../support/http-socket.ts';
@@ -98,6 +99,50 @@ describe('a plain read over HTTP', () => {
       expect(whole.seen - early.seen).to.equal(isPlain ? 1 : 0);
     });
   }
+
+  describe('of a query', () => {
+    const file = new AccessFile({ all: ['read', 'write'], some: ['read:test/a'] });
+    const login = (name: string) => `Authorization: ${basic(name).Authorization}\r\n`;
+    const post = (body: string, fields = login('all')) =>
+      `POST /rpc/query HTTP/1.1\r\nHost: x\r\ncontent-length: ${body.length}\r\n${fields}\r\n${body}`;
+    const where = `/rpc/query?where=${encodeURIComponent('{"n":1}')}`;
+    const body = '{"where":{"n":1}}';
+    const requests: readonly (readonly [what: string, request: string, status: number, isPlain?: true])[] = [
+      ['parameters', get(`${where}&fields=name&limit=1`, login('all')), 200, true],
+      ['a body', post(body, `Content-Type: application/json\r\n${login('all')}`), 200, true],
+      ['a count', post('{"where":{"n":1},"count":true}'), 200, true],
+      ['a filter without an index', post('{"where":{"m":1}}'), 200],
+      ['a linearizable query', get(`${where}&consistency=linearizable`, login('all')), 200],
+      ['a token for some keys', post(body, login('some')), 200],
+      ['no token', post(body, ''), 401],
+      ['an unknown operator', post('{"where":{"n":{"$near":1}}}'), 400],
+      ['two lengths', post(body, `Content-Length: 3\r\n${login('all')}`), 400],
+      ['two requests', post(body) + post(body), 200],
+      ['a compressed body', post(body, `Content-Encoding: gzip\r\n${login('all')}`), 415],
+      ['a page of another site', post(body, `Origin: https://example.com\r\n${login('all')}`), 403],
+    ];
+    let own: TestNode;
+    before(async () => {
+      own = await startReadyNode({ accessFile: file.path });
+      for (const key of ['a', 'b'])
+        await ask(own, 'PUT', `/rpc?key=${key}`, { headers: basic('all'), body: '{"n":1,"name":"€"}' });
+      own.table.indexes!.set([['n']]);
+      await until(() => own.table.indexes!.all[0]!.isBuilt);
+    });
+    after(async () => {
+      await own.stop();
+      file.remove();
+    });
+
+    for (const [what, request, status, isPlain] of requests) {
+      it(`returns the same ${isPlain ? 'without' : 'as'} node:http for ${what}`, async () => {
+        const whole = await responseTo(request, false, own);
+        const early = await responseTo(request, true, own);
+        expect(early.text).to.equal(whole.text).and.include(`HTTP/1.1 ${status} `);
+        expect(whole.seen - early.seen).to.equal(isPlain ? 1 : 0);
+      });
+    }
+  });
 
   it('returns the same without node:http for a key that is found by its value', async () => {
     const format = tableFormat({ topic: 'test', key: 'connect', value: 'json', registry: undefined });

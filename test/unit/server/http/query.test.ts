@@ -54,6 +54,14 @@ describe('/rpc/query', () => {
     expect(await query({ where, count: true })).to.deep.include({ entries: [], count: 2 });
   });
 
+  it('finds rare matches in the order of keys, and examines each value once', async () => {
+    await start({ ...products(6_000), broken: '{' });
+    const page = await query({ where: { price: 37 } });
+    expect(page.entries.map(({ key }) => key).join()).to.equal('p1,p1001,p2001,p3001,p4001,p5001');
+    expect(page).to.include({ examined: 6_001, notJson: 1 }).and.not.have.property('after');
+    expect(await keys({ where: { sku: { $in: [999, 5_999, 998] } }, limit: 2 })).to.equal('p5999,p998');
+  });
+
   for (const indexes of [[], [['n'], ['__proto__'], ['é"']]]) {
     it(`compares numbers exactly, and takes any name, with ${indexes.length} indexes`, async () => {
       const values = {
