@@ -32,6 +32,7 @@ import { watchRows } from './rows/row-watch.ts';
 import type { Shard } from './shard/shard.ts';
 import { errorAsAnswer, inSlices } from './slices.ts';
 import { type ChangeListener, type ChangePage, gone, type WatchRequest } from './watch/changes.ts';
+import { watchMatches } from './watch/live-query.ts';
 import type { Operation, OperationKeys, OwnedWrite, WriteGroup } from './write/operation.ts';
 import { expireOperation } from './write/operations.ts';
 import { ownHeaders } from './write/records.ts';
@@ -56,6 +57,7 @@ export type { QueryResult } from './query/query-run.ts';
 export { type KeyRange, type Scan, type ScanPage, scanLimitMax } from './read/scan.ts';
 export { findWrites, type GivenKey, keysToRead, type ReadKeys, type RowWrite, writeRows } from './rows/row-requests.ts';
 export type { Change, ChangeListener, ChangePage, WatchedKeys, WatchRequest } from './watch/changes.ts';
+export { LiveQuery } from './watch/live-query.ts';
 export { formatWatchPosition, parseWatchPosition, type WatchPosition } from './watch/watch-position.ts';
 export type { Condition, Operation, OperationKeys, OwnedWrite, Transaction, WriteGroup } from './write/operation.ts';
 export { isTime } from './write/operations.ts';
@@ -434,6 +436,11 @@ export class Table implements Service {
    * `position_not_reached`, or with `position_gone`: the client must start again.
    */
   watch(request: WatchRequest): Promise<ChangePage> {
+    if (request.query === undefined) return this.#watchKeys(request);
+    return watchMatches((each) => this.#watchKeys(each), request, this.#parts.clock);
+  }
+
+  #watchKeys(request: WatchRequest): Promise<ChangePage> {
     const { keys: finder, store } = this;
     if (!request.asRows || finder === undefined) return this.#watchBytes(request);
     return watchRows({ finder, store, clock: this.#parts.clock, watch: (each) => this.#watchBytes(each) }, request);

@@ -1,4 +1,5 @@
 import { setMaxListeners } from 'node:events';
+import { Filter } from '../../src/formats/query/filter.ts';
 import { partitioners } from '../../src/kafka/partitioner.ts';
 import { BitacoraError, errorTable } from '../../src/runtime/errors.ts';
 import { writeTime } from '../../src/store/expiry.ts';
@@ -6,6 +7,7 @@ import {
   type Change,
   type ChangePage,
   formatWatchPosition,
+  LiveQuery,
   parseWatchPosition,
   type Table,
   type WatchedKeys,
@@ -19,6 +21,8 @@ import { SteeredLog } from './steered-log.ts';
 export interface WatchRun {
   readonly seed: number;
   readonly steps: number;
+  /** The watchers have live queries. */
+  readonly isFiltered?: boolean;
   /** Breaks a node, for a check of the checker. */
   readonly plant?: (node: CheckedNode) => void;
 }
@@ -57,6 +61,28 @@ const limits = { valueBytesMax: 1_000, readTimeoutMs: 5_000, writeTimeoutMs: 5_0
 /** The keys that begin with "s" have records in several partitions. */
 const keys = ['a', 'b', 's'].flatMap((letter) => Array.from({ length: 12 }, (_, i) => `${letter}${i}`));
 const watched = ['', '', 'a', 'b', 's', 'a1'];
+
+interface Item {
+  readonly n: number;
+  readonly color: string;
+  readonly tags: readonly number[];
+}
+
+/** A filter, and the same in code. */
+type Where = readonly [json: string, holds: (item: Item) => boolean];
+
+const colors = ['red', 'green', 'blue'];
+const filters: readonly Where[] = [
+  ['{"color":"red"}', ({ color }) => color === 'red'],
+  ['{"color":{"$ne":"red"}}', ({ color }) => color !== 'red'],
+  ['{"tags":{"$in":[0,1]}}', ({ tags }) => tags.includes(0) || tags.includes(1)],
+  ['{"color":"blue","tags":{"$gt":1}}', ({ color, tags }) => color === 'blue' && tags.some((tag) => tag > 1)],
+  ['{"$or":[{"color":"green"},{"tags":3}]}', ({ color, tags }) => color === 'green' || tags.includes(3)],
+];
+
+function holdsFor([, holds]: Where, value: string): boolean {
+  return value.startsWith('{') && holds(JSON.parse(value) as Item);
+}
 
 /**
  * Watchers are killed and go on at other nodes while keys are written, deleted and expire, the topic is compacted, and nodes lag and restart.
@@ -98,7 +124,11 @@ class Stage {
     await this.#log.create({ partitions, maxMessageBytes });
     this.#log.batchRecords = 5;
     for (let i = 0; i < nodeCount; i += 1) this.nodes.push(await this.#startNode());
-    for (let i = 0; i < watcherCount; i += 1) this.#watchers.push(new Watcher(this, watched[i]!, this.#run.seed + i));
+    const { seed, isFiltered } = this.#run;
+    for (let i = 0; i < watcherCount; i += 1) {
+      const where = isFiltered ? filters[(seed + i) % filters.length] : undefined;
+      this.#watchers.push(new Watcher(this, watched[i]!, seed + i, where));
+    }
     return this;
   }
 
@@ -129,7 +159,7 @@ class Stage {
   }
 
   /** What the keys had at these positions, by the log alone. */
-  fold(positions: readonly number[], isWatched: (key: string) => boolean): Map<string, string> {
+  fold(positions: readonly number[], isWatched: (key: string) => boolean, where?: Where): Map<string, string> {
     const last = new Map<string, LoggedRecord>();
     for (const record of this.#history) {
       if (record.offset >= (positions[record.partition] ?? 0) || !isWatched(record.key)) continue;
@@ -141,7 +171,7 @@ class Stage {
       if (other === undefined || wins(record, other)) winners.set(record.key, record);
     }
     const live = [...winners.values()].filter(({ value, expiresAtMs = Number.POSITIVE_INFINITY }) => {
-      return value !== null && expiresAtMs > this.clock.nowMs();
+      return value !== null && expiresAtMs > this.clock.nowMs() && (where === undefined || holdsFor(where, value));
     });
     return new Map(live.map(({ key, partition, offset, value }) => [key, `${partition}:${offset} ${value}`]));
   }
@@ -149,7 +179,9 @@ class Stage {
   async #startNode(): Promise<CheckedNode> {
     const log = new SteeredLog(this.#log);
     log.describedAs = { topicId: 'the topic', clusterId: 'the cluster', deleteRetentionMs };
-    const rig = new ReplicaRig({ partitions, clock: this.clock, log, store: testStore(), recentBytesMax: 6_000 });
+    // A change with its former value takes more memory.
+    const recentBytesMax = this.#run.isFiltered ? 20_000 : 6_000;
+    const rig = new ReplicaRig({ partitions, clock: this.clock, log, store: testStore(), recentBytesMax });
     await rig.run();
     const node = { rig, table: rig.table({ ...limits, readOnly: true }) };
     this.#run.plant?.(node);
@@ -187,8 +219,16 @@ class Stage {
       const partition = key.startsWith('s') ? random.below(partitions) : home;
       const expiresAtMs = random.below(5) === 0 ? clock.nowMs() + 1 + random.below(20_000) : undefined;
       if (random.below(4) === 0) this.#delete(key);
-      else this.#append(partition, key, `v${this.#history.length}`, expiresAtMs);
+      else this.#append(partition, key, this.#value(), expiresAtMs);
     }
+  }
+
+  #value(): string {
+    const { random } = this;
+    const n = this.#history.length;
+    if (!this.#run.isFiltered || random.below(10) === 0) return `v${n}`;
+    const tags = Array.from({ length: random.below(3) }, () => random.below(5));
+    return JSON.stringify({ n, color: random.pick(colors), tags } satisfies Item);
   }
 
   /** In every partition, as nodes do: else a value would come back once the tombstone has gone. */
@@ -241,6 +281,7 @@ class Watcher {
   readonly #stage: Stage;
   readonly #name: string;
   readonly #keys: WatchedKeys;
+  readonly #where: Where | undefined;
   readonly #random: Random;
   readonly #values = new Map<string, { readonly text: string; readonly expiresAtMs: number | undefined }>();
   /** By key, the offset of its last event. */
@@ -250,8 +291,9 @@ class Watcher {
   #mayRepeat = false;
   #leaving = new AbortController();
 
-  constructor(stage: Stage, name: string, seed: number) {
+  constructor(stage: Stage, name: string, seed: number, where: Where | undefined) {
     this.#stage = stage;
+    this.#where = where;
     this.#name = name;
     this.#keys = name.length > 1 ? { key: Buffer.from(name) } : { prefix: Buffer.from(name) };
     this.#random = new Random(seed);
@@ -274,9 +316,11 @@ class Watcher {
         await this.#stayAway(this.#random.below(2 * deleteRetentionMs));
       const { table } = this.#random.pick(stage.nodes);
       stage.tally.resumes += 1;
+      const connection = new AbortController();
+      const query = this.#where && new LiveQuery(Filter.parse(this.#where[0]), table.format.value, connection.signal);
       try {
         // Until it is killed.
-        while (!stage.isOver && (await this.#readPage(table)));
+        while (!stage.isOver && (await this.#readPage(table, query)));
       } catch (error) {
         if (!(error instanceof BitacoraError)) throw error;
         if (error.code === 'position_gone') {
@@ -284,6 +328,8 @@ class Watcher {
           stage.tally.resets += 1;
         } else if (errorTable[error.code].status !== 503) throw error;
         await this.#stayAway(100);
+      } finally {
+        connection.abort();
       }
     }
   }
@@ -293,7 +339,7 @@ class Watcher {
   }
 
   /** Returns false if the watcher is killed with a part of the page. */
-  async #readPage(table: Table): Promise<boolean> {
+  async #readPage(table: Table, query: LiveQuery | undefined): Promise<boolean> {
     const random = this.#random;
     if (this.#id === undefined) {
       this.#values.clear();
@@ -301,6 +347,7 @@ class Watcher {
     }
     const page = await table.watch({
       keys: this.#keys,
+      query,
       after: this.#id === undefined ? 'start' : parseWatchPosition(this.#id),
       limit: 1 + random.below(8),
       waitMs: random.below(2) * random.below(5_000),
@@ -339,7 +386,7 @@ class Watcher {
     this.#mayRepeat = false;
     this.seen = position.seen;
     const isWatched = (key: string) => ('key' in this.#keys ? key === this.#name : key.startsWith(this.#name));
-    const expected = this.#stage.fold(position.seen, isWatched);
+    const expected = this.#stage.fold(position.seen, isWatched, this.#where);
     for (const [key, { text, expiresAtMs = Number.POSITIVE_INFINITY }] of this.#values) {
       if (expiresAtMs <= clock.nowMs()) continue;
       if (expected.get(key) !== text) this.#fail(`${key} is "${text}" and not "${expected.get(key)}"`);

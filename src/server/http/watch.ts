@@ -1,11 +1,14 @@
 import { once } from 'node:events';
 import type { IncomingMessage } from 'node:http';
+import type { Projection } from '../../formats/query/projection.ts';
+import { parseQuery } from '../../formats/query/query.ts';
 import { BitacoraError, errorTable } from '../../runtime/errors.ts';
 import {
   type Change,
   type ChangePage,
   formatWatchPosition,
   keysToRead,
+  LiveQuery,
   parseWatchPosition,
   type WatchedKeys,
   type WatchPosition,
@@ -20,6 +23,8 @@ interface WatchValues {
   readonly key: Buffer | undefined;
   readonly prefix: Buffer | undefined;
   readonly initial: boolean;
+  readonly where: string | undefined;
+  readonly fields: readonly string[] | undefined;
 }
 
 const changesPerPage = 500;
@@ -66,6 +71,8 @@ export async function watchKeys(call: Call<WatchValues>): Promise<void> {
   const { api, table, values, request, response } = call;
   const format = /text\/event-stream/i.test(request.headers.accept ?? '') ? serverSentEvents : lines;
   const start = startOf(request, values.initial);
+  const { where, fields: names } = values;
+  const parsed = where === undefined && names === undefined ? undefined : parseQuery({ where, fields: names });
   const open = () => {
     const fields = {
       ...{ 'Content-Type': format.contentType, 'Cache-Control': 'no-store', Vary: 'Accept, Origin' },
@@ -83,12 +90,13 @@ export async function watchKeys(call: Call<WatchValues>): Promise<void> {
   // TCP does not tell a client that has left from one that has only finished sending, so the watch ends for both.
   if (request.socket.readable) request.socket.once('end', abort);
   else abort();
+  const query = parsed && new LiveQuery(parsed.filter, table.format.value, signal);
   let last: WatchPosition | undefined;
   try {
     const keys = await keysOf(values, table);
     const next = (after: WatchRequest['after'], waitMs: number): Promise<ChangePage> => {
       if (typeof after === 'object') last = after;
-      return table.watch({ keys, asRows: true, text: values.key, after, limit: changesPerPage, waitMs, signal });
+      return table.watch({ keys, asRows: true, text: values.key, query, after, limit: changesPerPage, waitMs, signal });
     };
     api.watchers.add(watcher);
     let first = await next(start, 0).catch((error: unknown) => {
@@ -99,7 +107,7 @@ export async function watchKeys(call: Call<WatchValues>): Promise<void> {
     first ??= await next('start', 0);
     open();
     if (isReset) response.write(reset);
-    if (request.method !== 'HEAD') await sendChanges(call, format, first, next, signal);
+    if (request.method !== 'HEAD') await sendChanges(call, format, parsed?.fields, first, next, signal);
     // A client that does not read must not delay the node's shutdown.
     if ((response.socket ?? response).writableNeedDrain) response.destroy();
     else response.end();
@@ -116,6 +124,7 @@ export async function watchKeys(call: Call<WatchValues>): Promise<void> {
   } finally {
     request.socket.off('end', abort);
     api.watchers.remove(watcher);
+    if (query !== undefined) abort();
   }
 }
 
@@ -123,6 +132,7 @@ export async function watchKeys(call: Call<WatchValues>): Promise<void> {
 async function sendChanges(
   { api, table, response }: Call,
   format: EventFormat,
+  fields: Projection | undefined,
   first: ChangePage,
   next: (after: WatchRequest['after'], waitMs: number) => Promise<ChangePage>,
   signal: AbortSignal,
@@ -137,7 +147,7 @@ async function sendChanges(
     if (changes.length > 0) {
       if (!format.written.has(page)) await prepareEntries(table.format, changes.map(storedEntry));
       if (signal.aborted) return;
-      output.write(writtenPage(page, format, table));
+      output.write(writtenPage(page, format, table, fields));
     }
     if (isCurrent && (!isSynced || changes.length === 0)) {
       const [name, json] = isSynced ? ['bookmark', '{}'] : ['synced', coverage];
@@ -153,28 +163,41 @@ function storedEntry({ key, record, gone }: Change) {
   return [key, gone === undefined ? record : undefined] as const;
 }
 
-function writtenPage(page: ChangePage, format: EventFormat, table: ClientTable): Buffer {
+function writtenPage(
+  page: ChangePage,
+  format: EventFormat,
+  table: ClientTable,
+  fields: Projection | undefined,
+): Buffer {
   let written = format.written.get(page);
   if (written === undefined) {
     const events = page.changes.map((change) => {
       const name = change.gone === undefined ? 'put' : 'delete';
       // Stored JSON may have line breaks between its parts.
-      const json = jsonChange(change, table).replace(/[\r\n]+/g, ' ');
+      const json = jsonChange(change, table, fields).replace(/[\r\n]+/g, ' ');
       return format.write(name, formatWatchPosition(change.position), json);
     });
     written = Buffer.from(events.join(''));
-    format.written.set(page, written);
+    // The pages of a live query are its own.
+    if (page.changes[0]!.match === undefined) format.written.set(page, written);
   }
   return written;
 }
 
-function jsonChange({ key, record, gone }: Change, table: ClientTable): string {
+function jsonChange(
+  { key, record, gone, match, isUnmatched }: Change,
+  table: ClientTable,
+  fields: Projection | undefined,
+): string {
   const { format } = table;
   const topic = namedTopic(table);
-  if (gone === undefined) return jsonEntry(format, key, record, { topic });
+  if (gone === undefined) {
+    const json = match?.json(format.value);
+    return jsonEntry(format, key, record, { topic, valueJson: json && (fields?.of(json) ?? json) });
+  }
   const { partition, offset, timestampMs } = record;
   const version = `"partition":${partition},"offset":${offset},"timestamp":${timestampMs}`;
-  return `{${format.key.members(key.toString('latin1'))},${version}${topicMember(topic)},"reason":"${gone}"}`;
+  return `{${format.key.members(key.toString('latin1'))},${version}${topicMember(topic)},"reason":"${isUnmatched ? 'unmatched' : gone}"}`;
 }
 
 async function keysOf({ key, prefix }: WatchValues, table: ClientTable): Promise<WatchedKeys> {

@@ -114,7 +114,7 @@ export function applyRecords(context: ApplyContext, slices: RecordSlices, nowMs:
       (deletions?.has(buffer.subarray(record.valueStart, record.valueEnd), record.contentType) ?? false);
     if (isFirstWatched) firstRecords.applied(record, isDeletion);
     const key = changes && buffer.subarray(keyStart, keyEnd);
-    const before = key && store.copies(key, nowMs)[0];
+    const before = key && changes!.before(key, nowMs);
     const changed = isDeletion ? store.delete(record, nowMs) : store.put(record);
     if (changed) counters.applied += 1;
     else counters.superseded += 1;

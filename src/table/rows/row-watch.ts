@@ -17,10 +17,15 @@ export interface RowWatchOptions {
 export async function watchRows(options: RowWatchOptions, request: WatchRequest): Promise<ChangePage> {
   const { finder, watch } = options;
   if (finder.values.areUnique) return watch(request);
-  const { keys, text } = request;
+  const { keys, text, query, needsAll } = request;
+  // A change of one spelling may hide or uncover the value of another.
+  const isOutgrown = (): boolean => query !== undefined && !needsAll && !finder.isPlain && finder.index.respelled > 0;
+  if (isOutgrown()) return watchRows(options, { ...request, needsAll: true });
   const page = await (text !== undefined && 'key' in keys ? watchText(options, request, keys.key) : watch(request));
-  if (page.changes.length === 0 || finder.isPlain) return page;
+  if ((page.changes.length === 0 && query === undefined) || finder.isPlain) return page;
   await finder.ready(true);
+  if (isOutgrown()) return watchRows(options, { ...request, needsAll: true, waitMs: 0 });
+  if (page.changes.length === 0) return page;
   // A spelling that Kafka has deleted is no longer counted.
   if (finder.index.respelled === 0 && page.changes.every(({ gone }) => gone !== 'expired')) return page;
   const changes = page.changes.flatMap((change, i) => {
@@ -84,7 +89,12 @@ function rowChanges(
   const isDropped = seen.length > 0 && store.state(key, clock.nowMs()) === undefined;
   const [first] = ranked(isDropped ? seen : [own, ...seen]);
   if (first !== own && isWalked) return [];
-  const counting = first === own ? change : { ...store.state(first!.key, clock.nowMs())!, position };
+  // The watcher may have had the value of another spelling.
+  const ownChange =
+    isWalked && position.walk!.since === undefined && change.transition?.value === undefined && gone === undefined
+      ? change
+      : { key, record, gone, position };
+  const counting = first === own ? ownChange : { ...store.state(first!.key, clock.nowMs())!, position };
   if (before === undefined || (isWalked && position.walk!.since === undefined)) return [counting];
   const text = values.textOf(counting.key);
   const outdated = [own, ...seen].filter((each) => each.copy.isLive && values.textOf(each.key) !== text);

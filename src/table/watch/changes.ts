@@ -7,6 +7,10 @@ import { nextTurn } from '../../runtime/turns.ts';
 import type { ChangedKeys, KeyRange, KeyState, Store, StoredValue } from '../../store/store.ts';
 import { topicName } from '../peers.ts';
 import { tombstonesLast } from '../replica/resume.ts';
+import { Decoded, type Transition } from './decoded.ts';
+import { Interests } from './interests.ts';
+import type { LiveQuery } from './live-query.ts';
+import { pageBytesMax, RecentChanges, Recorded, type RecordVersion, type Selection } from './recent-changes.ts';
 import { Removals } from './removals.ts';
 import { namesOf, WaitingWatchers, type WatchedKeys } from './waiting-watchers.ts';
 import type { WatchPosition } from './watch-position.ts';
@@ -16,6 +20,12 @@ export type { WatchedKeys };
 /** The new state of a key, and the position after the change. */
 export interface Change extends KeyState {
   readonly position: WatchPosition;
+  /** For a live query, if it is known which value the watcher had before. */
+  readonly transition?: Transition | undefined;
+  /** The value, if it matches a live query. */
+  readonly match?: Decoded;
+  /** The key counts as deleted because its value does not match a live query. */
+  readonly isUnmatched?: boolean;
 }
 
 export interface ChangePage {
@@ -34,6 +44,10 @@ export interface WatchRequest {
   readonly asRows?: boolean | undefined;
   /** With `asRows`, the text for which `keys` has the bytes. */
   readonly text?: Buffer | undefined;
+  /** Only values that match count. */
+  readonly query?: LiveQuery | undefined;
+  /** With `query`: a change may concern it whatever its own values are. */
+  readonly needsAll?: boolean;
   /** The most changes in a page. */
   readonly limit: number;
   /** How long to wait for a change before returning an empty page. */
@@ -53,8 +67,6 @@ export interface ChangesOptions {
   readonly coverage?: string | undefined;
 }
 
-type RecordVersion = Pick<StoredValue, 'partition' | 'offset'>;
-
 /** Called while memory changes, so nobody can read the key between the change and the call. */
 export interface ChangeListener {
   /** The key has another value, or none. `record`: the record that counts now; undefined: the value has expired or vanished. */
@@ -63,45 +75,6 @@ export interface ChangeListener {
   cleared(): void;
   /** The listener has lost the right to read the keys, and hears nothing more. */
   refused?(): void;
-}
-
-/**
- * A change in the order in which this node applied it. There may be fifty thousand in a second, and the garbage collector copies each one, so they are
- * small: the key and the position are made for those who ask.
- */
-class Recorded implements RecordVersion {
-  /** The key, one character for each byte. */
-  readonly name: string;
-  readonly record: StoredValue;
-  readonly gone: KeyState['gone'];
-  /** The record that caused the change. */
-  readonly partition: number;
-  readonly offset: number;
-  readonly bytes: number;
-  /** Before all records that were applied together with this one. */
-  readonly #base: WatchPosition;
-  #position: WatchPosition | undefined;
-
-  constructor(name: string, { record, gone }: KeyState, { partition, offset }: RecordVersion, base: WatchPosition) {
-    this.name = name;
-    this.record = record;
-    this.gone = gone;
-    this.partition = partition;
-    this.offset = offset;
-    this.bytes = changeBytes + 2 * name.length + record.latin1.length + 8 * base.seen.length;
-    this.#base = base;
-  }
-
-  /** Always the same object, by which watchers share pages. */
-  get position(): WatchPosition {
-    this.#position ??= { ...this.#base, seen: this.#base.seen.with(this.partition, this.offset + 1) };
-    return this.#position;
-  }
-
-  at(position: WatchPosition): Change {
-    const { name, record, gone } = this;
-    return { key: Buffer.from(name, 'latin1'), record, gone, position };
-  }
 }
 
 interface Listening {
@@ -118,15 +91,16 @@ interface SharedPage {
 }
 
 const defaultRecentBytesMax = 8 * 1024 * 1024;
-/** Memory that a change takes besides its key and value. */
-const changeBytes = 400;
-const pageBytesMax = 64 * 1024;
 /** How long to keep recent changes without watchers: those that reconnect do so within this time. */
 const keptWithoutWatchersMs = 120_000;
 /** Enough for watchers that keep up with each other. */
 const sharedPagesMax = 32;
 /** A page passes over this many removals of other keys, in less than a millisecond. */
 const passedRemovalsMax = 10_000;
+/** A page of a live query that compares with constants mostly has one change. */
+const interestedPerTurn = 256;
+/** The watcher has no keys yet. */
+const firstSight: Transition = { former: undefined, value: undefined };
 const nothing = Buffer.alloc(0);
 
 /**
@@ -138,10 +112,7 @@ export class Changes {
   /** Set while clients may not watch: watches end with this error. */
   withdrawal: BitacoraError | undefined;
   readonly #options: ChangesOptions;
-  /** In the order in which they were applied. None is missing since `#recentSince`. */
-  #recent: Recorded[] = [];
-  #recentBytes = 0;
-  #recentSince: readonly number[] = [];
+  readonly #recent = new RecentChanges();
   #lastBase: WatchPosition | undefined;
   #isKept = false;
   #usedAtMs = 0;
@@ -149,6 +120,12 @@ export class Changes {
   #clearedAtMs = Number.NEGATIVE_INFINITY;
   readonly #removals = new Removals();
   readonly #waits = new WaitingWatchers();
+  /** These watchers wait under the names of their interests, instead of keys. */
+  readonly #interested = new WaitingWatchers(interestedPerTurn);
+  readonly #interests = new Interests((name) => {
+    if (name === undefined) this.#interested.wakeAll(this.#beforeNext());
+    else if (this.#interested.has(name)) this.#interested.wake(name, this.#beforeNext());
+  });
   readonly #topicNames = new WeakMap<TopicDescription, string>();
   /** The last pages, newest first: ten thousand watchers of the same keys get the same ones. */
   readonly #sharedPages: SharedPage[] = [];
@@ -163,15 +140,27 @@ export class Changes {
     return this.#keepsRecent() || this.#listeners.size > 0;
   }
 
+  get #isWaitedFor(): boolean {
+    return this.#waits.size > 0 || this.#interested.size > 0;
+  }
+
   #keepsRecent(): boolean {
     if (!this.#isKept) return false;
-    if (this.#waits.size > 0 || this.#options.clock.monotonicMs() - this.#usedAtMs < keptWithoutWatchersMs) return true;
+    if (this.#isWaitedFor || this.#options.clock.monotonicMs() - this.#usedAtMs < keptWithoutWatchersMs) return true;
     this.#forget();
     return false;
   }
 
-  /** The store has applied the record. `before`: the copy of the key that counted until then. */
-  applied(key: Buffer, { partition, offset }: RecordVersion, before: RecordVersion | undefined): void {
+  /** What `applied` needs to know of the key from before the record. It has the value only while there are live queries. */
+  before(key: Buffer, nowMs: number): RecordVersion | KeyState | undefined {
+    const { store } = this.#options;
+    return this.#interests.size > 0 ? store.state(key, Number.NEGATIVE_INFINITY) : store.copies(key, nowMs)[0];
+  }
+
+  /** The store has applied the record. */
+  applied(key: Buffer, { partition, offset }: RecordVersion, former: RecordVersion | KeyState | undefined): void {
+    const formerState = former !== undefined && 'record' in former ? former : undefined;
+    const before = formerState?.record ?? (former as RecordVersion | undefined);
     const { store, lineage, clock, recentBytesMax = defaultRecentBytesMax } = this.#options;
     const state = store.state(key, clock.nowMs())!;
     // The record may be older than the key's copy in another partition.
@@ -182,12 +171,26 @@ export class Changes {
     if (!isSame) this.#tell(name, state.record);
     if (!this.#isKept) return;
     const base = this.#base(lineage()!);
-    if (this.#waits.size > 0)
-      this.#waits.wake(name, this.#recent.at(-1)?.position ?? { ...base, seen: this.#recentSince });
-    const change = new Recorded(name, state, { partition, offset }, base);
-    this.#recent.push(change);
-    this.#recentBytes += change.bytes;
-    if (this.#recentBytes > recentBytesMax) this.#trim();
+    if (this.#waits.size > 0) this.#waits.wake(name, this.#beforeNext());
+    let transition: Transition | undefined;
+    if (this.#interests.size > 0) {
+      if (!isSame) transition = { former: decodedOf(formerState), value: decodedOf(state) };
+      this.#interests.add(this.#recent.next, transition);
+    }
+    this.#recent.push(new Recorded(name, state, { partition, offset }, base, transition));
+    if (this.#recent.bytes <= recentBytesMax) return;
+    this.#recent.trim();
+    this.#dropped();
+  }
+
+  /** The position right before the change that is being recorded. */
+  #beforeNext(): WatchPosition {
+    return this.#recent.last?.position ?? { ...this.#lastBase!, seen: this.#recent.since };
+  }
+
+  #wakeAll(outcome: WatchPosition | 'cleared'): void {
+    this.#waits.wakeAll(outcome);
+    this.#interested.wakeAll(outcome);
   }
 
   /** The value has expired. Its tombstone follows, unless no node can write one. */
@@ -217,7 +220,7 @@ export class Changes {
     this.#removals.end([...(this.#options.lineage()?.positions ?? [])]);
     this.#lastBase = undefined;
     this.#sharedPages.length = 0;
-    if (this.#waits.size > 0) this.#waits.wakeAll(this.#now(this.#options.lineage()!));
+    if (this.#isWaitedFor) this.#wakeAll(this.#now(this.#options.lineage()!));
   }
 
   /** Calls the listener for each change of a key that begins with the prefix, until the returned function is called. */
@@ -242,7 +245,7 @@ export class Changes {
 
   withdraw(error: BitacoraError | undefined): void {
     this.withdrawal = error;
-    if (error !== undefined) this.#waits.wakeAll('cleared');
+    if (error !== undefined) this.#wakeAll('cleared');
   }
 
   #tell(key: string, record: RecordVersion | undefined): void {
@@ -261,27 +264,32 @@ export class Changes {
     this.#clearedAtMs = this.#options.clock.nowMs();
     this.#forget();
     this.#removals.clear();
-    this.#waits.wakeAll('cleared');
+    this.#wakeAll('cleared');
     for (const { listener } of this.#listeners) listener.cleared();
   }
 
   /**
    * Returns the next page of changes as soon as there is one. Memory must have reached the position. Rejects with `position_gone` if changes since
-   * the position may be missing.
+   * the position may be missing. With a query, the page also has changes that do not concern it: `watchMatches` leaves them out.
    */
-  async next({ keys, after, limit, waitMs, signal }: WatchRequest): Promise<ChangePage> {
+  async next({ keys, after, query, needsAll, limit, waitMs, signal }: WatchRequest): Promise<ChangePage> {
     const { clock } = this.#options;
     const untilMs = clock.monotonicMs() + waitMs;
+    const entered = query && this.#interests.of(query, this.#recent.next);
+    const interest = needsAll || 'key' in keys ? undefined : entered;
+    const selection = { matches: matcher(keys), limit, isLive: query !== undefined, interest };
     let position = after;
     for (;;) {
-      const page = this.#page(position, keys, limit);
+      const page = this.#page(position, keys, selection);
       // A long walk must not block the event loop.
       if (!page.isCurrent) await nextTurn();
       const leftMs = untilMs - clock.monotonicMs();
       if (page.changes.length > 0 || position === 'now' || leftMs <= 0 || signal?.aborted) return page;
       position = page.position;
       if (!page.isCurrent) continue;
-      const outcome = await this.#waits.wait(keys, clock, leftMs, signal);
+      const outcome = await (interest === undefined
+        ? this.#waits.wait(keys, clock, leftMs, signal)
+        : this.#interested.waitFor(interest.names, clock, leftMs, signal));
       if (outcome === 'unchanged') position = 'now';
       else if (outcome !== 'cleared') position = withStarts(outcome, position.starts);
     }
@@ -325,10 +333,10 @@ export class Changes {
   }
 
   /** Synchronous, so that memory does not change meanwhile. */
-  #page(after: WatchRequest['after'], keys: WatchedKeys, limit: number): ChangePage {
+  #page(after: WatchRequest['after'], keys: WatchedKeys, selection: Selection): ChangePage {
     const now = this.#now(this.#lineage());
     this.#keep(now.seen);
-    const page = this.#recordsPage(after, now, keys, limit);
+    const page = this.#recordsPage(after, now, keys, selection);
     const { starts } = now;
     if (starts === undefined) return page;
     const known = typeof after === 'string' ? starts : this.#removals.untold(after.starts ?? [], after.seen);
@@ -339,14 +347,14 @@ export class Changes {
     if (!this.#removals.hasAll(told, starts))
       throw gone('Kafka has deleted records, and this node cannot name all of their keys');
     const untold = pageWithStarts(page, told);
-    return page.isCurrent ? this.#withRemovals(untold, now, matcher(keys), limit) : untold;
+    return page.isCurrent ? this.#withRemovals(untold, now, selection) : untold;
   }
 
   /**
    * Adds the keys whose records Kafka has deleted since the page's position. The watcher has seen all records, so each key can be sent as it
    * is now: it may have a newer record, or an older one in another partition.
    */
-  #withRemovals(page: ChangePage, now: WatchPosition, matches: (name: string) => boolean, limit: number): ChangePage {
+  #withRemovals(page: ChangePage, now: WatchPosition, { matches, limit }: Selection): ChangePage {
     const { store, clock } = this.#options;
     const changes = [...page.changes];
     const told = [...page.position.starts!];
@@ -368,22 +376,24 @@ export class Changes {
   }
 
   /** The changes that records have made. */
-  #recordsPage(after: WatchRequest['after'], now: WatchPosition, keys: WatchedKeys, limit: number): ChangePage {
+  #recordsPage(after: WatchRequest['after'], now: WatchPosition, keys: WatchedKeys, selection: Selection): ChangePage {
     if (after === 'now') return { changes: [], position: now, isCurrent: true };
-    if (after === 'start') return this.#walk({ ...now, walk: { after: nothing, since: undefined } }, now, keys, limit);
+    if (after === 'start')
+      return this.#walk({ ...now, walk: { after: nothing, since: undefined } }, now, keys, selection);
     this.#check(after, now);
-    if (after.walk !== undefined) return this.#walk(after, now, keys, limit);
-    if (this.#hasAllSince(after.seen)) return this.#sharedPage(after, now, keys, limit);
+    if (after.walk !== undefined) return this.#walk(after, now, keys, selection);
+    if (this.#recent.hasAllSince(after.seen)) return this.#sharedPage(after, now, keys, selection);
     const { timeMs, seen } = after;
-    return this.#walk({ ...now, timeMs, walk: { after: nothing, since: seen } }, now, keys, limit);
+    return this.#walk({ ...now, timeMs, walk: { after: nothing, since: seen } }, now, keys, selection);
   }
 
   /** A page of recent changes. Empty ones are not shared, because they are soon outdated. */
-  #sharedPage(after: WatchPosition, now: WatchPosition, keys: WatchedKeys, limit: number): ChangePage {
-    const name = `${limit} ${'key' in keys ? `key ${namesOf(keys).map((each) => `${each.length} ${each}`)}` : keys.prefix.toString('latin1')}`;
+  #sharedPage(after: WatchPosition, now: WatchPosition, keys: WatchedKeys, selection: Selection): ChangePage {
+    if (selection.interest !== undefined) return this.#recent.page(after.seen, now, selection);
+    const name = `${selection.limit} ${selection.isLive} ${'key' in keys ? `key ${namesOf(keys).map((each) => `${each.length} ${each}`)}` : keys.prefix.toString('latin1')}`;
     const shared = this.#sharedPages.find((each) => each.after === after && each.name === name);
     if (shared !== undefined) return shared.page;
-    const page = this.#recentPage(after, now, matcher(keys), limit);
+    const page = this.#recent.page(after.seen, now, selection);
     if (page.changes.length > 0) {
       this.#sharedPages.unshift({ after, name, page });
       this.#sharedPages.length = Math.min(this.#sharedPages.length, sharedPagesMax);
@@ -396,7 +406,10 @@ export class Changes {
     this.recognize(position);
     const { timeMs, seen, walk } = position;
     if (seen.some((offset, partition) => offset > (now.seen[partition] ?? 0))) throw gone('the topic has lost records');
-    const needed = [...(this.#hasAllSince(seen) ? [] : [seen]), ...(walk?.since === undefined ? [] : [walk.since])];
+    const needed = [
+      ...(this.#recent.hasAllSince(seen) ? [] : [seen]),
+      ...(walk?.since === undefined ? [] : [walk.since]),
+    ];
     if (needed.length === 0) return;
     const { store, lineage, clock } = this.#options;
     const isDropped = store.droppedTo.some((end, partition) => needed.some((since) => end > (since[partition] ?? 0)));
@@ -409,19 +422,23 @@ export class Changes {
    * Returns the next keys of the store in order, preceded by new changes to keys that the walk has passed. If the watcher is so slow that these
    * changes are no longer kept, a second walk follows the first.
    */
-  #walk(from: WatchPosition, now: WatchPosition, keys: WatchedKeys, limit: number): ChangePage {
+  #walk(from: WatchPosition, now: WatchPosition, keys: WatchedKeys, selection: Selection): ChangePage {
     const { store, clock } = this.#options;
     const { after, since } = from.walk!;
+    const { limit, isLive } = selection;
     const changes: Change[] = [];
     let { timeMs, seen } = from;
     // Once changes are missing, the watcher has newer states than the changes since `seen` would show.
-    const isMissing = from.walk!.reached !== undefined || !this.#hasAllSince(seen);
+    const isMissing = from.walk!.reached !== undefined || !this.#recent.hasAllSince(seen);
     if (!isMissing) {
-      const isBefore = matcher(keys, after);
-      const recent = this.#recentPage({ topic: from.topic, timeMs, seen }, now, isBefore, limit);
+      const recent = this.#recent.page(seen, now, { ...selection, matches: matcher(keys, after) });
       for (const change of recent.changes) {
         changes.push(
-          changeOf(change, { topic: from.topic, timeMs, seen: change.position.seen, walk: { after, since } }),
+          changeOf(
+            change,
+            { topic: from.topic, timeMs, seen: change.position.seen, walk: { after, since } },
+            change.transition,
+          ),
         );
       }
       if (!recent.isCurrent) return { changes, position: changes.at(-1)!.position, isCurrent: false };
@@ -437,87 +454,30 @@ export class Changes {
     const at = (key: Buffer): WatchPosition => {
       return { topic: from.topic, timeMs, seen, walk: { after: key, since, reached } };
     };
-    for (const state of page.entries) changes.push(changeOf(state, at(state.key)));
+    const transition = isLive && since === undefined ? firstSight : undefined;
+    for (const state of page.entries) changes.push(changeOf(state, at(state.key), transition));
     if (page.after !== undefined) return { changes, position: at(page.after), isCurrent: false };
     const position = isMissing ? { ...now, timeMs, walk: { after: nothing, since: seen } } : now;
     return { changes, position, isCurrent: !isMissing };
-  }
-
-  /** Whether every change since these positions is in `#recent`. */
-  #hasAllSince(seen: readonly number[]): boolean {
-    return this.#recentSince.every((position, partition) => (seen[partition] ?? 0) >= position);
-  }
-
-  /**
-   * Recent changes to the matching keys. The watcher may come from a node that applied the partitions in another order. So up to the first moment at
-   * which this node had everything that the watcher has seen, known changes are left out, and each key is shown as it was at that moment.
-   */
-  #recentPage(
-    { seen }: WatchPosition,
-    now: WatchPosition,
-    matches: (name: string) => boolean,
-    limit: number,
-  ): ChangePage {
-    const recent = this.#recent;
-    const isNew = ({ partition, offset }: Recorded): boolean => offset >= (seen[partition] ?? 0);
-    const first = this.#firstRecent((at) => at.some((position, partition) => position > (seen[partition] ?? 0)));
-    const meeting = this.#firstRecent((at) => seen.every((position, partition) => (at[partition] ?? 0) >= position));
-    const [last, lastNew] = [new Map<string, Recorded>(), new Map<string, Recorded>()];
-    for (const change of recent.slice(first, meeting + 1)) {
-      last.set(change.name, change);
-      if (isNew(change)) lastNew.set(change.name, change);
-    }
-    const changes: Change[] = [];
-    const known = [...seen];
-    let bytes = 0;
-    for (let i = first; i < recent.length; i += 1) {
-      const change = recent[i]!;
-      if (!isNew(change)) continue;
-      known[change.partition] = change.offset + 1;
-      if (!matches(change.name)) continue;
-      if (i >= meeting) changes.push(change.at(change.position));
-      else if (change !== lastNew.get(change.name)) continue;
-      else changes.push(last.get(change.name)!.at({ ...change.position, seen: [...known] }));
-      bytes += change.bytes;
-      if (changes.length >= limit || bytes >= pageBytesMax) {
-        return { changes, position: changes.at(-1)!.position, isCurrent: false };
-      }
-    }
-    return { changes, position: now, isCurrent: true };
-  }
-
-  /** The first recent change at whose position the condition holds. It must hold for all later ones too. */
-  #firstRecent(holds: (seen: readonly number[]) => boolean): number {
-    let [low, high] = [0, this.#recent.length];
-    while (low < high) {
-      const middle = (low + high) >>> 1;
-      if (holds(this.#recent[middle]!.position.seen)) high = middle;
-      else low = middle + 1;
-    }
-    return low;
   }
 
   #keep(seen: readonly number[]): void {
     this.#usedAtMs = this.#options.clock.monotonicMs();
     if (this.#isKept) return;
     this.#isKept = true;
-    this.#recentSince = seen;
+    this.#recent.since = seen;
   }
 
   #forget(): void {
     this.#isKept = false;
-    this.#recent = [];
+    this.#recent.clear();
     this.#lastBase = undefined;
-    this.#recentBytes = 0;
-    this.#sharedPages.length = 0;
+    this.#dropped();
   }
 
-  /** Drops a quarter at once, which is cheaper than one by one. */
-  #trim(): void {
-    const dropped = this.#recent.splice(0, Math.ceil(this.#recent.length / 4));
-    this.#recentSince = dropped.at(-1)!.position.seen;
-    for (const { bytes } of dropped) this.#recentBytes -= bytes;
-    // They would keep the changes in memory.
+  /** Lets go of the changes that are no longer recent. */
+  #dropped(): void {
+    this.#interests.dropBefore(this.#recent.first);
     this.#sharedPages.length = 0;
   }
 }
@@ -528,8 +488,12 @@ export function gone(why: string): BitacoraError {
 }
 
 /** Names each field, because a spread is slow and a walk does this for every key. */
-function changeOf({ key, record, gone }: KeyState, position: WatchPosition): Change {
-  return { key, record, gone, position };
+function changeOf({ key, record, gone }: KeyState, position: WatchPosition, transition?: Transition): Change {
+  return transition === undefined ? { key, record, gone, position } : { key, record, gone, position, transition };
+}
+
+function decodedOf(state: KeyState | undefined): Decoded | undefined {
+  return state === undefined || state.gone !== undefined ? undefined : new Decoded(state.record);
 }
 
 /** Returns the same object if it has these starts, because watchers share pages by it. */
@@ -543,7 +507,7 @@ function pageWithStarts(page: ChangePage, starts: readonly number[]): ChangePage
   const { changes, position, isCurrent } = page;
   if (position.starts === starts && changes.every((change) => change.position.starts === starts)) return page;
   return {
-    changes: changes.map((change) => changeOf(change, withStarts(change.position, starts))),
+    changes: changes.map((change) => changeOf(change, withStarts(change.position, starts), change.transition)),
     position: withStarts(position, starts),
     isCurrent,
   };

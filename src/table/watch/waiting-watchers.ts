@@ -20,8 +20,6 @@ interface Waiting {
   end(): void;
 }
 
-const wokenPerTurn = 16;
-
 /** The waiting watchers by key and prefix, so that a change finds its watchers without a search through all. */
 export class WaitingWatchers {
   size = 0;
@@ -32,10 +30,33 @@ export class WaitingWatchers {
   readonly #woken: Waiting[] = [];
   /** A listener for each wait would take longer than everything else in it. */
   readonly #bySignal = new WeakMap<AbortSignal, Set<Waiting>>();
+  readonly #wokenPerTurn: number;
+
+  constructor(wokenPerTurn = 16) {
+    this.#wokenPerTurn = wokenPerTurn;
+  }
 
   wait(keys: WatchedKeys, clock: Clock, waitMs: number, signal?: AbortSignal): Promise<Outcome> {
-    const groups = 'key' in keys ? this.#byKey : this.#byPrefix;
-    const names = namesOf(keys);
+    return this.#wait('key' in keys ? this.#byKey : this.#byPrefix, namesOf(keys), clock, waitMs, signal);
+  }
+
+  /** Waits until `wake` is called with one of the names. */
+  waitFor(names: readonly string[], clock: Clock, waitMs: number, signal?: AbortSignal): Promise<Outcome> {
+    return this.#wait(this.#byKey, names, clock, waitMs, signal);
+  }
+
+  /** Whether a watcher waits for exactly this name. */
+  has(name: string): boolean {
+    return this.#byKey.has(name);
+  }
+
+  #wait(
+    groups: Map<string, Set<Waiting>>,
+    names: readonly string[],
+    clock: Clock,
+    waitMs: number,
+    signal: AbortSignal | undefined,
+  ): Promise<Outcome> {
     return new Promise((resolve) => {
       const end = (): void => {
         cancel();
@@ -111,7 +132,7 @@ export class WaitingWatchers {
   async #endInTurns(): Promise<void> {
     while (this.#woken.length > 0) {
       await nextTurn();
-      for (const waiting of this.#woken.splice(0, wokenPerTurn)) waiting.end();
+      for (const waiting of this.#woken.splice(0, this.#wokenPerTurn)) waiting.end();
     }
   }
 

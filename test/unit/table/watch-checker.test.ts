@@ -7,8 +7,8 @@ const first = Number(process.env.WATCH_SEED ?? process.env.FAULT_SEED ?? 1);
 const count = process.env.WATCH_SEED === undefined ? Number(process.env.WATCH_RUNS ?? testCount(4)) : 1;
 const steps = 400;
 /** A watcher lacks a key, or has another value than the log. */
-const missedChange = /^watching .*: \w+ is (missing,|"[^"]+") and not "[^"]+"$/;
-const keptDeletedKey = /^watching .*: \w+ is "[^"]+" and not "undefined"$/;
+const missedChange = /^watching .*: \w+ is (missing,|".+") and not ".+"$/;
+const keptDeletedKey = /^watching .*: \w+ is ".+" and not "undefined"$/;
 
 describe('watchers that come and go', () => {
   for (let seed = first; seed < first + count; seed += 1) {
@@ -16,11 +16,16 @@ describe('watchers that come and go', () => {
       const tally = await checkWatches({ seed, steps });
       for (const [what, times] of Object.entries(tally)) if (what !== 'repeated') expect(times, what).to.be.above(0);
     });
+
+    it(`know what their queries find in the log, WATCH_SEED=${seed}`, async () => {
+      const { events, folds, resumes, walked } = await checkWatches({ seed, steps, isFiltered: true });
+      expect(Math.min(events, folds, resumes, walked)).to.be.above(0);
+    });
   }
 
-  const finds = async (fault: RegExp, plant: NonNullable<WatchRun['plant']>): Promise<void> => {
+  const finds = async (fault: RegExp, plant: NonNullable<WatchRun['plant']>, isFiltered = false): Promise<void> => {
     for (let seed = 1; seed <= 10; seed += 1) {
-      const found = await checkWatches({ seed, steps, plant }).then(
+      const found = await checkWatches({ seed, steps, plant, isFiltered }).then(
         () => undefined,
         (error: Error) => error.message,
       );
@@ -49,6 +54,15 @@ describe('watchers that come and go', () => {
         return { entries: entries.filter(({ gone }) => gone !== 'deleted'), after };
       };
     }));
+
+  it('… a former value that a live query is not told of', () =>
+    finds(
+      keptDeletedKey,
+      ({ rig: { replica } }) => {
+        replica.changes.before = () => undefined;
+      },
+      true,
+    ));
 
   it('… a key that changes behind a walk through the store', () =>
     finds(missedChange, ({ rig, table }: CheckedNode) => {

@@ -1,0 +1,69 @@
+import type { Format } from '../../formats/format.ts';
+import { DocumentReader } from '../../formats/query/documents.ts';
+import type { Filter } from '../../formats/query/filter.ts';
+import type { Clock } from '../../runtime/clock.ts';
+import { BitacoraError } from '../../runtime/errors.ts';
+import type { Change, ChangePage, WatchRequest } from './changes.ts';
+import { Decoded } from './decoded.ts';
+
+/** The filter of one watcher, for all of its requests. */
+export class LiveQuery {
+  readonly filter: Filter;
+  readonly format: Format;
+  readonly reader: DocumentReader;
+  /** Must abort when the watcher leaves. Until then, the node keeps former values and notes which changes concern the filter. */
+  readonly signal: AbortSignal;
+
+  /** `format` is that of the table's values. */
+  constructor(filter: Filter, format: Format, signal: AbortSignal) {
+    this.filter = filter;
+    this.format = format;
+    this.reader = new DocumentReader(format);
+    this.signal = signal;
+  }
+}
+
+/** Returns the next changes to the result of the request's query. `watch` returns the changes that may concern it. */
+export async function watchMatches(
+  watch: (request: WatchRequest) => Promise<ChangePage>,
+  request: WatchRequest,
+  clock: Clock,
+): Promise<ChangePage> {
+  const query = request.query!;
+  const untilMs = clock.monotonicMs() + request.waitMs;
+  for (let next = request; ; ) {
+    const page = await watch(next);
+    if (page.changes.length === 0) return page;
+    const changes: Change[] = [];
+    for (const change of page.changes) {
+      const { key, record, gone, position, transition } = change;
+      const value = gone === undefined ? (transition?.value ?? new Decoded(record)) : undefined;
+      if (value !== undefined && (matches(query, value) ?? (await matchesLater(query, value)))) {
+        changes.push({ key, record, gone, position, match: value });
+        continue;
+      }
+      if (transition !== undefined) {
+        const { former } = transition;
+        if (former === undefined || !(matches(query, former) ?? (await matchesLater(query, former)))) continue;
+      }
+      changes.push({ key, record, gone: gone ?? 'deleted', position, isUnmatched: gone === undefined });
+    }
+    const { position, isCurrent } = page;
+    const waitMs = untilMs - clock.monotonicMs();
+    if (changes.length > 0 || waitMs <= 0 || request.signal?.aborted) return { changes, position, isCurrent };
+    next = { ...request, after: position, waitMs };
+  }
+}
+
+/** undefined: the value's schema is not here. */
+function matches({ filter, reader }: LiveQuery, value: Decoded): boolean | undefined {
+  const document = value.document(reader);
+  return document === 'lacking' ? undefined : document !== 'not JSON' && filter.matches(document);
+}
+
+async function matchesLater(query: LiveQuery, value: Decoded): Promise<boolean> {
+  await query.format.prepare?.(value.stored.latin1, value.stored.contentType);
+  const isMatch = matches(query, value);
+  if (isMatch !== undefined) return isMatch;
+  throw new BitacoraError('schema_unavailable', 'The registry has not returned the schema of a value that may match.');
+}

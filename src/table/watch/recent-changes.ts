@@ -1,0 +1,213 @@
+import type { KeyState, StoredValue } from '../../store/store.ts';
+import type { Change, ChangePage } from './changes.ts';
+import type { Transition } from './decoded.ts';
+import { type Interest, nextOfInterest } from './interests.ts';
+import type { WatchPosition } from './watch-position.ts';
+
+export type RecordVersion = Pick<StoredValue, 'partition' | 'offset'>;
+
+/** Which changes a watcher wants. */
+export interface Selection {
+  readonly matches: (name: string) => boolean;
+  /** The most changes in a page. */
+  readonly limit: number;
+  /** The watcher has a live query, so changes come with their transitions. */
+  readonly isLive: boolean;
+  /** undefined: any value may concern the watcher. */
+  readonly interest: Interest | undefined;
+}
+
+export const pageBytesMax = 64 * 1024;
+/** Memory that a change takes besides its key and value. */
+const changeBytes = 400;
+/** Memory that a transition takes besides its values. */
+const transitionBytes = 400;
+
+/**
+ * A change in the order in which this node applied it. There may be fifty thousand in a second, and the garbage collector copies each one, so they are
+ * small: the key and the position are made for those who ask.
+ */
+export class Recorded implements RecordVersion {
+  /** The key, one character for each byte. */
+  readonly name: string;
+  readonly record: StoredValue;
+  readonly gone: KeyState['gone'];
+  /** The record that caused the change. */
+  readonly partition: number;
+  readonly offset: number;
+  readonly bytes: number;
+  /** Only while there are live queries. */
+  readonly transition: Transition | undefined;
+  /** Before all records that were applied together with this one. */
+  readonly #base: WatchPosition;
+  #position: WatchPosition | undefined;
+
+  constructor(
+    name: string,
+    { record, gone }: KeyState,
+    { partition, offset }: RecordVersion,
+    base: WatchPosition,
+    transition: Transition | undefined,
+  ) {
+    this.name = name;
+    this.record = record;
+    this.gone = gone;
+    this.partition = partition;
+    this.offset = offset;
+    this.bytes = changeBytes + 2 * name.length + record.latin1.length + 8 * base.seen.length;
+    // Each value is also kept as a document.
+    if (transition !== undefined)
+      this.bytes += transitionBytes + record.latin1.length + 2 * (transition.former?.stored.latin1.length ?? 0);
+    this.transition = transition;
+    this.#base = base;
+  }
+
+  /** Always the same object, by which watchers share pages. */
+  get position(): WatchPosition {
+    if (this.#position !== undefined) return this.#position;
+    const { topic, timeMs, starts } = this.#base;
+    const seen = this.#base.seen.with(this.partition, this.offset + 1);
+    this.#position = starts === undefined ? { topic, timeMs, seen } : { topic, timeMs, seen, starts };
+    return this.#position;
+  }
+
+  /** Whether the position is after `seen` in any partition. */
+  isBeyond(seen: readonly number[]): boolean {
+    for (let i = 0; i < this.#base.seen.length; i += 1) if (this.#seenIn(i) > (seen[i] ?? 0)) return true;
+    return false;
+  }
+
+  /** Whether the position has reached `seen` in all partitions. */
+  covers(seen: readonly number[]): boolean {
+    for (let i = 0; i < seen.length; i += 1) if (this.#seenIn(i) < seen[i]!) return false;
+    return true;
+  }
+
+  #seenIn(partition: number): number {
+    return partition === this.partition ? this.offset + 1 : (this.#base.seen[partition] ?? 0);
+  }
+
+  at(position: WatchPosition, withTransition: boolean): Change {
+    const { record, gone, transition } = this;
+    const key = Buffer.from(this.name, 'latin1');
+    return withTransition ? { key, record, gone, position, transition } : { key, record, gone, position };
+  }
+}
+
+/** The last changes of a table, in the order in which they were applied. Each has a number, which is one more than that of the one before. */
+export class RecentChanges {
+  /** No change is missing since these positions. */
+  since: readonly number[] = [];
+  bytes = 0;
+  /** The number of the oldest change. */
+  first = 0;
+  #changes: Recorded[] = [];
+
+  /** The number that the next change will have. */
+  get next(): number {
+    return this.first + this.#changes.length;
+  }
+
+  get last(): Recorded | undefined {
+    return this.#changes.at(-1);
+  }
+
+  push(change: Recorded): void {
+    this.#changes.push(change);
+    this.bytes += change.bytes;
+  }
+
+  /** Drops a quarter at once, which is cheaper than one by one. */
+  trim(): void {
+    const dropped = this.#changes.splice(0, Math.ceil(this.#changes.length / 4));
+    this.first += dropped.length;
+    this.since = dropped.at(-1)!.position.seen;
+    for (const { bytes } of dropped) this.bytes -= bytes;
+  }
+
+  clear(): void {
+    this.first = this.next;
+    this.#changes = [];
+    this.bytes = 0;
+  }
+
+  /** Whether every change since these positions is here. */
+  hasAllSince(seen: readonly number[]): boolean {
+    return this.since.every((position, partition) => (seen[partition] ?? 0) >= position);
+  }
+
+  /**
+   * The selected changes since `seen`. The watcher may come from a node that applied the partitions in another order. So up to the first moment at
+   * which this node had everything that the watcher has seen, known changes are left out, and each key is shown as it was at that moment.
+   */
+  page(seen: readonly number[], now: WatchPosition, { matches, limit, isLive, interest }: Selection): ChangePage {
+    const recent = this.#changes;
+    const isNew = ({ partition, offset }: Recorded): boolean => offset >= (seen[partition] ?? 0);
+    const first = this.#firstWhere((change) => change.isBeyond(seen));
+    const meeting = this.#firstWhere((change) => change.covers(seen));
+    // From here on, the watcher has each key as this node had it before the change.
+    const inStep = first >= meeting ? first : meeting + 1;
+    const mixed = first < meeting ? mixedChanges(recent, first, inStep, isNew) : undefined;
+    const changes: Change[] = [];
+    const known = [...seen];
+    let bytes = 0;
+    for (let i = first; i < recent.length; i += 1) {
+      if (interest !== undefined && i >= inStep) i = nextOfInterest(interest, this.first + i) - this.first;
+      if (i >= recent.length) break;
+      const change = recent[i]!;
+      if (!isNew(change)) continue;
+      known[change.partition] = change.offset + 1;
+      if (!matches(change.name)) continue;
+      if (i >= meeting) changes.push(change.at(change.position, isLive && i >= inStep));
+      else {
+        const { last, lastNew, lastSeen } = mixed!.get(change.name)!;
+        // A live query that is cut off here must not keep an older value, because the next node may leave out the change that replaces it.
+        const shown = change === lastNew ? last : isLive && i > lastSeen ? change : undefined;
+        if (shown === undefined) continue;
+        changes.push(shown.at({ ...change.position, seen: [...known] }, false));
+      }
+      bytes += change.bytes;
+      if (changes.length >= limit || bytes >= pageBytesMax) {
+        return { changes, position: changes.at(-1)!.position, isCurrent: false };
+      }
+    }
+    return { changes, position: now, isCurrent: true };
+  }
+
+  /** The first change for which the condition holds. It must hold for all later ones too. */
+  #firstWhere(holds: (change: Recorded) => boolean): number {
+    let [low, high] = [0, this.#changes.length];
+    while (low < high) {
+      const middle = (low + high) >>> 1;
+      if (holds(this.#changes[middle]!)) high = middle;
+      else low = middle + 1;
+    }
+    return low;
+  }
+}
+
+/** The changes of one key, of which the watcher may have seen some. */
+interface Mixed {
+  last: Recorded;
+  lastNew: Recorded | undefined;
+  /** The index of the last change that the watcher has seen; -1: none. */
+  lastSeen: number;
+}
+
+function mixedChanges(
+  recent: readonly Recorded[],
+  from: number,
+  to: number,
+  isNew: (change: Recorded) => boolean,
+): Map<string, Mixed> {
+  const byName = new Map<string, Mixed>();
+  for (let i = from; i < Math.min(to, recent.length); i += 1) {
+    const change = recent[i]!;
+    const mixed = byName.get(change.name) ?? { last: change, lastNew: undefined, lastSeen: -1 };
+    byName.set(change.name, mixed);
+    mixed.last = change;
+    if (isNew(change)) mixed.lastNew = change;
+    else mixed.lastSeen = i;
+  }
+  return byName;
+}
