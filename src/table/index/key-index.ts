@@ -166,7 +166,7 @@ export class KeyIndex implements KeyObserver {
     if (value !== undefined) yield [value, ranked(spellings)];
   }
 
-  /** Calls the listener when one of the values gets a spelling, or texts may have other meanings, until the returned function is called. */
+  /** Calls the listener when one of the values gets a spelling, texts may have other meanings, or `respelled` leaves 0, until the returned function is called. */
   listen(values: readonly string[], listener: () => void): () => void {
     const names = ['', ...values];
     for (const name of names) this.#listeners.set(name, (this.#listeners.get(name) ?? new Set()).add(listener));
@@ -196,7 +196,10 @@ export class KeyIndex implements KeyObserver {
     if (skips) this.#hasSkipped = true;
     else if (this.#isOutdated || this.#hasSkipped) this.#restart();
     else if (this.#texts.add((value ?? bytesSortText(key)) + uint32Text(hash)) && value !== undefined) {
-      if (this.#texts.sharedMax >= value.length && this.#hashesOf(value).length > 1) this.#respelled += 1;
+      if (this.#texts.sharedMax >= value.length && this.#hashesOf(value).length > 1) {
+        this.#respelled += 1;
+        if (this.#respelled === 1) this.#tell('');
+      }
       if (this.#listeners.size > 0) this.#tell(this.#lessons === values.lessons ? value : '');
       this.#lessons = values.lessons;
     }

@@ -2,6 +2,7 @@ import type { Clock } from '../../runtime/clock.ts';
 import type { Store } from '../../store/store.ts';
 import { ranked, type Spelled } from '../index/key-index.ts';
 import type { Change, ChangePage, WatchRequest } from '../watch/changes.ts';
+import { firstSight } from '../watch/decoded.ts';
 import type { WatchPosition } from '../watch/watch-position.ts';
 import type { KeyFinder } from './key-finder.ts';
 
@@ -18,13 +19,17 @@ export async function watchRows(options: RowWatchOptions, request: WatchRequest)
   const { finder, watch } = options;
   if (finder.values.areUnique) return watch(request);
   const { keys, text, query, needsAll } = request;
+  const isNarrowed = query !== undefined && !needsAll && 'prefix' in keys;
   // A change of one spelling may hide or uncover the value of another.
-  const isOutgrown = (): boolean => query !== undefined && !needsAll && !finder.isPlain && finder.index.respelled > 0;
-  if (isOutgrown()) return watchRows(options, { ...request, needsAll: true });
-  const page = await (text !== undefined && 'key' in keys ? watchText(options, request, keys.key) : watch(request));
-  if ((page.changes.length === 0 && query === undefined) || finder.isPlain) return page;
+  if (isNarrowed && finder.index.respelled > 0) return watchRows(options, { ...request, needsAll: true });
+  const page = await (text !== undefined && 'key' in keys
+    ? watchText(options, request, keys.key)
+    : isNarrowed && finder.index.isBuilt
+      ? watchUntilRespelled(options, request)
+      : watch(request));
+  if ((page.changes.length === 0 && !isNarrowed) || finder.isPlain) return page;
   await finder.ready(true);
-  if (isOutgrown()) return watchRows(options, { ...request, needsAll: true, waitMs: 0 });
+  if (isNarrowed && finder.index.respelled > 0) return watchRows(options, { ...request, needsAll: true });
   if (page.changes.length === 0) return page;
   // A spelling that Kafka has deleted is no longer counted.
   if (finder.index.respelled === 0 && page.changes.every(({ gone }) => gone !== 'expired')) return page;
@@ -34,6 +39,21 @@ export async function watchRows(options: RowWatchOptions, request: WatchRequest)
   });
   // A page without changes would pass for a bookmark.
   return changes.length > 0 ? { ...page, changes } : watchRows(options, { ...request, after: page.position });
+}
+
+/** Ends the wait early if the index changes as a whole, as it does when the first key gets a second spelling. */
+async function watchUntilRespelled({ finder, watch }: RowWatchOptions, request: WatchRequest): Promise<ChangePage> {
+  const news = new AbortController();
+  const wake = (): void => news.abort();
+  const stop = finder.index.listen([], wake);
+  request.signal?.addEventListener('abort', wake);
+  if (request.signal?.aborted) wake();
+  try {
+    return await watch({ ...request, signal: news.signal });
+  } finally {
+    stop();
+    request.signal?.removeEventListener('abort', wake);
+  }
 }
 
 /** Watches all spellings of a key, and starts again from the same position if it gets another one. */
@@ -90,10 +110,7 @@ function rowChanges(
   const [first] = ranked(isDropped ? seen : [own, ...seen]);
   if (first !== own && isWalked) return [];
   // The watcher may have had the value of another spelling.
-  const ownChange =
-    isWalked && position.walk!.since === undefined && change.transition?.value === undefined && gone === undefined
-      ? change
-      : { key, record, gone, position };
+  const ownChange = change.transition === firstSight ? change : { key, record, gone, position };
   const counting = first === own ? ownChange : { ...store.state(first!.key, clock.nowMs())!, position };
   if (before === undefined || (isWalked && position.walk!.since === undefined)) return [counting];
   const text = values.textOf(counting.key);

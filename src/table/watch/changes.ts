@@ -7,7 +7,7 @@ import { nextTurn } from '../../runtime/turns.ts';
 import type { ChangedKeys, KeyRange, KeyState, Store, StoredValue } from '../../store/store.ts';
 import { topicName } from '../peers.ts';
 import { tombstonesLast } from '../replica/resume.ts';
-import { Decoded, type Transition } from './decoded.ts';
+import { Decoded, firstSight, type Transition } from './decoded.ts';
 import { Interests } from './interests.ts';
 import type { LiveQuery } from './live-query.ts';
 import { pageBytesMax, RecentChanges, Recorded, type RecordVersion, type Selection } from './recent-changes.ts';
@@ -99,8 +99,6 @@ const sharedPagesMax = 32;
 const passedRemovalsMax = 10_000;
 /** A page of a live query that compares with constants mostly has one change. */
 const interestedPerTurn = 256;
-/** The watcher has no keys yet. */
-const firstSight: Transition = { former: undefined, value: undefined };
 const nothing = Buffer.alloc(0);
 
 /**

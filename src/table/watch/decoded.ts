@@ -25,9 +25,13 @@ export class Decoded {
   }
 }
 
-/** The values of a key around a change. undefined: it has none. */
+/** The values of a key before and after a change. */
 export interface Transition {
-  /** Also one that has expired, because a watcher keeps it until it gets an event. */
+  /** undefined: the key had none. One that has expired counts, because a watcher keeps it until it gets an event. */
   readonly former: Decoded | undefined;
+  /** undefined: the key has none, or nobody has decoded it. */
   readonly value: Decoded | undefined;
 }
+
+/** For the entries that exist when a watch begins. */
+export const firstSight: Transition = { former: undefined, value: undefined };
