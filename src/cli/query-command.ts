@@ -33,7 +33,7 @@ const rowCount: OptionType<number> = {
   parse: (value) => (value === 'all' ? Number.POSITIVE_INFINITY : integer(1, Number.MAX_SAFE_INTEGER).parse(value)),
 };
 
-const queryFlags = {
+export const queryFlags = {
   where: {
     type: text(/^.+$/s, 'a condition, such as category=bikes', 'CONDITION'),
     many: true,

@@ -6,6 +6,8 @@ import { command } from './command.ts';
 import { destinationOf, entryLine, rawFlag } from './entry-text.ts';
 import { printableJson } from './escapes.ts';
 import { NodeError, nodeFlags, openResponse } from './node-request.ts';
+import { queryFlags } from './query-command.ts';
+import { filterOf } from './where.ts';
 
 interface WatchEvent {
   readonly event: 'put' | 'delete' | 'reset' | 'synced' | 'bookmark';
@@ -22,16 +24,23 @@ export const watchCommand = command({
   path: ['watch'],
   summary: 'print changes to keys as they happen',
   takes: '[PREFIX]',
-  flags: { raw: rawFlag, ...nodeFlags },
+  flags: { where: queryFlags.where, fields: queryFlags.fields, raw: rawFlag, ...nodeFlags },
   notes: [
     'Each line is "put", the key and the value, or "delete" and the key, with tabs between them. Press Ctrl-C to stop.',
+    'With --where, a key whose value stops matching is printed as "delete".',
     'If the connection breaks, the command reconnects and continues where it was. "reset" means that some changes are no longer available: forget all keys. The ones that exist follow.',
   ],
-  examples: ['bitacora watch user:', 'bitacora watch --json'],
+  examples: [
+    'bitacora watch user:',
+    'bitacora watch --json',
+    "bitacora watch --where category=bikes --where 'price<500' --fields sku,price",
+  ],
   async run({ flags, positionals: [prefix] }, { output, note, interrupted }) {
+    const where = flags.where.length > 0 ? filterOf(flags.where) : undefined;
+    const fields = flags.fields.length > 0 ? flags.fields.flat().join() : undefined;
     const stop = AbortSignal.any([interrupted(), output.closed]);
     const destination = destinationOf(flags.raw, output.isTerminal);
-    for await (const line of followKeys(flags, prefix, note, stop)) {
+    for await (const line of followKeys(flags, { prefix, where, fields }, note, stop)) {
       const { event } = JSON.parse(line) as WatchEvent;
       if (event === 'bookmark') continue;
       if (flags.json) await output.line(printableJson(line));
@@ -48,7 +57,7 @@ export const watchCommand = command({
 /** Yields events as lines of JSON. Reconnects when the connection breaks, but not if the first attempt fails. */
 async function* followKeys(
   flags: ValuesOf<typeof nodeFlags>,
-  prefix: string | undefined,
+  watched: Readonly<Record<'prefix' | 'where' | 'fields', string | undefined>>,
   note: (line: string) => void,
   stop: AbortSignal,
 ): AsyncGenerator<string, void> {
@@ -63,7 +72,7 @@ async function* followKeys(
     try {
       const signal = AbortSignal.any([stop, attempt.signal]);
       const headers = position === undefined ? {} : { 'last-event-id': position };
-      const response = await openResponse(flags, { path: '/watch', query: { prefix, initial }, headers, signal });
+      const response = await openResponse(flags, { path: '/watch', query: { ...watched, initial }, headers, signal });
       [isConnected, isLost] = [true, false];
       const shard = response.headers.get('bitacora-shard');
       if (shard !== null)

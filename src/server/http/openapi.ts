@@ -275,7 +275,7 @@ const change = object({
   'key?': string,
   ...{ 'keyEncoding?': base64, 'value?': stored, 'encoding?': base64, ...decoded },
   ...{ 'partition?': integer, 'offset?': integer, 'timestamp?': integer, 'topic?': topic, ...origin },
-  'reason?': choice('deleted', 'expired'),
+  'reason?': choice('deleted', 'expired', 'unmatched'),
 });
 
 const homes = object({ partitioner: string, partitions: integer });

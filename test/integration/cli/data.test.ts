@@ -140,6 +140,18 @@ describe(`bitacora get, set, delete, scan and watch with ${kafkaName}`, function
     expect(await printed('scan', '--table', numbers, '--values', '--json')).to.include(`"value":${json},`);
   });
 
+  it('watch prints the chosen fields of what matches, and when a key stops matching', async () => {
+    const cli = start('watch', 'q:', '--where', 'price<500', '--fields', 'sku', '--json');
+    await cli.shows('"synced"');
+    await printed('set', 'q:dear', '{"sku":"d","price":900}');
+    await printed('set', 'q:a', '{"sku":"a","price":5}');
+    await printed('set', 'q:a', '{"sku":"a","price":500}');
+    await cli.shows('"reason":"unmatched"');
+    cli.child.kill('SIGINT');
+    expect(cli.stdout).to.include('"key":"q:a","value":{"sku":"a"},').and.not.include('q:dear');
+    await cli.result();
+  });
+
   it('watch prints changes, and those that it missed while the node was away', async () => {
     const [lines, json] = [start('watch', 'w:'), start('watch', 'w:', '--json')];
     await json.shows('"synced"');
