@@ -33,6 +33,7 @@ jobs:
           cache: maven
           cache-dependency-path: test/support/**/pom.xml
       - run: sudo apt-get update && sudo apt-get install --yes kcat redis-tools chromium-browser
+      - uses: mamba-org/setup-micromamba@v2
       - run: .ci/run
 
   audit:

@@ -27,5 +27,9 @@ jobs:
           cache: maven
           cache-dependency-path: test/support/**/pom.xml
       - run: sudo apt-get update && sudo apt-get install --yes kcat redis-tools chromium-browser
+      - uses: mamba-org/setup-micromamba@v2
+      - run: |
+          micromamba create --yes --prefix "$RUNNER_TEMP/mongodb" --channel conda-forge mongodb=8.3
+          echo "MONGOD=$RUNNER_TEMP/mongodb/bin/mongod" >>"$GITHUB_ENV"
       - run: npm ci
       - run: npm run test:nightly

@@ -1,18 +1,14 @@
 import { invalid, Path, shown } from './path.ts';
-import { type Document, firstItem, missing } from './scanner.ts';
-import { nullText, textAt } from './value-text.ts';
+import { type Document, missing } from './scanner.ts';
+import { sortTextAt, sortTexts } from './sort-values.ts';
 
 const fieldsMax = 8;
-/** Limits the memory of a page, and the length of `after`. */
-const textBytesMax = 1_024;
-/** An empty array sorts before null. */
-const emptyArrayText = '\x00';
 
 /** One field of a sort. */
 export class SortField {
   readonly path: Path;
   readonly isDescending: boolean;
-  #best: string | undefined;
+  #found = missing;
 
   constructor(name: string) {
     this.isDescending = name.startsWith('-');
@@ -21,10 +17,8 @@ export class SortField {
 
   /** The sort text of the value that counts: of an array, the item that comes first in this direction. */
   textOf(document: Document): string {
-    this.#best = undefined;
     this.path.some(document, this.#visit);
-    const best: string = this.#best ?? nullText;
-    return best.length > textBytesMax ? best.slice(0, textBytesMax) : best;
+    return this.path.hasMetArray ? sortTexts(document, [this])[0]! : sortTextAt(document, this.#found);
   }
 
   /** Makes texts sort in this direction, and undoes that. */
@@ -35,11 +29,9 @@ export class SortField {
     return inverted;
   }
 
-  readonly #visit = (document: Document, at: number, isSpread: boolean): boolean => {
-    if (isSpread && firstItem(document.bytes, at, document.end) !== missing) return false;
-    const text = isSpread ? emptyArrayText : textAt(document, at);
-    if (this.#best === undefined || (this.isDescending ? text > this.#best : text < this.#best)) this.#best = text;
-    return false;
+  readonly #visit = (_: Document, at: number): boolean => {
+    this.#found = at;
+    return true;
   };
 }
 
@@ -54,6 +46,8 @@ export interface Place {
 /** By the fields of a sort, and then by the bytes of the key. */
 export class Order {
   readonly fields: readonly SortField[];
+  /** Two fields begin with the same name. */
+  readonly #mayShareArray: boolean;
 
   /** Names with `-` before them descend. Throws `parameter_invalid`. */
   constructor(names: readonly string[]) {
@@ -62,12 +56,17 @@ export class Order {
     const paths = this.fields.map(({ path }) => path.name);
     const repeated = paths.find((name, i) => paths.indexOf(name) < i);
     if (repeated !== undefined) throw invalid(`"sort" has ${shown(repeated)} twice.`);
+    this.#mayShareArray = new Set(this.fields.map(({ path }) => path.parts[0])).size < names.length;
   }
 
   /** `key` has one character for each byte. */
   placeOf(document: Document, key: string, first = this.fields[0]?.textOf(document) ?? ''): Place {
+    const { fields } = this;
+    const texts = this.#mayShareArray ? sortTexts(document, fields) : undefined;
     let text = '';
-    for (const field of this.fields) text += field.directed(text === '' ? first : field.textOf(document));
+    for (let i = 0; i < fields.length; i += 1) {
+      text += fields[i]!.directed(i === 0 ? first : (texts?.[i] ?? fields[i]!.textOf(document)));
+    }
     return { text: text + key, first };
   }
 
@@ -78,7 +77,7 @@ export class Order {
 
   /** Throws `parameter_invalid`. */
   parse(after: string): Place {
-    const [, mark, length, encoded = ''] = /^1\.([ad]*)\.(\d{1,4})\.([\w-]+)$/.exec(after) ?? [];
+    const [, mark, length, encoded = ''] = /^1\.([ad]*)\.(\d{1,4})\.([\w-]*)$/.exec(after) ?? [];
     if (mark !== this.#mark) throw invalid('"after" must be that of the previous page of the same query.');
     const text = Buffer.from(encoded, 'base64url').toString('latin1');
     return { text, first: this.fields[0]?.directed(text.slice(0, Number(length))) ?? '' };

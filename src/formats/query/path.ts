@@ -22,9 +22,10 @@ export class Path {
   readonly parts: readonly string[];
   /** Whether the last search has met an array. */
   hasMetArray = false;
-  readonly #names: readonly Buffer[];
+  /** The UTF-8 of each part. */
+  readonly names: readonly Buffer[];
   /** For each part, the item of an array that it may mean; -1: none. */
-  readonly #indexes: readonly number[];
+  readonly indexes: readonly number[];
 
   /** Throws `parameter_invalid`. */
   constructor(name: string) {
@@ -38,8 +39,8 @@ export class Path {
     if (this.parts.includes(''))
       throw invalid(`The field ${shown(name)} has an empty part. A dot stands between two names.`);
     if (/\p{Surrogate}/u.test(name)) throw invalid('The name of a field has half of a surrogate pair.');
-    this.#names = this.parts.map((part) => Buffer.from(part));
-    this.#indexes = this.parts.map((part) => (/^(0|[1-9]\d*)$/.test(part) ? Number(part) : -1));
+    this.names = this.parts.map((part) => Buffer.from(part));
+    this.indexes = this.parts.map((part) => (/^(0|[1-9]\d*)$/.test(part) ? Number(part) : -1));
   }
 
   /** Whether the visitor returns true for one of the values. A document that is no object has no fields. */
@@ -51,7 +52,7 @@ export class Path {
 
   #from(document: Document, start: number, first: number, visit: Visitor): boolean {
     const { bytes, end } = document;
-    const names = this.#names;
+    const names = this.names;
     let at = start;
     let depth = first;
     for (; depth < names.length && bytes[at] === openBrace; depth += 1) {
@@ -70,8 +71,8 @@ export class Path {
   #inItem(document: Document, item: number, index: number, depth: number, visit: Visitor): boolean {
     const first = document.bytes[item];
     if (first === openBrace && this.#from(document, item, depth, visit)) return true;
-    if (index !== this.#indexes[depth]) return false;
-    if (depth + 1 === this.#names.length) return visit(document, item, false);
+    if (index !== this.indexes[depth]) return false;
+    if (depth + 1 === this.names.length) return visit(document, item, false);
     return (first === openBrace || first === openBracket) && this.#from(document, item, depth + 1, visit);
   }
 }

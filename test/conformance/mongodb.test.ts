@@ -1,0 +1,204 @@
+import { Agent } from 'node:http';
+import { expect } from 'chai';
+import { BSONRegExp, type Collection, Decimal128, Double, Long, MongoClient, MongoServerError } from 'mongodb';
+import { ask } from '../support/http-client.ts';
+import { startReadyNode, type TestNode, until } from '../support/http-node.ts';
+import { orSkip } from '../support/kafka/kafka.ts';
+import { Mongod } from '../support/mongod.ts';
+import { Random } from '../support/protocol/mutations.ts';
+import { Digits, type Members, RandomQueries, type Value } from '../support/random-queries.ts';
+
+const firstSeed = Number(process.env.QUERY_SEED ?? 1);
+const runs = Number(process.env.QUERY_RUNS ?? 20);
+const keyCount = 60;
+const queriesPerRound = 25;
+
+type Row = readonly [key: string, json: string];
+
+interface Page {
+  readonly entries: { readonly key: string; readonly value: unknown }[];
+  readonly after?: string;
+  readonly count?: number;
+  readonly index: string | null;
+}
+
+/** Each number gets a type that holds it exactly. */
+function bsonOf(value: Value): unknown {
+  if (Array.isArray(value)) return value.map(bsonOf);
+  if (value instanceof Map) {
+    const memberOf = ([name, each]: [string, Value]): [string, unknown] =>
+      name === '$prefix' ? ['$regex', regexOf(each as string)] : [name, bsonOf(each)];
+    return new Map([...value].map(memberOf));
+  }
+  if (!(value instanceof Digits)) return value;
+  if (/^-?\d\.[05]$|^-0$/.test(value.text)) return new Double(Number(value.text));
+  const isLong = /^-?\d+$/.test(value.text) && BigInt.asIntN(64, BigInt(value.text)) === BigInt(value.text);
+  return isLong ? Long.fromString(value.text) : Decimal128.fromString(value.text);
+}
+
+function regexOf(prefix: string): BSONRegExp {
+  return new BSONRegExp(`^${prefix.replace(/\W/gu, (each) => `\\x{${each.codePointAt(0)!.toString(16)}}`)}`);
+}
+
+/** For comparing values, in which numbers are rounded to doubles. */
+function rounded(value: unknown): string {
+  return JSON.stringify(value, function (this: Record<string, unknown>, name, each: unknown) {
+    const original = this[name];
+    return original instanceof Long || original instanceof Decimal128 ? Number(original.toString()) : each;
+  });
+}
+
+/** The same documents in a collection without indexes, in a node without any, and in a node with some. One seed decides everything. */
+class Trial {
+  readonly #random: Random;
+  readonly #make: RandomQueries;
+  readonly #collection: Collection<{ _id: string }>;
+  readonly #nodes: readonly TestNode[];
+  readonly #agent: Agent;
+  readonly #stored = new Map<string, string>();
+  readonly seen = { withIndex: 0, sorted: 0 };
+
+  constructor(seed: number, collection: Collection<{ _id: string }>, nodes: readonly TestNode[], agent: Agent) {
+    this.#random = new Random(seed);
+    this.#make = new RandomQueries(this.#random);
+    this.#collection = collection;
+    this.#nodes = nodes;
+    this.#agent = agent;
+  }
+
+  /** Adds, overwrites and deletes documents. */
+  async write(): Promise<void> {
+    const random = this.#random;
+    const keyOf = (): string => `${random.pick(['k', 'é', '\u{fffd}', '\u{1f600}'])}${random.below(keyCount / 4)}`;
+    const changes = new Map(
+      Array.from({ length: keyCount }, () => [keyOf(), random.below(5) === 0 ? undefined : this.#make.document()]),
+    );
+    const writes: Promise<unknown>[] = [];
+    const inserted: Members[] = [];
+    for (const [key, document] of changes) {
+      const json = document && this.#make.json(document);
+      if (json === undefined) this.#stored.delete(key);
+      else this.#stored.set(key, json);
+      if (document !== undefined) inserted.push(new Map([['_id', key], ...document]));
+      for (const { table } of this.#nodes) {
+        const [bytes, options] = [Buffer.from(key), { wait: 'applied' } as const];
+        writes.push(json === undefined ? table.delete(bytes, options) : table.put(bytes, Buffer.from(json), options));
+      }
+    }
+    await Promise.all(writes);
+    await this.#collection.deleteMany({ _id: { $in: [...changes.keys()] } });
+    await this.#collection.insertMany(bsonOf(inserted) as never, { forceServerObjectId: true });
+  }
+
+  async changeIndexes(): Promise<void> {
+    const indexes = this.#nodes[1]!.table.indexes!;
+    const fields = this.#make.some(2, 6, () => this.#make.paths(3));
+    indexes.set([...new Map(fields.map((each) => [each.join(), each])).values()]);
+    await until(() => indexes.status.every(({ state }) => state !== 'building'));
+  }
+
+  async compare(): Promise<void> {
+    const [random, make] = [this.#random, this.#make];
+    const filter: Members = random.below(8) === 0 ? new Map() : make.filter();
+    const sort = random.below(4) === 0 ? [] : make.paths(3).map((path) => random.pick(['', '-']) + path);
+    const fields = random.below(3) === 0 ? make.paths(3) : undefined;
+    const limit = random.pick([2, 5, 12, 100]);
+    const where = `"where":${make.json(filter)}`;
+    const members = `${where},${JSON.stringify({ sort, fields, limit }).slice(1, -1)}`;
+    // Apart, because MongoDB may cut documents down to their fields first, and then sort them differently.
+    const [judged, values] = await Promise.all([this.#sortedKeys(filter, sort), this.#values(filter, fields ?? [])]);
+    let expected = judged;
+    for (const node of this.#nodes) {
+      const label = `{${members}} with the indexes ${node.table.indexes!.status.map((each) => each.fields.join('+'))}`;
+      const found = await this.#pages(node, members);
+      const keys = found.map(([key]) => key);
+      // If MongoDB refuses the sort, the nodes still have to agree.
+      expected ??= keys;
+      this.#expectKeys(keys, expected, label);
+      expect(Object.fromEntries(found), label).to.deep.equal(Object.fromEntries(values));
+      expect((await this.#page(node, `${where},"count":true`)).count, `count of ${label}`).to.equal(values.length);
+    }
+    if (judged !== undefined && judged.length > 1 && sort.length > 0) this.seen.sorted += 1;
+  }
+
+  #expectKeys(keys: readonly string[], expected: readonly string[], label: string): void {
+    const at = [...keys, undefined].findIndex((key, i) => key !== expected[i]);
+    const [ours, theirs] = [keys, expected].map((list) => this.#stored.get(list[at]!) ?? 'nothing');
+    expect(keys, `${label}\nhas ${ours}\nin place of ${theirs}\n`).to.deep.equal(expected);
+  }
+
+  /** undefined: MongoDB cannot sort one of the documents. */
+  async #sortedKeys(filter: Members, names: readonly string[]): Promise<string[] | undefined> {
+    const sort = new Map(names.map((name) => [name.replace(/^-/, ''), name.startsWith('-') ? -1 : 1] as const));
+    try {
+      const documents = await this.#collection.find(bsonOf(filter) as never, { sort: sort.set('_id', 1) }).toArray();
+      return documents.map(({ _id }) => _id);
+    } catch (error) {
+      if (error instanceof MongoServerError && /parallel arrays|Ambiguous field name/.test(error.message))
+        return undefined;
+      throw error;
+    }
+  }
+
+  async #values(filter: Members, fields: readonly string[]): Promise<Row[]> {
+    // MongoDB refuses a field together with one inside it.
+    const outer = fields.filter((name) => !fields.some((other) => name.startsWith(`${other}.`)));
+    const projection = Object.fromEntries(outer.map((name) => [name, 1]));
+    const documents = await this.#collection.find(bsonOf(filter) as never, { projection }).toArray();
+    return documents.map(({ _id, ...value }) => [_id, rounded(value)]);
+  }
+
+  async #pages(node: TestNode, members: string): Promise<Row[]> {
+    let page = await this.#page(node, members);
+    if (page.index !== null) this.seen.withIndex += 1;
+    const entries = [...page.entries];
+    while (page.after !== undefined && entries.length <= keyCount) {
+      // Any node continues a page.
+      page = await this.#page(entries.length % 7 === 3 ? this.#nodes[0]! : node, `${members},"after":"${page.after}"`);
+      entries.push(...page.entries);
+    }
+    return entries.map(({ key, value }) => [key, rounded(value)]);
+  }
+
+  async #page(node: TestNode, members: string): Promise<Page> {
+    const answer = await ask(node, 'POST', '/rpc/query', { body: `{${members}}`, agent: this.#agent });
+    expect(answer.status, `{${members}}: ${answer.text}`).to.equal(200);
+    return answer.json() as unknown as Page;
+  }
+}
+
+describe('queries, compared with MongoDB', function () {
+  this.timeout(180_000);
+  const agent = new Agent({ keepAlive: true });
+  let mongod: Mongod | undefined;
+  let client: MongoClient | undefined;
+  let nodes: TestNode[] = [];
+
+  before(async function () {
+    mongod = await orSkip(this, Mongod.launch());
+    client = await MongoClient.connect(mongod.url);
+  });
+  afterEach(() => Promise.all(nodes.splice(0).map((node) => node.stop())));
+  after(async () => {
+    agent.destroy();
+    await client?.close();
+    await mongod?.stop();
+  });
+
+  for (let seed = firstSeed; seed < firstSeed + runs; seed += 1) {
+    it(`give the same keys, order, fields and counts with QUERY_SEED=${seed} QUERY_RUNS=1`, async () => {
+      const collection = client!.db('test').collection<{ _id: string }>('documents');
+      await collection.deleteMany();
+      nodes = await Promise.all([1, 3].map((partitions) => startReadyNode({ partitions, valueBytesMax: 1_000_000 })));
+      const trial = new Trial(seed, collection, nodes, agent);
+      for (let round = 0; round < 3; round += 1) {
+        await trial.write();
+        // In the second round, the writes have changed the indexes of the first.
+        if (round !== 1) await trial.changeIndexes();
+        for (let i = 0; i < queriesPerRound; i += 1) await trial.compare();
+      }
+      expect(trial.seen.sorted, 'results that MongoDB sorted').to.be.above(0);
+      expect(trial.seen.withIndex, 'queries that used an index').to.be.above(0);
+    });
+  }
+});
