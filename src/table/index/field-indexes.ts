@@ -143,7 +143,11 @@ export class FieldIndexes implements RowObserver {
     const entry = this.#options.rows.valueOf(id);
     if (entry === undefined) return 'not JSON';
     this.samples.note(entry);
-    return documentIn(this.#reader, entry);
+    const document = documentIn(this.#reader, entry);
+    if (document !== 'not JSON' || !this.#reader.decodes) return document;
+    // A value that cannot be decoded now may be decoded later, when somebody has registered its schema.
+    const { latin1, contentType } = entry.copy();
+    return this.#options.format.documents!.isAsStored(latin1.charCodeAt(0), contentType) ? document : 'lacking';
   }
 
   /** Removes the entries that a saved index has loaded for a key. */
@@ -203,9 +207,8 @@ export class FieldIndexes implements RowObserver {
         if (id >= rows.idEnd) break;
         open[0]!.builtTo = id;
       }
+      const document = this.#documentOf(id);
       const entry = rows.valueOf(id);
-      if (entry !== undefined) this.samples.note(entry);
-      const document = entry === undefined ? 'not JSON' : documentIn(this.#reader, entry);
       const suffix = uint32Text(id);
       for (const index of open) {
         if (index.builtTo !== id) continue;
@@ -214,7 +217,7 @@ export class FieldIndexes implements RowObserver {
       }
       if (document === 'lacking') {
         const { latin1, contentType } = entry!.copy();
-        return format.prepare?.(latin1, contentType);
+        if (format.lacksSchema?.(latin1, contentType)) return format.prepare?.(latin1, contentType);
       }
       bytes += entry?.bytes ?? 64;
       if (bytes < bytesPerLook) continue;

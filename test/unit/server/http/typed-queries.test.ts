@@ -235,6 +235,16 @@ describe('queries where a schema gives the types', () => {
     });
   }
 
+  it('examine values whose schema does not exist also with an index, since somebody may register it', async () => {
+    const bytesOf = avro();
+    Reflect.deleteProperty(server.answers, 'schemas/ids/1');
+    await start('registry', bytesOf);
+    for (const fields of [[], ['price']]) {
+      await index(fields);
+      expect(await query('{"where":{"price":5.5}}')).to.include({ notJson: 3, index: fields[0] ?? null });
+    }
+  });
+
   it('return 503 while a schema is unavailable, with and without an index, and then everything', async function () {
     this.timeout(60_000);
     server.isDown = true;
