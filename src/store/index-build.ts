@@ -35,7 +35,7 @@ export function* buildIndex(
     index.clear();
     yield* appendSorted(index, entries, idEnd, seed, hasBeaten);
   }
-  for (let id = isMostlyPlaced ? 0 : idEnd, read = 0; id < entries.idEnd; id += 1) {
+  for (let id = isMostlyPlaced && index.count < keys ? 0 : idEnd, read = 0; id < entries.idEnd; id += 1) {
     if (id % placedIdsPerYield === 0) yield;
     if ((isMostlyPlaced && placed.has(id)) || entries.referenceOf(id) === 0) continue;
     const { chunk, keyStart, keyEnd, isBeaten } = entries.read(entries.referenceOf(id));
@@ -59,9 +59,9 @@ function* appendSorted(
     if (id % idsPerYield === 0) yield;
   }
   yield* sortByKey(ids, entries, seed);
-  for (let i = 0; i < ids.length; i += 1) {
-    index.append(ids.get(i));
-    if (i % idsPerYield === 0) yield;
+  for (let start = 0; start < ids.length; start += idsPerYield) {
+    index.append(new Uint32Array(Math.min(idsPerYield, ids.length - start)).map((_, i) => ids.get(start + i)));
+    yield;
   }
 }
 
@@ -76,22 +76,29 @@ function* appendSaved(
 ): Generator<void, IdSet | undefined> {
   const placed = new IdSet(entries.idEnd);
   let sample = -1;
-  const append = (view: DataView): boolean => {
-    for (let at = 0; at + idBytes <= view.byteLength; at += idBytes) {
-      const id = view.getUint32(at, true);
-      if (!ids.delete(id)) continue;
-      if (index.count < samplesFirst || index.count % idsPerSample === 0) {
-        if (sample >= 0 && entries.compareIds(sample, id) >= 0) return false;
-        sample = id;
-      }
-      index.append(id);
-      placed.add(id);
-    }
-    return true;
-  };
   for (const piece of pieces) {
-    if (!append(new DataView(piece.buffer, piece.byteOffset, piece.length))) return undefined;
+    const taken = take(piece, ids, placed);
+    for (let i = 0; i < taken.length; i += index.count + i < samplesFirst ? 1 : idsPerSample) {
+      if (sample >= 0 && entries.compareIds(sample, taken[i]!) >= 0) return undefined;
+      sample = taken[i]!;
+    }
+    index.append(taken);
     yield;
   }
   return placed;
+}
+
+/** Moves the ids of a piece from one set to the other. Returns those that the first one had. */
+function take(piece: Buffer, from: IdSet, to: IdSet): Uint32Array {
+  const view = new DataView(piece.buffer, piece.byteOffset, piece.length);
+  const ids = new Uint32Array(Math.floor(piece.length / idBytes));
+  let count = 0;
+  for (let i = 0; i < ids.length; i += 1) {
+    const id = view.getInt32(i * idBytes, true);
+    if (!from.delete(id)) continue;
+    to.add(id);
+    ids[count] = id;
+    count += 1;
+  }
+  return ids.subarray(0, count);
 }

@@ -47,17 +47,22 @@ export class OrderedIndex {
     return this.#leaves.length * (this.#leafIds * Uint32Array.BYTES_PER_ELEMENT + 8);
   }
 
-  /** Adds an id whose key sorts after all others. */
-  append(id: number): void {
-    let last = this.#leaves.at(-1);
+  /** Adds ids whose keys are in order, and sort after all others. */
+  append(ids: Uint32Array): void {
     // Leaves some room, or the next key in between would split the leaf.
-    if (last === undefined || last.count * 8 >= this.#leafIds * 7) {
-      last = new Leaf(this.#leafIds, this.#keys.textOf(id));
-      this.#leaves.push(last);
+    const countMax = Math.ceil((this.#leafIds * 7) / 8);
+    for (let at = 0; at < ids.length; ) {
+      let last = this.#leaves.at(-1);
+      if (last === undefined || last.count >= countMax) {
+        last = new Leaf(this.#leafIds, this.#keys.textOf(ids[at]!));
+        this.#leaves.push(last);
+      }
+      const taken = ids.subarray(at, at + countMax - last.count);
+      last.ids.set(taken, last.count);
+      last.count += taken.length;
+      at += taken.length;
     }
-    last.ids[last.count] = id;
-    last.count += 1;
-    this.#count += 1;
+    this.#count += ids.length;
   }
 
   /** Adds an id with the key `bytes[start, end)`, which the index does not have. */

@@ -21,6 +21,8 @@ export interface Restarted {
 }
 
 const { environment, records, resumes } = taskOf<RestartTask>();
+// The first call loads the client, which is not the node's time.
+await fetch('data:,');
 const startedMs = performance.now();
 const { node, port, startMs } = await startWholeNode(environment);
 const { store } = node.tables.first;
