@@ -12,6 +12,8 @@ const pieceBytesMin = 8 * 1024;
 export class RequestBorder {
   readonly #socket: Socket;
   #isWhole = false;
+  /** No byte has arrived yet, so the next one begins a request. */
+  #isFresh = true;
   #last: IncomingMessage | undefined;
   /** How many requests began in the last piece. */
   #begun = 0;
@@ -54,7 +56,8 @@ export class RequestBorder {
   }
 
   #passPiece(bytes: Buffer, parse: (piece: Buffer) => void): void {
-    const wasWhole = this.#isWhole;
+    const wasWhole = this.#isWhole || this.#isFresh;
+    this.#isFresh = false;
     // node:http may respond while it parses.
     this.#isWhole = false;
     this.#begun = 0;

@@ -134,6 +134,18 @@ describe('a plain read over HTTP', () => {
       file.remove();
     });
 
+    it('needs node:http only for the first request of a client that sends nothing but bodies', async () => {
+      const socket = await HttpSocket.open(own);
+      seenByNodeHttp = 0;
+      for (let i = 0; i < 3; i += 1) {
+        socket.send(post(body));
+        await socket.answer();
+      }
+      socket.end();
+      await socket.closed();
+      expect(seenByNodeHttp).to.equal(1);
+    });
+
     for (const [what, request, status, isPlain] of requests) {
       it(`returns the same ${isPlain ? 'without' : 'as'} node:http for ${what}`, async () => {
         const whole = await responseTo(request, false, own);
