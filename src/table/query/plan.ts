@@ -15,14 +15,16 @@ export interface Stretch {
 /** Stretches that have an entry for every document that matches. */
 export type Plan = readonly Stretch[];
 
-/** Limits the combinations of values in several `$in`. */
+/** Limits the combinations of values in several `$in`. The filters of an `$or` share this limit. */
 const beginningsMax = 4_000;
 const entryBytes = 12;
 
 /** The cheapest way through indexes. undefined: none helps. */
 export function planOf({ filter, order, limit, isCount }: Query, indexes: readonly FieldIndex[]): Plan | undefined {
   const built = indexes.filter(({ isBuilt }) => isBuilt);
-  return built.length === 0 ? undefined : cheapest(filter, built, order.fields[0]?.path.name, isCount ? 0 : limit);
+  return built.length === 0
+    ? undefined
+    : cheapest(filter, built, order.fields[0]?.path.name, isCount ? 0 : limit, beginningsMax);
 }
 
 function cheapest(
@@ -30,14 +32,16 @@ function cheapest(
   indexes: readonly FieldIndex[],
   sortedBy: string | undefined,
   limit: number,
+  combinationsMax: number,
 ): Plan | undefined {
   const plans: Plan[] = [];
   for (const index of indexes) {
-    const plan = planIn(index, clause.conditions, sortedBy);
+    const plan = planIn(index, clause.conditions, sortedBy, combinationsMax);
     if (plan !== undefined) plans.push(plan);
   }
   for (const clauses of clause.alternatives) {
-    const parts = clauses.map((each) => cheapest(each, indexes, undefined, limit));
+    const share = combinationsMax / clause.alternatives.length / clauses.length;
+    const parts = clauses.map((each) => cheapest(each, indexes, undefined, limit, share));
     if (!parts.includes(undefined)) plans.push((parts as Plan[]).flat());
   }
   if (plans.length < 2) return plans[0];
@@ -54,22 +58,30 @@ function cheapest(
   return plans[costs.indexOf(Math.min(...costs))];
 }
 
-function planIn(index: FieldIndex, all: readonly Condition[], sortedBy: string | undefined): Plan | undefined {
+function planIn(
+  index: FieldIndex,
+  all: readonly Condition[],
+  sortedBy: string | undefined,
+  combinationsMax: number,
+): Plan | undefined {
   let beginnings = [''];
+  // The size of a filter limits each list by itself.
+  const areTooMany = ({ length }: readonly unknown[]): boolean =>
+    length > 1 && beginnings.length > 1 && length * beginnings.length > combinationsMax;
   let fixed = 0;
   let conditions: readonly Condition[] = [];
   for (; fixed < index.paths.length; fixed += 1) {
     const { name } = index.paths[fixed]!;
     conditions = all.filter(({ path }) => path.name === name);
     const points = conditions.find((each) => each.points !== undefined)?.points;
-    if (points === undefined || beginnings.length * points.length > beginningsMax) break;
+    if (points === undefined || areTooMany(points)) break;
     const longer: string[] = [];
     for (const beginning of beginnings) for (const point of points) longer.push(beginning + cut(point));
     beginnings = longer;
     conditions = [];
   }
   const isSorted = sortedBy !== undefined && index.paths[fixed]?.name === sortedBy;
-  if (conditions.some(({ ranges }) => ranges.length * beginnings.length > beginningsMax)) conditions = [];
+  if (conditions.some(({ ranges }) => areTooMany(ranges))) conditions = [];
   if (fixed === 0 && conditions.length === 0 && !isSorted) return undefined;
   const plan: Stretch[] = [];
   const add = (section: string, ranges: readonly TextRange[] | undefined): void => {

@@ -1,0 +1,14 @@
+import { expect } from 'chai';
+import { parseQuery } from '../../../src/formats/query/query.ts';
+import { FieldIndex } from '../../../src/table/index/field-index.ts';
+import { planOf } from '../../../src/table/query/plan.ts';
+
+describe('the plan of a query', () => {
+  it('stays small if each filter of an $or combines two lists', () => {
+    const index = new FieldIndex(['a', 'b']);
+    index.builtTo = Number.POSITIVE_INFINITY;
+    const list = { $in: Array.from({ length: 60 }, (_, i) => i) };
+    const where = JSON.stringify({ $or: Array.from({ length: 90 }, () => ({ a: list, b: list })) });
+    expect(planOf(parseQuery({ where }), [index])!.length).to.be.within(90 * 60, 20_000);
+  });
+});
