@@ -28,11 +28,10 @@ import type { ReplicaStatus } from './replica/replica.ts';
 import { KeyFinder } from './rows/key-finder.ts';
 import { type GivenKey, keysToRead } from './rows/row-requests.ts';
 import { RowScan } from './rows/row-scan.ts';
-import { watchRows } from './rows/row-watch.ts';
 import type { Shard } from './shard/shard.ts';
 import { errorAsAnswer, inSlices } from './slices.ts';
-import { type ChangeListener, type ChangePage, gone, type WatchRequest } from './watch/changes.ts';
-import { watchMatches } from './watch/live-query.ts';
+import type { ChangeListener, ChangePage, WatchRequest } from './watch/changes.ts';
+import { watchTable } from './watch/table-watch.ts';
 import type { Operation, OperationKeys, OwnedWrite, WriteGroup } from './write/operation.ts';
 import { expireOperation } from './write/operations.ts';
 import { ownHeaders } from './write/records.ts';
@@ -436,38 +435,8 @@ export class Table implements Service {
    * `position_not_reached`, or with `position_gone`: the client must start again.
    */
   watch(request: WatchRequest): Promise<ChangePage> {
-    if (request.query === undefined) return this.#watchKeys(request);
-    return watchMatches((each) => this.#watchKeys(each), request, this.#parts.clock);
-  }
-
-  #watchKeys(request: WatchRequest): Promise<ChangePage> {
-    const { keys: finder, store } = this;
-    if (!request.asRows || finder === undefined) return this.#watchBytes(request);
-    return watchRows({ finder, store, clock: this.#parts.clock, watch: (each) => this.#watchBytes(each) }, request);
-  }
-
-  async #watchBytes(request: WatchRequest): Promise<ChangePage> {
-    const { replica } = this.#parts;
-    const { changes } = replica;
-    const scan = new Scan(this.#parts);
-    const sorted = scan.sorted(request.signal);
-    if (sorted !== undefined) await sorted;
-    scan.check();
-    const { keys, after } = request;
-    if ('key' in keys) this.check(keys.key);
-    if (typeof after === 'object') {
-      const reached = after.walk?.reached ?? after.seen;
-      if (reached.some((position, partition) => replica.position(partition) < position)) {
-        changes.recognize(after);
-        const positions = new Map(reached.entries());
-        await this.reads.reach({ level: 'session', positions }).catch((error: unknown) => {
-          const isLost = error instanceof BitacoraError && error.code === 'position_unknown';
-          throw isLost ? gone('the topic has lost records') : error;
-        });
-        scan.check();
-      }
-    }
-    return changes.next(request);
+    const { keys: finder, reads } = this;
+    return watchTable({ parts: this.#parts, finder, reads, check: (key) => this.check(key) }, request);
   }
 
   /** Calls the listener for each change that this node applies to a key with the prefix, until the returned function is called. */
