@@ -5,7 +5,7 @@ import { button, count, h } from './dom.js';
 import { changedNames, namesOf } from './fields.js';
 import { beginNew, closeKey, keyDetail, openKey } from './key.js';
 import { entryTable, toolbar } from './list.js';
-import { isQuery, readAll, readCount, readPage } from './query.js';
+import { isQuery, readAll, readCount, readPage, watchParameters } from './query.js';
 import { columnsMax, filterBar, rowTable } from './rows.js';
 
 /** @typedef {import('./query.js').Search & { key: string }} Place what the address names; all percent-encoded */
@@ -172,7 +172,7 @@ async function load(isUpdate = false) {
 function follow() {
   // The node would refuse the same request again.
   const isRefused = problem !== undefined && !(problem instanceof TypeError);
-  const query = isLive && showsRows() && !isRefused ? `table=${place.table}&prefix=${place.prefix}` : undefined;
+  const query = isLive && showsRows() && !isRefused ? watchParameters(place) : undefined;
   if (query === live?.query) return;
   live?.stop.abort();
   live = undefined;

@@ -15,8 +15,16 @@ export function isQuery({ filter, sort }) {
 }
 
 /** The filter as JSON. Throws if its syntax is wrong. @param {Search} search */
-export function whereOf({ filter }) {
+function whereOf({ filter }) {
   return filterOf(splitConditions(keyText(filter)));
+}
+
+/** For a watch that sends every change to the result. @param {Search} search */
+export function watchParameters(search) {
+  const where = encodeURIComponent(whereOf(search));
+  // A long filter does not fit into a URL, so the watch then sends the changes of other keys too.
+  const isFiltered = search.filter !== '' && where.length <= 4_000;
+  return `table=${search.table}&prefix=${search.prefix}${isFiltered ? `&where=${where}` : ''}`;
 }
 
 /** @param {Search} search @param {number} limit @param {Options} options */

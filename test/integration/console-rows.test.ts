@@ -123,7 +123,8 @@ describe('rows in the console', () => {
     await expectKeys([{ key: 'live:2' }, { key: 'live:1' }]);
     await put('live:1', '{"stock":0}');
     await expectKeys([{ key: 'live:2' }]);
-    const isWatch = (request: { url(): string }) => request.url().includes('/rpc/watch');
+    const isWatch = (request: { url(): string }) =>
+      request.url().includes('/rpc/watch?table=test&prefix=live%3A&where=');
     await Promise.all([page.waitForEvent('requestfailed', isWatch), button('Live').click()]);
     await put('live:2', '{"stock":77}');
     await button('Live').click();
