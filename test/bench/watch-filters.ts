@@ -42,7 +42,7 @@ export async function measureFilters({ kafka, profileFolder }: Parameters<Bench[
       const runs = { alone: () => alone({ changes, customers }), watched: () => watched({ changes, customers }) };
       // The first round warms up, and gives every key a former value.
       await alternate(1, runs);
-      const results = await alternate(5, runs);
+      const results = await alternate(3, runs);
       const by = `${watchers.toLocaleString('en-US')} equality filters, ${what}`;
       measures.push(
         { what: 'no watcher: changes', unit: 'per second', rounds: results.alone },

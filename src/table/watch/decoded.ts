@@ -3,6 +3,8 @@ import { type DocumentReader, type NoDocument, shownJson } from '../../formats/q
 import type { Document } from '../../formats/query/scanner.ts';
 import type { StoredValue } from '../../store/store.ts';
 
+const scratch = Buffer.allocUnsafeSlow(16 * 1024);
+
 /** A value that is decoded once, however many live queries look at it. */
 export class Decoded {
   readonly stored: StoredValue;
@@ -16,6 +18,15 @@ export class Decoded {
   document(reader: DocumentReader): Document | NoDocument {
     if (this.#document === 'lacking') this.#document = reader.of(this.stored);
     return this.#document;
+  }
+
+  /** Like `document`, but it may not be JSON, and is valid only until the next call. This spares values that concern nobody a copy and a check. */
+  peek(reader: DocumentReader): Document | NoDocument {
+    const { latin1, contentType } = this.stored;
+    if (latin1.length > scratch.length) return this.document(reader);
+    const document = reader.read(scratch, 0, scratch.write(latin1, 'latin1'), contentType);
+    if (typeof document === 'string' || document.isTyped) this.#document = document;
+    return document;
   }
 
   /** The JSON that clients get. The value must have matched. */

@@ -92,7 +92,7 @@ export class Interests {
 
   /** Returns false if the value's schema is not here. */
   #post(value: Decoded | undefined): boolean {
-    const document = value?.document(this.#reader!);
+    const document = value?.peek(this.#reader!);
     if (typeof document === 'object') for (const { path, visit } of this.#fields.values()) path.some(document, visit);
     return document !== 'lacking';
   }
