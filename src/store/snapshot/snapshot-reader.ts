@@ -86,8 +86,8 @@ export class SnapshotReader {
       const blocksStart = headerBytes(start, size);
       const header = decodeHeader(await read(handle, 0, blocksStart));
       const footer = await read(handle, size - footerBytes, footerBytes);
-      if (footer.at(-1) !== start[versionAt]) throw new SnapshotFault(size - 1, 'the end has another version');
       const tailStart = size - tailBytes(footer, size);
+      if (footer.at(-1) !== start[versionAt]) throw new SnapshotFault(size - 1, 'the end has another version');
       if (tailStart < blocksStart) throw new SnapshotFault(size - footerBytes, 'the index is longer than the file');
       const tail = decodeTail(await read(handle, tailStart, size - tailStart), { start: tailStart, blocksStart });
       const partitions = header.positions.length;
