@@ -33,6 +33,8 @@ describe('a protocol', () => {
       'multiPut',
       'scan',
       'watch',
+      'query',
+      'count',
     ]);
     for (const { text, hash } of [original, database]) expect(hash).to.deep.equal(md5(text));
     expect(JSON.parse(database.text)).to.deep.equal(ownJson('database.avpr'));
