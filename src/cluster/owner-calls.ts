@@ -6,6 +6,7 @@ import {
   type Condition,
   type NamedCall,
   type OwnedWrite,
+  resultBytesMax,
   type WriteGroup,
   type WrittenRecord,
   writeName,
@@ -125,7 +126,12 @@ export function encodeOutcomes({ calls }: OwnerCall, outcomes: readonly CallOutc
 /** `requestBytes`: the outcomes of operations repeat their keys. A result may have a value. */
 export function outcomesBytesMax({ calls }: OwnerCall, requestBytes: number, valueBytesMax: number): number {
   const results = calls.filter(({ name }) => name !== writeName).length;
-  return (calls.length + 1) * outcomeBytesMax + writesMax * 40 + requestBytes + results * 2 * valueBytesMax;
+  return (
+    (calls.length + 1) * outcomeBytesMax +
+    writesMax * 40 +
+    requestBytes +
+    results * 2 * (valueBytesMax + resultBytesMax)
+  );
 }
 
 /** The outcome of each call. A call counts as failed only if the peer says so; otherwise its outcome is unknown. */

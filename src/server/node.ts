@@ -115,8 +115,9 @@ export function createNode(config: Config, logger: Logger, onFatal: (error: Fata
   });
   const shared = { tables, tls, access, host, http, clock, logger, metrics };
   const avro = new AvroServer({ ...shared, port: config.avroPort });
+  const { redisPort: port, redisSplitTransactions: splitsTransactions, redisAllowFlush: allowsFlush } = config;
   const redis =
-    config.redisPort === undefined ? undefined : new RedisServer({ ...shared, hasThreads, port: config.redisPort });
+    port === undefined ? undefined : new RedisServer({ ...shared, hasThreads, port, splitsTransactions, allowsFlush });
   const threads = hasThreads
     ? new ReaderThreads({
         ...{ threads: config.readThreads, host, httpPort: apiPort, redisPort: config.redisPort },

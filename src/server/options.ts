@@ -99,6 +99,18 @@ export const options = {
     defaultNote: 'off',
     help: 'Port for clients of Redis, which use the default table. It listens on API_HOST, with the same tokens and the same TLS as the HTTP API. See docs/REDIS.md.',
   },
+  redisSplitTransactions: {
+    env: 'REDIS_SPLIT_TRANSACTIONS',
+    type: boolean,
+    default: 'false',
+    help: 'Let MULTI without WATCH have keys in several partitions. It is then atomic only in each partition, which is enough for caches that use it as a pipeline.',
+  },
+  redisAllowFlush: {
+    env: 'REDIS_ALLOW_FLUSH',
+    type: boolean,
+    default: 'false',
+    help: 'Let FLUSHDB and FLUSHALL delete all keys of the default table even if its topic is not the one named bitacora.',
+  },
   readThreads: {
     env: 'READ_THREADS',
     type: integer(0, 64),

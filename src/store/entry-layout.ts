@@ -259,6 +259,10 @@ export class EntryCursor {
     return this.partition < knownFrom.length && this.offset < knownFrom[this.partition]!;
   }
 
+  get hasContentType(): boolean {
+    return this.contentTypeStart >= 0;
+  }
+
   get valueStart(): number {
     return this.keyEnd;
   }

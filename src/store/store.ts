@@ -237,6 +237,7 @@ export type { Memory } from './chunk-arena.ts';
 /** A value in the memory of the store. */
 export interface ValueView {
   readonly valueBytes: number;
+  readonly hasContentType: boolean;
   copyValue(to: Memory, at: number): void;
   /** `withValue` false: the version only. */
   copy(withValue?: boolean): StoredValue;

@@ -207,6 +207,21 @@ export class Table implements Service {
     return homes.areKept(replica.partitions ?? 0);
   }
 
+  /** Whether all writes go through the owners of their partitions. */
+  get hasOwners(): boolean {
+    return this.#parts.homes.agreed !== undefined;
+  }
+
+  /** The partition that this node writes the key to. */
+  homeOf(key: Buffer): number {
+    return this.#parts.homes.of(key, this.check(key));
+  }
+
+  /** How many keys have a value, with those that have expired and are not removed yet. undefined: only a scan can tell. */
+  count(): number | undefined {
+    return this.shard === undefined && this.#parts.replica.hasCaughtUp ? this.store.size.values : undefined;
+  }
+
   get partitioning(): Partitioning | undefined {
     const { homes, replica } = this.#parts;
     return homes.partitioning(replica.partitions ?? 1);

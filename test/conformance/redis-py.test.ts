@@ -17,6 +17,9 @@ const tests: Readonly<Record<string, string>> = {
     expire expire_option_nx expire_option_xx expire_option_gt expire_option_lt
     pexpire pexpire_timedelta_is_exact pexpire_option_nx pexpire_option_xx pexpire_option_gt pexpire_option_lt
     ttl ttl_nokey pttl pttl_no_key
+    append getdel getex getrange getset incrbyfloat msetnx psetex rename renamenx setex setrange strlen substr copy
+    expireat_unixtime pexpireat_unixtime expiretime pexpiretime
+    hget_and_hset hset_with_multi_key_values hdel hexists hgetall hincrby hincrbyfloat hkeys hlen hmget hsetnx hvals hstrlen hscan
     keys scan scan_iter dbsize
     client_id client_getname client_setname client_trackinginfo client_tracking
     config_get echo info info_with_custom_callback info_multi_sections ping quit select`,
@@ -27,6 +30,7 @@ const tests: Readonly<Record<string, string>> = {
   'test_encoding.py::TestCommandsAreNotEncoded': 'basic_command',
   'test_encoding.py::TestInvalidUserInput': 'boolean_fails none_fails user_type_fails',
   'test_pipeline.py::TestPipeline': `
+    pipeline_no_transaction_watch pipeline_no_transaction_watch_failure watch_succeed watch_failure unwatch transaction_callable
     pipeline_is_true pipeline_no_transaction exec_error_in_no_transaction_pipeline
     exec_error_in_no_transaction_pipeline_unicode_command exec_error_in_pipeline_truncated`,
   // Redis skips them before version 7.4.
@@ -59,7 +63,7 @@ describe("redis-py's own tests", function () {
     redis = await orSkip(this, programs ? Redis.start(programs) : Promise.reject(new Unavailable('there is no Redis')));
     const { brokerList } = await sharedKafka(this);
     const table = { BROKER_LIST: brokerList, KAFKA_TOPIC: freshTopicName('redis-py') };
-    node = await NodeProcess.start({ ...table, REDIS_PORT: String(await port) });
+    node = await NodeProcess.start({ ...table, REDIS_PORT: String(await port), REDIS_ALLOW_FLUSH: 'true' });
     await node.ready();
   });
 

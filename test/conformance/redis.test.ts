@@ -56,14 +56,25 @@ describe('clients of Redis, on nodes that keep half of a table each', function (
       expect(found.sort()).to.deep.equal(keys);
       const replies = await client.pipeline().set('p', 'ü', 'EX', 60).get('p').ttl('p').hget('p', 'field').exec();
       expect(replies!.slice(0, 3).map(([, reply]) => reply)).to.deep.equal(['OK', 'ü', 60]);
-      expect(replies![3]![0]?.message).to.match(/unknown command 'hget'/);
-      const refusal = await client
-        .multi()
-        .set('p', 1)
+      expect(replies![3]![0]?.message).to.match(/^WRONGTYPE/);
+      const counted = await client.multi().hset('h', 'n', 1).hincrby('h', 'n', 2).exec();
+      expect(counted!.map(([, reply]) => reply)).to.deep.equal([1, 3]);
+      expect(await client.hgetall('h')).to.deep.equal({ n: '3' });
+      const refusal = await keys
+        .reduce((all, key) => all.set(key, 'x'), client.multi())
         .exec()
         .catch(({ message }: Error) => message);
-      expect(refusal).to.match(/^EXECABORT/);
-      expect(await client.get('p')).to.equal('ü');
+      expect(refusal).to.match(/^CROSSSLOT/);
+      // Half of these keys are at the other node.
+      for (const [i, key] of keys.slice(0, 8).entries()) {
+        expect(await client.eval('return redis.call("incr", KEYS[1])', 1, key)).to.equal(i + 1);
+        await client.watch(key);
+        expect(await client.multi().getdel(key).hset(key, 'a', 'b').exec()).to.have.length(2);
+        expect(await client.hget(key, 'a')).to.equal('b');
+      }
+      await client.watch('p');
+      await client.set('p', 'changed');
+      expect(await client.multi().set('p', 1).exec()).to.equal(null);
     } finally {
       client.disconnect();
     }
@@ -95,6 +106,8 @@ describe('clients of Redis, on nodes that keep half of a table each', function (
       const { stdout } = await run('redis-cli', [version, '-p', String(ports[1])], { stdin });
       expect(stdout).to.match(/^OK\na b\nERR value is not an integer or out of range\n/);
     }
+    const piped = await run('redis-cli', ['--pipe', '-p', String(ports[1])], { stdin: 'SET a 1\r\nINCR a\r\n' });
+    expect(piped.stdout).to.include('errors: 0, replies: 2');
   });
 });
 

@@ -8,6 +8,7 @@ import type { Option } from '../../src/runtime/options/option-types.ts';
 import { flagOf, type Options, takesValue } from '../../src/runtime/options/read-options.ts';
 import { openApi } from '../../src/server/http/openapi.ts';
 import { options } from '../../src/server/options.ts';
+import { commandGroups } from '../../src/server/redis/commands.ts';
 import { type TableOption, tableOptions } from '../../src/server/table-settings.ts';
 import { accessTables } from './access-table.ts';
 import { configSchema, tablesSchema } from './config-schema.ts';
@@ -19,6 +20,7 @@ export const pages: Readonly<Record<string, () => string | Promise<string>>> = {
   'docs/CLI.md': cliPage,
   'docs/ACCESS.md': accessPage,
   'docs/OPERATIONS.md': operationsPage,
+  'docs/REDIS.md': redisPage,
   'schemas/openapi.json': openApiDocument,
   'schemas/config.schema.json': () => `${JSON.stringify(configSchema(), null, 2)}\n`,
   'docker/helm/values.schema.json': chartSchema,
@@ -65,6 +67,14 @@ export function withGenerated(page: string, name: string, text: string): string 
 
 function accessPage(): string {
   return withGenerated(readFileSync(pageUrl('docs/ACCESS.md'), 'utf8'), 'Generated', accessTables());
+}
+
+function redisPage(): string {
+  const rows = Object.entries(commandGroups).map(
+    ([group, all]) => `| ${group} | ${all.map(({ name }) => `\`${name.toUpperCase()}\``).join(', ')} |`,
+  );
+  const table = ['| for | commands |', '|---|---|', ...rows].join('\n');
+  return withGenerated(readFileSync(pageUrl('docs/REDIS.md'), 'utf8'), 'Generated', table);
 }
 
 async function operationsPage(): Promise<string> {

@@ -97,6 +97,18 @@ class GuardedTable implements ClientTable {
     return this.#table.areHomesKept;
   }
 
+  get hasOwners() {
+    return this.#table.hasOwners;
+  }
+
+  homeOf(key: Buffer) {
+    return this.#table.homeOf(key);
+  }
+
+  count() {
+    return allows(this.#entry, 'read', this.name, noBytes) ? this.#table.count() : undefined;
+  }
+
   get staleMs() {
     return this.#table.staleMs;
   }

@@ -1,13 +1,9 @@
 import { keyBytesMax } from '../../table/table.ts';
-import type { Call, Command, Session } from './commands.ts';
-import { ErrorReply, type Reply, Status, type Version } from './resp.ts';
+import { type Call, type Command, nameOf, ok, type Session, syntaxError, unknownSubcommand } from './command.ts';
+import { info, redisVersion } from './info.ts';
+import { ErrorReply, type Reply, type Version } from './resp.ts';
 import { Tracking, type TrackingOptions } from './tracking.ts';
 
-/** The version of Redis whose commands these are. Clients look for it to know what they can use. */
-const redisVersion = '7.4.0';
-export const ok = new Status('OK');
-export const syntaxError = new ErrorReply('ERR syntax error');
-const transactionRefused = new ErrorReply('EXECABORT This node has no transactions. Nothing was written.');
 const trackingNeedsVersion3 = new ErrorReply(
   'ERR CLIENT TRACKING needs version 3 of the protocol, in which the node can send messages. Send HELLO 3 first',
 );
@@ -16,20 +12,14 @@ const prefixesMax = 100;
 const nothing: Buffer = Buffer.alloc(0);
 
 /** Commands that are about the connection or the server, and not about keys. */
-export const connectionCommands: readonly (readonly [name: string, command: Command])[] = [
-  ['ping', { arity: -1, needs: 'login', run: ({ args: [text] }) => text?.toString('latin1') ?? new Status('PONG') }],
-  ['echo', { arity: 2, needs: 'login', run: ({ args: [text] }) => text!.toString('latin1') }],
-  ['select', { arity: 2, needs: 'login', run: select }],
-  ['info', { arity: -1, needs: 'login', run: info }],
-  ['config', { arity: -2, needs: 'login', run: config }],
-  ['command', { arity: -1, needs: 'login', run: command }],
-  ['client', { arity: -2, needs: 'login', run: client }],
-  ['multi', { arity: 1, needs: 'login', run: multi }],
-  ['exec', { arity: 1, needs: 'login', run: (call) => endTransaction(call, transactionRefused) }],
-  ['discard', { arity: 1, needs: 'login', run: (call) => endTransaction(call, ok) }],
-  ['hello', { arity: -1, needs: 'nothing', run: hello }],
-  ['auth', { arity: -2, needs: 'nothing', run: auth }],
-  ['quit', { arity: -1, needs: 'nothing', run: quit }],
+export const connectionCommands: readonly Command[] = [
+  { name: 'hello', arity: -1, needs: 'nothing', run: hello },
+  { name: 'auth', arity: -2, needs: 'nothing', run: auth },
+  { name: 'quit', arity: -1, needs: 'nothing', isAtOnce: true, run: quit },
+  { name: 'select', arity: 2, needs: 'login', run: select },
+  { name: 'client', arity: -2, needs: 'login', run: client },
+  { name: 'info', arity: -1, needs: 'login', run: info },
+  { name: 'config', arity: -2, needs: 'login', run: config },
 ];
 
 function hello({ args, session }: Call): Reply {
@@ -71,21 +61,6 @@ function auth({ args, session }: Call): Reply {
 function quit({ session }: Call): Reply {
   session.quit();
   return ok;
-}
-
-/**
- * There are no transactions. Most clients send MULTI, the commands and EXEC at once, so if MULTI were an error, the commands would run
- * one by one, and the client would take them for not run.
- */
-function multi({ session }: Call): Reply {
-  session.isInTransaction = true;
-  return ok;
-}
-
-function endTransaction({ session }: Call, reply: Reply): Reply {
-  if (!session.isInTransaction) return new ErrorReply('ERR there was no MULTI');
-  session.isInTransaction = false;
-  return reply;
 }
 
 function select({ args: [index] }: Call): Reply {
@@ -200,41 +175,4 @@ function trackingInfo({ tracking }: Session): Reply {
 /** None of Redis' settings is one of this node. */
 function config({ args: [subcommand] }: Call): Reply {
   return nameOf(subcommand!) === 'get' ? new Map() : unknownSubcommand(subcommand!);
-}
-
-/** Clients that ask do without. redis-cli shows its own help if there is no COMMAND DOCS. */
-function command({ args: [subcommand] }: Call): Reply {
-  return subcommand === undefined ? [] : unknownSubcommand(subcommand);
-}
-
-function info(): Reply {
-  const lines = [
-    '# Server',
-    `redis_version:${redisVersion}`,
-    'redis_mode:standalone',
-    'server_name:bitacora',
-    'arch_bits:64',
-  ];
-  return [
-    ...lines,
-    '',
-    '# Persistence',
-    'loading:0',
-    '',
-    '# Replication',
-    'role:master',
-    '',
-    '# Cluster',
-    'cluster_enabled:0',
-    '',
-  ].join('\r\n');
-}
-
-/** Names of commands and options, in which case does not matter. */
-export function nameOf(argument: Buffer): string {
-  return argument.toString('latin1', 0, 32).toLowerCase();
-}
-
-function unknownSubcommand(subcommand: Buffer): ErrorReply {
-  return new ErrorReply(`ERR unknown subcommand '${nameOf(subcommand)}'`);
 }

@@ -11,11 +11,16 @@ import type { ClientTables, Need } from '../tables.ts';
 import { Tunnel } from '../threads/tunnel.ts';
 import { certificateOf } from '../tls.ts';
 import { httpRefusal } from '../wrong-port.ts';
-import { findCommand, fits, keysReadBy, type NamedCommand, type Session } from './commands.ts';
+import { fits, keysReadBy, type Request, type Session, wrongCount } from './command.ts';
+import { findCommand, type Served } from './commands.ts';
+import { Refusal } from './data/keyspace.ts';
+import { refused } from './operations.ts';
 import { ReplyWriter } from './reply-writer.ts';
-import { ErrorReply, ProtocolError, type Reply, type RequestLimits, RequestReader, type Version } from './resp.ts';
+import { ProtocolError, type RequestLimits, RequestReader } from './request-reader.ts';
+import { ErrorReply, type Reply, type Version } from './resp.ts';
 import type { Shared } from './shared.ts';
 import type { Tracking } from './tracking.ts';
+import { Pending } from './transactions.ts';
 
 export interface ConnectionOptions {
   readonly socket: Socket;
@@ -31,7 +36,8 @@ export interface ConnectionOptions {
   readonly http: { readonly port: number };
   readonly clock: Clock;
   readonly logger: Logger;
-  count(command: string): void;
+  /** How often each command was sent, by its index. */
+  readonly counts: Float64Array;
 }
 
 /** The connection takes no commands while this much waits for the client. */
@@ -55,8 +61,6 @@ interface Change {
   reply: Reply | ValueView | undefined;
 }
 
-const endsTransaction: ReadonlySet<string> = new Set(['exec', 'discard', 'quit']);
-
 /** The first word of an error tells clients what to do. All others are ERR. */
 const kinds: Partial<Record<ErrorCode, string>> = {
   login_required: 'NOAUTH',
@@ -64,6 +68,7 @@ const kinds: Partial<Record<ErrorCode, string>> = {
   read_only: 'READONLY',
   not_caught_up: 'LOADING',
   memory_full: 'OOM',
+  partitions_differ: 'CROSSSLOT',
 };
 
 /** One client. Its commands run one after the other, so that each sees what those before it have done. Only changes of different keys run side by side. */
@@ -71,14 +76,14 @@ export class Connection implements Session {
   readonly id: number;
   version: Version = 2;
   name = '';
-  isInTransaction = false;
+  readonly pending = new Pending();
   tracking: Tracking | undefined;
   readonly #options: ConnectionOptions;
   readonly #reader: RequestReader;
   #credentials: Credentials | undefined;
   readonly #replies: ReplyWriter;
   readonly #tunnel: Tunnel | undefined;
-  #last: { readonly name: Buffer | undefined; readonly found: NamedCommand | undefined } = {
+  #last: { readonly name: Buffer | undefined; readonly found: Served | undefined } = {
     name: undefined,
     found: undefined,
   };
@@ -185,7 +190,8 @@ export class Connection implements Session {
 
   /** Whether a reader thread may respond to the next reads. */
   get #isPlain(): boolean {
-    return this.#changes.length === 0 && this.tracking === undefined && !this.isInTransaction;
+    const { queue, isWatching } = this.pending;
+    return this.#changes.length === 0 && this.tracking === undefined && queue === undefined && !isWatching;
   }
 
   #take(chunk: Buffer): void {
@@ -220,12 +226,12 @@ export class Connection implements Session {
         if (request === undefined) break;
         this.#requestBeganMs = undefined;
         const found = this.#find();
-        const key = found?.command.changesOne && request.length > 0 ? keyHashOf(request[0]!) : undefined;
+        const key = found?.changesOne && request.length > 0 ? keyHashOf(request[0]!) : undefined;
         if (this.#changes.length > 0 && !(key !== undefined && this.#fits(key))) {
           this.#next = request;
           break;
         }
-        const reply = found === undefined ? this.#unknown(request) : this.#run(found, request);
+        const reply = this.#begin(found, request);
         if (key !== undefined && reply instanceof Promise) {
           this.#addChange(found!, key, request, reply);
           continue;
@@ -247,7 +253,7 @@ export class Connection implements Session {
       this.#refuse(error);
     }
     this.notify();
-    this.#hold(this.#reader.heldBytes + this.#changesBytes);
+    this.#hold(this.#reader.heldBytes + this.#changesBytes + this.pending.bytes);
     if (this.#isBusy || isFull || this.#next !== undefined) socket.pause();
     else if (this.#isEnding && this.#changes.length === 0) this.#finish();
     else {
@@ -263,7 +269,7 @@ export class Connection implements Session {
     return !this.tracking?.hasMessages && !this.#changing.has(key);
   }
 
-  #addChange(found: NamedCommand, key: number, request: readonly Buffer[], reply: Promise<Reply>): void {
+  #addChange(found: Served, key: number, request: readonly Buffer[], reply: Promise<Reply>): void {
     let bytes = 0;
     for (const { length } of request) bytes += length;
     const change: Change = { key, reply: undefined };
@@ -304,7 +310,7 @@ export class Connection implements Session {
   }
 
   /** The command of the current request. Most clients send the same one many times. */
-  #find(): NamedCommand | undefined {
+  #find(): Served | undefined {
     const { name } = this.#reader;
     if (name !== this.#last.name) this.#last = { name, found: findCommand(name) };
     return this.#last.found;
@@ -315,40 +321,69 @@ export class Connection implements Session {
     return new ErrorReply(`ERR unknown command '${this.#reader.name}', with args beginning with: ${shown.join('')}`);
   }
 
-  /** Never throws, but the promise may reject. */
-  #run(found: NamedCommand, args: readonly Buffer[]): Reply | ValueView | Promise<Reply> {
-    const { name, command } = found;
-    this.#options.count(name);
-    if (this.isInTransaction && !endsTransaction.has(name)) {
-      return new ErrorReply('ERR This node has no transactions: the command was not run. Send it without MULTI.');
+  /** Runs the current request, or queues it after MULTI. Never throws, but the promise may reject. */
+  #begin(found: Served | undefined, args: readonly Buffer[]): Reply | ValueView | Promise<Reply> {
+    const { excess } = this.#reader;
+    if (excess !== undefined) return this.#notQueued(new ErrorReply(`ERR ${excess}. The command was not run`));
+    if (found === undefined) return this.#notQueued(this.#unknown(args));
+    const { command, index } = found;
+    this.#options.counts[index]! += 1;
+    if (!fits(command, args)) return this.#notQueued(wrongCount(command.name));
+    if (this.pending.queue === undefined || command.isAtOnce) return this.#run(found, args);
+    try {
+      this.#enter(command.needs).named(undefined, command.needs);
+    } catch (error) {
+      return this.#notQueued(this.replyTo(error));
     }
-    if (!fits(command, args.length + 1)) {
-      return new ErrorReply(`ERR wrong number of arguments for '${name}' command`);
-    }
+    const reply = this.pending.add({ command, args });
+    return reply instanceof ErrorReply ? this.#notQueued(reply) : reply;
+  }
+
+  #notQueued(reply: ErrorReply): ErrorReply {
+    if (this.pending.queue !== undefined) this.pending.isSpoiled = true;
+    return reply;
+  }
+
+  #run(found: Served, args: readonly Buffer[]): Reply | ValueView | Promise<Reply> {
+    const { command, run } = found;
     const { tracking } = this;
     try {
       const table = this.#enter(command.needs).named(undefined, command.needs);
-      tracking?.begins(keysReadBy(command, args));
+      // CLIENT CACHING before MULTI counts for the whole transaction.
+      if (!command.isAtOnce) tracking?.begins(keysReadBy({ command, args }));
       const call = {
         args,
         table: tracking?.options.noLoop ? tracking.telling(table) : table,
         session: this,
         shared: this.#options.shared,
       };
-      return isTracing() ? tracedCall(`redis ${name}`, () => command.run(call)) : command.run(call);
+      return isTracing() ? tracedCall(`redis ${command.name}`, () => run(call)) : run(call);
     } catch (error) {
       return this.#failureOf(found, args, error);
     }
   }
 
-  #failureOf({ name, command }: NamedCommand, args: readonly Buffer[], error: unknown): ErrorReply {
-    if (!(error instanceof BitacoraError)) {
-      this.#options.logger.error({ err: error, command: name }, 'internal error in a command on the Redis port');
-      return new ErrorReply('ERR internal: See the log of the node.');
-    }
+  async runNow({ command, args }: Request): Promise<Reply> {
+    const found = findCommand(command.name)!;
+    // Only GET returns a view, and that never runs here.
+    const reply = this.#run(found, args) as Reply | Promise<Reply>;
+    return reply instanceof Promise ? reply.catch((error: unknown) => this.#failureOf(found, args, error)) : reply;
+  }
+
+  #failureOf({ command }: Served, args: readonly Buffer[], error: unknown): ErrorReply {
     // A client must not hear of keys that it may not read.
-    if (error.code === 'access_denied') this.tracking?.forget(keysReadBy(command, args));
-    return new ErrorReply(`${kinds[error.code] ?? 'ERR'} ${error.message}`);
+    if (error instanceof BitacoraError && error.code === 'access_denied') {
+      this.tracking?.forget(keysReadBy({ command, args }));
+    }
+    return this.replyTo(error);
+  }
+
+  replyTo(thrown: unknown): ErrorReply {
+    const error = thrown instanceof Refusal ? refused(thrown) : thrown;
+    if (error instanceof ErrorReply) return error;
+    if (error instanceof BitacoraError) return new ErrorReply(`${kinds[error.code] ?? 'ERR'} ${error.message}`);
+    this.#options.logger.error({ err: error }, 'internal error in a command on the Redis port');
+    return new ErrorReply('ERR internal: See the log of the node.');
   }
 
   #put(reply: Reply | ValueView): void {

@@ -1,41 +1,87 @@
-import { isTime, type Operation, type OperationKeys, type StoredValue, type Transaction } from '../../table/table.ts';
+import { BitacoraError } from '../../runtime/errors.ts';
+import { isTime, type Operation, type OperationKeys, type Transaction } from '../../table/table.ts';
+import { resultBytesMax } from '../../table/write/operation.ts';
+import { checkGroup } from '../../table/write/write-checks.ts';
+import { fits, keysOf, type Request } from './command.ts';
+import { applyRequest, dataCommands } from './data/data-commands.ts';
+import { wrongType } from './data/hash-record.ts';
+import { type ExpiryChange, expiryConditions, setExpiry } from './data/keys.ts';
+import { Keyspace, Refusal } from './data/keyspace.ts';
+import { overflow } from './data/numbers.ts';
+import { add, type Swap, type Swapped, swap } from './data/strings.ts';
+import { evalCommands } from './lua/eval.ts';
+import { bytesIn, ErrorReply, encodeReply, type Reply, type Version } from './resp.ts';
 
 // The commands that depend on what a key has. They run at the owner of its partition, so every node has them, with or without a Redis port.
-
-const int64Min = -(2n ** 63n);
-const int64Max = 2n ** 63n - 1n;
 
 interface Keyed {
   readonly key: Buffer;
 }
 
-/** INCR and its like. */
-export const add: Operation<Keyed & { readonly amount: bigint }, bigint | 'not_integer' | 'overflow'> = {
+/** A key as WATCH has found it. */
+export interface Watched extends Keyed {
+  readonly partition: number;
+  /** Of its value; undefined: it had none. */
+  readonly offset: number | undefined;
+  /** How far the partition had been read. */
+  readonly position: number;
+}
+
+export interface Run {
+  readonly commands: readonly (readonly [name: string, args: readonly Buffer[]])[];
+  readonly watched: readonly Watched[];
+  readonly version: Version;
+}
+
+const runnable = new Map([...dataCommands, ...evalCommands.map((command) => [command.name, command] as const)]);
+
+/** Any commands, as one transaction. Returns their replies as they are sent; null: a watched key has changed. */
+export const runOperation: Operation<Run, readonly Buffer[] | null> = {
+  name: 'redis.run',
+  keys: declaredBy,
+  keepsHeaders: () => true,
+  accepts(args) {
+    const { commands, watched, version } = (args ?? {}) as Run;
+    const isCommand = (each: Run['commands'][number]): boolean => {
+      const [name, list] = Array.isArray(each) ? each : [];
+      const command = runnable.get(name!);
+      return command !== undefined && Array.isArray(list) && list.every(Buffer.isBuffer) && fits(command, list);
+    };
+    if (!Array.isArray(commands) || !commands.every(isCommand) || (version !== 2 && version !== 3)) return false;
+    return Array.isArray(watched) && watched.every(isKeyed) && allOf(declaredBy(args as Run)).length > 0;
+  },
+  run(transaction, run) {
+    if (run.watched.some((watched) => hasChanged(transaction, watched))) return null;
+    const replies = within(transaction, allOf(declaredBy(run)), (keys) => applyAll(keys, requestsOf(run)));
+    return replies.map((reply) => Buffer.from(encodeReply(reply, run.version), 'latin1'));
+  },
+};
+
+// Nodes of earlier releases know only the three operations below. The commands that they had use these, so they work during an upgrade.
+
+interface Addition extends Keyed {
+  readonly amount: bigint;
+  /** Earlier releases take `wrong_type` for a value. */
+  readonly knowsHashes?: true;
+}
+
+export const addOperation: Operation<Addition, bigint | 'not_integer' | 'overflow' | 'wrong_type'> = {
   name: 'redis.add',
   keys: readAndWritten,
   keepsHeaders: () => true,
   accepts: (args) => isKeyed(args) && typeof args.amount === 'bigint',
-  run(transaction, { key, amount }) {
-    const found = transaction.get(key);
-    const value = integerOf(found?.latin1 ?? '0');
-    if (value === undefined) return 'not_integer';
-    const sum = value + amount;
-    if (sum < int64Min || sum > int64Max) return 'overflow';
-    change(transaction, key, found, Buffer.from(String(sum), 'latin1'), found?.expiresAtMs);
-    return sum;
+  run(transaction, { key, amount, knowsHashes }) {
+    try {
+      return within(transaction, [key], (keys) => add(keys, key, amount));
+    } catch (error) {
+      if (!(error instanceof ErrorReply)) throw error;
+      if (error === wrongType && knowsHashes) return 'wrong_type';
+      return error === overflow ? 'overflow' : 'not_integer';
+    }
   },
 };
 
-export interface Swap extends Keyed {
-  readonly value: Buffer;
-  /** `kept`: that of the present value. */
-  readonly expiresAtMs: number | 'kept' | undefined;
-  readonly onlyIf: 'absent' | 'present' | undefined;
-  readonly returnsOld: boolean;
-}
-
-/** SET with KEEPTTL or GET. */
-export const swap: Operation<Swap, { readonly isWritten: boolean; readonly old: Buffer | undefined }> = {
+export const swapOperation: Operation<Swap, Swapped & { readonly isHash?: true }> = {
   name: 'redis.swap',
   keys: readAndWritten,
   accepts: (args) =>
@@ -43,32 +89,18 @@ export const swap: Operation<Swap, { readonly isWritten: boolean; readonly old: 
     Buffer.isBuffer(args.value) &&
     (args.expiresAtMs === 'kept' || isTime(args.expiresAtMs)) &&
     [undefined, 'absent', 'present'].includes(args.onlyIf as string),
-  run(transaction, { key, value, expiresAtMs, onlyIf, returnsOld }) {
-    const found = transaction.get(key);
-    const isWritten = onlyIf === undefined || (onlyIf === 'absent') === (found === undefined);
-    if (isWritten)
-      transaction.write({ key, value, expiresAtMs: expiresAtMs === 'kept' ? found?.expiresAtMs : expiresAtMs });
-    return { isWritten, old: returnsOld ? found?.value : undefined };
+  run(transaction, asked) {
+    try {
+      return within(transaction, [asked.key], (keys) => swap(keys, asked));
+    } catch (error) {
+      if (error !== wrongType) throw error;
+      return { isWritten: false, old: undefined, isHash: true };
+    }
   },
 };
 
-/** By option, whether to change when the value expires: `from` the present time, `to` the new one. Infinity means never. */
-export const expiryConditions: ReadonlyMap<string, (from: number, to: number) => boolean> = new Map([
-  ['nx', (from: number) => from === Number.POSITIVE_INFINITY],
-  ['xx', (from: number) => from !== Number.POSITIVE_INFINITY],
-  ['gt', (from: number, to: number) => to > from],
-  ['lt', (from: number, to: number) => to < from],
-]);
-
-export interface ExpiryChange extends Keyed {
-  /** undefined: never. 0 deletes the key. */
-  readonly expiresAtMs: number | undefined;
-  /** A key of `expiryConditions`. */
-  readonly option: string | undefined;
-}
-
-/** EXPIRE and PERSIST. Returns whether the key has changed. */
-export const setExpiry: Operation<ExpiryChange, boolean> = {
+/** Returns whether the key has changed. */
+export const expiryOperation: Operation<ExpiryChange, boolean> = {
   name: 'redis.expire',
   keys: ({ key }) => ({ reads: [], writes: [key] }),
   keepsHeaders: ({ expiresAtMs }) => expiresAtMs !== 0,
@@ -76,34 +108,72 @@ export const setExpiry: Operation<ExpiryChange, boolean> = {
     isKeyed(args) &&
     isTime(args.expiresAtMs) &&
     (args.option === undefined || expiryConditions.has(args.option as string)),
-  run(transaction, { key, expiresAtMs, option }) {
-    const found = transaction.get(key);
-    const [from, to] = [found?.expiresAtMs ?? Number.POSITIVE_INFINITY, expiresAtMs ?? Number.POSITIVE_INFINITY];
-    if (found === undefined || (option !== undefined && !expiryConditions.get(option)!(from, to))) return false;
-    if (expiresAtMs === 0) transaction.write({ key, value: null });
-    else change(transaction, key, found, found.value, expiresAtMs);
-    return true;
-  },
+  run: (transaction, change) => within(transaction, [change.key], (keys) => setExpiry(keys, change)),
 };
 
-export const redisOperations: readonly Operation[] = [add, swap, setExpiry];
+export const redisOperations: readonly Operation[] = [runOperation, addOperation, swapOperation, expiryOperation];
 
-/** A whole number of 64 bits as Redis writes it; undefined: it is none. */
-export function integerOf(text: string): bigint | undefined {
-  if (!/^(0|-?[1-9]\d{0,18})$/.test(text)) return undefined;
-  const value = BigInt(text);
-  return value >= int64Min && value <= int64Max ? value : undefined;
+/** Throws a `Refusal`. */
+export function applyAll(keys: Keyspace, requests: readonly Request[]): Reply[] {
+  let bytes = 0;
+  return requests.map((request) => {
+    const reply = applyRequest(keys, request);
+    bytes += bytesIn(reply);
+    if (bytes <= resultBytesMax) return reply;
+    throw new Refusal(`The reply has more than ${resultBytesMax} bytes: ask for less.`);
+  });
 }
 
-/** Writes the key with the content type and the headers that it has. */
-function change(
+export function refused({ message }: Refusal): BitacoraError {
+  return new BitacoraError('parameter_invalid', `${message} Nothing was written.`);
+}
+
+/** Does the work on the keys, and then makes its writes. */
+function within<Result>(
   transaction: Transaction,
-  key: Buffer,
-  found: StoredValue | undefined,
-  value: Buffer,
-  expiresAtMs: number | undefined,
-): void {
-  transaction.write({ key, value, expiresAtMs, contentType: found?.contentType, keepsHeaders: true });
+  declared: readonly Buffer[],
+  work: (keys: Keyspace) => Result,
+): Result {
+  try {
+    const keys = new Keyspace(declared, (key) => transaction.get(key), transaction.nowMs);
+    const result = work(keys);
+    const { writes } = keys;
+    if (writes.length > 1) checkGroup(writes, Number.POSITIVE_INFINITY);
+    for (const write of writes) transaction.write(write);
+    return result;
+  } catch (error) {
+    throw error instanceof Refusal ? refused(error) : error;
+  }
+}
+
+function requestsOf({ commands }: Run): Request[] {
+  return commands.map(([name, args]) => ({ command: runnable.get(name)!, args }));
+}
+
+function declaredBy(run: Run): OperationKeys {
+  const [reads, writes] = [new Map<string, Buffer>(), new Map<string, Buffer>()];
+  for (const { key } of run.watched) reads.set(key.toString('latin1'), key);
+  for (const request of requestsOf(run)) {
+    const { needs, isWriteOnly } = request.command;
+    const isShown = !isWriteOnly?.(request.args);
+    for (const key of keysOf(request)) {
+      const name = key.toString('latin1');
+      if (needs === 'write') writes.set(name, key);
+      if (isShown) reads.set(name, key);
+    }
+  }
+  return { reads: [...reads.values()], writes: [...writes.values()] };
+}
+
+function allOf({ reads, writes }: OperationKeys): readonly Buffer[] {
+  return [...writes, ...reads];
+}
+
+function hasChanged(transaction: Transaction, { key, partition, offset, position }: Watched): boolean {
+  const last = transaction.last(key);
+  if (offset !== undefined) return !(last?.isLive && last.partition === partition && last.offset === offset);
+  // It may have been set and deleted again.
+  return last !== undefined && (last.isLive || (last.partition === partition && last.offset >= position));
 }
 
 function readAndWritten({ key }: Keyed): OperationKeys {

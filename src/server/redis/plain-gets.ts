@@ -1,5 +1,6 @@
 import type { Socket } from 'node:net';
 import { keyBytesMax, type ValueView } from '../../table/table.ts';
+import { showsHash } from './data/hash-record.ts';
 import { ReplyWriter } from './reply-writer.ts';
 
 export interface PlainGetsOptions {
@@ -22,7 +23,7 @@ const [carriageReturn, zero, nine] = [0x0d, 0x30, 0x39];
 export class PlainGets {
   readonly #options: PlainGetsOptions;
   readonly #replies: ReplyWriter;
-  readonly #take = (value: ValueView): number => this.#replies.write(value);
+  readonly #take = (value: ValueView): number => (showsHash(value) ? -1 : this.#replies.write(value));
   /** The beginning of a command, while the rest is on its way. */
   #begun: Buffer | undefined;
   #keyStart = 0;
@@ -50,9 +51,9 @@ export class PlainGets {
         break;
       }
       const length = end < 0 ? undefined : recall(bytes, this.#keyStart, this.#keyEnd, this.#take);
-      isPlain = length !== undefined;
-      if (length === undefined) continue;
-      this.#replies.length = length;
+      isPlain = length !== undefined && length >= 0;
+      if (!isPlain) continue;
+      this.#replies.length = length!;
       count();
       at = end;
     }

@@ -2,8 +2,9 @@ import type { Socket } from 'node:net';
 import { keyBytesMax } from '../../table/table.ts';
 import { SocketServer, type SocketServerOptions } from '../socket-server.ts';
 import { getsAt, redisClientsAt } from '../threads/reader-task.ts';
+import { served } from './commands.ts';
 import { Connection, type ConnectionOptions } from './connection.ts';
-import { Shared } from './shared.ts';
+import { Shared, type SharedOptions } from './shared.ts';
 
 /** An MSET of 5,000 keys, as many as a batch may have over HTTP. */
 const argumentsMax = 10_001;
@@ -13,17 +14,19 @@ const aroundValueBytes = 256 * 1024;
 /** Limits the requests of all connections together. */
 const heldBytesMax = 512 * 1024 * 1024;
 
+export type RedisServerOptions = SocketServerOptions & Omit<SharedOptions, 'use'>;
+
 /** Serves clients of Redis. */
 export class RedisServer extends SocketServer<Connection> {
   readonly #shared: Omit<ConnectionOptions, 'socket' | 'id'>;
   readonly #threads: Float64Array[] = [];
   #accepted = 0;
 
-  constructor(options: SocketServerOptions) {
+  constructor(options: RedisServerOptions) {
     super('Redis server', 'REDIS_PORT', options);
-    const { tables, access, http, clock, logger, metrics } = options;
+    const { tables, access, http, clock, logger, metrics, splitsTransactions, allowsFlush } = options;
     const { valueBytesMax } = tables.first;
-    const commands = new Map<string, number>();
+    const use = () => ({ clients: this.#clients, accepted: this.#accepted, commands: this.#commands });
     this.#shared = {
       tables,
       access,
@@ -36,29 +39,38 @@ export class RedisServer extends SocketServer<Connection> {
         requestBytesMax: Math.max(requestBytes, valueBytesMax + aroundValueBytes),
       },
       held: { bytes: 0, bytesMax: heldBytesMax, connections: this.connections },
-      shared: new Shared(clock, { listen: (prefix, listener) => tables.first.listen(prefix, listener) }),
-      count: (command) => commands.set(command, (commands.get(command) ?? 0) + 1),
+      shared: new Shared(
+        clock,
+        { listen: (prefix, listener) => tables.first.listen(prefix, listener) },
+        { splitsTransactions, allowsFlush, use },
+      ),
+      counts: new Float64Array(served.length),
     };
     metrics.counter({
       name: 'bitacora_redis_commands_total',
       help: 'Commands on the Redis port, by command.',
       labelNames: ['command'],
-      read: () => {
-        const early = this.#threads.reduce((sum, counts) => sum + counts[getsAt]!, 0);
-        if (early > 0 && !commands.has('get')) commands.set('get', 0);
-        return [...commands].map(([command, value]) => {
-          return { labels: { command }, value: command === 'get' ? value + early : value };
-        });
-      },
+      read: () => [...this.#commands].map(([command, value]) => ({ labels: { command }, value })),
     });
     metrics.gauge({
       name: 'bitacora_redis_connections',
       help: 'Open connections of the Redis port.',
-      read: () =>
-        this.#threads.length === 0
-          ? this.connections.size
-          : this.#threads.reduce((sum, counts) => sum + counts[redisClientsAt]!, 0),
+      read: () => this.#clients,
     });
+  }
+
+  /** How often each command was sent, if at all. */
+  get #commands(): ReadonlyMap<string, number> {
+    const early = this.#threads.reduce((sum, counts) => sum + counts[getsAt]!, 0);
+    const all = served.map(({ command: { name }, index }): [string, number] => {
+      return [name, this.#shared.counts[index]! + (name === 'get' ? early : 0)];
+    });
+    return new Map(all.filter(([, count]) => count > 0));
+  }
+
+  get #clients(): number {
+    if (this.#threads.length === 0) return this.connections.size;
+    return this.#threads.reduce((sum, counts) => sum + counts[redisClientsAt]!, 0);
   }
 
   /** Counts the commands and clients of a reader thread, too. */

@@ -1,191 +1,19 @@
-/** Bytes from a client that are no request. Nothing after them can be understood. */
-export class ProtocolError extends Error {
-  readonly isHttp: boolean;
+/** A reply as it is sent. */
+export class Encoded {
+  readonly encoded: string;
 
-  constructor(message: string, isHttp = false) {
-    super(message);
-    this.name = 'ProtocolError';
-    this.isHttp = isHttp;
-  }
-}
-
-export interface RequestLimits {
-  readonly argumentsMax: number;
-  readonly argumentBytesMax: number;
-  readonly requestBytesMax: number;
-}
-
-const nothing: Buffer = Buffer.alloc(0);
-/** No valid number has more digits, so a longer one is refused before it ends. */
-const digitsMax = 10;
-/** Enough to show an unknown command. */
-const nameBytesMax = 128;
-/** Memory that an idle connection keeps. */
-const boundsKept = 16;
-const [asterisk, dollar, carriageReturn, lineFeed, zero] = [...Buffer.from('*$\r\n0')] as [
-  number,
-  number,
-  number,
-  number,
-  number,
-];
-
-/**
- * Parses requests: `*COUNT\r\n` and COUNT times `$LENGTH\r\nBYTES\r\n`. Feed it bytes as they arrive, and take requests one at a time.
- * It allocates memory for bytes that have arrived, never for bytes that are announced. Redis also accepts plain lines of text; this does
- * not, so no line of an HTTP request can be a command.
- */
-export class RequestReader {
-  readonly #limits: RequestLimits;
-  /** Begins with the chunk or, if a request arrives in parts, with that request. */
-  #input = nothing;
-  #end = 0;
-  /** Whether `#input` is this reader's own, with room behind `#end`. */
-  #isOwn = false;
-  /** Where the current request begins, and where to go on. */
-  #start = 0;
-  #at = 0;
-  /** Arguments of the current request that have not been read. */
-  #missing = 0;
-  /** The length of the next argument, if it has been read. */
-  #length: number | undefined;
-  /** Where the arguments that have been read begin and end, from `#start` on. The array is used again for the next request. */
-  #bounds: number[] = [];
-  #read = 0;
-  #name = nothing;
-
-  constructor(limits: RequestLimits) {
-    this.#limits = limits;
-  }
-
-  /** Call it only after `next` has returned undefined. */
-  feed(chunk: Buffer): void {
-    const left = this.#end - this.#start;
-    if (left === 0) {
-      this.#input = chunk;
-      this.#isOwn = false;
-      this.#end = chunk.length;
-      this.#at = 0;
-      this.#start = 0;
-      return;
-    }
-    if (!this.#isOwn || this.#input.length - this.#end < chunk.length) {
-      const grown = Buffer.allocUnsafeSlow(Math.max(left + chunk.length, 2 * left));
-      this.#input.copy(grown, 0, this.#start, this.#end);
-      this.#input = grown;
-      this.#isOwn = true;
-      this.#at -= this.#start;
-      this.#start = 0;
-      this.#end = left;
-    }
-    chunk.copy(this.#input, this.#end);
-    this.#end += chunk.length;
-  }
-
-  /** Whether a request has begun and is not complete. */
-  get isWithinRequest(): boolean {
-    return this.#end > this.#start;
-  }
-
-  /** The memory that requests take. */
-  get heldBytes(): number {
-    return this.#input.length;
-  }
-
-  /**
-   * The name of the command that `next` has returned, without what is too long for any. It is the same object as long as the name is the same, so that
-   * nobody has to look for the command again.
-   */
-  get name(): Buffer {
-    return this.#name;
-  }
-
-  /** The arguments of the next request after its name, or undefined when it needs more bytes. Throws a `ProtocolError`, and cannot be used after that. */
-  next(): readonly Buffer[] | undefined {
-    const { argumentsMax, argumentBytesMax, requestBytesMax } = this.#limits;
-    while (this.#missing === 0) {
-      const count = this.#number(asterisk, argumentsMax, 'arguments in a command');
-      if (count === undefined) return this.#wait();
-      this.#missing = count;
-      // Redis ignores an empty request, too.
-      if (count === 0) this.#start = this.#at;
-    }
-    for (; this.#missing > 0; this.#missing -= 1) {
-      this.#length ??= this.#number(dollar, argumentBytesMax, 'bytes in a key or value (VALUE_BYTES_MAX)');
-      if (this.#length === undefined) return this.#wait();
-      const to = this.#at + this.#length;
-      if (to - this.#start > requestBytesMax) {
-        throw new ProtocolError(`a command has at most ${requestBytesMax} bytes: send several`);
-      }
-      if (to + 2 > this.#end) return this.#wait();
-      if (this.#input[to] !== carriageReturn || this.#input[to + 1] !== lineFeed) {
-        throw new ProtocolError('an argument is longer than announced');
-      }
-      this.#bounds[this.#read] = this.#at - this.#start;
-      this.#bounds[this.#read + 1] = to - this.#start;
-      this.#read += 2;
-      this.#at = to + 2;
-      this.#length = undefined;
-    }
-    const [bounds, start, input] = [this.#bounds, this.#start, this.#input];
-    this.#setName(start + bounds[0]!, start + bounds[1]!);
-    const args: Buffer[] = [];
-    for (let i = 2; i < this.#read; i += 2) args.push(input.subarray(start + bounds[i]!, start + bounds[i + 1]!));
-    if (bounds.length > boundsKept) this.#bounds = [];
-    this.#read = 0;
-    this.#start = this.#at;
-    return args;
-  }
-
-  #setName(start: number, end: number): void {
-    const [name, input] = [this.#name, this.#input];
-    const length = Math.min(end - start, nameBytesMax);
-    let same = name.length === length ? 0 : -1;
-    while (same >= 0 && same < length && name[same] === input[start + same]) same += 1;
-    // A copy, because an idle connection must not keep all of the input.
-    if (same < length) this.#name = Buffer.from(input.subarray(start, start + length));
-  }
-
-  /** Keeping input that has been read would cost an idle connection up to 64 KiB. */
-  #wait(): undefined {
-    if (!this.isWithinRequest) this.#input = nothing;
-  }
-
-  /** Reads the line `*12` or `$12`, once it is complete. */
-  #number(type: number, max: number, what: string): number | undefined {
-    if (this.#at === this.#end) return undefined;
-    if (this.#input[this.#at] !== type) throw this.#stranger(type);
-    let value = 0;
-    let at = this.#at + 1;
-    for (; at < this.#end; at += 1) {
-      const digit = this.#input[at]! - zero;
-      if (!(digit >= 0 && digit <= 9)) break;
-      value = value * 10 + digit;
-      if (value > max) throw new ProtocolError(`there may be at most ${max} ${what}`);
-      if (at - this.#at > digitsMax) throw new ProtocolError('a number is too long');
-    }
-    if (at === this.#end) return undefined;
-    if (this.#input[at] !== carriageReturn || at === this.#at + 1) throw new ProtocolError('expected a number');
-    if (at + 1 === this.#end) return undefined;
-    if (this.#input[at + 1] !== lineFeed) throw new ProtocolError('expected the end of a line');
-    this.#at = at + 2;
-    return value;
-  }
-
-  #stranger(type: number): ProtocolError {
-    const text = this.#input.toString('latin1', this.#at, Math.min(this.#end, this.#at + 8));
-    if (/^[A-Z]{3,7} /.test(text)) return new ProtocolError('this is HTTP, not the protocol of Redis', true);
-    if (text.startsWith('\x16\x03')) return new ProtocolError('the client speaks TLS, but this node has none');
-    return new ProtocolError(`expected '${String.fromCharCode(type)}', got ${JSON.stringify(text[0])}`);
+  constructor(encoded: string) {
+    this.encoded = encoded;
   }
 }
 
 /** A short text that is not data, such as OK. */
-export class Status {
-  readonly encoded: string;
+export class Status extends Encoded {
+  readonly text: string;
 
   constructor(text: string) {
-    this.encoded = `+${text}\r\n`;
+    super(`+${text}\r\n`);
+    this.text = text;
   }
 }
 
@@ -213,7 +41,7 @@ export type Reply =
   | number
   | bigint
   | string
-  | Status
+  | Encoded
   | ErrorReply
   | Push
   | readonly Reply[]
@@ -226,7 +54,7 @@ export function encodeReply(reply: Reply, version: Version): string {
   if (typeof reply === 'string') return `$${reply.length}\r\n${reply}\r\n`;
   if (reply === null) return version === 2 ? '$-1\r\n' : '_\r\n';
   if (typeof reply === 'number' || typeof reply === 'bigint') return `:${reply}\r\n`;
-  if (reply instanceof Status) return reply.encoded;
+  if (reply instanceof Encoded) return reply.encoded;
   if (reply instanceof ErrorReply) return `-${Buffer.from(reply.text.replace(/[\r\n]+/g, ' ')).toString('latin1')}\r\n`;
   const encode = (each: Reply): string => encodeReply(each, version);
   if (reply instanceof Map) {
@@ -235,4 +63,13 @@ export function encodeReply(reply: Reply, version: Version): string {
   }
   const [type, items] = reply instanceof Push ? ['>', reply.items] : ['*', reply as readonly Reply[]];
   return `${type}${items.length}\r\n${items.map(encode).join('')}`;
+}
+
+/** About how many bytes a reply has. */
+export function bytesIn(reply: Reply): number {
+  if (typeof reply === 'string') return reply.length;
+  if (reply instanceof Encoded) return reply.encoded.length;
+  if (reply instanceof ErrorReply) return reply.text.length;
+  const items: readonly Reply[] = reply instanceof Map ? [...reply].flat() : Array.isArray(reply) ? reply : [];
+  return items.reduce<number>((sum, item) => sum + bytesIn(item), 0);
 }

@@ -1,15 +1,28 @@
 import { randomInt } from 'node:crypto';
 import type { Clock } from '../../runtime/clock.ts';
 import type { Table } from '../../table/table.ts';
+import { Scripts } from './scripts.ts';
 import { Tracker } from './tracking.ts';
+
+export interface SharedOptions {
+  /** A transaction may have keys in several partitions, and is atomic in each. */
+  readonly splitsTransactions: boolean;
+  /** FLUSHDB works on any topic. */
+  readonly allowsFlush: boolean;
+  /** How clients have used the port. `commands`: how often each was sent, by name. */
+  use(): { readonly clients: number; readonly accepted: number; readonly commands: ReadonlyMap<string, number> };
+}
 
 /** What the commands of all connections share. */
 export class Shared {
   readonly clock: Clock;
   readonly cursors = new Cursors();
+  readonly scripts = new Scripts();
   readonly tracker: Tracker;
+  readonly options: SharedOptions;
 
-  constructor(clock: Clock, table: Pick<Table, 'listen'>) {
+  constructor(clock: Clock, table: Pick<Table, 'listen'>, options: SharedOptions) {
+    this.options = options;
     this.clock = clock;
     this.tracker = new Tracker(table);
   }

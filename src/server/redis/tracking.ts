@@ -1,5 +1,5 @@
 import type { ChangeListener, Table, Written } from '../../table/table.ts';
-import type { CommandTable } from './commands.ts';
+import type { CommandTable } from './command.ts';
 import { Push } from './resp.ts';
 
 /** Limits the keys that are remembered for all clients together. */
@@ -162,7 +162,10 @@ export class Tracking implements ChangeListener {
       return written;
     };
     return {
-      shard: table.shard,
+      ...{ topic: table.topic, format: table.format, keys: table.keys, shard: table.shard },
+      hasOwners: table.hasOwners,
+      homeOf: table.homeOf.bind(table),
+      count: table.count.bind(table),
       view: table.view.bind(table),
       read: table.read.bind(table),
       readMany: table.readMany.bind(table),
@@ -170,6 +173,11 @@ export class Tracking implements ChangeListener {
       listen: table.listen.bind(table),
       put: (key, value, options) => tell(key, table.put(key, value, options)),
       delete: (key, options) => tell(key, table.delete(key, options)),
+      writeTogether: async (group, options) => {
+        const written = await table.writeTogether(group, options);
+        for (const [i, { key }] of group.entries()) this.#wrote(key, written[i]!);
+        return written;
+      },
       execute: async (operation, args, options) => {
         const executed = await table.execute(operation, args, options);
         for (const record of executed.records) this.#wrote(record.key, record);

@@ -27,6 +27,9 @@ export interface Operation<Args = never, Result = unknown> {
   run(transaction: Transaction, args: Args): Result;
 }
 
+/** Limits what a result may have besides one value. */
+export const resultBytesMax = 16 * 1024 * 1024;
+
 export interface OperationKeys {
   readonly reads: readonly Buffer[];
   readonly writes: readonly Buffer[];

@@ -1,5 +1,4 @@
 import { join } from 'node:path';
-import { fileURLToPath } from 'node:url';
 import { Unavailable } from '../kafka/unavailable.ts';
 import { keptFolder } from './kept.ts';
 import { run, runWell } from './program.ts';
@@ -7,7 +6,6 @@ import { pythonWith } from './python.ts';
 
 const version = '8.2.1';
 export const redisPy = `redis==${version}`;
-const plugins = fileURLToPath(new URL('../redis', import.meta.url));
 const downloadTimeoutMs = 120_000;
 
 export interface RedisPyTests {
@@ -56,14 +54,12 @@ export async function runRedisPyTests(
     'filterwarnings=',
     '-p',
     'no:cacheprovider',
-    '-p',
-    'flushdb',
     '-rA',
     '--tb=short',
     `--redis-url=redis://127.0.0.1:${port}/0`,
   ];
   const args = ['-m', 'pytest', ...options, ...names.map((name) => `tests/${name}`)];
-  const { stdout, stderr } = await run(python, args, { cwd: folder, env: { PYTHONPATH: plugins }, timeoutMs: 150_000 });
+  const { stdout, stderr } = await run(python, args, { cwd: folder, timeoutMs: 150_000 });
   const outcomes = new Map<string, Outcome>();
   // A test with parameters has several lines, and one that cannot clean up has two.
   for (const [, word, name] of stdout.matchAll(/^(PASSED|FAILED|ERROR) tests\/([^\s[]+)/gm)) {

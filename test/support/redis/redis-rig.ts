@@ -13,6 +13,8 @@ export interface RedisRigOptions {
   readonly valueBytesMax?: number;
   readonly accessFile?: string;
   readonly readOnly?: boolean;
+  readonly splitsTransactions?: boolean;
+  readonly allowsFlush?: boolean;
 }
 
 /** The Redis server at a free port, with a log and a clock that the test controls. */
@@ -26,7 +28,13 @@ export class RedisRig {
   readonly other: RedisServer;
   readonly #clients: RedisClient[] = [];
 
-  private constructor({ partitions = 1, valueBytesMax = 100_000, accessFile: path, readOnly }: RedisRigOptions) {
+  private constructor({
+    partitions = 1,
+    valueBytesMax = 100_000,
+    accessFile: path,
+    readOnly,
+    ...given
+  }: RedisRigOptions) {
     this.replica = new ReplicaRig({ partitions, store: testStore({ ordered: true }) });
     const limits = { valueBytesMax, readTimeoutMs: 3_000, writeTimeoutMs: 5_000 };
     this.table = this.replica.table({ ...limits, ...(readOnly !== undefined && { readOnly }) });
@@ -37,6 +45,9 @@ export class RedisRig {
     const options = {
       tables,
       access: path === undefined ? undefined : new Access({ ...parts, path }),
+      splitsTransactions: false,
+      allowsFlush: false,
+      ...given,
       host: '127.0.0.1',
       port: 0,
       http: { port: 8082 },

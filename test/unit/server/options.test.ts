@@ -61,6 +61,8 @@ const samples: Readonly<Record<OptionName, { text: string; value: unknown; bad: 
   avroPort: { text: '65535', value: 65_535, bad: ['0', '65536', 'off'] },
   readThreads: { text: '1', value: 1, bad: ['-1', '65', 'all'] },
   redisPort: { text: '6379', value: 6_379, bad: ['0', '65536', 'on'] },
+  redisSplitTransactions: { text: 'true', value: true, bad: ['some'] },
+  redisAllowFlush: { text: 'true', value: true, bad: ['some'] },
   apiTlsCertFile: { text: '', value: undefined, bad: [] },
   apiTlsKeyFile: { text: '', value: undefined, bad: [] },
   apiTlsClientCaFile: { text: '', value: undefined, bad: [] },

@@ -99,6 +99,7 @@ const packages: Readonly<Record<string, readonly string[]>> = {
   '@opentelemetry/exporter-trace-otlp-proto': ['src/runtime/tracing.ts'],
   '@opentelemetry/resources': ['src/runtime/tracing.ts'],
   '@opentelemetry/sdk-trace-node': ['src/runtime/tracing.ts'],
+  'wasmoon-lua5.1': ['src/server/redis/lua/machine.ts'],
   yaml: ['src/runtime/options/yaml-file.ts'],
   snappy: ['src/kafka/protocol/'],
   'lz4-napi': ['src/kafka/protocol/'],
@@ -274,7 +275,7 @@ describe('imports in src', () => {
   });
 
   it('are why each package is a dependency', () => {
-    const used = new Set(files.flatMap(({ imports }) => imports.map(({ specifier }) => specifier)));
+    const used = new Set(files.flatMap(({ imports }) => imports.map(({ specifier }) => packageOf(specifier))));
     const declared = Object.keys(readJson('package.json').dependencies as object);
     expect(declared).to.have.members(Object.keys(packages));
     expect(declared.filter((name) => !used.has(name))).to.deep.equal([]);

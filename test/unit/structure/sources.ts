@@ -43,13 +43,13 @@ export function importsOf(path: string, text: string): Import[] {
   const code = withoutComments(text);
   const statements =
     /^(?:import|export)\s+(?<type>type\s)?(?:[\w$*{][^'"`;]*?\sfrom\s+)?(?<quote>['"])(?<name>[^'"]+)\k<quote>/gm;
-  const calls = /\b(?:import|require)\(\s*(?<quote>['"])(?<name>[^'"]+)\k<quote>/g;
+  const calls = /\b(?:import|require(?:\.resolve)?)\(\s*(?<quote>['"])(?<name>[^'"]+)\k<quote>/g;
   return [...code.matchAll(statements), ...code.matchAll(calls)].map(({ 0: match, groups }) => {
     const { name: specifier = '', type } = groups ?? {};
     return {
       specifier,
       typeOnly: type !== undefined,
-      isCall: /^\w+\(/.test(match),
+      isCall: /^[\w.]+\(/.test(match),
       target: specifier.startsWith('.') ? posix.normalize(posix.join(dirname(path), specifier)) : undefined,
     };
   });

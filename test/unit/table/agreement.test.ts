@@ -1,7 +1,7 @@
 import { expect } from 'chai';
 import { partitioners } from '../../../src/kafka/partitioner.ts';
 import { BitacoraError } from '../../../src/runtime/errors.ts';
-import { add } from '../../../src/server/redis/operations.ts';
+import { addOperation as add } from '../../../src/server/redis/operations.ts';
 import { fenceKey, fenceValue, homesKey, homesValue } from '../../../src/table/write/old-records.ts';
 import { agreementRecord } from '../../../src/table/write/side-records.ts';
 import { until } from '../../support/conformance/until.ts';

@@ -1,7 +1,7 @@
 import { expect } from 'chai';
 import type { HeaderList, SendOutcome } from '../../../src/kafka/log.ts';
 import { BitacoraError } from '../../../src/runtime/errors.ts';
-import { add } from '../../../src/server/redis/operations.ts';
+import { addOperation as add } from '../../../src/server/redis/operations.ts';
 import type { Condition, Operation } from '../../../src/table/table.ts';
 import { until } from '../../support/conformance/until.ts';
 import type { FastClock } from '../../support/fast-clock.ts';

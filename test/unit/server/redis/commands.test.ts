@@ -56,7 +56,7 @@ describe('Redis commands', () => {
       expect(await ask('EXPIRE', 'none', 1)).to.equal(':0');
       expect(await ask('PEXPIRE', 'k', 1_500, 'NX')).to.equal(':0');
       expect(await ask('PEXPIRE', 'k', 1_400, 'GT')).to.equal(':0');
-      expect(await ask('PEXPIRE', 'k', 1_500, 'LT', 'XX')).to.equal('-ERR syntax error');
+      expect(await ask('PEXPIRE', 'k', 1_500, 'LT', 'XX')).to.equal(':0');
       expect(await ask('PEXPIRE', 'k', 1_400, 'LT')).to.equal(':1');
       expect(await ask('EXPIRE', 'none', 1, 'NX')).to.equal(':0');
       await rig.replica.clock.pass(1_600);
@@ -168,7 +168,7 @@ describe('Redis commands', () => {
 
     it('refuse a cursor that they do not know, and options that they do not have', async () => {
       expect(await ask('SCAN', 123)).to.match(/^-ERR invalid cursor/);
-      expect(await ask('SCAN', 0, 'TYPE', 'string')).to.equal('-ERR syntax error');
+      expect(await ask('SCAN', 0, 'SORT', 'string')).to.equal('-ERR syntax error');
       expect(await ask('SCAN', 0, 'COUNT', 0)).to.equal('-ERR syntax error');
     });
 
@@ -182,7 +182,7 @@ describe('Redis commands', () => {
     it('answer what clients ask first', async () => {
       await start();
       expect(await ask('CLIENT', 'SETINFO', 'LIB-NAME', 'test')).to.equal(ok);
-      expect(await ask('COMMAND')).to.equal('*0');
+      expect(await ask('COMMAND')).to.include(`${bulk('mset')}\r\n:-3\r\n*1\r\n+write\r\n:1\r\n:-1\r\n:2`);
       expect(await ask('COMMAND', 'DOCS')).to.match(/^-ERR unknown subcommand/);
       expect(await ask('INFO')).to.match(/redis_version:7.*loading:0/s);
       expect(await ask('SELECT', 0)).to.equal(ok);
@@ -195,26 +195,25 @@ describe('Redis commands', () => {
 
     it('refuse what the node does not have', async () => {
       await start();
-      expect(await ask('HGET', 'a', 'b')).to.equal("-ERR unknown command 'HGET', with args beginning with: 'a' 'b' ");
+      expect(await ask('SADD', 'a', 'b')).to.equal("-ERR unknown command 'SADD', with args beginning with: 'a' 'b' ");
       expect(await ask('CLIENT', 'KILL', 'ID', 1)).to.match(/^-ERR unknown subcommand/);
       expect(await ask('SELECT', 1)).to.match(/^-ERR DB index/);
       expect(await ask('GET')).to.equal("-ERR wrong number of arguments for 'get' command");
-      expect(await ask('SET', 'k', 1, 'EXAT', 5)).to.equal('-ERR syntax error');
       expect(await ask('SET', 'k', 1, 'EX', 0)).to.match(/^-ERR invalid expire time/);
       expect(await ask('AUTH', 'token')).to.match(/^-ERR .*without any password configured/);
       expect(await ask('GET', 'k')).to.equal(nil);
     });
 
-    it('run nothing of a transaction, and go on after it', async () => {
+    it('delete all keys of a topic only if an option allows it', async () => {
       await start();
-      expect(await ask('MULTI')).to.equal(ok);
-      expect(await ask('SET', 'k', 1)).to.match(/^-ERR .*no transactions: the command was not run/);
-      expect(await ask('EXEC')).to.match(/^-EXECABORT .*Nothing was written/);
-      expect(await ask('GET', 'k')).to.equal(nil);
-      expect(await ask('MULTI')).to.equal(ok);
-      expect(await ask('DISCARD')).to.equal(ok);
-      expect(await ask('EXEC')).to.equal('-ERR there was no MULTI');
-      expect(await ask('SET', 'k', 1)).to.equal(ok);
+      await ask('MSET', 'a', 1, 'b', 2);
+      expect(await ask('FLUSHDB')).to.match(/^-ERR .*REDIS_ALLOW_FLUSH=true/);
+      expect(await ask('INFO', 'keyspace')).to.include('db0:keys=2,');
+      await rig.stop();
+      await start({ allowsFlush: true });
+      await ask('MSET', 'a', 1, 'b', 2);
+      expect(await ask('FLUSHDB', 'ASYNC')).to.equal(ok);
+      expect(await ask('DBSIZE')).to.equal(':0');
     });
 
     it('refuse writes to a node that takes none', async () => {
@@ -235,11 +234,17 @@ describe('Redis commands', () => {
         expect(await ask('SET', 'shop:1', 1)).to.equal(ok);
         expect(await ask('SET', 'k', 1)).to.match(/^-NOPERM /);
         expect(await ask('MSET', 'shop:2', 1, 'k', 1)).to.match(/^-NOPERM .*1 of 2 keys failed/);
+        expect(await ask('EVAL', 'return 1', 2, 'shop:1', 'k')).to.match(/^-NOPERM /);
+        expect(await ask('RENAME', 'shop:1', 'k')).to.match(/^-NOPERM /);
+        expect(await ask('FLUSHDB')).to.match(/^-NOPERM /);
         expect(await ask('HELLO', 2, 'AUTH', 'default', tokenOf('report'))).to.match(/^\*14\r\n/);
         expect(await ask('GET', 'shop:2')).to.equal(bulk('1'));
         expect(await ask('INCR', 'shop:1')).to.match(/^-NOPERM /);
         expect(await ask('KEYS', 'shop:*')).to.equal(list('shop:1', 'shop:2'));
         expect(await ask('KEYS', '*')).to.match(/^-NOPERM /);
+        expect(await ask('DBSIZE')).to.match(/^-NOPERM /);
+        expect(await ask('INFO')).not.to.include('db0');
+        expect(await ask('EVAL_RO', 'return redis.call("get", KEYS[1])', 1, 'k')).to.match(/^-NOPERM /);
       } finally {
         file.remove();
       }

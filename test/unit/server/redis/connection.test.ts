@@ -47,7 +47,7 @@ describe('a connection of a Redis client', () => {
 
   it('gets the replies to its writes before the error about what follows them', async () => {
     client.socket.write(
-      Buffer.concat([commandOf('SET', 'a', 1), commandOf('SET', 'b', 1), Buffer.from('nonsense\r\n')]),
+      Buffer.concat([commandOf('SET', 'a', 1), commandOf('SET', 'b', 1), Buffer.from('*nonsense\r\n')]),
     );
     expect(await client.rest()).to.match(/^\+OK\r\n\+OK\r\n-ERR Protocol error/);
   });
@@ -92,12 +92,17 @@ describe('a connection of a Redis client', () => {
   });
 
   it('ends after invalid bytes, with an error', async () => {
-    client.socket.write(Buffer.concat([commandOf('PING'), Buffer.from('GET k\r\n'), commandOf('SET', 'k', 1)]));
+    client.socket.write(Buffer.concat([commandOf('PING'), Buffer.from('GET "k\r\n'), commandOf('SET', 'k', 1)]));
     expect(await client.rest()).to.match(/^\+PONG\r\n/);
     const other = await rig.client();
     other.socket.write('*2\r\n$3\r\nGET\r\n$999999999\r\n');
-    expect(await other.rest()).to.match(/^-ERR Protocol error: there may be at most 100000 bytes/);
+    expect(await other.rest()).to.match(/^-ERR Protocol error: there may be at most 536870912 bytes/);
     expect(await logged()).to.equal(0);
+  });
+
+  it('goes on after a value that is too large', async () => {
+    expect(await client.ask('SET', 'k', 'x'.repeat(300_000))).to.match(/^-ERR .*at most 100000 bytes.*was not run/);
+    expect(await client.ask('GET', 'k')).to.equal('$-1');
   });
 
   it('ends with QUIT', async () => {

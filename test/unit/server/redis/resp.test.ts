@@ -1,6 +1,7 @@
 import { expect } from 'chai';
 import fc from 'fast-check';
-import { ErrorReply, encodeReply, ProtocolError, RequestReader, Status } from '../../../../src/server/redis/resp.ts';
+import { ProtocolError, RequestReader } from '../../../../src/server/redis/request-reader.ts';
+import { ErrorReply, encodeReply, Status } from '../../../../src/server/redis/resp.ts';
 import { commandOf } from '../../../support/redis/redis-rig.ts';
 
 const limits = { argumentsMax: 5, argumentBytesMax: 1_000, requestBytesMax: 2_000 };
@@ -13,7 +14,9 @@ function read(pieces: readonly Buffer[]): { requests: string[][]; error?: string
   try {
     for (const piece of pieces) {
       reader.feed(piece);
-      for (let args = reader.next(); args !== undefined; args = reader.next()) requests.push([reader.name, ...args]);
+      for (let args = reader.next(); args !== undefined; args = reader.next()) {
+        requests.push(reader.excess === undefined ? [reader.name, ...args] : [Buffer.from(reader.excess)]);
+      }
     }
   } catch (error) {
     if (!(error instanceof ProtocolError)) throw error;
@@ -45,10 +48,36 @@ describe('the reader of Redis requests', () => {
     expect(read([Buffer.from('*0\r\n*0\r\n*1\r\n$1\r\na\r\n')]).requests).to.deep.equal([['a']]);
   });
 
+  it('takes lines of text, with quotes', () => {
+    const lines = Buffer.from(`\r\nPING\nSET  "a b\\x41\\n" 'it\\'s' ""\r\n \r\n${commandOf('GET', 'k')}`);
+    const words = [['PING'], ['SET', 'a bA\n', "it's", ''], ['GET', 'k']];
+    expect(read([lines])).to.deep.equal({ requests: words, held: 0 });
+    expect(read(bytewise(lines)).requests).to.deep.equal(words);
+  });
+
+  const skipped: readonly [args: string[], reason: RegExp][] = [
+    [[...'abcdef'], /at most 5 arguments/],
+    [['SET', 'k', 'x'.repeat(50_000), 'NX'], /at most 1000 bytes in a key or value/],
+    [['MGET', ...Array(3).fill('x'.repeat(999))], /at most 2000 bytes/],
+  ];
+  for (const [args, reason] of skipped) {
+    it(`skips a request that may have ${reason.source}, and goes on`, () => {
+      const both = Buffer.concat([commandOf(...args), commandOf('PING')]);
+      for (const { requests: [first, ...rest] } of [read([both]), read(bytewise(both))]) {
+        expect(first![0]).to.match(reason);
+        expect(rest).to.deep.equal([['PING']]);
+      }
+      expect(read(bytewise(both.subarray(0, -30))).held).to.be.lessThan(4_000);
+    });
+  }
+
   const refused: Record<string, RegExp> = {
-    '*6\r\n': /at most 5 arguments/,
-    '*1\r\n$1001\r\n': /at most 1000 bytes in a key or value/,
-    [`*3\r\n${`$999\r\n${'x'.repeat(999)}\r\n`.repeat(2)}$999\r\n`]: /at most 2000 bytes/,
+    '*9999999\r\n': /at most 1048576 arguments/,
+    '*1\r\n$999999999\r\n': /at most 536870912 bytes/,
+    'GET "k\r\n': /unbalanced quotes/,
+    'GET "k"x\r\n': /unbalanced quotes/,
+    'GET /\r\nSET k v\r\n': /this is HTTP/,
+    'FOO bar HTTP/1.1\r\n': /this is HTTP/,
     '*00000000000000': /too long/,
     '*-1\r\n': /expected a number/,
     '*\r\n': /expected a number/,
@@ -56,7 +85,7 @@ describe('the reader of Redis requests', () => {
     '*1\rx': /end of a line/,
     '*1\r\n:1\r\n': /expected '\$', got ":"/,
     '*1\r\n$1\r\nab\r\n': /longer than announced/,
-    'PING\r\n': /expected '\*', got "P"/,
+    '\0\0': /expected '\*'/,
     '\x16\x03\x01': /speaks TLS/,
     'POST / HTTP/1.1\r\n': /this is HTTP/,
   };
@@ -66,8 +95,8 @@ describe('the reader of Redis requests', () => {
       expect(none).to.deep.equal([]);
       expect(error).to.match(reason);
       expect(held).to.equal(text.length);
-      // Byte by byte, HTTP and TLS cannot be told from other text.
-      expect(read(bytewise(Buffer.from(text, 'latin1'))).error).to.match(text.startsWith('*') ? reason : /expected/);
+      // Byte by byte, TLS cannot be told from other bytes.
+      expect(read(bytewise(Buffer.from(text, 'latin1'))).error).to.match(text.startsWith('\x16') ? /expected/ : reason);
     });
   }
 

@@ -1,0 +1,109 @@
+import { always, type Command, ok, oneKey, wrongCount } from '../command.ts';
+import { ErrorReply, type Reply } from '../resp.ts';
+import { Fields, hashType, isHash, wrongType } from './hash-record.ts';
+import type { Keyspace } from './keyspace.ts';
+import { decimalOf, decimalText, integerOf, sumOf } from './numbers.ts';
+import { scanOptionsOf } from './scan-options.ts';
+
+type Args = readonly Buffer[];
+
+const notAnInteger = new ErrorReply('ERR hash value is not an integer');
+const notAFloat = new ErrorReply('ERR hash value is not a float');
+const writes = { needs: 'write', keys: oneKey } as const;
+
+export const hashCommands: readonly Command[] = [
+  reader('hget', 3, (fields, [name]) => fields.get(name!) ?? null),
+  reader('hmget', -3, (fields, names) => {
+    // A field may be named many times, and each copy would take memory.
+    const values = new Map([...new Set(names)].map((name) => [name, fields.get(name) ?? null]));
+    return names.map((name) => values.get(name) ?? null);
+  }),
+  reader('hgetall', 2, (fields) => new Map(fields.names.map((name) => [name, fields.get(name)!]))),
+  reader('hkeys', 2, (fields) => fields.names),
+  reader('hvals', 2, (fields) => fields.names.map((name) => fields.get(name)!)),
+  reader('hlen', 2, (fields) => fields.size),
+  reader('hexists', 3, (fields, [name]) => Number(fields.has(name!))),
+  reader('hstrlen', 3, (fields, [name]) => fields.get(name!)?.length ?? 0),
+  { name: 'hscan', arity: -3, needs: 'read', keys: oneKey, readsFields: true, apply: hscan },
+  { name: 'hset', arity: -4, ...writes, isWriteOnly: always, apply: (keys, args) => hset(keys, args, 'hset') },
+  { name: 'hmset', arity: -4, ...writes, isWriteOnly: always, apply: hmset },
+  { name: 'hsetnx', arity: 4, ...writes, isWriteOnly: always, apply: hsetnx },
+  { name: 'hdel', arity: -3, ...writes, isWriteOnly: always, apply: hdel },
+  { name: 'hincrby', arity: 4, ...writes, apply: hincrby },
+  { name: 'hincrbyfloat', arity: 4, ...writes, apply: hincrbyfloat },
+];
+
+function reader(name: string, arity: number, reply: (fields: Fields, names: readonly string[]) => Reply): Command {
+  const apply = (keys: Keyspace, args: Args): Reply => reply(new Fields(keys.get(args[0]!)), textsOf(args));
+  return { name, arity, needs: 'read', keys: oneKey, readsFields: true, apply };
+}
+
+/** The arguments after the key. */
+function textsOf(args: Args): string[] {
+  return args.slice(1).map((arg) => arg.toString('latin1'));
+}
+
+/** Returns all fields at once, as Redis does for a small hash. */
+function hscan(keys: Keyspace, [key, cursor, ...options]: Args): Reply {
+  if (!/^[+-]?\d*$/.test(cursor!.toString('latin1'))) return new ErrorReply('ERR invalid cursor');
+  const fields = new Fields(keys.get(key!));
+  if (fields.size === 0) return ['0', []];
+  const { glob } = scanOptionsOf(options, false);
+  return ['0', fields.names.flatMap((name) => ((glob?.matches(name) ?? true) ? [name, fields.get(name)!] : []))];
+}
+
+/** JSON that others wrote is a string, so it cannot be changed as a hash. */
+function fieldsToChange(keys: Keyspace, key: Buffer): Fields {
+  const item = keys.get(key);
+  if (item !== undefined && !isHash(item)) throw wrongType;
+  return new Fields(item);
+}
+
+function store(keys: Keyspace, key: Buffer, fields: Fields): void {
+  if (fields.size === 0) keys.put(key, undefined);
+  else keys.change(key, { latin1: fields.latin1, contentType: hashType });
+}
+
+function hset(keys: Keyspace, args: Args, name: string): number {
+  if (args.length % 2 === 0) throw wrongCount(name);
+  const fields = fieldsToChange(keys, args[0]!);
+  const { size } = fields;
+  const texts = textsOf(args);
+  for (let i = 0; i < texts.length; i += 2) fields.set(texts[i]!, texts[i + 1]!);
+  store(keys, args[0]!, fields);
+  return fields.size - size;
+}
+
+function hmset(keys: Keyspace, args: Args): Reply {
+  hset(keys, args, 'hmset');
+  return ok;
+}
+
+function hsetnx(keys: Keyspace, args: Args): Reply {
+  return fieldsToChange(keys, args[0]!).has(args[1]!.toString('latin1')) ? 0 : hset(keys, args, 'hsetnx');
+}
+
+function hdel(keys: Keyspace, args: Args): Reply {
+  const fields = fieldsToChange(keys, args[0]!);
+  const count = textsOf(args).filter((name) => fields.delete(name)).length;
+  if (count > 0) store(keys, args[0]!, fields);
+  return count;
+}
+
+function hincrby(keys: Keyspace, args: Args): Reply {
+  const amount = integerOf(args[2]!);
+  return update(keys, args, (value) => sumOf(integerOf(value, notAnInteger), amount));
+}
+
+function hincrbyfloat(keys: Keyspace, args: Args): Reply {
+  const amount = decimalOf(args[2]!.toString('latin1'));
+  return update(keys, args, (value) => decimalText(decimalOf(value, notAFloat) + amount));
+}
+
+function update(keys: Keyspace, [key, field]: Args, next: (value: string) => string | bigint): Reply {
+  const [fields, name] = [fieldsToChange(keys, key!), field!.toString('latin1')];
+  const value = next(fields.get(name) ?? '0');
+  fields.set(name, String(value));
+  store(keys, key!, fields);
+  return value;
+}

@@ -1,0 +1,45 @@
+import { ErrorReply } from '../resp.ts';
+
+const int64Min = -(2n ** 63n);
+const int64Max = 2n ** 63n - 1n;
+/** Redis shows this many digits after the point. */
+const places = 17;
+/** As in Redis. */
+const decimalBytesMax = 5_120;
+
+export const notAnInteger = new ErrorReply('ERR value is not an integer or out of range');
+export const notAFloat = new ErrorReply('ERR value is not a valid float');
+export const overflow = new ErrorReply('ERR increment or decrement would overflow');
+
+export function isInt64(value: bigint): boolean {
+  return value >= int64Min && value <= int64Max;
+}
+
+/** A whole number of 64 bits as Redis writes it. Throws `refusal` if it is none. */
+export function integerOf(given: string | Buffer, refusal = notAnInteger): bigint {
+  const text = typeof given === 'string' ? given : given.toString('latin1');
+  if (!/^(0|-?[1-9]\d{0,18})$/.test(text) || !isInt64(BigInt(text))) throw refusal;
+  return BigInt(text);
+}
+
+export function sumOf(a: bigint, b: bigint): bigint {
+  if (!isInt64(a + b)) throw overflow;
+  return a + b;
+}
+
+/** A decimal number in units of its last place. Redis uses binary fractions, so its sums have errors that these do not. */
+export function decimalOf(text: string, refusal = notAFloat): bigint {
+  const parts = text.length > decimalBytesMax ? null : /^([+-]?)(\d*)(?:\.(\d*))?(?:e([+-]?\d{1,3}))?$/i.exec(text);
+  const [, sign, whole = '', fraction = '', exponent = '0'] = parts ?? [];
+  if (whole + fraction === '') throw refusal;
+  const shift = places + Number(exponent) - fraction.length;
+  const [digits, unit] = [BigInt(whole + fraction), 10n ** BigInt(Math.abs(shift))];
+  const size = shift >= 0 ? digits * unit : (digits + unit / 2n) / unit;
+  return sign === '-' ? -size : size;
+}
+
+export function decimalText(units: bigint): string {
+  const digits = String(units < 0n ? -units : units).padStart(places + 1, '0');
+  const fraction = digits.slice(-places).replace(/0+$/, '');
+  return `${units < 0n ? '-' : ''}${digits.slice(0, -places)}${fraction === '' ? '' : '.'}${fraction}`;
+}

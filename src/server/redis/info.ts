@@ -1,0 +1,52 @@
+import { type Call, nameOf } from './command.ts';
+import type { Reply } from './resp.ts';
+
+/** The version of Redis whose commands these are. Clients look for it to know what they can use. */
+export const redisVersion = '7.4.0';
+
+type Section = (call: Call) => Readonly<Record<string, string | number>>;
+
+/** What clients and redis_exporter read, as far as a node has it. */
+const sections: Readonly<Record<string, Section>> = {
+  Server: () => ({
+    redis_version: redisVersion,
+    redis_mode: 'standalone',
+    server_name: 'bitacora',
+    arch_bits: 64,
+    process_id: process.pid,
+    uptime_in_seconds: Math.floor(process.uptime()),
+  }),
+  Clients: ({ shared }) => ({ connected_clients: shared.options.use().clients, blocked_clients: 0 }),
+  Memory: () => {
+    const bytes = process.memoryUsage.rss();
+    return { used_memory: bytes, used_memory_rss: bytes, maxmemory_policy: 'noeviction' };
+  },
+  Persistence: () => ({ loading: 0 }),
+  Stats: ({ shared }) => {
+    const { commands, accepted } = shared.options.use();
+    const total = [...commands.values()].reduce((sum, count) => sum + count, 0);
+    return { total_connections_received: accepted, total_commands_processed: total, evicted_keys: 0 };
+  },
+  Replication: () => ({ role: 'master', connected_slaves: 0 }),
+  CPU: () => {
+    const { system, user } = process.cpuUsage();
+    return { used_cpu_sys: (system / 1e6).toFixed(6), used_cpu_user: (user / 1e6).toFixed(6) };
+  },
+  Cluster: () => ({ cluster_enabled: 0 }),
+  Keyspace: ({ table }) => {
+    const count = table.count();
+    return count ? { db0: `keys=${count},expires=0,avg_ttl=0` } : {};
+  },
+};
+
+export function info(call: Call): Reply {
+  const asked = call.args.map(nameOf);
+  const isAll = asked.length === 0 || asked.some((name) => /^(all|default|everything)$/.test(name));
+  return Object.entries(sections)
+    .filter(([title]) => isAll || asked.includes(title.toLowerCase()))
+    .map(([title, section]) => {
+      const lines = Object.entries(section(call)).map(([name, value]) => `${name}:${value}\r\n`);
+      return `# ${title}\r\n${lines.join('')}`;
+    })
+    .join('\r\n');
+}

@@ -1,0 +1,16 @@
+const escapes: Readonly<Record<string, string>> = { n: '\n', r: '\r', t: '\t', b: '\b', a: '\x07' };
+
+/** Splits a command that is a line of text, with quotes as in redis-cli. undefined: a quote is not closed, or a word goes on after it. */
+export function wordsOf(line: string): string[] | undefined {
+  const word = /[ \t\r]*(?:$|([^ \t\r"']*)(?:"((?:[^"\\]|\\.)*)"|'((?:\\'|[^'])*)')?(?![^ \t\r]))/sy;
+  const words: string[] = [];
+  for (;;) {
+    const [, plain, double, single] = word.exec(line) ?? [undefined, null];
+    if (plain === undefined) return words;
+    if (plain === null || (plain === '' && double === undefined && single === undefined)) return undefined;
+    const unescaped = double?.replace(/\\(x[0-9a-fA-F]{2}|.)/gs, (_, code: string) =>
+      code.length > 1 ? String.fromCharCode(Number.parseInt(code.slice(1), 16)) : (escapes[code] ?? code),
+    );
+    words.push(plain + (unescaped ?? single?.replaceAll("\\'", "'") ?? ''));
+  }
+}

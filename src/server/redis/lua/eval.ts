@@ -1,0 +1,41 @@
+import { type Command, fits, nameOf } from '../command.ts';
+import { applyRequest, dataCommands } from '../data/data-commands.ts';
+import type { Keyspace } from '../data/keyspace.ts';
+import { integerOf } from '../data/numbers.ts';
+import { ErrorReply, type Reply } from '../resp.ts';
+import { runScript, scriptMsMax } from './interpreter.ts';
+
+type Args = readonly Buffer[];
+
+export const evalCommands: readonly [Command, Command] = [
+  { name: 'eval', arity: -3, needs: 'write', keys: 'counted', apply: (keys, args) => evaluate(keys, args, true) },
+  { name: 'eval_ro', arity: -3, needs: 'read', keys: 'counted', apply: (keys, args) => evaluate(keys, args, false) },
+];
+
+function evaluate(all: Keyspace, [source, countText, ...rest]: Args, mayWrite: boolean): Reply {
+  const count = Number(integerOf(countText!));
+  if (count > rest.length) return new ErrorReply("ERR Number of keys can't be greater than number of args");
+  if (count < 0) return new ErrorReply("ERR Number of keys can't be negative");
+  const keys = rest.slice(0, count);
+  // This reads the keys beforehand, so that a script is never stopped in the middle of the store's code.
+  return all.limitedTo(keys, () => {
+    all.scriptsEndMs ??= performance.now() + scriptMsMax;
+    return runScript({
+      source: source!,
+      input: { keys, args: rest.slice(count) },
+      timeoutMs: all.scriptsEndMs - performance.now(),
+      call: (args) => call(all, args, mayWrite),
+    });
+  });
+}
+
+function call(keys: Keyspace, [name, ...args]: Args, mayWrite: boolean): Reply {
+  if (name === undefined) return new ErrorReply('ERR Please specify at least one argument for this redis lib call');
+  const command = dataCommands.get(nameOf(name));
+  if (command === undefined) return new ErrorReply('ERR Unknown Redis command called from script');
+  if (!fits(command, args)) return new ErrorReply('ERR Wrong number of args calling Redis command from script');
+  if (command.needs === 'write' && !mayWrite) {
+    return new ErrorReply('ERR Write commands are not allowed from read-only scripts.');
+  }
+  return applyRequest(keys, { command, args });
+}

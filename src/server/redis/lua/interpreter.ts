@@ -1,0 +1,219 @@
+import { createHash } from 'node:crypto';
+import { createContext, Script } from 'node:vm';
+import { resultBytesMax } from '../../../table/write/operation.ts';
+import { fromUtf8, toUtf8 } from '../data/hash-record.ts';
+import { Refusal } from '../data/keyspace.ts';
+import { ErrorReply, type Reply, Status } from '../resp.ts';
+import { Machine, memoryBytesMax } from './machine.ts';
+import { sandbox } from './sandbox.ts';
+
+export interface ScriptRun {
+  readonly source: Buffer;
+  /** undefined: only compile the script. */
+  readonly input?: { readonly keys: readonly Buffer[]; readonly args: readonly Buffer[] };
+  readonly timeoutMs: number;
+  /** Runs `redis.call`. It may be stopped at any point. */
+  call(args: readonly Buffer[]): Reply;
+}
+
+/** For all scripts of one transaction. Nothing else runs on the node meanwhile. */
+export const scriptMsMax = 1_000;
+const depthMax = 100;
+/** What an item of a reply takes besides its bytes. */
+const itemBytes = 16;
+const types = { nil: 0, boolean: 1, number: 3, string: 4, table: 5 } as const;
+const badArgument = new ErrorReply('ERR Lua redis lib command arguments must be strings or integers');
+
+export function sha1Of(bytes: Buffer): string {
+  return createHash('sha1').update(bytes).digest('hex');
+}
+
+/** Converts between replies and Lua's values as Redis does. */
+class Interpreter {
+  readonly #machine = new Machine();
+  readonly #api = this.#machine.api;
+  readonly #state = this.#api.luaL_newstate();
+  #call: ScriptRun['call'] | undefined;
+  #replyBytes = 0;
+
+  constructor() {
+    const [machine, api, main] = [this.#machine, this.#api, this.#state];
+    api.luaL_openlibs(main);
+    machine.withText(sandbox, (text) =>
+      machine.withText('=sandbox', (name) => api.luaL_loadbuffer(main, text, sandbox.length, name)),
+    );
+    machine.pushFunction(main, (state) => this.#command(state));
+    machine.pushFunction(main, (state) => {
+      machine.pushText(state, sha1Of(Buffer.from(machine.textAt(state, 1), 'latin1')));
+      return 1;
+    });
+    machine.pushFunction(main, (state) => this.#decode(state));
+    api.lua_pushlightuserdata(main, 0);
+    if (api.lua_pcall(main, 4, 1, 0) !== 0) throw new Error(machine.textAt(main, -1));
+  }
+
+  /** WebAssembly cannot give memory back. */
+  get isBloated(): boolean {
+    return this.#machine.bytes.length > memoryBytesMax / 2;
+  }
+
+  run({ source, input, call }: ScriptRun): Reply {
+    const [api, state] = [this.#api, this.#state];
+    this.#call = call;
+    api.lua_pushvalue(state, 1);
+    this.#machine.pushText(state, source.toString('latin1'));
+    for (const list of input === undefined ? [] : [input.keys, input.args]) {
+      this.#push(
+        state,
+        list.map((each) => each.toString('latin1')),
+      );
+    }
+    if (api.lua_pcall(state, input === undefined ? 1 : 3, 1, 0) !== 0)
+      throw new Refusal('The script has made Lua fail.');
+    this.#call = undefined;
+    this.#replyBytes = 0;
+    return this.#pop(state, 0);
+  }
+
+  #command(state: number): number {
+    const api = this.#api;
+    const args: Buffer[] = [];
+    const count = api.lua_gettop(state);
+    for (let i = 1; i <= count; i += 1) {
+      const type = api.lua_type(state, i);
+      if (type === types.string) args.push(Buffer.from(this.#machine.textAt(state, i), 'latin1'));
+      else if (type === types.number) args.push(Buffer.from(String(api.lua_tonumber(state, i))));
+    }
+    this.#push(state, args.length < count ? badArgument : this.#call!(args));
+    return 1;
+  }
+
+  #push(state: number, reply: Reply): void {
+    const api = this.#api;
+    if (typeof reply === 'string') this.#machine.pushText(state, reply);
+    else if (reply === null) api.lua_pushboolean(state, 0);
+    else if (typeof reply !== 'object') api.lua_pushnumber(state, Number(reply));
+    else if (reply instanceof ErrorReply) this.#pushJson(state, { err: reply.text }, 0);
+    else if (reply instanceof Status) this.#pushJson(state, { ok: reply.text }, 0);
+    else {
+      const items = reply instanceof Map ? ([...reply].flat() as Reply[]) : (reply as readonly Reply[]);
+      api.lua_createtable(state, items.length, 0);
+      for (const [i, item] of items.entries()) {
+        this.#push(state, item);
+        api.lua_rawseti(state, -2, i + 1);
+      }
+    }
+  }
+
+  /** Returns nothing to Lua if the text is not JSON. */
+  #decode(state: number): number {
+    const text = fromUtf8(this.#machine.textAt(state, 1));
+    let json: unknown;
+    try {
+      json = JSON.parse(text);
+    } catch {
+      return 0;
+    }
+    this.#pushJson(state, json, 0);
+    return 1;
+  }
+
+  #pushJson(state: number, json: unknown, depth: number): void {
+    const api = this.#api;
+    this.#makeRoom(state, depth);
+    if (typeof json === 'string') this.#machine.pushText(state, toUtf8(json));
+    else if (typeof json === 'number') api.lua_pushnumber(state, json);
+    else if (typeof json === 'boolean') api.lua_pushboolean(state, Number(json));
+    else if (json === null) api.lua_pushlightuserdata(state, 0);
+    else {
+      api.lua_createtable(state, 0, 0);
+      for (const [name, member] of Object.entries(json as object)) {
+        this.#pushJson(state, Array.isArray(json) ? Number(name) + 1 : name, depth);
+        this.#pushJson(state, member, depth + 1);
+        api.lua_rawset(state, -3);
+      }
+    }
+  }
+
+  /** Takes the top value from the stack. */
+  #pop(state: number, depth: number): Reply {
+    const api = this.#api;
+    const type = api.lua_type(state, -1);
+    let reply: Reply = null;
+    if (type === types.string) reply = this.#machine.textAt(state, -1);
+    else if (type === types.number) reply = wholePartOf(api.lua_tonumber(state, -1));
+    else if (type === types.boolean) reply = api.lua_toboolean(state, -1) === 0 ? null : 1;
+    else if (type === types.table) reply = this.#table(state, depth);
+    this.#count(typeof reply === 'string' ? reply.length : 0);
+    api.lua_settop(state, -2);
+    return reply;
+  }
+
+  #table(state: number, depth: number): Reply {
+    const api = this.#api;
+    this.#makeRoom(state, depth);
+    const error = this.#member(state, 'err');
+    if (error !== undefined) return new ErrorReply(fromUtf8(error));
+    const status = this.#member(state, 'ok');
+    if (status !== undefined) return new Status(status.replace(/[\r\n]/g, ' '));
+    const items: Reply[] = [];
+    for (;;) {
+      api.lua_rawgeti(state, -1, items.length + 1);
+      if (api.lua_type(state, -1) === types.nil) break;
+      items.push(this.#pop(state, depth + 1));
+    }
+    api.lua_settop(state, -2);
+    return items;
+  }
+
+  /** A text in the table on top of the stack. */
+  #member(state: number, name: string): string | undefined {
+    const api = this.#api;
+    this.#machine.pushText(state, name);
+    api.lua_rawget(state, -2);
+    const text = api.lua_type(state, -1) === types.string ? this.#machine.textAt(state, -1) : undefined;
+    api.lua_settop(state, -2);
+    if (text !== undefined) this.#count(text.length);
+    return text;
+  }
+
+  #count(bytes: number): void {
+    this.#replyBytes += bytes + itemBytes;
+    if (this.#replyBytes > resultBytesMax) throw new Refusal(`The reply has more than ${resultBytesMax} bytes.`);
+  }
+
+  #makeRoom(state: number, depth: number): void {
+    if (depth <= depthMax && this.#api.lua_checkstack(state, 4) !== 0) return;
+    throw new Refusal(`A value of the script is nested more than ${depthMax} levels deep.`);
+  }
+}
+
+/** As C converts on the processors that Redis mostly runs on. */
+function wholePartOf(number: number): bigint {
+  return Math.abs(number) < 2 ** 63 ? BigInt(Math.trunc(number)) : -(2n ** 63n);
+}
+
+let idle: Interpreter | undefined;
+let watchdog: { readonly script: Script; readonly context: { work?: () => Reply } } | undefined;
+
+/** Throws a `Refusal` if the script exceeds a limit. Lua is loaded at first use. */
+export function runScript(run: ScriptRun): Reply {
+  const interpreter = idle ?? new Interpreter();
+  idle = undefined;
+  // Only V8 can stop everything: a hook in Lua is caught by `pcall`, and is not called during a search for a pattern.
+  watchdog ??= { script: new Script('work()'), context: createContext({}) };
+  watchdog.context.work = () => interpreter.run(run);
+  try {
+    const reply = watchdog.script.runInContext(watchdog.context, { timeout: Math.max(1, Math.ceil(run.timeoutMs)) });
+    if (!interpreter.isBloated) idle = interpreter;
+    return reply as Reply;
+  } catch (error) {
+    if (error instanceof Refusal) throw error;
+    const isLate = (error as NodeJS.ErrnoException).code === 'ERR_SCRIPT_EXECUTION_TIMEOUT';
+    throw new Refusal(
+      isLate ? `The script ran for more than ${scriptMsMax} ms.` : `The script has made Lua fail: ${error}.`,
+    );
+  } finally {
+    delete watchdog.context.work;
+  }
+}

@@ -1,0 +1,117 @@
+import { BitacoraError } from '../../runtime/errors.ts';
+import { type Consistency, keysToRead, type Reading, type StoredValue } from '../../table/table.ts';
+import { resultBytesMax } from '../../table/write/operation.ts';
+import { togetherMax } from '../../table/write/write-checks.ts';
+import { applied, type Call, type Command, keysOf, linearizable, local, type Request } from './command.ts';
+import { isHash } from './data/hash-record.ts';
+import { type Item, Keyspace, Refusal } from './data/keyspace.ts';
+import { applyAll, runOperation, type Watched } from './operations.ts';
+import { Encoded, ErrorReply, type Reply } from './resp.ts';
+
+const nothingWatched: readonly Watched[] = [];
+
+/** Runs one command where it belongs: a read in this node's memory, and a write at the owner of its keys. */
+export function runAlone(call: Call, command: Command): Reply | Promise<Reply> {
+  const request = call.shared.scripts.resolve({ command, args: call.args });
+  if (request instanceof ErrorReply) return request;
+  const requests = [request];
+  const keys = keysOf(request);
+  if (keys.length > 1 || (keys.length > 0 && command.needs === 'write')) {
+    return runTogether(call, requests, nothingWatched).then((replies) => replies![0]!);
+  }
+  // Most reads need no promise, which would take longer than the read.
+  const reply = (item: Item | undefined): Reply =>
+    applyAll(new Keyspace(keys, () => item, call.shared.clock.nowMs()), requests)[0]!;
+  if (keys.length === 0) return reply(undefined);
+  const reading = call.table.read(keys[0]!, levelOf(call));
+  const itemOf = ({ found }: Reading) => (command.readsFields ? asRow(call, keys[0]!, found) : found);
+  const item = reading instanceof Promise ? reading.then(itemOf) : itemOf(reading);
+  return item instanceof Promise ? item.then(reply) : reply(item);
+}
+
+/** Runs the commands so that no other comes between them. undefined: a watched key has changed, and none has run. */
+export async function runTogether(
+  call: Call,
+  requests: readonly Request[],
+  watched: readonly Watched[],
+): Promise<readonly Reply[] | undefined> {
+  const { table, session } = call;
+  if (watched.length === 0 && !requests.some(isWrite)) return readTogether(call, requests);
+  const commands = requests.map(({ command, args }) => [command.name, args] as const);
+  const run = { commands, watched, version: session.version };
+  const { reads, writes } = runOperation.keys(run);
+  if (Math.max(reads.length, writes.length) > togetherMax) {
+    throw new Refusal(`A transaction or script may use up to ${togetherMax} keys.`);
+  }
+  const { result } = await table.execute(runOperation, run, applied);
+  return result?.map((bytes) => new Encoded(bytes.toString('latin1')));
+}
+
+export function isWrite(request: Request): boolean {
+  return request.command.needs === 'write' && keysOf(request).length > 0;
+}
+
+/** After WATCH, a read must not be older than what WATCH has found, whichever node serves it. */
+export function levelOf({ session }: Call): Consistency {
+  return session.pending.isWatching ? linearizable : local;
+}
+
+async function readTogether(call: Call, requests: readonly Request[]): Promise<readonly Reply[]> {
+  const keys = distinct(requests.flatMap(keysOf));
+  const rows = new Set(
+    requests.flatMap(({ command, args }) => (command.readsFields ? [args[0]!.toString('latin1')] : [])),
+  );
+  // With no room for values, they come back empty.
+  const needsValues = requests.some(({ command }) => command.name !== 'exists' && command.name !== 'touch');
+  const readings = await call.table.readMany(keys, levelOf(call), needsValues ? resultBytesMax : 0);
+  const items = new Map<Buffer, Item | undefined>();
+  for (const [i, reading] of readings.entries()) {
+    if (reading instanceof BitacoraError) {
+      if (reading.code !== 'answer_too_large') throw reading;
+      throw new ErrorReply(`ERR the reply would have more than ${resultBytesMax} bytes: ask for fewer keys`);
+    }
+    const key = keys[i]!;
+    const isRow = rows.size > 0 && rows.has(key.toString('latin1'));
+    items.set(key, isRow ? await asRow(call, key, reading.found) : reading.found);
+  }
+  return applyAll(new Keyspace(keys, (key) => items.get(key), call.shared.clock.nowMs()), requests);
+}
+
+export function distinct(keys: readonly Buffer[]): Buffer[] {
+  return [...new Map(keys.map((key) => [key.toString('latin1'), key])).values()];
+}
+
+/** The value as the table's formats show it, so that `HGETALL 42` returns row 42 of a topic of Debezium's. */
+function asRow(call: Call, key: Buffer, found: StoredValue | undefined): Item | undefined | Promise<Item | undefined> {
+  if (found !== undefined) return decoded(call, found);
+  return call.table.keys === undefined || call.table.keys.isPlain ? undefined : byValue(call, key);
+}
+
+function decoded({ table }: Call, found: StoredValue): Item | Promise<Item> {
+  const format = table.format.value;
+  const { latin1, contentType, expiresAtMs } = found;
+  if (isHash(found) || (format.documents?.isAsStored(latin1.charCodeAt(0), contentType) ?? true)) return found;
+  const item = (): Item => {
+    if (format.lacksSchema?.(latin1, contentType)) {
+      throw new BitacoraError('schema_unavailable', 'The registry has not returned the schema of the value.');
+    }
+    return { latin1, contentType, expiresAtMs, json: format.documents!.shown(latin1, contentType) };
+  };
+  return format.prepare?.(latin1, contentType)?.then(item) ?? item();
+}
+
+async function byValue(call: Call, text: Buffer): Promise<Item | undefined> {
+  const { table, session } = call;
+  let found: StoredValue | undefined;
+  try {
+    const { keys, consistency } = await keysToRead(table, [{ text }], levelOf(call));
+    ({ found } = await table.read(keys[0]!, consistency));
+  } catch (error) {
+    if (!(error instanceof BitacoraError && error.code === 'parameter_invalid')) throw error;
+  }
+  if (found === undefined) return undefined;
+  if (session.tracking === undefined && !session.pending.isWatching) return decoded(call, found);
+  throw new ErrorReply(
+    'ERR The key is stored in other bytes, so WATCH and CLIENT TRACKING miss its changes. Use those',
+  );
+}

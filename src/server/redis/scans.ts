@@ -1,0 +1,101 @@
+import { BitacoraError } from '../../runtime/errors.ts';
+import { nextTurn } from '../../runtime/turns.ts';
+import { type Consistency, scanLimitMax } from '../../table/table.ts';
+import { resultBytesMax } from '../../table/write/operation.ts';
+import { defaultTopic } from '../options.ts';
+import { type Call, type Command, type CommandTable, linearizable, local, nameOf, ok, syntaxError } from './command.ts';
+import { typeOf } from './data/keys.ts';
+import { globOf, scanOptionsOf } from './data/scan-options.ts';
+import { ErrorReply, type Reply } from './resp.ts';
+import { removeEach } from './shortcuts.ts';
+
+/** What a key of a reply takes besides its bytes. */
+const bytesOfKey = 64;
+
+/** Commands that are about all keys. */
+export const scanCommands: readonly Command[] = [
+  { name: 'scan', arity: -2, needs: 'read', run: scan },
+  { name: 'keys', arity: 2, needs: 'read', run: keys },
+  { name: 'dbsize', arity: 1, needs: 'read', run: ({ table }) => table.count() ?? countKeys(table) },
+  { name: 'flushdb', arity: -1, needs: 'admin', run: flush },
+  { name: 'flushall', arity: -1, needs: 'admin', run: flush },
+];
+
+async function scan({ table, args, shared: { cursors } }: Call): Promise<Reply> {
+  const cursor = args[0]!.toString('latin1');
+  const { glob, limit, type } = scanOptionsOf(args.slice(1), true);
+  const after = cursor === '0' ? undefined : cursors.continue(cursor);
+  if (after === undefined && cursor !== '0') {
+    return new ErrorReply(
+      'ERR invalid cursor: a scan continues only at the node where it began, and not after a long pause. Start again with 0',
+    );
+  }
+  const pages = await table.scan(local);
+  // With SHARD, keys come without their content types unless their values come too.
+  const range = { prefix: glob?.prefix, after, limit, keysOnly: type === undefined };
+  await pages.fetch(range);
+  const page = pages.page(range);
+  const found = page.entries
+    .flatMap(([key, value]) => (type === undefined || typeOf(value) === type ? [key.toString('latin1')] : []))
+    .filter((key) => glob?.matches(key) ?? true);
+  return [page.after === undefined ? '0' : cursors.keep(page.after, cursor), found];
+}
+
+async function keys({ table, args }: Call): Promise<Reply> {
+  const glob = globOf(args[0]!);
+  let bytes = 0;
+  const found: string[] = [];
+  for await (const page of keyPages(table, local, glob.prefix)) {
+    for (const key of page.map((each) => each.toString('latin1'))) {
+      if (!glob.matches(key)) continue;
+      bytes += key.length + bytesOfKey;
+      if (bytes > resultBytesMax) {
+        return new ErrorReply(`ERR the reply would have more than ${resultBytesMax} bytes: use SCAN`);
+      }
+      found.push(key);
+    }
+  }
+  return found;
+}
+
+async function countKeys(table: CommandTable): Promise<Reply> {
+  let count = 0;
+  for await (const page of keyPages(table, local)) count += page.length;
+  return count;
+}
+
+async function flush({ table, args, shared }: Call): Promise<Reply> {
+  if (args.length > 1 || !args.every((option) => /^a?sync$/.test(nameOf(option)))) return syntaxError;
+  if (table.topic !== defaultTopic && !shared.options.allowsFlush) {
+    return new ErrorReply(
+      `ERR Other programs may need the records of the topic "${table.topic}". Set REDIS_ALLOW_FLUSH=true to allow deleting all of them`,
+    );
+  }
+  let count = 0;
+  try {
+    for await (const page of keyPages(table, linearizable)) {
+      count += await removeEach(
+        table,
+        page.map((key) => Buffer.from(key)),
+      );
+    }
+  } catch (error) {
+    if (count === 0 || !(error instanceof BitacoraError)) throw error;
+    throw new BitacoraError(error.code, `${count} keys are deleted. Of the next ones: ${error.detail}`);
+  }
+  return ok;
+}
+
+/** All keys with the prefix. Each page has a turn of its own, so that other requests need not wait. */
+async function* keyPages(table: CommandTable, level: Consistency, prefix?: Buffer): AsyncGenerator<Buffer[], void> {
+  const pages = await table.scan(level);
+  let after: Buffer | undefined;
+  do {
+    await nextTurn();
+    const range = { prefix, after, limit: scanLimitMax, keysOnly: true };
+    await pages.fetch(range);
+    const page = pages.page(range);
+    yield page.entries.map(([key]) => key);
+    after = page.after;
+  } while (after !== undefined);
+}

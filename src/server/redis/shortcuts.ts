@@ -1,0 +1,135 @@
+import { BitacoraError, type ErrorCode, errorTable } from '../../runtime/errors.ts';
+import { beginInSlices, errorAsAnswer } from '../../table/slices.ts';
+import type { Written } from '../../table/table.ts';
+import { togetherMax } from '../../table/write/write-checks.ts';
+import { applied, type Call, type Command, type CommandTable, ok } from './command.ts';
+import { dataCommands } from './data/data-commands.ts';
+import { showsHash, wrongType } from './data/hash-record.ts';
+import { type ExpiryChange, expiryChangeOf, expiryForms, persistenceOf } from './data/keys.ts';
+import { notAnInteger, overflow } from './data/numbers.ts';
+import { counters, pairsOf, type Swap, swapReply, swaps } from './data/strings.ts';
+import { addOperation, expiryOperation, swapOperation } from './operations.ts';
+import type { Reply } from './resp.ts';
+import { runAlone } from './running.ts';
+
+type Run = NonNullable<Command['run']>;
+
+const getCommand = dataCommands.get('get')!;
+const delCommand = dataCommands.get('del')!;
+const additionErrors = { not_integer: notAnInteger, overflow, wrong_type: wrongType } as const;
+/** Kafka's default limit for a batch, less room for its frames. */
+const batchBytesMax = 900_000;
+/** With these, a batch has written nothing, and its keys may fare better each by itself. */
+const notTogether: ReadonlySet<ErrorCode> = new Set([
+  'partitions_differ',
+  'partition_unavailable',
+  'value_too_large',
+  'access_denied',
+  'key_empty',
+  'key_too_long',
+  'key_reserved',
+]);
+
+/**
+ * How commands run outside transactions if `runAlone` is not the best way: it is slower, needs an owner and one partition, and nodes of
+ * earlier releases do not know its operation.
+ */
+export const shortcuts: ReadonlyMap<string, Run> = new Map<string, Run>([
+  ['get', get],
+  ['mset', mset],
+  ['del', del],
+  ['unlink', del],
+  ...swaps.map(([name, , parse]): [string, Run] => [
+    name,
+    ({ table, args, shared }) => {
+      if (name === 'set' && args.length === 2) return table.put(args[0]!, args[1]!, applied).then(() => ok);
+      return set(table, name, parse(args, shared.clock.nowMs()));
+    },
+  ]),
+  ...counters.map(([name, , amountOf]): [string, Run] => [name, (call) => add(call, amountOf(call.args))]),
+  ...[...expiryForms.keys()].map((name): [string, Run] => [
+    name,
+    ({ table, args, shared }) => expire(table, expiryChangeOf(name, args, shared.clock.nowMs())),
+  ]),
+  ['persist', ({ table, args }) => expire(table, persistenceOf(args[0]!))],
+]);
+
+function get(call: Call): ReturnType<Run> {
+  const view = call.session.pending.isWatching ? undefined : call.table.view(call.args[0]!);
+  if (view === undefined) return runAlone(call, getCommand);
+  return showsHash(view) ? wrongType : view;
+}
+
+async function set(table: CommandTable, name: string, asked: Swap): Promise<Reply> {
+  const { key, value, expiresAtMs, onlyIf, returnsOld } = asked;
+  if (expiresAtMs !== 'kept' && expiresAtMs !== 0 && !returnsOld) {
+    const isWritten = await unlessRefused(table.put(key, value, { wait: 'applied', expiresAtMs, onlyIf }));
+    return swapReply(name, asked, { isWritten, old: undefined });
+  }
+  const { result } = await table.execute(swapOperation, asked, applied);
+  return result.isHash ? wrongType : swapReply(name, asked, result);
+}
+
+function add({ table, args }: Call, amount: bigint): Promise<Reply> {
+  return table
+    .execute(addOperation, { key: args[0]!, amount, knowsHashes: true }, applied)
+    .then(({ result }) => (typeof result === 'bigint' ? result : additionErrors[result]));
+}
+
+async function expire(table: CommandTable, change: ExpiryChange): Promise<Reply> {
+  return Number((await table.execute(expiryOperation, change, applied)).result);
+}
+
+async function mset({ table, args }: Call): Promise<Reply> {
+  const writes = pairsOf('mset', args);
+  const isOneBatch = table.hasOwners && fitOneBatch(args, writes.length);
+  if (isOneBatch && (await unlessApart(table.writeTogether(writes, applied))) !== undefined) return ok;
+  await each(writes, ({ key, value }) => table.put(key, value, applied));
+  return ok;
+}
+
+async function del(call: Call): Promise<Reply> {
+  const { table, args } = call;
+  const reply = fitOneBatch(args, args.length) ? await unlessApart(runAlone(call, delCommand)) : undefined;
+  return reply ?? removeEach(table, args);
+}
+
+/** Returns how many keys had a value. */
+export async function removeEach(table: CommandTable, keys: readonly Buffer[]): Promise<number> {
+  const deleted = await each(keys, (key) => unlessRefused(table.delete(key, { wait: 'applied', onlyIf: 'present' })));
+  return deleted.filter(Boolean).length;
+}
+
+function fitOneBatch(args: readonly Buffer[], keys: number): boolean {
+  return keys > 1 && keys <= togetherMax && args.reduce((sum, { length }) => sum + length, 0) <= batchBytesMax;
+}
+
+async function unlessApart<Result>(work: Result | Promise<Result>): Promise<Result | undefined> {
+  try {
+    return await work;
+  } catch (error) {
+    if (error instanceof BitacoraError && notTogether.has(error.code)) return undefined;
+    throw error;
+  }
+}
+
+/** Does the work for each item. Throws an error that says how many failed, if any did. */
+async function each<In, Out>(items: readonly In[], work: (item: In) => Promise<Out>): Promise<Out[]> {
+  const outcomes = await beginInSlices(items, (item) => errorAsAnswer(() => work(item))).results;
+  const errors = outcomes.filter((outcome) => outcome instanceof BitacoraError);
+  if (errors.length === 0) return outcomes as Out[];
+  // "Nothing was written" must not be said of a key that may have been.
+  const worst = errors.find(({ code }) => errorTable[code].status === 504) ?? errors[0]!;
+  if (items.length === 1) throw worst;
+  const others = errors.length === items.length ? '' : ', the others are done';
+  const detail = `${errors.length} of ${items.length} keys failed${others}. One of the errors: ${worst.detail}`;
+  throw new BitacoraError(worst.code, detail, { cause: worst });
+}
+
+/** Whether the write was made, and not refused because its condition is false. */
+async function unlessRefused(write: Promise<Written>): Promise<boolean> {
+  const outcome = await errorAsAnswer(() => write);
+  if (!(outcome instanceof BitacoraError)) return true;
+  if (outcome.code === 'condition_failed') return false;
+  throw outcome;
+}

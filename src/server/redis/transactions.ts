@@ -1,0 +1,146 @@
+import { BitacoraError } from '../../runtime/errors.ts';
+import { resultBytesMax } from '../../table/write/operation.ts';
+import { togetherMax } from '../../table/write/write-checks.ts';
+import { allKeys, type Call, type Command, keysOf, keysReadBy, linearizable, ok, type Request } from './command.ts';
+import type { Watched } from './operations.ts';
+import { Encoded, ErrorReply, type Reply, Status } from './resp.ts';
+import { isWrite, runTogether } from './running.ts';
+
+const commandsMax = 10_000;
+/** What an argument takes besides its bytes. */
+const argumentBytes = 64;
+const queued = new Status('QUEUED');
+const aborted = { 2: new Encoded('*-1\r\n'), 3: null } as const;
+
+/** What WATCH and MULTI have collected on one connection. */
+export class Pending {
+  /** undefined: there was no MULTI. */
+  queue: Request[] | undefined;
+  /** A command could not be queued, so EXEC runs none. */
+  isSpoiled = false;
+  isWatching = false;
+  readonly watched = new Map<string, Watched>();
+  /** The topic in which the watched keys were found; undefined: none, or several. */
+  topic: string | undefined;
+  /** The memory for all this. */
+  bytes = 0;
+
+  add({ command, args }: Request): Reply {
+    if (command.keys === undefined && command.needs !== 'login' && command.needs !== 'nothing') {
+      return new ErrorReply(`ERR ${command.name.toUpperCase()} cannot be part of a transaction. Send it without MULTI`);
+    }
+    const bytes = args.reduce((sum, { length }) => sum + length + argumentBytes, 0);
+    if (this.queue!.length >= commandsMax || this.bytes + bytes > resultBytesMax) {
+      return new ErrorReply(`ERR A transaction may have up to ${commandsMax} commands and ${resultBytesMax} bytes`);
+    }
+    this.bytes += bytes;
+    // Copies, because the arguments are views of all that the client has sent with them.
+    this.queue!.push({ command, args: args.map((arg) => Buffer.from(arg)) });
+    return queued;
+  }
+
+  clear(): Status {
+    this.queue = undefined;
+    this.isSpoiled = false;
+    this.isWatching = false;
+    this.watched.clear();
+    this.topic = undefined;
+    this.bytes = 0;
+    return ok;
+  }
+}
+
+const atOnce = { arity: 1, needs: 'login', isAtOnce: true } as const;
+
+export const transactionCommands: readonly Command[] = [
+  { name: 'multi', ...atOnce, run: multi },
+  { name: 'exec', ...atOnce, run: exec },
+  { name: 'discard', ...atOnce, run: discard },
+  { name: 'watch', ...atOnce, arity: -2, needs: 'read', keys: allKeys, run: watch },
+  { name: 'unwatch', arity: 1, needs: 'login', run: ({ session }) => session.pending.clear() },
+];
+
+function multi({ session: { pending } }: Call): Reply {
+  if (pending.queue !== undefined) return new ErrorReply('ERR MULTI calls can not be nested');
+  pending.queue = [];
+  return ok;
+}
+
+function discard({ session: { pending } }: Call): Reply {
+  return pending.queue === undefined ? new ErrorReply('ERR DISCARD without MULTI') : pending.clear();
+}
+
+async function watch({ args, table, session: { pending } }: Call): Promise<Reply> {
+  if (pending.queue !== undefined) return new ErrorReply('ERR WATCH inside MULTI is not allowed');
+  // Many clients send WATCH, MULTI and EXEC at once, so a WATCH that fails has to stop the EXEC.
+  const wasSound = !pending.isWatching || pending.topic === table.topic;
+  pending.isWatching = true;
+  pending.topic = undefined;
+  const keys = args.filter((key) => !pending.watched.has(key.toString('latin1')));
+  const bytes = keys.reduce((sum, { length }) => sum + 2 * length + argumentBytes, 0);
+  if (pending.watched.size + keys.length > togetherMax || pending.bytes + bytes > resultBytesMax) {
+    return new ErrorReply(`ERR A client may watch up to ${togetherMax} keys, of ${resultBytesMax / 2} bytes together`);
+  }
+  for (const [i, reading] of (await table.readMany(keys, linearizable, 0)).entries()) {
+    if (reading instanceof BitacoraError) throw reading;
+    const { partition, position, found } = reading;
+    const key = Buffer.from(keys[i]!);
+    pending.watched.set(key.toString('latin1'), { key, partition, position, offset: found?.offset });
+  }
+  pending.bytes += bytes;
+  if (wasSound) pending.topic = table.topic;
+  return ok;
+}
+
+async function exec(call: Call): Promise<Reply> {
+  const { table, session, shared } = call;
+  const { queue, isSpoiled, isWatching, topic } = session.pending;
+  if (queue === undefined) return new ErrorReply('ERR EXEC without MULTI');
+  const watched = [...session.pending.watched.values()];
+  session.pending.clear();
+  if (isSpoiled) return new ErrorReply('EXECABORT Transaction discarded because of previous errors.');
+  if (isWatching && topic !== table.topic) return aborted[session.version];
+  const read = queue.flatMap(keysReadBy);
+  // A client must not hear of keys that it may not read.
+  if (session.tracking !== undefined) for (const key of read) table.view(key);
+  session.tracking?.begins(read);
+  const resolved = queue.map((request) => shared.scripts.resolve(request));
+  const requests = resolved.filter((each): each is Request => !(each instanceof ErrorReply) && !!each.command.apply);
+  const mayBeSplit = shared.options.splitsTransactions && watched.length === 0 && requests.some(isWrite);
+  const replies = mayBeSplit ? await runByPartition(call, requests) : await runTogether(call, requests, watched);
+  if (replies === undefined) return aborted[session.version];
+  const next = replies.values();
+  const all: Reply[] = [];
+  for (const each of resolved) {
+    if (each instanceof ErrorReply) all.push(each);
+    else all.push(each.command.apply === undefined ? await session.runNow(each) : next.next().value!);
+  }
+  return all;
+}
+
+/** Runs the commands of each partition as one transaction. One with keys in several partitions runs by itself, in its turn. */
+async function runByPartition(call: Call, requests: readonly Request[]): Promise<readonly Reply[] | undefined> {
+  const { table, session } = call;
+  const homes = requests.map((request) => new Set(keysOf(request).map((key) => table.homeOf(key))));
+  if (new Set(homes.flatMap((each) => [...each])).size < 2) return runTogether(call, requests, []);
+  const replies: Reply[] = [];
+  const groups = new Map<number | undefined, number[]>();
+  const runGroup = async (indexes: readonly number[]): Promise<void> => {
+    const group = indexes.map((i) => requests[i]!);
+    const some = await runTogether(call, group, []).catch((error) => group.map(() => session.replyTo(error)));
+    for (const [at, i] of indexes.entries()) replies[i] = some![at]!;
+  };
+  const runGroups = async (): Promise<void> => {
+    await Promise.all([...groups.values()].map(runGroup));
+    groups.clear();
+  };
+  for (const [i, [home, other]] of homes.entries()) {
+    if (other !== undefined) {
+      await runGroups();
+      replies[i] = await session.runNow(requests[i]!);
+    } else if (groups.has(home)) groups.get(home)!.push(i);
+    else groups.set(home, [i]);
+  }
+  await runGroups();
+  return replies;
+}
