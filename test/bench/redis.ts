@@ -27,8 +27,12 @@ const loads = {
   'single GET': { command: 'GET', requests: 40_000, pipeline: 1, connections: 50, keys, valueBytes },
   'pipelined SET': { command: 'SET', requests: 160_000, pipeline: 16, connections: 50, keys, valueBytes },
   SET: { command: 'SET', requests: 25_000, pipeline: 1, connections: 50, keys, valueBytes },
-  // This comes last: from the first counter on, all writes go through the owner.
+  // These come last: from the first counter on, all writes go through the owner.
   INCR: { command: 'INCR', requests: 25_000, pipeline: 1, connections: 50, keys, valueBytes },
+  // One hash of ten fields.
+  HSET: { command: 'HSET', requests: 15_000, pipeline: 1, connections: 50, keys: 10, valueBytes: 20 },
+  HGET: { command: 'HGET', requests: 40_000, pipeline: 1, connections: 50, keys: 10, valueBytes: 20 },
+  script: { command: 'EVAL', requests: 10_000, pipeline: 1, connections: 50, keys, valueBytes },
 } as const satisfies Record<string, RedisLoad & { readonly command: RedisCommand }>;
 type LoadName = keyof typeof loads;
 
@@ -104,11 +108,14 @@ export async function fillRedisPort(port: number, keys: number, valueBytes: numb
 }
 
 const aims: Readonly<Partial<Record<LoadName, Aim>>> = {
-  'pipelined GET': { atLeast: 0.8 },
+  'pipelined GET': { atLeast: 0.9 },
   'single GET': { atLeast: 0.7 },
   'pipelined SET': { atLeast: 0.5 },
   SET: { atLeast: 0.33 },
   INCR: { atLeast: 0.3 },
+  HSET: { atLeast: 0.25 },
+  HGET: { atLeast: 0.7 },
+  script: { atLeast: 0.25 },
 };
 
 function measuresOf(load: LoadName, results: Record<'bitacora' | 'Redis', Round[]>): Measure[] {

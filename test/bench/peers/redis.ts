@@ -135,10 +135,22 @@ export interface RedisLoad {
   readonly connections: number;
 }
 
-export type RedisCommand = 'GET' | 'SET' | 'INCR';
+export type RedisCommand = 'GET' | 'SET' | 'INCR' | 'HSET' | 'HGET' | 'EVAL';
 
 /** The one key of INCR. */
 export const redisCounter = 'counter';
+
+/** A rate limiter with a fixed window. */
+const limiter = "local n = redis.call('incr', KEYS[1]) if n == 1 then redis.call('pexpire', KEYS[1], ARGV[1]) end return n";
+
+function argumentsOf(command: RedisCommand, value: string): readonly string[] {
+  const [key, field] = [`${redisKeyPrefix}__rand_int__`, 'field__rand_int__'];
+  const all = {
+    ...{ GET: [key], SET: [key, value], INCR: [redisCounter] },
+    ...{ HSET: ['hash', field, value], HGET: ['hash', field], EVAL: [limiter, '1', 'limit', '3600000'] },
+  };
+  return all[command];
+}
 
 /** Runs redis-benchmark with random keys out of `keys` against any server at the port. */
 export async function redisBenchmark(
@@ -149,12 +161,11 @@ export async function redisBenchmark(
 ): Promise<{ readonly perSecond: number; readonly processorUs: number }> {
   const args = [
     ...['-p', port, '-c', connections, '-n', requests, '-r', keys, '-P', pipeline].map(String),
-    ...['--csv', command, command === 'INCR' ? redisCounter : `${redisKeyPrefix}__rand_int__`],
-    ...(command === 'SET' ? ['v'.repeat(valueBytes)] : []),
+    ...['--csv', command, ...argumentsOf(command, 'v'.repeat(valueBytes))],
   ];
   const { stdout, processorUs } = await runTimed(programs.benchmark, args, benchmarkTimeoutMs);
   // A line of titles, then: "GET key__rand_int__","123456.78","0.5",...
-  const perSecond = Number(/^"(?:GET|SET|INCR) [^"]*","([\d.]+)"/m.exec(stdout)?.[1]);
+  const perSecond = Number(/^"[A-Z]+ [^"]*","([\d.]+)"/m.exec(stdout)?.[1]);
   if (!(perSecond > 0)) throw new Error(`redis-benchmark did not say how fast it was:\n${stdout}`);
   return { perSecond, processorUs };
 }
