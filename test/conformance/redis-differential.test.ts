@@ -10,7 +10,19 @@ const seed = Number(process.env.REDIS_SEED ?? 1);
 const numRuns = Number(process.env.REDIS_RUNS ?? 150);
 
 const one = (...texts: string[]) => fc.constantFrom(...texts).map((text) => [text]);
-const odd = one('', ' 1', '01', '+1', '-0', 'x', 'constructor', '__proto__', '9223372036854775808', '\xff\0', 'base64:');
+const odd = one(
+  '',
+  ' 1',
+  '01',
+  '+1',
+  '-0',
+  'x',
+  'constructor',
+  '__proto__',
+  '9223372036854775808',
+  '\xff\0',
+  'base64:',
+);
 const mostly = (usual: fc.Arbitrary<string[]>) => fc.oneof({ weight: 6, arbitrary: usual }, odd);
 const joined = (...parts: fc.Arbitrary<string[]>[]) => fc.tuple(...parts).map((all) => all.flat());
 const some = (part: fc.Arbitrary<string[]>, minLength = 0) =>
@@ -89,7 +101,10 @@ const step = fc.oneof(
 
 /** The clocks differ, as do sums of fractions with very large numbers, and how errors quote bytes that are no text. */
 function comparable(replies: string): string {
-  return replies.replace(/(?<=Unsupported option )[^ -~].*/g, '').replace(/^:\d{3,13}\r$/gm, ':time\r').replace(/\$\d+\r\n-?\d{18,}(\.\d+)?\r/g, 'large\r');
+  return replies
+    .replace(/(?<=Unsupported option )[^ -~].*/g, '')
+    .replace(/^:\d{3,13}\r$/gm, ':time\r')
+    .replace(/\$\d+\r\n-?\d{18,}(\.\d+)?\r/g, 'large\r');
 }
 
 describe(`random commands, REDIS_SEED=${seed}`, function () {

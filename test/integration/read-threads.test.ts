@@ -99,6 +99,8 @@ describe(`a node with reader threads, on ${kafkaName}`, () => {
       expect(await Promise.all(later)).to.deep.equal(later.map(() => String(i)));
       expect(await client.get('a2')).to.equal(String(i));
     }
+    await client.hSet('a-hash', 'field', 'value');
+    expect(await client.get('a-hash').catch(({ message }: Error) => message)).to.match(/^WRONGTYPE/);
     client.destroy();
     expect((await early('redis')) - before).to.be.above(20);
   });

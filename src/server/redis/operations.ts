@@ -119,7 +119,9 @@ export function applyAll(keys: Keyspace, requests: readonly Request[]): Reply[] 
   return requests.map((request) => {
     const reply = applyRequest(keys, request);
     bytes += bytesIn(reply);
-    if (bytes <= resultBytesMax) return reply;
+    // One value may be as large as VALUE_BYTES_MAX allows.
+    const isOneValue = requests.length === 1 && !(reply instanceof Map) && !(Array.isArray(reply) && reply.length > 1);
+    if (bytes <= resultBytesMax || isOneValue) return reply;
     throw new Refusal(`The reply has more than ${resultBytesMax} bytes: ask for less.`);
   });
 }

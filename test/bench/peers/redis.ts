@@ -141,7 +141,8 @@ export type RedisCommand = 'GET' | 'SET' | 'INCR' | 'HSET' | 'HGET' | 'EVAL';
 export const redisCounter = 'counter';
 
 /** A rate limiter with a fixed window. */
-const limiter = "local n = redis.call('incr', KEYS[1]) if n == 1 then redis.call('pexpire', KEYS[1], ARGV[1]) end return n";
+const limiter =
+  "local n = redis.call('incr', KEYS[1]) if n == 1 then redis.call('pexpire', KEYS[1], ARGV[1]) end return n";
 
 function argumentsOf(command: RedisCommand, value: string): readonly string[] {
   const [key, field] = [`${redisKeyPrefix}__rand_int__`, 'field__rand_int__'];

@@ -15,6 +15,8 @@ export interface RedisRigOptions {
   readonly readOnly?: boolean;
   readonly splitsTransactions?: boolean;
   readonly allowsFlush?: boolean;
+  /** Serve this table, and not the rig's own. */
+  readonly served?: Table;
 }
 
 /** The Redis server at a free port, with a log and a clock that the test controls. */
@@ -33,12 +35,13 @@ export class RedisRig {
     valueBytesMax = 100_000,
     accessFile: path,
     readOnly,
+    served,
     ...given
   }: RedisRigOptions) {
     this.replica = new ReplicaRig({ partitions, store: testStore({ ordered: true }) });
     const limits = { valueBytesMax, readTimeoutMs: 3_000, writeTimeoutMs: 5_000 };
     this.table = this.replica.table({ ...limits, ...(readOnly !== undefined && { readOnly }) });
-    const tables = new Tables([this.table]);
+    const tables = new Tables([served ?? this.table]);
     const logger = keepingLogger(this.lines);
     const { clock } = this.replica;
     const parts = { tables, clock, logger, clusterSecret: undefined, nodeId: 'node.test:8082' };

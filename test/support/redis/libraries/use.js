@@ -69,7 +69,13 @@ const uses = {
     await new Promise((done) => store.init({ features: { new: flag(1, 0) }, segments: {} }, done));
     await new Promise((done) => store.upsert({ namespace: 'features' }, flag(2, 1), done));
     // In this mode, it talks to nothing but the store.
-    const flags = init('unused', { featureStore: factory, useLdd: true, sendEvents: false, diagnosticOptOut: true, logger });
+    const flags = init('unused', {
+      featureStore: factory,
+      useLdd: true,
+      sendEvents: false,
+      diagnosticOptOut: true,
+      logger,
+    });
     await flags.waitForInitialization({ timeout: 10 });
     return flags.variation('new', { key: 'ana' }, 'none');
   },

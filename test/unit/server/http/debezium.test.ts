@@ -7,6 +7,7 @@ import { FastClock } from '../../../support/fast-clock.ts';
 import { ask } from '../../../support/http-client.ts';
 import { HeldLog, startNode, type TestNode, until } from '../../../support/http-node.ts';
 import { silentLogger } from '../../../support/kafka-log.ts';
+import { RedisRig } from '../../../support/redis/redis-rig.ts';
 import { type Recorded, recorded } from '../../../support/schema-node.ts';
 import { registered, scriptedRegistry } from '../../../support/scripted-registry.ts';
 
@@ -49,6 +50,18 @@ describe('the topics of Kafka Connect and Debezium', () => {
     expect(await get(records[0]![0] as string)).to.include({ id: 1 });
     expect(await listed()).to.deep.equal(ids.map((id) => `{"id":${id}}`));
     expect(await listed('')).to.have.members(await listed());
+  });
+
+  it('shows the fields of row 42 to clients of Redis', async () => {
+    await start(recorded('dflt.public.items'), 'connect', 'debezium');
+    const rig = await RedisRig.start({ served: node.table });
+    try {
+      const client = await rig.client();
+      expect(await client.ask('HMGET', 42, 'price', 'id', 'notes')).to.equal('*3\r\n$5\r\n19.99\r\n$2\r\n42\r\n$-1');
+      for (const none of [10, 'abc']) expect(await client.ask('HGETALL', none)).to.equal('*0');
+    } finally {
+      await rig.stop();
+    }
   });
 
   it('takes a number for a short form only while no key is exactly that number', async () => {

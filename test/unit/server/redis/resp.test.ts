@@ -63,7 +63,9 @@ describe('the reader of Redis requests', () => {
   for (const [args, reason] of skipped) {
     it(`skips a request that may have ${reason.source}, and goes on`, () => {
       const both = Buffer.concat([commandOf(...args), commandOf('PING')]);
-      for (const { requests: [first, ...rest] } of [read([both]), read(bytewise(both))]) {
+      for (const {
+        requests: [first, ...rest],
+      } of [read([both]), read(bytewise(both))]) {
         expect(first![0]).to.match(reason);
         expect(rest).to.deep.equal([['PING']]);
       }

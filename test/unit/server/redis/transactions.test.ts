@@ -13,7 +13,10 @@ describe('Redis transactions, scripts and hashes', () => {
   };
   const multi = async (...commands: Words[]) => {
     for (const command of [['MULTI'], ...commands]) client.send(...command);
-    return (await ask('EXEC')).split('\r\n').slice(commands.length + 1).join(' ');
+    return (await ask('EXEC'))
+      .split('\r\n')
+      .slice(commands.length + 1)
+      .join(' ');
   };
   const records = async () => (await rig.replica.log.inner.ends())[0]!.end;
   const stored = (key: string) => rig.replica.store.get(Buffer.from(key), 0);
@@ -24,7 +27,14 @@ describe('Redis transactions, scripts and hashes', () => {
     await start();
     await ask('INCR', 'n');
     const before = await records();
-    const replies = await multi(['INCR', 'n'], ['INCR', 'n'], ['SET', 't', 1], ['DEL', 't'], ['SELECT', 0], ['GET', 'n']);
+    const replies = await multi(
+      ['INCR', 'n'],
+      ['INCR', 'n'],
+      ['SET', 't', 1],
+      ['DEL', 't'],
+      ['SELECT', 0],
+      ['GET', 'n'],
+    );
     expect(replies).to.equal('*6 :2 :3 +OK :1 +OK $1 3');
     expect(await records()).to.equal(before + 1);
   });
@@ -96,7 +106,9 @@ describe('Redis transactions, scripts and hashes', () => {
     }
     expect(await ask('EVAL', '\x1bLua', 0)).to.include('compiled code is not taken');
     expect(await ask('EVAL', 'return redis.call("get", "other")', 1, 'k')).to.include('not in KEYS');
-    expect(await multi(['SET', 'other', 1], ['EVAL', 'return redis.call("get", "other")', 0])).to.include('not in KEYS');
+    expect(await multi(['SET', 'other', 1], ['EVAL', 'return redis.call("get", "other")', 0])).to.include(
+      'not in KEYS',
+    );
     await ask('EVAL', 'string.len = nil redis.call = nil rawset(_G, "x", 1) getmetatable("").__index = nil', 0);
     expect(await ask('EVAL', 'return string.len(redis.call("echo", ("ab"):upper()))', 0)).to.equal(':2');
     expect(await ask('EVAL', 'return x', 0)).to.include('nonexistent global');
