@@ -18,7 +18,8 @@ export interface ExpiryChange {
 }
 
 const never = Number.POSITIVE_INFINITY;
-const ttlMsMax = 9_999_999_999_999;
+/** The header with the expiry has up to 15 digits. */
+const timeMsMax = 999_999_999_999_999;
 
 /** By option, whether to change when the value expires: `from` the present time, `to` the new one. */
 export const expiryConditions: ReadonlyMap<string, (from: number, to: number) => boolean> = new Map([
@@ -118,7 +119,7 @@ export function invalidTime(command: string): ErrorReply {
 /** Milliseconds since 1970, or 0 for any time that has passed. */
 export function timeOf(time: bigint, [unitMs, from]: TimeForm, nowMs: number, command: string): number {
   const atMs = Number(time * unitMs) + (from === 'now' ? nowMs : 0);
-  if (!isInt64(time * unitMs) || atMs > nowMs + ttlMsMax) throw invalidTime(command);
+  if (!isInt64(time * unitMs) || atMs > timeMsMax) throw invalidTime(command);
   return atMs > nowMs ? atMs : 0;
 }
 
