@@ -28,6 +28,7 @@ const joined = (...parts: fc.Arbitrary<string[]>[]) => fc.tuple(...parts).map((a
 const some = (part: fc.Arbitrary<string[]>, minLength = 0) =>
   fc.array(part, { minLength, maxLength: 3 }).map((all) => all.flat());
 
+const nothing = fc.constant<string[]>([]);
 const key = one('a', 'b', 'c');
 const field = mostly(one('f', 'g', '2', '1', '\xc3\xbc'));
 const value = mostly(one('0', '7', '-3', '1.5', 'text', '"\\\r\n'));
@@ -80,14 +81,14 @@ const forms: Readonly<Record<string, fc.Arbitrary<string[]>>> = {
   pexpireat: joined(key, timeMs, conditions),
   'hget hexists hstrlen': joined(key, field),
   'hmget hdel': joined(key, some(field)),
-  'hset hmset': joined(key, some(joined(field, value)), fc.oneof({ weight: 9, arbitrary: fc.constant([]) }, field)),
+  'hset hmset': joined(key, some(joined(field, value)), fc.oneof({ weight: 9, arbitrary: nothing }, field)),
   hsetnx: joined(key, field, value),
   hincrby: joined(key, field, fc.oneof(integer, large)),
   hincrbyfloat: joined(key, field, decimal),
   hscan: joined(key, one('0'), some(joined(one('MATCH', 'COUNT'), one('f*', '5', '0')))),
   'eval eval_ro': joined(script, one('1'), key, value),
   'evalsha evalsha_ro': joined(one('ffff'), one('1'), key),
-  'multi exec discard unwatch': fc.constant([]),
+  'multi exec discard unwatch': nothing,
   'ping echo': some(value),
 };
 
