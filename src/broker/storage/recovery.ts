@@ -1,4 +1,4 @@
-import { readdir, readFile, rm, stat } from 'node:fs/promises';
+import { appendFile, readdir, readFile, rm, stat } from 'node:fs/promises';
 import { join } from 'node:path';
 import { readHeader, writeBatch } from '../../kafka/protocol/record-batch.ts';
 import { FatalError } from '../../runtime/errors.ts';
@@ -76,8 +76,9 @@ class Recovery {
     const { folder } = this.#options;
     await this.#removeLeftovers();
     const manifest = await readManifest(join(folder, manifestFile));
-    const bases = offsetsInNames(await readdir(folder), logSuffix);
     await this.#requireListed(manifest);
+    await this.#keepStart(manifest);
+    const bases = offsetsInNames(await readdir(folder), logSuffix);
     const firstRepaired = this.#options.acceptsDataLoss ? await this.#repair(manifest) : Number.POSITIVE_INFINITY;
     const trusted = await this.#trusted(
       manifest,
@@ -136,6 +137,13 @@ class Recovery {
       if (size === undefined) this.#lose(`${path} is missing`);
       else if (size < bytes) this.#lose(`${path} has ${size} bytes, and had ${bytes} before`);
     }
+  }
+
+  /** A lost first segment leaves a gap. If the start moved instead, nodes would take its records for deleted and drop the last copies. */
+  async #keepStart(manifest: Manifest | undefined): Promise<void> {
+    const first = manifest?.segments.find(({ nextOffset }) => nextOffset > manifest.logStartOffset);
+    if (first === undefined || !this.#options.acceptsDataLoss) return;
+    await appendFile(join(this.#options.folder, offsetFileName(first.baseOffset, logSuffix)), '');
   }
 
   /** Returns the base offset of the first segment that was damaged; Infinity: none was. */

@@ -57,8 +57,7 @@ describe(`an embedded broker that has lost a part of its log, FAULT_SEED=${fault
     expect(segments).to.have.length.above(3);
     const damaged = join(folder, random.pick(segments));
     const { size } = await stat(damaged);
-    const isMissing = random.below(2) === 0;
-    if (isMissing) await rm(damaged);
+    if (random.below(2) === 0) await rm(damaged);
     else await truncate(damaged, random.below(size));
     const refusal = await broker.start().catch(String);
     expect(refusal).to.include(damaged).and.to.include('--accept-data-loss');
@@ -70,8 +69,11 @@ describe(`an embedded broker that has lost a part of its log, FAULT_SEED=${fault
     const snapshots = join(dataDir, 'snapshots');
     let [kept] = (await readdir(snapshots)).map((name) => join(snapshots, name));
     // Nodes take a gap for compaction: those that have the records keep them, and nobody moves the snapshot.
-    const isGap = isMissing && damaged !== join(folder, segments.sort().at(-1)!);
-    if (!isGap) {
+    const isGap = !broker.output.includes('Cut the log') && damaged !== join(folder, segments.sort().at(-1)!);
+    if (isGap) {
+      await node.until(async () => node.output.includes(`reading topic \\"${topic}\\" continues`));
+      expect(await served()).to.equal(keys.length);
+    } else {
       await node.until(async () => node.output.includes('bitacora snapshot load'));
       await node.ready();
       expect(await served()).to.be.below(keys.length);

@@ -107,7 +107,7 @@ export async function rawRecords(
         .map(({ partition, high }) => [partition, BigInt(high)]),
     );
     if (unread.size === 0) return [];
-    const { brokers } = await admin.describeCluster();
+    const { brokers } = await onceReady(() => admin.describeCluster());
     const quietFetchesAtEnd = QUIET_FETCHES_PER_BROKER * brokers.length;
 
     const records: RawRecord[] = [];
@@ -148,13 +148,15 @@ export async function rawRecords(
 }
 
 /** Repeats a request while the answer is that the broker is not ready for it yet. */
-async function onceReady(request: () => Promise<unknown>): Promise<void> {
+async function onceReady<T>(request: () => Promise<T>): Promise<T> {
+  const deadlineMs = Date.now() + 2 * READ_TIMEOUT_MS;
   for (;;) {
     try {
-      await request();
-      return;
+      return await request();
     } catch (error) {
-      if (!(error as { retriable?: boolean }).retriable) throw error;
+      // While any partition of the cluster has no leader, kafkajs trips over metadata that it has not got.
+      const lacksMetadata = error instanceof TypeError && error.message.includes('null');
+      if (!(lacksMetadata || (error as { retriable?: boolean }).retriable) || Date.now() > deadlineMs) throw error;
       await delay(100);
     }
   }
@@ -174,7 +176,7 @@ function recordsOf({ batch }: EachBatchPayload): RawRecord[] {
 export async function deleteTopic(kafka: Reachable, name: string): Promise<void> {
   await withAdmin(kafka, async (admin) => {
     // Its test may have deleted it already.
-    if ((await admin.listTopics()).includes(name)) await admin.deleteTopics({ topics: [name] });
+    if ((await onceReady(() => admin.listTopics())).includes(name)) await admin.deleteTopics({ topics: [name] });
   });
 }
 

@@ -111,6 +111,18 @@ describe('recovery of a partition log', () => {
     expect(append(again, ['f']).baseOffset).to.equal(3);
   });
 
+  it('keeps its start when the first segment is lost, so that nobody takes the records for deleted', async () => {
+    await fill(30);
+    await rm(join(folder, name(0, '.log')));
+    const log = await acceptingLoss();
+    const left = await recordsOf(log);
+    expect(left.length).to.be.within(1, 29);
+    expect(log.logStartOffset).to.equal(0);
+    await log.close();
+    const again = await rig.open(folder, small);
+    expect([again.logStartOffset, await recordsOf(again)]).to.deep.equal([0, left]);
+  });
+
   for (const [what, harm] of Object.entries<(path: string) => Promise<void>>({
     'is missing': (path) => rm(path),
     'is shorter than it was': async (path) => truncate(path, (await stat(path)).size / 2),
