@@ -38,14 +38,14 @@ export function membersOf(json: string): [name: string, json: string][] {
   });
 }
 
-function closingQuote(json: string, opening: number): number {
-  let at = opening + 1;
-  for (; at < json.length; at += 1) {
-    const character = json.charCodeAt(at);
-    if (character === 0x22) break;
-    if (character === 0x5c) at += 1;
+/** The length of the text if there is none. */
+export function closingQuote(json: string, opening: number): number {
+  for (let at = json.indexOf('"', opening + 1); at >= 0; at = json.indexOf('"', at + 1)) {
+    let before = at - 1;
+    while (before > opening && json.charCodeAt(before) === 0x5c) before -= 1;
+    if ((at - before) % 2 === 1) return at;
   }
-  return at;
+  return json.length;
 }
 
 /** Without space, and with strings as `JSON.stringify` writes them. */

@@ -2,17 +2,13 @@ import { createHash } from 'node:crypto';
 import { copyFile, readFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
-import { expect } from 'chai';
-import { findRedis, Redis } from '../bench/peers/redis.ts';
 import { keptFolder } from '../support/conformance/kept.ts';
 import { runWell } from '../support/conformance/program.ts';
 import { pythonWith } from '../support/conformance/python.ts';
 import { redisPy } from '../support/conformance/redis-py.ts';
-import { orSkip, sharedKafka } from '../support/kafka/kafka.ts';
-import { freePort } from '../support/kafka/ports.ts';
-import { freshTopicName } from '../support/kafka/topics.ts';
+import { orSkip } from '../support/kafka/kafka.ts';
 import { Unavailable } from '../support/kafka/unavailable.ts';
-import { NodeProcess } from '../support/node-process.ts';
+import { bothServers } from '../support/redis/both-servers.ts';
 
 const listed = fileURLToPath(new URL('../support/redis/libraries/', import.meta.url));
 const files = ['package.json', 'package-lock.json', 'use.js'];
@@ -31,35 +27,11 @@ async function nodeLibraries(): Promise<string> {
 
 describe('libraries that use Redis, unmodified', function () {
   this.timeout(400_000);
-  let redis: Redis;
-  let node: NodeProcess;
-  let port: number;
-
-  before(async function () {
-    const programs = await findRedis();
-    redis = await orSkip(this, programs ? Redis.start(programs) : Promise.reject(new Unavailable('there is no Redis')));
-    const { brokerList } = await sharedKafka(this);
-    port = await freePort();
-    const table = { BROKER_LIST: brokerList, KAFKA_TOPIC: freshTopicName('redis-libraries') };
-    node = await NodeProcess.start({ ...table, REDIS_PORT: String(port) });
-    await node.ready();
-  });
-
-  after(async () => {
-    await node?.kill();
-    await redis?.stop();
-  });
-
-  async function expectOfBoth(program: string, file: string, expected: unknown): Promise<void> {
-    for (const [name, each] of Object.entries({ Redis: redis.port, node: port })) {
-      const { stdout } = await runWell(program, [file, String(each)], { timeoutMs: 120_000 });
-      expect(JSON.parse(stdout), name).to.deep.equal(expected);
-    }
-  }
+  const { expectOfBoth } = bothServers();
 
   it('work in Node.js', async function () {
     const folder = await orSkip(this, nodeLibraries());
-    await expectOfBoth(process.execPath, join(folder, 'use.js'), {
+    await expectOfBoth(process.execPath, [join(folder, 'use.js')], {
       keyv: [[{ key: 'a' }, null, { key: 'c' }], false],
       'cache-manager': [2, [1, 2]],
       'connect-redis': [{ cookie: {}, user: 'ana' }, 1, null],
@@ -73,7 +45,7 @@ describe('libraries that use Redis, unmodified', function () {
   it('work in Python', async function () {
     const python = await orSkip(this, pythonWith(redisPy, 'django==5.2.20', 'django-redis==7.0.0'));
     const cached = [false, true, { a: [1], count: 100 }];
-    await expectOfBoth(python, join(listed, 'use.py'), {
+    await expectOfBoth(python, [join(listed, 'use.py')], {
       Django: cached,
       'django-redis': cached,
       Lock: [true, false, false],

@@ -32,6 +32,14 @@ const sections: Readonly<Record<string, Section>> = {
     const { system, user } = process.cpuUsage();
     return { used_cpu_sys: (system / 1e6).toFixed(6), used_cpu_user: (user / 1e6).toFixed(6) };
   },
+  // redis_exporter skips a line without times, which a node does not measure.
+  Commandstats: ({ shared }) =>
+    Object.fromEntries(
+      [...shared.options.use().commands].map(([name, calls]) => [
+        `cmdstat_${name}`,
+        `calls=${calls},usec=0,usec_per_call=0.00`,
+      ]),
+    ),
   Cluster: () => ({ cluster_enabled: 0 }),
   Keyspace: ({ table }) => {
     const count = table.count();
@@ -41,9 +49,10 @@ const sections: Readonly<Record<string, Section>> = {
 
 export function info(call: Call): Reply {
   const asked = call.args.map(nameOf);
-  const isAll = asked.length === 0 || asked.some((name) => /^(all|default|everything)$/.test(name));
+  const isAll = asked.includes('all') || asked.includes('everything');
+  const isDefault = asked.length === 0 || asked.includes('default');
   return Object.entries(sections)
-    .filter(([title]) => isAll || asked.includes(title.toLowerCase()))
+    .filter(([title]) => isAll || (isDefault && title !== 'Commandstats') || asked.includes(title.toLowerCase()))
     .map(([title, section]) => {
       const lines = Object.entries(section(call)).map(([name, value]) => `${name}:${value}\r\n`);
       return `# ${title}\r\n${lines.join('')}`;

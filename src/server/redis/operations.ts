@@ -6,7 +6,7 @@ import { fits, keysOf, type Request } from './command.ts';
 import { applyRequest, dataCommands } from './data/data-commands.ts';
 import { wrongType } from './data/hash-record.ts';
 import { type ExpiryChange, expiryConditions, setExpiry } from './data/keys.ts';
-import { Keyspace, Refusal } from './data/keyspace.ts';
+import { distinct, Keyspace, Refusal } from './data/keyspace.ts';
 import { overflow } from './data/numbers.ts';
 import { add, type Swap, type Swapped, swap } from './data/strings.ts';
 import { evalCommands } from './lua/eval.ts';
@@ -153,18 +153,17 @@ function requestsOf({ commands }: Run): Request[] {
 }
 
 function declaredBy(run: Run): OperationKeys {
-  const [reads, writes] = [new Map<string, Buffer>(), new Map<string, Buffer>()];
-  for (const { key } of run.watched) reads.set(key.toString('latin1'), key);
+  const reads = run.watched.map(({ key }) => key);
+  const writes: Buffer[] = [];
   for (const request of requestsOf(run)) {
     const { needs, isWriteOnly } = request.command;
     const isShown = !isWriteOnly?.(request.args);
     for (const key of keysOf(request)) {
-      const name = key.toString('latin1');
-      if (needs === 'write') writes.set(name, key);
-      if (isShown) reads.set(name, key);
+      if (needs === 'write') writes.push(key);
+      if (isShown) reads.push(key);
     }
   }
-  return { reads: [...reads.values()], writes: [...writes.values()] };
+  return { reads: distinct(reads), writes: distinct(writes) };
 }
 
 function allOf({ reads, writes }: OperationKeys): readonly Buffer[] {

@@ -4,7 +4,7 @@ import { resultBytesMax } from '../../table/write/operation.ts';
 import { togetherMax } from '../../table/write/write-checks.ts';
 import { applied, type Call, type Command, keysOf, linearizable, local, type Request } from './command.ts';
 import { isHash } from './data/hash-record.ts';
-import { type Item, Keyspace, Refusal } from './data/keyspace.ts';
+import { distinct, type Item, Keyspace, Refusal } from './data/keyspace.ts';
 import { applyAll, runOperation, type Watched } from './operations.ts';
 import { Encoded, ErrorReply, type Reply } from './resp.ts';
 
@@ -75,10 +75,6 @@ async function readTogether(call: Call, requests: readonly Request[]): Promise<r
     items.set(key, isRow ? await asRow(call, key, reading.found) : reading.found);
   }
   return applyAll(new Keyspace(keys, (key) => items.get(key), call.shared.clock.nowMs()), requests);
-}
-
-export function distinct(keys: readonly Buffer[]): Buffer[] {
-  return [...new Map(keys.map((key) => [key.toString('latin1'), key])).values()];
 }
 
 /** The value as the table's formats show it, so that `HGETALL 42` returns row 42 of a topic of Debezium's. */

@@ -1,6 +1,6 @@
 import { type Call, type Command, nameOf, ok, type Request, unknownSubcommand, wrongCount } from './command.ts';
 import { evalCommands } from './lua/eval.ts';
-import { runScript, scriptMsMax, sha1Of } from './lua/interpreter.ts';
+import { runScript, sha1Of } from './lua/interpreter.ts';
 import { ErrorReply, type Reply } from './resp.ts';
 
 const bytesMax = 16 * 1024 * 1024;
@@ -13,9 +13,12 @@ export class Scripts {
   /** By hash; the one that was used last comes last. */
   readonly #sources = new Map<string, Buffer>();
   #bytes = 0;
+  /** Some clients send the source with each call, and hashing it takes longer than running it. */
+  #lastHash = '';
 
   add(source: Buffer): string {
-    const hash = sha1Of(source);
+    const hash = this.#sources.get(this.#lastHash)?.equals(source) ? this.#lastHash : sha1Of(source);
+    this.#lastHash = hash;
     if (this.get(hash) !== undefined) return hash;
     this.#bytes += source.length + entryBytes;
     for (const [oldest, { length }] of this.#sources) {
@@ -68,7 +71,7 @@ function script({ args: [subcommand, ...args], shared: { scripts } }: Call): Rep
   const name = nameOf(subcommand!);
   if (name === 'load') {
     if (args.length !== 1) return wrongCount('script|load');
-    const problem = runScript({ source: args[0]!, timeoutMs: scriptMsMax, call: () => null });
+    const problem = runScript({ source: args[0]!, limit: { scriptsEndMs: undefined }, call: () => null });
     return problem ?? scripts.add(args[0]!);
   }
   if (name === 'exists') {

@@ -1,5 +1,5 @@
 import { isUtf8 } from 'node:buffer';
-import { membersOf } from '../../../formats/json-text.ts';
+import { closingQuote, itemsOf } from '../../../formats/json-text.ts';
 import type { ValueView } from '../../../table/table.ts';
 import { ErrorReply } from '../resp.ts';
 import type { Item } from './keyspace.ts';
@@ -10,6 +10,10 @@ export const hashType = 'application/vnd.bitacora.hash.v1+json';
 export const wrongType = new ErrorReply('WRONGTYPE Operation against a key holding the wrong kind of value');
 const binaryMark = 'base64:';
 const notAscii = /[^\0-\x7f]/;
+/** An object of texts without space and escapes, as most hashes are. Checking that takes a sixth of the time of `JSON.parse`. */
+const plainObject = /^\{"[^"\\\0-\x1f]*":"[^"\\\0-\x1f]*"(?:,"[^"\\\0-\x1f]*":"[^"\\\0-\x1f]*")*\}$/;
+/** Names that a search for their bytes could find in the wrong place. */
+const misleadingName = /^(?:[:,]$|base64:)|"/;
 
 export function isHash(item: Pick<Item, 'contentType'> | undefined): boolean {
   return item?.contentType === hashType;
@@ -25,9 +29,18 @@ export function stringOf(item: Item | undefined): string | undefined {
   return item?.latin1;
 }
 
-/** The members of a JSON object as the fields of a hash. Names and values have one character for each byte. */
+/** Like `Fields.get`, but mostly without looking at the other fields. */
+export function fieldOf(item: Item | undefined, name: string): string | undefined {
+  const json = item === undefined || item.json !== undefined ? '' : item.latin1;
+  const at = plainObject.test(json) && !misleadingName.test(name) ? json.lastIndexOf(`"${name}":"`) : -1;
+  if (at < 0) return new Fields(item).get(name);
+  const start = at + name.length + 3;
+  return bytesOf(json.slice(start + 1, closingQuote(json, start)), isHash(item));
+}
+
+/** The members of a JSON object as the fields of a hash. All texts have one character for each byte. */
 export class Fields {
-  /** By name, the JSON as it is stored, so that a change leaves the other fields as they are. */
+  /** By name, the member as it is stored, so that a change leaves the other fields as they are. */
   readonly #members = new Map<string, string>();
   readonly #isHash: boolean;
 
@@ -35,9 +48,12 @@ export class Fields {
   constructor(item: Item | undefined) {
     this.#isHash = item === undefined || isHash(item);
     if (item === undefined) return;
-    const json = (item.json ?? fromUtf8(item.latin1)).trim();
-    if (!isObject(json)) throw wrongType;
-    for (const [name, value] of membersOf(json)) if (value !== 'null') this.#members.set(this.#bytesOf(name), value);
+    const json = item.json === undefined ? item.latin1 : toUtf8(item.json);
+    if (!plainObject.test(json) && !isObject(json)) throw wrongType;
+    for (const member of itemsOf(json)) {
+      if (member.endsWith('null')) continue;
+      this.#members.set(bytesOf(member.slice(1, closingQuote(member, 0)), this.#isHash), member);
+    }
   }
 
   get size(): number {
@@ -54,13 +70,14 @@ export class Fields {
 
   /** What is no text in JSON, such as a number, is shown as its JSON. */
   get(name: string): string | undefined {
-    const json = this.#members.get(name);
-    if (json === undefined) return undefined;
-    return json.startsWith('"') ? this.#bytesOf(JSON.parse(json) as string) : toUtf8(json);
+    const member = this.#members.get(name);
+    if (member === undefined) return undefined;
+    const json = member.slice(member.indexOf(':', closingQuote(member, 0)) + 1).trimStart();
+    return json.startsWith('"') ? bytesOf(json.slice(1, -1), this.#isHash) : json;
   }
 
   set(name: string, value: string): void {
-    this.#members.set(name, jsonOf(value));
+    this.#members.set(name, `${jsonOf(name)}:${jsonOf(value)}`);
   }
 
   delete(name: string): boolean {
@@ -69,23 +86,25 @@ export class Fields {
 
   /** The value of the record. */
   get latin1(): string {
-    return toUtf8(`{${[...this.#members].map(([name, json]) => `${jsonOf(name)}:${json}`).join()}}`);
+    return `{${[...this.#members.values()].join()}}`;
   }
+}
 
-  #bytesOf(text: string): string {
-    if (!this.#isHash || !text.startsWith(binaryMark)) return toUtf8(text);
-    return Buffer.from(text.slice(binaryMark.length), 'base64').toString('latin1');
-  }
+/** `quoted`: what a string of JSON has between its quotes. */
+function bytesOf(quoted: string, mayBeBinary: boolean): string {
+  const text = quoted.includes('\\') ? toUtf8(JSON.parse(`"${fromUtf8(quoted)}"`) as string) : quoted;
+  if (!mayBeBinary || !text.startsWith(binaryMark)) return text;
+  return Buffer.from(text.slice(binaryMark.length), 'base64').toString('latin1');
 }
 
 function jsonOf(latin1: string): string {
   const isText = !latin1.startsWith(binaryMark) && (!notAscii.test(latin1) || isUtf8(Buffer.from(latin1, 'latin1')));
-  return JSON.stringify(isText ? fromUtf8(latin1) : binaryMark + Buffer.from(latin1, 'latin1').toString('base64'));
+  return JSON.stringify(isText ? latin1 : binaryMark + Buffer.from(latin1, 'latin1').toString('base64'));
 }
 
 function isObject(json: string): boolean {
   try {
-    return json.startsWith('{') && JSON.parse(json) !== undefined;
+    return json.trimStart().startsWith('{') && JSON.parse(json) !== undefined;
   } catch {
     return false;
   }

@@ -1,6 +1,6 @@
 import { always, type Command, ok, oneKey, wrongCount } from '../command.ts';
 import { ErrorReply, type Reply } from '../resp.ts';
-import { Fields, hashType, isHash, wrongType } from './hash-record.ts';
+import { Fields, fieldOf, hashType, isHash, wrongType } from './hash-record.ts';
 import type { Keyspace } from './keyspace.ts';
 import { decimalOf, decimalText, integerOf, sumOf } from './numbers.ts';
 import { scanOptionsOf } from './scan-options.ts';
@@ -12,7 +12,7 @@ const notAFloat = new ErrorReply('ERR hash value is not a float');
 const writes = { needs: 'write', keys: oneKey } as const;
 
 export const hashCommands: readonly Command[] = [
-  reader('hget', 3, (fields, [name]) => fields.get(name!) ?? null),
+  fieldReader('hget', (value) => value ?? null),
   reader('hmget', -3, (fields, names) => {
     // A field may be named many times, and each copy would take memory.
     const values = new Map([...new Set(names)].map((name) => [name, fields.get(name) ?? null]));
@@ -22,8 +22,8 @@ export const hashCommands: readonly Command[] = [
   reader('hkeys', 2, (fields) => fields.names),
   reader('hvals', 2, (fields) => fields.names.map((name) => fields.get(name)!)),
   reader('hlen', 2, (fields) => fields.size),
-  reader('hexists', 3, (fields, [name]) => Number(fields.has(name!))),
-  reader('hstrlen', 3, (fields, [name]) => fields.get(name!)?.length ?? 0),
+  fieldReader('hexists', (value) => Number(value !== undefined)),
+  fieldReader('hstrlen', (value) => value?.length ?? 0),
   { name: 'hscan', arity: -3, needs: 'read', keys: oneKey, readsFields: true, apply: hscan },
   { name: 'hset', arity: -4, ...writes, isWriteOnly: always, apply: (keys, args) => hset(keys, args, 'hset') },
   { name: 'hmset', arity: -4, ...writes, isWriteOnly: always, apply: hmset },
@@ -36,6 +36,11 @@ export const hashCommands: readonly Command[] = [
 function reader(name: string, arity: number, reply: (fields: Fields, names: readonly string[]) => Reply): Command {
   const apply = (keys: Keyspace, args: Args): Reply => reply(new Fields(keys.get(args[0]!)), textsOf(args));
   return { name, arity, needs: 'read', keys: oneKey, readsFields: true, apply };
+}
+
+function fieldReader(name: string, reply: (value: string | undefined) => Reply): Command {
+  const apply = (keys: Keyspace, args: Args): Reply => reply(fieldOf(keys.get(args[0]!), args[1]!.toString('latin1')));
+  return { name, arity: 3, needs: 'read', keys: oneKey, readsFields: true, apply };
 }
 
 /** The arguments after the key. */

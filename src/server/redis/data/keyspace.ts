@@ -29,7 +29,9 @@ export class Keyspace {
   readonly nowMs: number;
   /** When scripts have used up their time; undefined: none has run. */
   scriptsEndMs: number | undefined;
-  readonly #slots = new Map<string, Slot>();
+  readonly #slots: readonly Slot[];
+  /** Made when it is needed. Mostly it is not: there is one key, and commands pass the very object. */
+  #byName: Map<string, Slot> | undefined;
   readonly #read: (key: Buffer) => Item | undefined;
   /** The keys that the running script has declared. */
   #allowed: ReadonlySet<Slot> | undefined;
@@ -38,12 +40,9 @@ export class Keyspace {
   constructor(keys: readonly Buffer[], read: (key: Buffer) => Item | undefined, nowMs: number) {
     this.nowMs = nowMs;
     this.#read = read;
-    for (const key of keys) {
-      const name = key.toString('latin1');
-      if (this.#slots.has(name)) continue;
-      const flags = { isRead: false, isChanged: false, isReplaced: false };
-      this.#slots.set(name, { key, stored: undefined, item: undefined, ...flags });
-    }
+    this.#slots = distinct(keys).map((key) => {
+      return { key, stored: undefined, item: undefined, isRead: false, isChanged: false, isReplaced: false };
+    });
   }
 
   get(key: Buffer): Item | undefined {
@@ -74,7 +73,7 @@ export class Keyspace {
 
   get writes(): KeyWrite[] {
     const writes: KeyWrite[] = [];
-    for (const { key, stored, item, isChanged, isReplaced } of this.#slots.values()) {
+    for (const { key, stored, item, isChanged, isReplaced } of this.#slots) {
       if (!isChanged) continue;
       if (item !== undefined) {
         const { latin1, expiresAtMs, contentType } = item;
@@ -95,7 +94,7 @@ export class Keyspace {
   }
 
   #slot(key: Buffer): Slot {
-    const slot = this.#slots.get(key.toString('latin1'));
+    const slot = this.#slots[0]?.key === key ? this.#slots[0] : this.#named(key);
     if (slot === undefined || this.#allowed?.has(slot) === false) throw undeclared;
     if (!slot.isRead) {
       slot.stored = this.#read(slot.key);
@@ -104,4 +103,17 @@ export class Keyspace {
     }
     return slot;
   }
+
+  #named(key: Buffer): Slot | undefined {
+    if (this.#slots.length === 1) return key.equals(this.#slots[0]!.key) ? this.#slots[0] : undefined;
+    this.#byName ??= new Map(this.#slots.map((slot) => [slot.key.toString('latin1'), slot]));
+    return this.#byName.get(key.toString('latin1'));
+  }
+}
+
+/** The first of equal keys. */
+export function distinct(keys: readonly Buffer[]): readonly Buffer[] {
+  if (keys.every((key) => key === keys[0])) return keys.length > 1 ? [keys[0]!] : keys;
+  const names = new Set<string>();
+  return keys.filter((key) => names.size < names.add(key.toString('latin1')).size);
 }

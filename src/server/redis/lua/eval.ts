@@ -3,7 +3,7 @@ import { applyRequest, dataCommands } from '../data/data-commands.ts';
 import type { Keyspace } from '../data/keyspace.ts';
 import { integerOf } from '../data/numbers.ts';
 import { ErrorReply, type Reply } from '../resp.ts';
-import { runScript, scriptMsMax } from './interpreter.ts';
+import { runScript } from './interpreter.ts';
 
 type Args = readonly Buffer[];
 
@@ -17,16 +17,10 @@ function evaluate(all: Keyspace, [source, countText, ...rest]: Args, mayWrite: b
   if (count > rest.length) return new ErrorReply("ERR Number of keys can't be greater than number of args");
   if (count < 0) return new ErrorReply("ERR Number of keys can't be negative");
   const keys = rest.slice(0, count);
-  // This reads the keys beforehand, so that a script is never stopped in the middle of the store's code.
-  return all.limitedTo(keys, () => {
-    all.scriptsEndMs ??= performance.now() + scriptMsMax;
-    return runScript({
-      source: source!,
-      input: { keys, args: rest.slice(count) },
-      timeoutMs: all.scriptsEndMs - performance.now(),
-      call: (args) => call(all, args, mayWrite),
-    });
-  });
+  const input = { keys, args: rest.slice(count) };
+  return all.limitedTo(keys, () =>
+    runScript({ source: source!, input, limit: all, call: (args) => call(all, args, mayWrite) }),
+  );
 }
 
 function call(keys: Keyspace, [name, ...args]: Args, mayWrite: boolean): Reply {

@@ -1,23 +1,21 @@
 import { createHash } from 'node:crypto';
-import { createContext, Script } from 'node:vm';
 import { resultBytesMax } from '../../../table/write/operation.ts';
 import { fromUtf8, toUtf8 } from '../data/hash-record.ts';
 import { Refusal } from '../data/keyspace.ts';
 import { ErrorReply, type Reply, Status } from '../resp.ts';
-import { Machine, memoryBytesMax } from './machine.ts';
+import { Machine, memoryBytesMax, scriptMsMax } from './machine.ts';
 import { sandbox } from './sandbox.ts';
 
 export interface ScriptRun {
   readonly source: Buffer;
   /** undefined: only compile the script. */
   readonly input?: { readonly keys: readonly Buffer[]; readonly args: readonly Buffer[] };
-  readonly timeoutMs: number;
-  /** Runs `redis.call`. It may be stopped at any point. */
+  /** Its time may have begun with an earlier script. */
+  readonly limit: { scriptsEndMs: number | undefined };
+  /** Runs `redis.call`. */
   call(args: readonly Buffer[]): Reply;
 }
 
-/** For all scripts of one transaction. Nothing else runs on the node meanwhile. */
-export const scriptMsMax = 1_000;
 const depthMax = 100;
 /** What an item of a reply takes besides its bytes. */
 const itemBytes = 16;
@@ -44,7 +42,7 @@ class Interpreter {
     );
     machine.pushFunction(main, (state) => this.#command(state));
     machine.pushFunction(main, (state) => {
-      machine.pushText(state, sha1Of(Buffer.from(machine.textAt(state, 1), 'latin1')));
+      machine.pushText(state, sha1Of(machine.bytesAt(state, 1)));
       return 1;
     });
     machine.pushFunction(main, (state) => this.#decode(state));
@@ -57,8 +55,10 @@ class Interpreter {
     return this.#machine.bytes.length > memoryBytesMax / 2;
   }
 
-  run({ source, input, call }: ScriptRun): Reply {
+  run({ source, input, limit, call }: ScriptRun): Reply {
     const [api, state] = [this.#api, this.#state];
+    limit.scriptsEndMs ??= performance.now() + scriptMsMax;
+    this.#machine.endMs = limit.scriptsEndMs;
     this.#call = call;
     api.lua_pushvalue(state, 1);
     this.#machine.pushText(state, source.toString('latin1'));
@@ -81,7 +81,7 @@ class Interpreter {
     const count = api.lua_gettop(state);
     for (let i = 1; i <= count; i += 1) {
       const type = api.lua_type(state, i);
-      if (type === types.string) args.push(Buffer.from(this.#machine.textAt(state, i), 'latin1'));
+      if (type === types.string) args.push(this.#machine.bytesAt(state, i));
       else if (type === types.number) args.push(Buffer.from(String(api.lua_tonumber(state, i))));
     }
     this.#push(state, args.length < count ? badArgument : this.#call!(args));
@@ -194,26 +194,16 @@ function wholePartOf(number: number): bigint {
 }
 
 let idle: Interpreter | undefined;
-let watchdog: { readonly script: Script; readonly context: { work?: () => Reply } } | undefined;
 
 /** Throws a `Refusal` if the script exceeds a limit. Lua is loaded at first use. */
 export function runScript(run: ScriptRun): Reply {
   const interpreter = idle ?? new Interpreter();
   idle = undefined;
-  // Only V8 can stop everything: a hook in Lua is caught by `pcall`, and is not called during a search for a pattern.
-  watchdog ??= { script: new Script('work()'), context: createContext({}) };
-  watchdog.context.work = () => interpreter.run(run);
   try {
-    const reply = watchdog.script.runInContext(watchdog.context, { timeout: Math.max(1, Math.ceil(run.timeoutMs)) });
+    const reply = interpreter.run(run);
     if (!interpreter.isBloated) idle = interpreter;
-    return reply as Reply;
+    return reply;
   } catch (error) {
-    if (error instanceof Refusal) throw error;
-    const isLate = (error as NodeJS.ErrnoException).code === 'ERR_SCRIPT_EXECUTION_TIMEOUT';
-    throw new Refusal(
-      isLate ? `The script ran for more than ${scriptMsMax} ms.` : `The script has made Lua fail: ${error}.`,
-    );
-  } finally {
-    delete watchdog.context.work;
+    throw error instanceof Refusal ? error : new Refusal(`The script has made Lua fail: ${error}.`);
   }
 }

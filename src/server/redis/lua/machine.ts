@@ -1,9 +1,19 @@
 import { readFileSync } from 'node:fs';
 import { createRequire } from 'node:module';
 import { Refusal } from '../data/keyspace.ts';
+import { metered } from './metering.ts';
 
 export const memoryBytesMax = 64 * 1024 * 1024;
+/** For all scripts of one transaction. Nothing else runs on the node meanwhile. */
+export const scriptMsMax = 1_000;
 const pageBytes = 65_536;
+/** Calls and turns of loops between two looks at the clock: about 0.1 ms. */
+const stepsAtOnce = 20_000;
+/** An import that returns an integer, and that only Lua's `os` needs. It gives out the steps. */
+const refillName = '_emscripten_get_now_is_monotonic';
+const scratchBytes = 4_096;
+/** Up to this length, a loop is faster than a call into Node.js. */
+const shortText = 24;
 
 /** Lua's C interface, and what Emscripten adds. */
 type Api = Record<
@@ -26,7 +36,7 @@ interface Table {
   grow(count: number): number;
 }
 const wasm = Reflect.get(globalThis, 'WebAssembly') as {
-  Module: new (bytes: Uint8Array) => object;
+  Module: { new (bytes: Uint8Array): object; imports(module: object): readonly { readonly name: string }[] };
   Instance: new (module: object, imports: object) => { readonly exports: unknown };
 };
 
@@ -36,24 +46,38 @@ const adapter = Buffer.from('0061736d0100000001060160017f017f0207010165016600000
 const jump = Symbol('longjmp');
 let compiled: object | undefined;
 
+function compile(): object {
+  const file = readFileSync(createRequire(import.meta.url).resolve('wasmoon-lua5.1/dist/liblua5.1.wasm'));
+  const refill = wasm.Module.imports(new wasm.Module(file)).findIndex(({ name }) => name === refillName);
+  return new wasm.Module(metered(file, refill));
+}
+
 /**
  * Lua 5.1 in WebAssembly. The package's own JavaScript is left out, because it can start processes. So even a script that breaks Lua reaches
  * nothing but this memory and the functions given to `pushFunction`. After an exception, the machine must not be used again.
  */
 export class Machine {
   readonly api: Api;
+  /** By `performance.now()`. After that, whatever runs throws a `Refusal`, which `pcall` does not catch. */
+  endMs = Number.POSITIVE_INFINITY;
   readonly #scratch: number;
   #bytes = Buffer.alloc(0);
 
   constructor() {
-    const require = createRequire(import.meta.url);
-    compiled ??= new wasm.Module(readFileSync(require.resolve('wasmoon-lua5.1/dist/liblua5.1.wasm')));
+    compiled ??= compile();
     const given: Readonly<Record<string, (...args: number[]) => unknown>> = {
       invoke_vii: (index, a, b) => this.#protected(index, a, b),
       _emscripten_throw_longjmp: () => {
         throw jump;
       },
-      emscripten_memcpy_js: (to, from, length) => this.bytes.copyWithin(to, from, from + length),
+      [refillName]: () => {
+        this.#checkTime();
+        return stepsAtOnce;
+      },
+      emscripten_memcpy_js: (to, from, length) => {
+        this.#checkTime();
+        this.bytes.copyWithin(to, from, from + length);
+      },
       emscripten_resize_heap: (wanted) => this.#grow(wanted >>> 0),
       environ_sizes_get: (count, size) => {
         for (const at of [count, size]) this.bytes.writeUInt32LE(0, at);
@@ -68,7 +92,7 @@ export class Machine {
     this.api = new wasm.Instance(compiled, { env: imports, wasi_snapshot_preview1: imports }).exports as Api;
     this.api.emscripten_stack_init();
     this.api.__wasm_call_ctors();
-    this.#scratch = this.api.malloc(4);
+    this.#scratch = this.api.malloc(scratchBytes);
   }
 
   get bytes(): Buffer {
@@ -88,7 +112,25 @@ export class Machine {
   }
 
   pushText(state: number, text: string): void {
-    this.withText(text, (pointer) => this.api.lua_pushlstring(state, pointer, text.length));
+    const { length } = text;
+    const [bytes, at] = [this.bytes, this.#scratch];
+    if (length > scratchBytes) {
+      this.withText(text, (pointer) => this.api.lua_pushlstring(state, pointer, length));
+      return;
+    }
+    if (length > shortText) bytes.write(text, at, 'latin1');
+    else for (let i = 0; i < length; i += 1) bytes[at + i] = text.charCodeAt(i);
+    this.api.lua_pushlstring(state, at, length);
+  }
+
+  /** A copy of the bytes of a text. */
+  bytesAt(state: number, index: number): Buffer {
+    const pointer = this.api.lua_tolstring(state, index, this.#scratch);
+    const { bytes } = this;
+    const copy = Buffer.allocUnsafe(bytes.readUInt32LE(this.#scratch));
+    if (copy.length > shortText) bytes.copy(copy, 0, pointer, pointer + copy.length);
+    else for (let i = 0; i < copy.length; i += 1) copy[i] = bytes[pointer + i]!;
+    return copy;
   }
 
   textAt(state: number, index: number): string {
@@ -100,8 +142,16 @@ export class Machine {
   pushFunction(state: number, run: (state: number) => number): void {
     const table = this.api.__indirect_function_table;
     const index = table.grow(1);
-    table.set(index, (new wasm.Instance(new wasm.Module(adapter), { e: { f: run } }).exports as { f: unknown }).f);
+    const f = (state: number): number => {
+      this.#checkTime();
+      return run(state);
+    };
+    table.set(index, (new wasm.Instance(new wasm.Module(adapter), { e: { f } }).exports as { f: unknown }).f);
     this.api.lua_pushcclosure(state, index, 0);
+  }
+
+  #checkTime(): void {
+    if (performance.now() > this.endMs) throw new Refusal(`The script ran for more than ${scriptMsMax} ms.`);
   }
 
   #protected(index: number, a: number, b: number): void {

@@ -1,0 +1,40 @@
+import { expect } from 'chai';
+import { findRedis, Redis } from '../../bench/peers/redis.ts';
+import { runWell } from '../conformance/program.ts';
+import { orSkip, sharedKafka } from '../kafka/kafka.ts';
+import { freePort } from '../kafka/ports.ts';
+import { freshTopicName } from '../kafka/topics.ts';
+import { Unavailable } from '../kafka/unavailable.ts';
+import { NodeProcess } from '../node-process.ts';
+
+/** Starts Redis and a node for the tests of a `describe`. */
+export function bothServers() {
+  const ports = { Redis: 0, node: 0 };
+  let redis: Redis | undefined;
+  let node: NodeProcess | undefined;
+
+  before(async function () {
+    const programs = await findRedis();
+    redis = await orSkip(this, programs ? Redis.start(programs) : Promise.reject(new Unavailable('there is no Redis')));
+    const { brokerList } = await sharedKafka(this);
+    Object.assign(ports, { Redis: redis.port, node: await freePort() });
+    const table = { BROKER_LIST: brokerList, KAFKA_TOPIC: freshTopicName('redis-libraries') };
+    node = await NodeProcess.start({ ...table, REDIS_PORT: String(ports.node) });
+    await node.ready();
+  });
+
+  after(async () => {
+    await node?.kill();
+    await redis?.stop();
+  });
+
+  /** The program gets the port of a server as its last argument, and prints JSON. */
+  async function expectOfBoth(program: string, args: readonly string[], expected: unknown): Promise<void> {
+    for (const [name, port] of Object.entries(ports)) {
+      const { stdout } = await runWell(program, [...args, String(port)], { timeoutMs: 120_000 });
+      expect(JSON.parse(stdout), name).to.deep.equal(expected);
+    }
+  }
+
+  return { ports, expectOfBoth };
+}
