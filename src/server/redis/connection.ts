@@ -126,17 +126,18 @@ export class Connection implements Session {
       this.tracking = undefined;
       this.#hold(0);
     });
-    // Node.js counts what the client takes of a large reply as activity, too.
-    socket.setTimeout(messageTimeoutMs, () => {
+    socket.on('timeout', () => {
       if (socket.writableLength > 0) socket.destroy();
     });
   }
 
   /** Closes the connection if it has been silent or incomplete for too long. Call it about once a second. */
   check(nowMs: number): void {
-    const isOver = (sinceMs: number | undefined, timeoutMs: number) =>
-      sinceMs !== undefined && nowMs - sinceMs > timeoutMs;
+    const isOver = (sinceMs: number | undefined, msMax: number) => sinceMs !== undefined && nowMs - sinceMs > msMax;
     const { socket } = this.#options;
+    // Node.js counts what the client takes of a large reply as activity, too. Its timer costs time at each read and write.
+    const timeoutMs = socket.writableLength > 0 ? messageTimeoutMs : 0;
+    if ((socket.timeout ?? 0) !== timeoutMs) socket.setTimeout(timeoutMs);
     if (isOver(this.#endedMs, lingerMs) && socket.writableLength === 0) socket.destroy();
     else if (this.#isBusy || this.#changes.length > 0 || socket.writableLength > 0) this.#activeMs = nowMs;
     else if (isOver(this.#requestBeganMs, messageTimeoutMs)) socket.destroy();
@@ -232,11 +233,9 @@ export class Connection implements Session {
           break;
         }
         const reply = this.#begin(found, request);
-        if (key !== undefined && reply instanceof Promise) {
-          this.#addChange(found!, key, request, reply);
-          continue;
-        }
-        if (reply instanceof Promise) {
+        if (!(reply instanceof Promise)) this.#putInOrder(reply);
+        else if (key !== undefined) this.#addChange(found!, key, request, reply);
+        else {
           this.#isBusy = true;
           const failed = (error: unknown): ErrorReply => this.#failureOf(found!, request, error);
           void reply.catch(failed).then((late) => {
@@ -247,7 +246,6 @@ export class Connection implements Session {
           });
           break;
         }
-        this.#putInOrder(reply);
       }
     } catch (error) {
       this.#refuse(error);

@@ -27,13 +27,13 @@ const http = /^(GET|HEAD|POST|PUT|PATCH|DELETE|OPTIONS|TRACE) (\/|\*|https?:)| H
 const nameBytesMax = 128;
 /** Memory that an idle connection keeps. */
 const boundsKept = 16;
-const [asterisk, dollar, carriageReturn, lineFeed, zero] = [...Buffer.from('*$\r\n0')] as [
-  number,
-  number,
-  number,
-  number,
-  number,
-];
+const asterisk = 0x2a;
+const dollar = 0x24;
+const carriageReturn = 0x0d;
+const lineFeed = 0x0a;
+const zero = 0x30;
+/** What `subarray` constructs, after it has asked Node.js for the memory each time. */
+const View = Reflect.get(Buffer, Symbol.species) as new (memory: ArrayBufferLike, at: number, length: number) => Buffer;
 
 /**
  * Parses requests: `*COUNT\r\n` and COUNT times `$LENGTH\r\nBYTES\r\n`. Feed it bytes as they arrive, and take requests one at a time.
@@ -44,6 +44,8 @@ export class RequestReader {
   readonly #limits: RequestLimits;
   /** Begins with the chunk or, if a request arrives in parts, with that request. */
   #input = nothing;
+  #memory = nothing.buffer;
+  #memoryOffset = 0;
   #end = 0;
   /** Whether `#input` is this reader's own, with room behind `#end`. */
   #isOwn = false;
@@ -68,7 +70,7 @@ export class RequestReader {
   feed(chunk: Buffer): void {
     const left = this.#end - this.#start;
     if (left === 0) {
-      this.#input = chunk;
+      this.#use(chunk);
       this.#isOwn = false;
       this.#end = chunk.length;
       this.#at = 0;
@@ -78,7 +80,7 @@ export class RequestReader {
     if (!this.#isOwn || this.#input.length - this.#end < chunk.length) {
       const grown = Buffer.allocUnsafeSlow(Math.max(left + chunk.length, 2 * left));
       this.#input.copy(grown, 0, this.#start, this.#end);
-      this.#input = grown;
+      this.#use(grown);
       this.#isOwn = true;
       this.#at -= this.#start;
       this.#start = 0;
@@ -86,6 +88,12 @@ export class RequestReader {
     }
     chunk.copy(this.#input, this.#end);
     this.#end += chunk.length;
+  }
+
+  #use(input: Buffer): void {
+    this.#input = input;
+    this.#memory = input.buffer;
+    this.#memoryOffset = input.byteOffset;
   }
 
   /** Whether a request has begun and is not complete. */
@@ -158,10 +166,12 @@ export class RequestReader {
     }
     const bounds = this.#bounds;
     const start = this.#start;
-    const input = this.#input;
     this.#setName(start + bounds[0]!, start + bounds[1]!);
-    const args: Buffer[] = [];
-    for (let i = 2; i < this.#read; i += 2) args.push(input.subarray(start + bounds[i]!, start + bounds[i + 1]!));
+    const args = new Array<Buffer>((this.#read >> 1) - 1);
+    for (let i = 0; i < args.length; i += 1) {
+      const from = bounds[2 * i + 2]!;
+      args[i] = new View(this.#memory, this.#memoryOffset + start + from, bounds[2 * i + 3]! - from);
+    }
     if (bounds.length > boundsKept) this.#bounds = [];
     this.#read = 0;
     this.#start = this.#at;
@@ -198,26 +208,29 @@ export class RequestReader {
 
   /** Keeping input that has been read would cost an idle connection up to 64 KiB. */
   #wait(): undefined {
-    if (this.#end === this.#start) this.#input = nothing;
+    if (this.#end === this.#start) this.#use(nothing);
   }
 
   /** Reads the line `*12` or `$12`, once it is complete. */
   #number(type: number, max: number, what: string): number | undefined {
-    if (this.#at === this.#end) return undefined;
-    if (this.#input[this.#at] !== type) throw this.#stranger(type);
+    const input = this.#input;
+    const first = this.#at + 1;
+    const end = this.#end;
+    if (first > end) return undefined;
+    if (input[first - 1] !== type) throw this.#stranger(type);
     let value = 0;
-    let at = this.#at + 1;
-    for (; at < this.#end; at += 1) {
-      const digit = this.#input[at]! - zero;
-      if (!(digit >= 0 && digit <= 9)) break;
+    let at = first;
+    for (; at < end; at += 1) {
+      const digit = input[at]! - zero;
+      if (digit < 0 || digit > 9) break;
       value = value * 10 + digit;
       if (value > max) throw new ProtocolError(`there may be at most ${max} ${what}`);
-      if (at - this.#at > digitsMax) throw new ProtocolError('a number is too long');
+      if (at - first >= digitsMax) throw new ProtocolError('a number is too long');
     }
-    if (at === this.#end) return undefined;
-    if (this.#input[at] !== carriageReturn || at === this.#at + 1) throw new ProtocolError('expected a number');
-    if (at + 1 === this.#end) return undefined;
-    if (this.#input[at + 1] !== lineFeed) throw new ProtocolError('expected the end of a line');
+    if (at === end) return undefined;
+    if (input[at] !== carriageReturn || at === first) throw new ProtocolError('expected a number');
+    if (at + 1 === end) return undefined;
+    if (input[at + 1] !== lineFeed) throw new ProtocolError('expected the end of a line');
     this.#at = at + 2;
     return value;
   }
