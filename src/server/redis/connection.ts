@@ -250,7 +250,9 @@ export class Connection implements Session {
     } catch (error) {
       this.#refuse(error);
     }
-    this.notify();
+    // A tunnel reports how many bytes it has sent.
+    if (this.tracking === undefined && this.#tunnel === undefined && !this.#isEnding) this.#replies.sendSoon();
+    else this.notify();
     this.#hold(this.#reader.heldBytes + this.#changesBytes + this.pending.bytes);
     if (this.#isBusy || isFull || this.#next !== undefined) socket.pause();
     else if (this.#isEnding && this.#changes.length === 0) this.#finish();

@@ -12,7 +12,15 @@ const nothing = memoryOf(0);
 
 /** Buffers that no socket uses. */
 const free: Memory[] = [];
-const freeMax = 8;
+const freeMax = 16;
+/** Writers whose replies wait for the end of this turn of the event loop. Each holds a buffer. */
+const due: ReplyWriter[] = [];
+let isPlanned = false;
+
+function sendDue(): void {
+  for (const writer of due) writer.send();
+  due.length = 0;
+}
 
 /** Collects replies in one buffer, for one write. */
 export class ReplyWriter {
@@ -63,6 +71,19 @@ export class ReplyWriter {
     bytes[at] = carriageReturn;
     bytes[at + 1] = lineFeed;
     return at + 2;
+  }
+
+  /** Sends together with other connections. A client that has many is then woken once, and not by each reply. */
+  sendSoon(): void {
+    if (this.length === 0) return;
+    if (due.push(this) === freeMax) sendDue();
+    else if (!isPlanned) {
+      isPlanned = true;
+      setImmediate(() => {
+        isPlanned = false;
+        sendDue();
+      });
+    }
   }
 
   send(): void {
