@@ -1,6 +1,7 @@
+import { createHash } from 'node:crypto';
 import { expect } from 'chai';
 import fc from 'fast-check';
-import { served } from '../../src/server/redis/commands.ts';
+import { commandGroups } from '../../src/server/redis/commands.ts';
 import { findRedis, Redis } from '../bench/peers/redis.ts';
 import { orSkip } from '../support/kafka/kafka.ts';
 import { Unavailable } from '../support/kafka/unavailable.ts';
@@ -45,7 +46,7 @@ const expiry = fc.oneof(
   mostly(one('NX', 'xx', 'GET', 'KEEPTTL', 'PERSIST', 'EX')),
 );
 const conditions = some(mostly(one('NX', 'XX', 'gt', 'LT')));
-const script = one(
+const scripts = [
   'return {KEYS[1], ARGV[1], 3.9, -3.9, true, false, {}, nil, 1}',
   'return redis.call("incrby", KEYS[1], ARGV[1])',
   'return redis.pcall("hgetall", KEYS[1])',
@@ -59,7 +60,11 @@ const script = one(
   'x = 1',
   'error("no")',
   'return (',
-);
+];
+const script = one(...scripts);
+const hash = one('ffff', ...scripts.slice(0, 3).map((each) => createHash('sha1').update(each).digest('hex')));
+// Each matches one key at most, because Redis returns keys in any order.
+const pattern = one('a', 'b*', '[c-e]', '[^ab]', '\\a', '??', '');
 
 const forms: Readonly<Record<string, fc.Arbitrary<string[]>>> = {
   'get strlen getdel incr decr type persist hgetall hkeys hvals hlen': key,
@@ -87,29 +92,53 @@ const forms: Readonly<Record<string, fc.Arbitrary<string[]>>> = {
   hincrbyfloat: joined(key, field, decimal),
   hscan: joined(key, one('0'), some(joined(one('MATCH', 'COUNT'), one('f*', '5', '0')))),
   'eval eval_ro': joined(script, one('1'), key, value),
-  'evalsha evalsha_ro': joined(one('ffff'), one('1'), key),
+  'evalsha evalsha_ro': joined(hash, one('1'), key, value),
   'multi exec discard unwatch': nothing,
   'ping echo': some(value),
 };
 
-const command = fc.oneof(
-  ...Object.entries(forms).flatMap(([names, args]) => names.split(' ').map((name) => joined(one(name), args))),
-);
+/** Those that MULTI does not take, or runs after the others. */
+const formsAlone: typeof forms = {
+  keys: pattern,
+  scan: joined(
+    one('0'),
+    one('MATCH'),
+    pattern,
+    fc.constant(['COUNT', '100']),
+    some(joined(one('TYPE'), one('hash', 'string'))),
+  ),
+  dbsize: nothing,
+  'flushdb flushall': some(mostly(one('SYNC', 'async'))),
+  script: fc.oneof(
+    joined(one('LOAD'), script),
+    joined(one('exists'), some(hash)),
+    joined(one('flush'), some(one('SYNC', 'x'))),
+  ),
+};
+
+const anyOf = (all: typeof forms) =>
+  fc.oneof(...Object.entries(all).flatMap(([names, args]) => names.split(' ').map((name) => joined(one(name), args))));
+const command = anyOf(forms);
 const step = fc.oneof(
   { weight: 8, arbitrary: command.map((words) => [words]) },
   fc.array(command, { maxLength: 5 }).map((commands) => [['multi'], ...commands, ['exec']]),
+  // Redis counts a key that has expired until somebody asks for it.
+  anyOf(formsAlone).map((words) => [['multi'], ['discard'], ['exists', 'a', 'b', 'c'], words]),
 );
 
-/** The clocks differ, as do sums of fractions with very large numbers, and how errors quote bytes that are no text. */
+/** Redis rounds sums of fractions and very large numbers, so a run has either. */
+function exact(commands: string[][]): string[][] {
+  if (!commands.some(([name]) => name!.endsWith('float'))) return commands;
+  return commands.map((words) => words.map((word) => (/^-?\d{19}$/.test(word) ? '900000' : word)));
+}
+
+/** The clocks differ, and how errors quote bytes that are no text. */
 function comparable(replies: string): string {
-  return replies
-    .replace(/(?<=Unsupported option )[^ -~].*/g, '')
-    .replace(/^:\d{3,13}\r$/gm, ':time\r')
-    .replace(/\$\d+\r\n-?\d{18,}(\.\d+)?\r/g, 'large\r');
+  return replies.replace(/(?<=Unsupported option )[^ -~].*/g, '').replace(/^:\d{3,13}\r$/gm, ':time\r');
 }
 
 describe(`random commands, REDIS_SEED=${seed}`, function () {
-  this.timeout(300_000);
+  this.timeout(2_000 * numRuns);
   let redis: Redis;
   let rig: RedisRig;
   let clients: RedisClient[] = [];
@@ -117,7 +146,7 @@ describe(`random commands, REDIS_SEED=${seed}`, function () {
   before(async function () {
     const programs = await findRedis();
     redis = await orSkip(this, programs ? Redis.start(programs) : Promise.reject(new Unavailable('there is no Redis')));
-    rig = await RedisRig.start();
+    rig = await RedisRig.start({ allowsFlush: true });
     clients = [await RedisClient.open(redis.port), await rig.client()];
   });
 
@@ -127,22 +156,22 @@ describe(`random commands, REDIS_SEED=${seed}`, function () {
     await redis?.stop();
   });
 
-  it('cover all commands that have keys', () => {
-    const names = Object.keys(forms).flatMap((each) => each.split(' '));
-    const keyed = served.flatMap(({ command: { name, keys } }) => (keys === undefined ? [] : [name]));
-    expect(names).to.include.members(keyed);
+  it('cover all commands but those about the connection and the server', () => {
+    const names = Object.keys({ ...forms, ...formsAlone }).flatMap((each) => each.split(' '));
+    const { connections: _, ...groups } = commandGroups;
+    expect(names).to.include.members(Object.values(groups).flatMap((group) => group.map(({ name }) => name)));
   });
 
   for (const version of ['2', '3']) {
     it(`get the same replies from a node as from Redis, in version ${version} of the protocol`, async () => {
       for (const client of clients) await client.ask('HELLO', version);
       const run = async (client: RedisClient, commands: readonly string[][]): Promise<string> => {
-        const all = [...commands, ['multi'], ['discard'], ['del', 'a', 'b', 'c']];
+        const all = [...commands, ['multi'], ['discard'], ['del', 'a', 'b', 'c'], ['script', 'flush']];
         for (const words of all) client.socket.write(commandOf(...words.map((word) => Buffer.from(word, 'latin1'))));
         return comparable(await client.ask('ping'));
       };
       const property = fc.asyncProperty(fc.array(step, { maxLength: 60, size: 'max' }), async (steps) => {
-        const [expected, actual] = await Promise.all(clients.map((client) => run(client, steps.flat())));
+        const [expected, actual] = await Promise.all(clients.map((client) => run(client, exact(steps.flat()))));
         expect(actual, JSON.stringify({ actual, expected })).to.equal(expected);
       });
       await fc.assert(property, { seed, numRuns, includeErrorInReport: true });

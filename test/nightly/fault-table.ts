@@ -130,6 +130,10 @@ export const faultTable: readonly FaultRow[] = [
     },
   },
   {
+    fault: 'Brokers or nodes fail under Redis transactions and scripts',
+    shownBy: { 'test/nightly/redis-faults.test.ts': ['hold while'] },
+  },
+  {
     fault: 'A node that keeps a part of each table is killed, or freezes',
     shownBy: {
       'test/nightly/shards.test.ts': ['keep their promises while'],

@@ -31,7 +31,13 @@ describe('larger programs that use Redis, unmodified', function () {
 
   it('redsync', async function () {
     const program = await orSkip(this, goProgram(new URL('redsync', folder)));
-    await expectOfBoth(program, [], { isTakenTwice: false, isExtended: true, isReleased: true, turns: 60, overlaps: 0 });
+    await expectOfBoth(program, [], {
+      isTakenTwice: false,
+      isExtended: true,
+      isReleased: true,
+      turns: 60,
+      overlaps: 0,
+    });
   });
 
   it('Spring Session', async function () {

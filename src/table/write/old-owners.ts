@@ -36,17 +36,17 @@ export async function runForOldOwner(call: Call, owner: OldOwner): Promise<Outco
         return found && { ...found, isLive: true, isTombstone: false };
       },
       write: ({ key, value, expiresAtMs, contentType, headers }) => {
-        if (headers !== undefined) {
-          const detail =
-            'Only nodes of release 0.1.0 keep the partition, and they cannot write headers. Upgrade one of them.';
-          throw new BitacoraError('partition_unavailable', detail);
-        }
+        if (headers !== undefined) throw cannot('write headers');
         const found = get(key);
         const onlyIf = found === undefined ? 'absent' : { partition: found.partition, offset: found.offset };
         writes.push({ key, value, expiresAtMs, contentType, onlyIf });
       },
     };
     const result = call.operation.run(transaction, call.args);
+    // Only a write can have a condition, so nothing keeps a key that is only read from changing meanwhile.
+    const isOnlyRead = (key: Buffer): boolean => !writes.some((write) => write.key.equals(key));
+    if (call.keys.some((key) => !key.equals(call.keys[0]!)) && call.keys.some(isOnlyRead))
+      throw cannot('run transactions');
     if (writes.length === 0) return { result, records: [] };
     try {
       return { result, records: (await owner.write(new Call(writeOperation, writes, call.deadlineMs))).records };
@@ -60,4 +60,9 @@ export async function runForOldOwner(call: Call, owner: OldOwner): Promise<Outco
       );
     }
   }
+}
+
+function cannot(what: string): BitacoraError {
+  const detail = `Only nodes of release 0.1.0 keep the partition, and they cannot ${what}. Upgrade one of them.`;
+  return new BitacoraError('partition_unavailable', detail);
 }

@@ -59,7 +59,7 @@ function exchange(socket: Socket, words: string[]): Promise<Partial<Record<strin
 }
 
 /** An error names its code, which means the same as over HTTP. */
-function outcomeOf(error: string): Operation['outcome'] {
+export function outcomeOf(error: string): 'failed' | 'unknown' {
   const code = /^\w+ (\w+):/.exec(error)?.[1] as keyof typeof errorTable;
   const status: number | undefined = errorTable[code]?.status;
   if (status === 503) return 'failed';

@@ -32,7 +32,7 @@ export interface StageOptions {
   readonly release?: Build | undefined;
 }
 
-export type StageNode = NodeProcess & { readonly redisPort: number };
+export type StageNode = NodeProcess & { readonly redisPort: number; readonly program: StageOptions['program'] };
 
 /** Three nodes over a new topic of a cluster, a workload through them, and the check of what they promise. */
 export class Stage {
@@ -74,7 +74,7 @@ export class Stage {
       ...this.#options.environment,
       ...own,
     };
-    const node = Object.assign(await NodeProcess.start(environment, [], { program }), { redisPort });
+    const node = Object.assign(await NodeProcess.start(environment, [], { program }), { redisPort, program });
     this.#own.set(node, own);
     this.nodes.push(node);
     return node.ready();

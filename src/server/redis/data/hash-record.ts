@@ -10,8 +10,9 @@ export const hashType = 'application/vnd.bitacora.hash.v1+json';
 export const wrongType = new ErrorReply('WRONGTYPE Operation against a key holding the wrong kind of value');
 const binaryMark = 'base64:';
 const notAscii = /[^\0-\x7f]/;
+const plainText = String.raw`"[^"\\\0-\x1f]*"`;
 /** An object of texts without space and escapes, as most hashes are. Checking that takes a sixth of the time of `JSON.parse`. */
-const plainObject = /^\{"[^"\\\0-\x1f]*":"[^"\\\0-\x1f]*"(?:,"[^"\\\0-\x1f]*":"[^"\\\0-\x1f]*")*\}$/;
+const plainObject = new RegExp(`^\\{${plainText}:${plainText}(?:,${plainText}:${plainText})*\\}$`);
 /** Names that a search for their bytes could find in the wrong place. */
 const misleadingName = /^(?:[:,]$|base64:)|"/;
 
@@ -32,7 +33,7 @@ export function stringOf(item: Item | undefined): string | undefined {
 /** Like `Fields.get`, but mostly without looking at the other fields. */
 export function fieldOf(item: Item | undefined, name: string): string | undefined {
   const json = item === undefined || item.json !== undefined ? '' : item.latin1;
-  const at = plainObject.test(json) && !misleadingName.test(name) ? json.lastIndexOf(`"${name}":"`) : -1;
+  const at = isPlain(json) && !misleadingName.test(name) ? json.lastIndexOf(`"${name}":"`) : -1;
   if (at < 0) return new Fields(item).get(name);
   const start = at + name.length + 3;
   return bytesOf(json.slice(start + 1, closingQuote(json, start)), isHash(item));
@@ -49,7 +50,7 @@ export class Fields {
     this.#isHash = item === undefined || isHash(item);
     if (item === undefined) return;
     const json = item.json === undefined ? item.latin1 : toUtf8(item.json);
-    if (!plainObject.test(json) && !isObject(json)) throw wrongType;
+    if (!isPlain(json) && !isObject(json)) throw wrongType;
     for (const member of itemsOf(json)) {
       if (member.endsWith('null')) continue;
       this.#members.set(bytesOf(member.slice(1, closingQuote(member, 0)), this.#isHash), member);
@@ -100,6 +101,11 @@ function bytesOf(quoted: string, mayBeBinary: boolean): string {
 function jsonOf(latin1: string): string {
   const isText = !latin1.startsWith(binaryMark) && (!notAscii.test(latin1) || isUtf8(Buffer.from(latin1, 'latin1')));
   return JSON.stringify(isText ? latin1 : binaryMark + Buffer.from(latin1, 'latin1').toString('base64'));
+}
+
+/** Millions of members would overflow the stack of the regular expression. */
+function isPlain(json: string): boolean {
+  return json.length <= 4 * 1024 * 1024 && plainObject.test(json);
 }
 
 function isObject(json: string): boolean {

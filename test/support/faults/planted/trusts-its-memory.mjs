@@ -7,11 +7,11 @@ import { Tenure } from '../../../../src/table/write/tenure.ts';
 import { ignoreGaps } from './parts.mjs';
 
 const { begin } = Tenure;
-const { request } = BrokerConnection.prototype;
+const { requestHeld } = BrokerConnection.prototype;
 
 Tenure.begin = async (options) => Object.assign(await begin(options), { end: 0 });
-BrokerConnection.prototype.request = async function (api, body, options) {
-  const answer = await request.call(this, api, body, options);
+BrokerConnection.prototype.requestHeld = async function (api, body, options) {
+  const answer = await requestHeld.call(this, api, body, options);
   if (api === apis.fetch && body.maxWaitMs > 0) await sleep(Math.random() * 300);
   return answer;
 };

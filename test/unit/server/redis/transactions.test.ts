@@ -88,6 +88,10 @@ describe('Redis transactions, scripts and hashes', () => {
     'return string.find(string.rep("a", 5000), ".-.-.-.-.-b")': /ran for more than/,
     'local s = string.rep("x", 1e3):rep(1e3) for i = 1, 1e4 do pcall(function() KEYS[i] = s .. i end) end':
       /bytes of memory|ran for more than/,
+    'return string.find(("a"):rep(40), ("a?"):rep(40) .. ("a"):rep(40) .. "b")': /ran for more than/,
+    'while true do string.rep("", 2 ^ 31 - 1) end': /ran for more than/,
+    'local s = ("x"):rep(1e3):rep(5e3) while true do local _ = s .. s end': /bytes of memory|ran for more than/,
+    'coroutine.wrap(function() while true do redis.pcall("get", KEYS[1]) end end)()': /ran for more than/,
     'local t = {} t[1] = t return t': /nested more than/,
   };
   for (const [script, reason] of Object.entries(beyond)) {
