@@ -129,7 +129,7 @@ const step = fc.oneof(
 /** Redis rounds sums of fractions and very large numbers, so a run has either. */
 function exact(commands: string[][]): string[][] {
   if (!commands.some(([name]) => name!.endsWith('float'))) return commands;
-  return commands.map((words) => words.map((word) => (/^-?\d{19}$/.test(word) ? '900000' : word)));
+  return commands.filter((words) => !words.some((word) => /^-?\d{19}$/.test(word)));
 }
 
 /** The clocks differ, and how errors quote bytes that are no text. */

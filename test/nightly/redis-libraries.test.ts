@@ -15,6 +15,40 @@ describe('larger programs that use Redis, unmodified', function () {
   this.timeout(900_000);
   const { ports, expectOfBoth } = bothServers();
 
+  // First, while the servers have no other keys.
+  it('redis_exporter', async function () {
+    const program = await findPeer({
+      name: 'redis_exporter',
+      file: 'prometheus-redis-exporter',
+      variable: 'REDIS_EXPORTER',
+      howToGet: 'apt-get install prometheus-redis-exporter',
+    });
+    if (program === undefined) this.skip();
+    for (const [name, redisPort] of Object.entries(ports)) {
+      const client = new Redis({ host: '127.0.0.1', port: redisPort });
+      await client.pipeline().set('lasting', '1').set('brief', '1', 'EX', 600).strlen('brief').strlen('none').exec();
+      client.disconnect();
+      const scrape = async (port: number) => (await fetch(`http://127.0.0.1:${port}/metrics`)).text();
+      const exporter = await PeerServer.start(
+        program,
+        async ({ port }) => ['-redis.addr', `127.0.0.1:${redisPort}`, '-web.listen-address', `127.0.0.1:${port}`],
+        scrape,
+      );
+      const text = await scrape(exporter.port).finally(() => exporter.stop());
+      const lines = text.split('\n');
+      const wanted = [
+        'redis_up 1',
+        'redis_exporter_last_scrape_error{err=""} 0',
+        'redis_db_keys{db="db0"} 2',
+        'redis_commands_total{cmd="strlen"} 2',
+      ];
+      for (const line of wanted) expect(lines, name).to.include(line);
+      for (const metric of ['connected_clients', 'memory_used_bytes', 'commands_processed_total']) {
+        expect(text, name).to.match(new RegExp(`^redis_${metric} [1-9]`, 'm'));
+      }
+    }
+  });
+
   it("Feast's online store", async function () {
     const python = await orSkip(this, pythonWith('feast[redis]==0.67.0'));
     await expectOfBoth(python, [pathOf('feast/use.py')], {
@@ -45,38 +79,5 @@ describe('larger programs that use Redis, unmodified', function () {
     const { java, classPath } = await orSkip(this, javaProgram(jars));
     const expected = { user: 'ana', cart: null, hasOldId: false, isDeleted: true, hasExpired: true };
     await expectOfBoth(java, ['-cp', classPath, pathOf('spring-session/SpringSession.java')], expected);
-  });
-
-  it('redis_exporter', async function () {
-    const program = await findPeer({
-      name: 'redis_exporter',
-      file: 'prometheus-redis-exporter',
-      variable: 'REDIS_EXPORTER',
-      howToGet: 'apt-get install prometheus-redis-exporter',
-    });
-    if (program === undefined) this.skip();
-    for (const [name, redisPort] of Object.entries(ports)) {
-      const client = new Redis({ host: '127.0.0.1', port: redisPort });
-      await client.pipeline().set('lasting', '1').set('brief', '1', 'EX', 600).strlen('brief').strlen('none').exec();
-      const keys = await client.dbsize();
-      client.disconnect();
-      const scrape = async (port: number) => (await fetch(`http://127.0.0.1:${port}/metrics`)).text();
-      const exporter = await PeerServer.start(
-        program,
-        async ({ port }) => ['-redis.addr', `127.0.0.1:${redisPort}`, '-web.listen-address', `127.0.0.1:${port}`],
-        scrape,
-      );
-      const text = await scrape(exporter.port).finally(() => exporter.stop());
-      const lines = text.split('\n');
-      expect(lines, name).to.include.members([
-        'redis_up 1',
-        'redis_exporter_last_scrape_error{err=""} 0',
-        `redis_db_keys{db="db0"} ${keys}`,
-        'redis_commands_total{cmd="strlen"} 2',
-      ]);
-      for (const metric of ['connected_clients', 'memory_used_bytes', 'commands_processed_total']) {
-        expect(text, name).to.match(new RegExp(`^redis_${metric} [1-9]`, 'm'));
-      }
-    }
   });
 });
