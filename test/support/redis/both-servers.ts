@@ -10,7 +10,7 @@ import { NodeProcess } from '../node-process.ts';
 /** Starts Redis and a node for the tests of a `describe`. */
 export function bothServers() {
   const ports = { Redis: 0, node: 0 };
-  let redis: Redis | undefined;
+  let redis: Redis;
   let node: NodeProcess | undefined;
 
   before(async function () {

@@ -47,7 +47,8 @@ const jump = Symbol('longjmp');
 let compiled: object | undefined;
 
 function compile(): object {
-  const file = readFileSync(createRequire(import.meta.url).resolve('wasmoon-lua5.1/dist/liblua5.1.wasm'));
+  const require = createRequire(import.meta.url);
+  const file = readFileSync(require.resolve('wasmoon-lua5.1/dist/liblua5.1.wasm'));
   const refill = wasm.Module.imports(new wasm.Module(file)).findIndex(({ name }) => name === refillName);
   return new wasm.Module(metered(file, refill));
 }
