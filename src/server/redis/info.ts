@@ -32,7 +32,7 @@ const sections: Readonly<Record<string, Section>> = {
     const { system, user } = process.cpuUsage();
     return { used_cpu_sys: (system / 1e6).toFixed(6), used_cpu_user: (user / 1e6).toFixed(6) };
   },
-  // redis_exporter skips a line without times, which a node does not measure.
+  // The lines have Redis' form, but a node does not measure the times.
   Commandstats: ({ shared }) =>
     Object.fromEntries(
       [...shared.options.use().commands].map(([name, calls]) => [

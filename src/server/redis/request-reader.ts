@@ -32,7 +32,7 @@ const dollar = 0x24;
 const carriageReturn = 0x0d;
 const lineFeed = 0x0a;
 const zero = 0x30;
-/** What `subarray` constructs, after it has asked Node.js for the memory each time. */
+/** Makes a Buffer over memory that exists. `subarray` does the same, but first looks that memory up, which takes as long again. */
 const View = Reflect.get(Buffer, Symbol.species) as new (memory: ArrayBufferLike, at: number, length: number) => Buffer;
 
 /**

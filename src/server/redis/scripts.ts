@@ -13,7 +13,7 @@ export class Scripts {
   /** By hash; the one that was used last comes last. */
   readonly #sources = new Map<string, Buffer>();
   #bytes = 0;
-  /** Some clients send the source with each call, and hashing it takes longer than running it. */
+  /** Some clients send the source with each call, so the last one is not hashed again. */
   #lastHash = '';
 
   add(source: Buffer): string {

@@ -4,7 +4,7 @@ import { keptFolder } from './kept.ts';
 import { run, runWell } from './program.ts';
 
 const oldestPython = [3, 9] as const;
-const installTimeoutMs = 600_000;
+const installTimeoutMs = 120_000;
 
 export const confluentKafka = 'confluent-kafka[avro,json,protobuf,schemaregistry]==2.12.2';
 

@@ -30,7 +30,7 @@ export class Keyspace {
   /** When scripts have used up their time; undefined: none has run. */
   scriptsEndMs: number | undefined;
   readonly #slots: readonly Slot[];
-  /** Made when it is needed. Mostly it is not: there is one key, and commands pass the very object. */
+  /** Made when it is needed. Most commands have one key, and need no map. */
   #byName: Map<string, Slot> | undefined;
   readonly #read: (key: Buffer) => Item | undefined;
   /** The keys that the running script has declared. */

@@ -7,7 +7,7 @@ export const memoryBytesMax = 64 * 1024 * 1024;
 /** For all scripts of one transaction. Nothing else runs on the node meanwhile. */
 export const scriptMsMax = 1_000;
 const pageBytes = 65_536;
-/** Calls and turns of loops between two looks at the clock: about 0.1 ms. */
+/** Calls and turns of loops between two looks at the clock. */
 const stepsAtOnce = 20_000;
 /** An import that returns an integer, and that only Lua's `os` needs. It gives out the steps. */
 const refillName = '_emscripten_get_now_is_monotonic';
