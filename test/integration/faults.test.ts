@@ -1,9 +1,8 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import { expect } from 'chai';
 import { faultSeed, noteCheckedWrites } from '../support/faults/fault-run.ts';
-import { kafkajsClient } from '../support/kafka/client.ts';
 import { kafkaName, type OwnKafka, ownKafka } from '../support/kafka/kafka.ts';
-import { createTopic, freshTopicName, produceRaw, rawRecords } from '../support/kafka/topics.ts';
+import { createTopic, deleteTopic, freshTopicName, produceRaw, rawRecords } from '../support/kafka/topics.ts';
 import { NodeProcess } from '../support/node-process.ts';
 import { Random } from '../support/protocol/mutations.ts';
 
@@ -203,10 +202,7 @@ describe(`faults of ${kafkaName}`, () => {
       Array.from({ length: 50 }, (_, i) => ({ key: `old-${i}`, value: 'old' })),
     );
     const node = await (await start(topic)).ready();
-    const admin = kafkajsClient(kafka).admin();
-    await admin.connect();
-    await admin.deleteTopics({ topics: [topic] });
-    await admin.disconnect();
+    await deleteTopic(kafka, topic);
     await node.until(async () => (await node.status()).state === 'refused');
     expect((await write(node, 'x', '1')).problem).to.include({ code: 'topic_unusable' });
     expect((await node.fetch('/health/ready')).status).to.equal(503);

@@ -3,13 +3,34 @@ import type { Admin } from 'kafkajs';
 import { isTlsFault, WireClientError } from '../../kafka/connection/client-error.ts';
 import { kafkajsClient } from '../../kafka/kafkajs-client.ts';
 import type { KafkaConnection } from '../../kafka/options.ts';
-import { KafkaError } from '../../kafka/protocol/errors.ts';
+import { KafkaError, kafkaErrors } from '../../kafka/protocol/errors.ts';
 import { pause, systemClock, unlessAborted } from '../../runtime/clock.ts';
 import { FatalError, rootMessage } from '../../runtime/errors.ts';
 import { TokenError } from '../../runtime/token-source.ts';
 
-const { createErrorFromCode } = createRequire(import.meta.url)('kafkajs/src/protocol/error') as {
+const require = createRequire(import.meta.url);
+const { createErrorFromCode } = require('kafkajs/src/protocol/error') as {
   createErrorFromCode(code: number): Error & { readonly code: number };
+};
+
+interface Metadata {
+  readonly topicMetadata: ReadonlyArray<{ readonly topicErrorCode: number }>;
+}
+
+type MetadataCall = (wanted: { readonly topics: readonly string[] }) => { readonly response: object };
+
+// Before most requests, kafkajs asks about all topics, and fails if any partition in the cluster has no leader. That must not concern a command
+// about another topic. A question about topics by name still fails, because consumers wait for leaders that way.
+const metadataApi = require('kafkajs/src/protocol/requests/metadata') as { protocol(version: object): MetadataCall };
+const { protocol } = metadataApi;
+metadataApi.protocol = (version) => (wanted) => {
+  const call = protocol(version)(wanted);
+  if (wanted.topics.length > 0) return call;
+  const parse = async (metadata: Metadata): Promise<Metadata> => ({
+    ...metadata,
+    topicMetadata: metadata.topicMetadata.filter(({ topicErrorCode }) => topicErrorCode === 0),
+  });
+  return { ...call, response: { ...call.response, parse } };
 };
 
 const connectTimeoutMs = 10_000;
@@ -74,6 +95,12 @@ export async function untilReady<T>(request: () => Promise<T>): Promise<T> {
       await pause(systemClock, readyPauseMs);
     }
   }
+}
+
+/** What a broker would say, with a message that names the partition. */
+export function noLeader(topic: string, partition: number): Error {
+  const message = `partition ${partition} of topic "${topic}" has no leader; try again when its brokers are back`;
+  return Object.assign(createErrorFromCode(kafkaErrors.LEADER_NOT_AVAILABLE.code), { message });
 }
 
 export function hasAnswer(error: unknown, type: string): boolean {

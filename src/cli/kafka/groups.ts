@@ -4,7 +4,7 @@ import type { KafkaConnection } from '../../kafka/options.ts';
 import { FatalError } from '../../runtime/errors.ts';
 import type { OffsetTarget, TopicPartitions } from '../value-types.ts';
 import { asFatal, untilReady, withAdmin } from './client.ts';
-import { type PartitionBounds, partitionBounds, topicMetadata } from './topics.ts';
+import { boundsIfAny, type PartitionBounds, partitionBounds, topicMetadata } from './topics.ts';
 
 export interface GroupSummary {
   readonly group: string;
@@ -55,7 +55,7 @@ const unknownState = 'Dead';
 
 export async function listGroups(connection: KafkaConnection): Promise<GroupSummary[]> {
   return withAdmin(connection, 'list groups', async (admin) => {
-    const { groups } = await admin.listGroups();
+    const { groups } = await untilReady(() => admin.listGroups());
     const described = new Map(
       (
         await describe(
@@ -222,7 +222,7 @@ async function existing(admin: Admin, names: readonly string[]): Promise<GroupDe
   const groups = await describe(admin, [...names]);
   const unknown = groups.filter(({ state }) => state === unknownState);
   if (unknown.length === 0) return groups;
-  const listed = new Set((await admin.listGroups()).groups.map(({ groupId }) => groupId));
+  const listed = new Set((await untilReady(() => admin.listGroups())).groups.map(({ groupId }) => groupId));
   const missing = unknown.find(({ groupId }) => !listed.has(groupId));
   if (missing !== undefined) {
     throw new FatalError(`there is no group "${missing.groupId}"; "bitacora groups list" shows all groups`);
@@ -244,12 +244,6 @@ export async function committedOffsets(admin: Admin, groupId: string): Promise<C
     )
     .filter(({ offset }) => offset >= 0)
     .sort((a, b) => (a.topic === b.topic ? a.partition - b.partition : a.topic < b.topic ? -1 : 1));
-}
-
-/** Empty if the topic does not exist any more. Groups keep offsets for a while. */
-async function boundsIfAny(admin: Admin, topic: string): Promise<Map<number, PartitionBounds>> {
-  const { topics } = await admin.fetchTopicMetadata();
-  return topics.some(({ name }) => name === topic) ? partitionBounds(admin, topic) : new Map();
 }
 
 /** An offset outside a partition becomes the nearest valid one. */

@@ -2,7 +2,7 @@ import kafkajs, { type Admin, type ITopicMetadata } from 'kafkajs';
 import { createWithAllowedConfigs, leftOutText } from '../../kafka/admin.ts';
 import type { KafkaConnection } from '../../kafka/options.ts';
 import { FatalError } from '../../runtime/errors.ts';
-import { hasAnswer, protocolAnswer, withAdmin } from './client.ts';
+import { noLeader, protocolAnswer, untilReady, withAdmin } from './client.ts';
 
 export interface TopicSummary {
   readonly topic: string;
@@ -16,9 +16,9 @@ export interface PartitionDescription {
   readonly leader: number | undefined;
   readonly replicas: readonly number[];
   readonly isr: readonly number[];
-  /** First offset; undefined if the partition has no leader. */
+  /** First offset; undefined while any partition has no leader. */
   readonly earliest: number | undefined;
-  /** The last stable offset; undefined if the partition has no leader. */
+  /** The last stable offset; undefined while any partition has no leader. */
   readonly end: number | undefined;
 }
 
@@ -111,7 +111,7 @@ export async function describeTopics(
     const metadata = await topicMetadata(admin, names);
     const descriptions: TopicDescription[] = [];
     for (const { name, partitions } of metadata) {
-      const bounds = await boundsOf(admin, name);
+      const bounds = await boundsIfAny(admin, name);
       descriptions.push({
         topic: name,
         partitions: partitions
@@ -154,7 +154,6 @@ export async function exportedTopic(
 /** The end of each partition. */
 export async function topicEnds(connection: KafkaConnection, topic: string): Promise<Map<number, number>> {
   return withAdmin(connection, `read the offsets of topic "${topic}"`, async (admin) => {
-    await topicMetadata(admin, [topic]);
     return new Map([...(await partitionBounds(admin, topic))].map(([partition, { end }]) => [partition, end]));
   });
 }
@@ -219,18 +218,20 @@ export interface PartitionBounds {
   readonly end: number;
 }
 
-/** Empty if any partition has no leader, since kafkajs then returns none. */
-async function boundsOf(admin: Admin, topic: string): Promise<Map<number, PartitionBounds>> {
-  try {
-    return await partitionBounds(admin, topic);
-  } catch (error) {
-    if (hasAnswer(error, 'LEADER_NOT_AVAILABLE') || hasAnswer(error, 'NOT_LEADER_FOR_PARTITION')) return new Map();
-    throw error;
-  }
+/** Empty if the topic does not exist, or if any partition has no leader, since kafkajs then returns none. */
+export async function boundsIfAny(admin: Admin, topic: string): Promise<Map<number, PartitionBounds>> {
+  const found = (await admin.fetchTopicMetadata()).topics.find(({ name }) => name === topic);
+  return found?.partitions.every(({ leader }) => leader >= 0) ? partitionBounds(admin, topic) : new Map();
 }
 
+/** Waits a while for partitions that have no leader. */
 export async function partitionBounds(admin: Admin, topic: string): Promise<Map<number, PartitionBounds>> {
-  const offsets = await admin.fetchTopicOffsets(topic);
+  const offsets = await untilReady(async () => {
+    const [metadata] = await topicMetadata(admin, [topic]);
+    const lacking = metadata!.partitions.find(({ leader }) => leader < 0);
+    if (lacking !== undefined) throw noLeader(topic, lacking.partitionId);
+    return admin.fetchTopicOffsets(topic);
+  });
   return new Map(
     offsets
       .map(({ partition, low, high }) => [partition, { earliest: Number(low), end: Number(high) }] as const)

@@ -38,7 +38,7 @@ export async function createTopic(kafka: Kafka, name: string, options: TopicOpti
     const topics = [{ topic: name, numPartitions: partitions, configEntries }];
     // Waiting for the leaders, kafkajs fails when the broker has not heard of the topic yet.
     if (!(await admin.createTopics({ topics, waitForLeaders: false }))) throw new Error(`topic ${name} exists already`);
-    await onceReady(async () => admin.fetchTopicOffsets(name));
+    await admin.fetchTopicOffsets(name);
   });
   // A Kafka of ours goes with all its topics, but one that we were given outlives the tests.
   if (kafka.how === 'given') onTeardown(() => deleteTopic(kafka, name));
@@ -100,6 +100,10 @@ export async function rawRecords(
   topic: string,
   { timeoutMs = READ_TIMEOUT_MS }: { timeoutMs?: number } = {},
 ): Promise<RawRecord[]> {
+  return onceReady(() => readOnce(kafka, topic, timeoutMs));
+}
+
+function readOnce(kafka: Reachable, topic: string, timeoutMs: number): Promise<RawRecord[]> {
   return withAdmin(kafka, async (admin) => {
     const unread = new Map(
       (await admin.fetchTopicOffsets(topic))
@@ -107,13 +111,13 @@ export async function rawRecords(
         .map(({ partition, high }) => [partition, BigInt(high)]),
     );
     if (unread.size === 0) return [];
-    const { brokers } = await onceReady(() => admin.describeCluster());
+    const { brokers } = await admin.describeCluster();
     const quietFetchesAtEnd = QUIET_FETCHES_PER_BROKER * brokers.length;
 
     const records: RawRecord[] = [];
     const groupId = freshTopicName('reader');
     // kafkajs gives up joining while a broker loads what it keeps of groups.
-    await onceReady(() => admin.fetchOffsets({ groupId, topics: [topic] }));
+    await admin.fetchOffsets({ groupId, topics: [topic] });
     const consumer = kafkajsClient(kafka).consumer({ groupId, maxWaitTimeInMs: FETCH_WAIT_MS });
     const read = new Promise<void>((resolve, reject) => {
       let quietFetches = 0;
@@ -154,12 +158,19 @@ async function onceReady<T>(request: () => Promise<T>): Promise<T> {
     try {
       return await request();
     } catch (error) {
-      // While any partition of the cluster has no leader, kafkajs trips over metadata that it has not got.
-      const lacksMetadata = error instanceof TypeError && error.message.includes('null');
-      if (!(lacksMetadata || (error as { retriable?: boolean }).retriable) || Date.now() > deadlineMs) throw error;
+      if (!isPassing(error) || Date.now() > deadlineMs) throw error;
       await delay(100);
     }
   }
+}
+
+/** Whether the error, or one that it wraps, may go away by itself. */
+function isPassing(error: unknown): boolean {
+  if (!(error instanceof Error)) return false;
+  // While any partition of the cluster has no leader, kafkajs trips over metadata that it has not got.
+  if (error instanceof TypeError && error.message.includes('null')) return true;
+  const { retriable, groups } = error as { retriable?: boolean; groups?: { error?: Error }[] };
+  return retriable === true || isPassing(error.cause ?? groups?.[0]?.error);
 }
 
 function recordsOf({ batch }: EachBatchPayload): RawRecord[] {
@@ -176,12 +187,16 @@ function recordsOf({ batch }: EachBatchPayload): RawRecord[] {
 export async function deleteTopic(kafka: Reachable, name: string): Promise<void> {
   await withAdmin(kafka, async (admin) => {
     // Its test may have deleted it already.
-    if ((await onceReady(() => admin.listTopics())).includes(name)) await admin.deleteTopics({ topics: [name] });
+    if ((await admin.listTopics()).includes(name)) await admin.deleteTopics({ topics: [name] });
   });
 }
 
+/** Questions are repeated while the broker is not ready: one that was paused or is starved may lose its partitions for a moment. */
 export async function withAdmin<T>(kafka: Reachable, use: (admin: Admin) => Promise<T>): Promise<T> {
   const admin = kafkajsClient(kafka).admin();
+  for (const [name, ask] of Object.entries(admin)) {
+    if (/^(fetch|list|describe)/.test(name)) admin[name] = (...args: unknown[]) => onceReady(() => ask(...args));
+  }
   await admin.connect();
   try {
     return await use(admin);
