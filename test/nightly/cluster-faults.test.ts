@@ -90,6 +90,8 @@ describe(`three nodes over three brokers, FAULT_SEED=${seed} (${variant.name})`,
   /** Writes time out while the fault lasts, so that clients go on. */
   const impatient = { environment: { WRITE_TIMEOUT_MS: '1000' } };
   const plainImpatient = { ...impatient, conditional: false };
+  /** Without this, a linearizable read waits for all partitions, because its key may be in any. */
+  const onlyHomes = { PARTITIONER: 'murmur2' };
 
   /** The check is worth nothing unless it finds bugs: those in test/support/faults/planted. */
   function finds(bug: string, fault: Fault, promise: RegExp, options: SurvivalOptions = {}): void {
@@ -186,8 +188,11 @@ describe(`three nodes over three brokers, FAULT_SEED=${seed} (${variant.name})`,
     workload.avoided.clear();
     for (const other of others) other.resume();
   };
-  survives('an old leader that does not know that it was deposed', wakeOldLeader);
-  finds('believes-old-leaders', wakeOldLeader, /a linearizable read missed a write/, plainImpatient);
+  survives('an old leader that does not know that it was deposed', wakeOldLeader, { environment: onlyHomes });
+  finds('believes-old-leaders', wakeOldLeader, /a linearizable read missed a write/, {
+    conditional: false,
+    environment: { ...impatient.environment, ...onlyHomes },
+  });
 
   const loseUnreplicated: Fault = async ({ stage }) => {
     const leader = await cluster.leaderOf(stage.topic, 0);
@@ -344,8 +349,7 @@ describe(`three nodes over three brokers, FAULT_SEED=${seed} (${variant.name})`,
       await cluster.broker(only).start();
       await cluster.reassign(stage.topic, 2, brokerIds);
     },
-    // Otherwise a linearizable read waits for all partitions, because its key may be in any.
-    { environment: { PARTITIONER: 'murmur2' } },
+    { environment: onlyHomes },
   );
 
   const freezeNodes: Fault = async ({ stage: { nodes }, workload, random }) => {
