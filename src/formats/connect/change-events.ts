@@ -8,7 +8,7 @@ const eventEndBytesMax = 160;
 export function rowOf(json: string): string {
   if (!json.startsWith('{')) return json;
   const members = new Map(membersOf(json));
-  if (isEvent(members)) return members.get('op') === '"d"' ? 'null' : members.get('after')!;
+  if (isEvent(members)) return members.get('op') === '"d"' ? 'null' : (members.get('after') ?? 'null');
   // `ExtractNewRecordState` can mark a deleted row.
   return /^"?true"?$/.test(members.get('__deleted') ?? '') ? 'null' : json;
 }
@@ -23,6 +23,9 @@ export function endsLikeRow(bytes: Buffer): boolean {
   return op !== undefined && op !== 'd';
 }
 
+/** Protobuf has no `after` in place of a null one, and other converters can be set to leave it out. */
 function isEvent(members: ReadonlyMap<string, string>): boolean {
-  return members.has('after') && members.has('source') && /^"[a-z]"$/.test(members.get('op') ?? '');
+  const source = members.get('source');
+  if (source === undefined || !/^"[a-z]"$/.test(members.get('op') ?? '')) return false;
+  return members.has('after') || (source.startsWith('{') && membersOf(source).some(([name]) => name === 'connector'));
 }

@@ -5,7 +5,7 @@ import { MalformedError, SchemaRefusedError, valuesMax, Walk } from '../avro/bou
 import { attempt, type Codec, isUnsafeInteger, jsonText, MismatchError, parseJson, roundingError } from '../codec.ts';
 import { fitsFloat, isSameNumber, shortFloat } from '../numbers.ts';
 import { comparableJson } from './comparable.ts';
-import { comparableConnectType, connectTypeNames, showConnectType, storeConnectType } from './connect-types.ts';
+import { comparableConnectType, showConnectType, storeConnectType, useDeclaredNames } from './connect-types.ts';
 import { addKnownTypes } from './known-types.ts';
 import { namesOf, type Rewrite, rewritten } from './messages-in-json.ts';
 
@@ -49,6 +49,7 @@ export function protobufCodec(schema: string, references: readonly string[], isC
   addKnownTypes(root, [schema, ...references].map(textOf).join());
   root.resolveAll();
   checkNames(root);
+  if (isConnect) useDeclaredNames(root);
 
   const typeAt = (indexes: readonly number[]): protobuf.Type => {
     const names = [file.package];
@@ -73,12 +74,11 @@ export function protobufCodec(schema: string, references: readonly string[], isC
     }
   };
   const firstFields = file.messages.length === 0 ? [] : typeAt([0]).fieldsArray;
-  const hasConnectTypes = connectTypeNames.some((name) => root.lookup(name) !== null);
   const hasInherited = hasInheritedName(root);
   const rewrite = isConnect ? comparableConnectType : undefined;
   let forConnect: Codec | undefined;
   return {
-    ...(hasConnectTypes && { forConnect: () => (forConnect ??= protobufCodec(schema, references, true)) }),
+    forConnect: () => (forConnect ??= protobufCodec(schema, references, true)),
     names: [...places.keys()],
     onlyField: firstFields.length === 1 ? firstFields[0]!.name : undefined,
     nameOf: (bytes) => typeAt(messageIndexes(new Walk(bytes, 0))).fullName.slice(1),

@@ -1,3 +1,4 @@
+import protobuf from 'protobufjs';
 import { decimalText, scaledBytes, timeOfDay, timeTexts, withNanoseconds } from '../avro/logical.ts';
 import { MismatchError } from '../codec.ts';
 import type { Rewrite } from './messages-in-json.ts';
@@ -35,6 +36,15 @@ const decimal: TextType = {
   },
 };
 
+/** Debezium's, for a column whose scale is not declared. */
+const variableDecimal: TextType = {
+  ...decimal,
+  parse: (text) => {
+    const fields = decimal.parse(text);
+    return fields && { scale: fields.scale, value: fields.value };
+  },
+};
+
 const date: TextType = {
   label: 'a date in ISO 8601',
   textOf: ({ year, month, day }) => {
@@ -68,23 +78,33 @@ const textTypes = new Map([
   ['.google.type.TimeOfDay', time],
 ]);
 
-export const connectTypeNames = [...textTypes.keys()];
+/** The converter nests a copy of Debezium's type in the message that uses it. */
+function textTypeOf(name: string): TextType | undefined {
+  return name.endsWith('.VariableScaleDecimal') ? variableDecimal : textTypes.get(name);
+}
+
+/** Connect names a field as its column: `unit_price`, where ProtoJSON has `unitPrice`. Both can be written. */
+export function useDeclaredNames(object: protobuf.ReflectionObject): void {
+  if (object instanceof protobuf.Type)
+    for (const field of object.fieldsArray) Object.assign(field, { jsonName: field.protoName });
+  if (object instanceof protobuf.Namespace) object.nestedArray.forEach(useDeclaredNames);
+}
 
 /** From ProtoJSON to text. */
 export const showConnectType: Rewrite = (name, json) => {
-  const text = textTypes.get(name)?.textOf(JSON.parse(json) as Fields);
+  const text = textTypeOf(name)?.textOf(JSON.parse(json) as Fields);
   return text && `"${text}"`;
 };
 
 /** As `Codec.comparable`. */
 export const comparableConnectType: Rewrite = (name, json) => {
   const shown = showConnectType(name, json);
-  return shown && (textTypes.get(name) === decimal ? shown.slice(1, -1) : withNanoseconds(shown));
+  return shown && (name.endsWith('Decimal') ? shown.slice(1, -1) : withNanoseconds(shown));
 };
 
 /** From text to ProtoJSON. Throws a `MismatchError`. */
 export const storeConnectType: Rewrite = (name, json) => {
-  const type = textTypes.get(name);
+  const type = textTypeOf(name);
   if (type === undefined || !/^["\d-]/.test(json)) return undefined;
   const fields = type.parse(json.startsWith('"') ? (JSON.parse(json) as string) : json);
   if (fields === undefined) throw new MismatchError(`${json.slice(0, 80)} is not ${type.label}`);

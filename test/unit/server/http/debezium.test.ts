@@ -1,6 +1,7 @@
 import avsc from 'avsc';
 import { expect } from 'chai';
 import { type FormatName, tableFormat } from '../../../../src/formats/formats.ts';
+import { protobufCodec } from '../../../../src/formats/protobuf/codec.ts';
 import { SchemaRegistry } from '../../../../src/formats/registry.ts';
 import { framingOf } from '../../../../src/formats/schema-id.ts';
 import { FastClock } from '../../../support/fast-clock.ts';
@@ -96,11 +97,14 @@ describe('the topics of Kafka Connect and Debezium', () => {
         ['1', '{"id":1,"__deleted":"true"}'],
         ['2', '{"id":2,"op":"d"}'],
         ['3', 'no JSON'],
+        // A converter may leave nulls out.
+        ['4', '{"before":{"id":4},"source":{"connector":"postgresql"},"op":"d"}'],
+        ['5', '{"id":5,"source":{"name":"import"},"op":"d"}'],
       ],
       'connect',
       'debezium',
     );
-    expect(await listed()).to.deep.equal(['2', '3']);
+    expect(await listed()).to.deep.equal(['2', '3', '5']);
     expect((await ask(node, 'GET', path('3'))).json()).to.include({ value: 'no JSON', decodeError: 'it is not JSON' });
     expect((await ask(node, 'GET', '/metrics')).text).to.match(/^bitacora_undecodable_total 2$/m);
   });
@@ -185,6 +189,51 @@ describe('the topics of Kafka Connect and Debezium', () => {
         { made: '2024-03-01T10:15:30.123456', ratio: '0.125' },
         404,
       ]);
+    } finally {
+      registry.stop();
+      await server.stop();
+    }
+  });
+
+  // Confluent's converter nests the messages like this. JSON of Protobuf has no null, and names fields in camel case.
+  it('reads events and unwrapped rows in Protobuf, with the names of the columns', async () => {
+    const columns = `int32 item_id = 1; VariableScaleDecimal net_ratio = 2; string __deleted = 3;
+      message VariableScaleDecimal { int32 scale = 1; bytes value = 2; }`;
+    const schemas = [
+      'message Key { int32 item_id = 1; }',
+      `message Envelope { Value before = 1; Value after = 2; Source source = 3; string op = 4; int64 ts_ms = 5;
+        message Value { ${columns} } message Source { string connector = 2; } }`,
+      `message Value { ${columns} }`,
+    ].map((text) => `syntax = "proto3"; package shop.public.items; ${text}`);
+    const proto = (id: number, value: object) =>
+      Buffer.concat([framingOf({ id }), protobufCodec(schemas[id - 1]!, []).write(JSON.stringify(value))]);
+    const server = await scriptedRegistry(
+      Object.fromEntries(
+        schemas.map((each, i) => [`schemas/ids/${i + 1}`, registered(each, { schemaType: 'PROTOBUF' })]),
+      ),
+    );
+    const registry = new SchemaRegistry({ url: server.url }, { clock: new FastClock(5), logger: silentLogger });
+    const row = (id: number) => ({ item_id: id, net_ratio: { scale: 3, value: 'fQ==' } });
+    const source = { connector: 'postgresql' };
+    const values = [
+      proto(2, { after: row(1), source, op: 'c' }),
+      proto(2, { before: row(2), source, op: 'd' }),
+      proto(3, { ...row(3), __deleted: 'false' }),
+      proto(3, { ...row(4), __deleted: 'true' }),
+    ];
+    try {
+      const records = values.map((value, i): Recorded => [proto(1, { item_id: i + 1 }), value]);
+      await start(records, 'connect', 'debezium', registry);
+      await until(() => node.table.status().ready);
+      expect(await Promise.all(['1', '2', '{"item_id":3}', '4'].map(get))).to.deep.equal([
+        { item_id: 1, net_ratio: '0.125' },
+        404,
+        { item_id: 3, net_ratio: '0.125', __deleted: 'false' },
+        404,
+      ]);
+      expect(await listed()).to.deep.equal(['{"item_id":1}', '{"item_id":3}']);
+      const found = await ask(node, 'POST', '/rpc/query', { body: '{"where":{"net_ratio":{"$lt":0.2}},"count":true}' });
+      expect(found.json()).to.include({ count: 2 });
     } finally {
       registry.stop();
       await server.stop();
