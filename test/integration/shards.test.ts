@@ -71,6 +71,29 @@ describe('three nodes that keep two thirds of a table each', function () {
     expect(stream.headers.get('Bitacora-Shard')).to.equal('1/3');
   });
 
+  it('send a live query the matches among the keys that they keep', async () => {
+    const query = 'prefix=key&initial=true&where={"n":1}';
+    const streams = await Promise.all(nodes.map((node) => EventStream.open(node, query)));
+    for (const stream of streams) expect((await stream.next()).event).to.equal('synced');
+    const write = (key: string, value: string) =>
+      nodes[0]!.until(async () => (await nodes[0]!.fetch(`/rpc?key=${key}&value=${value}`, { method: 'PUT' })).ok);
+    const kept = await Promise.all(nodes.map(async (node) => (await node.tables())[0]!.keys));
+    for (const key of keys) await write(key, '{"n":1}');
+    for (const [i, key] of keys.entries()) await write(key, `${i}`);
+    const told = new Map<string, string[]>();
+    for (const [node, stream] of streams.entries()) {
+      for (let count = 0; count < 2 * kept[node]!; ) {
+        const { event, key, reason } = await stream.next();
+        if (key === undefined) continue;
+        told.set(key, [...(told.get(key) ?? []), reason ?? event]);
+        count += 1;
+      }
+      await stream.close();
+    }
+    // Two nodes keep each key.
+    for (const key of keys) expect(told.get(key), key).to.deep.equal(['put', 'unmatched', 'put', 'unmatched']);
+  });
+
   it('ignore a node with another total, and say so', async () => {
     const stranger = await start('0/2');
     try {

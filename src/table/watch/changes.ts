@@ -172,7 +172,12 @@ export class Changes {
     if (this.#waits.size > 0) this.#waits.wake(name, this.#beforeNext());
     let transition: Transition | undefined;
     if (this.#interests.size > 0) {
-      if (!isSame) transition = { former: decodedOf(formerState), value: decodedOf(state) };
+      // Memory may have dropped an expired value before its tombstone came, and nobody knows then which queries had it.
+      const isFormerLost =
+        formerState === undefined &&
+        state.gone === 'expired' &&
+        store.state(key, Number.NEGATIVE_INFINITY)!.gone === 'expired';
+      if (!isSame && !isFormerLost) transition = { former: decodedOf(formerState), value: decodedOf(state) };
       this.#interests.add(this.#recent.next, transition);
     }
     this.#recent.push(new Recorded(name, state, { partition, offset }, base, transition));

@@ -3,6 +3,7 @@ import { expect } from 'chai';
 import { tableFormat } from '../../../../src/formats/formats.ts';
 import { SchemaRegistry } from '../../../../src/formats/registry.ts';
 import { framingOf } from '../../../../src/formats/schema-id.ts';
+import { AccessFile, tokenOf } from '../../../support/access-file.ts';
 import { EventStream } from '../../../support/event-stream.ts';
 import { FastClock } from '../../../support/fast-clock.ts';
 import { ask } from '../../../support/http-client.ts';
@@ -121,6 +122,37 @@ describe('GET /rpc/watch with where and fields', () => {
     await until(async () => (await ask(node, 'GET', '/metrics')).text.includes('\nbitacora_watchers 1\n'));
     await produce('a', '{"n":1}');
     expect(await events(staying, 1)).to.deep.equal(['put a {"n":1}']);
+  });
+
+  it('keeps to the prefixes of a token', async () => {
+    const access = new AccessFile({ ana: ['read:test/a'] });
+    ends.push(() => access.remove());
+    await start({ accessFile: access.path });
+    const login = { Authorization: `Bearer ${tokenOf('ana')}` };
+    for (const key of ['a1', 'b1']) await produce(key, '{"n":1}');
+    for (const keys of ['', '&prefix=b', '&key=b1']) {
+      expect((await ask(node, 'GET', `/rpc/watch?where={"n":1}${keys}`, { headers: login })).status).to.equal(403);
+    }
+    const stream = await watch({ where: '{"n":1}', prefix: 'a', initial: 'true' }, login);
+    expect(await events(stream, 2)).to.deep.equal(['put a1 {"n":1}', 'synced']);
+    await produce('b1', '{"n":2}');
+    await produce('b2', '{"n":1}');
+    await produce('a2', '{"n":1}');
+    expect(await events(stream, 1)).to.deep.equal(['put a2 {"n":1}']);
+  });
+
+  it('tells of an expired value that has left memory before its tombstone comes', async () => {
+    await start();
+    const expiresAtMs = Date.now() + 3_600_000;
+    const expiry = new Map([['bitacora-expires-at', Buffer.from(String(expiresAtMs))]]);
+    const stream = await watch({ where: '{"n":1}' });
+    await stream.next();
+    log.appendForeign(0, Buffer.from('a'), Buffer.from('{"n":1}'), timeMs, expiry);
+    expect(await events(stream, 1)).to.deep.equal(['put a {"n":1}']);
+    await until(() => node.table.store.sweep(expiresAtMs + 1, 100) && node.table.store.size.values === 0);
+    log.appendForeign(0, Buffer.from('a'), null, Date.now(), expiry);
+    await produce('b', '{"n":1}');
+    expect(await events(stream, 1)).to.deep.equal(['delete a expired']);
   });
 
   it('refuses a wrong filter before the stream begins', async () => {
