@@ -59,7 +59,7 @@ export const queryCommand = command({
   summary: 'find, sort and count values by their fields',
   flags: queryFlags,
   notes: [
-    'A value such as 500, true or null is that; anything else, and anything in double quotes, is text. size=["S","M"] means one of these.',
+    'A value such as 500, true or null is that; anything else, and anything in double quotes, is text. With = and !=, 500 and true also stand for the same text. size=["S","M"] means one of these.',
     'In the table, a dash stands for a missing field. On a terminal, long texts are cut; a pipe or --json gets them whole.',
   ],
   examples: [

@@ -17,7 +17,7 @@ const firstOperator = /==|<>|=<|=>|[!^<>]=|[=<>]/;
 const literal = /^(?:-?(?:0|[1-9]\d*)(?:\.\d+)?(?:[eE][-+]?\d+)?|true|false|null)$/;
 
 /**
- * The filter, as JSON, for conditions in the short syntax of docs/QUERIES.md, such as `price<500`. All of them must hold. Numbers keep their
+ * The filter, as JSON, for conditions in the short syntax of docs/CLI.md, such as `price<500`. All of them must hold. Numbers keep their
  * digits. Throws a `UsageError`.
  */
 export function filterOf(conditions: readonly string[]): string {
@@ -45,7 +45,9 @@ function conditionOf(condition: string): string {
     );
   }
   const field = condition.slice(0, found.index).trimEnd();
-  const value = condition.slice(found.index + sign.length).trimStart();
+  const given = condition.slice(found.index + sign.length).trimStart();
+  // Nobody can see whether a code such as an EAN is stored as a number or as text.
+  const value = sign in listOperators && literal.test(given) && given !== 'null' ? `[${given},"${given}"]` : given;
   const isList = value.startsWith('[') && isJson(value);
   const operator = (isList ? listOperators : operators)[sign] ?? refuse('a list goes only with = or !=');
   const isAsTyped = isList || (value.startsWith('"') && isJson(value)) || (sign !== '^=' && literal.test(value));

@@ -75,7 +75,7 @@ export function filterBar(filter, apply) {
     'category=bikes price<500': 'Both hold. There are also != <= > >=',
     'name^="Mountain b"': 'Text that begins with this',
     'size=["S","M"]': 'One of these; with != none of them',
-    'maker.zip="41001"': 'A nested field. Quotes make a number text',
+    'maker.zip="41001"': 'A nested field. With quotes, only text matches',
     '{"$or":[{"a":1},{"b":2}]}': 'A whole filter in JSON',
   });
   return h(

@@ -42,7 +42,8 @@ function conditionOf(condition) {
   const [sign] = found;
   if (sign in foreignOperators) throw refusal(`Write ${foreignOperators[sign]} in place of ${sign}.`);
   const field = condition.slice(0, found.index).trimEnd();
-  const value = condition.slice(found.index + sign.length).trimStart();
+  const given = condition.slice(found.index + sign.length).trimStart();
+  const value = sign in listOperators && literal.test(given) && given !== 'null' ? `[${given},"${given}"]` : given;
   const isList = value.startsWith('[') && parses(value);
   const name = (isList ? listOperators : operators)[sign];
   if (name === undefined) throw refusal('A list goes only with = or !=.');

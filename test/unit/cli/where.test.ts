@@ -10,7 +10,9 @@ describe('the short syntax of filters', () => {
     'a.b>1e3': '{"a.b":{"$gt":1e3}}',
     'id>=9007199254740993': '{"id":{"$gte":9007199254740993}}',
     'gone!=null': '{"gone":{"$ne":null}}',
-    'new=true': '{"new":{"$eq":true}}',
+    'new=true': '{"new":{"$in":[true,"true"]}}',
+    'ean=4006381333931': '{"ean":{"$in":[4006381333931,"4006381333931"]}}',
+    'zip=[500]': '{"zip":{"$in":[500]}}',
     'name^=Mo': '{"name":{"$prefix":"Mo"}}',
     'ean^=400': '{"ean":{"$prefix":"400"}}',
     'zip=01234': '{"zip":{"$eq":"01234"}}',
@@ -31,7 +33,7 @@ describe('the short syntax of filters', () => {
 
   it('keeps each of several conditions, also of one field', () => {
     expect(filterOf([])).to.equal('{}');
-    expect(filterOf(['a!=1', 'a!=2'])).to.equal('{"$and":[{"a":{"$ne":1}},{"a":{"$ne":2}}]}');
+    expect(filterOf(['a!=1', 'a!=2'])).to.equal('{"$and":[{"a":{"$nin":[1,"1"]}},{"a":{"$nin":[2,"2"]}}]}');
   });
 
   it('refuses what it would misread, and says what to write', () => {

@@ -29,7 +29,7 @@ describe("the console's filter bar", () => {
     for (const conditions of cases) {
       expect(outcome(where.filterOf, conditions), conditions.join(' ')).to.equal(outcome(filterOf, conditions));
     }
-    expect(where.filterOf(['id=9007199254740993'])).to.equal('{"id":{"$eq":9007199254740993}}');
+    expect(where.filterOf(['id<9007199254740993'])).to.equal('{"id":{"$lt":9007199254740993}}');
   });
 
   for (const [text, conditions] of Object.entries({
