@@ -23,7 +23,7 @@ export interface ClientTable
         | 'watch'
       )
     | ('view' | 'listen' | 'put' | 'delete' | 'expireAt' | 'writeTogether' | 'execute' | 'writeAsOwner')
-    | ('rehome' | 'headersOf' | 'keys' | 'likenessOf' | 'query' | 'hasOwners' | 'homeOf' | 'count')
+    | ('rehome' | 'headersOf' | 'keys' | 'likenessOf' | 'query' | 'hasOwners' | 'homeOf' | 'count' | 'expiring')
   > {
   scan(consistency: Consistency, asRows?: boolean): Promise<ClientScan>;
 }

@@ -525,6 +525,7 @@ export class ArenaStore implements Store {
         const isDue = expiresAtMs <= expired.nowMs;
         const key = isDue ? Buffer.from(chunk.bytes.subarray(keyStart, keyEnd)) : empty;
         if (isDue) expired.found(key, { partition, offset, expiresAtMs });
+        else expired.pending?.(expiresAtMs);
         if (expiresAtMs > expired.givenUpMs) continue;
       }
       if (entry.droppableAtMs <= nowMs && !this.#isNeeded(entry, nowMs)) {

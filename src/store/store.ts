@@ -152,6 +152,8 @@ export interface ExpiredValues {
   readonly nowMs: number;
   /** Values that expired before this time are dropped without a tombstone, since no node could write one. */
   readonly givenUpMs: number;
+  /** Hears of each value that will expire later. */
+  pending?(expiresAtMs: number): void;
   found(
     key: Buffer,
     value: { readonly partition: number; readonly offset: number; readonly expiresAtMs: number },

@@ -222,6 +222,10 @@ export class Table implements Service {
     return this.shard === undefined && this.#parts.replica.hasCaughtUp ? this.store.size.values : undefined;
   }
 
+  get expiring(): Readonly<TableParts['replica']['expiring']> {
+    return this.#parts.replica.expiring;
+  }
+
   get partitioning(): Partitioning | undefined {
     const { homes, replica } = this.#parts;
     return homes.partitioning(replica.partitions ?? 1);

@@ -109,6 +109,11 @@ class GuardedTable implements ClientTable {
     return allows(this.#entry, 'read', this.name, noBytes) ? this.#table.count() : undefined;
   }
 
+  /** Clients see it only beside `count`. */
+  get expiring() {
+    return this.#table.expiring;
+  }
+
   get staleMs() {
     return this.#table.staleMs;
   }

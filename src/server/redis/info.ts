@@ -43,7 +43,9 @@ const sections: Readonly<Record<string, Section>> = {
   Cluster: () => ({ cluster_enabled: 0 }),
   Keyspace: ({ table }) => {
     const count = table.count();
-    return count ? { db0: `keys=${count},expires=0,avg_ttl=0` } : {};
+    if (!count) return {};
+    const { values, ttlMs } = table.expiring;
+    return { db0: `keys=${count},expires=${Math.min(count, values)},avg_ttl=${Math.round(ttlMs / (values || 1))}` };
   },
 };
 

@@ -87,6 +87,8 @@ export class Replica implements Service {
   readonly changes: Changes;
   /** Writes tombstones for expired values; undefined: they are only dropped from memory. */
   expired: Pick<ExpiredValues, 'found'> | undefined;
+  /** The values that will expire, and the sum of their times to live, as of the last whole pass through the store. */
+  expiring = { values: 0, ttlMs: 0 };
   /** Called whenever memory has come to hold the whole topic, or a snapshot that is served in its place. */
   onComplete: (() => void) | undefined;
   /** Why the topic is not read yet, or not used, as text for users. */
@@ -399,6 +401,7 @@ export class Replica implements Service {
     const startedMs = clock.monotonicMs();
     /** When this pass through the store began, and the one before. */
     let [passMs, formerPassMs] = [clock.nowMs(), Number.NEGATIVE_INFINITY];
+    let expiring = { values: 0, ttlMs: 0 };
     const isSwept = (): boolean => {
       const { lineage } = this.#follower;
       if (!lineage?.hasCaughtUp) return true;
@@ -412,9 +415,15 @@ export class Replica implements Service {
         if (value.expiresAtMs >= formerPassMs) this.changes.expired(key);
         this.expired?.found(key, value);
       };
-      const isOver = store.sweep(lineage.caughtUpAtMs - clocksDifferMsMax, sweepEntries, { nowMs, givenUpMs, found });
-      if (isOver) [passMs, formerPassMs] = [nowMs, passMs];
-      return isOver;
+      const pending = (expiresAtMs: number): void => {
+        expiring.values += 1;
+        expiring.ttlMs += expiresAtMs - nowMs;
+      };
+      const expired = { nowMs, givenUpMs, found, pending };
+      if (!store.sweep(lineage.caughtUpAtMs - clocksDifferMsMax, sweepEntries, expired)) return false;
+      [passMs, formerPassMs] = [nowMs, passMs];
+      [this.expiring, expiring] = [expiring, { values: 0, ttlMs: 0 }];
+      return true;
     };
     const { signal } = this.#stopping;
     try {

@@ -204,6 +204,16 @@ describe('Redis commands', () => {
       expect(await ask('GET', 'k')).to.equal(nil);
     });
 
+    it('tell in INFO how many values will expire', async () => {
+      await start();
+      await ask('SET', 'a', 1, 'EX', 1_000);
+      await ask('SET', 'b', 1, 'EX', 3_000);
+      await ask('SET', 'c', 1);
+      await rig.replica.clock.pass(2_000);
+      await meanwhile();
+      expect(await ask('INFO', 'keyspace')).to.include('db0:keys=3,expires=2,avg_ttl=1998000\r');
+    });
+
     it('delete all keys of a topic only if an option allows it', async () => {
       await start();
       await ask('MSET', 'a', 1, 'b', 2);
