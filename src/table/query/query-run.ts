@@ -2,6 +2,7 @@ import type { Format } from '../../formats/format.ts';
 import { DocumentReader, isJson } from '../../formats/query/documents.ts';
 import type { Place } from '../../formats/query/order.ts';
 import type { Query } from '../../formats/query/query.ts';
+import { Sieve } from '../../formats/query/sieve.ts';
 import type { Clock } from '../../runtime/clock.ts';
 import { BitacoraError } from '../../runtime/errors.ts';
 import { nextTurn } from '../../runtime/turns.ts';
@@ -62,6 +63,8 @@ export class QueryRun {
   readonly #prefixes: readonly Buffer[] | undefined;
   /** Ids to examine again, because they have changed or their schema was missing. */
   readonly #again = new Set<number>();
+  /** Only without an index, whose keys mostly match. */
+  #sieve: Sieve | undefined;
   #lacking: StoredValue | undefined;
   #nowMs = 0;
   #sliceEndMs = 0;
@@ -85,6 +88,7 @@ export class QueryRun {
     const { clearings } = indexes;
     let plan = planOf(this.#query, indexes.all);
     let walks = walksOf(this.#query, plan, rows, this.#best);
+    if (plan === undefined) this.#sieve = Sieve.of(this.#query.filter);
     let stopTracking: (() => void) | undefined;
     try {
       for (let done = this.#slice(walks, 0); done <= walks.length; done = this.#slice(walks, done)) {
@@ -115,6 +119,7 @@ export class QueryRun {
   /** Works for one slice. Returns how many walks are done, and one more once nothing is left to examine again. */
   #slice(walks: readonly Walk[], first: number): number {
     const { clock } = this.#parts;
+    this.#sieve?.forget();
     this.#nowMs = clock.nowMs();
     this.#sliceEndMs = clock.monotonicMs() + sliceMs;
     for (let done = first; done < walks.length; done += 1) if (!walks[done]!(this.#examine)) return done;
@@ -154,7 +159,7 @@ export class QueryRun {
       this.#lacking = entry.copy();
       this.#again.add(id);
     } else if (document === 'not JSON') this.#notJson += 1;
-    if (typeof document === 'string' || !filter.matches(document)) return;
+    if (typeof document === 'string' || this.#sieve?.mayMatch(document) === false || !filter.matches(document)) return;
     let place: Place | undefined;
     if (this.#counted === undefined) {
       const first = field?.textOf(document) ?? '';

@@ -1,0 +1,66 @@
+import { tags } from '../sort-text.ts';
+import type { Clause } from './filter.ts';
+import { backslash, type Document } from './scanner.ts';
+
+/** One search covers this many bytes, unless the document is longer. */
+const searchBytes = 32 * 1024;
+/** A document that begins within so many bytes after the last one counts as its neighbor. */
+const gapBytesMax = 1_024;
+/** The sieve rests once it has made so many more searches than it has held documents back. */
+const patience = 64;
+
+/**
+ * Holds back documents that cannot match, because they lack a text that the filter needs. It searches many neighbors in one buffer at once,
+ * which takes less time than finding a field in each.
+ */
+export class Sieve {
+  /** The text, and the backslash of an escape that may hide it. */
+  readonly #searches: readonly Search[];
+  #bytes: Buffer | undefined;
+  #lastEnd = 0;
+  #credit = patience;
+
+  /** undefined: the filter needs no text. */
+  static of({ conditions }: Clause): Sieve | undefined {
+    const texts = conditions.flatMap(({ points }) =>
+      points?.length === 1 && points[0]![0] === tags.string ? points : [],
+    );
+    const [longest] = texts.sort((a, b) => b.length - a.length);
+    return longest === undefined ? undefined : new Sieve(Buffer.from(`${longest.slice(1, -2)}"`, 'latin1'));
+  }
+
+  private constructor(text: Buffer) {
+    this.#searches = [text, Buffer.of(backslash)].map((sought) => ({ sought, absentTo: 0 }));
+  }
+
+  /** Call this when the buffers may have changed. */
+  forget(): void {
+    this.#bytes = undefined;
+    this.#credit = patience;
+  }
+
+  mayMatch({ bytes, start, end }: Document): boolean {
+    if (this.#credit < 0) return true;
+    const isNeighbor = bytes === this.#bytes && start >= this.#lastEnd && start <= this.#lastEnd + gapBytesMax;
+    this.#bytes = bytes;
+    this.#lastEnd = end;
+    for (const search of this.#searches) {
+      if (!isNeighbor) search.absentTo = 0;
+      else if (end > search.absentTo) {
+        const searched = bytes.subarray(start, Math.max(end, start + searchBytes));
+        const at = searched.indexOf(search.sought);
+        search.absentTo = start + (at < 0 ? searched.length : at + search.sought.length - 1);
+        this.#credit -= 1;
+        if (end > search.absentTo) return true;
+      }
+    }
+    if (isNeighbor) this.#credit += 1;
+    return !isNeighbor;
+  }
+}
+
+interface Search {
+  readonly sought: Buffer;
+  /** From the last document on, the bytes before this place do not have it. */
+  absentTo: number;
+}
