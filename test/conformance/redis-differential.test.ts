@@ -60,6 +60,12 @@ const scripts = [
   'x = 1',
   'error("no")',
   'return (',
+  '#!lua flags=no-writes,allow-stale\nreturn redis.pcall("set", KEYS[1], 1)',
+  '#!lua flags=no-writes \r\nreturn missing',
+  '#!lua flags=x\nreturn 1',
+  '#!lua x\nreturn 1',
+  '#!js\nreturn 1',
+  '#!lua',
 ];
 const script = one(...scripts);
 const hash = one('ffff', ...scripts.slice(0, 3).map((each) => createHash('sha1').update(each).digest('hex')));

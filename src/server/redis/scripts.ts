@@ -1,5 +1,5 @@
 import { type Call, type Command, nameOf, ok, type Request, unknownSubcommand, wrongCount } from './command.ts';
-import { evalCommands } from './lua/eval.ts';
+import { evalCommands, flagsOf } from './lua/eval.ts';
 import { runScript, sha1Of } from './lua/interpreter.ts';
 import { ErrorReply, type Reply } from './resp.ts';
 
@@ -71,6 +71,8 @@ function script({ args: [subcommand, ...args], shared: { scripts } }: Call): Rep
   const name = nameOf(subcommand!);
   if (name === 'load') {
     if (args.length !== 1) return wrongCount('script|load');
+    const flags = flagsOf(args[0]!);
+    if (flags instanceof ErrorReply) return flags;
     const problem = runScript({ source: args[0]!, limit: { scriptsEndMs: undefined }, call: () => null });
     return problem ?? scripts.add(args[0]!);
   }

@@ -7,6 +7,11 @@ import { runScript } from './interpreter.ts';
 
 type Args = readonly Buffer[];
 
+/** Only the first has an effect. If a script meets a limit that one of the others lifts in Redis, it gets the usual error. */
+const knownFlags = ['no-writes', 'allow-oom', 'allow-stale', 'no-cluster', 'allow-cross-slot-keys'];
+const noFlags: readonly string[] = [];
+const shebangBytesMax = 1_024;
+
 export const evalCommands: readonly [Command, Command] = [
   { name: 'eval', arity: -3, needs: 'write', keys: 'counted', apply: (keys, args) => evaluate(keys, args, true) },
   { name: 'eval_ro', arity: -3, needs: 'read', keys: 'counted', apply: (keys, args) => evaluate(keys, args, false) },
@@ -16,11 +21,28 @@ function evaluate(all: Keyspace, [source, countText, ...rest]: Args, mayWrite: b
   const count = Number(integerOf(countText!));
   if (count > rest.length) return new ErrorReply("ERR Number of keys can't be greater than number of args");
   if (count < 0) return new ErrorReply("ERR Number of keys can't be negative");
+  const flags = flagsOf(source!);
+  if (flags instanceof ErrorReply) return flags;
+  const isWriter = mayWrite && !flags.includes('no-writes');
   const keys = rest.slice(0, count);
   const input = { keys, args: rest.slice(count) };
   return all.limitedTo(keys, () =>
-    runScript({ source: source!, input, limit: all, call: (args) => call(all, args, mayWrite) }),
+    runScript({ source: source!, input, limit: all, call: (args) => call(all, args, isWriter) }),
   );
+}
+
+/** Those of a first line such as `#!lua flags=no-writes`. */
+export function flagsOf(source: Buffer): readonly string[] | ErrorReply {
+  if (source[0] !== 0x23 || source[1] !== 0x21) return noFlags;
+  const end = source.indexOf('\n');
+  if (end < 0 || end > shebangBytesMax) return new ErrorReply('ERR Invalid script shebang');
+  const [engine, ...options] = source.toString('latin1', 0, end).trim().split(/\s+/);
+  if (engine !== '#!lua') return new ErrorReply(`ERR Unexpected engine in script shebang: ${engine}`);
+  const option = options.find((each) => !each.startsWith('flags='));
+  if (option !== undefined) return new ErrorReply(`ERR Unknown lua shebang option: ${option}`);
+  const flags = options.flatMap((each) => each.slice('flags='.length).match(/[^,]+/g) ?? []);
+  const flag = flags.find((each) => !knownFlags.includes(each));
+  return flag === undefined ? flags : new ErrorReply(`ERR Unexpected flag in script shebang: ${flag}`);
 }
 
 function call(keys: Keyspace, [name, ...args]: Args, mayWrite: boolean): Reply {

@@ -20,6 +20,8 @@ const depthMax = 100;
 /** What an item of a reply takes besides its bytes. */
 const itemBytes = 16;
 const types = { nil: 0, boolean: 1, number: 3, string: 4, table: 5 } as const;
+/** In Redis, a table with one of these members stands for a type of RESP3. */
+const typedForms = ['double', 'map', 'set', 'big_number', 'verbatim_string'];
 const badArgument = new ErrorReply('ERR Lua redis lib command arguments must be strings or integers');
 
 export function sha1Of(bytes: Buffer): string {
@@ -163,7 +165,17 @@ class Interpreter {
       items.push(this.#pop(state, depth + 1));
     }
     api.lua_settop(state, -2);
+    const form = items.length > 0 ? undefined : typedForms.find((name) => this.#has(state, name));
+    if (form !== undefined) throw new Refusal(`A script cannot return {${form}=…}. Return texts, numbers and arrays.`);
     return items;
+  }
+
+  #has(state: number, name: string): boolean {
+    this.#machine.pushText(state, name);
+    this.#api.lua_rawget(state, -2);
+    const isThere = this.#api.lua_type(state, -1) !== types.nil;
+    this.#api.lua_settop(state, -2);
+    return isThere;
   }
 
   /** A text in the table on top of the stack. */

@@ -99,7 +99,7 @@ local compiled = setmetatable({}, { __mode = 'v' })
 
 return function(source, keys, args)
   local script, problem = compiled[source], 'user_script:1: compiled code is not taken'
-  if not script and source:byte() ~= 27 then script, problem = loadstring(source, '@user_script') end
+  if not script and source:byte() ~= 27 then script, problem = loadstring(source:gsub('^#![^\n]*', ''), '@user_script') end
   if not script then return { err = 'ERR Error compiling script (new function): ' .. problem } end
   compiled[source] = script
   if not keys then return nil end

@@ -93,6 +93,7 @@ describe('Redis transactions, scripts and hashes', () => {
     'local s = ("x"):rep(1e3):rep(5e3) while true do local _ = s .. s end': /bytes of memory|ran for more than/,
     'coroutine.wrap(function() while true do redis.pcall("get", KEYS[1]) end end)()': /ran for more than/,
     'local t = {} t[1] = t return t': /nested more than/,
+    'return {1, {double = 1.5}}': /cannot return \{double=/,
   };
   for (const [script, reason] of Object.entries(beyond)) {
     it(`stop a script and write nothing: ${script.slice(0, 50)}`, async () => {
