@@ -2,6 +2,8 @@ import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect } from 'chai';
+import type { GroupDetails } from '../../../src/cli/kafka/groups.ts';
+import type { TopicDescription } from '../../../src/cli/kafka/topics.ts';
 import { failureOf, outputOf } from '../../support/cli-process.ts';
 import { type KafkaCluster, sharedCluster } from '../../support/kafka/cluster.ts';
 import { onKafkaOnly } from '../../support/kafka/kafka.ts';
@@ -57,18 +59,18 @@ describe('the commands, while a partition in the cluster has no leader', functio
     expect(await run(['topics', 'list']))
       .to.include(broken)
       .and.include(healthy);
-    const described = JSON.parse(await run(['topics', 'describe', broken, healthy, '--json']));
+    const described: TopicDescription[] = JSON.parse(await run(['topics', 'describe', broken, healthy, '--json']));
     const leaders = described.map(({ partitions }) => partitions.map(({ leader }) => leader ?? 'none'));
     expect(leaders).to.deep.equal([
       ['none', 2],
       [2, 3],
     ]);
-    expect(described[1].partitions[0].earliest).to.equal(0);
+    expect(described[1]!.partitions[0]!.earliest).to.equal(0);
   });
 
   it('describe a group that reads that partition', async () => {
     expect(await run(['groups', 'list'])).to.include(group);
-    const [{ offsets }] = JSON.parse(await run(['groups', 'describe', group, '--json']));
+    const [{ offsets }]: [GroupDetails] = JSON.parse(await run(['groups', 'describe', group, '--json']));
     expect(offsets.map(({ offset }) => offset)).to.deep.equal([0, 0]);
   });
 

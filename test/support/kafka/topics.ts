@@ -195,7 +195,9 @@ export async function deleteTopic(kafka: Reachable, name: string): Promise<void>
 export async function withAdmin<T>(kafka: Reachable, use: (admin: Admin) => Promise<T>): Promise<T> {
   const admin = kafkajsClient(kafka).admin();
   for (const [name, ask] of Object.entries(admin)) {
-    if (/^(fetch|list|describe)/.test(name)) admin[name] = (...args: unknown[]) => onceReady(() => ask(...args));
+    if (!/^(fetch|list|describe)/.test(name)) continue;
+    const question = ask as (...args: unknown[]) => Promise<unknown>;
+    Object.assign(admin, { [name]: (...args: unknown[]) => onceReady(() => question(...args)) });
   }
   await admin.connect();
   try {
