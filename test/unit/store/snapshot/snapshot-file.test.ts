@@ -1,4 +1,4 @@
-import { readFile, stat, writeFile } from 'node:fs/promises';
+import { readFile, stat, truncate, writeFile } from 'node:fs/promises';
 import { expect } from 'chai';
 import { SnapshotFile, snapshotPath } from '../../../../src/store/snapshot/snapshot-file.ts';
 import { encodeHeader, encodeTail, SnapshotFault } from '../../../../src/store/snapshot/snapshot-format.ts';
@@ -106,8 +106,8 @@ describe('snapshot file', () => {
     await rig.write('a');
     const whole = await readFile(rig.path);
     const { store, file } = rig.empty();
-    for (let bytes = 0; bytes < whole.length; bytes += strideBytes) {
-      await writeFile(rig.path, whole.subarray(0, bytes));
+    for (let bytes = whole.length - 1; bytes >= 0; bytes -= strideBytes) {
+      await truncate(rig.path, bytes);
       expect(await rejection(file.open()), `${bytes} bytes`).to.be.instanceOf(SnapshotFault);
     }
     expect(store.size.values).to.equal(0);
@@ -120,7 +120,8 @@ describe('snapshot file', () => {
     for (let byte = 0; byte < whole.length; byte += strideBytes) {
       const bytes = Buffer.from(whole);
       bytes[byte]! ^= 1 << (byte % 8);
-      await writeFile(rig.path, bytes);
+      // In place: a file that is emptied and written again waits for the disk, which other suites keep busy.
+      await writeFile(rig.path, bytes, { flag: 'r+' });
       const { store, file } = rig.empty();
       const fault = await rejection(
         (async () => {
