@@ -46,7 +46,7 @@ function conditionOf(condition: string): string {
   }
   const field = condition.slice(0, found.index).trimEnd();
   const given = condition.slice(found.index + sign.length).trimStart();
-  // Nobody can see whether a code such as an EAN is stored as a number or as text.
+  // A code such as an EAN may be stored as a number or as text, and a table shows both alike.
   const value = sign in listOperators && literal.test(given) && given !== 'null' ? `[${given},"${given}"]` : given;
   const isList = value.startsWith('[') && isJson(value);
   const operator = (isList ? listOperators : operators)[sign] ?? refuse('a list goes only with = or !=');
