@@ -188,7 +188,8 @@ describe(`three nodes over three brokers, FAULT_SEED=${seed} (${variant.name})`,
     workload.avoided.clear();
     for (const other of others) other.resume();
   };
-  survives('an old leader that does not know that it was deposed', wakeOldLeader, { environment: onlyHomes });
+  survives('an old leader that does not know that it was deposed', wakeOldLeader);
+  survives('an old leader that is asked for the end of its partition alone', wakeOldLeader, { environment: onlyHomes });
   finds('believes-old-leaders', wakeOldLeader, /a linearizable read missed a write/, {
     conditional: false,
     environment: { ...impatient.environment, ...onlyHomes },
