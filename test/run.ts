@@ -1,6 +1,7 @@
 // Runs the suites of `npm test` (quick) or `npm run test:full` (full) side by side, or some of them: tsx test/run.ts full kafka upgrade
-import { readdirSync, readFileSync } from 'node:fs';
+import { readdirSync, readFileSync, rmSync } from 'node:fs';
 import concurrently from 'concurrently';
+import { memoryFolder } from './support/memory-folder.ts';
 
 /** The main job of a node: set, get, delete, scan and watch. */
 const mainJobFiles = ['node', 'scan', 'cli/data'].map((name) => `test/integration/${name}.test.ts`);
@@ -58,7 +59,12 @@ if (names.length === 0 || names.some((name) => !Object.hasOwn(suites, name))) {
   process.exit(2);
 }
 
-const commands = names.map((name) => ({ name, command: suites[name]! }));
+// On a disk, one suite's writes delay another's: a Kafka then needs 14 s instead of 1 s to create 50 partitions.
+const folder = memoryFolder(4 * 2 ** 30);
+if (folder !== undefined) process.on('exit', () => rmSync(folder, { recursive: true, force: true, maxRetries: 3 }));
+const env = folder === undefined ? {} : { TMPDIR: folder };
+
+const commands = names.map((name) => ({ name, command: suites[name]!, env }));
 // Much of a suite's time is waiting, so two processors keep up with four suites.
 await concurrently(commands, { group: true, maxProcesses: 4, timings: true }).result.catch(() => {
   process.exitCode = 1;

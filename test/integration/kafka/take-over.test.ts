@@ -59,7 +59,12 @@ describe('the first conditional write on a new Kafka', () => {
     onKafkaOnly(this);
     // Kafka's default, which takes a while to create.
     const kafka = await ownKafka(this, { settings: { 'transaction.state.log.num.partitions': '50' } });
-    const node = await NodeProcess.start({ BROKER_LIST: kafka.brokerList, KAFKA_TOPIC: 'first' });
+    // How long is up to Kafka's disk. A node that does not wait fails at once, whatever its limit.
+    const node = await NodeProcess.start({
+      BROKER_LIST: kafka.brokerList,
+      KAFKA_TOPIC: 'first',
+      WRITE_TIMEOUT_MS: '120s',
+    });
     try {
       await node.ready();
       const response = await node.fetch('/rpc?key=k&value=v', { method: 'PUT', headers: { 'If-None-Match': '*' } });

@@ -1,0 +1,23 @@
+import { spawnSync } from 'node:child_process';
+import { mkdtempSync, rmSync, statfsSync, writeFileSync } from 'node:fs';
+import { freemem } from 'node:os';
+import { join } from 'node:path';
+
+const place = '/dev/shm';
+
+/** A new folder in memory in which programs can run, or undefined if the machine has no room for `bytes` there. */
+export function memoryFolder(bytes: number): string | undefined {
+  let folder: string;
+  try {
+    const { bavail, bsize } = statfsSync(place);
+    if (Math.min(bavail * bsize, freemem() / 2) < bytes) return undefined;
+    folder = mkdtempSync(join(place, 'b-'));
+  } catch {
+    return undefined;
+  }
+  const program = join(folder, 'true');
+  writeFileSync(program, '#!/bin/sh\n', { mode: 0o700 });
+  if (spawnSync(program).status === 0) return folder;
+  rmSync(folder, { recursive: true });
+  return undefined;
+}
