@@ -22,6 +22,7 @@ import { jsonSpelling } from './json-spelling.ts';
 import { KeyValues } from './key-values.ts';
 import type { SchemaRegistry } from './registry.ts';
 import { RegistryFormat } from './registry-format.ts';
+import { FieldOrders, keySortText, sortedValue } from './sort-text.ts';
 import type { Spelling, Spellings } from './spelling.ts';
 
 export { betterFormats } from './connect/advice.ts';
@@ -70,6 +71,13 @@ const jsonKey: Fixed = {
   read: (bytes) => JSON.stringify(jsonText(bytes)),
   spellings: { of: () => jsonSpelling, quotesStrings: true },
 };
+
+const noOrders = new FieldOrders();
+
+/** One text for all spellings of a key of the format `json`, such as `1` and `1.0`. */
+export function jsonKeyValue(json: string): string {
+  return attempt(() => keySortText(sortedValue(json, noOrders, false))) ?? json;
+}
 
 /** As Java's IntegerSerializer and LongSerializer write it: big-endian. */
 function integer(bits: 32 | 64): Fixed {

@@ -70,6 +70,7 @@ export function keyProblem(key: string): string | undefined {
 export class TopicLoad {
   readonly name: string;
   readonly hasKeyFormat: boolean;
+  readonly hasJsonKeys: boolean;
   readonly hasValueFormat: boolean;
   valueBytesMax: number;
   readonly #options: TopicLoadOptions;
@@ -113,6 +114,7 @@ export class TopicLoad {
     this.#registry = registry;
     this.#format = tableFormat({ topic, key, value, registry });
     this.hasKeyFormat = this.#format.keyValues !== undefined;
+    this.hasJsonKeys = key === 'json';
     this.hasValueFormat = this.#format.value.followsStored === true || ![...bytesFormats, 'json'].includes(value);
   }
 

@@ -1,3 +1,4 @@
+import { jsonKeyValue } from '../../formats/formats.ts';
 import { BitacoraError } from '../../runtime/errors.ts';
 import { keyProblem } from '../../server/topic-load.ts';
 import { NodeError } from '../node-request.ts';
@@ -31,13 +32,14 @@ export async function checkRows(
     if (asksTarget) {
       for (const [i, id] of (await idsOf(rows, target)).entries()) {
         const { line, key } = rows[i]!;
-        const before = lines.get(id);
+        const value = target.hasJsonKeys ? jsonKeyValue(id) : id;
+        const before = lines.get(value);
         if (before !== undefined) {
           throw new RowError(
             `line ${line}: in ${target.name}, the key ${JSON.stringify(key)} is the same as that of line ${before}. Remove one of the rows. Nothing was written`,
           );
         }
-        if (hasKeyFormat) lines.set(id, line);
+        if (hasKeyFormat) lines.set(value, line);
         stale.delete(id);
       }
     }

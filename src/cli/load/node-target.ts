@@ -38,6 +38,7 @@ const probe = 'not JSON';
 export class NodeTarget implements LoadTarget {
   readonly name: string;
   readonly valueBytesMax: number;
+  readonly hasJsonKeys: boolean;
   hasKeyFormat = false;
   hasValueFormat = false;
   readonly #flags: NodeFlags;
@@ -64,6 +65,7 @@ export class NodeTarget implements LoadTarget {
     this.#flags = flags;
     this.#table = table;
     this.#format = table.format ?? { key: 'auto', value: 'auto' };
+    this.hasJsonKeys = this.#format.key === 'json';
   }
 
   async storedKeys(): Promise<Set<string>> {

@@ -22,6 +22,8 @@ export interface LoadTarget {
   readonly valueBytesMax: number;
   /** Whether keys may be refused, or have several texts. */
   readonly hasKeyFormat: boolean;
+  /** Then a key that the table lacks has an id for each spelling. */
+  readonly hasJsonKeys: boolean;
   /** Whether values may be refused for another reason than their size. */
   readonly hasValueFormat: boolean;
   /** The ids of all keys that have a value. The caller may remove those that `check` has returned. */

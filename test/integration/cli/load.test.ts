@@ -135,6 +135,15 @@ describe(`bitacora load with ${kafkaName}`, function () {
       expect(await contentOf(tables.longs)).to.deep.equal({});
     });
 
+    it('finds two spellings of a new JSON key, also with --topic', async () => {
+      const rows = lines([{ id: '1' }, { id: '"1"' }, { id: '2' }, { id: '1.0' }]);
+      const topic = freshTopicName('json-keys');
+      for (const target of [`--table ${tables.pairs}`, `--topic ${topic} --key-format json`]) {
+        const { said } = await load(rows, ['--key', 'id', ...target.split(' ')]);
+        expect(said, target).to.match(/line 4: .* same as that of line 1/);
+      }
+    });
+
     it('writes with the schema of the table, and nothing if a row does not fit it', async () => {
       const argv = ['--key', 'id', '--table', tables.avro];
       const { said } = await load(lines([...numbered(1_200), { id: 'bad', n: 'many' }]), argv);
