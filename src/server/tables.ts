@@ -24,6 +24,7 @@ export interface ClientTable
       )
     | ('view' | 'listen' | 'put' | 'delete' | 'expireAt' | 'writeTogether' | 'execute' | 'writeAsOwner')
     | ('rehome' | 'headersOf' | 'keys' | 'likenessOf' | 'query' | 'hasOwners' | 'homeOf' | 'count' | 'expiring')
+    | 'randomKey'
   > {
   scan(consistency: Consistency, asRows?: boolean): Promise<ClientScan>;
 }

@@ -14,6 +14,8 @@ export interface RowObserver {
   readonly bytes: number;
 }
 
+const drawsMax = 1_000;
+
 /** The values of an ordered store by the ids of their keys, in place. A key keeps its id until the store drops it. */
 export class Rows {
   observer: RowObserver | undefined;
@@ -50,6 +52,15 @@ export class Rows {
   /** The ids of all keys from this one on, in order. The keys must be sorted, and must not change meanwhile. */
   idsFrom(key: Buffer): Generator<number, void> {
     return this.#index.from(key, 0, key.length);
+  }
+
+  /** Each key with a value is as likely as any other. undefined: few ids have one, or none. */
+  randomKey(nowMs: number): string | undefined {
+    for (let draws = 0; draws < drawsMax; draws += 1) {
+      const entry = this.valueOf(Math.floor(Math.random() * this.idEnd));
+      if (entry?.isLive(nowMs)) return entry.keyText;
+    }
+    return undefined;
   }
 
   cleared(): void {

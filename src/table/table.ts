@@ -222,6 +222,11 @@ export class Table implements Service {
     return this.shard === undefined && this.#parts.replica.hasCaughtUp ? this.store.size.values : undefined;
   }
 
+  /** One character for each byte. undefined: only a scan can tell. */
+  randomKey(): string | undefined {
+    return this.count() === undefined ? undefined : this.store.rows?.randomKey(this.#parts.clock.nowMs());
+  }
+
   get expiring(): Readonly<TableParts['replica']['expiring']> {
     return this.#parts.replica.expiring;
   }

@@ -70,7 +70,7 @@ const scripts = [
 const script = one(...scripts);
 const hash = one('ffff', ...scripts.slice(0, 3).map((each) => createHash('sha1').update(each).digest('hex')));
 // Each matches one key at most, because Redis returns keys in any order.
-const pattern = one('a', 'b*', '[c-e]', '[^ab]', '\\a', '??', '');
+const pattern = one('a', 'b*', '[c-e]', '[^abo]', '\\a', '??', '');
 
 const forms: Readonly<Record<string, fc.Arbitrary<string[]>>> = {
   'get strlen getdel incr decr type persist hgetall hkeys hvals hlen': key,
@@ -93,6 +93,15 @@ const forms: Readonly<Record<string, fc.Arbitrary<string[]>>> = {
   'hget hexists hstrlen': joined(key, field),
   'hmget hdel': joined(key, some(field)),
   'hset hmset': joined(key, some(joined(field, value)), fc.oneof({ weight: 9, arbitrary: nothing }, field)),
+  // The replies of these are not left to chance.
+  hrandfield: fc.oneof(
+    joined(key, fc.oneof(one('0'), odd), some(mostly(one('WITHVALUES')))),
+    joined(
+      one('one'),
+      some(integer).map((all) => all.slice(0, 1)),
+      some(mostly(one('withvalues'))),
+    ),
+  ),
   hsetnx: joined(key, field, value),
   hincrby: joined(key, field, fc.oneof(integer, large)),
   hincrbyfloat: joined(key, field, decimal),
@@ -114,6 +123,7 @@ const formsAlone: typeof forms = {
     some(joined(one('TYPE'), one('hash', 'string'))),
   ),
   dbsize: nothing,
+  randomkey: fc.constant(['too many']),
   'flushdb flushall': some(mostly(one('SYNC', 'async'))),
   script: fc.oneof(
     joined(one('LOAD'), script),
@@ -168,11 +178,29 @@ describe(`random commands, REDIS_SEED=${seed}`, function () {
     expect(names).to.include.members(Object.values(groups).flatMap((group) => group.map(({ name }) => name)));
   });
 
+  it('get the same results from the library `bit`', async () => {
+    const number = fc.oneof(
+      fc.integer(),
+      fc.integer({ min: -40, max: 40 }),
+      fc.double({ min: -1e15, max: 1e15, noNaN: true }),
+    );
+    const name = fc.constantFrom(...'tobit bnot bswap band bor bxor lshift rshift arshift rol ror tohex'.split(' '));
+    const property = fc.asyncProperty(name, fc.array(number, { maxLength: 3 }), async (name, numbers) => {
+      // Some releases of Redis crash if `tohex` gets the lowest number as its length.
+      fc.pre(name !== 'tohex' || Math.abs(numbers[1] ?? 0) < 100);
+      const source = `local ok, result = pcall(bit.${name}, unpack(ARGV)) return ok and result`;
+      const [expected, actual] = await Promise.all(clients.map((client) => client.ask('EVAL', source, 0, ...numbers)));
+      expect(actual).to.equal(expected);
+    });
+    await fc.assert(property, { seed, numRuns: 5 * numRuns, includeErrorInReport: true });
+  });
+
   for (const version of ['2', '3']) {
     it(`get the same replies from a node as from Redis, in version ${version} of the protocol`, async () => {
       for (const client of clients) await client.ask('HELLO', version);
       const run = async (client: RedisClient, commands: readonly string[][]): Promise<string> => {
-        const all = [...commands, ['multi'], ['discard'], ['del', 'a', 'b', 'c'], ['script', 'flush']];
+        const end = [['multi'], ['discard'], ['del', 'a', 'b', 'c'], ['randomkey'], ['script', 'flush']];
+        const all = [['hset', 'one', 'only', 'field'], ...commands, ...end];
         for (const words of all) client.socket.write(commandOf(...words.map((word) => Buffer.from(word, 'latin1'))));
         return comparable(await client.ask('ping'));
       };

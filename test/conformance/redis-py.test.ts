@@ -20,7 +20,7 @@ const tests: Readonly<Record<string, string>> = {
     append getdel getex getrange getset incrbyfloat msetnx psetex rename renamenx setex setrange strlen substr copy
     expireat_unixtime pexpireat_unixtime expiretime pexpiretime
     hget_and_hset hset_with_multi_key_values hdel hexists hgetall hincrby hincrbyfloat hkeys hlen hmget hsetnx hvals hstrlen hscan
-    keys scan scan_iter dbsize
+    hrandfield keys scan scan_iter dbsize randomkey
     client_id client_getname client_setname client_trackinginfo client_tracking
     config_get echo info info_with_custom_callback info_multi_sections ping quit select`,
   'test_commands.py::TestBinarySave': 'binary_get_set',

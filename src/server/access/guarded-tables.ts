@@ -109,6 +109,10 @@ class GuardedTable implements ClientTable {
     return allows(this.#entry, 'read', this.name, noBytes) ? this.#table.count() : undefined;
   }
 
+  randomKey() {
+    return allows(this.#entry, 'read', this.name, noBytes) ? this.#table.randomKey() : undefined;
+  }
+
   /** Clients see it only beside `count`. */
   get expiring() {
     return this.#table.expiring;

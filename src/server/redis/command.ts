@@ -30,7 +30,7 @@ export interface Session extends CachingClient {
 /** What commands use of a table. */
 export type CommandTable = Pick<
   ClientTable,
-  | ('topic' | 'format' | 'keys' | 'shard' | 'hasOwners' | 'homeOf' | 'count' | 'expiring')
+  | ('topic' | 'format' | 'keys' | 'shard' | 'hasOwners' | 'homeOf' | 'count' | 'randomKey' | 'expiring')
   | ('view' | 'read' | 'readMany' | 'scan' | 'listen' | 'put' | 'delete' | 'writeTogether' | 'execute')
 >;
 

@@ -35,6 +35,9 @@ export class Push {
   }
 }
 
+/** Items that version 3 sends two by two, each pair as an array. */
+export class Pairs extends Array<Reply> {}
+
 /** Strings have one character for each byte. */
 export type Reply =
   | null
@@ -60,6 +63,10 @@ export function encodeReply(reply: Reply, version: Version): string {
   if (reply instanceof Map) {
     const head = version === 2 ? `*${2 * reply.size}` : `%${reply.size}`;
     return `${head}\r\n${[...reply].flat().map(encode).join('')}`;
+  }
+  if (reply instanceof Pairs && version === 3) {
+    const pairs = Array.from({ length: reply.length / 2 }, (_, i) => [reply[2 * i]!, reply[2 * i + 1]!]);
+    return encode(pairs);
   }
   const [type, items] = reply instanceof Push ? ['>', reply.items] : ['*', reply as readonly Reply[]];
   return `${type}${items.length}\r\n${items.map(encode).join('')}`;

@@ -17,6 +17,7 @@ export const scanCommands: readonly Command[] = [
   { name: 'scan', arity: -2, needs: 'read', run: scan },
   { name: 'keys', arity: 2, needs: 'read', run: keys },
   { name: 'dbsize', arity: 1, needs: 'read', run: ({ table }) => table.count() ?? countKeys(table) },
+  { name: 'randomkey', arity: 1, needs: 'read', run: ({ table }) => table.randomKey() ?? drawKey(table) },
   { name: 'flushdb', arity: -1, needs: 'admin', run: flush },
   { name: 'flushall', arity: -1, needs: 'admin', run: flush },
 ];
@@ -62,6 +63,16 @@ async function countKeys(table: CommandTable): Promise<Reply> {
   let count = 0;
   for await (const page of keyPages(table, local)) count += page.length;
   return count;
+}
+
+async function drawKey(table: CommandTable): Promise<Reply> {
+  let count = 0;
+  let drawn: Reply = null;
+  for await (const page of keyPages(table, local)) {
+    count += page.length;
+    drawn = page[Math.floor(Math.random() * count)]?.toString('latin1') ?? drawn;
+  }
+  return drawn;
 }
 
 async function flush({ table, args, shared }: Call): Promise<Reply> {

@@ -166,6 +166,7 @@ export class Tracking implements ChangeListener {
       hasOwners: table.hasOwners,
       homeOf: table.homeOf.bind(table),
       count: table.count.bind(table),
+      randomKey: table.randomKey.bind(table),
       expiring: table.expiring,
       view: table.view.bind(table),
       read: table.read.bind(table),

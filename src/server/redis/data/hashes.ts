@@ -1,5 +1,5 @@
-import { always, type Command, ok, oneKey, wrongCount } from '../command.ts';
-import { ErrorReply, type Reply } from '../resp.ts';
+import { always, type Command, nameOf, ok, oneKey, syntaxError, wrongCount } from '../command.ts';
+import { ErrorReply, Pairs, type Reply } from '../resp.ts';
 import { Fields, fieldOf, hashType, isHash, wrongType } from './hash-record.ts';
 import type { Keyspace } from './keyspace.ts';
 import { decimalOf, decimalText, integerOf, sumOf } from './numbers.ts';
@@ -9,15 +9,13 @@ type Args = readonly Buffer[];
 
 const notAnInteger = new ErrorReply('ERR hash value is not an integer');
 const notAFloat = new ErrorReply('ERR hash value is not a float');
+/** As many as HMGET can name. */
+const drawsMax = 10_000;
 const writes = { needs: 'write', keys: oneKey } as const;
 
 export const hashCommands: readonly Command[] = [
   fieldReader('hget', (value) => value ?? null),
-  reader('hmget', -3, (fields, names) => {
-    // A field may be named many times, and each copy would take memory.
-    const values = new Map([...new Set(names)].map((name) => [name, fields.get(name) ?? null]));
-    return names.map((name) => values.get(name) ?? null);
-  }),
+  reader('hmget', -3, valuesOf),
   reader('hgetall', 2, (fields) => new Map(fields.names.map((name) => [name, fields.get(name)!]))),
   reader('hkeys', 2, (fields) => fields.names),
   reader('hvals', 2, (fields) => fields.names.map((name) => fields.get(name)!)),
@@ -25,6 +23,7 @@ export const hashCommands: readonly Command[] = [
   fieldReader('hexists', (value) => Number(value !== undefined)),
   fieldReader('hstrlen', (value) => value?.length ?? 0),
   { name: 'hscan', arity: -3, needs: 'read', keys: oneKey, readsFields: true, apply: hscan },
+  { name: 'hrandfield', arity: -2, needs: 'read', keys: oneKey, readsFields: true, apply: hrandfield },
   { name: 'hset', arity: -4, ...writes, isWriteOnly: always, apply: (keys, args) => hset(keys, args, 'hset') },
   { name: 'hmset', arity: -4, ...writes, isWriteOnly: always, apply: hmset },
   { name: 'hsetnx', arity: 4, ...writes, isWriteOnly: always, apply: hsetnx },
@@ -43,6 +42,12 @@ function fieldReader(name: string, reply: (value: string | undefined) => Reply):
   return { name, arity: 3, needs: 'read', keys: oneKey, readsFields: true, apply };
 }
 
+function valuesOf(fields: Fields, names: readonly string[]): Reply[] {
+  // A field may be named many times, and each copy would take memory.
+  const values = new Map([...new Set(names)].map((name) => [name, fields.get(name) ?? null]));
+  return names.map((name) => values.get(name) ?? null);
+}
+
 /** The arguments after the key. */
 function textsOf(args: Args): string[] {
   return args.slice(1).map((arg) => arg.toString('latin1'));
@@ -55,6 +60,28 @@ function hscan(keys: Keyspace, [key, cursor, ...options]: Args): Reply {
   if (fields.size === 0) return ['0', []];
   const { glob } = scanOptionsOf(options, false);
   return ['0', fields.names.flatMap((name) => ((glob?.matches(name) ?? true) ? [name, fields.get(name)!] : []))];
+}
+
+/** With a negative count, a field may come several times. */
+function hrandfield(keys: Keyspace, [key, countText, ...options]: Args): Reply {
+  const count = countText === undefined ? 1 : Number(integerOf(countText));
+  if (options.length > 1 || options.some((option) => nameOf(option) !== 'withvalues')) return syntaxError;
+  if (count < -drawsMax)
+    return new ErrorReply(`ERR value is out of range: a negative count may go down to -${drawsMax}`);
+  const fields = new Fields(keys.get(key!));
+  const left = [...fields.names];
+  const drawn: string[] = [];
+  while (drawn.length < Math.abs(count) && left.length > 0) {
+    const at = Math.floor(Math.random() * left.length);
+    drawn.push(left[at]!);
+    if (count < 0) continue;
+    left[at] = left.at(-1)!;
+    left.pop();
+  }
+  if (countText === undefined) return drawn[0] ?? null;
+  if (options.length === 0) return drawn;
+  const values = valuesOf(fields, drawn);
+  return Pairs.from(drawn.flatMap((name, i) => [name, values[i]!]));
 }
 
 /** JSON that others wrote is a string, so it cannot be changed as a hash. */

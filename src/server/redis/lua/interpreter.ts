@@ -4,7 +4,7 @@ import { fromUtf8, toUtf8 } from '../data/hash-record.ts';
 import { Refusal } from '../data/keyspace.ts';
 import { ErrorReply, type Reply, Status } from '../resp.ts';
 import { Machine, memoryBytesMax, scriptMsMax } from './machine.ts';
-import { sandbox } from './sandbox.ts';
+import { bitOperations, sandbox } from './sandbox.ts';
 
 export interface ScriptRun {
   readonly source: Buffer;
@@ -48,8 +48,14 @@ class Interpreter {
       return 1;
     });
     machine.pushFunction(main, (state) => this.#decode(state));
+    const operations = Object.values(bitOperations);
+    machine.pushFunction(main, (state) => {
+      const [code, a, b] = [1, 2, 3].map((index) => int32Of(api.lua_tonumber(state, index)));
+      api.lua_pushnumber(state, operations[code! - 1]!(a!, b!));
+      return 1;
+    });
     api.lua_pushlightuserdata(main, 0);
-    if (api.lua_pcall(main, 4, 1, 0) !== 0) throw new Error(machine.textAt(main, -1));
+    if (api.lua_pcall(main, 5, 1, 0) !== 0) throw new Error(machine.textAt(main, -1));
   }
 
   /** WebAssembly cannot give memory back. */
@@ -203,6 +209,14 @@ class Interpreter {
 /** As C converts on the processors that Redis mostly runs on. */
 function wholePartOf(number: number): bigint {
   return Math.abs(number) < 2 ** 63 ? BigInt(Math.trunc(number)) : -(2n ** 63n);
+}
+
+const sum = new DataView(new ArrayBuffer(8));
+
+/** As `bit.tobit` in Redis: the addition rounds the number, and moves it to the lowest bits. */
+function int32Of(number: number): number {
+  sum.setFloat64(0, number + 3 * 2 ** 51);
+  return sum.getInt32(4);
 }
 
 let idle: Interpreter | undefined;

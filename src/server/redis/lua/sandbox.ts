@@ -1,9 +1,24 @@
+/** Those of the library `bit`, on 32 bits. The first one changes nothing. */
+export const bitOperations: Readonly<Record<string, (a: number, b: number) => number>> = {
+  tobit: (a) => a,
+  bnot: (a) => ~a,
+  bswap: (a) => (a << 24) | ((a & 0xff00) << 8) | ((a >>> 8) & 0xff00) | (a >>> 24),
+  band: (a, b) => a & b,
+  bor: (a, b) => a | b,
+  bxor: (a, b) => a ^ b,
+  lshift: (a, b) => a << b,
+  rshift: (a, b) => (a >>> b) | 0,
+  arshift: (a, b) => a >> b,
+  rol: (a, b) => (a << b) | (a >>> -b),
+  ror: (a, b) => (a >>> b) | (a << -b),
+};
+
 /**
  * What a script sees. It returns a function that runs a script, or only compiles it if there are no keys. Each run gets globals and libraries
  * of its own, so no script can change what another one does.
  */
 export const sandbox = String.raw`
-local command, sha1hex, decode, null = ...
+local command, sha1hex, decode, bitwise, null = ...
 local getinfo = debug.getinfo
 string.dump = nil
 getmetatable('').__metatable = false
@@ -45,7 +60,30 @@ local function encode(value, depth)
   return '{' .. table.concat(parts, ',') .. '}'
 end
 
+local function whole(name, place, value)
+  return tonumber(value) or error("bad argument #" .. place .. " to '" .. name .. "' (number expected, got " .. type(value) .. ")", 3)
+end
+
+local bit = {}
+for code, name in ipairs({ ${Object.keys(bitOperations).map((name) => `'${name}'`)} }) do
+  local takesOne, takesAny = name == 'tobit' or name == 'bnot' or name == 'bswap', name == 'band' or name == 'bor' or name == 'bxor'
+  bit[name] = function(...)
+    local args = { ... }
+    local result = whole(name, 1, args[1])
+    local count = takesAny and select('#', ...) or takesOne and 1 or 2
+    if count == 1 then return bitwise(takesAny and 1 or code, result, 0) end
+    for i = 2, count do result = bitwise(code, result, whole(name, i, args[i])) end
+    return result
+  end
+end
+function bit.tohex(value, digits)
+  digits = digits == nil and 8 or bit.tobit(whole('tohex', 2, digits))
+  local text = string.format(digits < 0 and '%08X' or '%08x', bit.tobit(whole('tohex', 1, value)) % 2 ^ 32)
+  return text:sub(9 - math.min(8, math.abs(digits)))
+end
+
 local globals = {
+  bit = bit,
   pcall = function(...) return errorAsText(pcall(...)) end,
   redis = {
     call = call,

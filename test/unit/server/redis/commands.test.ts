@@ -69,6 +69,17 @@ describe('Redis commands', () => {
       expect(await ask('EXISTS', 'k')).to.equal(':0');
     });
 
+    it('draw each field of a hash once, or many times with a negative count', async () => {
+      await ask('HSET', 'h', 'a', 1, 'b', 2, 'c', 3);
+      const draw = async (count: number) => (await ask('HRANDFIELD', 'h', count)).match(/[abc]/g);
+      expect(await draw(5)).to.have.members(['a', 'b', 'c']);
+      expect(new Set(await draw(2)).size).to.equal(2);
+      expect(await draw(-200))
+        .to.have.length(200)
+        .and.include.members(['a', 'b', 'c']);
+      expect(await ask('HRANDFIELD', 'h', -10_001)).to.match(/^-ERR value is out of range/);
+    });
+
     it('count keys that EXISTS and DEL find', async () => {
       expect(await ask('MSET', 'a', 1, 'b', 2, 'a', 3)).to.equal(ok);
       expect(await ask('GET', 'a')).to.equal(bulk('3'));
@@ -166,6 +177,22 @@ describe('Redis commands', () => {
       expect(await ask('DBSIZE')).to.equal(':28');
     });
 
+    it('draw each key that has a value, and no other, also among many deleted ones', async () => {
+      const draw = async (times: number) => {
+        const replies = new Set<string>();
+        for (let i = 0; i < times; i += 1) replies.add(await ask('RANDOMKEY'));
+        return [...replies];
+      };
+      const many = Array.from({ length: 4_000 }, (_, i) => `key:${i}`);
+      await ask('DEL', ...many.slice(0, 25), 'other');
+      expect(await draw(40)).to.have.members([bulk('a*c'), bulk('abc')]);
+      await ask('MSET', ...many.flatMap((key) => [key, 1]));
+      await ask('DEL', ...many);
+      expect(await draw(40)).to.have.members([bulk('a*c'), bulk('abc')]);
+      await ask('DEL', 'a*c', 'abc');
+      expect(await draw(1)).to.deep.equal([nil]);
+    });
+
     it('refuse a cursor that they do not know, and options that they do not have', async () => {
       expect(await ask('SCAN', 123)).to.match(/^-ERR invalid cursor/);
       expect(await ask('SCAN', 0, 'SORT', 'string')).to.equal('-ERR syntax error');
@@ -253,6 +280,7 @@ describe('Redis commands', () => {
         expect(await ask('KEYS', 'shop:*')).to.equal(list('shop:1', 'shop:2'));
         expect(await ask('KEYS', '*')).to.match(/^-NOPERM /);
         expect(await ask('DBSIZE')).to.match(/^-NOPERM /);
+        expect(await ask('RANDOMKEY')).to.match(/^-NOPERM /);
         expect(await ask('INFO')).not.to.include('db0');
         expect(await ask('EVAL_RO', 'return redis.call("get", KEYS[1])', 1, 'k')).to.match(/^-NOPERM /);
       } finally {
