@@ -60,7 +60,7 @@ if (names.length === 0 || names.some((name) => !Object.hasOwn(suites, name))) {
 }
 
 // On a disk, one suite's writes delay another's: a Kafka then needs 14 s instead of 1 s to create 50 partitions.
-const folder = memoryFolder(4 * 2 ** 30);
+const folder = memoryFolder(2 * 2 ** 30);
 if (folder !== undefined) process.on('exit', () => rmSync(folder, { recursive: true, force: true, maxRetries: 3 }));
 const env = folder === undefined ? {} : { TMPDIR: folder };
 
