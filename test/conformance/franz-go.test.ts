@@ -16,7 +16,6 @@ conformance('franz-go', (suite) => {
   let program: string;
 
   before(async function () {
-    this.timeout(300_000);
     program = await orSkip(this, kgoTestProgram());
   });
 

@@ -2,7 +2,7 @@ import { createHash } from 'node:crypto';
 import { copyFile, readFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
-import { keptFolder } from '../support/conformance/kept.ts';
+import { fillTimeoutMs, keptFolder } from '../support/conformance/kept.ts';
 import { runWell } from '../support/conformance/program.ts';
 import { pythonWith } from '../support/conformance/python.ts';
 import { redisPy } from '../support/conformance/redis-py.ts';
@@ -19,7 +19,7 @@ async function nodeLibraries(): Promise<string> {
   return keptFolder(`redis-libraries-${hash.digest('hex').slice(0, 12)}`, async (unfinished) => {
     for (const file of files) await copyFile(join(listed, file), join(unfinished, file));
     const install = ['ci', '--ignore-scripts', '--no-audit', '--no-fund', '--engine-strict=false'];
-    await runWell('npm', install, { cwd: unfinished, timeoutMs: 240_000 }).catch(({ message }: Error) => {
+    await runWell('npm', install, { cwd: unfinished, timeoutMs: fillTimeoutMs }).catch(({ message }: Error) => {
       throw new Unavailable(`the libraries cannot be installed: ${message}`);
     });
   });

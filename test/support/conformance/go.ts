@@ -1,10 +1,7 @@
 import { cp } from 'node:fs/promises';
 import { Unavailable } from '../kafka/unavailable.ts';
-import { keptFolder } from './kept.ts';
+import { fillTimeoutMs, keptFolder } from './kept.ts';
 import { runWell } from './program.ts';
-
-/** Compiling on a slow machine, and downloading before. */
-const buildTimeoutMs = 600_000;
 
 /**
  * A folder with a Go program, built on first use; `Unavailable` where there is no Go, or nothing to get it from. `source` is what to download, as
@@ -15,7 +12,7 @@ export function goFolder(name: string, source: readonly string[] | URL, build: r
     await runWell('go', ['version']).catch(() => {
       throw new Unavailable('there is no Go');
     });
-    const go = (...args: string[]) => runWell('go', args, { cwd: unfinished, timeoutMs: buildTimeoutMs });
+    const go = (...args: string[]) => runWell('go', args, { cwd: unfinished, timeoutMs: fillTimeoutMs });
     if (source instanceof URL) await cp(source, unfinished, { recursive: true });
     else {
       await go('mod', 'init', 'for-tests');

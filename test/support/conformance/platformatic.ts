@@ -3,11 +3,10 @@ import { copyFile, readFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { fileURLToPath, pathToFileURL } from 'node:url';
 import { Unavailable } from '../kafka/unavailable.ts';
-import { keptFolder } from './kept.ts';
+import { fillTimeoutMs, keptFolder } from './kept.ts';
 import { runWell } from './program.ts';
 
 const listed = fileURLToPath(new URL('platformatic/', import.meta.url));
-const installTimeoutMs = 120_000;
 
 interface Options {
   clientId: string;
@@ -170,7 +169,7 @@ export async function platformaticKafka(): Promise<Platformatic> {
       await copyFile(join(listed, name), join(unfinished, name));
     // Two of its packages declare Node.js 22, which only their own tools need.
     const args = ['ci', '--no-engine-strict', '--no-audit', '--no-fund'];
-    await runWell('npm', args, { cwd: unfinished, timeoutMs: installTimeoutMs }).catch((error: Error) => {
+    await runWell('npm', args, { cwd: unfinished, timeoutMs: fillTimeoutMs }).catch((error: Error) => {
       throw new Unavailable(`@platformatic/kafka cannot be installed: ${error.message}`);
     });
   });

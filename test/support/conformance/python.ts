@@ -1,10 +1,9 @@
 import { join } from 'node:path';
 import { Unavailable } from '../kafka/unavailable.ts';
-import { keptFolder } from './kept.ts';
+import { fillTimeoutMs, keptFolder } from './kept.ts';
 import { run, runWell } from './program.ts';
 
 const oldestPython = [3, 9] as const;
-const installTimeoutMs = 120_000;
 
 export const confluentKafka = 'confluent-kafka[avro,json,protobuf,schemaregistry]==2.12.2';
 
@@ -22,9 +21,9 @@ export async function pythonWith(...packages: readonly string[]): Promise<string
     `python-${major}.${minor}-${packages.join('-').replace(/[^\w.]+/g, '-')}`,
     async (unfinished) => {
       try {
-        await runWell('python3', ['-m', 'venv', unfinished], { timeoutMs: installTimeoutMs });
+        await runWell('python3', ['-m', 'venv', unfinished], { timeoutMs: fillTimeoutMs });
         const install = ['-m', 'pip', 'install', '--quiet', '--disable-pip-version-check', ...packages];
-        await runWell(join(unfinished, 'bin', 'python'), install, { timeoutMs: installTimeoutMs });
+        await runWell(join(unfinished, 'bin', 'python'), install, { timeoutMs: fillTimeoutMs });
       } catch (error) {
         throw new Unavailable(`${packages.join(' and ')} cannot be installed for Python: ${(error as Error).message}`);
       }

@@ -1,12 +1,11 @@
 import { join } from 'node:path';
 import { Unavailable } from '../kafka/unavailable.ts';
-import { keptFolder } from './kept.ts';
+import { fillTimeoutMs, keptFolder } from './kept.ts';
 import { run, runWell } from './program.ts';
 import { pythonWith } from './python.ts';
 
 const version = '8.2.1';
 export const redisPy = `redis==${version}`;
-const downloadTimeoutMs = 120_000;
 
 export interface RedisPyTests {
   readonly python: string;
@@ -30,7 +29,7 @@ export async function redisPyTests(): Promise<RedisPyTests> {
       redisPy,
     ];
     try {
-      await runWell(python, download, { timeoutMs: downloadTimeoutMs });
+      await runWell(python, download, { timeoutMs: fillTimeoutMs });
     } catch (error) {
       throw new Unavailable(`redis-py's tests cannot be downloaded: ${(error as Error).message}`);
     }

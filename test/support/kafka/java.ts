@@ -2,15 +2,14 @@ import { type ChildProcess, type ExecFileException, execFile, spawn } from 'node
 import { createHash } from 'node:crypto';
 import { once } from 'node:events';
 import { readFileSync } from 'node:fs';
-import { access, mkdir, mkdtemp, open, readFile, rename, rm } from 'node:fs/promises';
-import { homedir } from 'node:os';
+import { open, readFile } from 'node:fs/promises';
 import { delimiter, join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { promisify, stripVTControlCharacters } from 'node:util';
+import { fillTimeoutMs, keptFolder } from '../conformance/kept.ts';
 import { Unavailable } from './unavailable.ts';
 
 const OLDEST_JAVA = 17;
-const MAVEN_TIMEOUT_MS = 240_000;
 const LOG_EXCERPT_CHARACTERS = 3_000;
 
 const pomPath = fileURLToPath(new URL('pom.xml', import.meta.url));
@@ -111,26 +110,11 @@ async function findJava(): Promise<string> {
 }
 
 async function jarsFolder(jars: Jars): Promise<string> {
-  const cache = join(process.env.XDG_CACHE_HOME || join(homedir(), '.cache'), 'bitacora');
   const pomHash = createHash('sha256')
     .update(await readFile(jars.pomPath, 'utf8'))
     .digest('hex')
     .slice(0, 12);
-  const folder = join(cache, `${jars.name.toLowerCase()}-${jars.version}-${pomHash}`);
-  if (await exists(folder)) return folder;
-
-  // Only a whole download gets the final name, whatever interrupts this one or runs beside it.
-  await mkdir(cache, { recursive: true });
-  const downloadFolder = await mkdtemp(`${folder}.download-`);
-  try {
-    await download(jars, downloadFolder);
-    await rename(downloadFolder, folder).catch(async (error: unknown) => {
-      if (!(await exists(folder))) throw error;
-    });
-  } finally {
-    await rm(downloadFolder, { recursive: true, force: true });
-  }
-  return folder;
+  return keptFolder(`${jars.name.toLowerCase()}-${jars.version}-${pomHash}`, (folder) => download(jars, folder));
 }
 
 async function download({ name, version, megabytes, pomPath, packed }: Jars, folder: string): Promise<void> {
@@ -142,15 +126,8 @@ async function download({ name, version, megabytes, pomPath, packed }: Jars, fol
   // Maven notes what it has unpacked, by default beside the pom, and does not do so again.
   const folders = [`-DoutputDirectory=${folder}`, `-DmarkersDirectory=${join(folder, 'markers')}`];
   const args = ['-q', '-B', '-f', pomPath, goal, ...folders];
-  await promisify(execFile)('mvn', args, { timeout: MAVEN_TIMEOUT_MS }).catch((error: ExecFileException) => {
+  await promisify(execFile)('mvn', args, { timeout: fillTimeoutMs }).catch((error: ExecFileException) => {
     const cause = error.stdout?.split('\n').find((line) => line.includes('ERROR')) ?? error.message;
     throw new Unavailable(`Maven could not download ${name}'s jars: ${stripVTControlCharacters(cause)}`);
   });
-}
-
-function exists(path: string): Promise<boolean> {
-  return access(path).then(
-    () => true,
-    () => false,
-  );
 }
