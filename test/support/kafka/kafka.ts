@@ -35,14 +35,14 @@ let shared: Promise<Kafka> | undefined;
 
 /** The one Kafka of this mocha run, started on first use. Skips the suite, or fails it under CI, where none can be. */
 export function sharedKafka(context: Context): Promise<Kafka> {
-  context.timeout(FIRST_START_TIMEOUT_MS);
+  context.timeout(Math.max(context.timeout(), FIRST_START_TIMEOUT_MS));
   shared ??= givenOrStarted();
   return orSkip(context, shared);
 }
 
 /** A Kafka of the caller's own, to kill, pause and restart. */
 export function ownKafka(context: Context, { port, settings }: LocalBrokerOptions = {}): Promise<OwnKafka> {
-  context.timeout(FIRST_START_TIMEOUT_MS);
+  context.timeout(Math.max(context.timeout(), FIRST_START_TIMEOUT_MS));
   if (onEmbeddedBroker) {
     if (settings !== undefined)
       throw new Error('the embedded broker has no settings by the names of Kafka: see onKafkaOnly()');
