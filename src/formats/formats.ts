@@ -1,7 +1,7 @@
 import { isUtf8 } from 'node:buffer';
 import { toUtf8 } from '../runtime/text-file.ts';
 import { MalformedError } from './avro/bounds.ts';
-import { attempt, integerJson, integerOf, jsonText, MismatchError, parseJson, utf8Of } from './codec.ts';
+import { attempt, integerJson, integerOf, isJson, jsonText, MismatchError, parseJson, utf8Of } from './codec.ts';
 import { ConnectFormat } from './connect/connect-format.ts';
 import { editWith } from './edit.ts';
 import {
@@ -74,8 +74,9 @@ const jsonKey: Fixed = {
 
 const noOrders = new FieldOrders();
 
-/** One text for all spellings of a key of the format `json`, such as `1` and `1.0`. */
+/** One text for all spellings of a key in JSON, such as `1` and `1.0`. Any other key stays as it is. */
 export function jsonKeyValue(json: string): string {
+  if (!isJson(json)) return json;
   return attempt(() => keySortText(sortedValue(json, noOrders, false))) ?? json;
 }
 

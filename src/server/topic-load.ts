@@ -114,7 +114,7 @@ export class TopicLoad {
     this.#registry = registry;
     this.#format = tableFormat({ topic, key, value, registry });
     this.hasKeyFormat = this.#format.keyValues !== undefined;
-    this.hasJsonKeys = key === 'json';
+    this.hasJsonKeys = key === 'json' || key === 'connect';
     this.hasValueFormat = this.#format.value.followsStored === true || ![...bytesFormats, 'json'].includes(value);
   }
 

@@ -38,7 +38,7 @@ const probe = 'not JSON';
 export class NodeTarget implements LoadTarget {
   readonly name: string;
   readonly valueBytesMax: number;
-  readonly hasJsonKeys: boolean;
+  hasJsonKeys = false;
   hasKeyFormat = false;
   hasValueFormat = false;
   readonly #flags: NodeFlags;
@@ -65,7 +65,6 @@ export class NodeTarget implements LoadTarget {
     this.#flags = flags;
     this.#table = table;
     this.#format = table.format ?? { key: 'auto', value: 'auto' };
-    this.hasJsonKeys = this.#format.key === 'json';
   }
 
   async storedKeys(): Promise<Set<string>> {
@@ -139,6 +138,11 @@ export class NodeTarget implements LoadTarget {
     };
     if (key !== 'string' && key !== 'bytes') {
       this.hasKeyFormat = await this.#shown([probe]).then(([id]) => key !== 'auto' || id !== probe, isRefused);
+    }
+    this.hasJsonKeys = key === 'json';
+    if (key === 'connect' && this.hasKeyFormat) {
+      // The space stays only if the keys are strings, which the node shows without quotes.
+      this.hasJsonKeys = await this.#shown([' 1']).then(([id]) => id !== ' 1', isRefused);
     }
     if (!['string', 'bytes', 'json'].includes(value)) {
       const body = Buffer.from(JSON.stringify({ dryRun: true, writes: [{ key: probe, value: probe }] }));

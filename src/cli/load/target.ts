@@ -22,7 +22,7 @@ export interface LoadTarget {
   readonly valueBytesMax: number;
   /** Whether keys may be refused, or have several texts. */
   readonly hasKeyFormat: boolean;
-  /** Then a key that the table lacks has an id for each spelling. */
+  /** Whether ids are JSON. The spellings of a new key, such as `1` and `1.0`, then have different ids. */
   readonly hasJsonKeys: boolean;
   /** Whether values may be refused for another reason than their size. */
   readonly hasValueFormat: boolean;

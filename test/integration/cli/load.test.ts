@@ -26,7 +26,7 @@ const numbered = (count: number) => Array.from({ length: count }, (_, n) => ({ i
 
 describe(`bitacora load with ${kafkaName}`, function () {
   this.timeout(120_000);
-  const names = ['plain', 'synced', 'large', 'longs', 'pairs', 'avro', 'flaky'] as const;
+  const names = ['plain', 'synced', 'large', 'longs', 'pairs', 'ids', 'texts', 'avro', 'flaky'] as const;
   const tables = Object.fromEntries(names.map((name) => [name, freshTopicName(name)])) as Record<
     (typeof names)[number],
     string
@@ -42,7 +42,7 @@ describe(`bitacora load with ${kafkaName}`, function () {
     node = await NodeProcess.start({
       BROKER_LIST: kafka.brokerList,
       KAFKA_TOPIC: Object.values(tables).join(),
-      KEY_FORMAT: `auto,${tables.longs}:long,${tables.pairs}:json`,
+      KEY_FORMAT: `auto,${tables.longs}:long,${tables.pairs}:json,${tables.ids}:connect,${tables.texts}:connect`,
       VALUE_FORMAT: `json,${tables.avro}:auto`,
       VALUE_BYTES_MAX: '1100000',
       SCHEMA_REGISTRY_URL: registry.url,
@@ -136,12 +136,22 @@ describe(`bitacora load with ${kafkaName}`, function () {
     });
 
     it('finds two spellings of a new JSON key, also with --topic', async () => {
-      const rows = lines([{ id: '1' }, { id: '"1"' }, { id: '2' }, { id: '1.0' }]);
       const topic = freshTopicName('json-keys');
-      for (const target of [`--table ${tables.pairs}`, `--topic ${topic} --key-format json`]) {
+      const topics = ['json', 'connect'].map((format) => `--topic ${topic} --key-format ${format}`);
+      for (const target of [`--table ${tables.pairs}`, `--table ${tables.ids}`, ...topics]) {
+        // With connect, a node shows a string without its quotes.
+        const other = target.endsWith(tables.ids) ? 'x' : '"1"';
+        const rows = lines([{ id: '1' }, { id: other }, { id: '2' }, { id: '1.0' }]);
         const { said } = await load(rows, ['--key', 'id', ...target.split(' ')]);
         expect(said, target).to.match(/line 4: .* same as that of line 1/);
       }
+    });
+
+    it('keeps 1.1 and 1.10 apart where the keys of Connect are strings', async () => {
+      await produceRaw(kafka, tables.texts, [{ key: '"x"', value: '1' }]);
+      await contentOf(tables.texts);
+      await load(lines([{ id: '1.1' }, { id: '1.10' }]), ['--key', 'id', '--table', tables.texts]);
+      expect(await contentOf(tables.texts)).to.have.all.keys('x', '1.1', '1.10');
     });
 
     it('writes with the schema of the table, and nothing if a row does not fit it', async () => {

@@ -59,7 +59,7 @@ describe('the first conditional write on a new Kafka', () => {
     onKafkaOnly(this);
     // Kafka's default, which takes a while to create.
     const kafka = await ownKafka(this, { settings: { 'transaction.state.log.num.partitions': '50' } });
-    // How long is up to Kafka's disk. A node that does not wait fails at once, whatever its limit.
+    // On a busy disk, that takes longer than a write may by default. A node that does not wait fails at once, whatever its limit.
     const node = await NodeProcess.start({
       BROKER_LIST: kafka.brokerList,
       KAFKA_TOPIC: 'first',

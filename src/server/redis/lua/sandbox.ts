@@ -1,4 +1,4 @@
-/** Those of the library `bit`, on 32 bits. The first one changes nothing. */
+/** The functions of Lua's library `bit`, on 32 bits. The sandbox calls them by their place, and needs `tobit` first. */
 export const bitOperations: Readonly<Record<string, (a: number, b: number) => number>> = {
   tobit: (a) => a,
   bnot: (a) => ~a,
