@@ -1,5 +1,5 @@
+import { mayHaveSecret } from '../runtime/options/as-typed.ts';
 import { fileNameOf } from '../runtime/options/file-options.ts';
-import { pemStart } from '../runtime/options/option-files.ts';
 import type { Option } from '../runtime/options/option-types.ts';
 import { UsageError } from '../runtime/options/read-options.ts';
 import { nodeConfig } from '../server/config.ts';
@@ -85,8 +85,7 @@ function valueText(option: Option, source: string | undefined, variables: NodeJS
   // In a client.properties, a line may have run into the next one, which has a secret.
   if (option.secret || option.hidden || source === options.kafkaConfigFile.env) return hidden;
   const text = variables[option.env!]!;
-  // A private key may stand in place of its path, and a URL may have a password.
-  return text.includes(pemStart) || /:\/\/.*[@?]/s.test(text) ? hidden : text;
+  return mayHaveSecret(text) ? hidden : text;
 }
 
 /** The options of the file that have no effect on a node. */

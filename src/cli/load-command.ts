@@ -6,6 +6,7 @@ import { type CliContext, command } from './command.ts';
 import { printableJson } from './escapes.ts';
 import { checkRows } from './load/check-rows.ts';
 import { NodeTarget } from './load/node-target.ts';
+import { refuseOtherSpellings } from './load/other-spellings.ts';
 import type { Entry, LoadTarget } from './load/target.ts';
 import { openTopic, topicFlags } from './load/topic-target.ts';
 import { EntryWriter } from './load/write-rows.ts';
@@ -124,6 +125,7 @@ async function check(
     );
   }
   await checkRows(file, target, stale, (rows) => progress(`${counted(rows, 'row')} checked`));
+  if (target.keyDoubt !== undefined) await refuseOtherSpellings(file, stale, target.keyDoubt.hasRegistry);
   return stale;
 }
 

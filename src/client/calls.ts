@@ -12,6 +12,7 @@ export interface CallOptions {
     | 'multiPut'
     | 'scan'
     | 'watch'
+    | 'watchMatches'
     | 'query'
     | 'count'
     | '';

@@ -21,7 +21,7 @@ import { CallQueue } from './call-queue.ts';
 import type { TlsOptions } from './connection.ts';
 import { DatabaseError, errorOf } from './errors.ts';
 import { SessionPositions } from './session.ts';
-import { type Change, Watches, type WatchOptions } from './watches.ts';
+import { type Change, type MatchChange, Watches, type WatchOptions } from './watches.ts';
 import type {
   ConsistencySymbol,
   CountedData,
@@ -42,7 +42,7 @@ export type { Where } from '../formats/query/javascript.ts';
 export type { Bytes, OnlyIf } from './arguments.ts';
 export type { TlsOptions } from './connection.ts';
 export { DatabaseError } from './errors.ts';
-export type { Change, WatchOptions } from './watches.ts';
+export type { Change, MatchChange, WatchOptions } from './watches.ts';
 
 export interface ConnectOptions {
   /** `host:port` of the Avro sockets of one or more nodes. The client uses the first that it can reach. */
@@ -361,7 +361,9 @@ export class Client {
    * Returns the entries of a key, of the keys that begin with a prefix, or of all keys, and then every change to them. It does not end by itself:
    * if the node fails, it continues on another one, and waits until there is one. `break` and `close` end it.
    */
-  watch(options: WatchOptions = {}): AsyncGenerator<Change, void> {
+  watch(options: WatchOptions & { readonly where: Where }): AsyncGenerator<MatchChange, void>;
+  watch(options?: WatchOptions): AsyncGenerator<Change, void>;
+  watch(options: WatchOptions = {}): AsyncGenerator<MatchChange, void> {
     return this.#watches.start(options);
   }
 

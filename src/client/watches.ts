@@ -1,4 +1,5 @@
 import { setTimeout as sleep } from 'node:timers/promises';
+import { type Where, warnOfOptions, whereJson } from '../formats/query/javascript.ts';
 import { Backoff } from '../runtime/clock.ts';
 import { type Bytes, bytesOf, flagOf, optionalBytesOf, withTopic } from './arguments.ts';
 import { CallQueue, type CallQueueOptions } from './call-queue.ts';
@@ -11,6 +12,8 @@ export interface WatchOptions {
   readonly prefix?: Bytes;
   /** Watch only this key. */
   readonly key?: Bytes;
+  /** Watch only values that match. One that stops matching comes as `delete`. */
+  readonly where?: Where;
   /** Begin with the entries that exist; true by default. */
   readonly initial?: boolean;
 }
@@ -22,7 +25,7 @@ export interface WatchOptions {
  * - `reset`: forget all entries. Some changes are no longer available, because the topic was recreated or the client was away for too long. The
  *   watch starts over.
  */
-export type Change =
+export type Change<Reason = 'deleted' | 'expired'> =
   | ({ readonly type: 'put' } & ScannedEntry)
   | {
       readonly type: 'delete';
@@ -31,10 +34,13 @@ export type Change =
       readonly offset: number;
       readonly topic?: string;
       readonly timestampMs: number;
-      readonly reason: 'deleted' | 'expired';
+      readonly reason: Reason;
     }
   | { readonly type: 'synced' }
   | { readonly type: 'reset' };
+
+/** With `where`, a key is also deleted if its value stops matching. */
+export type MatchChange = Change<'deleted' | 'expired' | 'unmatched'>;
 
 const pageChanges = 1_000;
 /** How long a node waits for a change before it responds. */
@@ -63,7 +69,8 @@ export class Watches {
     this.#table = table;
   }
 
-  start(options: WatchOptions): AsyncGenerator<Change, void> {
+  start(options: WatchOptions): AsyncGenerator<MatchChange, void> {
+    warnOfOptions('watch', options, ['prefix', 'key', 'where', 'initial']);
     const watch = new AbortController();
     const changes = this.#changes(options, watch);
     const end = changes.return.bind(changes);
@@ -82,10 +89,11 @@ export class Watches {
     await Promise.all(this.#connections.map(({ calls }) => calls.close()));
   }
 
-  async *#changes({ prefix = noBytes, key, initial = true }: WatchOptions, watch: AbortController) {
+  async *#changes({ prefix = noBytes, key, where, initial = true }: WatchOptions, watch: AbortController) {
     if (key !== undefined && prefix !== noBytes) throw new TypeError('watch takes a key or a prefix, not both');
     const keys = { prefix: bytesOf('prefix', prefix), key: optionalBytesOf('key', key) };
-    const request = { ...keys, initial: flagOf('initial', initial), limit: pageChanges, table: this.#table };
+    const filter = where === undefined ? {} : { where: whereJson(where) };
+    const request = { ...keys, ...filter, initial: flagOf('initial', initial), limit: pageChanges, table: this.#table };
     if (this.#isClosed) throw new DatabaseError('closed', 'The client was closed.');
     const { calls, watches } = this.#connection();
     watches.add(watch);
@@ -97,11 +105,13 @@ export class Watches {
   }
 
   async *#follow(
-    request: { readonly prefix: Buffer; readonly key: Buffer | null },
+    request: { readonly prefix: Buffer; readonly key: Buffer | null; readonly where?: string },
     calls: CallQueue,
     signal: AbortSignal,
-  ): AsyncGenerator<Change, void> {
-    const bytes = request.prefix.length + (request.key?.length ?? 0);
+  ): AsyncGenerator<MatchChange, void> {
+    const bytes = request.prefix.length + (request.key?.length ?? 0) + (request.where?.length ?? 0);
+    // Nodes of earlier releases refuse the message. They would ignore a new parameter of `watch`.
+    const message = request.where === undefined ? 'watch' : 'watchMatches';
     const backoff = new Backoff(retryFirstMs, retryCapMs);
     let position: string | null = null;
     let isSynced = false;
@@ -109,7 +119,7 @@ export class Watches {
       const parameters = { ...request, position, waitMs: isSynced ? waitMs : 0 };
       let page: ChangePageData;
       try {
-        page = (await calls.call({ message: 'watch', bytes, parameters: () => parameters }, signal)) as ChangePageData;
+        page = (await calls.call({ message, bytes, parameters: () => parameters }, signal)) as ChangePageData;
       } catch (error) {
         if (signal.aborted) return;
         if ((error as DatabaseError).code === 'position_gone') {
@@ -151,8 +161,19 @@ function isPassing(error: unknown): boolean {
   return status === 503 || code === 'unavailable' || code === 'timeout';
 }
 
-function changeOf({ value, reason, expiresAtMs, contentType, ...version }: ChangePageData['changes'][number]): Change {
-  if (value === null) return { type: 'delete', ...version, reason: reason === 'EXPIRED' ? 'expired' : 'deleted' };
+function changeOf({
+  value,
+  reason,
+  expiresAtMs,
+  contentType,
+  ...version
+}: ChangePageData['changes'][number]): MatchChange {
+  if (value === null)
+    return {
+      type: 'delete',
+      ...version,
+      reason: reason === null ? 'unmatched' : reason === 'EXPIRED' ? 'expired' : 'deleted',
+    };
   return {
     type: 'put',
     ...version,

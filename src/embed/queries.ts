@@ -1,5 +1,5 @@
 import { indexesProblem } from '../formats/query/index-list.ts';
-import { checkOptions, fieldNames, type Where, whereJson } from '../formats/query/javascript.ts';
+import { checkOptions, fieldNames, type Where, warnOfOptions, whereJson } from '../formats/query/javascript.ts';
 import type { QueryTexts } from '../formats/query/query.ts';
 import { BitacoraError } from '../runtime/errors.ts';
 import type { IndexList } from '../table/table.ts';
@@ -16,6 +16,11 @@ export interface FindOptions extends CountOptions {
   readonly sort?: readonly string[];
   /** The most entries to return. Unlimited by default. */
   readonly limit?: number;
+}
+
+export interface ChangesOptions extends CountOptions {
+  /** Begin with the entries that exist; true by default. */
+  readonly initial?: boolean;
 }
 
 /** For each index, its field or fields. */
@@ -37,6 +42,12 @@ export function countTexts(options: CountOptions): QueryTexts {
     checkOptions('count', options, ['where', 'prefix']);
     return { ...filterTexts(options), count: true };
   });
+}
+
+/** Throws `parameter_invalid`. */
+export function changesTexts(options: ChangesOptions): QueryTexts {
+  warnOfOptions('changes', options, ['where', 'prefix', 'initial']);
+  return checked(() => filterTexts(options));
 }
 
 /** Throws `parameter_invalid`. */

@@ -1,37 +1,45 @@
 import { plain } from '../formats/format.ts';
+import type { Where } from '../formats/query/javascript.ts';
 import { parseQuery, type Query, queryLimitMax } from '../formats/query/query.ts';
 import type { Log, RecordSlices } from '../kafka/log.ts';
 import { Backoff, pause, systemClock } from '../runtime/clock.ts';
 import { BitacoraError, type FatalError } from '../runtime/errors.ts';
 import { Metrics } from '../runtime/metrics.ts';
 import type { StoredValue } from '../store/store.ts';
+import { TableApi, type Write } from '../table/api/table-api.ts';
 import { openTable as makeTable } from '../table/open-table.ts';
 import { contentTypeOf } from '../table/replica/apply.ts';
-import {
-  type ChangePage,
-  type GivenKey,
-  type QueryResult,
-  type Table,
-  type WatchPosition,
-  type Written,
-  writeRows,
-} from '../table/table.ts';
+import type { ChangePage, QueryResult, Table, WatchPosition, Written as WrittenRecord } from '../table/table.ts';
 import { DecodedValues } from './decoded-values.ts';
 import { Kafka, type KafkaOptions, noAnswer, whileOpen } from './kafka.ts';
 import { Openable, whenOpen } from './openable.ts';
-import { type CountOptions, countTexts, type FindOptions, findTexts, type Indexes, indexListOf } from './queries.ts';
+import {
+  type ChangesOptions,
+  type CountOptions,
+  changesTexts,
+  countTexts,
+  type FindOptions,
+  findTexts,
+  type Indexes,
+  indexListOf,
+} from './queries.ts';
 import {
   asBuffer,
   bytes,
-  encodeLike,
   type Format,
   type FormatOf,
   formatOf,
+  givenValue,
   type KeysByValue,
   keysByValue,
   queriedAs,
   string,
 } from './value-formats.ts';
+
+export type { ChangesOptions };
+
+/** Where a write is in the topic. */
+export type Written = Omit<WrittenRecord, 'key'>;
 
 /** How much of the topic has been read since the start. */
 export interface Progress {
@@ -73,24 +81,20 @@ export interface Entry<V> {
 }
 
 /** As from the client's `watch`. */
-export type TableChange<V, K> =
+export type TableChange<V, K, Reason = 'deleted' | 'expired'> =
   | ({ readonly type: 'put'; readonly key: K } & Entry<V>)
   | {
       readonly type: 'delete';
       readonly key: K;
       readonly partition: number;
       readonly offset: number;
-      readonly reason: 'deleted' | 'expired';
+      readonly reason: Reason;
     }
   | { readonly type: 'synced' }
   | { readonly type: 'reset' };
 
-export interface ChangesOptions {
-  /** Only keys whose bytes begin with this. */
-  readonly prefix?: string | Uint8Array;
-  /** Begin with the entries that exist; true by default. */
-  readonly initial?: boolean;
-}
+/** With `where`, a key is also deleted if its value stops matching. */
+type MatchChange<V, K> = TableChange<V, K, 'deleted' | 'expired' | 'unmatched'>;
 
 /** A value that is not in the format of the table. */
 export class UndecodableError extends BitacoraError {
@@ -120,6 +124,7 @@ const pageEntries = 500;
 /** How long to wait for a change before looking again whether the table was closed. */
 const waitMs = 10_000;
 const noBytes = Buffer.alloc(0);
+const local = { level: 'local' } as const;
 const anyKey = Buffer.from('any');
 
 /** Reads a topic into memory. Resolves when the table has everything that the topic held. Rejects with a `BitacoraError`. */
@@ -136,6 +141,7 @@ export class TopicTable<V, K = string> extends Openable {
   readonly #byValue: KeysByValue<K> | undefined;
   readonly #log: Log;
   readonly #table: Table;
+  readonly #api: TableApi;
   readonly #decoded: DecodedValues<V>;
   readonly #closing = new AbortController();
   readonly #stopWaiting: () => void;
@@ -186,6 +192,7 @@ export class TopicTable<V, K = string> extends Openable {
       metrics: new Metrics({ process: false }),
       onFatal: (error: FatalError) => fail(new BitacoraError('topic_unusable', error.message, { cause: error })),
     });
+    this.#api = new TableApi(this.#table);
     this.#stopWaiting = whileOpen(() => {
       const { state, reason } = this.#table.status();
       if (state === 'connecting' || state === 'degraded') fail(noAnswer(reason));
@@ -202,7 +209,7 @@ export class TopicTable<V, K = string> extends Openable {
 
   /** How many keys have a value. */
   get size(): number {
-    return this.#table.store.size.values;
+    return this.#table.rowCount;
   }
 
   /** Whether reads may return old values, and why, as text for people. While Kafka is away, they continue from memory. */
@@ -230,11 +237,9 @@ export class TopicTable<V, K = string> extends Openable {
     const range = { prefix: Buffer.from(prefix as string), limit: pageEntries };
     let after: Buffer | undefined;
     do {
-      const page = await this.#whenReady(async () => {
-        const scan = await this.#table.scan({ level: 'local' }, true);
-        await scan.fetch(range);
-        return scan.page({ ...range, after });
-      });
+      const page = await this.#whenReady(async () =>
+        (await (await this.#api.scanRows({ ...range, after }, local)).first())(),
+      );
       for (const [key, stored] of page.entries) {
         const name = this.#nameOf(key);
         const entry = name && this.#entryOf(key, stored);
@@ -272,39 +277,48 @@ export class TopicTable<V, K = string> extends Openable {
   }
 
   #query(query: Query): Promise<QueryResult> {
-    return this.#whenReady(() => this.#table.query(query, { level: 'local' }));
+    return this.#whenReady(() => this.#api.query(query, local));
   }
 
   /** The entries that exist, then `synced`, then every change. Ends with `break`, or when the table is closed. */
-  async *changes({ prefix = noBytes, initial = true }: ChangesOptions = {}): AsyncGenerator<TableChange<V, K>, void> {
-    const keys = { prefix: Buffer.from(prefix as string) };
+  changes(options: ChangesOptions & { readonly where: Where }): AsyncGenerator<MatchChange<V, K>, void>;
+  changes(options?: ChangesOptions): AsyncGenerator<TableChange<V, K>, void>;
+  async *changes(options: ChangesOptions = {}): AsyncGenerator<MatchChange<V, K>, void> {
+    const { filter, prefixes } = parseQuery(changesTexts(options));
     const { signal } = this.#closing;
-    let after: WatchPosition | 'start' | 'now' = initial ? 'start' : 'now';
+    const leaving = new AbortController();
+    const query = options.where === undefined ? undefined : this.#api.liveQuery(filter, leaving.signal);
+    const next = await this.#api.watchRows({ prefix: prefixes[0]! });
+    let after: WatchPosition | 'start' | 'now' = (options.initial ?? true) ? 'start' : 'now';
     let isSynced = false;
-    while (!signal.aborted) {
-      try {
-        const request = { keys, asRows: true, after, limit: pageEntries, waitMs: isSynced ? waitMs : 0, signal };
-        const page: ChangePage = await this.#whenReady(() => this.#table.watch(request));
-        for (const { key, record, gone } of page.changes) {
-          const { partition, offset } = record;
-          const name = this.#nameOf(key);
-          if (name === undefined) continue;
-          const entry = gone === undefined ? this.#entryOf(key, record) : undefined;
-          yield entry === undefined
-            ? { type: 'delete', ...name, partition, offset, reason: gone ?? 'deleted' }
-            : { type: 'put', ...name, ...entry };
+    try {
+      while (!signal.aborted) {
+        try {
+          const request = { after, query, limit: pageEntries, waitMs: isSynced ? waitMs : 0, signal };
+          const page: ChangePage = await this.#whenReady(() => next(request));
+          for (const { key, record, gone, isUnmatched } of page.changes) {
+            const { partition, offset } = record;
+            const name = this.#nameOf(key);
+            if (name === undefined) continue;
+            const entry = gone === undefined ? this.#entryOf(key, record) : undefined;
+            yield entry === undefined
+              ? { type: 'delete', ...name, partition, offset, reason: isUnmatched ? 'unmatched' : (gone ?? 'deleted') }
+              : { type: 'put', ...name, ...entry };
+          }
+          after = page.position;
+          if (!page.isCurrent || isSynced) continue;
+          isSynced = true;
+          yield { type: 'synced' };
+        } catch (error) {
+          if (signal.aborted) return;
+          if (!(error instanceof BitacoraError) || error.code !== 'position_gone') throw error;
+          after = 'start';
+          isSynced = false;
+          yield { type: 'reset' };
         }
-        after = page.position;
-        if (!page.isCurrent || isSynced) continue;
-        isSynced = true;
-        yield { type: 'synced' };
-      } catch (error) {
-        if (signal.aborted) return;
-        if (!(error instanceof BitacoraError) || error.code !== 'position_gone') throw error;
-        after = 'start';
-        isSynced = false;
-        yield { type: 'reset' };
       }
+    } finally {
+      leaving.abort();
     }
   }
 
@@ -317,32 +331,20 @@ export class TopicTable<V, K = string> extends Openable {
     if (unknown !== undefined) {
       throw new BitacoraError('parameter_unknown', `A table's put has no option "${unknown}"; it takes only ttlMs.`);
     }
-    if (ttlMs !== undefined && !Number.isFinite(ttlMs)) {
-      throw new BitacoraError('parameter_invalid', 'ttlMs must be a finite number of milliseconds.');
-    }
-    const like = encodeLike(this.#value);
-    const likeness = like && (await this.#table.likenessOf(await this.#given(key)));
-    const valueBytes = asBuffer(await (likeness ? like(value, likeness) : this.#value.encode(value)));
-    return this.#write(key, valueBytes, ttlMs === undefined ? undefined : Date.now() + Math.ceil(ttlMs));
+    const wholeMs = typeof ttlMs === 'number' ? Math.ceil(ttlMs) : ttlMs;
+    return this.#write(key, await givenValue(this.#value, value), wholeMs);
   }
 
   delete(key: K): Promise<Written> {
     return this.#write(key, null, undefined);
   }
 
-  async #given(key: K): Promise<GivenKey> {
+  async #write(key: K, value: Write['value'], ttlMs: number | undefined): Promise<Written> {
     const text = this.#byValue?.textOf(key);
-    return text === undefined ? { bytes: asBuffer(await this.#key.encode(key)) } : { text };
-  }
-
-  async #write(key: K, value: Buffer | null, expiresAtMs: number | undefined): Promise<Written> {
-    const given = await this.#given(key);
+    const given = text === undefined ? asBuffer(await this.#key.encode(key)) : { text };
     this.#checkOpen();
-    const table = this.#table;
-    return writeRows(table, [{ key: given, value }], { wait: 'applied' }, ([write]) => {
-      const options = { wait: 'applied', expiresAtMs, beatsMs: write!.beatsMs } as const;
-      return value === null ? table.delete(write!.key, options) : table.put(write!.key, value, options);
-    });
+    const { key: _, ...written } = await this.#api.write({ key: given, value, ttlMs }, 'applied');
+    return written;
   }
 
   /** Not part of the public interface. Resolves when memory has all that the partition held at the call. */
@@ -350,7 +352,7 @@ export class TopicTable<V, K = string> extends Openable {
     // After a commit, the last stable offset follows some milliseconds later.
     const ends = await this.#log.highWatermarks();
     const positions = new Map([[partition, ends[partition] ?? 0]]);
-    await this.#table.read(anyKey, { level: 'session', positions });
+    await this.#api.read(anyKey, { level: 'session', positions });
   }
 
   protected override async end(): Promise<void> {
@@ -381,18 +383,12 @@ export class TopicTable<V, K = string> extends Openable {
   async #prepareStored(): Promise<void> {
     const [key, value] = [this.#key, this.#value];
     if (key.prepare === undefined && value.prepare === undefined) return;
-    const scan = await this.#whenReady(() => this.#table.scan({ level: 'local' }));
-    let after: Buffer | undefined;
-    do {
-      const page = scan.page({ after, limit: pageEntries });
+    const scan = await this.#whenReady(() => this.#api.scanBytes({}, local));
+    for await (const entries of scan.all()) {
       await Promise.all(
-        page.entries.flatMap(([name, stored]) => [
-          key.prepare?.(name),
-          value.prepare?.(stored.value, stored.contentType),
-        ]),
+        entries.flatMap(([name, stored]) => [key.prepare?.(name), value.prepare?.(stored.value, stored.contentType)]),
       );
-      after = page.after;
-    } while (after !== undefined);
+    }
   }
 
   /** Retries while the keys are being sorted, or the topic is read again. */
@@ -420,15 +416,14 @@ export class TopicTable<V, K = string> extends Openable {
     const bytes = this.#bytesOf(key);
     if (bytes === undefined) return undefined;
     // Without peers and consistency, there is nothing to wait for.
-    const { found } = this.#table.read(bytes) as { found: StoredValue | undefined };
+    const { found } = this.#api.read(bytes) as { found: StoredValue | undefined };
     return found && this.#entryOf(bytes, found);
   }
 
   /** undefined: the key has no value. */
   #bytesOf(key: K): Buffer | undefined {
     this.#checkOpen();
-    const { keys } = this.#table;
-    if (keys !== undefined) return keys.recallOrAbsent(this.#byValue!.textOf(key));
+    if (this.#byValue !== undefined) return this.#api.keyAtOnce({ text: this.#byValue.textOf(key) });
     const encoded = this.#key.encode(key);
     if (!(encoded instanceof Promise)) return asBuffer(encoded);
     throw new BitacoraError('parameter_invalid', 'The format of the keys takes time to encode them. Use `entries`.');

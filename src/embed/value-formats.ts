@@ -1,13 +1,14 @@
 import { isUtf8 } from 'node:buffer';
 import { avroCodec } from '../formats/avro/codec.ts';
 import { attempt } from '../formats/codec.ts';
-import { type Likeness, plain, type Format as StoredFormat, type TableFormat } from '../formats/format.ts';
+import { plain, type Format as StoredFormat, type TableFormat } from '../formats/format.ts';
 import { tableFormat } from '../formats/formats.ts';
 import { parseExactly } from '../formats/query/javascript.ts';
 import { faultOf, type RegistryConnection, SchemaRegistry } from '../formats/registry.ts';
 import { systemClock } from '../runtime/clock.ts';
 import { BitacoraError } from '../runtime/errors.ts';
 import type { Logger } from '../runtime/logger.ts';
+import type { Write } from '../table/api/table-api.ts';
 import { comparableJson } from './decoded-json.ts';
 
 /** How values, or keys, of the type `T` are written as bytes. */
@@ -33,14 +34,13 @@ export function keysByValue<T>(format: Format<T>): KeysByValue<T> | undefined {
   return byValue.get(format)?.() as KeysByValue<T> | undefined;
 }
 
-/** Encodes a value as the type that the table has, where its JSON does not tell. */
-type EncodeLike<T> = (value: T, likeness: Likeness) => Buffer | Promise<Buffer>;
+const encodedByTable = new WeakSet<object>();
 
-const likeStored = new WeakMap<object, EncodeLike<never>>();
-
-/** undefined: the bytes of this format follow from the value alone. */
-export function encodeLike<T>(format: Format<T>): EncodeLike<T> | undefined {
-  return likeStored.get(format) as EncodeLike<T> | undefined;
+/** The value as a table takes it. A table that has schemas chooses the type and the headers of the record by those of other values. */
+export async function givenValue<T>(format: Format<T>, value: T): Promise<Write['value']> {
+  return encodedByTable.has(format)
+    ? { text: Buffer.from(jsonOf(value)), form: 'json' }
+    : asBuffer(await format.encode(value));
 }
 
 const queried = new WeakMap<object, StoredFormat>();
@@ -163,7 +163,7 @@ export function registry<T>(connection: RegistryOptions): FormatOf<T> {
     };
     // A decoded key is text, as over HTTP.
     const textOf = (key: T): Buffer => asBuffer(string.encode(typeof key === 'string' ? key : jsonOf(key)) as Buffer);
-    likeStored.set(typed, (value, likeness) => format.bytesOf(Buffer.from(jsonOf(value)), 'json', likeness));
+    encodedByTable.add(typed);
     byValue.set(typed, () => ({ format: table, textOf }));
     queried.set(typed, format);
     return typed;

@@ -14,16 +14,29 @@ interface Seen {
   readonly example: Buffer;
   hasRecords: boolean;
   hasOthers: boolean;
-  /** Of records with one field, its name, and whether it is a string. */
-  readonly onlyFields: Map<string, boolean>;
+  /** For records with one field: its name, and which kinds of value it has had. */
+  readonly onlyFields: Map<string, FieldKinds>;
 }
 
-/** The values that a text may stand for, as sort texts. */
+type FieldKinds = 'strings' | 'others' | 'both';
+
+/** The values that a text may stand for, as sort texts, the closest first. The order does not depend on when a node met which schema. */
 export interface Meanings {
+  /** The text as it is, then with the fields that a schema fills in. */
   readonly exact: readonly string[];
-  /** Records whose one field is the text. They count only if no key is exactly the text. */
+  /** Records whose one field is the text. */
   readonly short: readonly string[];
 }
+
+/** A JSON that a text may stand for, and what the schemas of the keys make of it. */
+interface Reading {
+  readonly json: string;
+  readonly isShort: boolean;
+  readonly values: SortedValue[];
+}
+
+/** These complete the beginning of a key in JSON, wherever it was cut. */
+const jsonEndings = ['', '}', '"}', '0}', '":0}', ':0}', '"":0}'].flatMap((ending) => [ending, `${ending}}`]);
 
 /** Each look-up tries all of them. */
 const [spellingsMax, onlyFieldsMax] = [256, 8];
@@ -57,6 +70,16 @@ export class KeyValues {
     return this.#seen.size > 0;
   }
 
+  /** Counts the changes that make earlier sort texts invalid. */
+  get version(): number {
+    return 2 * this.orders.version + Number(this.#hasOthers && this.takesText);
+  }
+
+  /** See `Spellings`. */
+  get takesText(): boolean {
+    return this.#spellings.takesText ?? false;
+  }
+
   /** Whether the key seems to name a schema or to have a value, without asking anybody. */
   mayHaveValue(key: Buffer): boolean {
     return this.#spellings.of(key) !== undefined;
@@ -70,7 +93,8 @@ export class KeyValues {
   /** The sort text of a stored key. undefined: it is only bytes. `null`: `prepare` has to come first. */
   valueOf(key: Buffer, learns = true): string | undefined | null {
     const spelling = this.#spellings.of(key);
-    if (spelling === undefined || spelling === 'unknown') return spelling && null;
+    if (spelling === undefined) return this.#plainValue(key, learns);
+    if (spelling === 'unknown') return null;
     try {
       const value = sortedValue(spelling.read(key), this.orders, learns);
       if (learns) this.#learn(spelling, key, value);
@@ -97,8 +121,17 @@ export class KeyValues {
   }
 
   meanings(text: Buffer): Meanings {
-    const [exact, short]: [string[], string[]] = [[], []];
-    for (const [value, isShort] of this.#values(text)) (isShort ? short : exact).push(keySortText(value));
+    const plain = this.#plainValue(text, false);
+    const [exact, short]: [string[], string[]] = [plain === undefined ? [] : [plain], []];
+    for (const { json, isShort, values } of this.#readingsOf(text)) {
+      const texts = values.map(keySortText);
+      if (texts.length > 1) {
+        const literal = attempt(() => keySortText(sortedValue(json, this.orders, false)));
+        texts.sort((a, b) => Number(b === literal) - Number(a === literal) || a.length - b.length || (a < b ? -1 : 1));
+      }
+      const list = isShort ? short : exact;
+      for (const each of texts) if (!list.includes(each)) list.push(each);
+    }
     return { exact, short };
   }
 
@@ -108,8 +141,8 @@ export class KeyValues {
    */
   bound(text: Buffer): string | undefined {
     if (!this.hasAny) return undefined;
-    const [fitting] = this.#values(text);
-    if (fitting !== undefined) return fitting[0].parts.join('');
+    const [fitting] = this.#readingsOf(text).flatMap(({ values }) => values);
+    if (fitting !== undefined) return fitting.parts.join('');
     const [json] = this.#readings(text, 'field');
     const value = json === undefined ? undefined : attempt(() => sortedValue(json, this.orders, false));
     const names = value?.shape?.names;
@@ -118,7 +151,7 @@ export class KeyValues {
       const first = shape.names.slice(0, names!.length).map((name) => value!.parts[names!.indexOf(name)]);
       if (first.length === names!.length && !first.includes(undefined)) return first.join('');
     }
-    throw this.refusal('A bound of a range must be a key, or the first fields of one.');
+    throw new BitacoraError('parameter_invalid', 'A bound of a range must be a key, or the first fields of one.');
   }
 
   /**
@@ -136,6 +169,16 @@ export class KeyValues {
     for (const json of jsons) {
       const key = attempt(() => spelling.write(json, like, isStrict));
       if (key !== undefined) return key;
+    }
+    return undefined;
+  }
+
+  /** Bytes for the text that begin with the prefix, without regard to stored keys. `prepare` has to come first. undefined: there are none. */
+  spellWith(text: Buffer, prefix: Buffer): Buffer | undefined {
+    for (const ending of prefix[0] === 0x7b ? jsonEndings : ['']) {
+      const like = Buffer.concat([prefix, Buffer.from(ending)]);
+      const key = like[0]! < 2 || isJson(like.toString()) ? this.spell(text, like, true) : undefined;
+      if (key?.subarray(0, prefix.length).equals(prefix)) return key;
     }
     return undefined;
   }
@@ -167,40 +210,55 @@ export class KeyValues {
     if (shape === undefined && isStringText(parts[0]!)) this.#hasStrings = true;
     else this.#hasOthers = true;
     const { hasRecords, hasOthers, onlyFields } = seen;
-    const fields = onlyFields.size;
     if (shape === undefined) seen.hasOthers = true;
     else seen.hasRecords = true;
-    if (shape?.names.length === 1 && fields < onlyFieldsMax) onlyFields.set(shape.names[0]!, isStringText(parts[0]!));
-    if (hasRecords !== seen.hasRecords || hasOthers !== seen.hasOthers || fields < onlyFields.size) this.lessons += 1;
+    const isNewField = shape?.names.length === 1 && learnField(onlyFields, shape.names[0]!, isStringText(parts[0]!));
+    if (hasRecords !== seen.hasRecords || hasOthers !== seen.hasOthers || isNewField) this.lessons += 1;
   }
 
-  /** What the text means in each spelling that it fits, exact meanings first. */
-  #values(bytes: Buffer): (readonly [SortedValue, isShort: boolean])[] {
-    const values: (readonly [SortedValue, boolean])[] = [];
-    const add = (spelling: Spelling, example: Buffer, json: string, isShort: boolean): void => {
+  /** The value of a key in plain text, beside keys that have a schema. undefined: it is only bytes. */
+  #plainValue(key: Buffer, learns: boolean): string | undefined {
+    if (!this.takesText || !this.hasAny || key[0]! < 2) return undefined;
+    for (const json of this.#readings(key, 'key')) {
+      const value = attempt(() => sortedValue(json, this.orders, learns));
+      if (value !== undefined) return keySortText(value);
+    }
+    return undefined;
+  }
+
+  /** What the text may stand for, exact meanings first. */
+  #readingsOf(bytes: Buffer): Reading[] {
+    if (!isUtf8(bytes)) return [];
+    const text = bytes.toString('utf8');
+    const readings: Reading[] = [];
+    const add = (spelling: Spelling, example: Buffer, json: string, isShort: boolean): boolean => {
       const value = attempt(() =>
         sortedValue(spelling.keeps?.(json) ? json : spelling.read(spelling.write(json, example)), this.orders, false),
       );
-      if (value !== undefined) values.push([value, isShort]);
+      if (value === undefined) return false;
+      const known = readings.find((each) => each.json === json);
+      if (known === undefined) readings.push({ json, isShort, values: [value] });
+      else known.values.push(value);
+      return true;
     };
-    if (!isUtf8(bytes)) return values;
-    const text = bytes.toString('utf8');
     for (const json of this.#readings(text, 'key')) {
       const kind = startsRecord(json) ? 'hasRecords' : 'hasOthers';
       for (const [spelling, seen] of this.#seen) if (seen[kind]) add(spelling, seen.example, json, false);
     }
     // An error takes longer than a look-up, so a record is not tried as a field of itself.
-    if (values.length > 0 && startsRecord(text)) return values;
+    if (readings.length > 0 && startsRecord(text)) return readings;
+    const exact = readings.splice(0);
     for (const [spelling, { example, onlyFields }] of this.#seen) {
-      for (const [name, isString] of onlyFields) {
-        for (const json of this.#readings(text, 'field', isString)) {
-          const before = values.length;
-          add(spelling, example, recordOf(name, json), true);
-          if (values.length > before && !spelling.takesAnything) break;
+      for (const [name, kinds] of onlyFields) {
+        for (const json of this.#readings(text, 'field', kinds === 'strings')) {
+          const fits = add(spelling, example, recordOf(name, json), true);
+          if (fits && !spelling.takesAnything && kinds !== 'both') break;
         }
       }
     }
-    return values;
+    // `{"id":42}` is shorter than `{"id":"42"}`, and so comes first.
+    readings.sort((a, b) => a.json.length - b.json.length || (a.json < b.json ? -1 : 1));
+    return exact.length === 0 ? readings : [...exact, ...readings];
   }
 
   /** The text as JSON and as a string, the likelier first. `isString`: the field is likely to be one. */
@@ -212,6 +270,15 @@ export class KeyValues {
     const isStringFirst = as === 'key' ? !this.#hasOthers : isString;
     return isStringFirst ? [JSON.stringify(text), ...json] : [...json, JSON.stringify(text)];
   }
+}
+
+/** Returns whether texts may mean more than before. Of too many names it keeps the first in their order, as every node does. */
+function learnField(fields: Seen['onlyFields'], name: string, isString: boolean): boolean {
+  const [known, kind] = [fields.get(name), isString ? 'strings' : 'others'] as const;
+  if (known === kind || known === 'both') return false;
+  fields.set(name, known === undefined ? kind : 'both');
+  if (fields.size > onlyFieldsMax) fields.delete([...fields.keys()].sort().at(-1)!);
+  return fields.has(name);
 }
 
 function recordOf(name: string, json: string): string {

@@ -19,6 +19,7 @@ const absentMax = 200;
 /** Keys that were written with the schemas of a registry: each schema is a spelling. */
 export class RegistrySpellings implements Spellings {
   onChange: (() => void) | undefined;
+  readonly takesText: boolean;
   readonly #options: RegistrySpellingsOptions;
   /** By framing. Keys without one have the empty text. */
   readonly #found = new Map<string, Spelling>();
@@ -26,6 +27,7 @@ export class RegistrySpellings implements Spellings {
 
   constructor(options: RegistrySpellingsOptions) {
     this.#options = options;
+    this.takesText = options.isAuto;
   }
 
   /** Whether a key without framing was read with the subject's schema. */

@@ -10,6 +10,8 @@ export interface Spellings {
   readonly areUnique?: boolean;
   /** A key that is a string is shown with its quotes. */
   readonly quotesStrings?: boolean;
+  /** Keys may also be plain text. Once any key has a schema, such a key spells the value that its text names. */
+  readonly takesText?: boolean;
 }
 
 export interface Spelling {

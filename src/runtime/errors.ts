@@ -165,6 +165,11 @@ export const errorTable = {
     title: 'Unsupported Expect header',
     cure: 'Send `Expect: 100-continue`, or no `Expect` at all.',
   },
+  key_ambiguous: {
+    status: 409,
+    title: 'The key names a row that is stored under other bytes; nothing was written',
+    cure: 'Write the row by its text over HTTP, or by the bytes that a scan of the same port lists.',
+  },
   partitions_differ: {
     status: 422,
     title: 'The keys are in several partitions; nothing was written',

@@ -1,35 +1,10 @@
 import type { Right } from '../runtime/access.ts';
 import { BitacoraError } from '../runtime/errors.ts';
-import type { Consistency, Scan, Table } from '../table/table.ts';
+import { type Client, TableApi } from '../table/api/table-api.ts';
+import type { Table } from '../table/table.ts';
 
 /** What a request needs: a right to the keys that it names, any token, or nothing. */
 export type Need = Right | 'login' | 'nothing';
-
-/** A table as front ends use it. */
-export interface ClientTable
-  extends Pick<
-    Table,
-    | (
-        | 'name'
-        | 'topic'
-        | 'format'
-        | 'shard'
-        | 'areHomesKept'
-        | 'staleMs'
-        | 'read'
-        | 'peek'
-        | 'hold'
-        | 'readMany'
-        | 'watch'
-      )
-    | ('view' | 'listen' | 'put' | 'delete' | 'expireAt' | 'writeTogether' | 'execute' | 'writeAsOwner')
-    | ('rehome' | 'headersOf' | 'keys' | 'likenessOf' | 'query' | 'hasOwners' | 'homeOf' | 'count' | 'expiring')
-    | 'randomKey'
-  > {
-  scan(consistency: Consistency, asRows?: boolean): Promise<ClientScan>;
-}
-
-export type ClientScan = Pick<Scan, 'positions' | 'fetch' | 'page' | 'pages'>;
 
 /** The tables as one client may use them. */
 export interface ClientTables {
@@ -37,7 +12,7 @@ export interface ClientTables {
    * Throws `table_unknown`, or `access_denied` if the client has the needed right to none of the table's keys. `mayBeTopic`: other
    * nodes send the name of the topic.
    */
-  named(name: string | null | undefined, need: Need, mayBeTopic?: boolean): ClientTable;
+  named(name: string | null | undefined, need: Need, mayBeTopic?: boolean): TableApi;
 }
 
 /** How far a table has come in changing its topic. docs/API.md describes the members. */
@@ -95,8 +70,22 @@ export class Tables implements ClientTables {
     return [...this.all, ...this.#beside].filter((table) => !this.changes.isLate(table) || table.isReadyHere);
   }
 
-  /** Throws `table_unknown`. */
-  named(name: string | null | undefined, _need?: Need, mayBeTopic = false): Table {
+  /** With all rights. */
+  named(name: string | null | undefined, _need?: Need, mayBeTopic = false): TableApi {
+    return new TableApi(this.#find(name, mayBeTopic));
+  }
+
+  /** The tables with the rights of one client. */
+  for(client: Client): ClientTables {
+    const named: ClientTables['named'] = (name, need, mayBeTopic = false) => {
+      const table = new TableApi(this.#find(name, mayBeTopic), client);
+      if (need !== 'login' && need !== 'nothing') table.require(need);
+      return table;
+    };
+    return { named };
+  }
+
+  #find(name: string | null | undefined, mayBeTopic: boolean): Table {
     if (name === undefined || name === null) return this.first;
     const table = (mayBeTopic ? this.#byTopic.get(name) : undefined) ?? this.#byName.get(name);
     if (table !== undefined) return table;

@@ -12,12 +12,11 @@ import { systemClock as clock, pause } from '../runtime/clock.ts';
 import { BitacoraError, FatalError } from '../runtime/errors.ts';
 import { createLogger } from '../runtime/logger.ts';
 import { Metrics } from '../runtime/metrics.ts';
+import { TableApi, type Write } from '../table/api/table-api.ts';
 import { maxMessageBytesFor, openTable } from '../table/open-table.ts';
-import { findWrites, type GivenKey, keyBytesMax, type RowWrite, type Table } from '../table/table.ts';
+import { keyBytesMax, type Table } from '../table/table.ts';
 import { SideTopic } from '../table/write/side-topic.ts';
 import { checkValueSize, checkWrittenKey } from '../table/write/write-checks.ts';
-import { recordHeaders, valueBytes } from './http/values.ts';
-import { writeRow } from './http/write.ts';
 import type { TableSettings } from './table-settings.ts';
 
 export interface TopicLoadOptions
@@ -46,7 +45,6 @@ interface Failure {
 
 const timeoutMs = 30_000;
 const lookEveryMs = 50;
-const pageKeys = 10_000;
 /** Room in a record batch for its header and the fields of a record. */
 const recordOverheadBytes = 128;
 const logger = createLogger('silent', { terminal: false });
@@ -72,6 +70,7 @@ export class TopicLoad {
   readonly hasKeyFormat: boolean;
   readonly hasJsonKeys: boolean;
   readonly hasValueFormat: boolean;
+  readonly keyDoubt: { readonly hasRegistry: boolean } | undefined;
   valueBytesMax: number;
   readonly #options: TopicLoadOptions;
   readonly #kafka: KafkaClient;
@@ -115,37 +114,23 @@ export class TopicLoad {
     this.#format = tableFormat({ topic, key, value, registry });
     this.hasKeyFormat = this.#format.keyValues !== undefined;
     this.hasJsonKeys = key === 'json' || key === 'connect';
+    this.keyDoubt = key === 'auto' || key === 'json' ? { hasRegistry: registry !== undefined } : undefined;
     this.hasValueFormat = this.#format.value.followsStored === true || ![...bytesFormats, 'json'].includes(value);
   }
 
   async storedKeys(): Promise<Set<string>> {
     const ids = new Set<string>();
     if (this.#table === undefined) return ids;
-    const scan = await this.#table.scan({ level: 'linearizable' }, true);
-    let after: Buffer | undefined;
-    do {
-      const range = { after, limit: pageKeys, keysOnly: true };
-      await scan.fetch(range);
-      const page = scan.page(range);
-      for (const [key] of page.entries) ids.add(key.toString('latin1'));
-      after = page.after;
-    } while (after !== undefined);
+    const scan = await new TableApi(this.#table).scanRows({ keysOnly: true }, { level: 'linearizable' });
+    for await (const entries of scan.all()) for (const [key] of entries) ids.add(key.toString('latin1'));
     return ids;
   }
 
   async check(rows: readonly Entry[]): Promise<readonly string[]> {
     const table = this.#table;
-    const { key: keyFormat, value: valueFormat } = this.#format;
-    const keys: Buffer[] = [];
-    for (const row of rows) {
-      const text = Buffer.from(row.key);
-      const write = table && (await this.#rowWrite(table, row));
-      const key = table ? (await findWrites(table, [write!]))[0]!.write.key : await keyFormat.bytesOf(text, 'text');
-      const value = write ? write.value : await valueFormat.bytesOf(this.#textOf(row.json!), 'text');
-      checkWrittenKey(key);
-      checkValueSize({ key, value }, this.valueBytesMax);
-      keys.push(key);
-    }
+    const keys = await (table === undefined
+      ? Promise.all(rows.map((row) => this.#checkAlone(row)))
+      : new TableApi(table).plan(rows.map((row) => this.#writeOf(row))));
     return keys.map((key) => key.toString('latin1'));
   }
 
@@ -164,13 +149,12 @@ export class TopicLoad {
   }
 
   async write(entries: readonly Entry[]): Promise<readonly Failure[]> {
-    const table = this.#table;
+    const table = this.#table && new TableApi(this.#table);
     const nowMs = clock.nowMs();
     const outcomes = await Promise.allSettled(
       entries.map((entry) => {
         try {
-          if (table === undefined) return this.#append(entry, nowMs);
-          return this.#rowWrite(table, entry).then((write) => writeRow(table, write, 'logged'));
+          return table === undefined ? this.#append(entry, nowMs) : table.write(this.#writeOf(entry), 'logged');
         } catch (error) {
           return Promise.reject(error);
         }
@@ -285,18 +269,21 @@ export class TopicLoad {
     return this.#log.append({ partition, key, value, timestampMs });
   }
 
-  async #rowWrite(table: Table, { key: text, json }: Entry): Promise<RowWrite> {
-    const key = json === null ? this.#storedKey(text) : { text: Buffer.from(text) };
-    const value = json === null ? null : await valueBytes(table, key, { text: this.#textOf(json), form: 'text' });
-    return { key, value, headers: await recordHeaders(table, key, value, undefined) };
+  /** The same for `check`. */
+  async #checkAlone({ key: text, json }: Entry): Promise<Buffer> {
+    const key = await this.#format.key.bytesOf(Buffer.from(text), 'text');
+    const value = await this.#format.value.bytesOf(this.#textOf(json!), 'text');
+    checkWrittenKey(key);
+    checkValueSize({ key, value }, this.valueBytesMax);
+    return key;
   }
 
-  /** As text if the key has a value, so that its deletion covers all spellings. */
-  #storedKey(id: string): GivenKey {
-    const bytes = Buffer.from(id, 'latin1');
+  #writeOf({ key, json }: Entry): Write {
+    if (json !== null) return { key: { text: Buffer.from(key) }, value: { text: this.#textOf(json), form: 'text' } };
+    const bytes = Buffer.from(key, 'latin1');
     const { keyValues } = this.#format;
-    return typeof keyValues?.valueOf(bytes, false) === 'string'
-      ? { text: Buffer.from(keyValues.textOf(bytes)) }
-      : { bytes };
+    // Only a key that is given as text gets the headers that name its schema.
+    const hasSchema = keyValues?.mayHaveValue(bytes) && typeof keyValues.valueOf(bytes, false) === 'string';
+    return { key: hasSchema ? { text: Buffer.from(keyValues!.textOf(bytes)) } : bytes, value: null };
   }
 }

@@ -414,6 +414,8 @@ export class ArenaStore implements Store {
       }
       isSplit = isBeaten || (this.#beaten > 0 && table.find(hash ^ 1, buffer, keyStart, keyEnd) !== 0);
     }
+    const isNew = oldReference === 0 && !isBeaten;
+    if (!isNew) this.observer?.changing(hash >>> 0);
     if (keyId >= 0) this.rows?.observer?.changing(keyId);
     const slotHash = isBeaten ? hash ^ 1 : hash;
     const bytes = entryBytes(record, isTombstone, droppableAtMs, entries.hasIds);
@@ -439,8 +441,8 @@ export class ArenaStore implements Store {
     if (isSplit) this.#elect(hash, buffer, keyStart, keyEnd);
     this.#compactor.written(bytes);
     this.rows?.observer?.changed(keyId >= 0 ? keyId : id);
-    if (oldReference === 0 && !isBeaten)
-      this.observer?.added(buffer.subarray(keyStart, keyEnd), hash >>> 0, record.timestampMs);
+    if (isNew) this.observer?.added(buffer.subarray(keyStart, keyEnd), hash >>> 0, record.timestampMs);
+    else this.observer?.changed(hash >>> 0);
     return true;
   }
 
@@ -554,7 +556,8 @@ export class ArenaStore implements Store {
     this.#droppedTo[partition] = Math.max(offset + 1, this.#droppedTo[partition] ?? 0);
     const { bytes } = chunk;
     const hash = this.#hash(bytes, keyStart, keyEnd);
-    const keyId = entries.cursor.isBeaten ? -1 : entries.cursor.id;
+    this.observer?.changing(hash >>> 0);
+    const keyId = entries.read(reference).isBeaten ? -1 : entries.cursor.id;
     if (keyId >= 0) this.rows?.observer?.changing(keyId);
     if (this.#beaten > 0 && !entries.cursor.isBeaten) this.#elect(hash, bytes, keyStart, keyEnd, true);
     const { isBeaten, id } = entries.read(reference);
@@ -562,7 +565,8 @@ export class ArenaStore implements Store {
     if (isBeaten && this.#table.find(hash ^ 1, bytes, keyStart, keyEnd) === 0) this.#splitKeys -= 1;
     if (!isBeaten && this.#isIndexed) this.#index?.remove(bytes, keyStart, keyEnd);
     if (entries.hasIds) entries.removeId(id);
-    if (!isBeaten) this.observer?.removed(bytes.subarray(keyStart, keyEnd), hash >>> 0);
+    if (isBeaten) this.observer?.changed(hash >>> 0);
+    else this.observer?.removed(bytes.subarray(keyStart, keyEnd), hash >>> 0);
     this.#compactor.owe(this.#giveUp(reference));
     if (keyId >= 0) this.rows?.observer?.changed(keyId);
   }

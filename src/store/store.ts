@@ -138,6 +138,9 @@ export type Dropped = (key: Buffer, record: StoredValue, isIdle: boolean) => voi
 /** Hears which keys the store has a record of, be it a tombstone. The buffers are only valid during the call. */
 export interface KeyObserver {
   added(key: Buffer, hash: number, timestampMs: number): void;
+  /** A key is about to get or lose a record. `changed` or `removed` follows at once. */
+  changing(hash: number): void;
+  changed(hash: number): void;
   removed(key: Buffer, hash: number): void;
   /** Also before the store is filled from a dump, of whose keys it hears nothing. */
   cleared(): void;

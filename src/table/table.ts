@@ -1,7 +1,8 @@
-import { type Bytes, type Likeness, plain, type TableFormat } from '../formats/format.ts';
+import { type Bytes, plain, type TableFormat } from '../formats/format.ts';
 import { betterFormats } from '../formats/formats.ts';
 import type { Query } from '../formats/query/query.ts';
 import type { HeaderList } from '../kafka/log.ts';
+import type { Clock } from '../runtime/clock.ts';
 import { BitacoraError } from '../runtime/errors.ts';
 import type { Service } from '../runtime/lifecycle.ts';
 import type { Metrics } from '../runtime/metrics.ts';
@@ -26,26 +27,18 @@ import { Scan } from './read/scan.ts';
 import { ValueRoom } from './read/value-room.ts';
 import type { ReplicaStatus } from './replica/replica.ts';
 import { KeyFinder } from './rows/key-finder.ts';
-import { type GivenKey, keysToRead } from './rows/row-requests.ts';
 import { RowScan } from './rows/row-scan.ts';
+import type { WatchedRows } from './rows/row-watch.ts';
+import { RowWrites } from './rows/row-writes.ts';
 import type { Shard } from './shard/shard.ts';
 import { errorAsAnswer, inSlices } from './slices.ts';
 import type { ChangeListener, ChangePage, WatchRequest } from './watch/changes.ts';
 import { watchTable } from './watch/table-watch.ts';
 import type { Operation, OperationKeys, OwnedWrite, WriteGroup } from './write/operation.ts';
-import { expireOperation } from './write/operations.ts';
 import { ownHeaders } from './write/records.ts';
 import type { Rehomed, RehomeRequest } from './write/rehome.ts';
 import type { LoadMark } from './write/side-records.ts';
-import {
-  type Executed,
-  type Ownership,
-  type Wait,
-  Writes,
-  type WritesOptions,
-  type Written,
-  writtenOf,
-} from './write/writes.ts';
+import { type Executed, type Ownership, type Wait, Writes, type WritesOptions, type Written } from './write/writes.ts';
 
 export type { HeaderList } from '../kafka/log.ts';
 export type { Memory, StoredValue, ValueView } from '../store/store.ts';
@@ -54,15 +47,12 @@ export { keyBytesMax } from './keys.ts';
 export type { CallOutcome, Consistency, HolderAnswer, HolderQuestion, OwnerCall, Reading } from './peers.ts';
 export type { QueryResult } from './query/query-run.ts';
 export { type KeyRange, type Scan, type ScanPage, scanLimitMax } from './read/scan.ts';
-export { findWrites, type GivenKey, keysToRead, type ReadKeys, type RowWrite, writeRows } from './rows/row-requests.ts';
 export type { Change, ChangeListener, ChangePage, WatchedKeys, WatchRequest } from './watch/changes.ts';
-export { LiveQuery } from './watch/live-query.ts';
 export { formatWatchPosition, parseWatchPosition, type WatchPosition } from './watch/watch-position.ts';
 export type { Condition, Operation, OperationKeys, OwnedWrite, Transaction, WriteGroup } from './write/operation.ts';
 export { isTime } from './write/operations.ts';
-export { patchOperation } from './write/patch.ts';
 export type { Rehomed, RehomeRequest } from './write/rehome.ts';
-export { type Executed, type Ownership, type Written, writtenOf } from './write/writes.ts';
+export type { Executed, Ownership, Wait, Written } from './write/writes.ts';
 
 /** How a table treats its clients. */
 export interface TableLimits {
@@ -97,7 +87,7 @@ const [sampledValues, sampledBytesMax] = [16, 64 * 1024];
 
 /**
  * One topic as a map: keys and values in bytes, with versions. Every method throws or rejects with a `BitacoraError`; writes as
- * `Log.append` does, or with `topic_unusable`.
+ * `Log.append` does, or with `topic_unusable`. Clients use it through `TableApi`, which knows of rights, rows and formats.
  */
 export class Table implements Service {
   /** What clients call it. */
@@ -108,6 +98,9 @@ export class Table implements Service {
   readonly store: Store;
   /** undefined: a key is its bytes. */
   readonly keys: KeyFinder | undefined;
+  /** Set together with `keys`. */
+  readonly rowWrites: RowWrites | undefined;
+  readonly clock: Clock;
   /** undefined: the table keeps no order, and so has no queries. */
   readonly indexes: FieldIndexes | undefined;
   readonly #parts: TableParts;
@@ -126,11 +119,17 @@ export class Table implements Service {
     this.store = store;
     this.#parts = parts;
     this.reads = new ConsistentReads(parts);
-    this.writes = new Writes(parts, async (key) => (await this.read(key, { level: 'linearizable' })).found);
+    this.clock = clock;
+    const latest = async (key: Buffer) => (await this.read(key, { level: 'linearizable' })).found;
+    this.writes = new Writes(parts, {
+      read: latest,
+      expire: async (tombstone) => this.rowWrites?.expire(tombstone) ?? this.writes.write(tombstone, 'logged'),
+    });
     this.#lookups = peers && new Lookups({ policy, peers, log, store, replica, clock, metrics });
     const { format, reads, writes: agreement } = this;
     const [values, read] = [format.keyValues, this.read.bind(this)];
     this.keys = values && new KeyFinder({ ...parts, format, values, reads, agreement, read });
+    this.rowWrites = this.keys && new RowWrites({ finder: this.keys, writes: this.writes, read: latest, clock });
     this.indexes = store.rows && new FieldIndexes({ ...parts, rows: store.rows, format: format.value });
     this.indexes?.set(parts.indexes ?? []);
     replica.onComplete = () => {
@@ -222,6 +221,11 @@ export class Table implements Service {
     return this.shard === undefined && this.#parts.replica.hasCaughtUp ? this.store.size.values : undefined;
   }
 
+  /** How many rows this node keeps, with those that have expired and are not removed yet. */
+  get rowCount(): number {
+    return this.store.size.values - (this.keys?.index.hidden ?? 0);
+  }
+
   /** One character for each byte. undefined: only a scan can tell. */
   randomKey(): string | undefined {
     return this.count() === undefined ? undefined : this.store.rows?.randomKey(this.#parts.clock.nowMs());
@@ -241,15 +245,12 @@ export class Table implements Service {
     return betterFormats(this.format, this.#samples());
   }
 
-  /** What tells the type of a new value for the key. It shows nothing to the client, who may have no right to read. */
-  async likenessOf(key: GivenKey): Promise<Likeness> {
-    const stored = async (): Promise<StoredValue | undefined> => {
-      const [bytes] = (await keysToRead(this, [key], local)).keys;
-      return (this.shard === undefined ? this.recall(bytes!) : await this.read(bytes!))?.found;
-    };
-    // The write itself says what is wrong.
-    const found = await errorAsAnswer(stored);
-    return { stored: found instanceof BitacoraError ? undefined : found, others: this.#recentSamples() };
+  /** Some values of the table. A few writes hardly change what a large table looks like, so they share one sample. */
+  get samples(): readonly Bytes[] {
+    const nowMs = this.clock.monotonicMs();
+    if (this.store.size.values < sharedSampleValuesMin || nowMs >= this.#sampled.untilMs)
+      this.#sampled = { values: this.#samples(), untilMs: nowMs + sharedSampleMs };
+    return this.#sampled.values;
   }
 
   get ownership(): Ownership {
@@ -405,10 +406,26 @@ export class Table implements Service {
   /**
    * Reads keys in their order, once they are sorted and memory is as `consistency` asks in all partitions. Peers are not asked.
    * Rejects with `scan_disabled`, `not_caught_up` or `scan_not_ready`, and as `read` does. The scan's methods throw the first three too, because a
-   * topic may have to be read again at any time. `asRows`: keys are their values, where the format gives them any.
+   * topic may have to be read again at any time.
    */
-  async scan(consistency: Consistency, asRows = false): Promise<Scan> {
-    const scan = asRows && this.keys !== undefined ? new RowScan(this.#parts, this.keys) : new Scan(this.#parts);
+  scan(consistency: Consistency): Promise<Scan> {
+    return this.#opened(new Scan(this.#parts), consistency);
+  }
+
+  /** Like `scan`, but lists each row once. */
+  scanRows(consistency: Consistency): Promise<Scan> {
+    return this.scanRowsHere(consistency);
+  }
+
+  /** The same for whatever part of the table this node keeps. */
+  scanRowsHere(consistency: Consistency): Promise<Scan> {
+    return this.#opened(
+      this.keys === undefined ? new Scan(this.#parts) : new RowScan(this.#parts, this.keys),
+      consistency,
+    );
+  }
+
+  async #opened(scan: Scan, consistency: Consistency): Promise<Scan> {
     await Promise.all([scan.sorted(), consistency.level === 'local' ? undefined : this.reads.reach(consistency)]);
     scan.check();
     return scan;
@@ -421,9 +438,12 @@ export class Table implements Service {
 
   /** A local query that an index answers without any wait. undefined: use `query`. */
   queryAtOnce(query: Query): QueryResult | undefined {
-    const { keys } = this;
-    const needsKeys = keys !== undefined && !keys.values.areUnique && !keys.isPlain;
-    if (this.shard !== undefined || needsKeys || !this.#parts.replica.hasCaughtUp || !this.store.isOrdered)
+    if (
+      this.shard !== undefined ||
+      this.keys?.haveSpellings ||
+      !this.#parts.replica.hasCaughtUp ||
+      !this.store.isOrdered
+    )
       return undefined;
     return this.#queryRun(query, undefined).resultAtOnce();
   }
@@ -439,7 +459,7 @@ export class Table implements Service {
     const sorted = scan.sorted();
     if (sorted !== undefined) await sorted;
     if (consistency.level !== 'local') await this.reads.reach(consistency);
-    if (keys !== undefined && !keys.values.areUnique && !keys.isPlain) await keys.ready(true);
+    if (keys?.haveSpellings) await keys.ready(true);
     scan.check();
     return this.#queryRun(query, partitions).result();
   }
@@ -456,11 +476,11 @@ export class Table implements Service {
 
   /**
    * Returns the changes since a position as soon as there are some, and the position for the next call, to any node. Rejects as `scan` does, with
-   * `position_not_reached`, or with `position_gone`: the client must start again.
+   * `position_not_reached`, or with `position_gone`: the client must start again. Without `rows`, keys are bytes.
    */
-  watch(request: WatchRequest): Promise<ChangePage> {
+  watch(request: WatchRequest, rows?: WatchedRows): Promise<ChangePage> {
     const { keys: finder, reads } = this;
-    return watchTable({ parts: this.#parts, finder, reads, check: (key) => this.check(key) }, request);
+    return watchTable({ parts: this.#parts, finder, reads, check: (key) => this.check(key) }, request, rows);
   }
 
   /** Calls the listener for each change that this node applies to a key with the prefix, until the returned function is called. */
@@ -468,19 +488,21 @@ export class Table implements Service {
     return this.#parts.replica.changes.listen(prefix, listener);
   }
 
+  /** Writes one record. Deleting a key that does not exist is a write like any other. Without `async`, which would take a fifth of the time. */
+  write(write: OwnedWrite, wait: Wait): Promise<Written> {
+    try {
+      return this.writes.write(write, wait);
+    } catch (error) {
+      return Promise.reject(error);
+    }
+  }
+
   put(key: Buffer, value: Buffer, options: WriteOptions): Promise<Written> {
-    return this.#write(key, value, options);
+    return this.write({ ...options, key, value }, options.wait);
   }
 
-  /** Deleting a key that does not exist is a write like any other. */
   delete(key: Buffer, options: WriteOptions): Promise<Written> {
-    return this.#write(key, null, options);
-  }
-
-  /** Changes when the value expires; undefined: never. Rejects with `key_not_found` if the key has no value. */
-  async expireAt(key: Buffer, expiresAtMs: number | undefined, { wait, onlyIf }: WriteOptions): Promise<Written> {
-    const executed = await this.execute(expireOperation, { key, expiresAtMs, onlyIf }, { wait });
-    return writtenOf(executed.records[0]!, executed);
+    return this.write({ ...options, key, value: null }, options.wait);
   }
 
   /** Makes all writes or none; no reader sees only some of them. Rejects with `partitions_differ` unless the keys belong to one partition. */
@@ -520,24 +542,6 @@ export class Table implements Service {
   /** Runs what another node has forwarded to this one as the owner of the partition. `guard` throws if the sender may not use the keys. */
   async writeAsOwner(request: OwnerCall, guard?: (keys: OperationKeys) => void): Promise<readonly CallOutcome[]> {
     return this.writes.runForwarded(request, guard);
-  }
-
-  /** Without `async` and object spread, which would take a fifth of the time of a write. */
-  #write(key: Buffer, value: Buffer | null, options: WriteOptions): Promise<Written> {
-    const { wait, expiresAtMs, contentType, onlyIf, headers, keepsHeaders, beatsMs } = options;
-    try {
-      return this.writes.write({ key, value, expiresAtMs, contentType, onlyIf, headers, keepsHeaders, beatsMs }, wait);
-    } catch (error) {
-      return Promise.reject(error);
-    }
-  }
-
-  /** A few writes hardly change what a large table looks like, so they share one sample. */
-  #recentSamples(): readonly Bytes[] {
-    const nowMs = this.#parts.clock.monotonicMs();
-    if (this.store.size.values < sharedSampleValuesMin || nowMs >= this.#sampled.untilMs)
-      this.#sampled = { values: this.#samples(), untilMs: nowMs + sharedSampleMs };
-    return this.#sampled.values;
   }
 
   #samples(): (Bytes & { readonly key: Buffer })[] {

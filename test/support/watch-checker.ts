@@ -7,11 +7,11 @@ import {
   type Change,
   type ChangePage,
   formatWatchPosition,
-  LiveQuery,
   parseWatchPosition,
   type Table,
   type WatchedKeys,
 } from '../../src/table/table.ts';
+import { LiveQuery } from '../../src/table/watch/live-query.ts';
 import { FakeClock, settled } from './fake-clock.ts';
 import { MemoryLog } from './memory-log.ts';
 import { Random } from './protocol/mutations.ts';

@@ -26,6 +26,8 @@ export interface LoadTarget {
   readonly hasJsonKeys: boolean;
   /** Whether values may be refused for another reason than their size. */
   readonly hasValueFormat: boolean;
+  /** Set if the nodes may take more keys for the same than this target does. Its ids are the bytes of the keys then. */
+  readonly keyDoubt?: { readonly hasRegistry: boolean } | undefined;
   /** The ids of all keys that have a value. The caller may remove those that `check` has returned. */
   storedKeys(): Promise<Set<string>>;
   /** Returns the ids of the keys, and writes nothing. If a row does not fit, it rejects with an error whose `code` says why. */

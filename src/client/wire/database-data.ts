@@ -137,3 +137,7 @@ export interface WatchParameters {
   readonly limit: number;
   readonly waitMs: number;
 }
+
+export interface MatchesParameters extends WatchParameters {
+  readonly where: string;
+}

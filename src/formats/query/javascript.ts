@@ -64,6 +64,18 @@ export function checkOptions(method: string, options: object, known: readonly st
   );
 }
 
+const warned = new Set<string>();
+
+/** For methods that have always taken any option, so that programs which pass one keep working. It warns once of each. */
+export function warnOfOptions(method: string, options: object, known: readonly string[]): void {
+  for (const [name, value] of Object.entries(options)) {
+    const text = `${method} has no option ${JSON.stringify(name)}, and ignores it; it takes ${known.join(', ')}. Conditions belong in where`;
+    if (value === undefined || known.includes(name) || warned.has(text)) continue;
+    warned.add(text);
+    process.emitWarning(text, { code: 'BITACORA_UNKNOWN_OPTION' });
+  }
+}
+
 /** Like `JSON.parse`, but a number that JavaScript would round becomes a string. An integer stays a number only if JavaScript would write the same one again. */
 export function parseExactly(text: string): unknown {
   return parseNumbersAsText(text, (number) =>

@@ -25,6 +25,8 @@ export interface Query {
   readonly after: Place | undefined;
   /** Only keys that begin with one of these. None begins with another, and they are in order. */
   readonly prefixes: readonly Buffer[];
+  /** Nothing in the result may depend on keys outside of the prefixes, not even the choice of an index. */
+  readonly isPrivate: boolean;
   readonly isCount: boolean;
 }
 
@@ -51,19 +53,28 @@ export function parseQuery(texts: QueryTexts): Query {
     limit,
     after: after === undefined ? undefined : order.parse(after),
     prefixes: [prefix],
+    isPrivate: false,
     isCount: count,
   };
 }
 
 /** The query for those of its keys that begin with one of the prefixes. */
 export function withinPrefixes(query: Query, allowed: readonly Buffer[]): Query {
-  const begins = (key: Buffer, prefix: Buffer): boolean => key.subarray(0, prefix.length).equals(prefix);
   const both = query.prefixes.flatMap((asked) =>
     allowed.flatMap((each) => (begins(asked, each) ? [asked] : begins(each, asked) ? [each] : [])),
   );
+  return { ...query, prefixes: withoutOverlap(both), isPrivate: allowed.every(({ length }) => length > 0) };
+}
+
+/** The prefixes in order, without those that begin with another. */
+export function withoutOverlap(all: readonly Buffer[]): Buffer[] {
   const prefixes: Buffer[] = [];
-  for (const prefix of both.sort(Buffer.compare)) {
+  for (const prefix of all.toSorted(Buffer.compare)) {
     if (prefixes.length === 0 || !begins(prefix, prefixes.at(-1)!)) prefixes.push(prefix);
   }
-  return { ...query, prefixes };
+  return prefixes;
+}
+
+function begins(key: Buffer, prefix: Buffer): boolean {
+  return key.subarray(0, prefix.length).equals(prefix);
 }

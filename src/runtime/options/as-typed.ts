@@ -22,6 +22,19 @@ export function existingPath(path: string): string {
   return meant !== path && !existsSync(path) && existsSync(meant) ? meant : path;
 }
 
+/**
+ * Whether a value that is no secret may have one in it by mistake, and so must not be shown: a login or a query in an address, a private key
+ * in place of its path, or the next line of a file, which has run into this one.
+ */
+export function mayHaveSecret(text: string): boolean {
+  const isInAddress = /:\/\/.*[@?]/s.test(text) || (text.includes(':') && text.lastIndexOf('@') > text.indexOf(':'));
+  return (
+    isInAddress ||
+    text.includes('-----BEGIN') ||
+    /(pass|secret|token|jaas|user.?info|key)[\w.-]{0,40}["']?[\s:=]+\S/i.test(text)
+  );
+}
+
 /** Names what the text probably has by mistake, without showing the text. */
 export function oddities(text: string, isPath: boolean): string[] {
   const found: ReadonlyArray<readonly [boolean, string]> = [

@@ -1,6 +1,6 @@
 import { parseArgs } from 'node:util';
 import { FatalError } from '../errors.ts';
-import { existingPath, oddities, tidied } from './as-typed.ts';
+import { existingPath, mayHaveSecret, oddities, tidied } from './as-typed.ts';
 import { optionText, readOptionBytes } from './option-files.ts';
 import { isEmptyAsTyped, type Option, type OptionType, type SettingsFile, type Switch } from './option-types.ts';
 
@@ -279,7 +279,10 @@ export function parseValue(
     return value;
   }
   const [text] = texts;
-  const shown = secret || hidden ? '(hidden)' : JSON.stringify(text.length > 80 ? `${text.slice(0, 80)}…` : text);
+  const shown =
+    secret || hidden || mayHaveSecret(text)
+      ? '(hidden)'
+      : JSON.stringify(text.length > 80 ? `${text.slice(0, 80)}…` : text);
   const Fault = source.startsWith('--') ? UsageError : FatalError;
   throw new Fault(`${source} is ${shown}: ${type.explain?.(tidy) ?? `expected ${type.label}`}`);
 }

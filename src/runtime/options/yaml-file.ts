@@ -1,6 +1,7 @@
 import { createRequire } from 'node:module';
 import type * as Yaml from 'yaml';
 import { FatalError } from '../errors.ts';
+import { mayHaveSecret } from './as-typed.ts';
 
 const require = createRequire(import.meta.url);
 
@@ -93,7 +94,7 @@ export class YamlValue {
       if (!this.#parsed.yaml.isScalar(key)) throw this.fault(`${this.name} has an entry whose name is not text`);
       const entry = new YamlValue(this.#parsed, String(key.value ?? ''), value, key.range[0]);
       // The rest of such a name may be a secret.
-      const [, joined] = /^(\w*)[:=]/.exec(entry.name) ?? [];
+      const [, joined] = (mayHaveSecret(entry.name) ? /^([\w.-]*)/ : /^(\w*)[:=]/).exec(entry.name) ?? [];
       if (joined !== undefined) throw entry.fault(`write a colon and a space after "${joined}"`);
       if (entry.name === '<<') throw entry.fault('merging with << is not supported: write the settings out');
       if (entries.has(entry.name)) throw entry.fault(`${JSON.stringify(entry.name)} is there twice: remove one`);

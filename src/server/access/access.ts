@@ -1,9 +1,8 @@
 import { isSigned } from '../../cluster/signature.ts';
-import { AccessList, type AccessListOptions, allows, type Entry, type Right } from '../../runtime/access.ts';
+import { AccessList, type AccessListOptions, type Entry, type Right } from '../../runtime/access.ts';
 import { BitacoraError } from '../../runtime/errors.ts';
 import type { Service } from '../../runtime/lifecycle.ts';
 import type { ClientTables, Need, Tables } from '../tables.ts';
-import { GuardedTables } from './guarded-tables.ts';
 
 export interface AccessOptions extends AccessListOptions {
   /** undefined: other nodes need a token like everybody else. */
@@ -80,7 +79,7 @@ export class Access implements Service {
     if (need === 'admin') logger.info({ audit: true, client: address, name }, 'an administrator sent a request');
     // A signature is valid for a moment only.
     const isLasting = need !== 'nothing' && credentials !== undefined && 'key' in credentials;
-    return new GuardedTables(tables, {
+    return tables.for({
       entry,
       latestEntry: () => (isLasting ? (this.#entryOf(credentials) ?? nobody) : entry),
       audit: (right: Right, table: string) =>
@@ -88,10 +87,10 @@ export class Access implements Service {
     });
   }
 
-  /** Whether the client may read the key. Logs nothing. */
-  mayRead(credentials: Credentials | undefined, topic: string, key: Buffer): boolean {
-    const entry = this.#entryOf(credentials);
-    return entry !== undefined && allows(entry, 'read', topic, key);
+  /** The same for requests that the whole server repeats if they fail, so it logs nothing. A wrong token has no rights. */
+  enterQuietly(credentials: Credentials | undefined): ClientTables {
+    const entry = this.#entryOf(credentials) ?? nobody;
+    return this.#options.tables.for({ entry, latestEntry: () => entry, audit: () => {} });
   }
 
   #entryOf(credentials: Credentials | undefined): Entry | undefined {

@@ -1,14 +1,13 @@
 import type { Encoder } from '../../client/wire/outbox.ts';
 import { BitacoraError, errorTable } from '../../runtime/errors.ts';
+import type { RangeScan } from '../../table/api/table-api.ts';
 import {
   type ChangePage,
   formatWatchPosition,
-  type KeyRange,
   type Reading,
   type ScanPage,
   type StoredValue,
 } from '../../table/table.ts';
-import type { ClientScan } from '../tables.ts';
 
 // These encoders write types of `schemas/database.avdl` to the byte as avsc does, but read values where the store has them. avsc
 // would need an object with a Buffer for each, which takes a fifth of the time of a read (`npm run bench -- avro`).
@@ -72,24 +71,24 @@ export function readingsEncoder(valueBytesMax: number): Encoder<readonly (WithTo
 
 /** A page of a scan that is read when it is written: many may be in progress, and each can be as large as a large value. */
 export class LazyPage {
-  readonly scan: ClientScan;
+  readonly scan: Pick<RangeScan, 'positions' | 'range'>;
   readonly topic: string | undefined;
-  readonly #range: KeyRange;
+  readonly #read: () => ScanPage;
   #page: ScanPage | undefined;
 
-  constructor(scan: ClientScan, range: KeyRange, topic?: string) {
+  constructor(scan: LazyPage['scan'], read: () => ScanPage, topic?: string) {
     this.topic = topic;
     this.scan = scan;
-    this.#range = range;
+    this.#read = read;
   }
 
   get keysOnly(): boolean {
-    return this.#range.keysOnly ?? false;
+    return this.scan.range.keysOnly ?? false;
   }
 
   /** Returns the same page each time. Throws what `Scan.page` throws. */
   read(): ScanPage {
-    this.#page ??= this.scan.page(this.#range);
+    this.#page ??= this.#read();
     return this.#page;
   }
 }
@@ -135,13 +134,14 @@ export const changesEncoder: Encoder<WithTopic<ChangePage>> = {
     if (missing > 0) return -missing;
     let at = start;
     if (changes.length > 0) at = writeLong(buffer, at, changes.length);
-    for (const { key, record, gone } of changes) {
+    for (const { key, record, gone, isUnmatched } of changes) {
       at = writeBytes(buffer, at, key);
       buffer[at++] = gone === undefined ? secondBranch : firstBranch;
       if (gone === undefined) at = writeVersion(buffer, writeLatin1(buffer, at, record.latin1), record);
       else at = writeVersion(buffer, at, { ...record, expiresAtMs: undefined, contentType: undefined });
-      buffer[at++] = gone === undefined ? firstBranch : secondBranch;
-      if (gone !== undefined) buffer[at++] = gone === 'deleted' ? 0 : 2;
+      const hasReason = gone !== undefined && !isUnmatched;
+      buffer[at++] = hasReason ? secondBranch : firstBranch;
+      if (hasReason) buffer[at++] = gone === 'deleted' ? 0 : 2;
     }
     buffer[at++] = 0;
     at = writeLatin1(buffer, at, id);

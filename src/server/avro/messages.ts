@@ -9,25 +9,15 @@ import type {
   ReadParameters,
   ScanParameters,
   WaitSymbol,
-  WatchParameters,
   WriteData,
   WrittenData,
 } from '../../client/wire/database-data.ts';
 import { ownProtocol } from '../../client/wire/protocol.ts';
 import type { Clock } from '../../runtime/clock.ts';
 import { BitacoraError, errorTable } from '../../runtime/errors.ts';
+import type { TableApi, Write } from '../../table/api/table-api.ts';
 import { beginInSlices, errorAsAnswer } from '../../table/slices.ts';
-import {
-  type ChangePage,
-  type Condition,
-  type Consistency,
-  type OwnedWrite,
-  parseWatchPosition,
-  type Reading,
-  scanLimitMax,
-  type WatchRequest,
-  type Written,
-} from '../../table/table.ts';
+import type { Condition, Consistency, Reading, Written } from '../../table/table.ts';
 import {
   explainPosition,
   explainVersion,
@@ -36,18 +26,15 @@ import {
   isOtherTopic,
   namedTopic,
 } from '../other-topic.ts';
-import type { ClientTable } from '../tables.ts';
 import { changesEncoder, LazyPage, readingEncoder, readingsEncoder, scanEncoder, type WithTopic } from './encoders.ts';
-import { LongPoll, type ServedProtocol, StartedCall } from './protocols.ts';
+import { type Handler, type ServedProtocol, StartedCall } from './protocols.ts';
 import { counted, queryPage } from './queries.ts';
+import { Watches } from './watches.ts';
 
 /** Keys or writes of one call. */
 export const batchMax = 5_000;
 /** Positions of a session read, as over HTTP. */
 const positionsMax = 4096;
-/** The parameters of `watch`. */
-const waitMsMax = 60_000;
-const ttlMsMax = 9_999_999_999_999;
 /** What an HTTP header can carry, because HTTP reads return it in one. */
 const contentTypes = /^[\x20-\x7e]{1,256}$/;
 const waits = { APPLIED: 'applied', LOGGED: 'logged' } as const;
@@ -56,20 +43,15 @@ interface Wait {
   readonly wait: WaitSymbol;
 }
 
-/** Clients of this protocol take a watch for complete. */
-const partialWatch = new BitacoraError(
-  'watch_partial',
-  'This node has a SHARD, so it would send only a part of the changes. Use GET /rpc/watch, which says what it covers.',
-);
-
 /** Serves `schemas/database.avdl`. One response to `multiGet` has at most `responseBytesMax` bytes of values. */
 export function databaseMessages(clock: Clock, responseBytesMax: number): ServedProtocol {
-  /** Throws or rejects. Without object spread, which would take a tenth of the time of a write. */
-  const write = (table: ClientTable, data: WriteData, wait: WaitSymbol): Promise<Written> => {
-    const { key, value, expiresAtMs, contentType, onlyIf } = writeOf(data, table, clock.nowMs());
-    const options = { wait: waits[wait], expiresAtMs, contentType, onlyIf };
-    return explained(value === null ? table.delete(key, options) : table.put(key, value, options), onlyIf, table);
+  /** Throws or rejects. */
+  const write = (table: TableApi, data: WriteData, wait: WaitSymbol): Promise<Written> => {
+    const asked = writeOf(data, table);
+    return explained(table.write(asked, waits[wait]), asked.onlyIf, table);
   };
+  const watches = new Watches(clock);
+  const watch: Handler = { needs: 'read', mayWait: true, run: (parameters, table) => watches.next(parameters, table) };
   return {
     protocol: ownProtocol('database.avpr'),
     failureOf: failureData,
@@ -78,6 +60,7 @@ export function databaseMessages(clock: Clock, responseBytesMax: number): Served
       multiGet: readingsEncoder(responseBytesMax),
       scan: scanEncoder,
       watch: changesEncoder,
+      watchMatches: changesEncoder,
     },
     handlers: {
       get: {
@@ -104,9 +87,8 @@ export function databaseMessages(clock: Clock, responseBytesMax: number): Served
       expire: {
         needs: 'write',
         run: async ({ key, ttlMs, wait, onlyIf }: Omit<WriteData, 'value' | 'contentType'> & Wait, table) => {
-          const expiresAtMs = ttlMs === null ? undefined : clock.nowMs() + checkedTtl(ttlMs);
-          const options = { wait: waits[wait], onlyIf: conditionOf(onlyIf, table) };
-          return writtenData(await explained(table.expireAt(key, expiresAtMs, options), options.onlyIf, table), table);
+          const asked = { key, ttlMs: ttlMs ?? undefined, onlyIf: conditionOf(onlyIf, table) };
+          return writtenData(await explained(table.amend(asked, waits[wait]), asked.onlyIf, table), table);
         },
       },
       multiGet: {
@@ -128,9 +110,9 @@ export function databaseMessages(clock: Clock, responseBytesMax: number): Served
           const dataOf = (outcomes: readonly (Written | BitacoraError)[]) =>
             outcomes.map((each) => eachWritten(each, table));
           if (atomic && writes.length > 0) {
-            const group = writes.map((each) => writeOf(each, table, clock.nowMs()));
+            const group = writes.map((each) => writeOf(each, table));
             const foreign = group.find(({ onlyIf }) => onlyIf === foreignVersion)?.onlyIf;
-            return explained(table.writeTogether(group, { wait: waits[wait] }), foreign, table).then(dataOf);
+            return explained(table.writeAll(group, waits[wait]), foreign, table).then(dataOf);
           }
           const { begun, results } = beginInSlices(writes, (each) => errorAsAnswer(() => write(table, each, wait)));
           return new StartedCall(begun, results.then(dataOf));
@@ -139,29 +121,14 @@ export function databaseMessages(clock: Clock, responseBytesMax: number): Served
       scan: {
         needs: 'read',
         run: async ({ prefix, fromKey, toKey, after, limit, keysOnly, ...read }: ScanParameters, table) => {
-          if (limit < 1 || limit > scanLimitMax) throw invalid(`limit must be from 1 to ${scanLimitMax}.`);
           const [from, to, behind] = [fromKey, toKey, after].map((bound) => bound ?? undefined);
-          const scan = await inSession(read, table, (consistency) => table.scan(consistency));
           const range = { prefix, from, to, after: behind, limit, keysOnly };
-          await scan.fetch(range);
-          return new LazyPage(scan, range, namedTopic(table));
+          const scan = await inSession(read, table, (consistency) => table.scanBytes(range, consistency));
+          return new LazyPage(scan, await scan.first(), namedTopic(table));
         },
       },
-      watch: {
-        needs: 'read',
-        mayWait: true,
-        run: async (parameters: WatchParameters, table): Promise<WithTopic<ChangePage> | LongPoll> => {
-          const { waitMs } = parameters;
-          const request = watchRequestOf(parameters);
-          const isWhole = table.shard === undefined || ('key' in request.keys && table.areHomesKept);
-          if (!isWhole) throw partialWatch;
-          const page = await table.watch({ ...request, waitMs: 0 });
-          const isAnswer = page.changes.length > 0 || !page.isCurrent || request.after === 'now' || waitMs === 0;
-          return isAnswer
-            ? { ...page, topic: namedTopic(table) }
-            : waitFor(table, { ...request, after: page.position, waitMs });
-        },
-      },
+      watch,
+      watchMatches: watch,
       query: {
         needs: 'read',
         keepsPage: true,
@@ -176,10 +143,6 @@ export function databaseMessages(clock: Clock, responseBytesMax: number): Served
       },
     },
   };
-}
-
-function waitFor(table: ClientTable, request: WatchRequest): LongPoll {
-  return new LongPoll(async (signal) => ({ ...(await table.watch({ ...request, signal })), topic: namedTopic(table) }));
 }
 
 /** Serves `schemas/rpc.avdl`, the protocol of the original bitacora: keys, values and errors are strings. */
@@ -199,14 +162,14 @@ export const originalMessages: ServedProtocol = {
     setValue: {
       needs: 'write',
       run: async ({ key, value }: { key: string; value: string }, table) => {
-        await table.put(Buffer.from(key), Buffer.from(value), { wait: 'applied' });
+        await table.write({ key: Buffer.from(key), value: Buffer.from(value) }, 'applied');
         return null;
       },
     },
     delete: {
       needs: 'write',
       run: async ({ key }: { key: string }, table) => {
-        await table.delete(Buffer.from(key), { wait: 'applied' });
+        await table.write({ key: Buffer.from(key), value: null }, 'applied');
         return null;
       },
     },
@@ -224,14 +187,14 @@ function withTopic({ found, source, partition, position }: Reading, topic: strin
 }
 
 /** A client whose protocol has no topics cannot name one, so it is not checked. */
-function isForeign({ topic }: PositionData | ConditionData, table: ClientTable): boolean {
+function isForeign({ topic }: PositionData | ConditionData, table: TableApi): boolean {
   return topic !== null && isOtherTopic(topic === '' ? undefined : topic, table);
 }
 
 /** Runs a read. If it fails for a position of another topic, the error says so. */
 function inSession<T>(
   parameters: ReadParameters,
-  table: ClientTable,
+  table: TableApi,
   read: (consistency: Consistency) => T | Promise<T>,
 ): T | Promise<T> {
   const result = read(consistencyOf(parameters, table));
@@ -240,12 +203,12 @@ function inSession<T>(
 }
 
 /** If the write fails for a version of another topic, the error says so. */
-function explained<T>(write: Promise<T>, onlyIf: Condition | undefined, table: ClientTable): Promise<T> {
+function explained<T>(write: Promise<T>, onlyIf: Condition | undefined, table: TableApi): Promise<T> {
   if (onlyIf !== foreignVersion) return write;
   return write.catch((error: unknown) => Promise.reject(explainVersion(error, table)));
 }
 
-function consistencyOf({ consistency, positions }: ReadParameters, table: ClientTable): Consistency {
+function consistencyOf({ consistency, positions }: ReadParameters, table: TableApi): Consistency {
   switch (consistency) {
     case 'LOCAL':
       return local;
@@ -256,23 +219,10 @@ function consistencyOf({ consistency, positions }: ReadParameters, table: Client
   }
 }
 
-function watchRequestOf({ prefix, key, initial, position, limit, waitMs }: WatchParameters): WatchRequest {
-  if (limit < 1 || limit > scanLimitMax) throw invalid(`limit must be from 1 to ${scanLimitMax}.`);
-  if (waitMs < 0 || waitMs > waitMsMax) throw invalid(`waitMs must be from 0 to ${waitMsMax}.`);
-  if (key !== null && prefix.length > 0) throw invalid('Watch a key or a prefix, not both.');
-  const start = initial ? 'start' : 'now';
-  return {
-    keys: key === null ? { prefix } : { key },
-    after: position === null ? start : parseWatchPosition(position),
-    limit,
-    waitMs,
-  };
-}
-
 const local: Consistency = { level: 'local' };
 const linearizable: Consistency = { level: 'linearizable' };
 
-function positionsOf(entries: readonly PositionData[], table: ClientTable): ReadonlyMap<number, number> {
+function positionsOf(entries: readonly PositionData[], table: TableApi): ReadonlyMap<number, number> {
   if (entries.length > positionsMax) throw invalid(`A session read sends at most ${positionsMax} positions.`);
   const positions = new Map<number, number>();
   for (const entry of entries) {
@@ -284,13 +234,12 @@ function positionsOf(entries: readonly PositionData[], table: ClientTable): Read
   return positions;
 }
 
-function writeOf({ key, value, ttlMs, contentType, onlyIf }: WriteData, table: ClientTable, nowMs: number): OwnedWrite {
-  if (value === null && ttlMs !== null) throw invalid('A deletion has no ttlMs.');
-  const expiresAtMs = ttlMs === null ? undefined : nowMs + checkedTtl(ttlMs);
-  return { key, value, expiresAtMs, contentType: checkedContentType(contentType), onlyIf: conditionOf(onlyIf, table) };
+function writeOf({ key, value, ttlMs, contentType, onlyIf }: WriteData, table: TableApi): Write {
+  const type = checkedContentType(contentType);
+  return { key, value, ttlMs: ttlMs ?? undefined, contentType: type, onlyIf: conditionOf(onlyIf, table) };
 }
 
-function conditionOf(onlyIf: ConditionData | null, table: ClientTable): Condition | undefined {
+function conditionOf(onlyIf: ConditionData | null, table: TableApi): Condition | undefined {
   if (onlyIf === null) return undefined;
   const { exists, partition, offset } = onlyIf;
   if (!exists) return 'absent';
@@ -300,11 +249,6 @@ function conditionOf(onlyIf: ConditionData | null, table: ClientTable): Conditio
 
 function checkCount({ length }: readonly unknown[]): void {
   if (length > batchMax) throw invalid(`One call takes at most ${batchMax} keys.`);
-}
-
-function checkedTtl(ttlMs: number): number {
-  if (ttlMs >= 1 && ttlMs <= ttlMsMax) return ttlMs;
-  throw invalid(`ttlMs must be from 1 to ${ttlMsMax}.`);
 }
 
 function checkedContentType(contentType: string | null): string | undefined {
@@ -317,13 +261,13 @@ function invalid(detail: string): BitacoraError {
   return new BitacoraError('parameter_invalid', detail);
 }
 
-function eachWritten(outcome: Written | BitacoraError, table: ClientTable): EachWritten {
+function eachWritten(outcome: Written | BitacoraError, table: TableApi): EachWritten {
   return outcome instanceof BitacoraError
     ? { 'bitacora.rpc.Failure': failureData(outcome, namedTopic(table)) }
     : { 'bitacora.rpc.Written': writtenData(outcome, table) };
 }
 
-function writtenData({ partition, offset, timestampMs, applied }: Written, table: ClientTable): WrittenData {
+function writtenData({ partition, offset, timestampMs, applied }: Written, table: TableApi): WrittenData {
   return { partition, offset, timestampMs, applied, topic: namedTopic(table) ?? null };
 }
 

@@ -12,7 +12,7 @@ import { MalformedError, SchemaRefusedError, type Walk } from '../../formats/avr
 import { CheckedType } from '../../formats/avro/checked-type.ts';
 import type { Right } from '../../runtime/access.ts';
 import { BitacoraError } from '../../runtime/errors.ts';
-import type { ClientTable } from '../tables.ts';
+import type { TableApi } from '../../table/api/table-api.ts';
 
 /** Carries out a message. */
 export interface Handler {
@@ -26,7 +26,7 @@ export interface Handler {
    * rejects with an error.
    */
   // biome-ignore lint/suspicious/noExplicitAny: the parameters have been checked against the message's schema.
-  run(parameters: any, table: ClientTable): unknown;
+  run(parameters: any, table: TableApi): unknown;
 }
 
 /** What a handler returns if it starts its work bit by bit. The connection starts no other call before `started`. */

@@ -5,23 +5,20 @@ import type {
   QueryPageData,
   QueryParameters,
 } from '../../client/wire/database-data.ts';
-import { shownJson } from '../../formats/query/documents.ts';
 import { parseQuery } from '../../formats/query/query.ts';
-import { paced } from '../../runtime/turns.ts';
+import type { TableApi } from '../../table/api/table-api.ts';
 import type { Consistency, QueryResult } from '../../table/table.ts';
 import { namedTopic } from '../other-topic.ts';
-import type { ClientTable } from '../tables.ts';
 import { writableTimeMs } from './encoders.ts';
 
-/** Decoded values may be much larger than the stored ones. */
-const pageLengthMax = 4 * 1024 * 1024;
+const pageOptions = { lengthMax: 4 * 1024 * 1024, showsKeys: false };
 /** The TypeScript client refuses a response with more than `valuesMax` values, and an entry has about ten. */
 const pageEntriesMax = 5_000;
 
 /** The response to the message `query`. */
 export async function queryPage(
   parameters: QueryParameters,
-  table: ClientTable,
+  table: TableApi,
   consistency: Consistency,
 ): Promise<QueryPageData> {
   const { where, sort, fields, prefix, limit } = parameters;
@@ -33,48 +30,28 @@ export async function queryPage(
     limit,
     after: parameters.after ?? undefined,
   });
-  const result = await table.query(limit > pageEntriesMax ? { ...query, limit: pageEntriesMax } : query, consistency);
-  const pace = paced();
-  const entries: QueryPageData['entries'][number][] = [];
-  let { after } = result;
-  let length = 0;
-  for (const [key, stored] of result.entries) {
-    if (length >= pageLengthMax) {
-      after = result.entries[entries.length - 1]![2];
-      break;
-    }
-    const turn = pace();
-    if (turn !== undefined) await turn;
+  const page = await table.queryPage({ ...query, limit: Math.min(limit, pageEntriesMax) }, consistency, pageOptions);
+  const entries = page.entries.map(({ key, json, stored }) => {
     const { partition, offset, expiresAtMs = null, contentType = null } = stored;
-    const json = shownJson(table.format.value, stored, query.fields);
-    entries.push({
-      key,
-      json,
-      partition,
-      offset,
-      timestampMs: writableTimeMs(stored.timestampMs),
-      expiresAtMs,
-      contentType,
-    });
-    length += json.length;
-  }
-  return Object.assign(factsOf(result, table), {
-    entries,
-    after: after === undefined ? null : query.order.format(after),
+    return { key, json, partition, offset, timestampMs: writableTimeMs(stored.timestampMs), expiresAtMs, contentType };
   });
+  return Object.assign(factsOf(page, table), { entries, after: page.after ?? null });
 }
 
 /** The response to the message `count`. */
 export async function counted(
   { where, prefix }: CountParameters,
-  table: ClientTable,
+  table: TableApi,
   consistency: Consistency,
 ): Promise<CountedData> {
   const result = await table.query(parseQuery({ where, prefix, count: true }), consistency);
   return Object.assign(factsOf(result, table), { count: result.count! });
 }
 
-function factsOf({ index, examined, notJson, positions }: QueryResult, table: ClientTable): QueryFactsData {
+function factsOf(
+  { index, examined, notJson, positions }: Omit<QueryResult, 'entries' | 'after'>,
+  table: TableApi,
+): QueryFactsData {
   const topic = namedTopic(table) ?? null;
   return {
     index: index ?? null,

@@ -1,7 +1,7 @@
 import { compact, itemsOf } from '../../formats/json-text.ts';
 import { BitacoraError } from '../../runtime/errors.ts';
 import { TextError, toUtf8 } from '../../runtime/text-file.ts';
-import type { GivenKey, RowWrite } from '../../table/table.ts';
+import type { Key, Write } from '../../table/api/table-api.ts';
 import type { TableNames } from '../other-topic.ts';
 import type { BodyLimit } from './body.ts';
 import { conditionFrom } from './conditions.ts';
@@ -9,7 +9,6 @@ import { countValues, parseObject } from './json.ts';
 import { base64, invalid, memberTexts, text } from './json-members.ts';
 import { ttlMs } from './parameters.ts';
 import { parseHeaders } from './record-headers.ts';
-import { recordHeaders, type ValueTable, valueBytes } from './values.ts';
 
 /** Keys and writes in one request. */
 export const batchKeysMax = 1_000;
@@ -24,8 +23,10 @@ export const batchBodyLimit: BodyLimit = {
 };
 
 export interface Batch {
-  readonly writes: readonly RowWrite[];
-  readonly keys: readonly GivenKey[];
+  readonly writes: readonly Write[];
+  readonly keys: readonly Key[];
+  /** Only check the values. */
+  readonly dryRun: boolean;
 }
 
 type Members = Readonly<Record<string, unknown>>;
@@ -43,12 +44,8 @@ const writeMembers = [
   'keepHeaders',
 ];
 
-/** Parses the body of `POST /rpc/batch`. Rejects with a `BitacoraError` that names what is wrong. */
-export async function parseBatch(
-  body: Buffer | undefined,
-  table: ValueTable & TableNames,
-  nowMs: number,
-): Promise<Batch> {
+/** Parses the body of `POST /rpc/batch`. Throws a `BitacoraError` that names what is wrong. */
+export function parseBatch(body: Buffer | undefined, table: TableNames): Batch {
   const utf8 = bodyInUtf8(body ?? Buffer.alloc(0));
   const values = countValues(utf8, bodyValuesMax);
   const parsed = parseObject(utf8, bodyValuesMax, values);
@@ -56,8 +53,8 @@ export async function parseBatch(
     const detail = `The body must be a JSON object, such as {"keys":["KEY", ...]}, with up to ${batchKeysMax} keys and writes, and up to ${bodyValuesMax} JSON values in all.`;
     throw new BitacoraError('request_malformed', detail);
   }
-  const simple = simpleWrites(parsed, values, table);
-  if (simple !== undefined) return { keys: [], writes: simple };
+  const simple = simpleWrites(parsed, values);
+  if (simple !== undefined) return { keys: [], writes: simple, dryRun: false };
   const texts = memberTexts(utf8.toString('utf8'), members, 'the body');
   const { keys = [], writes = [], keyEncoding, dryRun = false } = parsed;
   if (parsed.keys === undefined && parsed.writes === undefined) {
@@ -73,66 +70,57 @@ export async function parseBatch(
     throw invalid('"keyEncoding" must be "base64"; leave it out when the keys are text.');
   }
   if (typeof dryRun !== 'boolean') throw invalid('"dryRun" must be true or false.');
-  const keyOf = (key: unknown, place: string): GivenKey =>
-    keyEncoding === 'base64' ? { bytes: base64(key, place) } : { text: text(key, place) };
+  const keyOf = (key: unknown, place: string): Key =>
+    keyEncoding === 'base64' ? base64(key, place) : { text: text(key, place) };
   const writeTexts = itemsOf(texts.get('writes') ?? '[]');
-  const batch: Batch = {
+  return {
+    dryRun,
     keys: keys.map((key, i) => keyOf(key, `keys[${i}]`)),
-    writes: await Promise.all(
-      writes.map(async (write: unknown, i): Promise<RowWrite> => {
-        const place = `writes[${i}]`;
-        if (typeof write !== 'object' || write === null || Array.isArray(write))
-          throw invalid(`${place} must be an object.`);
-        const jsons = memberTexts(writeTexts[i]!, writeMembers, place);
-        const [valueJson, headersJson] = [jsons.get('value'), jsons.get('headers')];
-        const {
-          key,
-          value,
-          encoding,
-          delete: deletes,
-          ttlMs: ttl,
-          ifMatch,
-          ifNoneMatch,
-          keepHeaders = false,
-        } = write as Members;
-        const isDeletion = deletes === true && value === undefined && ttl === undefined && encoding === undefined;
-        if (!isDeletion && (value === undefined || (deletes ?? false) !== false)) {
-          throw invalid(`${place} must have "value", or "delete":true without "ttlMs" and "encoding".`);
-        }
-        if (ttl !== undefined && typeof ttl !== 'number') throw invalid(`${place}.ttlMs must be a number.`);
-        if (typeof keepHeaders !== 'boolean') throw invalid(`${place}.keepHeaders must be true or false.`);
-        const given = keyOf(key, `${place}.key`);
-        const bytes = isDeletion
-          ? null
-          : await storedBytes(table, given, { value, valueJson: valueJson!, encoding }, place);
-        const headers =
-          headersJson === undefined ? undefined : parseHeaders(Buffer.from(headersJson), `${place}.headers`);
-        return {
-          key: given,
-          value: bytes,
-          expiresAtMs: ttl === undefined ? undefined : nowMs + ttlMs.read(Buffer.from(String(ttl)), `${place}.ttlMs`)!,
-          onlyIf: conditionFrom(tag(ifMatch, `${place}.ifMatch`), tag(ifNoneMatch, `${place}.ifNoneMatch`), table),
-          headers: await recordHeaders(table, given, bytes, headers),
-          keepsHeaders: keepHeaders,
-        };
-      }),
-    ),
+    writes: writes.map((write: unknown, i): Write => {
+      const place = `writes[${i}]`;
+      if (typeof write !== 'object' || write === null || Array.isArray(write))
+        throw invalid(`${place} must be an object.`);
+      const jsons = memberTexts(writeTexts[i]!, writeMembers, place);
+      const [valueJson, headersJson] = [jsons.get('value'), jsons.get('headers')];
+      const {
+        key,
+        value,
+        encoding,
+        delete: deletes,
+        ttlMs: ttl,
+        ifMatch,
+        ifNoneMatch,
+        keepHeaders = false,
+      } = write as Members;
+      const isDeletion = deletes === true && value === undefined && ttl === undefined && encoding === undefined;
+      if (!isDeletion && (value === undefined || (deletes ?? false) !== false)) {
+        throw invalid(`${place} must have "value", or "delete":true without "ttlMs" and "encoding".`);
+      }
+      if (ttl !== undefined && typeof ttl !== 'number') throw invalid(`${place}.ttlMs must be a number.`);
+      if (typeof keepHeaders !== 'boolean') throw invalid(`${place}.keepHeaders must be true or false.`);
+      return {
+        key: keyOf(key, `${place}.key`),
+        value: isDeletion ? null : givenValue({ value, valueJson: valueJson!, encoding }, place),
+        ttlMs: ttl === undefined ? undefined : ttlMs.read(Buffer.from(String(ttl)), `${place}.ttlMs`),
+        onlyIf: conditionFrom(tag(ifMatch, `${place}.ifMatch`), tag(ifNoneMatch, `${place}.ifNoneMatch`), table),
+        headers: headersJson === undefined ? undefined : parseHeaders(Buffer.from(headersJson), `${place}.headers`),
+        keepsHeaders: keepHeaders,
+      };
+    }),
   };
-  return dryRun ? { keys: batch.keys, writes: [] } : batch;
 }
 
 /**
  * The writes of a body that only sets keys to texts, as loads do; undefined for any other body. `values` is the number of JSON values
  * in its text, which shows that no member is unknown or repeated without another pass over it.
  */
-function simpleWrites({ writes }: Members, values: number, { format }: ValueTable): RowWrite[] | undefined {
+function simpleWrites({ writes }: Members, values: number): Write[] | undefined {
   const isSimple = Array.isArray(writes) && writes.length <= batchKeysMax && values === 1 + 3 * writes.length;
-  if (!isSimple || format.value.followsStored || format.key.keyHeaders !== undefined) return undefined;
+  if (!isSimple) return undefined;
   if (!writes.every((write: Members | null) => isText(write?.key) && isText(write?.value))) return undefined;
   return writes.map(({ key, value }: { key: string; value: string }) => ({
     key: { text: Buffer.from(key) },
-    // Only formats that follow the stored values take time.
-    value: format.value.bytesOf(Buffer.from(value), 'text') as Buffer,
+    value: { text: Buffer.from(value), form: 'text' },
   }));
 }
 
@@ -157,16 +145,11 @@ interface GivenValue {
   readonly encoding: unknown;
 }
 
-function storedBytes(
-  table: ValueTable,
-  key: GivenKey,
-  { value, valueJson, encoding }: GivenValue,
-  place: string,
-): Buffer | Promise<Buffer> {
+function givenValue({ value, valueJson, encoding }: GivenValue, place: string): Write['value'] {
   if (encoding === 'base64') return base64(value, `${place}.value`);
   if (encoding !== undefined) throw invalid(`${place}.encoding must be "base64"; leave it out when the value is text.`);
-  if (typeof value === 'string') return valueBytes(table, key, { text: text(value, `${place}.value`), form: 'text' });
-  return valueBytes(table, key, { text: Buffer.from(compact(valueJson)), form: 'json' });
+  if (typeof value === 'string') return { text: text(value, `${place}.value`), form: 'text' };
+  return { text: Buffer.from(compact(valueJson)), form: 'json' };
 }
 
 function tag(value: unknown, place: string): string | undefined {

@@ -1,27 +1,16 @@
-import type { TableFormat } from '../../formats/format.ts';
+import { bytesMember, type TableFormat } from '../../formats/format.ts';
 import { BitacoraError, errorTable } from '../../runtime/errors.ts';
 import { nextTurn } from '../../runtime/turns.ts';
-import { beginInSlices, errorAsAnswer } from '../../table/slices.ts';
-import {
-  type Consistency,
-  findWrites,
-  keysToRead,
-  type OwnedWrite,
-  type Reading,
-  type RowWrite,
-  type WriteOptions,
-  type Written,
-  writeRows,
-} from '../../table/table.ts';
+import type { Failed, Key, TableApi, Write } from '../../table/api/table-api.ts';
+import type { Consistency, Reading, Wait, Written } from '../../table/table.ts';
 import { explainVersion, foreignVersion, namedTopic } from '../other-topic.ts';
-import type { ClientTable } from '../tables.ts';
 import { parseBatch } from './batch-body.ts';
 import { refuseCondition } from './conditions.ts';
 import { isJson, JsonArray, jsonEntry, prepareEntries } from './json.ts';
 import type { Call } from './operation.ts';
 import { consistencyOf } from './read.ts';
 import { formatPositions, positionField, staleField } from './session-position.ts';
-import { putOrDelete, writeRow, writtenJson } from './write.ts';
+import { writtenJson } from './write.ts';
 
 /** This many keys become JSON in one turn at most. */
 const stepKeys = 128;
@@ -34,7 +23,7 @@ const notFound = new BitacoraError('key_not_found', 'No value is stored under th
 
 interface BatchValues {
   readonly consistency: Consistency['level'];
-  readonly wait: WriteOptions['wait'];
+  readonly wait: Wait;
   readonly atomic: boolean;
 }
 
@@ -46,23 +35,32 @@ export async function runBatch(call: Call<BatchValues>): Promise<void> {
   refuseCondition(request);
   const { format } = table;
   const topic = namedTopic(table);
-  const { keys: given, writes } = await parseBatch(body, table, api.clock.nowMs());
+  const { keys, writes, dryRun } = parseBatch(body, table);
+  if (dryRun) await table.checkValues(writes);
   // A key that is refused must not leave the writes made.
-  if (writes.length > 0 && !format.isPlain) await keysToRead(table, given, { level: 'local' });
-  const written = await write(table, writes, values);
-  const { keys, consistency: left } = await keysToRead(table, given, consistency);
-  const readings = await table.readMany(keys, left, batchValueBytesMax);
+  else if (writes.length > 0 && keys.length > 0) await table.checkKeys(keys);
+  const written = dryRun || writes.length === 0 ? [] : await write(table, writes, values);
+  const found = await table.getMany(keys, consistency, batchValueBytesMax);
   const positions = new Map<number, number>();
-  for (const [, each] of written) if (!(each instanceof BitacoraError)) saw(positions, each.partition, each.offset + 1);
-  const outcomes = written.map(([key, each], i) =>
-    jsonOutcome(table, key, writes[i]!.onlyIf === foreignVersion ? explainVersion(each, table) : each),
-  );
-  const json = new JsonArray(`{${writes.length === 0 ? '' : `"written":[${outcomes.join()}],`}"values":[`);
+  const outcomes = written.map((each, i) => {
+    const { key, onlyIf } = writes[i]!;
+    if ('error' in each) {
+      return jsonProblem(
+        format,
+        each.key,
+        key,
+        onlyIf === foreignVersion ? explainVersion(each.error, table) : each.error,
+      );
+    }
+    saw(positions, each.partition, each.offset + 1);
+    return writtenJson(table, each);
+  });
+  const json = new JsonArray(`{${written.length === 0 ? '' : `"written":[${outcomes.join()}],`}"values":[`);
   let tooLarge: BitacoraError | undefined;
   for (let from = 0; from < keys.length; from += stepKeys) {
     if (from > 0) await nextTurn();
-    const step = keys.slice(from, from + stepKeys);
-    const results = readings.slice(from, from + stepKeys).map((result) => {
+    const step = found.slice(from, from + stepKeys);
+    const results = step.map(({ reading: result }) => {
       // The client continues from the first key that does not fit.
       if (result instanceof BitacoraError && result.code === 'answer_too_large') tooLarge = result;
       if (tooLarge === undefined && !(result instanceof BitacoraError))
@@ -71,7 +69,7 @@ export async function runBatch(call: Call<BatchValues>): Promise<void> {
     });
     await prepareEntries(
       format,
-      results.map((result, i) => [step[i]!, 'found' in result ? result.found : undefined] as const),
+      step.flatMap(({ key }, i) => (key === undefined ? [] : [[key, (results[i] as Partial<Reading>).found] as const])),
     );
     let texts: string[] = [];
     let bytesOfTurn = 0;
@@ -82,9 +80,14 @@ export async function runBatch(call: Call<BatchValues>): Promise<void> {
         bytesOfTurn = 0;
         await nextTurn();
       }
-      const key = step[i]!;
-      texts.push(jsonResult(format, key, result, topic));
-      bytesOfTurn += key.length + lengthOf(result);
+      const { key } = step[i]!;
+      const stored = result instanceof BitacoraError ? undefined : result.found;
+      texts.push(
+        stored === undefined
+          ? jsonProblem(format, key, keys[from + i]!, result instanceof BitacoraError ? result : notFound)
+          : jsonEntry(format, key!, stored, { source: (result as Reading).source, topic }),
+      );
+      bytesOfTurn += (key?.length ?? 0) + (stored?.latin1.length ?? 0);
     }
     json.push(texts);
   }
@@ -93,73 +96,32 @@ export async function runBatch(call: Call<BatchValues>): Promise<void> {
   api.responses.send(request, response, 200, fields, json.end(`],"position":"${position}"}\n`));
 }
 
-function lengthOf(result: Reading | BitacoraError): number {
-  return result instanceof BitacoraError ? 0 : (result.found?.latin1.length ?? 0);
-}
-
 function saw(positions: Map<number, number>, partition: number, position: number): void {
   positions.set(partition, Math.max(position, positions.get(partition) ?? 0));
 }
 
-type Outcome = readonly [key: Buffer, Written | BitacoraError];
-
 /** Returns one outcome for each write. Rejects if the writes are atomic and fail. */
-async function write(
-  table: ClientTable,
-  writes: readonly RowWrite[],
+function write(
+  table: TableApi,
+  writes: readonly Write[],
   { wait, atomic }: BatchValues,
-): Promise<readonly Outcome[]> {
-  if (atomic && writes.length > 0) {
-    return writeRows(table, writes, { wait }, async (group) =>
-      (await table.writeTogether(group, { wait })).map((written, i) => [group[i]!.key, written] as const),
-    ).catch((error: unknown) => {
-      throw writes.some(({ onlyIf }) => onlyIf === foreignVersion) ? explainVersion(error, table) : error;
-    });
-  }
-  const found = await findWrites(table, writes);
-  // One after the other, so that those of one key keep their order.
-  let careful: Promise<unknown> = Promise.resolve();
-  const { results } = beginInSlices([...found.keys()], (i): Promise<Outcome> => {
-    const { write: each, needsCare } = found[i]!;
-    if (!needsCare) return writeOne(table, each, wait);
-    const making = careful.then(() => errorAsAnswer(() => writeRow(table, writes[i]!, wait)));
-    careful = making;
-    return making.then((made) => (made instanceof BitacoraError ? [each.key, made] : [made.key, made.written]));
+): Promise<readonly (Written | Failed)[]> {
+  if (!atomic) return table.writeEach(writes, wait);
+  return table.writeAll(writes, wait).catch((error: unknown) => {
+    throw writes.some(({ onlyIf }) => onlyIf === foreignVersion) ? explainVersion(error, table) : error;
   });
-  return results;
 }
 
-/** A load makes millions of these writes, so each takes as few promises as possible. */
-function writeOne(table: ClientTable, write: OwnedWrite, wait: WriteOptions['wait']): Promise<Outcome> {
-  const { key } = write;
-  const failed = async (error: unknown): Promise<Outcome> => [key, await errorAsAnswer(() => Promise.reject(error))];
-  try {
-    return putOrDelete(table, write, wait).then((written) => [key, written], failed);
-  } catch (error) {
-    return failed(error);
-  }
-}
-
-function jsonOutcome(table: ClientTable, key: Buffer, outcome: Written | BitacoraError): string {
-  if (outcome instanceof BitacoraError) return jsonProblem(table.format, key, outcome);
-  return writtenJson(table, key, outcome);
-}
-
-/** The result for a key: the JSON that `GET` returns, or the status, code and detail of the error. */
-function jsonResult(
+/** The status, code and detail of an error. Without the bytes of the key, it shows the text that the client has sent. */
+function jsonProblem(
   format: TableFormat,
-  key: Buffer,
-  result: Reading | BitacoraError,
-  topic: string | undefined,
+  key: Buffer | undefined,
+  given: Key,
+  { code, detail }: BitacoraError,
 ): string {
-  if (!(result instanceof BitacoraError) && result.found !== undefined) {
-    return jsonEntry(format, key, result.found, { source: result.source, topic });
-  }
-  return jsonProblem(format, key, result instanceof BitacoraError ? result : notFound);
-}
-
-function jsonProblem(format: TableFormat, key: Buffer, { code, detail }: BitacoraError): string {
-  const shownKey = format.key.members(key.toString('latin1'));
+  const text = 'text' in given ? given.text : given;
+  const shownKey =
+    key === undefined ? bytesMember('key', text.toString('latin1')) : format.key.members(key.toString('latin1'));
   return `{${shownKey},"status":${errorTable[code].status},"code":"${code}","detail":${JSON.stringify(detail)}}`;
 }
 

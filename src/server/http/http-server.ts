@@ -11,6 +11,7 @@ import type { Logger } from '../../runtime/logger.ts';
 import type { Metrics } from '../../runtime/metrics.ts';
 import { listen } from '../../runtime/port.ts';
 import { describeRequest, isTracing, type RequestSpan, startRequest } from '../../runtime/tracing.ts';
+import type { TableApi } from '../../table/api/table-api.ts';
 import { keyBytesMax } from '../../table/table.ts';
 import type { Access } from '../access/access.ts';
 import { namedTopic, type TableNames } from '../other-topic.ts';
@@ -31,10 +32,9 @@ import { credentialsOf } from './credentials.ts';
 import { openApi } from './openapi.ts';
 import type { ApiContext, NodeIdentity, Operation, OwnFacts } from './operation.ts';
 import { groupsLimit } from './own.ts';
-import { answerPlainQuery } from './plain-queries.ts';
-import { type PlainRead, PlainReads, type Recalled } from './plain-reads.ts';
+import { type PlainQuery, type PlainRead, PlainReads, type Recalled } from './plain-reads.ts';
 import { basicChallenge, problemOf } from './problem.ts';
-import { queryBodyLimit } from './query.ts';
+import { type QueryResponse, type QueryValues, queryBodyLimit, queryPath, responseAtOnce } from './query.ts';
 import { RequestBorder } from './request-border.ts';
 import { type Durations, RequestMetrics } from './request-metrics.ts';
 import { RequestTurns } from './request-turns.ts';
@@ -132,7 +132,7 @@ export class HttpServer implements Service {
       guard: this.#guard,
       responses: this.#api.responses,
       recall: (read) => this.#recall(read),
-      query: (query) => (this.#draining || isTracing() ? undefined : answerPlainQuery(query, options)),
+      query: (query) => this.#answerPlain(query),
     });
     this.#stalled = new StalledConnections(this.#sockets, clock);
     this.#turns = new RequestTurns(clock);
@@ -291,15 +291,25 @@ export class HttpServer implements Service {
     tunnel.settled();
   }
 
-  #recall({ table: name, key: text, credentials }: PlainRead): Recalled | undefined {
-    if (this.#draining || isTracing()) return undefined;
+  #recall({ table: name, key, credentials }: PlainRead): Recalled | undefined {
+    const table = this.#plainTable(name, credentials);
+    const found = table?.staleMs === undefined ? table?.recall(key) : undefined;
+    return found && { key: found.key, reading: found.reading, format: table!.format, topic: namedTopic(table!) };
+  }
+
+  #answerPlain({ url, body, credentials }: PlainQuery): QueryResponse | undefined {
+    const { query } = routes[queryPath]![body === undefined ? 'GET' : 'POST']!;
+    const values = query.read(url, queryPath.length) as unknown as QueryValues & { readonly table: string | undefined };
+    const table = this.#plainTable(values.table, credentials);
+    return table && responseAtOnce(table, values, body);
+  }
+
+  /** undefined: only the whole server can respond. */
+  #plainTable(name: string | undefined, credentials: PlainRead['credentials']): TableApi | undefined {
     const { tables, access } = this.#options;
-    const table = tables.named(name);
-    const { format } = table;
-    const key = table.keys === undefined ? format.key.bytesOf(text, 'text') : table.keys.recall(text)?.key;
-    if (!Buffer.isBuffer(key) || table.staleMs !== undefined) return undefined;
-    const isAllowed = access === undefined || access.mayRead(credentials, table.name, key);
-    return isAllowed ? { key, reading: table.recall(key), format, topic: namedTopic(table) } : undefined;
+    return this.#draining || isTracing()
+      ? undefined
+      : (access?.enterQuietly(credentials) ?? tables).named(name, 'login');
   }
 
   /** Responds to a request and counts it; with `refusal` if that is known already. */
@@ -369,10 +379,12 @@ export class HttpServer implements Service {
     if (isTracing()) describeRequest({ 'db.collection.name': table.name });
     const isPage = typeof operation.returns !== 'string';
     if (operation.body === undefined && (isPage || !mayHaveBody(request))) {
-      return operation.handle({ api, table, values, body: undefined, request, response });
+      return operation.handle({ api, table, tables, values, body: undefined, request, response });
     }
     const limit = operation.body === undefined ? noBody(request.method) : this.#bodyLimits[operation.body];
-    return readBody(request, limit).then((body) => operation.handle({ api, table, values, body, request, response }));
+    return readBody(request, limit).then((body) =>
+      operation.handle({ api, table, tables, values, body, request, response }),
+    );
   }
 
   #enter(need: Need, request: IncomingMessage): ClientTables {

@@ -4,8 +4,9 @@ import type { NodeFacts } from '../../cluster/node-facts.ts';
 import type { Clock } from '../../runtime/clock.ts';
 import type { ErrorCode } from '../../runtime/errors.ts';
 import type { Metrics } from '../../runtime/metrics.ts';
+import type { TableApi } from '../../table/api/table-api.ts';
 import type { MemoryBudget } from '../../table/replica/memory-budget.ts';
-import type { ClientTable, Need, Tables } from '../tables.ts';
+import type { ClientTables, Need, Tables } from '../tables.ts';
 import type { Query } from './parameters.ts';
 import type { ResponseWriter } from './response-writer.ts';
 import type { Watchers } from './watchers.ts';
@@ -44,7 +45,8 @@ export interface ApiContext {
 export interface Call<Values = unknown> {
   readonly api: ApiContext;
   /** The table that the request is for, as the client may use it. */
-  readonly table: ClientTable;
+  readonly table: TableApi;
+  readonly tables: ClientTables;
   readonly values: Values;
   /** undefined when the request has no body, or the operation takes none. */
   readonly body: Buffer | undefined;

@@ -18,7 +18,7 @@ export function groupsLimit(valueBytesMax: number): BodyLimit {
 export async function writeAsOwner(call: Call<{ sha256: string }>): Promise<void> {
   const { api, table, request, response } = call;
   const calls = parsedBody(call, parseCalls);
-  const outcomes = await table.writeAsOwner(calls);
+  const outcomes = await table.peers.writeAsOwner(calls);
   const fields = 'Content-Type: application/json; charset=utf-8\r\n';
   api.responses.send(request, response, 200, fields, encodeOutcomes(calls, outcomes));
 }
@@ -26,7 +26,7 @@ export async function writeAsOwner(call: Call<{ sha256: string }>): Promise<void
 /** `POST /rpc/cluster/keys`: what this node has of some keys, for a node that keeps other partitions. */
 export async function holdKeys(call: Call<{ sha256: string }>): Promise<void> {
   const { api, table, request, response } = call;
-  const answer = await table.hold(parsedBody(call, parseQuestion));
+  const answer = await table.peers.hold(parsedBody(call, parseQuestion));
   api.responses.send(request, response, 200, 'Content-Type: application/octet-stream\r\n', encodeHeld(answer));
 }
 

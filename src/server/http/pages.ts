@@ -8,7 +8,7 @@ import { packageFile } from '../../runtime/package-file.ts';
 import { packageVersion } from '../../runtime/version.ts';
 import type { Ownership, Table } from '../../table/table.ts';
 import { namedTopic } from '../other-topic.ts';
-import type { Need } from '../tables.ts';
+import type { ClientTables, Need } from '../tables.ts';
 import type { ApiContext, NodeFacts, Operation, PageResult } from './operation.ts';
 import { Query } from './parameters.ts';
 
@@ -17,14 +17,14 @@ const app = express();
 app.disable('x-powered-by');
 app.disable('etag');
 
-type Show = (api: ApiContext, response: Response) => void | Promise<void>;
+type Show = (api: ApiContext, response: Response, client: ClientTables) => void | Promise<void>;
 
 function page(path: string, id: string, needs: Need, summary: string, show: Show, result: Partial<PageResult> = {}) {
-  app.get(path, (_request, response) => show(response.locals.api as ApiContext, response));
-  const handle: Operation['handle'] = ({ api, request, response }) =>
+  app.get(path, (_request, response) => show(response.locals.api, response, response.locals.tables));
+  const handle: Operation['handle'] = ({ api, tables, request, response }) =>
     new Promise((resolve, reject) => {
       response.once('finish', resolve);
-      Object.assign(response, { locals: { api } });
+      Object.assign(response, { locals: { api, tables } });
       app(request as Request, response as unknown as Response, reject);
     });
   const returns = { mediaType: 'application/json', statuses: { 200: summary }, ...result };
@@ -113,9 +113,9 @@ export const pages = {
     'console',
     'nothing',
     'The console in a browser; for other clients, a list of requests.',
-    (api, response) => {
+    (api, response, client) => {
       const showText = () => response.type('text').send(overview);
-      response.format({ text: showText, html: () => showConsole(api, response), default: showText });
+      response.format({ text: showText, html: () => showConsole(api, response, client), default: showText });
     },
     { mediaType: 'text/html' },
   ),
@@ -195,33 +195,37 @@ function shardOf({ first, announced }: ApiContext['tables']) {
   return { shard: String(shard), replicas: shard.replicas, keysAtHome: announced.every((table) => table.areHomesKept) };
 }
 
-function showTables({ tables }: ApiContext, response: Response): void {
-  response.json({
-    tables: tables.all.map((table) => {
-      const { state, ready, reason, lagMs, logAnswers, splitKeys, startedFrom, progress, retention } = table.status();
-      const { memory, size } = table.store;
-      const memoryBytes = Object.values(memory).reduce((sum: number, bytes: number) => sum + bytes, 0);
-      const shown = { state, ready, reason, keys: size.values, splitKeys, memoryBytes, lagMs: Math.round(lagMs) };
-      const more = { logAnswers, startedFrom, progress, ownership: ownershipOf(table) };
-      const limits = retention && { ...retention, effect: retentionEffect(retention) };
-      return {
-        table: table.name,
-        topic: namedTopic(table),
-        format: table.format.names,
-        readOnly: table.isReadOnly || undefined,
-        ...shown,
-        ...more,
-        retention: limits,
-        indexes: table.indexes?.all.length ? table.indexes.status : undefined,
-        swap: tables.changes.swapOf(table.name),
-        betterFormats: table.betterFormats,
-      };
-    }),
+async function showTables({ tables }: ApiContext, response: Response, client: ClientTables): Promise<void> {
+  const shown = tables.all.map(async (table) => {
+    const own = client.named(table.name, 'login');
+    const { state, ready, reason, lagMs, logAnswers, splitKeys, startedFrom, progress, retention } = table.status();
+    const memoryBytes = Object.values(table.store.memory).reduce((sum: number, bytes: number) => sum + bytes, 0);
+    const indexes = table.indexes?.all.length ? table.indexes.status : undefined;
+    return {
+      table: table.name,
+      topic: namedTopic(table),
+      format: table.format.names,
+      readOnly: table.isReadOnly || undefined,
+      ...{ state, ready, reason, keys: await own.rowCount() },
+      // These tell of all rows.
+      ...(!own.isPartial && { splitKeys, memoryBytes }),
+      ...{ lagMs: Math.round(lagMs), logAnswers, startedFrom, progress, ownership: ownershipOf(table) },
+      retention: retention && { ...retention, effect: retentionEffect(retention) },
+      indexes: own.isPartial ? indexes?.map(({ fields, state }) => ({ fields, state })) : indexes,
+      swap: tables.changes.swapOf(table.name),
+      betterFormats: own.isPartial ? undefined : table.betterFormats,
+    };
   });
+  response.json({ tables: await Promise.all(shown) });
 }
 
-function showCluster({ tables, cluster, identity, clock, isShuttingDown }: ApiContext, response: Response): void {
+function showCluster(
+  { tables, cluster, identity, clock, isShuttingDown }: ApiContext,
+  response: Response,
+  client: ClientTables,
+): void {
   const { state, ready, partitions, lagMs, logAnswers, splitKeys } = tables.status();
+  const isPartial = tables.all.some(({ name }) => client.named(name, 'login').isPartial);
   const own = isShuttingDown() ? { state: 'draining', ready: false } : { state, ready };
   const shard = tables.first.shard?.toString();
   const self = { id: identity.id, url: cluster.ownUrl, ...own, partitions, lagMs, logAnswers, splitKeys, shard };
@@ -236,7 +240,7 @@ function showCluster({ tables, cluster, identity, clock, isShuttingDown }: ApiCo
       lagMs: lagMs === undefined ? undefined : Math.round(lagMs),
       logAnswers,
       lastSeen: lastSeenMs,
-      splitKeys,
+      splitKeys: isPartial ? undefined : splitKeys,
       shard,
       partitions,
     })),

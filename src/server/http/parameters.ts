@@ -2,6 +2,7 @@ import { isUtf8 } from 'node:buffer';
 import { type PartitionerName, partitioners } from '../../kafka/partitioner.ts';
 import { BitacoraError } from '../../runtime/errors.ts';
 import { type HeaderList, scanLimitMax } from '../../table/table.ts';
+import { ttlMsMax } from '../../table/write/write-checks.ts';
 import { parseHeaders } from './record-headers.ts';
 
 /** A query parameter: what the API's description says about it, and how its bytes become a value. */
@@ -36,7 +37,7 @@ export const wait = choice(
   ['applied', 'logged'],
   'When to respond. applied: when this node’s reads see the write. logged: when Kafka has it.',
 );
-export const ttlMs = integer('Milliseconds after which the value expires.', 9_999_999_999_999);
+export const ttlMs = integer('Milliseconds after which the value expires.', ttlMsMax);
 export const headers: Parameter<HeaderList | undefined> = {
   description: 'The headers of the record: a JSON array such as `headers` in the response to a read.',
   schema: { type: 'string', examples: ['[{"name":"ce_type","value":"order.paid"}]'] },

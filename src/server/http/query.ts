@@ -1,9 +1,8 @@
-import { shownJson } from '../../formats/query/documents.ts';
-import { parseQuery, type Query, type QueryTexts } from '../../formats/query/query.ts';
+import { parseQuery, type QueryTexts } from '../../formats/query/query.ts';
 import { documentOf, isValid } from '../../formats/query/scanner.ts';
 import { BitacoraError } from '../../runtime/errors.ts';
-import { paced } from '../../runtime/turns.ts';
-import type { Consistency, QueryResult, Table } from '../../table/table.ts';
+import type { QueryPage, TableApi } from '../../table/api/table-api.ts';
+import type { Consistency } from '../../table/table.ts';
 import { namedTopic } from '../other-topic.ts';
 import { bodyInUtf8 } from './batch-body.ts';
 import type { BodyLimit } from './body.ts';
@@ -15,9 +14,8 @@ import type { FieldText } from './response-writer.ts';
 import { formatPositions, positionField, staleField } from './session-position.ts';
 
 const bodyBytesMax = 256 * 1024;
-/** Decoded values may be much larger than the stored ones. */
-const responseLengthMax = 16 * 1024 * 1024;
-const atOnceLengthMax = 128 * 1024;
+const pageOptions = { lengthMax: 16 * 1024 * 1024, showsKeys: true };
+export const queryPath = '/rpc/query';
 const members = ['where', 'sort', 'fields', 'limit', 'after', 'prefix', 'count'];
 
 export const queryBodyLimit: BodyLimit = {
@@ -26,22 +24,22 @@ export const queryBodyLimit: BodyLimit = {
   detail: `The body of a query may have up to ${bodyBytesMax} bytes.`,
 };
 
-interface Values {
+export interface QueryValues extends QueryTexts {
   readonly consistency: Consistency['level'];
 }
 
 /** `GET /rpc/query`. */
-export function queryByParameters(call: Call<Values & QueryTexts>): Promise<void> {
+export function queryByParameters(call: Call<QueryValues>): Promise<void> {
   return respond(call, call.values);
 }
 
 /** `POST /rpc/query`. Any content type is taken, because the body can only be JSON. */
-export function queryByBody(call: Call<Values & Pick<QueryTexts, 'prefix'>>): Promise<void> {
+export function queryByBody(call: Call<QueryValues>): Promise<void> {
   return respond(call, textsInBody(call.body ?? Buffer.alloc(0), call.values.prefix));
 }
 
 /** `givenPrefix` is the parameter of the request. */
-export function textsInBody(body: Buffer, givenPrefix: Buffer | undefined): QueryTexts {
+function textsInBody(body: Buffer, givenPrefix: Buffer | undefined): QueryTexts {
   const json = bodyInUtf8(body).toString('utf8').trim();
   if (!json.startsWith('{') || !isValid(documentOf(json))) {
     throw new BitacoraError('request_malformed', 'The body must be a JSON object, such as {"where":{"price":5}}.');
@@ -69,24 +67,10 @@ function namesIn(value: unknown, place: string): readonly string[] | undefined {
   throw invalid(`"${place}" must be an array of names, such as ["${place === 'sort' ? '-' : ''}price"].`);
 }
 
-async function respond({ api, table, values, request, response }: Call<Values>, texts: QueryTexts): Promise<void> {
+async function respond({ api, table, values, request, response }: Call<QueryValues>, texts: QueryTexts): Promise<void> {
   const query = parseQuery(texts);
-  const result = await table.query(query, consistencyOf(values.consistency, request, table));
-  const { format } = table;
-  const topic = namedTopic(table);
-  const pace = paced();
-  let { after } = result;
-  let entries = '';
-  for (const [i, [key, stored, place]] of result.entries.entries()) {
-    const waiting = format.key.prepare?.(key.toString('latin1')) ?? pace();
-    if (waiting !== undefined) await waiting;
-    const valueJson = shownJson(format.value, stored, query.fields);
-    entries += (i === 0 ? '' : ',') + jsonEntry(format, key, stored, { topic, valueJson });
-    if (entries.length < responseLengthMax || i === result.entries.length - 1) continue;
-    after = place;
-    break;
-  }
-  const { fields, body } = responseOf(table, query, result, entries, after);
+  const page = await table.queryPage(query, consistencyOf(values.consistency, request, table), pageOptions);
+  const { fields, body } = responseOf(table, page);
   api.responses.send(request, response, 200, fields, Buffer.from(body));
 }
 
@@ -96,34 +80,32 @@ export interface QueryResponse {
 }
 
 /** The response to a local query that takes little work. undefined: this one takes more, or has to wait. */
-export function responseAtOnce(table: Table, texts: QueryTexts): QueryResponse | undefined {
-  const query = parseQuery(texts);
-  const result = table.queryAtOnce(query);
-  if (result === undefined) return undefined;
-  const { format } = table;
-  const topic = namedTopic(table);
-  let entries = '';
-  for (const [key, stored] of result.entries) {
-    if (entries.length + stored.latin1.length > atOnceLengthMax) return undefined;
-    if (format.key.prepare?.(key.toString('latin1')) !== undefined) return undefined;
-    const valueJson = shownJson(format.value, stored, query.fields);
-    entries += (entries === '' ? '' : ',') + jsonEntry(format, key, stored, { topic, valueJson });
-  }
-  return responseOf(table, query, result, entries, result.after);
+export function responseAtOnce(
+  table: TableApi,
+  values: QueryValues,
+  body: Buffer | undefined,
+): QueryResponse | undefined {
+  if (values.consistency !== 'local') return undefined;
+  const page = table.queryPageAtOnce(
+    parseQuery(body === undefined ? values : textsInBody(body, values.prefix)),
+    pageOptions,
+  );
+  return page && responseOf(table, page);
 }
 
 function responseOf(
-  table: Call['table'],
-  { order }: Query,
-  { positions, count, index, examined, notJson }: QueryResult,
-  entries: string,
-  after: QueryResult['after'],
+  table: TableApi,
+  { entries, after, positions, count, index, examined, notJson }: QueryPage,
 ): QueryResponse {
+  const topic = namedTopic(table);
+  const shown = entries.map(({ key, stored, json }) =>
+    jsonEntry(table.format, key, stored, { topic, valueJson: json }),
+  );
   // Neither a position nor `after` needs escapes.
-  const position = formatPositions(positions.entries(), namedTopic(table));
+  const position = formatPositions(positions.entries(), topic);
   const body =
-    `{"entries":[${entries}]` +
-    (after === undefined ? '' : `,"after":"${order.format(after)}"`) +
+    `{"entries":[${shown.join()}]` +
+    (after === undefined ? '' : `,"after":"${after}"`) +
     (count === undefined ? '' : `,"count":${count}`) +
     `,"position":"${position}","index":${JSON.stringify(index ?? null)},"examined":${examined}` +
     (notJson === 0 ? '}\n' : `,"notJson":${notJson}}\n`);

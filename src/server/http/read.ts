@@ -4,7 +4,8 @@ import accepts from 'accepts';
 import { answerFields, readingFields } from '../../cluster/peer-answer.ts';
 import { plain, type TableFormat } from '../../formats/format.ts';
 import { BitacoraError } from '../../runtime/errors.ts';
-import { type Consistency, type HeaderList, keysToRead, type Reading, type StoredValue } from '../../table/table.ts';
+import type { Found } from '../../table/api/table-api.ts';
+import type { Consistency, HeaderList, Reading, StoredValue } from '../../table/table.ts';
 import { namedTopic, type TableNames } from '../other-topic.ts';
 import { jsonEntry, prepareEntries, versionText } from './json.ts';
 import type { Call } from './operation.ts';
@@ -29,18 +30,10 @@ export function readKey(
   call: Call<{ key: Buffer; consistency: Consistency['level']; headers: boolean }>,
 ): void | Promise<void> {
   const { key, consistency, headers } = call.values;
-  const read = headers ? readWithHeaders : readBytes;
   const wanted = consistencyOf(consistency, call.request, call.table);
-  if (call.table.format.isPlain) return read(call, key, wanted);
-  const found = keysToRead(call.table, [{ text: key }], wanted);
-  if (!(found instanceof Promise)) return read(call, found.keys[0]!, found.consistency);
-  return found.then((each) => read(call, each.keys[0]!, each.consistency));
-}
-
-function readBytes(call: Call, key: Buffer, consistency: Consistency): void | Promise<void> {
-  const reading = call.table.read(key, consistency);
-  if (!(reading instanceof Promise)) return showReading(call, key, reading);
-  return reading.then((found) => showReading(call, key, found));
+  if (headers) return readWithHeaders(call, key, wanted);
+  const found = call.table.get(key, wanted);
+  return found instanceof Promise ? found.then((each) => showReading(call, each)) : showReading(call, found);
 }
 
 async function readWithHeaders(call: Call, key: Buffer, consistency: Consistency): Promise<void> {
@@ -53,16 +46,16 @@ async function readWithHeaders(call: Call, key: Buffer, consistency: Consistency
   }
   // If compaction has removed the record, the key has a newer one, which the second read finds.
   for (const wanted of [consistency, { level: 'linearizable' } as const]) {
-    const reading = await table.read(key, wanted);
-    const headers = reading.found === undefined ? [] : await table.headersOf(key, reading.found);
-    if (headers !== undefined) return showReading(call, key, reading, headers);
+    const found = await table.get(key, wanted);
+    const headers = await table.headersOf(found);
+    if (headers !== undefined) return showReading(call, found, headers);
   }
   const detail =
     'The value is in memory, but Kafka has deleted its record. Read it without "headers", or write it again.';
   throw new BitacoraError('headers_gone', detail);
 }
 
-function showReading(call: Call, key: Buffer, reading: Reading, headers?: HeaderList): void | Promise<void> {
+function showReading(call: Call, { key, reading }: Found, headers?: HeaderList): void | Promise<void> {
   const { table, request } = call;
   const { format } = table;
   const representation = representationOf(request);
@@ -76,7 +69,7 @@ function showReading(call: Call, key: Buffer, reading: Reading, headers?: Header
 /** `GET /rpc/cluster`: what this node has, for its peers, which weigh it by the headers. Keys and values are bytes here. */
 export function peekKey(call: Call<{ key: Buffer }>): void {
   const { key } = call.values;
-  const reading = call.table.peek(key);
+  const reading = call.table.peers.peek(key);
   const representation = representationOf(call.request);
   sendReading(call, key, reading, { fields: answerFields(reading), representation, format: plain, topic: undefined });
 }

@@ -8,7 +8,10 @@ interface RehomeValues {
 
 /** `POST /rpc/rehome`. */
 export async function rehomeKeys({ api, table, values, request, response }: Call<RehomeValues>): Promise<void> {
-  const rehomed = await table.rehome({ partitioner: values.partitioner, removesOldRecords: values.removeOldRecords });
+  const rehomed = await table.peers.rehome({
+    partitioner: values.partitioner,
+    removesOldRecords: values.removeOldRecords,
+  });
   const json = JSON.stringify({ table: table.name, ...rehomed });
   api.responses.send(request, response, 200, 'Content-Type: application/json; charset=utf-8\r\n', `${json}\n`);
 }

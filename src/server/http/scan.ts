@@ -1,8 +1,6 @@
 import { bytesMember } from '../../formats/format.ts';
-import { BitacoraError } from '../../runtime/errors.ts';
 import type { Consistency } from '../../table/table.ts';
 import { namedTopic } from '../other-topic.ts';
-import type { ClientTable } from '../tables.ts';
 import { JsonArray, jsonEntry, prepareEntries } from './json.ts';
 import type { Call } from './operation.ts';
 import { consistencyOf } from './read.ts';
@@ -26,16 +24,11 @@ interface ScanValues {
 export async function scanKeys({ api, table, values, request, response }: Call<ScanValues>): Promise<void> {
   const { format } = table;
   const topic = namedTopic(table);
-  const scan = await table.scan(consistencyOf(values.consistency, request, table), true);
+  const scan = await table.scanRows(values, consistencyOf(values.consistency, request, table));
   const json = new JsonArray('{"entries":[');
   const { keysOnly } = values;
-  const { order = (values.from ?? values.to) === undefined ? 'bytes' : 'key' } = values;
-  const byValue = order === 'key' && (table.keys?.haveOrder ?? false);
-  const [from, to] = await Promise.all(
-    [values.from, values.to].map((key) => (byValue ? key : key && boundKey(table, key))),
-  );
   let after: Buffer | undefined;
-  for await (const page of scan.pages({ ...values, from, to, byValue })) {
+  for await (const page of scan.pages()) {
     after = page.after;
     await prepareEntries(format, page.entries);
     json.push(page.entries.map(([key, stored]) => jsonEntry(format, key, stored, { keysOnly, topic })));
@@ -47,15 +40,4 @@ export async function scanKeys({ api, table, values, request, response }: Call<S
   const body = json.end(`]${next},"position":"${position}"}\n`);
   const fields = `Content-Type: application/json; charset=utf-8\r\n${positionField(position)}${staleField(table)}`;
   api.responses.send(request, response, 200, fields, body);
-}
-
-/** The bytes of `from` or `to`. With the format `auto`, text that does not fit the subject stands for itself. */
-async function boundKey({ format }: ClientTable, text: Buffer): Promise<Buffer> {
-  try {
-    return await format.key.bytesOf(text, 'text');
-  } catch (error) {
-    if (format.names.key === 'auto' && error instanceof BitacoraError && error.code === 'parameter_invalid')
-      return text;
-    throw error;
-  }
 }

@@ -3,19 +3,16 @@ import type { IncomingMessage } from 'node:http';
 import type { Projection } from '../../formats/query/projection.ts';
 import { parseQuery } from '../../formats/query/query.ts';
 import { BitacoraError, errorTable } from '../../runtime/errors.ts';
+import type { NextChanges, TableApi } from '../../table/api/table-api.ts';
 import {
   type Change,
   type ChangePage,
   formatWatchPosition,
-  keysToRead,
-  LiveQuery,
   parseWatchPosition,
-  type WatchedKeys,
   type WatchPosition,
   type WatchRequest,
 } from '../../table/table.ts';
 import { namedTopic } from '../other-topic.ts';
-import type { ClientTable } from '../tables.ts';
 import { jsonEntry, prepareEntries, topicMember } from './json.ts';
 import type { Call } from './operation.ts';
 
@@ -90,13 +87,13 @@ export async function watchKeys(call: Call<WatchValues>): Promise<void> {
   // TCP does not tell a client that has left from one that has only finished sending, so the watch ends for both.
   if (request.socket.readable) request.socket.once('end', abort);
   else abort();
-  const query = parsed && new LiveQuery(parsed.filter, table.format.value, signal);
+  const query = parsed && table.liveQuery(parsed.filter, signal);
   let last: WatchPosition | undefined;
   try {
-    const keys = await keysOf(values, table);
+    const changes = await watchOf(values, table);
     const next = (after: WatchRequest['after'], waitMs: number): Promise<ChangePage> => {
       if (typeof after === 'object') last = after;
-      return table.watch({ keys, asRows: true, text: values.key, query, after, limit: changesPerPage, waitMs, signal });
+      return changes({ query, after, limit: changesPerPage, waitMs, signal });
     };
     api.watchers.add(watcher);
     let first = await next(start, 0).catch((error: unknown) => {
@@ -163,12 +160,7 @@ function storedEntry({ key, record, gone }: Change) {
   return [key, gone === undefined ? record : undefined] as const;
 }
 
-function writtenPage(
-  page: ChangePage,
-  format: EventFormat,
-  table: ClientTable,
-  fields: Projection | undefined,
-): Buffer {
+function writtenPage(page: ChangePage, format: EventFormat, table: TableApi, fields: Projection | undefined): Buffer {
   let written = format.written.get(page);
   if (written === undefined) {
     const events = page.changes.map((change) => {
@@ -186,7 +178,7 @@ function writtenPage(
 
 function jsonChange(
   { key, record, gone, match, isUnmatched }: Change,
-  table: ClientTable,
+  table: TableApi,
   fields: Projection | undefined,
 ): string {
   const { format } = table;
@@ -200,9 +192,9 @@ function jsonChange(
   return `{${format.key.members(key.toString('latin1'))},${version}${topicMember(topic)},"reason":"${isUnmatched ? 'unmatched' : gone}"}`;
 }
 
-async function keysOf({ key, prefix }: WatchValues, table: ClientTable): Promise<WatchedKeys> {
-  if (key === undefined) return { prefix: prefix ?? Buffer.alloc(0) };
-  if (prefix === undefined) return { key: (await keysToRead(table, [{ text: key }], { level: 'local' })).keys[0]! };
+function watchOf({ key, prefix }: WatchValues, table: TableApi): Promise<NextChanges> {
+  if (key === undefined) return table.watchRows({ prefix: prefix ?? Buffer.alloc(0) });
+  if (prefix === undefined) return table.watchRows({ key: { text: key } });
   throw new BitacoraError('parameter_invalid', 'Watch a "key" or a "prefix", not both.');
 }
 

@@ -1,5 +1,6 @@
+import type { TableApi } from '../../table/api/table-api.ts';
 import type { Consistency, ValueView } from '../../table/table.ts';
-import type { ClientTable, Need } from '../tables.ts';
+import type { Need } from '../tables.ts';
 import type { Keyspace } from './data/keyspace.ts';
 import { ErrorReply, type Reply, Status, type Version } from './resp.ts';
 import type { Shared } from './shared.ts';
@@ -27,17 +28,10 @@ export interface Session extends CachingClient {
   quit(): void;
 }
 
-/** What commands use of a table. */
-export type CommandTable = Pick<
-  ClientTable,
-  | ('topic' | 'format' | 'keys' | 'shard' | 'hasOwners' | 'homeOf' | 'count' | 'randomKey' | 'expiring')
-  | ('view' | 'read' | 'readMany' | 'scan' | 'listen' | 'put' | 'delete' | 'writeTogether' | 'execute')
->;
-
 export interface Call {
   /** Without the name of the command. */
   readonly args: readonly Buffer[];
-  readonly table: CommandTable;
+  readonly table: TableApi;
   readonly session: Session;
   readonly shared: Shared;
 }
@@ -56,6 +50,8 @@ export interface Command {
   readonly isWriteOnly?: (args: readonly Buffer[]) => boolean;
   /** It reads values as JSON objects. */
   readonly readsFields?: true;
+  /** It changes fields of the value, which has to be that of the row. */
+  readonly changesFields?: true;
   /** It is about a transaction, so MULTI does not queue it. */
   readonly isAtOnce?: true;
   /** What it does to its keys: at the owner, in a transaction or in a script. Throws an `ErrorReply`, but only before it changes anything. */
@@ -73,7 +69,6 @@ export const oneKey: KeyPlaces = [1, 1, 1];
 export const allKeys: KeyPlaces = [1, -1, 1];
 export const ok = new Status('OK');
 export const syntaxError = new ErrorReply('ERR syntax error');
-export const applied = { wait: 'applied' } as const;
 export const local: Consistency = { level: 'local' };
 export const linearizable: Consistency = { level: 'linearizable' };
 export const always = (): boolean => true;

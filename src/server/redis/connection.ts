@@ -69,6 +69,7 @@ const kinds: Partial<Record<ErrorCode, string>> = {
   not_caught_up: 'LOADING',
   memory_full: 'OOM',
   partitions_differ: 'CROSSSLOT',
+  key_ambiguous: 'WRONGTYPE',
 };
 
 /** One client. Its commands run one after the other, so that each sees what those before it have done. Only changes of different keys run side by side. */
@@ -353,7 +354,7 @@ export class Connection implements Session {
       if (!command.isAtOnce) tracking?.begins(keysReadBy({ command, args }));
       const call = {
         args,
-        table: tracking?.options.noLoop ? tracking.telling(table) : table,
+        table: tracking?.options.noLoop ? table.telling((record) => tracking.wrote(record)) : table,
         session: this,
         shared: this.#options.shared,
       };

@@ -41,10 +41,10 @@ const sections: Readonly<Record<string, Section>> = {
       ]),
     ),
   Cluster: () => ({ cluster_enabled: 0 }),
-  Keyspace: ({ table }) => {
-    const count = table.count();
+  Keyspace: ({ table: { totals } }) => {
+    const count = totals?.count();
     if (!count) return {};
-    const { values, ttlMs } = table.expiring;
+    const { values, ttlMs } = totals!.expiring;
     return { db0: `keys=${count},expires=${Math.min(count, values)},avg_ttl=${Math.round(ttlMs / (values || 1))}` };
   },
 };

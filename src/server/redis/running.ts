@@ -1,8 +1,8 @@
 import { BitacoraError } from '../../runtime/errors.ts';
-import { type Consistency, keysToRead, type Reading, type StoredValue } from '../../table/table.ts';
+import type { Consistency, Reading, StoredValue } from '../../table/table.ts';
 import { resultBytesMax } from '../../table/write/operation.ts';
 import { togetherMax } from '../../table/write/write-checks.ts';
-import { applied, type Call, type Command, keysOf, linearizable, local, type Request } from './command.ts';
+import { type Call, type Command, keysOf, linearizable, local, type Request } from './command.ts';
 import { isHash } from './data/hash-record.ts';
 import { distinct, type Item, Keyspace, Refusal } from './data/keyspace.ts';
 import { applyAll, runOperation, type Watched } from './operations.ts';
@@ -43,7 +43,8 @@ export async function runTogether(
   if (Math.max(reads.length, writes.length) > togetherMax) {
     throw new Refusal(`A transaction or script may use up to ${togetherMax} keys.`);
   }
-  const { result } = await table.execute(runOperation, run, applied);
+  const rowKeys = requests.flatMap(({ command, args }) => (command.changesFields ? args[0]! : []));
+  const { result } = await table.execute(runOperation, run, rowKeys);
   return result?.map((bytes) => new Encoded(bytes.toString('latin1')));
 }
 
@@ -80,7 +81,7 @@ async function readTogether(call: Call, requests: readonly Request[]): Promise<r
 /** The value as the table's formats show it, so that `HGETALL 42` returns row 42 of a topic of Debezium's. */
 function asRow(call: Call, key: Buffer, found: StoredValue | undefined): Item | undefined | Promise<Item | undefined> {
   if (found !== undefined) return decoded(call, found);
-  return call.table.keys === undefined || call.table.keys.isPlain ? undefined : byValue(call, key);
+  return !call.table.hasKeysByValue ? undefined : byValue(call, key);
 }
 
 function decoded({ table }: Call, found: StoredValue): Item | Promise<Item> {
@@ -100,10 +101,12 @@ async function byValue(call: Call, text: Buffer): Promise<Item | undefined> {
   const { table, session } = call;
   let found: StoredValue | undefined;
   try {
-    const { keys, consistency } = await keysToRead(table, [{ text }], levelOf(call));
-    ({ found } = await table.read(keys[0]!, consistency));
+    ({ found } = (await table.get(text, levelOf(call))).reading);
   } catch (error) {
-    if (!(error instanceof BitacoraError && error.code === 'parameter_invalid')) throw error;
+    // The client may read these bytes, so it has no row that they name.
+    const isNoRow =
+      error instanceof BitacoraError && (error.code === 'parameter_invalid' || error.code === 'access_denied');
+    if (!isNoRow) throw error;
   }
   if (found === undefined) return undefined;
   if (session.tracking === undefined && !session.pending.isWatching) return decoded(call, found);

@@ -1,9 +1,9 @@
 import { BitacoraError } from '../../runtime/errors.ts';
-import { nextTurn } from '../../runtime/turns.ts';
+import type { TableApi } from '../../table/api/table-api.ts';
 import { type Consistency, scanLimitMax } from '../../table/table.ts';
 import { resultBytesMax } from '../../table/write/operation.ts';
 import { defaultTopic } from '../options.ts';
-import { type Call, type Command, type CommandTable, linearizable, local, nameOf, ok, syntaxError } from './command.ts';
+import { type Call, type Command, linearizable, local, nameOf, ok, syntaxError } from './command.ts';
 import { typeOf } from './data/keys.ts';
 import { globOf, scanOptionsOf } from './data/scan-options.ts';
 import { ErrorReply, type Reply } from './resp.ts';
@@ -16,8 +16,8 @@ const bytesOfKey = 64;
 export const scanCommands: readonly Command[] = [
   { name: 'scan', arity: -2, needs: 'read', run: scan },
   { name: 'keys', arity: 2, needs: 'read', run: keys },
-  { name: 'dbsize', arity: 1, needs: 'read', run: ({ table }) => table.count() ?? countKeys(table) },
-  { name: 'randomkey', arity: 1, needs: 'read', run: ({ table }) => table.randomKey() ?? drawKey(table) },
+  { name: 'dbsize', arity: 1, needs: 'read', run: ({ table }) => table.totals?.count() ?? countKeys(table) },
+  { name: 'randomkey', arity: 1, needs: 'read', run: ({ table }) => table.totals?.randomKey() ?? drawKey(table) },
   { name: 'flushdb', arity: -1, needs: 'admin', run: flush },
   { name: 'flushall', arity: -1, needs: 'admin', run: flush },
 ];
@@ -31,11 +31,9 @@ async function scan({ table, args, shared: { cursors } }: Call): Promise<Reply> 
       'ERR invalid cursor: a scan continues only at the node where it began, and not after a long pause. Start again with 0',
     );
   }
-  const pages = await table.scan(local);
   // With SHARD, keys come without their content types unless their values come too.
-  const range = { prefix: glob?.prefix, after, limit, keysOnly: type === undefined };
-  await pages.fetch(range);
-  const page = pages.page(range);
+  const range = { prefix: glob?.prefix, after, limit: Math.min(limit, scanLimitMax), keysOnly: type === undefined };
+  const page = (await (await table.scanBytes(range, local)).first())();
   const found = page.entries
     .flatMap(([key, value]) => (type === undefined || typeOf(value) === type ? [key.toString('latin1')] : []))
     .filter((key) => glob?.matches(key) ?? true);
@@ -59,13 +57,13 @@ async function keys({ table, args }: Call): Promise<Reply> {
   return found;
 }
 
-async function countKeys(table: CommandTable): Promise<Reply> {
+async function countKeys(table: TableApi): Promise<Reply> {
   let count = 0;
   for await (const page of keyPages(table, local)) count += page.length;
   return count;
 }
 
-async function drawKey(table: CommandTable): Promise<Reply> {
+async function drawKey(table: TableApi): Promise<Reply> {
   let count = 0;
   let drawn: Reply = null;
   for await (const page of keyPages(table, local)) {
@@ -98,15 +96,7 @@ async function flush({ table, args, shared }: Call): Promise<Reply> {
 }
 
 /** All keys with the prefix. Each page has a turn of its own, so that other requests need not wait. */
-async function* keyPages(table: CommandTable, level: Consistency, prefix?: Buffer): AsyncGenerator<Buffer[], void> {
-  const pages = await table.scan(level);
-  let after: Buffer | undefined;
-  do {
-    await nextTurn();
-    const range = { prefix, after, limit: scanLimitMax, keysOnly: true };
-    await pages.fetch(range);
-    const page = pages.page(range);
-    yield page.entries.map(([key]) => key);
-    after = page.after;
-  } while (after !== undefined);
+async function* keyPages(table: TableApi, level: Consistency, prefix?: Buffer): AsyncGenerator<Buffer[], void> {
+  const scan = await table.scanBytes({ prefix, keysOnly: true }, level);
+  for await (const entries of scan.all()) yield entries.map(([key]) => key);
 }

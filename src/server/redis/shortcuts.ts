@@ -1,8 +1,9 @@
 import { BitacoraError, type ErrorCode, errorTable } from '../../runtime/errors.ts';
+import type { TableApi } from '../../table/api/table-api.ts';
 import { beginInSlices, errorAsAnswer } from '../../table/slices.ts';
 import type { Written } from '../../table/table.ts';
 import { togetherMax } from '../../table/write/write-checks.ts';
-import { applied, type Call, type Command, type CommandTable, ok } from './command.ts';
+import { type Call, type Command, ok } from './command.ts';
 import { dataCommands } from './data/data-commands.ts';
 import { showsHash, wrongType } from './data/hash-record.ts';
 import { type ExpiryChange, expiryChangeOf, expiryForms, persistenceOf } from './data/keys.ts';
@@ -28,6 +29,7 @@ const notTogether: ReadonlySet<ErrorCode> = new Set([
   'key_empty',
   'key_too_long',
   'key_reserved',
+  'key_ambiguous',
 ]);
 
 /**
@@ -42,7 +44,8 @@ export const shortcuts: ReadonlyMap<string, Run> = new Map<string, Run>([
   ...swaps.map(([name, , parse]): [string, Run] => [
     name,
     ({ table, args, shared }) => {
-      if (name === 'set' && args.length === 2) return table.put(args[0]!, args[1]!, applied).then(() => ok);
+      if (name === 'set' && args.length === 2)
+        return table.write({ key: args[0]!, value: args[1]! }, 'applied').then(() => ok);
       return set(table, name, parse(args, shared.clock.nowMs()));
     },
   ]),
@@ -60,31 +63,31 @@ function get(call: Call): ReturnType<Run> {
   return showsHash(view) ? wrongType : view;
 }
 
-async function set(table: CommandTable, name: string, asked: Swap): Promise<Reply> {
+async function set(table: TableApi, name: string, asked: Swap): Promise<Reply> {
   const { key, value, expiresAtMs, onlyIf, returnsOld } = asked;
   if (expiresAtMs !== 'kept' && expiresAtMs !== 0 && !returnsOld) {
-    const isWritten = await unlessRefused(table.put(key, value, { wait: 'applied', expiresAtMs, onlyIf }));
+    const isWritten = await unlessRefused(table.write({ key, value, expiresAtMs, onlyIf }, 'applied'));
     return swapReply(name, asked, { isWritten, old: undefined });
   }
-  const { result } = await table.execute(swapOperation, asked, applied);
+  const { result } = await table.execute(swapOperation, asked);
   return result.isHash ? wrongType : swapReply(name, asked, result);
 }
 
 function add({ table, args }: Call, amount: bigint): Promise<Reply> {
   return table
-    .execute(addOperation, { key: args[0]!, amount, knowsHashes: true }, applied)
+    .execute(addOperation, { key: args[0]!, amount, knowsHashes: true })
     .then(({ result }) => (typeof result === 'bigint' ? result : additionErrors[result]));
 }
 
-async function expire(table: CommandTable, change: ExpiryChange): Promise<Reply> {
-  return Number((await table.execute(expiryOperation, change, applied)).result);
+async function expire(table: TableApi, change: ExpiryChange): Promise<Reply> {
+  return Number((await table.execute(expiryOperation, change)).result);
 }
 
 async function mset({ table, args }: Call): Promise<Reply> {
   const writes = pairsOf('mset', args);
-  const isOneBatch = table.hasOwners && fitOneBatch(args, writes.length);
-  if (isOneBatch && (await unlessApart(table.writeTogether(writes, applied))) !== undefined) return ok;
-  await each(writes, ({ key, value }) => table.put(key, value, applied));
+  const isOneBatch = table.info.hasOwners && fitOneBatch(args, writes.length);
+  if (isOneBatch && (await unlessApart(table.writeAll(writes, 'applied'))) !== undefined) return ok;
+  await each(writes, (write) => table.write(write, 'applied'));
   return ok;
 }
 
@@ -95,8 +98,10 @@ async function del(call: Call): Promise<Reply> {
 }
 
 /** Returns how many keys had a value. */
-export async function removeEach(table: CommandTable, keys: readonly Buffer[]): Promise<number> {
-  const deleted = await each(keys, (key) => unlessRefused(table.delete(key, { wait: 'applied', onlyIf: 'present' })));
+export async function removeEach(table: TableApi, keys: readonly Buffer[]): Promise<number> {
+  const deleted = await each(keys, (key) =>
+    unlessRefused(table.write({ key, value: null, onlyIf: 'present' }, 'applied')),
+  );
   return deleted.filter(Boolean).length;
 }
 

@@ -1,5 +1,4 @@
 import type { ChangeListener, Table, Written } from '../../table/table.ts';
-import type { CommandTable } from './command.ts';
 import { Push } from './resp.ts';
 
 /** Limits the keys that are remembered for all clients together. */
@@ -154,42 +153,8 @@ export class Tracking implements ChangeListener {
     for (const key of keys) this.#drop(key.toString('latin1'));
   }
 
-  /** The same table, for a client that wants no message for its own writes (`noLoop`). */
-  telling(table: CommandTable): CommandTable {
-    const tell = async (key: Buffer, write: Promise<Written>) => {
-      const written = await write;
-      this.#wrote(key, written);
-      return written;
-    };
-    return {
-      ...{ topic: table.topic, format: table.format, keys: table.keys, shard: table.shard },
-      hasOwners: table.hasOwners,
-      homeOf: table.homeOf.bind(table),
-      count: table.count.bind(table),
-      randomKey: table.randomKey.bind(table),
-      expiring: table.expiring,
-      view: table.view.bind(table),
-      read: table.read.bind(table),
-      readMany: table.readMany.bind(table),
-      scan: table.scan.bind(table),
-      listen: table.listen.bind(table),
-      put: (key, value, options) => tell(key, table.put(key, value, options)),
-      delete: (key, options) => tell(key, table.delete(key, options)),
-      writeTogether: async (group, options) => {
-        const written = await table.writeTogether(group, options);
-        for (const [i, { key }] of group.entries()) this.#wrote(key, written[i]!);
-        return written;
-      },
-      execute: async (operation, args, options) => {
-        const executed = await table.execute(operation, args, options);
-        for (const record of executed.records) this.#wrote(record.key, record);
-        return executed;
-      },
-    };
-  }
-
-  /** The client may have the value that it has written in its cache, so the key stays remembered. */
-  #wrote(key: Buffer, { partition, offset }: Pick<Written, 'partition' | 'offset'>): void {
+  /** For a client that wants no message for its own writes (`noLoop`). It may have the value in its cache, so the key stays remembered. */
+  wrote({ key, partition, offset }: Pick<Written, 'key' | 'partition' | 'offset'>): void {
     const name = key.toString('latin1');
     const last = this.#invalid.get(name);
     if (last?.partition !== partition || last.offset !== offset) return;

@@ -121,7 +121,7 @@ async function exec(call: Call): Promise<Reply> {
 /** Runs the commands of each partition as one transaction. One with keys in several partitions runs by itself, in its turn. */
 async function runByPartition(call: Call, requests: readonly Request[]): Promise<readonly Reply[] | undefined> {
   const { table, session } = call;
-  const homes = requests.map((request) => new Set(keysOf(request).map((key) => table.homeOf(key))));
+  const homes = requests.map((request) => new Set(keysOf(request).map((key) => table.info.homeOf(key))));
   if (new Set(homes.flatMap((each) => [...each])).size < 2) return runTogether(call, requests, []);
   const replies: Reply[] = [];
   const groups = new Map<number | undefined, number[]>();

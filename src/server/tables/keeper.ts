@@ -140,7 +140,7 @@ export class TableKeeper implements Service {
       if (this.#late.has(table) && !table.status().ready) continue;
       memory.setGuest(table.store, false);
       if (!this.#late.delete(table)) continue;
-      logger.info(`ready: table "${table.name}" (${table.store.size.values.toLocaleString('en-US')} keys)`);
+      logger.info(`ready: table "${table.name}" (${table.rowCount.toLocaleString('en-US')} keys)`);
     }
     this.#cancel = clock.after(advanceEveryMs, () => this.#advance());
   }

@@ -191,7 +191,7 @@ export class Slot {
     if (!isWhole || incoming !== this.#incoming || this.#whyNotSwitch(incoming) !== undefined) return;
     const { clock, logger } = this.#host;
     const { serving, name } = this;
-    const { topic, store } = incoming.table;
+    const { topic, rowCount } = incoming.table;
     const detail = `The table has switched to topic "${topic}". Forget all entries, and start again without a position.`;
     serving.table.withdraw(new BitacoraError('position_gone', detail));
     serving.hasMetrics = false;
@@ -200,7 +200,7 @@ export class Slot {
     incoming.table.offer();
     incoming.hasMetrics = true;
     this.#host.publish();
-    logger.info(`table "${name}" has switched to topic "${topic}" (${store.size.values.toLocaleString('en-US')} keys)`);
+    logger.info(`table "${name}" has switched to topic "${topic}" (${rowCount.toLocaleString('en-US')} keys)`);
     this.#judge();
   }
 }

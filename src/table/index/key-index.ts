@@ -3,15 +3,10 @@ import { bytesSortText } from '../../formats/sort-text.ts';
 import { type Clock, pause } from '../../runtime/clock.ts';
 import type { BitacoraError } from '../../runtime/errors.ts';
 import { nextTurn } from '../../runtime/turns.ts';
-import { beats, rankMs } from '../../store/copies.ts';
+import { rankMs } from '../../store/copies.ts';
 import { SortedTexts, uint32Text } from '../../store/sorted-texts.ts';
-import type { KeyCopy, KeyObserver, Store } from '../../store/store.ts';
-
-/** One spelling of a key, and its record that counts. */
-export interface Spelled {
-  readonly key: Buffer;
-  readonly copy: KeyCopy;
-}
+import type { KeyObserver, Store } from '../../store/store.ts';
+import { ranked, type Spelled } from './spelled.ts';
 
 export interface KeyIndexOptions {
   readonly store: Store;
@@ -41,6 +36,8 @@ export class KeyIndex implements KeyObserver {
   example: Buffer | undefined;
   readonly #options: KeyIndexOptions;
   readonly #texts = new SortedTexts();
+  /** For each key whose value has several spellings: its hash, then the sort text. */
+  readonly #shared = new SortedTexts();
   readonly #listeners = new Map<string, Set<() => void>>();
   /** Hashes of keys to add. */
   #waiting: number[] = [];
@@ -49,10 +46,11 @@ export class KeyIndex implements KeyObserver {
   #working: Promise<void> | undefined;
   #exampleMs = Number.NEGATIVE_INFINITY;
   #respelled = 0;
+  #hidden = 0;
   #hasSkipped = false;
   /** See `buildEarly`. */
   #isEarly = false;
-  #ordersVersion = 0;
+  #valuesVersion = 0;
   #lessons = 0;
 
   constructor(options: KeyIndexOptions) {
@@ -64,12 +62,17 @@ export class KeyIndex implements KeyObserver {
   }
 
   get bytes(): number {
-    return this.#texts.bytes;
+    return this.#texts.bytes + this.#shared.bytes;
   }
 
   /** How many stored keys have the value of another one. */
   get respelled(): number {
     return this.#respelled;
+  }
+
+  /** How many stored values do not count, because another spelling has a later record. */
+  get hidden(): number {
+    return this.#hidden;
   }
 
   /** Resolves when the index has all keys of the store. undefined: it has. */
@@ -92,7 +95,7 @@ export class KeyIndex implements KeyObserver {
   buildEarly(): void {
     const { store, values } = this.#options;
     if (store.size.values + store.size.tombstones > 0) return;
-    [this.#isEarly, this.#next, this.#ordersVersion] = [true, 2 ** 32, values.orders.version];
+    [this.#isEarly, this.#next, this.#valuesVersion] = [true, 2 ** 32, values.version];
   }
 
   stop(): void {
@@ -106,10 +109,25 @@ export class KeyIndex implements KeyObserver {
     else this.#work();
   }
 
+  changing(hash: number): void {
+    if (this.#respelled > 0) this.#hidden -= this.#hiddenBeside(hash);
+  }
+
+  changed(hash: number): void {
+    if (this.#respelled > 0) this.#hidden += this.#hiddenBeside(hash);
+  }
+
   removed(key: Buffer, hash: number): void {
-    const value = this.#next === undefined ? undefined : this.placeOf(key);
-    if (value === undefined || this.#having(value, this.#options.store.keysWithHash(hash, 0)).length > 0) return;
-    if (this.#texts.delete(value + uint32Text(hash)) && this.#hashesOf(value).length > 0) this.#respelled -= 1;
+    if (this.#next === undefined) return;
+    const value = this.placeOf(key);
+    const isLeft = this.#having(value, this.#options.store.keysWithHash(hash, 0)).length > 0;
+    if (!isLeft && this.#texts.delete(value + uint32Text(hash)) && this.#shared.delete(uint32Text(hash) + value)) {
+      const [other, third] = this.#hashesOf(value);
+      if (third === undefined) this.#shared.delete(uint32Text(other!) + value);
+      this.#respelled -= 1;
+      this.#hidden += hiddenAmong(this.spellings(value));
+    }
+    this.changed(hash);
   }
 
   cleared(): void {
@@ -119,12 +137,15 @@ export class KeyIndex implements KeyObserver {
     [this.example, this.#exampleMs] = [undefined, Number.NEGATIVE_INFINITY];
   }
 
-  /** Without its tombstone, an older spelling would come back. */
+  /** Without its last record, an older spelling might count again. */
   needs(key: Buffer): boolean {
     if (this.#options.values.areUnique) return false;
     if (!this.isBuilt || this.#working !== undefined) return true;
-    const [first, ...others] = this.#respelled === 0 ? [] : this.siblings(key);
-    return others.some(({ copy }) => copy.isLive) && first!.key.equals(key);
+    const spellings = this.respelledAs(key);
+    const own = spellings.find((each) => each.key.equals(key));
+    const isHiddenByIt = ({ copy }: Spelled): boolean =>
+      own === spellings[0] || (copy.partition === own?.copy.partition && copy.offset < own.copy.offset);
+    return spellings.some((each) => each !== own && each.copy.isLive && isHiddenByIt(each));
   }
 
   /** Takes the orders of fields that another node has seen. */
@@ -153,6 +174,21 @@ export class KeyIndex implements KeyObserver {
     return typeof value === 'string' ? this.spellings(value) : [];
   }
 
+  /** Like `siblings`, but faster, and none if the key is the only spelling of its value. */
+  respelledAs(key: Buffer): Spelled[] {
+    if (this.#respelled === 0) return [];
+    for (const value of this.#sharedValues(this.#options.store.hashOf(key, 0, key.length) >>> 0)) {
+      const spellings = this.spellings(value);
+      if (spellings.some((each) => each.key.equals(key))) return spellings;
+    }
+    return [];
+  }
+
+  /** Whether another spelling of the stored key has a later record. */
+  isSuperseded(key: Buffer): boolean {
+    return !(this.respelledAs(key)[0]?.key.equals(key) ?? true);
+  }
+
   /** Each value from `first` on, with its spellings. Neither the index nor the store may change meanwhile. */
   *from(first: string): Generator<readonly [value: string, spellings: Spelled[]], void> {
     let [value, spellings]: [string | undefined, Spelled[]] = [undefined, []];
@@ -179,7 +215,7 @@ export class KeyIndex implements KeyObserver {
   }
 
   get #isOutdated(): boolean {
-    return this.#ordersVersion !== this.#options.values.orders.version;
+    return this.#valuesVersion !== this.#options.values.version;
   }
 
   /** Returns false if the key waits for its schema. */
@@ -190,20 +226,43 @@ export class KeyIndex implements KeyObserver {
     if (rankMs(timestampMs) >= this.#exampleMs && (value !== undefined || !values.mayHaveValue(key))) {
       // While the index is built, keys come in any order. Later, a producer's clock must not keep others from being the example.
       this.#exampleMs = this.isBuilt ? 0 : rankMs(timestampMs);
-      this.example = value === undefined ? undefined : Buffer.from(key);
+      this.example = values.mayHaveValue(key) ? Buffer.from(key) : undefined;
     }
     const skips = this.#options.skipsBytes && !values.hasAny;
     if (skips) this.#hasSkipped = true;
     else if (this.#isOutdated || this.#hasSkipped) this.#restart();
     else if (this.#texts.add((value ?? bytesSortText(key)) + uint32Text(hash)) && value !== undefined) {
-      if (this.#texts.sharedMax >= value.length && this.#hashesOf(value).length > 1) {
-        this.#respelled += 1;
-        if (this.#respelled === 1) this.#tell('');
-      }
+      if (this.#texts.sharedMax >= value.length) this.#share(value, key);
       if (this.#listeners.size > 0) this.#tell(this.#lessons === values.lessons ? value : '');
       this.#lessons = values.lessons;
     }
     return true;
+  }
+
+  /** Takes note if the key that was just added is not the only spelling of its value. */
+  #share(value: string, key: Buffer): void {
+    const hashes = this.#hashesOf(value);
+    if (hashes.length < 2) return;
+    for (const hash of hashes) this.#shared.add(uint32Text(hash) + value);
+    const spellings = this.spellings(value);
+    this.#hidden += hiddenAmong(spellings) - hiddenAmong(ranked(spellings.filter((each) => !each.key.equals(key))));
+    this.#respelled += 1;
+    if (this.#respelled === 1) this.#tell('');
+  }
+
+  /** The values with several spellings that keys with this hash have: nearly always one or none. */
+  #sharedValues(hash: number): string[] {
+    const start = uint32Text(hash);
+    const values: string[] = [];
+    for (const text of this.#shared.from(start)) {
+      if (!text.startsWith(start)) break;
+      values.push(text.slice(hashChars));
+    }
+    return values;
+  }
+
+  #hiddenBeside(hash: number): number {
+    return this.#sharedValues(hash).reduce((sum, value) => sum + hiddenAmong(this.spellings(value)), 0);
   }
 
   #tell(name: string): void {
@@ -232,7 +291,8 @@ export class KeyIndex implements KeyObserver {
 
   #forget(): void {
     this.#texts.clear();
-    this.#respelled = 0;
+    this.#shared.clear();
+    [this.#respelled, this.#hidden] = [0, 0];
     this.#hasSkipped = false;
     this.isBuilt = false;
     this.#tell('');
@@ -245,7 +305,7 @@ export class KeyIndex implements KeyObserver {
       return;
     }
     [this.#next, this.#waiting] = [0, []];
-    this.#ordersVersion = this.#options.values.orders.version;
+    this.#valuesVersion = this.#options.values.version;
     this.#work();
   }
 
@@ -291,13 +351,8 @@ export class KeyIndex implements KeyObserver {
   }
 }
 
-/** Puts the spelling that counts first. As between copies of a key, the offset decides within a partition and the time between them. */
-export function ranked(spellings: Spelled[]): Spelled[] {
-  if (spellings.length < 2) return spellings;
-  const isLast = ({ copy: { partition, offset } }: Spelled): boolean =>
-    !spellings.some(({ copy }) => copy.partition === partition && copy.offset > offset);
-  const first = spellings.filter(isLast).reduce((a, b) => (beats(b.copy, a.copy) ? b : a));
-  return [first, ...spellings.filter((each) => each !== first)];
+function hiddenAmong(spellings: readonly Spelled[]): number {
+  return spellings.filter(({ copy }, i) => i > 0 && !copy.isTombstone).length;
 }
 
 function hashIn(text: string): number {

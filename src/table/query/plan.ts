@@ -19,41 +19,51 @@ export type Plan = readonly Stretch[];
 const beginningsMax = 4_000;
 const entryBytes = 12;
 
-/** The cheapest way through indexes. undefined: none helps. */
-export function planOf({ filter, order, limit, isCount }: Query, indexes: readonly FieldIndex[]): Plan | undefined {
-  const built = indexes.filter(({ isBuilt }) => isBuilt);
-  return built.length === 0
-    ? undefined
-    : cheapest(filter, built, order.fields[0]?.path.name, isCount ? 0 : limit, beginningsMax);
+/** The cheapest way through indexes, by the sizes of their stretches. undefined: none helps. */
+export function planOf(query: Query, indexes: readonly FieldIndex[]): Plan | undefined {
+  const limit = query.isCount ? 0 : query.limit;
+  const choose = (plans: readonly Plan[]): Plan | undefined => cheapest(plans, limit);
+  return choose(plansOf(query, indexes, choose));
 }
 
-function cheapest(
-  clause: Clause,
+/** All ways through indexes. `choose` picks one of those for each filter of an `$or`. */
+export function plansOf(
+  { filter, order }: Query,
   indexes: readonly FieldIndex[],
-  sortedBy: string | undefined,
-  limit: number,
-  combinationsMax: number,
-): Plan | undefined {
-  const plans: Plan[] = [];
-  for (const index of indexes) {
-    const plan = planIn(index, clause.conditions, sortedBy, combinationsMax);
-    if (plan !== undefined) plans.push(plan);
-  }
-  for (const clauses of clause.alternatives) {
-    const share = combinationsMax / clause.alternatives.length / clauses.length;
-    const parts = clauses.map((each) => cheapest(each, indexes, undefined, limit, share));
-    if (!parts.includes(undefined)) plans.push((parts as Plan[]).flat());
-  }
+  choose: (plans: readonly Plan[]) => Plan | undefined,
+): Plan[] {
+  const built = indexes.filter(({ isBuilt }) => isBuilt);
+  const plansFor = (clause: Clause, sortedBy: string | undefined, combinationsMax: number): Plan[] => {
+    const plans: Plan[] = [];
+    for (const index of built) {
+      const plan = planIn(index, clause.conditions, sortedBy, combinationsMax);
+      if (plan !== undefined) plans.push(plan);
+    }
+    for (const clauses of clause.alternatives) {
+      const share = combinationsMax / clause.alternatives.length / clauses.length;
+      const parts = clauses.map((each) => choose(plansFor(each, undefined, share)));
+      if (!parts.includes(undefined)) plans.push((parts as Plan[]).flat());
+    }
+    return plans;
+  };
+  return built.length === 0 ? [] : plansFor(filter, order.fields[0]?.path.name, beginningsMax);
+}
+
+export function isSorted(plan: Plan): boolean {
+  return plan.some(({ sortedAfter }) => sortedAfter !== undefined);
+}
+
+export function bytesOf(plan: Plan): number {
+  return plan.reduce((sum, { index, from, to }) => sum + index.texts.bytesBetween(from, to), 1);
+}
+
+function cheapest(plans: readonly Plan[], limit: number): Plan | undefined {
   if (plans.length < 2) return plans[0];
-  const sizes = plans.map((plan) =>
-    plan.reduce((sum, { index, from, to }) => sum + index.texts.bytesBetween(from, to), 1),
-  );
+  const sizes = plans.map(bytesOf);
   const smallest = Math.min(...sizes);
   // A sorted walk ends at the limit, which it reaches the sooner the more of its entries match.
   const costs = sizes.map((size, i) =>
-    plans[i]!.some(({ sortedAfter }) => sortedAfter !== undefined)
-      ? Math.min(size, (limit * entryBytes * size) / smallest)
-      : size,
+    isSorted(plans[i]!) ? Math.min(size, (limit * entryBytes * size) / smallest) : size,
   );
   return plans[costs.indexOf(Math.min(...costs))];
 }
@@ -80,14 +90,14 @@ function planIn(
     beginnings = longer;
     conditions = [];
   }
-  const isSorted = sortedBy !== undefined && index.paths[fixed]?.name === sortedBy;
+  const isInOrder = sortedBy !== undefined && index.paths[fixed]?.name === sortedBy;
   if (conditions.some(({ ranges }) => areTooMany(ranges))) conditions = [];
-  if (fixed === 0 && conditions.length === 0 && !isSorted) return undefined;
+  if (fixed === 0 && conditions.length === 0 && !isInOrder) return undefined;
   const plan: Stretch[] = [];
   const add = (section: string, ranges: readonly TextRange[] | undefined): void => {
     for (const rest of beginnings) {
       const beginning = section + rest;
-      const sortedAfter = isSorted && section === sections.single ? beginning : undefined;
+      const sortedAfter = isInOrder && section === sections.single ? beginning : undefined;
       if (ranges === undefined) plan.push({ index, from: beginning, to: successor(beginning), sortedAfter });
       for (const [from, to] of ranges ?? []) {
         const end = to.length > textBytesMax ? successor(cut(to)) : to;

@@ -14,6 +14,7 @@ import type { KeyIndex } from '../index/key-index.ts';
 import { notCaughtUp } from '../read/lookup.ts';
 import { Best, Counted } from './best.ts';
 import { helpfulIndex, type Plan, planOf } from './plan.ts';
+import { privatePlanOf } from './private-plan.ts';
 import { hasPrefix, idWalk, type Walk, walksOf } from './walks.ts';
 
 export interface QueryParts {
@@ -86,7 +87,14 @@ export class QueryRun {
     const { rows, indexes, clock, timeoutMs } = this.#parts;
     const deadlineMs = clock.monotonicMs() + timeoutMs;
     const { clearings } = indexes;
-    let plan = planOf(this.#query, indexes.all);
+    const pause = async (turn: Promise<void>): Promise<void> => {
+      await turn;
+      if (indexes.clearings !== clearings) throw notCaughtUp('The query would leave keys out.');
+      if (clock.monotonicMs() > deadlineMs) throw this.#tooSlow(undefined);
+    };
+    const query = this.#query;
+    let plan = query.isPrivate ? await privatePlanOf(query, indexes.all, rows, pause) : planOf(query, indexes.all);
+    if (plan?.some(({ index }) => !index.isBuilt)) plan = undefined;
     let walks = walksOf(this.#query, plan, rows, this.#best);
     if (plan === undefined) this.#sieve = Sieve.of(this.#query.filter);
     let stopTracking: (() => void) | undefined;
@@ -110,7 +118,7 @@ export class QueryRun {
   /** Like `result`, if an index answers within one slice. Otherwise it returns undefined, and the run cannot be used again. */
   resultAtOnce(): QueryResult | undefined {
     const { rows, indexes } = this.#parts;
-    const plan = planOf(this.#query, indexes.all);
+    const plan = this.#query.isPrivate ? undefined : planOf(this.#query, indexes.all);
     if (plan === undefined) return undefined;
     const walks = walksOf(this.#query, plan, rows, this.#best);
     return this.#slice(walks, 0) > walks.length ? this.#page(plan) : undefined;
@@ -175,9 +183,7 @@ export class QueryRun {
 
   #isOlderSpelling(entry: EntryCursor): boolean {
     const { keys } = this.#parts;
-    if (keys === undefined || keys.respelled === 0) return false;
-    const key = Buffer.from(entry.keyText, 'latin1');
-    return !(keys.siblings(key)[0]?.key.equals(key) ?? true);
+    return keys !== undefined && keys.respelled > 0 && keys.isSuperseded(Buffer.from(entry.keyText, 'latin1'));
   }
 
   async #getSchema(): Promise<void> {

@@ -84,6 +84,17 @@ export class Scan {
     }
   }
 
+  /** All pages of the range, each in a turn of its own. */
+  async *all(range: Omit<KeyRange, 'limit' | 'after'>): AsyncGenerator<ScanPage['entries'], void, undefined> {
+    let after: Buffer | undefined;
+    do {
+      for await (const page of this.pages({ ...range, after, limit: scanLimitMax })) {
+        yield page.entries;
+        after = page.after;
+      }
+    } while (after !== undefined);
+  }
+
   #readyStore(): Store {
     const store = this.#completeStore();
     if (store.isOrdered) return store;

@@ -5,31 +5,25 @@ import { integerText } from '../../formats/sort-text.ts';
 import { type Clock, withDeadline } from '../../runtime/clock.ts';
 import { BitacoraError } from '../../runtime/errors.ts';
 import type { Store } from '../../store/store.ts';
-import { KeyIndex, type Spelled } from '../index/key-index.ts';
+import { KeyIndex } from '../index/key-index.ts';
+import { type Spelled, spelledOf } from '../index/spelled.ts';
 import type { Consistency, Peers, Reading } from '../peers.ts';
 import type { ConsistentReads } from '../read/consistent-reads.ts';
 import { notCaughtUp } from '../read/lookup.ts';
 import type { Replica } from '../replica/replica.ts';
 import type { Agreement } from '../write/agreement.ts';
+import { NewKeys } from './new-keys.ts';
+import { type Key, type Lookup, type Row, rowOfBytes } from './row.ts';
+import { beginsWithAny, type Scope, sees } from './scope.ts';
 
 /** `put`: a write without a condition. `change`: a deletion or a new expiry. `condition`: any write with one. */
 export type Purpose = 'read' | 'put' | 'change' | 'condition';
 
-/** What a text means in a table. */
-export interface Row {
-  /** The bytes to read or write. */
-  readonly key: Buffer;
-  /** The stored keys with this value, the one that counts first. None if keys are bytes. */
-  readonly spellings: readonly Spelled[];
-  /** Another node that finds the row deleted would write it under other bytes, so a write must make sure that it is not. */
-  readonly isAstray?: boolean;
-}
-
-/** The stored keys of a table, at one moment. */
-export interface Lookup {
-  spellings(value: string): readonly Spelled[];
-  /** A key that is only bytes. */
-  exactly(key: Buffer): Spelled | undefined;
+export interface Search {
+  readonly purpose: Purpose;
+  readonly consistency: Consistency;
+  /** undefined: the whole table. */
+  readonly scope: Scope | undefined;
 }
 
 export interface KeyFinderOptions {
@@ -52,16 +46,16 @@ export interface KeyFinderOptions {
 export type Gather = (texts: readonly Buffer[], keys: readonly Buffer[], consistency: Consistency) => Promise<Lookup>;
 
 const local: Consistency = { level: 'local' };
-const none: readonly Spelled[] = [];
 const sampledKeys = 16;
 
-/** Turns what people call a key into the bytes that the topic has. See docs/adr/0025-keys-by-value.md. */
+/** Finds the row that a key names, with the bytes that the topic has for it. See docs/adr/0025-keys-by-value.md. */
 export class KeyFinder implements Lookup {
   readonly index: KeyIndex;
   readonly values: KeyValues;
   /** undefined: this node keeps the whole table. */
   gather: Gather | undefined;
   readonly #options: KeyFinderOptions;
+  readonly #newKeys: NewKeys;
   /** See `#shortMeaning`. */
   #short: { readonly lessons: number; readonly version: number; readonly ending: string | undefined } | undefined;
 
@@ -70,6 +64,7 @@ export class KeyFinder implements Lookup {
     this.values = options.values;
     const { key } = options.format.names;
     this.index = new KeyIndex({ ...options, skipsBytes: key === 'auto' });
+    this.#newKeys = new NewKeys({ ...options, index: this.index });
     if (key === 'connect') this.index.buildEarly();
   }
 
@@ -79,6 +74,11 @@ export class KeyFinder implements Lookup {
     if (format.names.key !== 'auto' || values.hasAny) return false;
     if (this.index.isBuilt) return this.index.working === undefined;
     return !store.sample(sampledKeys).some(({ key }) => values.mayHaveValue(key));
+  }
+
+  /** Whether a row may have several spellings. */
+  get haveSpellings(): boolean {
+    return !this.values.areUnique && !this.isPlain;
   }
 
   /** Whether a scan can be by value. Nodes of release 0.1.0 that keep a part of the table know only bytes. */
@@ -111,56 +111,76 @@ export class KeyFinder implements Lookup {
 
   exactly(key: Buffer): Spelled | undefined {
     const { store, clock } = this.#options;
-    const [copy] = store.copies(key, clock.nowMs());
-    return copy && { key, copy };
+    const copies = store.copies(key, clock.nowMs());
+    return copies.length === 0 ? undefined : spelledOf(key, copies);
   }
 
   /** A row that has a value in this node's memory. undefined: `find` knows more. */
-  recall(text: Buffer, lookup: Lookup = this): Row | undefined {
-    const isHere = this.gather === undefined && this.index.isBuilt && !this.values.areUnique;
-    if (lookup === this && !isHere) return undefined;
-    const likely = this.#shortMeaning(text);
-    const found = likely === undefined ? undefined : liveAmong([likely], lookup);
-    if (found !== undefined) return found;
-    const { exact, short } = this.values.meanings(text);
-    const raw = this.#options.format.names.key === 'auto' ? lookup.exactly(text) : undefined;
-    return liveAmong(exact, lookup) ?? (raw?.copy.isLive ? { key: text, spellings: none } : liveAmong(short, lookup));
+  recall(text: Buffer, scope?: Scope): Row | undefined {
+    const row = this.#isHere ? this.#stored(text, this, scope) : undefined;
+    return row?.isAbsent ? undefined : row;
   }
 
   /** For readers that cannot wait: the bytes of a row that has a value. Throws `not_caught_up`. */
   recallOrAbsent(text: Buffer): Buffer | undefined {
     if (!this.index.isBuilt) throw notCaughtUp('It does not know all keys yet.');
-    const found = this.recall(text);
-    if (found !== undefined) return found.key;
+    const stored = this.#stored(text, this, undefined);
+    if (stored !== undefined) return stored.isAbsent ? undefined : stored.key;
     const key = attempt(() => this.#options.format.key.bytesOf(text, 'text'));
     if (key instanceof Promise) key.catch(() => {});
     const value = Buffer.isBuffer(key) ? this.values.valueOf(key, false) : undefined;
-    return typeof value === 'string' ? liveAmong([value], this)?.key : undefined;
+    return typeof value === 'string' ? liveAmong([value], this, undefined)?.key : undefined;
   }
 
-  /**
-   * One row for each text, as of `consistency`. Rejects with `parameter_invalid` if a text is no key of the table, as reads do, and
-   * with `schema_unavailable`.
-   */
-  async find(texts: readonly Buffer[], purpose: Purpose, consistency: Consistency = local): Promise<readonly Row[]> {
+  /** The row of a key in bytes, if this node can tell it without a wait. undefined: `find` knows more. */
+  rowAtOnce(key: Buffer, scope: Scope | undefined): Row | undefined {
+    if (this.values.areUnique || (this.isPlain && !this.values.mayHaveValue(key))) return rowOfBytes(key);
+    const value = this.#isHere && this.index.working === undefined ? this.values.valueOf(key, false) : null;
+    return value === null ? undefined : this.#rowOfKey(key, value, this, scope);
+  }
+
+  /** The row of a key in bytes, by the spellings that this node has indexed so far. */
+  rowSoFar(key: Buffer, scope: Scope | undefined): Row {
+    return this.#rowOfKey(key, this.values.valueOf(key, false) ?? undefined, this, scope);
+  }
+
+  /** One row for each key. Rejects with `parameter_invalid` if a text is no key of the table, as reads do, and with `schema_unavailable`. */
+  async find(keys: readonly Key[], search: Search): Promise<readonly Row[]> {
     const { replica, reads } = this.#options;
-    if (this.values.areUnique || this.isPlain) {
-      const keys = await this.#encoded(texts);
-      const areBytes = this.values.areUnique || keys.every((key, i) => key === texts[i]);
-      if (areBytes) return keys.map((key) => ({ key: this.#orThrow(key), spellings: none }));
+    const { purpose, consistency, scope } = search;
+    if (!this.haveSpellings) {
+      const encoded = await this.#encoded(keys);
+      const isAsGiven = (key: Key, i: number): boolean =>
+        Buffer.isBuffer(key) ? !this.values.mayHaveValue(key) : encoded[i] === key.text;
+      if (this.values.areUnique || keys.every(isAsGiven)) {
+        return encoded.map((key) => rowOfBytes(scope === undefined ? this.#newKeys.orThrow(key) : orThrow(key)));
+      }
     }
     let lookup: Lookup = this;
     if (this.gather !== undefined) {
-      const keys = (await this.#encoded(texts)).filter((key) => Buffer.isBuffer(key));
-      lookup = await this.gather(texts, keys, consistency);
+      const encoded = (await this.#encoded(keys)).filter((key) => Buffer.isBuffer(key));
+      const texts = keys.map((key) => (Buffer.isBuffer(key) ? key : key.text));
+      lookup = await this.gather(texts, encoded, consistency);
     } else {
       if (consistency.level !== 'local') await reads.reach(consistency);
-      if (!replica.hasCaughtUp) return this.#findEarly(texts, purpose);
+      if (!replica.hasCaughtUp) return this.#findEarly(keys, search);
       await this.ready(purpose !== 'read' || consistency.level !== 'local');
     }
     const rows: Row[] = [];
-    for (const text of texts) rows.push(await this.#rowOf(text, purpose, lookup));
+    for (const key of keys) {
+      if (Buffer.isBuffer(key)) rows.push(this.#rowOfKey(key, await this.valueOf(key), lookup, scope));
+      else rows.push(await this.#rowOfText(key.text, search, lookup));
+    }
     return rows;
+  }
+
+  /** The values of the rows that the text names, or would name if they were written, the closest first. */
+  candidates(text: Buffer, scope: Scope | undefined): readonly string[] {
+    const { exact, short } = this.values.meanings(text);
+    const value = this.#stored(text, this, scope)?.value;
+    return value !== undefined && exact.includes(value)
+      ? exact.slice(0, exact.indexOf(value) + 1)
+      : [...exact, ...short];
   }
 
   /** Waits for the index. `isWhole`: also for keys that have come since it was built, and wait for their schema. */
@@ -222,78 +242,121 @@ export class KeyFinder implements Lookup {
     return ending !== undefined && /^[1-9]\d*$/.test(digits) ? integerText(digits) + ending : undefined;
   }
 
-  async #rowOf(text: Buffer, purpose: Purpose, lookup: Lookup): Promise<Row> {
-    const { agreement } = this.#options;
-    const found = this.recall(text, lookup) ?? (await this.#byDefaults(text, lookup));
-    if (found !== undefined && (purpose === 'read' || found.spellings.length === 0)) return found;
-    if (purpose === 'condition' && agreement.spelling === undefined) {
-      const example = this.index.example ?? found?.key ?? (await this.#newKey(text));
-      if ((await this.valueOf(example)) !== undefined) await agreement.agreeOnSpelling(example);
+  get #isHere(): boolean {
+    return this.gather === undefined && this.index.isBuilt && !this.values.areUnique;
+  }
+
+  /**
+   * The stored row that the text names. A row that is exactly the text counts even if it is deleted, or the same request would go on to
+   * delete the next closest one.
+   */
+  #stored(text: Buffer, lookup: Lookup, scope: Scope | undefined): Row | undefined {
+    const likely = this.#shortMeaning(text);
+    const found = likely === undefined ? undefined : liveAmong([likely], lookup, scope);
+    if (found !== undefined) return found;
+    const { exact, short } = this.values.meanings(text);
+    for (const value of exact) {
+      const spellings = lookup.spellings(value);
+      const [first] = spellings;
+      if (first === undefined || !sees(scope, first.key)) continue;
+      return first.copy.isLive
+        ? { key: first.key, value, spellings }
+        : { key: first.key, value, spellings, isAbsent: true };
     }
-    const agreed = agreement.spelling;
+    const mayBeBytes = this.values.takesText && sees(scope, text) && !this.values.valueOf(text, false);
+    return mayBeBytes && lookup.exactly(text)?.copy.isLive ? rowOfBytes(text) : liveAmong(short, lookup, scope);
+  }
+
+  #rowOfKey(key: Buffer, value: string | undefined, lookup: Lookup, scope: Scope | undefined): Row {
+    const spellings = value === undefined ? [] : withCopies(lookup.spellings(value), lookup);
+    const isNew = key[0]! > 1 && !spellings.some((each) => sees(scope, each.key)) && !lookup.exactly(key);
+    const named = isNew ? this.#stored(key, lookup, scope) : undefined;
+    return { key, value, spellings, wouldHide: named !== undefined && !named.isAbsent && named.value !== value };
+  }
+
+  async #rowOfText(text: Buffer, { purpose, scope }: Search, lookup: Lookup): Promise<Row> {
+    const stored = this.#stored(text, lookup, scope) ?? (await this.#byDefaults(text, lookup, scope));
+    const found = stored?.isAbsent ? undefined : stored;
+    if (found !== undefined && (purpose === 'read' || found.value === undefined)) return found;
+    if (purpose === 'condition') await this.#agree(text, found, scope);
+    const agreed = this.#options.agreement.spelling;
     if (agreed !== undefined) await this.values.prepare(agreed);
-    const home = agreed && this.values.spell(text, agreed, true);
-    if (found !== undefined) return { ...found, isAstray: this.isAgreed && !home?.equals(found.key) };
-    const key = home ?? (await this.#newKey(text));
-    const value = await this.valueOf(key);
-    const spellings = value === undefined ? none : lookup.spellings(value);
-    return { key: purpose === 'read' ? (spellings[0]?.key ?? key) : key, spellings };
+    const like = agreed && this.values.spell(text, agreed, true);
+    const home = like && (scope === undefined || beginsWithAny(like, scope.prefixes)) ? like : undefined;
+    if (found !== undefined) {
+      const isAstray = this.isAgreed && !home?.equals(found.key);
+      return { key: found.key, value: found.value, spellings: withCopies(found.spellings, lookup), isAstray };
+    }
+    // A value that has expired is about to get a tombstone, whose condition protects only these bytes.
+    const isExpired = stored !== undefined && !stored.spellings[0]!.copy.isTombstone;
+    let key = home ?? (isExpired ? stored.key : await this.#newKey(text, scope, stored));
+    if (key === undefined) return { ...rowOfBytes(text), isRefused: true };
+    let value = await this.valueOf(key);
+    if (stored !== undefined && value !== stored.value) ({ key, value } = stored);
+    const spellings = value === undefined ? [] : withCopies(lookup.spellings(value), lookup);
+    const [first] = spellings;
+    // The schema of a new key has led to a row that the text did not.
+    if (first?.copy.isLive && sees(scope, first.key)) return { key: first.key, value, spellings };
+    return { key, value, spellings, isAbsent: value !== undefined };
+  }
+
+  /** A row that was deleted can be written again, even if no new key could be spelled like its text. */
+  async #newKey(text: Buffer, scope: Scope | undefined, deleted: Row | undefined): Promise<Buffer | undefined> {
+    if (deleted === undefined) return this.#newKeys.spell(text, scope);
+    return (await this.#newKeys.spell(text, scope).catch(() => undefined)) ?? deleted.key;
+  }
+
+  async #agree(text: Buffer, found: Row | undefined, scope: Scope | undefined): Promise<void> {
+    const { agreement } = this.#options;
+    if (agreement.spelling !== undefined) return;
+    const own = found?.key ?? (await this.#newKeys.spell(text, scope));
+    // A request that is going to be refused agrees on nothing.
+    if (own === undefined || (scope !== undefined && !beginsWithAny(own, scope.prefixes))) return;
+    const example = this.#newKeys.example(scope) ?? own;
+    if (this.values.mayHaveValue(example) && (await this.valueOf(example)) !== undefined) {
+      await agreement.agreeOnSpelling(example);
+    }
   }
 
   /** The latest schema may fill in fields that the text leaves out. */
-  async #byDefaults(text: Buffer, lookup: Lookup): Promise<Row | undefined> {
-    const [key] = await this.#encoded([text]);
+  async #byDefaults(text: Buffer, lookup: Lookup, scope: Scope | undefined): Promise<Row | undefined> {
+    const key = await this.#newKeys.encoded(text);
     const value = Buffer.isBuffer(key) ? await this.valueOf(key) : undefined;
-    return value === undefined ? undefined : liveAmong([value], lookup);
-  }
-
-  /** As the newest key is written, or else as the format does it. */
-  async #newKey(text: Buffer): Promise<Buffer> {
-    const { example } = this.index;
-    const [encoded] = await this.#encoded([text]);
-    // These bytes name their schema themselves.
-    const isFramed = encoded === text && text[0]! < 2;
-    return (example && !isFramed ? this.values.spell(text, example, false) : undefined) ?? this.#orThrow(encoded!);
+    return value === undefined ? undefined : liveAmong([value], lookup, scope);
   }
 
   /** While the node reads the topic, only bytes find a key, and it cannot know that there is no other spelling. */
-  async #findEarly(texts: readonly Buffer[], purpose: Purpose): Promise<readonly Row[]> {
-    const keys = await this.#encoded(texts);
+  async #findEarly(keys: readonly Key[], { purpose, scope }: Search): Promise<readonly Row[]> {
+    const encoded = await this.#encoded(keys);
     const isUsable = async (key: Buffer | BitacoraError): Promise<boolean> =>
       Buffer.isBuffer(key) &&
+      sees(scope, key) &&
       (purpose === 'put' || (purpose === 'read' && (await this.#options.read(key, local)).found !== undefined));
-    if ((await Promise.all(keys.map(isUsable))).includes(false)) throw notCaughtUp('It does not know all keys yet.');
-    return keys.map((key) => ({ key: key as Buffer, spellings: none }));
+    const areUsable = await Promise.all(encoded.map(isUsable));
+    if (areUsable.includes(false)) throw notCaughtUp('It does not know all keys yet.');
+    return encoded.map((key) => rowOfBytes(key as Buffer));
   }
 
-  /** What the format makes of the texts without regard to the table. */
-  #encoded(texts: readonly Buffer[]): Promise<(Buffer | BitacoraError)[]> {
-    return Promise.all(
-      texts.map(async (text) => {
-        try {
-          return await this.#options.format.key.bytesOf(text, 'text');
-        } catch (error) {
-          if (error instanceof BitacoraError) return error;
-          throw error;
-        }
-      }),
-    );
-  }
-
-  #orThrow(key: Buffer | BitacoraError): Buffer {
-    if (Buffer.isBuffer(key)) return key;
-    // The keys of the table show that the text is none, even if the registry has no schema for new ones.
-    if (key.code === 'schema_unavailable' && this.index.example !== undefined) {
-      throw this.values.refusal("The key does not fit the schema of the table's keys.");
-    }
-    throw key.code === 'parameter_invalid' ? this.values.refusal(key.detail) : key;
+  #encoded(keys: readonly Key[]): Promise<(Buffer | BitacoraError)[]> {
+    return Promise.all(keys.map((key) => (Buffer.isBuffer(key) ? key : this.#newKeys.encoded(key.text))));
   }
 }
 
-function liveAmong(values: readonly string[], lookup: Lookup): Row | undefined {
+function liveAmong(values: readonly string[], lookup: Lookup, scope: Scope | undefined): Row | undefined {
   for (const value of values) {
     const spellings = lookup.spellings(value);
-    if (spellings[0]?.copy.isLive) return { key: spellings[0].key, spellings };
+    const [first] = spellings;
+    if (first?.copy.isLive && sees(scope, first.key)) return { key: first.key, value, spellings };
   }
   return undefined;
+}
+
+/** Reads need only the record that counts for each spelling. Writes also have to know what a tombstone hides. */
+function withCopies(spellings: readonly Spelled[], lookup: Lookup): readonly Spelled[] {
+  return spellings.map((each) => (each.copy.isTombstone ? (lookup.exactly(each.key) ?? each) : each));
+}
+
+function orThrow(key: Buffer | BitacoraError): Buffer {
+  if (Buffer.isBuffer(key)) return key;
+  throw key;
 }

@@ -1,16 +1,22 @@
 import { bytesTag } from '../../formats/sort-text.ts';
 import { BitacoraError } from '../../runtime/errors.ts';
+import { nextTurn } from '../../runtime/turns.ts';
 import type { KeyRange, ScanPage, StoredValue } from '../../store/store.ts';
 import { pageEntriesMax, Scan, type ScanOptions } from '../read/scan.ts';
 import type { KeyFinder } from './key-finder.ts';
+import { beginsWith } from './scope.ts';
 
 const pageBytesMax = 256 * 1024;
-const passedPerPageMax = 1_000;
+const passedPerTurn = 1_000;
+/** After so many rows of others in a row, the keys with the prefix tell where the next one of these is. */
+const passedBeforeJumpMin = 4_000;
 
-/** Lists each key of this node's memory once, in the spelling that counts. */
+/** Lists each row of this node's memory once, in the spelling that counts. */
 export class RowScan extends Scan {
   readonly #options: ScanOptions;
   readonly #finder: KeyFinder;
+  #fetched: ScanPage | undefined;
+  #passedBeforeJump = passedBeforeJumpMin;
 
   constructor(options: ScanOptions, finder: KeyFinder) {
     super(options);
@@ -18,46 +24,90 @@ export class RowScan extends Scan {
     this.#finder = finder;
   }
 
-  override async fetch({ byValue, after }: KeyRange): Promise<void> {
+  override async fetch(range: KeyRange): Promise<void> {
     const finder = this.#finder;
-    if (!byValue && (finder.values.areUnique || finder.isPlain)) return;
+    const { byValue, after } = range;
+    if (!byValue && !finder.haveSpellings) return;
     if (after !== undefined && byValue) await finder.values.prepare(after);
     await finder.ready(true);
+    if (byValue) this.#fetched = await this.#pageByValue(range);
   }
 
   override page(range: KeyRange): ScanPage {
-    if (range.byValue) return this.#pageByValue(range);
+    if (range.byValue) return this.#fetched!;
     const { index } = this.#finder;
     const page = super.page(range);
-    if (index.respelled === 0) return page;
-    return { ...page, entries: page.entries.filter(([key]) => index.siblings(key)[0]?.key.equals(key) ?? true) };
+    return index.respelled === 0
+      ? page
+      : { ...page, entries: page.entries.filter(([key]) => !index.isSuperseded(key)) };
   }
 
-  #pageByValue(range: KeyRange): ScanPage {
+  /** With a prefix, a page ends only at one of its own entries, so that neither its `after` nor its length tells of other keys. */
+  async #pageByValue(range: KeyRange): Promise<ScanPage> {
     const { store, clock } = this.#options;
     const { index, values } = this.#finder;
-    const { prefix, after, limit } = range;
-    this.check();
-    if (!index.isBuilt) throw new BitacoraError('scan_not_ready', 'The node is indexing its keys. Try again later.');
+    const { after, limit } = range;
+    const prefix = range.prefix?.length ? range.prefix : undefined;
+    const { version } = values;
     // Keys that are only bytes are in no range.
     const [from = '', to = range.from && bytesTag] = [range.from, range.to].map(
       (text) => text && (values.bound(text) ?? ''),
     );
     const last = after && index.placeOf(after);
+    // No sort text is the beginning of another, and the index has four more characters after each.
+    const behind = (value: string): string => `${value}\xff\xff\xff\xff\xff`;
     const entries: (readonly [Buffer, StoredValue])[] = [];
-    let [passed, bytes] = [0, 0];
-    for (const [value, [first]] of index.from(last !== undefined && last > from ? last : from)) {
-      if (to !== undefined && value >= to) break;
-      if (value === last || first === undefined) continue;
-      const { key } = first;
-      const isWanted = prefix === undefined || key.subarray(0, prefix.length).equals(prefix);
-      const found = isWanted ? store.view(key, () => clock.nowMs())?.copy(!range.keysOnly) : undefined;
-      if (found === undefined) passed += 1;
-      else bytes += key.length + found.latin1.length;
-      if (found !== undefined) entries.push([key, found]);
-      const isFull = entries.length >= Math.min(limit, pageEntriesMax) || bytes >= pageBytesMax;
-      if (isFull || passed >= passedPerPageMax) return { entries, after: key };
+    let [bytes, passed] = [0, 0];
+    for (
+      let next: string | undefined = last !== undefined && last >= from ? behind(last) : from;
+      next !== undefined;
+    ) {
+      this.check();
+      if (!index.isBuilt || values.version !== version) {
+        throw new BitacoraError('scan_not_ready', 'The node is indexing its keys. Try again later.');
+      }
+      const rows = index.from(next);
+      let leftOfTurn = passedPerTurn;
+      next = undefined;
+      for (const [value, [first]] of rows) {
+        if (to !== undefined && value >= to) break;
+        const isWanted = first !== undefined && (prefix === undefined || beginsWith(first.key, prefix));
+        const found = isWanted ? store.view(first.key, () => clock.nowMs())?.copy(!range.keysOnly) : undefined;
+        if (found !== undefined) {
+          const { key } = first!;
+          passed = 0;
+          bytes += key.length + found.latin1.length;
+          const isFull = entries.push([key, found]) >= Math.min(limit, pageEntriesMax) || bytes >= pageBytesMax;
+          if (isFull) return { entries, after: key };
+          continue;
+        }
+        passed += 1;
+        leftOfTurn -= 1;
+        if (leftOfTurn > 0) continue;
+        if (prefix === undefined && first !== undefined) return { entries, after: first.key };
+        next = behind(value);
+        break;
+      }
+      if (next === undefined) break;
+      await nextTurn();
+      if (prefix === undefined || passed < this.#passedBeforeJump) continue;
+      [next, passed] = [await this.#firstFrom(next, prefix), 0];
     }
     return { entries, after: undefined };
+  }
+
+  /** The lowest sort text from `start` on that a key with the prefix has. */
+  async #firstFrom(start: string, prefix: Buffer): Promise<string | undefined> {
+    let [first, count]: [string | undefined, number] = [undefined, 0];
+    for await (const entries of new Scan(this.#options).all({ prefix, keysOnly: true })) {
+      count += entries.length;
+      for (const [key] of entries) {
+        const place = this.#finder.index.placeOf(key);
+        if (place >= start && (first === undefined || place < first)) first = place;
+      }
+    }
+    // Another jump pays only after about as much work as this one took.
+    this.#passedBeforeJump = Math.max(passedBeforeJumpMin, 2 * count);
+    return first;
   }
 }

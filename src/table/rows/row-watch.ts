@@ -1,12 +1,20 @@
 import type { Clock } from '../../runtime/clock.ts';
 import type { Store } from '../../store/store.ts';
-import { ranked, type Spelled } from '../index/key-index.ts';
-import type { Change, ChangePage, WatchRequest } from '../watch/changes.ts';
+import { ranked, type Spelled } from '../index/spelled.ts';
+import type { Change, ChangePage, WatchedKeys, WatchRequest } from '../watch/changes.ts';
 import { firstSight } from '../watch/decoded.ts';
 import type { WatchPosition } from '../watch/watch-position.ts';
 import type { KeyFinder } from './key-finder.ts';
+import { beginsWith, type Scope, sees } from './scope.ts';
 
-export interface RowWatchOptions {
+/** Says that a watch is of rows. */
+export interface WatchedRows {
+  /** The text for which the request has the bytes of a key. undefined: it has a prefix. */
+  readonly text: Buffer | undefined;
+  readonly scope: Scope | undefined;
+}
+
+export interface RowWatchOptions extends WatchedRows {
   readonly finder: KeyFinder;
   readonly store: Store;
   readonly clock: Clock;
@@ -14,109 +22,110 @@ export interface RowWatchOptions {
   watch(request: WatchRequest): Promise<ChangePage>;
 }
 
-/** Returns the next changes of keys by their values: a watcher that keeps the last event of each text has what a scan lists. */
+/** Returns the next changes of rows: a watcher that keeps the last event of each text has what a scan lists. */
 export async function watchRows(options: RowWatchOptions, request: WatchRequest): Promise<ChangePage> {
-  const { finder, watch } = options;
-  if (finder.values.areUnique) return watch(request);
-  const { keys, text, query, needsAll } = request;
-  const isNarrowed = query !== undefined && !needsAll && 'prefix' in keys;
-  // A change of one spelling may hide or uncover the value of another.
-  if (isNarrowed && finder.index.respelled > 0) return watchRows(options, { ...request, needsAll: true });
-  const page = await (text !== undefined && 'key' in keys
-    ? watchText(options, request, keys.key)
-    : isNarrowed && finder.index.isBuilt
-      ? watchUntilRespelled(options, request)
-      : watch(request));
-  if ((page.changes.length === 0 && !isNarrowed) || finder.isPlain) return page;
-  await finder.ready(true);
-  if (isNarrowed && finder.index.respelled > 0) return watchRows(options, { ...request, needsAll: true });
-  if (page.changes.length === 0) return page;
-  // A spelling that Kafka has deleted is no longer counted.
-  if (finder.index.respelled === 0 && page.changes.every(({ gone }) => gone !== 'expired')) return page;
-  const changes = page.changes.flatMap((change, i) => {
-    const before = page.changes[i - 1]?.position ?? (typeof request.after === 'object' ? request.after : undefined);
-    return rowChanges(options, change, before);
-  });
-  // A page without changes would pass for a bookmark.
-  return changes.length > 0 ? { ...page, changes } : watchRows(options, { ...request, after: page.position });
+  const { finder, scope, clock } = options;
+  const { keys } = request;
+  const isWatched = (key: Buffer): boolean => ('prefix' in keys ? beginsWith(key, keys.prefix) : sees(scope, key));
+  const untilMs = clock.monotonicMs() + request.waitMs;
+  for (let { after } = request; ; ) {
+    const page = await nextPage(options, { ...request, after, waitMs: Math.max(0, untilMs - clock.monotonicMs()) });
+    if (page === undefined) continue;
+    // A spelling that Kafka has deleted is no longer counted.
+    const isAsItIs =
+      finder.index.respelled === 0 && page.changes.every(({ key, gone }) => gone !== 'expired' && isWatched(key));
+    if (page.changes.length === 0 || finder.isPlain || isAsItIs) return page;
+    const start = typeof after === 'object' ? after : undefined;
+    const changes = page.changes.flatMap((change, i) =>
+      rowChanges(options, change, page.changes[i - 1]?.position ?? start, isWatched),
+    );
+    // A page without changes would pass for a bookmark.
+    if (changes.length > 0) return { ...page, changes };
+    after = page.position;
+  }
 }
 
-/** Ends the wait early if the index changes as a whole, as it does when the first key gets a second spelling. */
-async function watchUntilRespelled({ finder, watch }: RowWatchOptions, request: WatchRequest): Promise<ChangePage> {
+/** The changes of all keys that may spell the watched rows. undefined: these are others by now, so the same request has to be made again. */
+async function nextPage(options: RowWatchOptions, request: WatchRequest): Promise<ChangePage | undefined> {
+  const { finder, text, scope, watch } = options;
+  const { index } = finder;
+  const given = request.keys;
+  const isPart = 'prefix' in given ? given.prefix.length > 0 : scope !== undefined;
+  const needsIndex = text !== undefined || isPart || request.query !== undefined;
+  if (needsIndex && !finder.isPlain) await finder.ready(text !== undefined);
+  // A change of one spelling may hide or uncover the value of another, whatever its own bytes and value are.
+  const needsAll = index.respelled > 0;
+  const spellingsOf = isPart && needsAll ? (key: Buffer) => index.respelledAs(key) : undefined;
+  const values = text === undefined ? [] : finder.candidates(text, scope);
+  const others = values.flatMap((value) =>
+    index.spellings(value).flatMap(({ key }) => (sees(scope, key) ? [key] : [])),
+  );
+  const keys: WatchedKeys =
+    'key' in given ? { key: given.key, others, spellingsOf } : { prefix: given.prefix, spellingsOf };
+  const isSettled = !needsIndex || (needsAll && text === undefined);
+  const news = isSettled ? undefined : listen(finder, values, request.signal);
+  try {
+    const page = await watch({ ...request, keys, needsAll, signal: news?.signal ?? request.signal });
+    // A key that waits for its schema may be one of the spellings.
+    if ((needsIndex || page.changes.length > 0) && !finder.isPlain) await finder.ready(true);
+    return news?.hasCome() && !request.signal?.aborted ? undefined : page;
+  } finally {
+    news?.stop();
+  }
+}
+
+/** Ends a wait early if one of the values gets a spelling, or the index changes as a whole, as when the first row gets a second one. */
+function listen({ index }: KeyFinder, values: readonly string[], given: AbortSignal | undefined) {
   const news = new AbortController();
   const wake = (): void => news.abort();
-  const stop = finder.index.listen([], wake);
-  request.signal?.addEventListener('abort', wake);
-  if (request.signal?.aborted) wake();
-  try {
-    return await watch({ ...request, signal: news.signal });
-  } finally {
-    stop();
-    request.signal?.removeEventListener('abort', wake);
-  }
+  const stopListening = index.listen(values, wake);
+  given?.addEventListener('abort', wake);
+  if (given?.aborted) wake();
+  const stop = (): void => {
+    stopListening();
+    given?.removeEventListener('abort', wake);
+  };
+  return { signal: news.signal, hasCome: () => news.signal.aborted, stop };
 }
 
-/** Watches all spellings of a key, and starts again from the same position if it gets another one. */
-async function watchText(
-  { finder, clock, watch }: RowWatchOptions,
-  request: WatchRequest,
-  key: Buffer,
-): Promise<ChangePage> {
-  const { index, values } = finder;
-  const untilMs = clock.monotonicMs() + request.waitMs;
-  for (;;) {
-    if (!finder.isPlain) await finder.ready(true);
-    const { exact, short } = values.meanings(request.text!);
-    const isExact = exact.some((value) => index.spellings(value)[0]?.copy.isLive);
-    const meanings = isExact ? exact : [...exact, ...short];
-    const others = meanings.flatMap((value) => index.spellings(value).map((each) => each.key));
-    const news = new AbortController();
-    const wake = (): void => news.abort();
-    let isOutdated = false;
-    const stop = index.listen(meanings, () => {
-      isOutdated = true;
-      wake();
-    });
-    request.signal?.addEventListener('abort', wake);
-    if (request.signal?.aborted) wake();
-    try {
-      const waitMs = Math.max(0, untilMs - clock.monotonicMs());
-      const page = await watch({ ...request, keys: { key, others }, waitMs, signal: news.signal });
-      // A key that waits for its schema may be one of the spellings.
-      if (!finder.isPlain) await finder.ready(true);
-      if (!isOutdated) return page;
-    } finally {
-      stop();
-      request.signal?.removeEventListener('abort', wake);
-    }
-  }
-}
-
-/** What a change of one spelling means for its key. `before`: the position from which a watcher gets the change again. */
+/**
+ * What a change of one spelling means for its row, which the watcher has while the spelling that counts `isWatched`. `before`: the position
+ * from which a watcher gets the change again.
+ */
 function rowChanges(
   { finder, store, clock }: RowWatchOptions,
   change: Change,
   before: WatchPosition | undefined,
+  isWatched: (key: Buffer) => boolean,
 ): Change[] {
   const { index, values } = finder;
   const { key, record, gone, position } = change;
   const others = index.siblings(key).filter((each) => !each.key.equals(key));
-  if (others.length === 0) return [change];
+  if (others.length === 0) return isWatched(key) ? [change] : [];
   const isWalked = position.walk?.after.equals(key) ?? false;
+  const isFirstWalk = isWalked && position.walk!.since === undefined;
   const seen = others.filter(({ copy }) => isWalked || copy.offset < (position.seen[copy.partition] ?? 0));
   const own: Spelled = { key, copy: { ...record, isTombstone: gone === 'deleted', isLive: gone === undefined } };
   // Kafka may have deleted the record.
   const isDropped = seen.length > 0 && store.state(key, clock.nowMs()) === undefined;
-  const [first] = ranked(isDropped ? seen : [own, ...seen]);
-  if (first !== own && isWalked) return [];
-  // The watcher may have had the value of another spelling.
+  const first = ranked(isDropped ? seen : [own, ...seen])[0]!;
   const ownChange = change.transition === firstSight ? change : { key, record, gone, position };
-  const counting = first === own ? ownChange : { ...store.state(first!.key, clock.nowMs())!, position };
-  if (before === undefined || (isWalked && position.walk!.since === undefined)) return [counting];
-  const text = values.textOf(counting.key);
-  const outdated = [own, ...seen].filter((each) => each.copy.isLive && values.textOf(each.key) !== text);
-  const deletions = outdated.map(
-    (each): Change => ({ key: each.key, record: counting.record, gone: 'deleted', position: before }),
-  );
-  return [...deletions, counting];
+  const counting = first === own ? ownChange : { ...store.state(first.key, clock.nowMs())!, position };
+  const isShown = isWatched(first.key);
+  if (isFirstWalk || (isWalked && isShown && first !== own)) return first === own ? [counting] : [];
+  // The watcher may have had the value of another spelling.
+  const text = isShown ? values.textOf(first.key) : undefined;
+  const mayHaveHad = (each: Spelled): boolean => isWatched(each.key) && (!each.copy.isTombstone || each === own);
+  const deletions = [own, ...seen]
+    .filter((each) => each !== first && mayHaveHad(each) && values.textOf(each.key) !== text)
+    .map((each, i, all): Change => {
+      const isLast = !isShown && i === all.length - 1;
+      return {
+        key: each.key,
+        record: counting.record,
+        gone: 'deleted',
+        position: isLast ? position : (before ?? position),
+      };
+    });
+  return isShown ? [...deletions, counting] : deletions;
 }

@@ -1,9 +1,11 @@
 import { BitacoraError } from '../../runtime/errors.ts';
-import { bestOf } from '../../store/copies.ts';
-import { ranked, type Spelled } from '../index/key-index.ts';
+import { beats } from '../../store/copies.ts';
+import { ranked, type Spelled, spelledOf } from '../index/spelled.ts';
+import { keyBytesMax } from '../keys.ts';
 import type { Consistency } from '../peers.ts';
 import type { Replica } from '../replica/replica.ts';
-import type { KeyFinder, Lookup } from '../rows/key-finder.ts';
+import type { KeyFinder } from '../rows/key-finder.ts';
+import type { Lookup } from '../rows/row.ts';
 import { firstPartitions, type Holders } from './holders.ts';
 
 /** Of texts and keys in one question, so that the spellings fit into the answer. */
@@ -13,11 +15,14 @@ const askedMax = 100;
 export async function gatherKeys(
   { holders, replica }: { readonly holders: Holders; readonly replica: Replica },
   finder: KeyFinder,
-  texts: readonly Buffer[],
+  given: readonly Buffer[],
   keys: readonly Buffer[],
   consistency: Consistency,
 ): Promise<Lookup> {
   const partitions = firstPartitions(replica.partitions ?? 0);
+  const { values } = finder;
+  // A key in plain text has a value only at nodes that have met a schema, so it is also asked for as text and as bytes.
+  const texts = values.takesText && given.length === 0 ? keys.filter((key) => !values.mayHaveValue(key)) : given;
   // A node of release 0.1.0 names no spellings, but knows these bytes. With `auto`, a text may be a key as it is.
   const candidates = new Map([...keys, ...texts].map((key) => [key.toString('latin1'), key]));
   for (let at = 0; at < Math.max(texts.length, keys.length); at += askedMax) {
@@ -27,13 +32,27 @@ export async function gatherKeys(
       for (const key of answer.keys) candidates.set(key.toString('latin1'), key);
     }
   }
-  const asked = [...candidates.values()];
+  const framed = values.takesText ? [...candidates.values()].filter((key) => key[0]! < 2) : [];
+  for (const key of framed) {
+    const text = (await finder.valueOf(key)) === undefined ? key : Buffer.from(values.textOf(key));
+    candidates.set(text.toString('latin1'), text);
+  }
+  // No stored key is empty or longer than that, but a text may be.
+  const asked = [...candidates.values()].filter(({ length }) => length > 0 && length <= keyBytesMax);
   const { copies } = await holders.copies(asked, { partitions, consistency });
   const stored = copies.flatMap((each, i): Spelled[] => {
     if (each instanceof BitacoraError) throw each;
-    return each.length === 0 ? [] : [{ key: asked[i]!, copy: bestOf(each)! }];
+    return each.length === 0
+      ? []
+      : [
+          spelledOf(
+            asked[i]!,
+            each.toSorted((a, b) => (beats(a, b) ? -1 : 1)),
+          ),
+        ];
   });
   await finder.placesOf(stored.map(({ key }) => key));
+  const byKey = new Map(stored.map((each) => [each.key.toString('latin1'), each]));
   const byPlace = new Map<string, Spelled[]>();
   for (const each of stored) {
     const place = finder.index.placeOf(each.key);
@@ -41,6 +60,6 @@ export async function gatherKeys(
   }
   return {
     spellings: (value) => ranked(byPlace.get(value) ?? []),
-    exactly: (key) => stored.find((each) => each.key.equals(key)),
+    exactly: (key) => byKey.get(key.toString('latin1')),
   };
 }

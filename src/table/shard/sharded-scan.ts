@@ -3,6 +3,7 @@ import type { KeyRange, ScanPage } from '../../store/store.ts';
 import type { Consistency, Reading } from '../peers.ts';
 import { pageEntriesMax, Scan, type ScanOptions } from '../read/scan.ts';
 import type { KeyFinder } from '../rows/key-finder.ts';
+import { beginsWith } from '../rows/scope.ts';
 import { firstPartitions, type Holders } from './holders.ts';
 
 interface ShardedScanParts extends ScanOptions {
@@ -41,10 +42,13 @@ export class ShardedScan extends Scan {
     const { read, finder } = this.#options;
     const { keys: found, after } = await this.#keysIn({ ...range, limit: Math.min(range.limit, pageEntriesMax) });
     let keys = found;
-    if (finder !== undefined && !finder.values.areUnique && !finder.isPlain) {
+    if (finder?.haveSpellings) {
       const lookup = await finder.gather!([], found, { level: 'session', positions: this.#positions });
       const counting = found.map((key) => lookup.spellings(finder.index.placeOf(key))[0]?.key ?? key);
-      keys = range.byValue ? counting : found.filter((key, i) => key.equals(counting[i]!));
+      const { prefix = Buffer.alloc(0) } = range;
+      keys = range.byValue
+        ? counting.filter((key) => beginsWith(key, prefix))
+        : found.filter((key, i) => key.equals(counting[i]!));
     }
     // Also if the caller wants keys only: the rest of an entry comes with its value.
     const readings = await read(keys, { level: 'session', positions: this.#positions });

@@ -15,7 +15,9 @@ import { notCaughtUp } from '../read/lookup.ts';
 import { Scan } from '../read/scan.ts';
 import { ValueRoom } from '../read/value-room.ts';
 import type { ReplicaStatus } from '../replica/replica.ts';
+import type { KeyFinder } from '../rows/key-finder.ts';
 import { RowScan } from '../rows/row-scan.ts';
+import type { WatchedRows } from '../rows/row-watch.ts';
 import { errorAsAnswer } from '../slices.ts';
 import { type QueryResult, type Readings, Table, type TableParts } from '../table.ts';
 import type { ChangePage, WatchRequest } from '../watch/changes.ts';
@@ -106,10 +108,17 @@ export class ShardedTable extends Table {
     return refusals.map((refusal) => (refusal instanceof BitacoraError ? refusal : room.admit(found.next().value!)));
   }
 
-  override async scan(consistency: Consistency, asRows = false): Promise<Scan> {
+  override async scan(consistency: Consistency): Promise<Scan> {
+    return this.#scan(consistency, undefined);
+  }
+
+  override async scanRows(consistency: Consistency): Promise<Scan> {
+    return this.#scan(consistency, this.keys);
+  }
+
+  #scan(consistency: Consistency, finder: KeyFinder | undefined): Scan {
     if (this.#own.replica.partitions === undefined) throw notCaughtUp('A scan would leave keys out.');
-    const read = this.#readMany.bind(this);
-    return new ShardedScan(this.#own, { consistency, read, finder: asRows ? this.keys : undefined });
+    return new ShardedScan(this.#own, { consistency, read: this.#readMany.bind(this), finder });
   }
 
   override async query(query: Query, consistency: Consistency): Promise<QueryResult> {
@@ -117,18 +126,18 @@ export class ShardedTable extends Table {
     const { partitions } = replica;
     if (partitions === undefined) throw notCaughtUp('A query would leave keys out.');
     const { keys, format } = this;
-    const finder = keys === undefined || keys.values.areUnique || keys.isPlain ? undefined : keys;
+    const finder = keys?.haveSpellings ? keys : undefined;
     const read = this.#readMany.bind(this);
     const parts = { holders, partitions, format: format.value, finder, read, timeoutMs, clock };
     return new ShardedQuery(parts, query).result(consistency);
   }
 
   /** Watches see only what this node keeps. */
-  override watch(request: WatchRequest): Promise<ChangePage> {
+  override watch(request: WatchRequest, rows?: WatchedRows): Promise<ChangePage> {
     const { keys } = request;
     const { homes, replica, shard } = this.#own;
     const home = 'key' in keys ? homes.of(keys.key, replica.partitions ?? 1) : undefined;
-    if (home === undefined || shard.holds(home)) return super.watch(request);
+    if (home === undefined || shard.holds(home)) return super.watch(request, rows);
     const detail = `This node does not keep partition ${home}, to which the key belongs. Watch it at a node with SHARD=${shard.holdersOf(home)}.`;
     return Promise.reject(new BitacoraError('partition_unavailable', detail));
   }
@@ -198,6 +207,7 @@ export class ShardedTable extends Table {
     { prefixes, ...texts }: HolderQuery,
     partitions: readonly number[],
   ): Promise<Pick<HolderAnswer, 'keys' | 'matches'>> {
+    // The sender may ask for a client with prefixes.
     const query = withinPrefixes(parseQuery(texts), prefixes);
     const { order } = query;
     const { entries, after, count, index, examined, notJson } = await this.queryHere(query, local, new Set(partitions));

@@ -40,10 +40,6 @@ export interface WatchRequest {
   readonly keys: WatchedKeys;
   /** `start`: all keys that have a value, then changes. `now`: only changes from now on. */
   readonly after: WatchPosition | 'start' | 'now';
-  /** Keys are their values, where the table's format gives them any. */
-  readonly asRows?: boolean | undefined;
-  /** With `asRows`, the text for which `keys` has the bytes. */
-  readonly text?: Buffer | undefined;
   /** Only values that match count. */
   readonly query?: LiveQuery | undefined;
   /** With `query`: a change may concern it whatever its own values are. */
@@ -392,7 +388,8 @@ export class Changes {
 
   /** A page of recent changes. Empty ones are not shared, because they are soon outdated. */
   #sharedPage(after: WatchPosition, now: WatchPosition, keys: WatchedKeys, selection: Selection): ChangePage {
-    if (selection.interest !== undefined) return this.#recent.page(after.seen, now, selection);
+    const isOwn = selection.interest !== undefined || keys.spellingsOf !== undefined;
+    if (isOwn) return this.#recent.page(after.seen, now, selection);
     const name = `${selection.limit} ${selection.isLive} ${'key' in keys ? `key ${namesOf(keys).map((each) => `${each.length} ${each}`)}` : keys.prefix.toString('latin1')}`;
     const shared = this.#sharedPages.find((each) => each.after === after && each.name === name);
     if (shared !== undefined) return shared.page;
@@ -449,7 +446,7 @@ export class Changes {
       if (since === undefined) timeMs = now.timeMs;
     }
     const changesIn = (range: Pick<KeyRange, 'prefix' | 'to'>): ChangedKeys =>
-      store.changes({ ...range, after, limit: limit - changes.length }, since, clock.nowMs());
+      changedSince(store, { ...range, after, limit: limit - changes.length }, since, keys, clock.nowMs());
     const ofKey = (name: string): readonly KeyState[] =>
       changesIn({ prefix: Buffer.from(name, 'latin1'), to: Buffer.from(`${name}\0`, 'latin1') }).entries;
     const page = 'key' in keys ? { entries: namesOf(keys).flatMap(ofKey), after: undefined } : changesIn(keys);
@@ -522,5 +519,27 @@ function matcher(keys: WatchedKeys, upTo?: Buffer): (name: string) => boolean {
   const wanted = namesOf(keys);
   const isWanted =
     'key' in keys ? (name: string) => wanted.includes(name) : (name: string) => name.startsWith(wanted[0]!);
-  return last === undefined ? isWanted : (name) => name <= last && isWanted(name);
+  const matches = last === undefined ? isWanted : (name: string) => name <= last && isWanted(name);
+  const { spellingsOf } = keys;
+  if (spellingsOf === undefined) return matches;
+  return (name) =>
+    matches(name) || spellingsOf(Buffer.from(name, 'latin1')).some(({ key }) => matches(key.toString('latin1')));
+}
+
+/** As `Store.changes`, but a key has also changed if a spelling has that the walk does not come to. */
+function changedSince(
+  store: Store,
+  range: KeyRange,
+  since: readonly number[] | undefined,
+  { spellingsOf }: WatchedKeys,
+  nowMs: number,
+): ChangedKeys {
+  if (since === undefined || spellingsOf === undefined) return store.changes(range, since, nowMs);
+  const hasChanged = (key: Buffer): boolean =>
+    store.copies(key, nowMs).some(({ partition, offset }) => offset >= (since[partition] ?? 0));
+  const { entries, after } = store.changes(range, [], nowMs);
+  return {
+    entries: entries.filter(({ key }) => hasChanged(key) || spellingsOf(key).some((each) => hasChanged(each.key))),
+    after,
+  };
 }

@@ -2,7 +2,7 @@ import { BitacoraError } from '../../runtime/errors.ts';
 import type { ConsistentReads } from '../read/consistent-reads.ts';
 import { Scan } from '../read/scan.ts';
 import type { KeyFinder } from '../rows/key-finder.ts';
-import { watchRows } from '../rows/row-watch.ts';
+import { type WatchedRows, watchRows } from '../rows/row-watch.ts';
 import type { TableParts } from '../table.ts';
 import { type ChangePage, gone, type WatchRequest } from './changes.ts';
 import { watchMatches } from './live-query.ts';
@@ -15,19 +15,16 @@ export interface WatchedTable {
   check(key: Buffer): void;
 }
 
-/** A watch has up to three layers: the bytes of keys, keys by their values, and a live query. */
-export function watchTable(table: WatchedTable, request: WatchRequest): Promise<ChangePage> {
-  if (request.query === undefined) return watchKeys(table, request);
-  return watchMatches((each) => watchKeys(table, each), request, table.parts.clock);
-}
-
-function watchKeys(table: WatchedTable, request: WatchRequest): Promise<ChangePage> {
+/** A watch has up to three layers: the bytes of keys, the rows that they spell, and a live query. Without `rows`, keys are bytes. */
+export function watchTable(table: WatchedTable, request: WatchRequest, rows?: WatchedRows): Promise<ChangePage> {
   const { finder, parts } = table;
-  if (!request.asRows || finder === undefined) return watchBytes(table, request);
-  return watchRows(
-    { finder, store: parts.store, clock: parts.clock, watch: (each) => watchBytes(table, each) },
-    request,
-  );
+  const ofBytes = (each: WatchRequest): Promise<ChangePage> => watchBytes(table, each);
+  const watch =
+    rows === undefined || finder === undefined || finder.values.areUnique
+      ? ofBytes
+      : (each: WatchRequest) =>
+          watchRows({ ...rows, finder, store: parts.store, clock: parts.clock, watch: ofBytes }, each);
+  return request.query === undefined ? watch(request) : watchMatches(watch, request, parts.clock);
 }
 
 async function watchBytes(table: WatchedTable, request: WatchRequest): Promise<ChangePage> {

@@ -1,9 +1,16 @@
 import type { Clock } from '../../runtime/clock.ts';
 import { nextTurn } from '../../runtime/turns.ts';
+import type { Spelled } from '../index/spelled.ts';
 import type { WatchPosition } from './watch-position.ts';
 
 /** The keys to watch: one, with its other spellings, or all that begin with the prefix. */
-export type WatchedKeys = { readonly key: Buffer; readonly others?: readonly Buffer[] } | { readonly prefix: Buffer };
+export type WatchedKeys = (
+  | { readonly key: Buffer; readonly others?: readonly Buffer[] }
+  | { readonly prefix: Buffer }
+) & {
+  /** Set if keys outside of these may spell the same rows. Returns all spellings of a key's row; none if it has one. */
+  readonly spellingsOf?: ((key: Buffer) => readonly Spelled[]) | undefined;
+};
 
 /** The keys in their order, or the prefix, with one character for each byte. */
 export function namesOf(keys: WatchedKeys): readonly string[] {
@@ -37,6 +44,7 @@ export class WaitingWatchers {
   }
 
   wait(keys: WatchedKeys, clock: Clock, waitMs: number, signal?: AbortSignal): Promise<Outcome> {
+    if (keys.spellingsOf !== undefined) return this.#wait(this.#byPrefix, [''], clock, waitMs, signal);
     return this.#wait('key' in keys ? this.#byKey : this.#byPrefix, namesOf(keys), clock, waitMs, signal);
   }
 

@@ -16,6 +16,8 @@ export class Call {
   /** About the size of the arguments. */
   readonly bytes: number;
   readonly deadlineMs: number;
+  /** See `KeyWrite`. */
+  readonly beatsMs: number | undefined;
 
   constructor(operation: Operation, args: unknown, deadlineMs: number) {
     this.operation = operation;
@@ -25,6 +27,8 @@ export class Call {
     this.keys = reads.length === 0 || reads === writes ? writes : [...writes, ...reads];
     this.bytes = bytesIn(args) + this.keys.length * frameBytes;
     this.deadlineMs = deadlineMs;
+    const beatsMs = (args as { readonly beatsMs?: number } | null | undefined)?.beatsMs;
+    this.beatsMs = Number.isSafeInteger(beatsMs) ? beatsMs : undefined;
   }
 
   /** Has the operation prepare for the values. undefined: there is nothing to wait for. */

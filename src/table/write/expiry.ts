@@ -11,6 +11,8 @@ export interface ExpiryOptions {
   readonly peers: Pick<Peers, 'isClockOff'> | undefined;
   /** Whether this node is the one to delete the key, whose value is in this partition. */
   readonly isInCharge: (key: Buffer, partition: number) => boolean;
+  /** Writes the tombstone of an expired value. */
+  readonly expire: (tombstone: OwnedWrite) => Promise<unknown>;
   /** Makes the write as if a client had asked for it. */
   readonly write: (write: OwnedWrite) => Promise<unknown>;
   readonly clock: Clock;
@@ -33,14 +35,14 @@ export class Expiry implements Pick<ExpiredValues, 'found'> {
   }
 
   readonly found: ExpiredValues['found'] = (key, { partition, offset, expiresAtMs }) => {
-    const { peers, isInCharge, write, clock } = this.#options;
+    const { peers, isInCharge, expire, clock } = this.#options;
     const name = key.toString('latin1');
     const isReady = clock.monotonicMs() - this.#startedMs > startupGraceMs;
     // With a wrong clock, this node would delete values that others still return.
     if (!isReady || peers?.isClockOff || this.#deleting.size >= deletionsMax || this.#deleting.has(name)) return;
     if (!isInCharge(key, partition)) return;
     this.#deleting.add(name);
-    write({ key, value: null, expiresAtMs, onlyIf: { partition, offset } })
+    expire({ key, value: null, expiresAtMs, onlyIf: { partition, offset } })
       // If the value is still there, it is found again.
       .catch(() => {})
       .finally(() => this.#deleting.delete(name));

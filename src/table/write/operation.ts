@@ -3,7 +3,8 @@ import type { KeyCopy, StoredValue } from '../../store/store.ts';
 
 /**
  * A change that runs at the owner of its keys' partition, where no other write can come between its reads and its writes. Every node has
- * it under its name. Arguments and results are plain data: they may travel between nodes.
+ * it under its name. Arguments and results are plain data: they may travel between nodes. If the arguments have a member `beatsMs`, it
+ * counts for all writes of the operation.
  */
 export interface Operation<Args = never, Result = unknown> {
   readonly name: string;

@@ -33,6 +33,7 @@ export interface NewExpiry {
   /** undefined: never. */
   readonly expiresAtMs: number | undefined;
   readonly onlyIf: Condition | undefined;
+  readonly beatsMs?: number | undefined;
 }
 
 /** Changes when a value expires. */

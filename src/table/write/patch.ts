@@ -3,6 +3,7 @@ import type { TableFormat } from '../../formats/format.ts';
 import { BitacoraError } from '../../runtime/errors.ts';
 import type { Condition, Operation } from './operation.ts';
 import { isCondition, isTime, presentValue } from './operations.ts';
+import { checkHash } from './write-checks.ts';
 
 export interface Patch {
   readonly key: Buffer;
@@ -13,7 +14,6 @@ export interface Patch {
   /** undefined: the value keeps its expiry. */
   readonly expiresAtMs: number | undefined;
   readonly onlyIf: Condition | undefined;
-  readonly beatsMs: number | undefined;
 }
 
 /** Changes some fields of a value. */
@@ -24,24 +24,21 @@ export function patchOperation({ value: format, names }: TableFormat): Operation
     keys: ({ key }) => ({ reads: [key], writes: [key] }),
     keepsHeaders: () => true,
     accepts: (args) => {
-      const { key, patch, format, expiresAtMs, onlyIf, beatsMs } = (args ?? {}) as Patch;
-      const hasTimes = isTime(expiresAtMs) && (beatsMs === undefined || Number.isSafeInteger(beatsMs));
+      const { key, patch, format, expiresAtMs, onlyIf } = (args ?? {}) as Patch;
       const hasBytes = Buffer.isBuffer(key) && Buffer.isBuffer(patch);
-      return hasBytes && hasTimes && typeof format === 'string' && (onlyIf === undefined || isCondition(onlyIf));
+      return (
+        hasBytes && isTime(expiresAtMs) && typeof format === 'string' && (onlyIf === undefined || isCondition(onlyIf))
+      );
     },
     ...(format.prepare && { prepare: ({ latin1, contentType }) => format.prepare!(latin1, contentType) }),
-    run(transaction, { key, patch, format: expected, expiresAtMs, onlyIf, beatsMs }) {
+    run(transaction, { key, patch, format: expected, expiresAtMs, onlyIf }) {
       // The patch would change other fields than those that the client has seen.
       if (expected !== names.value) throw formatsDiffer(names.value);
       const found = presentValue(transaction, key, onlyIf);
-      transaction.write({
-        key,
-        value: patched(format, found, patch),
-        contentType: found.contentType,
-        expiresAtMs: expiresAtMs ?? found.expiresAtMs,
-        keepsHeaders: true,
-        beatsMs,
-      });
+      const { contentType } = found;
+      const write = { key, value: patched(format, found, patch), contentType, keepsHeaders: true };
+      checkHash(write);
+      transaction.write({ ...write, expiresAtMs: expiresAtMs ?? found.expiresAtMs });
       return undefined;
     },
   };

@@ -132,7 +132,9 @@ export class PendingState implements Transaction {
     if (at >= this.#job.call.declared.writes.length) throw new Error('it has not declared that it writes the key');
     const write = given.keepsHeaders ? this.#withHeaders(given) : given;
     checkValue(write);
-    const record = homeRecord(write, partition, partitions === 1 ? noCopies : this.#copies(at), this.nowMs);
+    const { beatsMs } = this.#job.call;
+    const copies = partitions === 1 ? noCopies : this.#copies(at);
+    const record = homeRecord(beatsMs === undefined ? write : { ...write, beatsMs }, partition, copies, this.nowMs);
     this.writes.push(new PendingValue(this.#job.names[at]!, write, record, from + this.writes.length));
   }
 

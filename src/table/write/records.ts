@@ -28,13 +28,17 @@ export interface HomeRecord extends AppendRecord {
   readonly asOfMs: number | undefined;
 }
 
+/** The clocks of nodes and brokers may differ by this much. */
+const clocksDifferMsMax = 60_000;
+
 /** The record that sets or deletes a key. It wins over the key's `copies` in other partitions, the first of which counts. */
 export function homeRecord(write: KeyWrite, partition: number, copies: readonly KeyCopy[], nowMs: number): HomeRecord {
   const { key, value, beatsMs = 0 } = write;
   // A header has the time that counts between partitions: Kafka may replace the timestamp, and rejects one far in the future.
   const isElsewhere = copies.length > 0 && copies.some((copy) => copy.partition !== partition);
   const beatenMs = Math.max(beatsMs, isElsewhere ? rankMs(copies[0]!.timestampMs) : 0);
-  const asOfMs = isElsewhere || beatsMs >= nowMs ? Math.max(nowMs, beatenMs + 1) : undefined;
+  const asOfMs =
+    isElsewhere || (beatsMs > 0 && beatsMs >= nowMs - clocksDifferMsMax) ? Math.max(nowMs, beatenMs + 1) : undefined;
   return { partition, key, value, timestampMs: nowMs, headers: headersOf(write, asOfMs), asOfMs };
 }
 

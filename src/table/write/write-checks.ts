@@ -1,3 +1,4 @@
+import { isJson } from '../../formats/codec.ts';
 import { type HeaderList, wholeBatch } from '../../kafka/log.ts';
 import { BitacoraError } from '../../runtime/errors.ts';
 import { checkKey } from '../keys.ts';
@@ -5,6 +6,9 @@ import { isReserved } from './old-records.ts';
 import type { KeyWrite, WriteGroup } from './operation.ts';
 import { ownHeaders } from './records.ts';
 
+/** The content type of a value that Redis clients see as a hash. */
+export const hashType = 'application/vnd.bitacora.hash.v1+json';
+export const ttlMsMax = 9_999_999_999_999;
 export const togetherMax = 1_000;
 export const headersMax = 100;
 export const headerBytesMax = 2_048;
@@ -21,6 +25,15 @@ export function checkValueSize({ value }: KeyWrite, valueBytesMax: number): void
   if (value === null || value.length <= valueBytesMax) return;
   const detail = `The value has ${value.length} bytes; up to ${valueBytesMax} are allowed (VALUE_BYTES_MAX).`;
   throw new BitacoraError('value_too_large', detail);
+}
+
+/** A hash that is no JSON object could be read neither as a hash nor as a string. */
+export function checkHash({ value, contentType }: KeyWrite): void {
+  if (contentType !== hashType || value === null) return;
+  const json = value.toString('latin1');
+  if (json.trimStart().startsWith('{') && isJson(json)) return;
+  const detail = `The value would be a hash (${hashType}), but no JSON object. Nothing was written. To replace a hash, use PUT with another Content-Type.`;
+  throw new BitacoraError('value_mismatch', detail);
 }
 
 /** Throws if no client may make these writes together. */

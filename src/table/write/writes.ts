@@ -76,6 +76,7 @@ interface Visibility {
 }
 
 export interface Written extends Visibility {
+  readonly key: Buffer;
   readonly partition: number;
   readonly offset: number;
   readonly timestampMs: number;
@@ -91,6 +92,12 @@ export interface Ownership {
   readonly oldRecords: number;
   /** Why an owner would write such records, with the cure; undefined: it would not. */
   readonly whyOldRecords: string | undefined;
+}
+
+/** What writes need of their table. */
+interface TableCalls {
+  readonly read: OldOwner['read'];
+  expire(tombstone: OwnedWrite): Promise<unknown>;
 }
 
 /** How things stood when a write began. */
@@ -119,7 +126,7 @@ export class Writes {
   #isReadOnly = false;
   #isRunning = false;
 
-  constructor(options: WritesOptions, read: OldOwner['read']) {
+  constructor(options: WritesOptions, { read, expire }: TableCalls) {
     const { log, replica, homes, peers, holders, readOnly = false, operations = [], clock, logger } = options;
     this.#options = options;
     const own = [writeOperation, expireOperation, patchOperation(options.format ?? plain)];
@@ -129,7 +136,7 @@ export class Writes {
     this.#side = new SideTopic({ log: log.beside(membersSuffix), recreates, timeoutMs, clock, logger });
     this.#agreement = new Agreement({ ...options, side: this.#side });
     const expiry = new Expiry({
-      ...{ log, peers, clock },
+      ...{ log, peers, expire, clock },
       write: async (write) => this.write(write, 'logged'),
       isInCharge: (key, partition) => {
         // A node that keeps the key's home may not keep the partition that has the value.
@@ -167,6 +174,16 @@ export class Writes {
 
   get #mayOwn(): boolean {
     return this.#options.isOwner !== false && !this.#isReadOnly;
+  }
+
+  /** Whether this process's writes go through owners, which check conditions. */
+  get hasConditions(): boolean {
+    return this.#options.isOwner !== false && this.#options.homes.agreed !== undefined;
+  }
+
+  /** Throws unless the table takes writes. */
+  checkWritable(): void {
+    this.#begin();
   }
 
   /** Rejects with `log_unavailable`. */
@@ -380,9 +397,10 @@ export class Writes {
   }
 }
 
-export function writtenOf({ partition, offset, timestampMs }: WrittenRecord, { applied, reason }: Visibility): Written {
-  if (reason === undefined) return { partition, offset, timestampMs, applied };
-  return { partition, offset, timestampMs, applied, reason };
+export function writtenOf(record: WrittenRecord, { applied, reason }: Visibility): Written {
+  const { key, partition, offset, timestampMs } = record;
+  if (reason === undefined) return { key, partition, offset, timestampMs, applied };
+  return { key, partition, offset, timestampMs, applied, reason };
 }
 
 function notAllDeleted(cause: unknown): never {

@@ -7,7 +7,8 @@ import { Connection, type ConnectionLimits, type HeldMemory } from '../../../src
 import { CallMetrics } from '../../../src/server/avro/metrics.ts';
 import type { Handler, ServedProtocol } from '../../../src/server/avro/protocols.ts';
 import { Handshakes } from '../../../src/server/avro/protocols.ts';
-import type { ClientTable, ClientTables } from '../../../src/server/tables.ts';
+import type { ClientTables } from '../../../src/server/tables.ts';
+import type { TableApi } from '../../../src/table/api/table-api.ts';
 import { FakeClock, settled } from '../fake-clock.ts';
 import { keepingLogger } from '../replica-rig.ts';
 import { framed } from './avro-bytes.ts';
@@ -100,7 +101,7 @@ export interface ConnectionRigOptions {
   readonly served?: readonly [ServedProtocol, ...ServedProtocol[]];
 }
 
-const noTables: ClientTables = { named: () => ({}) as ClientTable };
+const noTables: ClientTables = { named: () => ({}) as TableApi };
 
 /** Connections of one server without a network, with small limits. */
 export class ConnectionRig {

@@ -47,7 +47,7 @@ const doors: Readonly<Record<string, readonly string[]>> = {
   broker: ['broker.ts', 'local-broker.ts', 'hosted-broker.ts', 'config.ts', 'options.ts'],
   client: ['client.ts', 'wire/'],
   table: [
-    ...['table.ts', 'open-table.ts', 'homes.ts', 'peers.ts', 'slices.ts', 'shard/shard.ts'],
+    ...['table.ts', 'open-table.ts', 'homes.ts', 'peers.ts', 'slices.ts', 'shard/shard.ts', 'api/table-api.ts'],
     ...['replica/apply.ts', 'replica/key-arrivals.ts', 'replica/memory-budget.ts', 'write/operation.ts'],
     ...['write/side-topic.ts', 'write/write-checks.ts'],
   ],

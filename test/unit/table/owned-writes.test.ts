@@ -1,5 +1,6 @@
 import { expect } from 'chai';
 import type { BitacoraError } from '../../../src/runtime/errors.ts';
+import { TableApi } from '../../../src/table/api/table-api.ts';
 import type { Condition, Written } from '../../../src/table/table.ts';
 import { KeyWatch } from '../../../src/table/write/first-records.ts';
 import { until } from '../../support/conformance/until.ts';
@@ -354,7 +355,7 @@ describe('conditional writes', () => {
     await second.log.holdReader();
     const version = await put(first, 'a', 'new');
     const changes = [version, 'present' as const].map((onlyIf) =>
-      outcome(second.table.expireAt(bytes('a'), undefined, { wait: 'applied', onlyIf })),
+      outcome(new TableApi(second.table).amend({ key: bytes('a'), ttlMs: undefined, onlyIf }, 'applied')),
     );
     second.log.releaseReader();
     expect(await Promise.all(changes)).to.include('written');

@@ -6,7 +6,8 @@ import { SchemaRegistry } from '../../../src/formats/registry.ts';
 import { framingOf } from '../../../src/formats/schema-id.ts';
 import { systemClock } from '../../../src/runtime/clock.ts';
 import { BitacoraError } from '../../../src/runtime/errors.ts';
-import { patchOperation, type Table } from '../../../src/table/table.ts';
+import type { Table } from '../../../src/table/table.ts';
+import { patchOperation } from '../../../src/table/write/patch.ts';
 import { silentLogger } from '../../support/kafka-log.ts';
 import { ownerNodes } from '../../support/owner-rig.ts';
 import { registered, scriptedRegistry } from '../../support/scripted-registry.ts';
@@ -19,7 +20,7 @@ describe('patches at several nodes', () => {
   afterEach(() => Promise.all(tables.map((table) => table.stop())));
 
   function patch(table: Table, change: object, format = table.format.names.value): Promise<BitacoraError | undefined> {
-    const none = { expiresAtMs: undefined, onlyIf: undefined, beatsMs: undefined };
+    const none = { expiresAtMs: undefined, onlyIf: undefined };
     const args = { key, patch: Buffer.from(JSON.stringify(change)), format, ...none };
     return table.execute(patchOperation(table.format), args, { wait }).then(
       () => undefined,

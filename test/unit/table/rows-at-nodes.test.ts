@@ -2,7 +2,8 @@ import { expect } from 'chai';
 import { tableFormat } from '../../../src/formats/formats.ts';
 import { partitioners } from '../../../src/kafka/partitioner.ts';
 import type { BitacoraError } from '../../../src/runtime/errors.ts';
-import { type Condition, keysToRead, type Table, writeRows } from '../../../src/table/table.ts';
+import { TableApi } from '../../../src/table/api/table-api.ts';
+import type { Condition, Table } from '../../../src/table/table.ts';
 import { until } from '../../support/conformance/until.ts';
 import { testCount } from '../../support/counts.ts';
 import type { MemoryLog } from '../../support/memory-log.ts';
@@ -32,15 +33,12 @@ describe('keys by value at nodes that keep a part of the table each', () => {
     );
 
   async function read(table: Table, text: string) {
-    const { keys, consistency } = await keysToRead(table, [{ text: Buffer.from(text) }], linearizable);
-    return (await table.read(keys[0]!, consistency)).found;
+    return (await new TableApi(table).get(Buffer.from(text), linearizable)).reading.found;
   }
 
   function write(table: Table, text: string, value: string | null, onlyIf?: Condition) {
     const given = { key: { text: Buffer.from(text) }, value: value === null ? null : Buffer.from(value), onlyIf };
-    return writeRows(table, [given], { wait: 'applied' }, (group) =>
-      table.writeTogether(group, { wait: 'applied' }),
-    ).then(
+    return new TableApi(table).writeAll([given], 'applied').then(
       () => true,
       (error: BitacoraError) => (error.code === 'condition_failed' ? false : Promise.reject(error)),
     );
@@ -48,7 +46,7 @@ describe('keys by value at nodes that keep a part of the table each', () => {
 
   async function scan(table: Table, byValue: boolean): Promise<[number, string][]> {
     const entries: [number, string][] = [];
-    const scanning = await table.scan(linearizable, true);
+    const scanning = await table.scanRows(linearizable);
     let after: Buffer | undefined;
     do {
       for await (const page of scanning.pages({ after, limit: 3, byValue })) {
@@ -110,7 +108,11 @@ describe('keys by value at nodes that keep a part of the table each', () => {
     for (let item = 0; item < 10; item += 1) {
       produce(spellings[2]!(item), 'theirs', 1);
       await read(nodes[0]!.table, spellings[0]!(item));
-      const found = await nodes[0]!.table.keys!.find([Buffer.from(spellings[0]!(item))], 'condition', linearizable);
+      const found = await nodes[0]!.table.keys!.find([{ text: Buffer.from(spellings[0]!(item)) }], {
+        purpose: 'condition',
+        consistency: linearizable,
+        scope: undefined,
+      });
       // The first node goes by what it has found before the second deletes the key and takes it again.
       const { table: late } = nodes[0]!;
       late.keys!.find = async () => {

@@ -1,12 +1,13 @@
 import { isUtf8 } from 'node:buffer';
 import { closingQuote, itemsOf } from '../../../formats/json-text.ts';
 import type { ValueView } from '../../../table/table.ts';
+import { hashType } from '../../../table/write/write-checks.ts';
 import { ErrorReply } from '../resp.ts';
 import type { Item } from './keyspace.ts';
 
 // A hash is one record with a JSON object. docs/REDIS.md describes the format.
 
-export const hashType = 'application/vnd.bitacora.hash.v1+json';
+export { hashType };
 export const wrongType = new ErrorReply('WRONGTYPE Operation against a key holding the wrong kind of value');
 const binaryMark = 'base64:';
 const notAscii = /[^\0-\x7f]/;

@@ -10,6 +10,7 @@ import {
   scanEncoder,
   type WithTopic,
 } from '../../../../src/server/avro/encoders.ts';
+import { RangeScan } from '../../../../src/table/api/scanning.ts';
 import {
   type ChangePage,
   formatWatchPosition,
@@ -199,7 +200,8 @@ class ScanStub {
 }
 
 function lazy(stub: ScanStub, range: KeyRange): LazyPage {
-  return new LazyPage(stub as unknown as Scan, range);
+  const scan = stub as unknown as Scan;
+  return new LazyPage(new RangeScan(scan, range), () => scan.page(range));
 }
 
 function pageByAvsc({ entries, after }: ScanPage, positions: readonly number[], keysOnly: boolean): Buffer {

@@ -1,0 +1,40 @@
+import { tableFormat } from '../../formats/formats.ts';
+import { FatalError } from '../../runtime/errors.ts';
+import type { RowFile } from '../rows/row-file.ts';
+
+const cure =
+  'Set KEY_FORMAT and SCHEMA_REGISTRY_URL as the nodes have them, or KEY_FORMAT=string if keys are plain text. Nothing was written';
+
+/**
+ * `load --topic` cannot ask the nodes for their KEY_FORMAT. If they take a key to delete for another spelling of a key in the file, its
+ * tombstone would delete the row that was just written. `stale` has the bytes of the keys to delete, one character for each.
+ */
+export async function refuseOtherSpellings(
+  file: RowFile,
+  stale: ReadonlySet<string>,
+  hasRegistry: boolean,
+): Promise<void> {
+  // It understands the most spellings: any JSON, with Connect's envelope or without.
+  const values = tableFormat({ topic: '', key: 'connect', value: 'auto', registry: undefined }).keyValues!;
+  const keys = [...stale].map((id) => Buffer.from(id, 'latin1'));
+  if (!hasRegistry && keys.some((key) => key[0]! < 2)) {
+    throw new FatalError(
+      `--sync would delete keys that are numbers in binary or name a schema, and so may be those of the file. ${cure}`,
+    );
+  }
+  // The sort texts are final only when all keys have been seen.
+  const known = keys.filter((key) => typeof values.valueOf(key) === 'string');
+  const byValue = new Map(known.map((key) => [values.valueOf(key, false), key]));
+  if (byValue.size === 0) return;
+  for await (const rows of file.rows()) {
+    for (const { key, line } of rows) {
+      const { exact, short } = values.meanings(Buffer.from(key));
+      const other = [...exact, ...short].map((value) => byValue.get(value)).find(Boolean);
+      if (other === undefined) continue;
+      const shown = JSON.stringify(other.toString().slice(0, 200));
+      throw new FatalError(
+        `line ${line}: --sync would delete the key ${shown}, which nodes with a KEY_FORMAT take for ${JSON.stringify(key)}, so they would lose the row. ${cure}`,
+      );
+    }
+  }
+}

@@ -1,0 +1,121 @@
+import type { Encoded, Form, Likeness } from '../../formats/format.ts';
+import type { HeaderList } from '../../kafka/log.ts';
+import { BitacoraError } from '../../runtime/errors.ts';
+import type { Key } from '../rows/row.ts';
+import { errorAsAnswer } from '../slices.ts';
+import type { Condition, OwnedWrite } from '../write/operation.ts';
+import { ttlMsMax } from '../write/write-checks.ts';
+import { isAllowed, local, rowsToRead, type Use } from './rows-for.ts';
+
+/** A value as text that the table's format encodes. `recordName`: the type that the client has named. */
+export interface ValueText {
+  readonly text: Buffer;
+  readonly form: Form;
+  readonly recordName?: string | undefined;
+}
+
+/** What a client asks to write. */
+export interface Write {
+  readonly key: Key;
+  /** Bytes are stored as they are, and null deletes the key. */
+  readonly value: Buffer | ValueText | null;
+  readonly ttlMs?: number | undefined;
+  /** In place of `ttlMs`. */
+  readonly expiresAtMs?: number | undefined;
+  /** It is not stored if the format has converted the text. */
+  readonly contentType?: string | undefined;
+  readonly onlyIf?: Condition | undefined;
+  readonly headers?: HeaderList | undefined;
+  /** Also give the record the headers of the present value. */
+  readonly keepsHeaders?: boolean | undefined;
+}
+
+/** A write with the bytes of its value, and all headers that its record needs. */
+export interface EncodedWrite extends Omit<OwnedWrite, 'key' | 'beatsMs'> {
+  readonly key: Key;
+}
+
+/** Returns a promise only if the format has to look at stored values or ask the registry. Throws or rejects. */
+export function encode(use: Use, write: Write): EncodedWrite | Promise<EncodedWrite> {
+  const { key, value } = write;
+  const { format } = use.table;
+  const text = value === null || Buffer.isBuffer(value) ? undefined : value;
+  // The table refuses the write.
+  if (format.deletions !== undefined) return encoded(use, write, text?.text ?? (value as Buffer | null));
+  if (text?.recordName !== undefined && format.value.jsonOf === undefined) throw noRecordNames();
+  const mayNeedHeaders = !Buffer.isBuffer(key) && format.key.keyHeaders !== undefined;
+  if (mayNeedHeaders || (text !== undefined && format.value.followsStored)) return encodeLikeStored(use, write, text);
+  return encoded(use, write, text ? (format.value.bytesOf(text.text, text.form) as Buffer) : (value as Buffer | null));
+}
+
+/** When a value expires that is written now. Throws `parameter_invalid`. */
+export function expiryOf({ table }: Use, ttlMs: number | undefined): number | undefined {
+  if (ttlMs === undefined) return undefined;
+  if (Number.isInteger(ttlMs) && ttlMs >= 1 && ttlMs <= ttlMsMax) return table.clock.nowMs() + ttlMs;
+  throw new BitacoraError('parameter_invalid', `ttlMs must be from 1 to ${ttlMsMax}.`);
+}
+
+export function noRecordNames(): BitacoraError {
+  const detail = '"recordName" is for values that the node encodes with a schema of the registry.';
+  return new BitacoraError('parameter_invalid', detail);
+}
+
+async function encodeLikeStored(use: Use, write: Write, text: ValueText | undefined): Promise<EncodedWrite> {
+  const { key, value } = write;
+  const { format } = use.table;
+  let looked: Promise<Likeness | undefined> | undefined;
+  const likeness = (): Promise<Likeness | undefined> => {
+    looked ??= likenessOf(use, key);
+    return looked;
+  };
+  let bytes: Encoded | null = text?.text ?? (value as Buffer | null);
+  if (text !== undefined) {
+    const like = format.value.followsStored ? await likeness() : undefined;
+    // The write is going to be refused, and an error about its value would tell of the stored one.
+    if (format.value.followsStored && like === undefined) return encoded(use, write, bytes);
+    bytes = await format.value.bytesOf(text.text, text.form, like && { ...like, name: text.recordName });
+  }
+  const ofKey = async (): Promise<Likeness> => (await likeness()) ?? { stored: undefined, others: [] };
+  const keyHeaders = Buffer.isBuffer(key) ? undefined : await format.key.keyHeaders?.(ofKey);
+  return encoded(use, write, bytes, keyHeaders);
+}
+
+/** What tells the type of a new value for the key. undefined: the client may not write it. */
+async function likenessOf(use: Use, key: Key): Promise<Likeness | undefined> {
+  const { table, rights } = use;
+  const look = async () => {
+    const [row] = (await rowsToRead(use, [key], local, 'write')).rows;
+    if (!isAllowed(rights, 'write', row!)) return 'refused';
+    if (row!.isAbsent) return undefined;
+    return (table.shard === undefined ? table.recall(row!.key) : await table.read(row!.key))?.found;
+  };
+  const found = await errorAsAnswer(look);
+  // After an error, the write itself says what is wrong.
+  return found === 'refused'
+    ? undefined
+    : { stored: found instanceof BitacoraError ? undefined : found, others: table.samples };
+}
+
+/** Names each field, because a spread is slow. */
+function encoded(use: Use, write: Write, value: Encoded | null, keyHeaders?: HeaderList): EncodedWrite {
+  const { key, onlyIf, keepsHeaders } = write;
+  if (value === null && write.ttlMs !== undefined)
+    throw new BitacoraError('parameter_invalid', 'A deletion has no ttlMs.');
+  const isConverted = value !== null && value !== write.value && value !== (write.value as ValueText).text;
+  const headers = replaced(replaced(write.headers, value?.headers), keyHeaders);
+  const expiresAtMs = write.expiresAtMs ?? expiryOf(use, write.ttlMs);
+  return {
+    key,
+    value,
+    expiresAtMs,
+    contentType: isConverted ? undefined : write.contentType,
+    onlyIf,
+    headers,
+    keepsHeaders,
+  };
+}
+
+function replaced(headers: HeaderList | undefined, added: HeaderList | undefined): HeaderList | undefined {
+  if (added === undefined || added.length === 0) return headers;
+  return [...(headers ?? []).filter(([name]) => !added.some(([other]) => other === name)), ...added];
+}

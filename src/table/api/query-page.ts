@@ -1,0 +1,62 @@
+import type { TableFormat } from '../../formats/format.ts';
+import { shownJson } from '../../formats/query/documents.ts';
+import type { Query } from '../../formats/query/query.ts';
+import { paced } from '../../runtime/turns.ts';
+import type { StoredValue } from '../../store/store.ts';
+import type { QueryResult } from '../query/query-run.ts';
+
+export interface Match {
+  readonly key: Buffer;
+  readonly stored: StoredValue;
+  /** The value as a read shows it, with the fields that the query names. */
+  readonly json: string;
+}
+
+/** The result of a query as a client gets it. */
+export interface QueryPage extends Omit<QueryResult, 'entries' | 'after'> {
+  readonly entries: readonly Match[];
+  /** The client sends it to get the next page. undefined: this is the last one. */
+  readonly after: string | undefined;
+}
+
+export interface PageOptions {
+  /** Decoded values may be much larger than the stored ones, so a page ends when its JSON has this many characters. */
+  readonly lengthMax: number;
+  /** Get the schemas of the keys, so that the format can show them. */
+  readonly showsKeys: boolean;
+}
+
+/** Decodes the values of a result. It yields whatever it has to wait for, also a turn for other requests. */
+function* cut(format: TableFormat, query: Query, result: QueryResult, { lengthMax, showsKeys }: PageOptions) {
+  const pace = paced();
+  const entries: Match[] = [];
+  let { after } = result;
+  let length = 0;
+  for (const [key, stored] of result.entries) {
+    if (length >= lengthMax) {
+      after = result.entries[entries.length - 1]![2];
+      break;
+    }
+    const waiting = (showsKeys ? format.key.prepare?.(key.toString('latin1')) : undefined) ?? pace();
+    if (waiting !== undefined) yield waiting;
+    const json = shownJson(format.value, stored, query.fields);
+    entries.push({ key, stored, json });
+    length += json.length;
+  }
+  const { count, index, examined, notJson, positions } = result;
+  return { entries, after: after && query.order.format(after), count, index, examined, notJson, positions };
+}
+
+export async function pageOf(...parts: Parameters<typeof cut>): Promise<QueryPage> {
+  const steps = cut(...parts);
+  for (let step = steps.next(); ; step = steps.next()) {
+    if (step.done) return step.value;
+    await step.value;
+  }
+}
+
+/** undefined: it would have to wait. */
+export function pageAtOnce(...parts: Parameters<typeof cut>): QueryPage | undefined {
+  const step = cut(...parts).next();
+  return step.done ? step.value : undefined;
+}

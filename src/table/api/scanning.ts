@@ -1,0 +1,108 @@
+import { BitacoraError } from '../../runtime/errors.ts';
+import type { KeyRange, ScanPage } from '../../store/store.ts';
+import type { Consistency } from '../peers.ts';
+import { type Scan, scanLimitMax } from '../read/scan.ts';
+import type { Table } from '../table.ts';
+import type { Use } from './rows-for.ts';
+
+/** The keys that a client asks for. Without `limit`, it reads `all`. */
+export interface Range extends Omit<KeyRange, 'limit' | 'byValue'> {
+  readonly limit?: number;
+}
+
+/** For rows, `from` and `to` are keys as text. */
+export interface RowRange extends Range {
+  /** By default, `key` with `from` or `to`, and else `bytes`. */
+  readonly order?: 'bytes' | 'key' | undefined;
+}
+
+/** A scan of one range that the client may read. Its methods throw as those of `Scan` do. */
+export class RangeScan {
+  readonly #scan: Scan;
+  readonly range: KeyRange;
+
+  constructor(scan: Scan, range: KeyRange) {
+    this.#scan = scan;
+    this.range = range;
+  }
+
+  get positions(): readonly number[] {
+    return this.#scan.positions;
+  }
+
+  /** Gets the first page. The returned function reads it, so that it need not wait in memory. */
+  async first(): Promise<() => ScanPage> {
+    await this.#scan.fetch(this.range);
+    return () => this.#scan.page(this.range);
+  }
+
+  /** The pages of one response. */
+  pages(): AsyncGenerator<ScanPage, void, undefined> {
+    return this.#scan.pages(this.range);
+  }
+
+  all(): AsyncGenerator<ScanPage['entries'], void, undefined> {
+    return this.#scan.all(this.range);
+  }
+}
+
+/** Lists the keys that the store has. */
+export async function scanBytes(use: Use, range: Range, consistency: Consistency): Promise<RangeScan> {
+  const checked = checkedRange(use, range);
+  return new RangeScan(await use.table.scan(consistency), checked);
+}
+
+/** Lists each row once. */
+export async function scanRows(use: Use, range: RowRange, consistency: Consistency): Promise<RangeScan> {
+  const { table } = use;
+  const checked = checkedRange(use, range);
+  const scan = await table.scanRows(consistency);
+  const { order = (range.from ?? range.to) === undefined ? 'bytes' : 'key' } = range;
+  const byValue = order === 'key' && (table.keys?.haveOrder ?? false);
+  const [from, to] = await Promise.all(
+    [range.from, range.to].map((key) => (byValue ? key : key && boundKey(table, key))),
+  );
+  return new RangeScan(scan, { ...checked, from, to, byValue });
+}
+
+/** How many of the rows with these prefixes this node keeps. undefined: it cannot tell now. */
+export async function countRows(table: Table, prefixes: readonly Buffer[]): Promise<number | undefined> {
+  if (!table.isReadyHere) return undefined;
+  try {
+    let count = 0;
+    for (const prefix of prefixes) {
+      const scan = await table.scanRowsHere({ level: 'local' });
+      for await (const { length } of scan.all({ prefix, keysOnly: true })) count += length;
+    }
+    return count;
+  } catch (error) {
+    if (error instanceof BitacoraError) return undefined;
+    throw error;
+  }
+}
+
+function checkedRange(
+  { rights }: Use,
+  { prefix, from, to, after, keysOnly = false, limit = scanLimitMax }: Range,
+): KeyRange {
+  checkLimit(limit);
+  rights?.check('read', prefix);
+  return { prefix, from, to, after, limit, keysOnly };
+}
+
+/** Throws unless a page may have this many entries. */
+export function checkLimit(limit: number): void {
+  if (limit >= 1 && limit <= scanLimitMax) return;
+  throw new BitacoraError('parameter_invalid', `limit must be from 1 to ${scanLimitMax}.`);
+}
+
+/** The bytes of `from` or `to`. With the format `auto`, text that does not fit the subject stands for itself. */
+async function boundKey({ format }: Table, text: Buffer): Promise<Buffer> {
+  try {
+    return await format.key.bytesOf(text, 'text');
+  } catch (error) {
+    const isMisfit = error instanceof BitacoraError && error.code === 'parameter_invalid';
+    if (isMisfit && format.names.key === 'auto') return text;
+    throw error;
+  }
+}

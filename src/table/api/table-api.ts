@@ -1,0 +1,384 @@
+import type { TableFormat } from '../../formats/format.ts';
+import type { Filter } from '../../formats/query/filter.ts';
+import { type Query, withinPrefixes, withoutOverlap } from '../../formats/query/query.ts';
+import type { HeaderList } from '../../kafka/log.ts';
+import type { Right } from '../../runtime/access.ts';
+import type { BitacoraError } from '../../runtime/errors.ts';
+import type { ValueView } from '../../store/store.ts';
+import type { Consistency, Reading } from '../peers.ts';
+import type { QueryResult } from '../query/query-run.ts';
+import type { Key, Row } from '../rows/row.ts';
+import type { Shard } from '../shard/shard.ts';
+import type { Readings, Table } from '../table.ts';
+import type { ChangeListener, ChangePage, WatchRequest } from '../watch/changes.ts';
+import { LiveQuery } from '../watch/live-query.ts';
+import type { Operation, WrittenRecord } from '../write/operation.ts';
+import { checkValueSize, checkWrittenKey } from '../write/write-checks.ts';
+import type { Executed, Wait, Written } from '../write/writes.ts';
+import { type EncodedWrite, encode, type Write } from './encoding.ts';
+import { PeerApi } from './peer-api.ts';
+import { type PageOptions, pageAtOnce, pageOf, type QueryPage } from './query-page.ts';
+import { type Client, Rights } from './rights.ts';
+import { bytesOf, countingKey, isAllowed, local, rowsToRead, type Use, withoutValue } from './rows-for.ts';
+import { checkLimit, countRows, type Range, type RangeScan, type RowRange, scanBytes, scanRows } from './scanning.ts';
+import { type Amendment, amend, execute, type Failed, rowsToWrite, writeAll, writeEach, writeOne } from './writing.ts';
+
+export type { Key } from '../rows/row.ts';
+export type { LiveQuery } from '../watch/live-query.ts';
+export { noRecordNames, type Write } from './encoding.ts';
+export type { QueryPage } from './query-page.ts';
+export type { Client } from './rights.ts';
+export type { RangeScan } from './scanning.ts';
+export type { Failed } from './writing.ts';
+
+/** What a key has, and the bytes that it stands for. */
+export interface Found {
+  readonly key: Buffer;
+  readonly reading: Reading;
+}
+
+/** The same among many keys. Without `key`, the client may not know the bytes. */
+export interface EachFound {
+  readonly key: Buffer | undefined;
+  readonly reading: Reading | BitacoraError;
+}
+
+/** Returns the next page of a watch. Rejects as `Table.watch` does. */
+export type NextChanges = (request: Omit<WatchRequest, 'keys' | 'needsAll'>) => Promise<ChangePage>;
+
+type OnWritten = (record: Pick<WrittenRecord, 'key' | 'partition' | 'offset'>) => void;
+
+const noKeys: readonly Buffer[] = [];
+/** More would keep other requests waiting. */
+const atOnceBytesMax = 128 * 1024;
+
+/**
+ * A table as one client may use it, for one request. Every door (HTTP, Avro, Redis, the library, `load`) parses a request, makes a call
+ * here, and encodes the result. Rights, keys by value, encoding, limits and pages are decided here or below, never at a door. Methods
+ * throw or reject with a `BitacoraError`, as those of `Table` do, or with `access_denied`. See docs/adr/0029-one-layer-under-every-door.md.
+ */
+export class TableApi {
+  readonly #use: Use;
+  readonly #client: Client | undefined;
+  readonly #onWritten: OnWritten | undefined;
+
+  /** Without a client, it has all rights. */
+  constructor(table: Table, client?: Client, onWritten?: OnWritten) {
+    this.#use = { table, rights: client && new Rights(table.name, client) };
+    this.#client = client;
+    this.#onWritten = onWritten;
+  }
+
+  get name(): string {
+    return this.#use.table.name;
+  }
+
+  get topic(): string {
+    return this.#use.table.topic;
+  }
+
+  get format(): TableFormat {
+    return this.#use.table.format;
+  }
+
+  get shard(): Shard | undefined {
+    return this.#use.table.shard;
+  }
+
+  get staleMs(): number | undefined {
+    return this.#use.table.staleMs;
+  }
+
+  /** Whether a text may name a row under other bytes. */
+  get hasKeysByValue(): boolean {
+    return this.#use.table.keys?.isPlain === false;
+  }
+
+  /** Facts about the table that tell nothing of its keys. */
+  get info(): Pick<Table, 'areHomesKept' | 'hasOwners' | 'homeOf'> {
+    return this.#use.table;
+  }
+
+  /** The table with its counts. undefined: they would tell of keys that the client may not read. */
+  get totals(): Pick<Table, 'count' | 'randomKey' | 'expiring'> | undefined {
+    const { table, rights } = this.#use;
+    return rights === undefined || rights.allow('read') ? table : undefined;
+  }
+
+  get peers(): PeerApi {
+    return new PeerApi(this.#use);
+  }
+
+  /** Whether status pages must leave out what depends on rows outside of the client's prefixes. */
+  get isPartial(): boolean {
+    return this.#use.rights?.shown !== undefined;
+  }
+
+  /** How many of the client's rows this node keeps. undefined: it cannot tell now. */
+  async rowCount(): Promise<number | undefined> {
+    const { table, rights } = this.#use;
+    const prefixes = rights?.shown;
+    return prefixes === undefined ? table.rowCount : countRows(table, withoutOverlap(prefixes));
+  }
+
+  /** Throws unless the client has one of the rights to some key. */
+  require(right: Right, other = right): void {
+    this.#use.rights?.checkAny(right, other);
+  }
+
+  /** The same table, which also tells of each record that it has written for a request. */
+  telling(onWritten: OnWritten): TableApi {
+    return new TableApi(this.#use.table, this.#client, onWritten);
+  }
+
+  /** Reads a row by its text. Returns at once if it is in memory. */
+  get(text: Buffer, consistency: Consistency): Found | Promise<Found> {
+    const { table, rights } = this.#use;
+    const isLocal = consistency.level === 'local';
+    const key = table.keys === undefined ? bytesOf(table, { text }) : isLocal ? this.#recallKey(text) : undefined;
+    if (key !== undefined) {
+      const reading = this.read(key, consistency);
+      return reading instanceof Promise ? reading.then((each) => ({ key, reading: each })) : { key, reading };
+    }
+    return rowsToRead(this.#use, [{ text }], consistency).then(async ({ rows: [row], consistency: left }) => {
+      if (!isAllowed(rights, 'read', row!)) throw rights!.refusal('read');
+      const counting = countingKey(rights, row!);
+      const reading = await table.read(counting ?? row!.key, left);
+      return { key: counting ?? row!.key, reading: counting ? reading : (withoutValue(reading) as Reading) };
+    });
+  }
+
+  /** Reads as `readMany` does. Rejects if a text is no key of the table. */
+  async getMany(keys: readonly Key[], consistency: Consistency, valueBytesMax: number): Promise<EachFound[]> {
+    const { rights, table } = this.#use;
+    const { rows, consistency: left } = await rowsToRead(this.#use, keys, consistency);
+    const allowed = rows.filter((row) => isAllowed(rights, 'read', row));
+    const counting = allowed.map((row) => countingKey(rights, row));
+    const readings = await table.readMany(
+      allowed.map(({ key }, i) => counting[i] ?? key),
+      left,
+      valueBytesMax,
+    );
+    let at = -1;
+    return rows.map((row): EachFound => {
+      if (row !== allowed[at + 1])
+        return { key: row.isRefused ? undefined : row.key, reading: rights!.refusal('read') };
+      at += 1;
+      return { key: row.key, reading: counting[at] ? readings[at]! : withoutValue(readings[at]!) };
+    });
+  }
+
+  /** Rejects if a text is no key of the table. */
+  async checkKeys(keys: readonly Key[]): Promise<void> {
+    await rowsToRead(this.#use, keys, local);
+  }
+
+  /** Reads exactly these bytes. Returns at once if there is nothing to wait for. */
+  read(key: Buffer, consistency?: Consistency): Reading | Promise<Reading> {
+    const { table, rights } = this.#use;
+    rights?.check('read', key);
+    return table.read(key, consistency);
+  }
+
+  /** Reads exactly these bytes. Each key gets its reading or its error. */
+  async readMany(keys: readonly Buffer[], consistency: Consistency, valueBytesMax: number): Promise<Readings> {
+    const { table, rights } = this.#use;
+    if (rights === undefined) return table.readMany(keys, consistency, valueBytesMax);
+    return (await this.getMany(keys, consistency, valueBytesMax)).map(({ reading }) => reading);
+  }
+
+  /** For a value that a read has returned. See `Table.headersOf`. */
+  headersOf({ key, reading: { found } }: Found): Promise<HeaderList | undefined> {
+    return found === undefined ? Promise.resolve([]) : this.#use.table.headersOf(key, found);
+  }
+
+  /** The value in memory, without copying it: only valid until other code runs. undefined: `read` knows more. */
+  view(key: Buffer): ValueView | undefined {
+    const { table, rights } = this.#use;
+    rights?.check('read', key);
+    return table.view(key);
+  }
+
+  /** A row in memory that the client may read. It logs no refusal. undefined: `get` knows more. */
+  recall(text: Buffer): Found | undefined {
+    const { table, rights } = this.#use;
+    const key = table.keys === undefined ? bytesOf(table, { text }) : this.#recallKey(text);
+    const reading = key !== undefined && (rights?.allow('read', key) ?? true) ? table.recall(key) : undefined;
+    return reading && { key: key!, reading };
+  }
+
+  /** For readers that cannot wait, and have all rights: the bytes to `read`. undefined: there is no such row. Throws `not_caught_up`. */
+  keyAtOnce(key: Key): Buffer | undefined {
+    const { table } = this.#use;
+    return table.keys === undefined || Buffer.isBuffer(key) ? bytesOf(table, key) : table.keys.recallOrAbsent(key.text);
+  }
+
+  scanBytes(range: Range, consistency: Consistency): Promise<RangeScan> {
+    return scanBytes(this.#use, range, consistency);
+  }
+
+  scanRows(range: RowRange, consistency: Consistency): Promise<RangeScan> {
+    return scanRows(this.#use, range, consistency);
+  }
+
+  /** Covers only the rows that the client may read. */
+  async query(query: Query, consistency: Consistency): Promise<QueryResult> {
+    const { table, rights } = this.#use;
+    const within = rights === undefined ? query : withinPrefixes(query, rights.prefixes('read'));
+    if (within.prefixes.length === 0) throw rights!.refusal('read');
+    return table.query(within, consistency);
+  }
+
+  /** The same, with the values as JSON. */
+  async queryPage(query: Query, consistency: Consistency, options: PageOptions): Promise<QueryPage> {
+    return pageOf(this.format, query, await this.query(query, consistency), options);
+  }
+
+  /** A local query that takes little work and no wait. It logs no refusal. undefined: `queryPage` knows more. */
+  queryPageAtOnce(query: Query, options: PageOptions): QueryPage | undefined {
+    const { table, rights } = this.#use;
+    const result = (rights?.allow('read') ?? true) ? table.queryAtOnce(query) : undefined;
+    let bytes = 0;
+    for (const [, { latin1 }] of result?.entries ?? []) bytes += latin1.length;
+    return result === undefined || bytes > atOnceBytesMax
+      ? undefined
+      : pageAtOnce(table.format, query, result, options);
+  }
+
+  /** The filter of one watcher, until the signal aborts. */
+  liveQuery(filter: Filter, signal: AbortSignal): LiveQuery {
+    return new LiveQuery(filter, this.format.value, signal);
+  }
+
+  /** Watches the keys that the store has. */
+  watchBytes(watched: { readonly key: Buffer } | { readonly prefix: Buffer }): NextChanges {
+    return this.#watch(watched, undefined);
+  }
+
+  /** Watches one row, or those with a prefix. */
+  async watchRows(watched: { readonly key: Key } | { readonly prefix: Buffer }): Promise<NextChanges> {
+    const { rights } = this.#use;
+    if ('prefix' in watched) return this.#watch(watched, { text: undefined });
+    const [row] = (await rowsToRead(this.#use, [watched.key], local)).rows as [Row];
+    if (!isAllowed(rights, 'read', row)) throw rights!.refusal('read');
+    const text = Buffer.isBuffer(watched.key) ? watched.key : watched.key.text;
+    return this.#watch({ key: row.key }, { text });
+  }
+
+  /** Calls the listener for each change of a key with the prefix, until the returned function is called or the client loses the right. */
+  listen(prefix: Buffer, listener: ChangeListener): () => void {
+    const { table, rights } = this.#use;
+    if (rights === undefined) return table.listen(prefix, listener);
+    rights.check('read', prefix);
+    const stop = table.listen(prefix, {
+      changed: (key, record) => {
+        rights.renew();
+        if (rights.allow('read', prefix)) return listener.changed(key, record);
+        // It logs the refusal.
+        rights.refusal('read');
+        stop();
+        listener.refused?.();
+      },
+      cleared: () => listener.cleared(),
+      refused: () => listener.refused?.(),
+    });
+    return stop;
+  }
+
+  /** Sets or deletes a row. Without `async`, which would take a fifth of the time. */
+  write(write: Write, wait: Wait): Promise<Written> {
+    try {
+      const use = this.#use;
+      const encoded = encode(use, write);
+      const written =
+        encoded instanceof Promise ? encoded.then((each) => writeOne(use, each, wait)) : writeOne(use, encoded, wait);
+      return this.#onWritten === undefined ? written : written.then((each) => this.#told([each], each));
+    } catch (error) {
+      return Promise.reject(error);
+    }
+  }
+
+  /** Makes all writes or none; no reader sees only some of them. Rejects with `partitions_differ` unless the keys belong to one partition. */
+  async writeAll(writes: readonly Write[], wait: Wait): Promise<readonly Written[]> {
+    const encoded = this.#encodeAll(writes);
+    // Writes by bytes begin at once, and so keep their place among those of the connection.
+    const written = await writeAll(this.#use, encoded instanceof Promise ? await encoded : encoded, wait);
+    return this.#told(written, written);
+  }
+
+  /** Each write succeeds or fails by itself. If a key or value does not fit the table's format, it rejects and writes nothing. */
+  async writeEach(writes: readonly Write[], wait: Wait): Promise<(Written | Failed)[]> {
+    return writeEach(this.#use, await this.#encodeAll(writes), wait);
+  }
+
+  /** Rejects if a value does not fit the table's format. */
+  async checkValues(writes: readonly Write[]): Promise<void> {
+    await this.#encodeAll(writes);
+  }
+
+  /** Returns the bytes of the keys that the writes would go to, and writes nothing. Rejects if one of them is beyond a limit. */
+  async plan(writes: readonly Write[]): Promise<Buffer[]> {
+    const encoded = await this.#encodeAll(writes);
+    return (await rowsToWrite(this.#use, encoded)).map(({ key }, i) => {
+      checkWrittenKey(key);
+      checkValueSize({ key, value: encoded[i]!.value }, this.#use.table.valueBytesMax);
+      return key;
+    });
+  }
+
+  /** Changes fields of a value, or when it expires. Rejects with `key_not_found` if the key has no value. */
+  async amend(amendment: Amendment, wait: Wait): Promise<Written> {
+    return amend(this.#use, amendment, wait);
+  }
+
+  /** Runs an operation on exact bytes, and resolves when this node's reads see its writes. */
+  execute<Args, Result>(operation: Operation<Args, Result>, args: Args, rowKeys = noKeys): Promise<Executed<Result>> {
+    try {
+      const executed = execute(this.#use, operation, args, rowKeys);
+      return this.#onWritten === undefined ? executed : executed.then((each) => this.#told(each.records, each));
+    } catch (error) {
+      return Promise.reject(error);
+    }
+  }
+
+  #recallKey(text: Buffer): Buffer | undefined {
+    const { table, rights } = this.#use;
+    return table.keys!.recall(text, rights?.scope('read'))?.key;
+  }
+
+  #encodeAll(writes: readonly Write[]): readonly EncodedWrite[] | Promise<readonly EncodedWrite[]> {
+    const all: ReturnType<typeof encode>[] = [];
+    try {
+      for (const write of writes) all.push(encode(this.#use, write));
+    } catch (error) {
+      // The rejections of the earlier ones must not count as unhandled.
+      all.push(Promise.reject(error));
+    }
+    return all.some((each) => each instanceof Promise) ? Promise.all(all) : (all as EncodedWrite[]);
+  }
+
+  /** Checks the rights before and after each wait, so that a client gets nothing after it has lost them. */
+  #watch(keys: WatchRequest['keys'], rows: { readonly text: Buffer | undefined } | undefined): NextChanges {
+    const { table, rights } = this.#use;
+    const check = (key: Buffer): void => {
+      rights?.renew();
+      rights?.check('read', key);
+    };
+    return async ({ after, query, limit, waitMs, signal }) => {
+      checkLimit(limit);
+      const watched = 'key' in keys ? keys.key : keys.prefix;
+      check(watched);
+      const request = { keys, after, query, limit, waitMs, signal };
+      const page = await table.watch(request, rows && { text: rows.text, scope: rights?.scope('read') });
+      check(watched);
+      // A text may name rows under other prefixes of the client.
+      if (rights !== undefined && 'key' in keys) for (const { key } of page.changes) rights.check('read', key);
+      return page;
+    };
+  }
+
+  #told<T>(records: readonly Parameters<OnWritten>[0][], result: T): T {
+    for (const record of records) this.#onWritten?.(record);
+    return result;
+  }
+}

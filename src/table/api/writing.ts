@@ -1,0 +1,184 @@
+import { patchText } from '../../formats/edit.ts';
+import { BitacoraError } from '../../runtime/errors.ts';
+import { type Key, type Row, rowOfBytes } from '../rows/row.ts';
+import type { FoundRows, RowChange, RowRequest } from '../rows/row-writes.ts';
+import { sees } from '../rows/scope.ts';
+import { planWrite, type WritePlan } from '../rows/write-plan.ts';
+import { beginInSlices, errorAsAnswer } from '../slices.ts';
+import type { Condition, Operation, OwnedWrite } from '../write/operation.ts';
+import { expireOperation } from '../write/operations.ts';
+import { patchOperation } from '../write/patch.ts';
+import { checkHash } from '../write/write-checks.ts';
+import { type Executed, type Wait, type Written, writtenOf } from '../write/writes.ts';
+import { type EncodedWrite, expiryOf } from './encoding.ts';
+import { bytesOf, isAllowed, type Use } from './rows-for.ts';
+
+// The writes of `TableApi`. Each function throws or rejects.
+
+/** A change to the value that a key has. */
+export interface Amendment {
+  readonly key: Key;
+  /** A JSON merge patch (RFC 7396). */
+  readonly patch?: Buffer | undefined;
+  /** undefined: a patch keeps the expiry, and otherwise the value no longer expires. */
+  readonly ttlMs: number | undefined;
+  readonly onlyIf: Condition | undefined;
+}
+
+/** A write among many that has failed. */
+export interface Failed {
+  /** undefined: the client may not know. */
+  readonly key: Buffer | undefined;
+  readonly error: BitacoraError;
+}
+
+type Request<T> = Omit<RowRequest<T>, 'scope' | 'check'> & Partial<Pick<RowRequest<T>, 'check'>>;
+
+export function writeOne(use: Use, write: EncodedWrite, wait: Wait, found?: FoundRows): Promise<Written> {
+  const { table, rights } = use;
+  if (table.rowWrites === undefined) {
+    // A load makes millions of these writes, so each takes as few objects and promises as possible.
+    const key = bytesOf(table, write.key);
+    rights?.check('write', key);
+    return table.write(recordOf(write, key, write.onlyIf, undefined), wait);
+  }
+  const request: Request<Written> = {
+    changes: [changeOf(write)],
+    wait,
+    make: ([plan]) => table.write(plannedRecord(write, plan!), wait),
+    recordsOf: ({ key }) => [{ key, isDeletion: write.value === null }],
+  };
+  return submit(use, request, found);
+}
+
+/** Makes all writes or none. */
+export function writeAll(use: Use, writes: readonly EncodedWrite[], wait: Wait): Promise<readonly Written[]> {
+  return submit(use, {
+    changes: writes.map(changeOf),
+    wait,
+    make: (plans) =>
+      use.table.writeTogether(
+        writes.map((write, i) => plannedRecord(write, plans[i]!)),
+        { wait },
+      ),
+    recordsOf: (written) => written.map(({ key }, i) => ({ key, isDeletion: writes[i]!.value === null })),
+  });
+}
+
+/** Each write succeeds or fails by itself, and those of one row keep their order. It rejects before the first if a key does not fit. */
+export async function writeEach(use: Use, writes: readonly EncodedWrite[], wait: Wait): Promise<(Written | Failed)[]> {
+  const rows = await rowsToWrite(use, writes);
+  const begun = new Set<string>();
+  const { results } = beginInSlices([...writes.keys()], (i): Promise<Written | Failed> => {
+    const row = rows[i]!;
+    const failed = async (thrown: unknown): Promise<Failed> => {
+      const error = await errorAsAnswer<never>(() => Promise.reject(thrown));
+      return { key: row.isRefused ? undefined : row.key, error };
+    };
+    // An earlier write may have changed the row since it was found.
+    const mayBeOld = row.value !== undefined && begun.size === begun.add(row.value).size;
+    try {
+      return writeOne(use, writes[i]!, wait, { rows: [row], mayBeOld }).catch(failed);
+    } catch (error) {
+      return failed(error);
+    }
+  });
+  return results;
+}
+
+/** The rows that the writes would go to. */
+export async function rowsToWrite({ table, rights }: Use, writes: readonly EncodedWrite[]): Promise<readonly Row[]> {
+  if (table.rowWrites === undefined || writes.length === 0)
+    return writes.map(({ key }) => rowOfBytes(bytesOf(table, key)));
+  return table.rowWrites.find(writes.map(changeOf), rights?.scope('write'));
+}
+
+export function amend(use: Use, { key, patch, ttlMs, onlyIf }: Amendment, wait: Wait): Promise<Written> {
+  const { table, rights } = use;
+  const expiresAtMs = expiryOf(use, ttlMs);
+  // A bad patch need not travel to the owner.
+  if (patch !== undefined) patchText(patch);
+  const make = async ([plan]: readonly WritePlan[]): Promise<Written> => {
+    const args = { key: plan!.key, expiresAtMs, onlyIf: plan!.onlyIf, beatsMs: plan!.beatsMs };
+    const executed = await (patch === undefined
+      ? table.execute(expireOperation, args, { wait })
+      : table.execute(patchOperation(table.format), { ...args, patch, format: table.format.names.value }, { wait }));
+    return writtenOf(executed.records[0]!, executed);
+  };
+  // The error for a value that does not fit its schema may show a part of it. A new expiry shows nothing.
+  const check = ([row]: readonly Row[]): void => (patch === undefined ? undefined : rights?.check('read', row!.key));
+  return submit(use, { changes: [{ key, effect: 'change', onlyIf }], wait, check, make, recordsOf: () => [] });
+}
+
+/** `rowKeys`: the operation takes their values for those of rows, so each must be the spelling that counts. */
+export function execute<Args, Result>(
+  use: Use,
+  operation: Operation<Args, Result>,
+  args: Args,
+  rowKeys: readonly Buffer[],
+): Promise<Executed<Result>> {
+  const { table, rights } = use;
+  const wait = 'applied';
+  rights?.checkKeys(operation.keys(args));
+  if (table.rowWrites === undefined) return table.execute(operation, args, { wait });
+  return submit(use, {
+    changes: operation.keys(args).writes.map((key) => ({ key, effect: 'unknown' })),
+    wait,
+    check: (rows) => {
+      for (const {
+        key,
+        spellings: [first],
+      } of rows) {
+        const isOther = first?.copy.isLive && !first.key.equals(key) && sees(rights?.scope('write'), first.key);
+        if (isOther && rowKeys.some((each) => each.equals(key))) throw ambiguous();
+      }
+    },
+    make: (plans) => {
+      const times = plans.flatMap(({ beatsMs }) => beatsMs ?? []);
+      return table.execute(operation, times.length === 0 ? args : { ...args, beatsMs: Math.max(...times) }, { wait });
+    },
+    recordsOf: ({ records }) => records,
+  });
+}
+
+function submit<T>({ table, rights }: Use, request: Request<T>, found?: FoundRows): Promise<T> {
+  const { changes, wait, make, recordsOf } = request;
+  const check = (rows: readonly Row[]): void => {
+    if (!rows.every((row) => isAllowed(rights, 'write', row))) throw rights!.refusal('write');
+    if (rows.some(({ wouldHide }) => wouldHide)) throw ambiguous();
+    request.check?.(rows);
+  };
+  const scope = rights?.scope('write');
+  if (table.rowWrites !== undefined)
+    return table.rowWrites.write({ changes, scope, wait, check, make, recordsOf }, found);
+  const rows = changes.map(({ key }) => rowOfBytes(bytesOf(table, key)));
+  check(rows);
+  return make(rows.map((row, i) => planWrite(row, changes[i]!)));
+}
+
+function changeOf({ key, value, onlyIf }: EncodedWrite): RowChange {
+  return { key, effect: value === null ? 'delete' : 'put', onlyIf };
+}
+
+function plannedRecord(write: EncodedWrite, { key, onlyIf, beatsMs }: WritePlan): OwnedWrite {
+  return recordOf(write, key, onlyIf, beatsMs);
+}
+
+/** Names each field, because a spread is slow. */
+function recordOf(
+  write: EncodedWrite,
+  key: Buffer,
+  onlyIf: Condition | undefined,
+  beatsMs: number | undefined,
+): OwnedWrite {
+  const { value, expiresAtMs, contentType, headers, keepsHeaders } = write;
+  const record = { key, value, expiresAtMs, contentType, onlyIf, headers, keepsHeaders, beatsMs };
+  checkHash(record);
+  return record;
+}
+
+function ambiguous(): BitacoraError {
+  const detail =
+    'The key names a row that is stored under other bytes, and this write would hide it. Nothing was written. Write the row over HTTP, or use the bytes that a scan of this port lists.';
+  return new BitacoraError('key_ambiguous', detail);
+}

@@ -1,0 +1,30 @@
+import { beats } from '../../store/copies.ts';
+import type { KeyCopy } from '../../store/store.ts';
+
+/** One spelling of a key, and its record that counts. */
+export interface Spelled {
+  readonly key: Buffer;
+  readonly copy: KeyCopy;
+  /** The record is a tombstone, and an older one in another partition has a value. */
+  readonly hidesValue?: boolean;
+}
+
+/** `copies` are those of the key, the one that counts first. */
+export function spelledOf(key: Buffer, copies: readonly KeyCopy[]): Spelled {
+  const copy = copies[0]!;
+  return copy.isTombstone && copies.some(({ isLive }) => isLive) ? { key, copy, hidesValue: true } : { key, copy };
+}
+
+/** Whether Kafka would still have a value under these bytes after it has removed their tombstones. */
+export function holdsValue({ copy, hidesValue }: Spelled): boolean {
+  return !copy.isTombstone || hidesValue === true;
+}
+
+/** Puts the spelling that counts first. As between copies of a key, the offset decides within a partition and the time between them. */
+export function ranked(spellings: Spelled[]): Spelled[] {
+  if (spellings.length < 2) return spellings;
+  const isLast = ({ copy: { partition, offset } }: Spelled): boolean =>
+    !spellings.some(({ copy }) => copy.partition === partition && copy.offset > offset);
+  const first = spellings.filter(isLast).reduce((a, b) => (beats(b.copy, a.copy) ? b : a));
+  return [first, ...spellings.filter((each) => each !== first)];
+}

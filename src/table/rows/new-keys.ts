@@ -1,0 +1,80 @@
+import type { TableFormat } from '../../formats/format.ts';
+import type { KeyValues } from '../../formats/key-values.ts';
+import type { Clock } from '../../runtime/clock.ts';
+import { BitacoraError } from '../../runtime/errors.ts';
+import type { Store } from '../../store/store.ts';
+import type { KeyIndex } from '../index/key-index.ts';
+import { beginsWithAny, type Scope } from './scope.ts';
+
+export interface NewKeysOptions {
+  readonly format: TableFormat;
+  readonly values: KeyValues;
+  readonly index: KeyIndex;
+  readonly store: Store;
+  readonly clock: Clock;
+}
+
+/** Spells the keys that a table does not have yet. */
+export class NewKeys {
+  readonly #options: NewKeysOptions;
+
+  constructor(options: NewKeysOptions) {
+    this.#options = options;
+  }
+
+  /** What the format makes of the text without regard to the table. */
+  async encoded(text: Buffer): Promise<Buffer | BitacoraError> {
+    try {
+      return await this.#options.format.key.bytesOf(text, 'text');
+    } catch (error) {
+      if (error instanceof BitacoraError) return error;
+      throw error;
+    }
+  }
+
+  /** A key to spell new ones like: the newest, or one of the client's own, since those of others must not change what it gets. */
+  example(scope: Scope | undefined): Buffer | undefined {
+    const { index, values, store, clock } = this.#options;
+    if (scope === undefined) return index.example;
+    for (const prefix of store.isOrdered ? scope.prefixes : []) {
+      const [key] = store.scan({ prefix, limit: 1, keysOnly: true }, clock.nowMs()).entries[0] ?? [];
+      if (key !== undefined && values.mayHaveValue(key) && !index.isSuperseded(key)) return key;
+    }
+    return undefined;
+  }
+
+  /**
+   * As the example is written, or else as the format does it, or else as a prefix of the client begins. undefined: none of these is
+   * within the scope. Rejects with `parameter_invalid` or `schema_unavailable`.
+   */
+  async spell(text: Buffer, scope: Scope | undefined): Promise<Buffer | undefined> {
+    const { values, format } = this.#options;
+    const example = this.example(scope);
+    const encoded = await this.encoded(text);
+    // These bytes name their schema themselves.
+    const isFramed = encoded === text && text[0]! < 2;
+    const like = example && !isFramed ? values.spell(text, example, false) : undefined;
+    if (scope === undefined) return like ?? this.orThrow(encoded);
+    const own = [like, encoded].find((key) => Buffer.isBuffer(key) && beginsWithAny(key, scope.prefixes));
+    if (own !== undefined) return own as Buffer;
+    for (const prefix of isFramed ? [] : scope.prefixes) {
+      if (prefix[0]! < 2) await values.prepare(prefix);
+      const key = values.spellWith(text, prefix);
+      if (key !== undefined) return key;
+    }
+    // Whether Connect's format takes a text depends on the keys of others.
+    if (like === undefined && encoded instanceof BitacoraError && format.names.key !== 'connect') throw encoded;
+    return undefined;
+  }
+
+  /** A refusal shows what the keys of the table look like. */
+  orThrow(key: Buffer | BitacoraError): Buffer {
+    const { values, index } = this.#options;
+    if (Buffer.isBuffer(key)) return key;
+    // The keys of the table show that the text is none, even if the registry has no schema for new ones.
+    if (key.code === 'schema_unavailable' && index.example !== undefined) {
+      throw values.refusal("The key does not fit the schema of the table's keys.");
+    }
+    throw key.code === 'parameter_invalid' ? values.refusal(key.detail) : key;
+  }
+}
