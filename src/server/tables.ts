@@ -79,7 +79,7 @@ export class Tables implements ClientTables {
   for(client: Client): ClientTables {
     const named: ClientTables['named'] = (name, need, mayBeTopic = false) => {
       const table = new TableApi(this.#find(name, mayBeTopic), client);
-      if (need !== 'login' && need !== 'nothing') table.require(need);
+      if (need !== 'login' && need !== 'nothing') table.checkRight(need);
       return table;
     };
     return { named };

@@ -1,6 +1,6 @@
 import { copyBytes } from './chunk-arena.ts';
 import { Compactor } from './compactor.ts';
-import { beats, rankMs, valuesAmong } from './copies.ts';
+import { bestOf, rankMs, valuesAmong } from './copies.ts';
 import { Entries, EntryWalk } from './entries.ts';
 import { type EntryCursor, entryBytes, markDead, toggleBeaten, writeEntry, writeId } from './entry-layout.ts';
 import { buildIndex } from './index-build.ts';
@@ -460,8 +460,7 @@ export class ArenaStore implements Store {
       const { partition, offset, timestampMs, isTombstone, id } = entries.read(reference);
       return { reference, partition, offset, timestampMs, isTombstone, id };
     });
-    const [first, ...rest] = isLeaving ? others : [winner, ...others];
-    const best = rest.reduce((a, b) => (beats(b!, a!) ? b : a), first);
+    const best = bestOf(isLeaving || winner === undefined ? others : [winner, ...others]);
     if (winner === undefined || best === undefined || best === winner) return;
     this.#table.remove(hash, winner.reference);
     this.#table.remove(hash ^ 1, best.reference);

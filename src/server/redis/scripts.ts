@@ -70,8 +70,8 @@ function hashOf(text: Buffer): string {
 function script({ args: [subcommand, ...args], shared: { scripts }, table }: Call): Reply {
   const name = nameOf(subcommand!);
   // All clients share the scripts, and enough new ones push the others out.
-  if (name === 'flush') table.require('admin');
-  else if (name === 'load') table.require('read', 'write');
+  if (name === 'flush') table.checkRight('admin');
+  else if (name === 'load') table.checkRight('read', 'write');
   if (name === 'load') {
     if (args.length !== 1) return wrongCount('script|load');
     const flags = flagsOf(args[0]!);

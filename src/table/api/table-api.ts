@@ -122,7 +122,7 @@ export class TableApi {
   }
 
   /** Throws unless the client has one of the rights to some key. */
-  require(right: Right, other = right): void {
+  checkRight(right: Right, other = right): void {
     this.#use.rights?.checkAny(right, other);
   }
 

@@ -146,8 +146,7 @@ export class QueryRun {
     this.#bytes += entry === undefined ? 64 : entry.bytes;
     const isWanted = entry !== undefined && (partitions?.has(entry.partition) ?? true);
     if (isWanted && entry.isLive(this.#nowMs) && (this.#prefixes?.some((prefix) => hasPrefix(entry, prefix)) ?? true)) {
-      this.#examined += 1;
-      this.#consider(id, entry);
+      if (!this.#isOlderSpelling(entry)) this.#consider(id, entry);
       if (this.#lacking !== undefined) return false;
     }
     if (this.#bytes < bytesPerLook) return true;
@@ -157,6 +156,7 @@ export class QueryRun {
 
   /** Does the cheapest checks first. */
   #consider(id: number, entry: EntryCursor): void {
+    this.#examined += 1;
     const { filter, order, after } = this.#query;
     const { bound } = this.#best;
     const [field] = order.fields;
@@ -176,7 +176,6 @@ export class QueryRun {
       if ((bound !== undefined && place.text > bound.text) || (after !== undefined && place.text <= after.text)) return;
     }
     if (!isJson(document)) this.#notJson += 1;
-    else if (this.#isOlderSpelling(entry)) return;
     else if (place === undefined) this.#counted!.add(id);
     else this.#best.add(id, place);
   }

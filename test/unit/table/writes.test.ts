@@ -47,7 +47,13 @@ describe('writing to the database', () => {
 
     it('answers when its own reads see the write', async () => {
       const timestampMs = rig.clock.nowMs();
-      expect(await put('a', '1')).to.deep.equal({ partition: 0, offset: 0, timestampMs, applied: true });
+      expect(await put('a', '1')).to.deep.equal({
+        key: Buffer.from('a'),
+        partition: 0,
+        offset: 0,
+        timestampMs,
+        applied: true,
+      });
       expect(value('a')).to.equal('1');
       expect(await remove('a')).to.deep.include({ offset: 1, applied: true });
       expect(value('a')).to.equal(undefined);

@@ -33,6 +33,7 @@ describe('a protocol', () => {
       'multiPut',
       'scan',
       'watch',
+      'watchMatches',
       'query',
       'count',
     ]);

@@ -123,6 +123,7 @@ describe('access control', () => {
         multiPut: { writes: [write] },
         scan: {},
         watch: {},
+        watchMatches: { where: '{}' },
         query: {},
         count: {},
       },

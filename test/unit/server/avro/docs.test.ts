@@ -84,7 +84,7 @@ describe('docs/AVRO.md', () => {
     expect(limit('keys or writes of a call')).to.equal(number(batchMax));
     expect(limit('entries of a page of a scan')).to.match(new RegExp(`^${number(pageEntriesMax)}, and 256 KiB of`));
     expect(page).to.include(`entries or changes, 1 to ${number(scanLimitMax)};`);
-    expect(page).to.include(`waits for a change, 0 to ${number(constant('server/avro/messages.ts', 'waitMsMax'))};`);
+    expect(page).to.include(`waits for a change, 0 to ${number(constant('server/avro/watches.ts', 'waitMsMax'))};`);
     expect(limit('calls of a connection in progress')).to.include(number(server('callsMax')));
     expect(limit('waiting watches of a connection')).to.equal(number(server('waitsMax')));
     expect(limit('responses that a client has not taken')).to.equal(mebibytes(server('responseBytesMax')));
@@ -105,7 +105,7 @@ describe('docs/AVRO.md', () => {
     expect(flowing).to.include(`remembers ${constant('server/avro/protocols.ts', 'rememberedMax')} protocols`);
     expect(page).to.include(`bytes, 1 to ${number(keyBytesMax)}`);
     expect(page).to.include(`at most ${number(constant('server/avro/messages.ts', 'positionsMax'))}.`);
-    expect(page).to.include(`or 1 to ${number(constant('server/avro/messages.ts', 'ttlMsMax'))}:`);
+    expect(page).to.include(`or 1 to ${number(constant('table/write/write-checks.ts', 'ttlMsMax'))}:`);
   });
 
   it('shows a call and its response as Avro writes them', () => {

@@ -176,7 +176,7 @@ describe('a plain read over HTTP', () => {
     const own = await startReadyNode({ format, accessFile: file.path });
     try {
       await ask(own, 'PUT', `/rpc?key=${encodeURIComponent('{"id":42}')}&value=1`, { headers: basic('all') });
-      for (const [name, status] of Object.entries({ all: 200, some: 403 })) {
+      for (const [name, status] of Object.entries({ all: 200, some: 404 })) {
         const request = get('/rpc?key=42', `Authorization: ${basic(name).Authorization}\r\n`);
         for (const isEarly of [false, true])
           expect((await responseTo(request, isEarly, own)).text).to.include(`HTTP/1.1 ${status} `);

@@ -125,8 +125,7 @@ describe('Redis commands', () => {
     });
 
     it('say that the fate of a write is unknown, and never that it was made or not', async () => {
-      rig.table.put = () => Promise.reject(outcomeUnknown());
-      rig.table.delete = () => Promise.reject(outcomeUnknown());
+      rig.table.write = () => Promise.reject(outcomeUnknown());
       rig.table.execute = () => Promise.reject(outcomeUnknown());
       const writes = [
         ...[
