@@ -1,0 +1,23 @@
+import { expect } from 'chai';
+import { complaintOf } from '../support/arguments.ts';
+import { pairsIn } from '../support/model/covering.ts';
+import { runScenario } from '../support/model/run.ts';
+import { dimensions, refusedPairs, scenarios, titleOf } from '../support/model/scenarios.ts';
+import { forEachSeed } from '../support/model/seeds.ts';
+
+// A map is the model. Seeded writes go through every door and a foreign producer, and every way of reading must agree with the map.
+// In test/support/model, a new feature joins `scenarios.ts`, a new door `writers.ts`, and a new way to read `readers.ts` or `watchers.ts`.
+
+describe('the scenarios of the model test', () => {
+  it('have each pair of features, except those that a node refuses', () => {
+    const choices = Object.entries(dimensions).flatMap(([name, values]) => values.map((value) => ({ [name]: value })));
+    const all = new Set(choices.flatMap((one) => choices.flatMap((other) => pairsIn({ ...one, ...other }))));
+    const covered = new Set(scenarios.flatMap(pairsIn));
+    expect([...all].filter((pair) => !covered.has(pair))).to.deep.equal(refusedPairs);
+    expect(complaintOf({ SHARD: '0/2', READ_THREADS: '1' })).to.include('cannot be combined');
+  });
+});
+
+describe('every reader agrees with the acknowledged writes', () => {
+  forEachSeed({ scenarios, title: titleOf, run: runScenario });
+});

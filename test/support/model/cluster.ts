@@ -1,0 +1,134 @@
+import { mkdtempSync, renameSync, rmSync, writeFileSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { systemClock } from '../../../src/runtime/clock.ts';
+import { nodeConfig } from '../../../src/server/config.ts';
+import { readWithFile } from '../../../src/server/config-file.ts';
+import { createNode, type Node } from '../../../src/server/node.ts';
+import { options } from '../../../src/server/options.ts';
+import { linesOf, tokenOf } from '../access-file.ts';
+import { freePort } from '../kafka/ports.ts';
+import { silentLogger } from '../kafka-log.ts';
+import { Doors, type Ports } from './doors.ts';
+
+export type Environment = Readonly<Record<string, string>>;
+
+export interface ClusterOptions {
+  readonly size: number;
+  /** Whether each node keeps its own part of the table. */
+  readonly shard: boolean;
+  readonly environment: Environment;
+  /** The rights of each token, by its name. The token `app` must be able to read. Without them, nobody logs in. */
+  readonly rights?: Readonly<Record<string, readonly string[]>> | undefined;
+}
+
+/** A node writes no tombstones for expired values in its first 10 s. */
+const backdatedMs = 11_000;
+
+/** A loaded machine must not make a request fail. */
+const patience = { PEER_TIMEOUT_MS: '10000', READ_TIMEOUT_MS: '20000', WRITE_TIMEOUT_MS: '20000' };
+
+/** Runs `make` with a clock that is behind, so that what it makes has been running for a while. No other code sees that clock. */
+function backdated<T>(make: () => T): T {
+  const { monotonicMs } = systemClock;
+  systemClock.monotonicMs = () => monotonicMs() - backdatedMs;
+  try {
+    return make();
+  } finally {
+    systemClock.monotonicMs = monotonicMs;
+  }
+}
+
+/** Nodes in this process that serve one table. They have the numbers 0, 1 and so on. */
+export class Cluster {
+  readonly folder = mkdtempSync(join(tmpdir(), 'bitacora-model-'));
+  /** The reasons for which nodes have given up. */
+  readonly failures: string[] = [];
+  readonly #options: ClusterOptions;
+  readonly #ports: Ports[] = [];
+  readonly #running = new Map<number, { readonly node: Node; readonly doors: Map<string, Doors> }>();
+  #environment: Environment;
+
+  constructor(options: ClusterOptions) {
+    this.#options = options;
+    this.#environment = { ...patience, DATA_DIR: join(this.folder, 'data'), ...options.environment };
+    if (options.rights === undefined) return;
+    const ACCESS_FILE = this.write('access.txt', linesOf(options.rights));
+    this.set({ ACCESS_FILE, CLUSTER_SECRET: 'the secret of the model tests' });
+  }
+
+  /** The numbers of the nodes that run. */
+  get numbers(): number[] {
+    return [...this.#running.keys()].sort();
+  }
+
+  /** Changes settings for the nodes that start from now on. */
+  set(environment: Environment): void {
+    this.#environment = { ...this.#environment, ...environment };
+  }
+
+  /** Replaces a file in one step, and returns its path. */
+  write(name: string, text: string): string {
+    const path = join(this.folder, name);
+    writeFileSync(`${path}.new`, text);
+    renameSync(`${path}.new`, path);
+    return path;
+  }
+
+  keeps(number: number, partition: number): boolean {
+    return !this.#options.shard || partition % this.#options.size === number;
+  }
+
+  doors(number: number, name = 'app'): Doors {
+    const { doors } = this.#running.get(number)!;
+    const token = this.#options.rights && tokenOf(name);
+    if (!doors.has(name)) doors.set(name, new Doors(this.#ports[number]!, token));
+    return doors.get(name)!;
+  }
+
+  async start(numbers: readonly number[]): Promise<void> {
+    while (this.#ports.length < this.#options.size) {
+      this.#ports.push({ http: await freePort(), avro: await freePort(), redis: await freePort() });
+    }
+    await Promise.all(numbers.map((number) => this.#start(number)));
+    await this.catchUp();
+  }
+
+  /** Resolves when each node has applied all that the topic has now. */
+  async catchUp(): Promise<void> {
+    const query = { consistency: 'linearizable', limit: 1, keysOnly: true };
+    await Promise.all(this.numbers.map((number) => this.doors(number).ok('GET', '/rpc/scan', { query })));
+  }
+
+  async stop(numbers: readonly number[] = this.numbers): Promise<void> {
+    const stopOne = async (number: number): Promise<void> => {
+      const { node, doors } = this.#running.get(number)!;
+      this.#running.delete(number);
+      await Promise.all([...doors.values()].map((each) => each.close()));
+      await node.stop();
+    };
+    await Promise.all(numbers.map(stopOne));
+  }
+
+  async remove(): Promise<void> {
+    await this.stop();
+    rmSync(this.folder, { recursive: true, force: true });
+  }
+
+  async #start(number: number): Promise<void> {
+    const { size, shard } = this.#options;
+    const { http, avro, redis } = this.#ports[number]!;
+    const { values, file } = readWithFile(options, [], {
+      ...this.#environment,
+      ...(shard && { SHARD: `${number}/${size}`, REPLICAS: '1' }),
+      PEERS: this.#ports.map((ports) => `127.0.0.1:${ports.http}`).join(','),
+      API_PORT: String(http),
+      AVRO_PORT: String(avro),
+      REDIS_PORT: String(redis),
+    });
+    const onFatal = ({ message }: Error): void => void this.failures.push(`node ${number} gave up: ${message}`);
+    const node = backdated(() => createNode(nodeConfig(values, file), silentLogger, onFatal));
+    this.#running.set(number, { node, doors: new Map() });
+    await node.run();
+  }
+}

@@ -1,0 +1,32 @@
+/** The values of each dimension. */
+export type Dimensions = Readonly<Record<string, readonly (string | number | boolean)[]>>;
+export type Combination<D extends Dimensions> = { readonly [Name in keyof D]: D[Name][number] };
+
+type Choices = Readonly<Record<string, unknown>>;
+
+/** Names each pair of values in `choices`, such as `shard=true threads=1`. */
+export function pairsIn(choices: Choices): string[] {
+  const parts = Object.entries(choices)
+    .map(([name, value]) => `${name}=${value}`)
+    .sort();
+  return parts.flatMap((part, i) => parts.slice(i + 1).map((other) => `${part} ${other}`));
+}
+
+/** Returns few combinations that together have each pair of values, except the pairs in `refused`. The result is always the same. */
+export function pairwise<D extends Dimensions>(dimensions: D, refused: readonly string[]): Combination<D>[] {
+  const candidates = Object.entries(dimensions)
+    .reduce<Choices[]>((all, [name, values]) => all.flatMap((one) => values.map((v) => ({ ...one, [name]: v }))), [{}])
+    .map((choices) => ({ choices, pairs: pairsIn(choices) }))
+    .filter(({ pairs }) => !pairs.some((pair) => refused.includes(pair)));
+  const uses = new Map<string, number>();
+  // A new pair counts most. Among equals, rare pairs win, so that no value is in nearly all combinations.
+  const gain = (pair: string): number => (uses.has(pair) ? -uses.get(pair)! : 10_000);
+  const chosen: Choices[] = [];
+  for (;;) {
+    const scores = candidates.map(({ pairs }) => pairs.reduce((sum, pair) => sum + gain(pair), 0));
+    const best = candidates[scores.indexOf(scores.reduce((a, b) => Math.max(a, b)))]!;
+    if (best.pairs.every((pair) => uses.has(pair))) return chosen as Combination<D>[];
+    for (const pair of best.pairs) uses.set(pair, (uses.get(pair) ?? 0) + 1);
+    chosen.push(best.choices);
+  }
+}

@@ -1,0 +1,106 @@
+import { Agent, type ClientRequest, get } from 'node:http';
+import { createInterface } from 'node:readline';
+import { Redis } from 'ioredis';
+import { type Client, connect } from '../../../src/client/client.ts';
+import { type Answer, ask, encodeBytes } from '../http-client.ts';
+import { waitFor } from './wait.ts';
+
+export interface Ports {
+  readonly http: number;
+  readonly avro: number;
+  readonly redis: number;
+}
+
+export type Query = Readonly<Record<string, string | number | boolean | Buffer | undefined>>;
+
+export interface Request {
+  readonly query?: Query;
+  /** An object is sent as JSON. */
+  readonly body?: object;
+  readonly headers?: Readonly<Record<string, string>>;
+}
+
+/** An event of a watch. A refusal is the event `error` with its `status`. */
+export type WatchEvent = Readonly<Record<string, unknown>> & { readonly event: string; readonly key?: string };
+
+function targetOf(path: string, query: Query = {}): string {
+  const encoded = (value: Query[string]) => (Buffer.isBuffer(value) ? encodeBytes(value) : encodeURIComponent(value!));
+  const parts = Object.entries(query).flatMap(([name, v]) => (v === undefined ? [] : `${name}=${encoded(v)}`));
+  return parts.length === 0 ? path : `${path}?${parts.join('&')}`;
+}
+
+/** The three ports of one node, as a client with one token uses them. */
+export class Doors {
+  readonly ports: Ports;
+  readonly token: string | undefined;
+  readonly #agent = new Agent({ keepAlive: true });
+  readonly #login: Readonly<Record<string, string>>;
+  readonly #watches = new Set<ClientRequest>();
+  #avro: Promise<Client> | undefined;
+  #redis: Redis | undefined;
+
+  constructor(ports: Ports, token: string | undefined) {
+    this.ports = ports;
+    this.token = token;
+    this.#login = token === undefined ? {} : { Authorization: `Bearer ${token}` };
+  }
+
+  /** Repeats a request that gets 503, which means that nothing has happened. */
+  http(method: string, path: string, { query, body, headers }: Request = {}): Promise<Answer> {
+    const target = targetOf(path, query);
+    const type = body === undefined ? {} : { 'Content-Type': 'application/json' };
+    const parts = {
+      agent: this.#agent,
+      headers: { ...this.#login, ...type, ...headers },
+      ...(body && { body: JSON.stringify(body) }),
+    };
+    let last: Answer;
+    return waitFor(
+      () => `${method} ${target} to get more than ${last.text}`,
+      async () => {
+        last = await ask({ port: this.ports.http }, method, target, parts);
+        return last.status !== 503 && last;
+      },
+    );
+  }
+
+  /** Returns the JSON of a response that must have the status 200. */
+  async ok<T>(method: string, path: string, request: Request = {}): Promise<T> {
+    const { status, text } = await this.http(method, path, request);
+    if (status !== 200) throw new Error(`${method} ${path} got ${status}: ${text}`);
+    return JSON.parse(text);
+  }
+
+  /** Passes on each event, until the stream or these doors close. */
+  watch(query: Query, onEvent: (event: WatchEvent) => void): void {
+    const options = { host: '127.0.0.1', port: this.ports.http, path: targetOf('/rpc/watch', query) };
+    const request = get({ ...options, agent: false, headers: this.#login }, (response) => {
+      const asError = response.statusCode === 200 ? {} : { event: 'error' };
+      createInterface({ input: response })
+        .on('line', (line) => onEvent({ ...JSON.parse(line), ...asError }))
+        .on('error', () => {});
+    });
+    // Closing the doors resets the connection.
+    this.#watches.add(request.on('error', () => {}));
+  }
+
+  avro(): Promise<Client> {
+    const { ports, token } = this;
+    this.#avro ??= connect({ nodes: [`127.0.0.1:${ports.avro}`], timeoutMs: 30_000, ...(token && { token }) });
+    return this.#avro;
+  }
+
+  get redis(): Redis {
+    const { ports, token } = this;
+    const options = { enableReadyCheck: false, retryStrategy: () => null, ...(token && { password: token }) };
+    this.#redis ??= new Redis(ports.redis, '127.0.0.1', options).on('error', () => {});
+    return this.#redis;
+  }
+
+  async close(): Promise<void> {
+    for (const watch of this.#watches) watch.destroy();
+    this.#agent.destroy();
+    this.#redis?.disconnect();
+    await this.#avro?.then((client) => client.close()).catch(() => {});
+  }
+}

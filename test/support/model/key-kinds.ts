@@ -1,0 +1,147 @@
+import { type Format, type FormatOf, json, registry, string } from '../../../src/embed/embed.ts';
+import type { Scenario } from './scenarios.ts';
+import { enveloped, framed, type SchemaName, unenveloped, unframed } from './schemas.ts';
+
+export interface Row {
+  /** The model's name for the row. */
+  readonly name: string;
+  /** Each of these names the row in a read or a write. */
+  readonly texts: readonly string[];
+  /** This names the row while it has a value. */
+  readonly shortText?: string;
+  /** The bytes that producers give the key. */
+  readonly spellings: readonly Buffer[];
+  /** The row that the texts name once this one has no record left, because a schema fills in a field. */
+  readonly filledIn?: string;
+}
+
+/** The keys of one KEY_FORMAT. It decodes them without the product's code. */
+export interface KeyKind {
+  readonly format: string;
+  /** The latest schema of the subject `TOPIC-key`. */
+  readonly subject?: SchemaName;
+  readonly rows: readonly Row[];
+  /** Some spellings begin with this, and others do not. */
+  readonly prefix: Buffer;
+  /** Whether each row must exist at first, because the text of a new key fits several schemas. */
+  readonly needsAllRows?: boolean;
+  nameOfBytes(key: Buffer): string;
+  nameOfText(text: string): string;
+  /** Absent if the library has no such format. */
+  readonly library?: {
+    format(registryUrl: string): Format<unknown> | FormatOf<unknown>;
+    keyOf(text: string): unknown;
+  };
+}
+
+const words = ['north/1', 'north/2', 'north/3', 'south/1', 'south/2', 'south/3'];
+const ids = [1, 2, 3, 4, 5];
+const same = (text: string): string => text;
+
+/** Returns JSON with the fields in the order of their names. */
+function nameOf(key: unknown): string {
+  return JSON.stringify(key, typeof key === 'object' ? Object.keys(key!).sort() : undefined);
+}
+
+const nameOfJson = (text: string): string => nameOf(JSON.parse(text));
+
+function spaced(text: string): string {
+  return text.replaceAll('":', '": ').replaceAll(',', ', ');
+}
+
+function plainKeys(): KeyKind {
+  return {
+    format: 'auto',
+    rows: words.map((name) => ({ name, texts: [name], spellings: [Buffer.from(name)] })),
+    prefix: Buffer.from('north/'),
+    nameOfBytes: String,
+    nameOfText: same,
+    library: { format: () => string as Format<unknown>, keyOf: same },
+  };
+}
+
+function jsonKeys(): KeyKind {
+  const rowOf = (texts: string[]): Row => ({
+    name: nameOfJson(texts[0]!),
+    texts,
+    spellings: texts.map((text) => Buffer.from(text)),
+  });
+  const pairs = words.slice(0, 5).map((word) => {
+    const [shop, item] = [word.slice(0, -2), Number(word.at(-1))];
+    const text = JSON.stringify({ shop, item });
+    return rowOf([text, JSON.stringify({ item, shop }), spaced(text), text.replace('}', '.0}')]);
+  });
+  return {
+    format: 'json',
+    rows: [...pairs, { ...rowOf(['{"id":42}', '{"id": 42}']), shortText: '42' }],
+    prefix: Buffer.from('{"shop":"north"'),
+    nameOfBytes: (key) => nameOfJson(key.toString()),
+    nameOfText: nameOfJson,
+    library: { format: () => json(), keyOf: JSON.parse },
+  };
+}
+
+/** With two versions, the second schema has an optional field, and two ids have a row under each schema. */
+function rowsWithIds(versions: number, narrow: (key: object) => Buffer[], wide: (key: object) => Buffer[]): Row[] {
+  const rowOf = (key: object, spell: typeof narrow): Row => {
+    const text = JSON.stringify(key);
+    return { name: nameOf(key), texts: [text, spaced(text)], spellings: spell(key) };
+  };
+  const wideRows = new Map(versions === 1 ? [] : [2, 3].map((id) => [id, rowOf({ id, region: null }, wide)]));
+  const narrowRows = ids.map((id) => {
+    const filledIn = wideRows.get(id)?.name;
+    return { ...rowOf({ id }, narrow), shortText: String(id), ...(filledIn && { filledIn }) };
+  });
+  return [...narrowRows, ...wideRows.values()];
+}
+
+function connectKeys(versions: number): KeyKind {
+  const spell = (key: object): Buffer[] => {
+    const third = versions === 1 ? JSON.stringify(key) : enveloped('Renamed', key);
+    return [enveloped('Key', key), spaced(enveloped('Key', key)), third].map((text) => Buffer.from(text));
+  };
+  return {
+    format: 'connect',
+    rows: rowsWithIds(versions, spell, spell),
+    prefix: Buffer.from('{"schema":{"name":"Key"'),
+    needsAllRows: versions > 1,
+    nameOfBytes: (key) => nameOf(unenveloped(key)),
+    nameOfText: nameOfJson,
+  };
+}
+
+function registryKeys(versions: number): KeyKind {
+  const narrow = (key: object): Buffer[] => [framed('id', key), framed('idAgain', key)];
+  return {
+    format: 'registry',
+    subject: versions === 1 ? 'id' : 'idAndRegion',
+    rows: rowsWithIds(versions, narrow, (key) => [framed('idAndRegion', key)]),
+    prefix: framed('id', { id: 0 }).subarray(0, -1),
+    needsAllRows: versions > 1,
+    nameOfBytes: (key) => nameOf(unframed(key)),
+    nameOfText: nameOfJson,
+    library: { format: (url) => registry({ url }), keyOf: same },
+  };
+}
+
+/** Some producers write Avro strings, and others plain text. */
+function autoKeys(versions: number): KeyKind {
+  const schemas = (['text', 'textAgain'] as const).slice(0, versions);
+  const spell = (name: string): Buffer[] => [...schemas.map((schema) => framed(schema, name)), Buffer.from(name)];
+  return {
+    format: 'auto',
+    subject: schemas.at(-1)!,
+    rows: words.map((name) => ({ name, texts: [name], spellings: spell(name) })),
+    prefix: Buffer.from('north/'),
+    nameOfBytes: (key) => String(key[0] === 0 ? unframed(key) : key),
+    nameOfText: same,
+  };
+}
+
+export const keyKinds: Readonly<Record<Scenario['keys'], (versions: number) => KeyKind>> = {
+  plain: plainKeys,
+  json: jsonKeys,
+  connect: connectKeys,
+  registry: registryKeys,
+  auto: autoKeys,
+};

@@ -1,0 +1,166 @@
+import type { Row } from './key-kinds.ts';
+import { shuffled } from './seeds.ts';
+import { acknowledged, newDelete, newPut, raced, type Step } from './step.ts';
+import { longTtlMs, shortTtlMs, shownKey, type World } from './world.ts';
+import { batchWrite, redisCommand, sendBatch, type Write, type Writer, writers } from './writers.ts';
+
+function canUse(world: World, writer: Writer, row: Row): boolean {
+  // A write that bypasses the nodes would race with the tombstone of an expired value.
+  return (writer.appliesTo?.(world) ?? true) && !(writer.bypassesNodes && world.isExpiring(row));
+}
+
+function anyWrite(world: World, row: Row): Write {
+  return world.random.below(3) === 0 ? newDelete(row) : newPut(world, row);
+}
+
+/** Two writes to the row, and between them one to another row. */
+function oneRowTwice(world: World, row: Row): Write[] {
+  const other = world.random.pick(world.rows.filter((each) => each !== row));
+  return [world.random.below(2) ? newDelete(row) : newPut(world, row), anyWrite(world, other), anyWrite(world, row)];
+}
+
+function expectStatus(request: string, { status, text }: { status: number; text: string }, expected: number): void {
+  if (status !== expected) throw new Error(`${request} got ${status} instead of ${expected}: ${text}`);
+}
+
+const singleWrites = writers.flatMap((writer) =>
+  ['put', 'delete'].map(
+    (verb): Step => ({
+      name: `${writer.name} ${verb}`,
+      appliesTo: (world, row) => canUse(world, writer, row),
+      async run(world, row) {
+        const write = verb === 'put' ? newPut(world, row) : newDelete(row);
+        await acknowledged(world, `${writer.name} ${await writer.send(world, write)}`, write);
+      },
+    }),
+  ),
+);
+
+const race: Step = {
+  name: 'race',
+  async run(world, row) {
+    const racers = shuffled(world.random, writers)
+      .filter((writer) => canUse(world, writer, row))
+      .slice(0, 3);
+    // ADR 16 lets a deletion miss a record that another producer writes at the same moment.
+    const mayDelete = !racers.some(({ bypassesNodes }) => bypassesNodes);
+    const writes = racers.map(() => (mayDelete ? anyWrite(world, row) : { row, value: world.newValue() }));
+    const keys = await Promise.all(racers.map((writer, i) => writer.send(world, writes[i]!)));
+    await raced(world, `race of ${racers.map(({ name }, i) => `${name} ${keys[i]}`).join(' | ')}`, writes);
+  },
+};
+
+const batches = [false, true].map(
+  (atomic): Step => ({
+    name: atomic ? 'atomic batch' : 'batch with one row twice',
+    async run(world, row) {
+      const fitsOnePartition = (write: Write) => !atomic || world.scenario.partitions === 1 || write.row === row;
+      const writes = oneRowTwice(world, row).filter(fitsOnePartition);
+      const keys = writes.map((write) => world.random.pick(write.row.texts));
+      const isMade = await sendBatch(world, { writes: writes.map((write, i) => batchWrite(keys[i]!, write)) }, atomic);
+      if (isMade) await acknowledged(world, `${this.name} ${keys.join(' ')}`, ...writes);
+      return writes.map((write) => write.row);
+    },
+  }),
+);
+
+const avroBatch: Step = {
+  name: 'Avro putMany',
+  async run(world, row) {
+    const atomic = world.scenario.partitions === 1 && world.random.below(2) === 0;
+    const writes = oneRowTwice(world, row);
+    const sent = writes.map(({ row, value, ttlMs }) => ({
+      key: world.random.pick(row.spellings),
+      value: value === undefined ? null : world.values.encode(value),
+      ...(ttlMs && { ttlMs }),
+    }));
+    const results = await (await world.anyNode().avro()).putMany(sent, { atomic });
+    for (const result of results) if (result.status === 'rejected') throw result.reason;
+    const keys = sent.map(({ key }) => shownKey(key)).join(' ');
+    await acknowledged(world, `${this.name}${atomic ? ', atomic' : ''} ${keys}`, ...writes);
+    return writes.map((write) => write.row);
+  },
+};
+
+const redisBatches = (['pipeline', 'multi'] as const).map(
+  (kind): Step => ({
+    name: `Redis ${kind}`,
+    async run(world, row) {
+      const isFree = kind === 'pipeline' || world.scenario.partitions === 1;
+      const writes = [anyWrite(world, row), anyWrite(world, row)];
+      const first = world.random.pick(row.spellings);
+      const keys = [first, isFree ? world.random.pick(row.spellings) : first];
+      const commands = writes.map((write, i) => redisCommand(world, keys[i]!, write));
+      const replies = await world.anyNode().redis[kind](commands).exec();
+      for (const [error] of replies!) if (error !== null) throw error;
+      const how = `${this.name} ${keys.map(shownKey).join(' ')}`;
+      // A pipeline keeps the order only of commands whose keys have the same bytes.
+      const isOrdered = kind === 'multi' || first.equals(keys[1]!);
+      await (isOrdered ? acknowledged(world, how, ...writes) : raced(world, how, writes));
+    },
+  }),
+);
+
+const conditions = ['If-None-Match: *', 'If-Match: *', 'If-Match: its version', 'If-Match: another version'].map(
+  (condition): Step => ({
+    name: condition,
+    async run(world, row) {
+      const hasValue = world.model.get(row).value !== undefined;
+      const key = world.random.pick(row.texts);
+      const [name, wanted] = condition.split(': ') as [string, string];
+      const { etag = '"0-0"' } = (await world.anyNode().http('GET', '/rpc', { query: { key } })).headers;
+      const tag = wanted === '*' ? '*' : wanted === 'its version' ? etag : etag.replace(/-\d+/, '-999999');
+      const holds = name === 'If-None-Match' ? !hasValue : hasValue && wanted !== 'another version';
+      const write = name === 'If-Match' ? anyWrite(world, row) : newPut(world, row);
+      const { value, ttlMs } = write;
+      const request = { query: { key, ttlMs }, headers: { [name]: tag }, ...(value && { body: value }) };
+      const answer = await world.anyNode().http(value ? 'PUT' : 'DELETE', '/rpc', request);
+      if (answer.status === 200) await acknowledged(world, `HTTP ${key} ${condition}`, write);
+      expectStatus(`${key} ${condition}`, answer, holds ? 200 : 412);
+    },
+  }),
+);
+
+const mergePatch: Step = {
+  name: 'merge patch',
+  async run(world, row) {
+    const { value: old, expires } = world.model.get(row);
+    const [key, { n }] = [world.random.pick(row.texts), world.newValue()];
+    const headers = { 'Content-Type': 'application/merge-patch+json' };
+    const answer = await world.anyNode().http('PATCH', '/rpc', { query: { key }, headers, body: { n } });
+    expectStatus(`PATCH ${key}`, answer, old ? 200 : 404);
+    if (old)
+      await acknowledged(world, `PATCH ${key}`, { row, value: { ...old, n }, ttlMs: expires ? longTtlMs : undefined });
+  },
+};
+
+const newExpiry: Step = {
+  name: 'new expiry',
+  appliesTo: ({ scenario }) => scenario.expiry,
+  async run(world, row) {
+    const { value } = world.model.get(row);
+    const key = world.random.pick(row.texts);
+    const ttlMs = world.hasShortTtls ? shortTtlMs : world.random.pick([undefined, longTtlMs]);
+    const answer = await world.anyNode().http('PATCH', '/rpc', { query: { key, ttlMs } });
+    expectStatus(`PATCH ${key} with ttlMs`, answer, value ? 200 : 404);
+    if (value) await acknowledged(world, `new expiry ${key}`, { row, value, ttlMs });
+  },
+};
+
+/** Leaves an expired value whose tombstone is still to come, for the steps that follow. */
+export const expiringPut: Step = {
+  name: 'put that expires',
+  appliesTo: ({ hasShortTtls }) => hasShortTtls,
+  async run(world, row) {
+    const write = { row, value: world.newValue(), ttlMs: shortTtlMs };
+    await acknowledged(world, `HTTP ${await writers[0]!.send(world, write)}`, write);
+  },
+};
+
+/** Steps that only set or delete their row, in all its spellings. */
+export const plainSteps: readonly Step[] = singleWrites;
+
+export const nodeSteps: readonly Step[] = [
+  ...[...singleWrites, race, race, ...batches, avroBatch, ...redisBatches],
+  ...[...conditions, mergePatch, newExpiry, expiringPut],
+];

@@ -1,0 +1,187 @@
+import { Comparison, type Selection } from './comparison.ts';
+import type { Doors, Query } from './doors.ts';
+import type { Row } from './key-kinds.ts';
+import type { Value } from './value-kinds.ts';
+import { colors, type Library, type World } from './world.ts';
+
+interface Reading {
+  readonly world: World;
+  readonly compare: Comparison;
+}
+
+/** One way to read the table at a node. */
+type NodeReader = (reading: Reading & { readonly doors: Doors; readonly number: number }) => Promise<void>;
+type LibraryReader = (reading: Reading & { readonly library: Library }) => Promise<void>;
+
+interface EntryJson {
+  readonly key: string;
+  readonly value: Value;
+  readonly expiresAt?: number;
+  readonly code?: string;
+}
+
+export interface TableJson {
+  readonly topic?: string;
+  readonly keys: number;
+  readonly swap?: object;
+  readonly startedFrom?: { readonly place: string };
+  readonly indexes?: readonly { readonly state: string }[];
+}
+
+const pageEntries = 3;
+const pagesMax = 100;
+
+export async function tableAt(doors: Doors): Promise<TableJson> {
+  return (await doors.ok<{ tables: TableJson[] }>('GET', '/tables')).tables[0]!;
+}
+
+export async function collected<T>(items: AsyncIterable<T>): Promise<T[]> {
+  const all: T[] = [];
+  for await (const item of items) all.push(item);
+  return all;
+}
+
+/** The text of a key that the library has decoded. */
+export function textOf(key: unknown): string {
+  return typeof key === 'string' ? key : JSON.stringify(key);
+}
+
+/** Reads all pages of a scan or a query. */
+async function listed(doors: Doors, path: string, query: Query): Promise<[string, Value][]> {
+  const all: [string, Value][] = [];
+  for (let pages = 0, after: Buffer | undefined; pages < pagesMax; pages += 1) {
+    type Page = { entries: EntryJson[]; after?: string; afterEncoding?: 'base64' };
+    const page = await doors.ok<Page>('GET', path, { query: { ...query, limit: pageEntries, after } });
+    all.push(...page.entries.map(({ key, value }): [string, Value] => [key, value]));
+    if (page.after === undefined) return all;
+    after = Buffer.from(page.after, page.afterEncoding);
+  }
+  throw new Error(`${path} has more than ${pagesMax} pages`);
+}
+
+function compareEntry(compare: Comparison, row: Row, entry: EntryJson): void {
+  if (entry.code !== undefined && entry.code !== 'key_not_found') throw new Error(JSON.stringify(entry));
+  compare.byText(row, entry.value, { ms: entry.expiresAt });
+}
+
+/** Reads the rows by each of their texts, one request for each. */
+export async function getEach(compare: Comparison, doors: Doors, rows: readonly Row[]): Promise<void> {
+  for (const row of rows) {
+    for (const key of compare.textsOf(row)) {
+      compareEntry(compare, row, JSON.parse((await doors.http('GET', '/rpc', { query: { key } })).text));
+    }
+  }
+}
+
+/** Reads the rows by each of their texts, in one request. */
+export async function getInBatch(compare: Comparison, doors: Doors, rows: readonly Row[]): Promise<void> {
+  const asked = rows.flatMap((row) => compare.textsOf(row).map((text) => ({ row, text })));
+  const request = { query: { consistency: 'linearizable' }, body: { keys: asked.map(({ text }) => text) } };
+  const { values } = await doors.ok<{ values: EntryJson[] }>('POST', '/rpc/batch', request);
+  for (const [i, { row }] of asked.entries()) compareEntry(compare, row, values[i]!);
+}
+
+function byBytes(read: (doors: Doors, keys: Buffer[]) => Promise<(Buffer | null | undefined)[]>): NodeReader {
+  return async ({ world, compare, doors }) => {
+    const asked = world.keys.rows.flatMap((row) => compare.spellingsOf(row).map((key) => ({ row, key })));
+    const keys = asked.map(({ key }) => key);
+    const values = await read(doors, keys);
+    for (const [i, { row }] of asked.entries()) compare.byBytes(row, values[i]);
+  };
+}
+
+function scan(order: 'bytes' | 'key', hasPrefix: boolean): NodeReader {
+  return async ({ world, compare, doors }) => {
+    const prefix = hasPrefix ? world.keys.prefix : undefined;
+    compare.rows(await listed(doors, '/rpc/scan', { order, prefix }), { prefix });
+  };
+}
+
+/** Runs a query and a count. `implied` is what the token limits them to. */
+async function queryAndCount(compare: Comparison, doors: Doors, asked: Selection, implied: Selection = {}) {
+  const query = { prefix: asked.prefix, where: asked.where && JSON.stringify(asked.where) };
+  compare.rows(await listed(doors, '/rpc/query', { ...query, sort: '-n' }), { ...asked, ...implied });
+  const { count } = await doors.ok<{ count: number }>('GET', '/rpc/query', { query: { ...query, count: true } });
+  compare.count(count, { ...asked, ...implied });
+}
+
+const anyColor = ({ random }: World) => ({ color: random.pick(colors) });
+
+const nodeReaders: Readonly<Record<string, NodeReader>> = {
+  GET: ({ world, compare, doors }) => getEach(compare, doors, world.keys.rows),
+  batch: ({ world, compare, doors }) => getInBatch(compare, doors, world.keys.rows),
+  scan: scan('bytes', false),
+  'scan with prefix': scan('bytes', true),
+  'scan by key': scan('key', false),
+  'scan by key with prefix': scan('key', true),
+  query: ({ compare, doors }) => queryAndCount(compare, doors, {}),
+  'query with where': ({ world, compare, doors }) => queryAndCount(compare, doors, { where: anyColor(world) }),
+  'query with prefix': ({ world, compare, doors }) => queryAndCount(compare, doors, { prefix: world.keys.prefix }),
+  '/tables': async ({ compare, doors, number }) => compare.count((await tableAt(doors)).keys, { keptBy: number }),
+  'token for a prefix': async ({ world, compare, number }) => {
+    if (!world.scenario.tokens) return;
+    const [doors, { prefix }] = [world.cluster.doors(number, 'part'), world.keys];
+    compare.rows(await listed(doors, '/rpc/scan', { prefix }), { prefix });
+    await queryAndCount(compare, doors, { where: anyColor(world) }, { prefix });
+  },
+  'Avro get': byBytes(async (doors, keys) => {
+    const client = await doors.avro();
+    return Promise.all(keys.map(async (key) => (await client.get(key))?.value));
+  }),
+  'Avro scan': async ({ world, compare, doors }) => {
+    const entries = await collected((await doors.avro()).scan());
+    compare.spellings(entries.map(({ key, value }) => [key, world.values.decode(value)]));
+  },
+  'Avro query': async ({ world, compare, doors }) => {
+    const where = anyColor(world);
+    const entries = await collected((await doors.avro()).query<Value>({ where }));
+    const listing = entries.map(({ key, value }) => [key, value] as const);
+    compare.spellings(listing, { where });
+  },
+  'Redis GET': byBytes((doors, keys) => Promise.all(keys.map((key) => doors.redis.getBuffer(key)))),
+  'Redis MGET': byBytes((doors, keys) => doors.redis.mgetBuffer(keys)),
+  'Redis KEYS': async ({ world, compare, doors: { redis } }) => {
+    const entryOf = async (key: Buffer) => [key, world.values.decode((await redis.getBuffer(key))!)] as const;
+    compare.spellings(await Promise.all((await redis.keysBuffer('*')).map(entryOf)));
+  },
+};
+
+async function libraryRows(entries: AsyncIterable<[unknown, { value: Value }]>): Promise<[string, Value][]> {
+  return (await collected(entries)).map(([key, { value }]) => [textOf(key), value]);
+}
+
+const libraryReaders: Readonly<Record<string, LibraryReader>> = {
+  get: async ({ world: { keys }, compare, library }) => {
+    for (const row of keys.rows) {
+      for (const text of compare.textsOf(row)) {
+        const entry = library.get(keys.library!.keyOf(text));
+        compare.byText(row, entry?.value, { ms: entry?.expiresAtMs });
+      }
+    }
+  },
+  entries: async ({ compare, library }) => compare.rows(await libraryRows(library.entries())),
+  'entries with prefix': async ({ world: { keys }, compare, library }) =>
+    compare.rows(await libraryRows(library.entries({ prefix: keys.prefix })), { prefix: keys.prefix }),
+  find: async ({ world, compare, library }) => {
+    const where = anyColor(world);
+    compare.rows(await libraryRows(library.find({ where })), { where });
+    compare.count(await library.count({ where }), { where });
+  },
+  size: async ({ compare, library }) => compare.count(library.size),
+};
+
+/** Reads the table in every way, at each node and in the library. A reader that fails does not stop the others. */
+export async function readEverything(world: World): Promise<void> {
+  const { cluster, library, model } = world;
+  const attempt = (name: string, read: (reading: Reading) => Promise<void>): Promise<void> =>
+    read({ world, compare: Comparison.of(world, name) }).catch((error) => model.disagree('a read', name, `${error}`));
+  for (const number of cluster.numbers) {
+    for (const [name, read] of Object.entries(nodeReaders)) {
+      await attempt(`${name} at ${number}`, (reading) => read({ ...reading, doors: cluster.doors(number), number }));
+    }
+  }
+  if (library === undefined) return;
+  for (const [name, read] of Object.entries(libraryReaders)) {
+    await attempt(`library ${name}`, (reading) => read({ ...reading, library }));
+  }
+}

@@ -1,0 +1,217 @@
+import { join } from 'node:path';
+import { Comparison } from './comparison.ts';
+import { foreignPut, foreignSteps } from './foreign-steps.ts';
+import type { Row } from './key-kinds.ts';
+import { load, loadSteps } from './load-steps.ts';
+import { expiringPut, nodeSteps, plainSteps } from './node-steps.ts';
+import { collected, getInBatch, readEverything, tableAt } from './readers.ts';
+import type { Scenario } from './scenarios.ts';
+import { shuffled } from './seeds.ts';
+import type { Stage } from './stage.ts';
+import type { Step } from './step.ts';
+import { shown, type Value } from './value-kinds.ts';
+import { ignoreTimeout, waitFor } from './wait.ts';
+import { compareWatchers, type Watcher, watchLibrary, watchNode } from './watchers.ts';
+import { World } from './world.ts';
+
+const allSteps = [...nodeSteps, ...foreignSteps, ...loadSteps];
+/** Nodes look for expired values and for deleted records every two seconds. */
+const sweptWithinMs = 12_000;
+
+/** Runs one seed, and returns all faults that it shows. */
+export async function runScenario(stage: Stage, scenario: Scenario, seed: number): Promise<readonly string[]> {
+  const world = new World(stage, scenario, seed);
+  const run = new Run(world);
+  const failures: string[] = [];
+  try {
+    await run.start();
+    await run.write();
+    if (scenario.swap) await run.swap();
+    world.hasShortTtls = scenario.expiry;
+    await run.write();
+    await run.finishWrites();
+    await run.check('at running nodes');
+    if (scenario.retention) await run.deleteOldRecords();
+    await run.restart();
+    await run.compact();
+  } catch (error) {
+    failures.push(`FAULT the run has stopped: ${(error as Error).stack}`);
+  } finally {
+    await world.close();
+  }
+  return [...world.model.faults, ...world.cluster.failures, ...failures];
+}
+
+/** The events of a run. */
+class Run {
+  readonly #world: World;
+  /** By the number of their node. */
+  readonly #watchers = new Map<number | 'library', readonly Watcher[]>();
+
+  constructor(world: World) {
+    this.#world = world;
+  }
+
+  async start(): Promise<void> {
+    await this.#fillNewTopic();
+    this.#world.serveTopic();
+    await this.#startNodes([0, 1]);
+    await this.#openLibrary();
+  }
+
+  /** Runs each step once, in a random order. */
+  async write(): Promise<void> {
+    const { random, rows } = this.#world;
+    let row = random.pick(rows);
+    for (const step of shuffled(random, allSteps)) {
+      // Most faults take several writes to one row.
+      const candidates = [...(random.below(2) === 0 ? [row] : []), ...shuffled(random, rows)];
+      const chosen = candidates.find((each) => step.appliesTo?.(this.#world, each) ?? true);
+      if (chosen === undefined) continue;
+      row = chosen;
+      await this.#take(step, row);
+    }
+  }
+
+  /** Brings each row into a state that compaction must not change. */
+  async finishWrites(): Promise<void> {
+    const world = this.#world;
+    const { model, rows, random } = world;
+    if (world.hasShortTtls) await this.#take(expiringPut, random.pick(rows));
+    world.hasShortTtls = false;
+    for (const row of rows.filter((each) => model.get(each).mayReturn)) await this.#takePlainStep(row);
+    const isBuried = (row: Row): boolean => model.get(row).value !== undefined || world.keptValuesOf(row).length === 0;
+    const areBuried = async (): Promise<boolean> => (await world.topic.read()) && rows.every(isBuried);
+    if (world.scenario.expiry) await waitFor('tombstones', areBuried, sweptWithinMs).catch(ignoreTimeout);
+  }
+
+  async check(moment: string): Promise<void> {
+    const world = this.#world;
+    const hasIndexes = async (number: number): Promise<boolean> =>
+      ((await tableAt(world.cluster.doors(number))).indexes ?? []).every(({ state }) => state === 'ready');
+    await world.catchUp();
+    for (const number of world.cluster.numbers) await waitFor('the indexes', () => hasIndexes(number));
+    await readEverything(world);
+    await compareWatchers(world, [...this.#watchers.values()].flat());
+    world.report(moment);
+  }
+
+  async swap(): Promise<void> {
+    const world = this.#world;
+    const { cluster } = world;
+    await this.#fillNewTopic();
+    await load(world, world.random.pick(world.rows), { toTopic: true, sync: false });
+    world.serveTopic();
+    for (const number of cluster.numbers) {
+      await waitFor(`node ${number} to swap`, async () => {
+        const { topic, swap } = await tableAt(cluster.doors(number));
+        return topic === world.topic.name && swap === undefined;
+      });
+    }
+    await this.#openLibrary();
+    await this.check('after a swap');
+    if (!world.scenario.expiry) return;
+    // A table that a running node has opened would wait 10 s before it writes tombstones for expired values.
+    await this.#stopNodes([0, 1]);
+    await this.#startNodes([0, 1]);
+  }
+
+  /** Writes some rows again, and has Kafka delete all records before these writes. */
+  async deleteOldRecords(): Promise<void> {
+    const world = this.#world;
+    const { model, cluster, topic, library } = world;
+    const starts = await topic.read();
+    const [kept, lost] = [[], []] as [Row[], Row[]];
+    for (const row of world.rows) (world.random.below(2) === 0 ? kept : lost).push(row);
+    await foreignPut(world, world.anchor);
+    for (const row of kept) await this.#takePlainStep(row);
+    await topic.deleteBefore(starts);
+    for (const row of lost) model.set(row, { value: undefined }, 'retention');
+    const isGone = async (): Promise<boolean> => {
+      const scans = cluster.numbers.map(async (number) => collected((await cluster.doors(number).avro()).scan()));
+      const inLibrary = library === undefined ? [] : (await collected(library.entries())).map(([, entry]) => entry);
+      const entries = [...(await Promise.all(scans)).flat(), ...inLibrary];
+      return entries.every(({ partition, offset }) => offset >= starts[partition]!);
+    };
+    await waitFor('old records to go', isGone, sweptWithinMs).catch(ignoreTimeout);
+    await this.check('after retention');
+  }
+
+  /** Restarts a node from its snapshot, which lacks some writes. */
+  async restart(): Promise<void> {
+    const world = this.#world;
+    await this.#stopNodes([1]);
+    for (const row of shuffled(world.random, world.rows).slice(0, 2)) await foreignPut(world, row);
+    await this.#startNodes([1]);
+    const { startedFrom } = await tableAt(world.cluster.doors(1));
+    if (startedFrom?.place !== 'snapshot') world.model.disagree('the start', '/tables', JSON.stringify(startedFrom));
+    await this.check('after a restart');
+  }
+
+  /** Replaces the nodes and the library with new ones, which read the topic after Kafka has removed its tombstones. */
+  async compact(): Promise<void> {
+    const { cluster, topic, scenario } = this.#world;
+    await Promise.all([this.#stopNodes([0, 1]), topic.compact()]);
+    cluster.set({ DATA_DIR: join(cluster.folder, 'new') });
+    await this.#startNodes(scenario.shard ? [0, 1] : [0]);
+    await this.#openLibrary();
+    await this.check('after compaction');
+  }
+
+  async #fillNewTopic(): Promise<void> {
+    const world = this.#world;
+    await world.addTopic();
+    const some = world.rows.filter(() => world.keys.needsAllRows || world.random.below(2) === 0);
+    for (const row of shuffled(world.random, [world.anchor, ...some])) await foreignPut(world, row);
+    await world.topic.read();
+  }
+
+  async #startNodes(numbers: readonly number[]): Promise<void> {
+    await this.#world.cluster.start(numbers);
+    for (const number of numbers) this.#watchers.set(number, await watchNode(this.#world, number));
+  }
+
+  async #stopNodes(numbers: readonly number[]): Promise<void> {
+    for (const number of numbers) this.#watchers.delete(number);
+    await this.#world.cluster.stop(numbers);
+  }
+
+  async #openLibrary(): Promise<void> {
+    await this.#world.openLibrary();
+    this.#watchers.set('library', watchLibrary(this.#world));
+  }
+
+  #takePlainStep(row: Row): Promise<void> {
+    const steps = plainSteps.filter((step) => step.appliesTo?.(this.#world, row) ?? true);
+    return this.#take(this.#world.random.pick(steps), row);
+  }
+
+  /** Runs the step, and reads its rows at each node. */
+  async #take(step: Step, row: Row): Promise<void> {
+    const world = this.#world;
+    const { model, cluster } = world;
+    const faults = model.faults.length;
+    const changed = await step.run(world, row).catch((error) => model.disagree(row.name, step.name, `${error}`));
+    await world.catchUp();
+    for (const number of cluster.numbers) {
+      const reader = `batch at ${number}`;
+      await getInBatch(Comparison.of(world, reader), cluster.doors(number), changed ?? [row]).catch((error) =>
+        model.disagree(row.name, reader, `${error}`),
+      );
+    }
+    world.report(`after ${step.name}`);
+    if (model.faults.length > faults) await this.#adoptTable();
+  }
+
+  /** Makes the model equal to the table, so that one fault is not reported again by each later read. */
+  async #adoptTable(): Promise<void> {
+    const { model, keys, cluster } = this.#world;
+    type Page = { entries: { key: string; value: Value; expiresAt?: number }[] };
+    const { entries } = await cluster.doors(0).ok<Page>('GET', '/rpc/scan');
+    for (const row of keys.rows) {
+      const { value, expiresAt } = entries.find(({ key }) => keys.nameOfText(key) === row.name) ?? {};
+      if (shown(value) === shown(model.get(row).value)) continue;
+      model.set(row, { value, expires: expiresAt !== undefined, mayReturn: !value }, 'the model follows a fault');
+    }
+  }
+}

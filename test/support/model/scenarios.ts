@@ -1,0 +1,31 @@
+import { type Combination, pairwise } from './covering.ts';
+
+/** To add a feature, add a dimension here, and use it in `World` for its settings or in `runScenario` for its events. */
+export const dimensions = {
+  keys: ['plain', 'json', 'connect', 'registry', 'auto'],
+  values: ['json', 'connect', 'registry'],
+  partitions: [1, 3],
+  /** How many versions the schemas of keys and values have. */
+  versions: [1, 2],
+  indexes: [false, true],
+  shard: [false, true],
+  threads: [0, 1],
+  tokens: [false, true],
+  expiry: [false, true],
+  retention: [false, true],
+  swap: [false, true],
+} as const;
+
+/** A node does not start with these pairs. */
+export const refusedPairs = ['shard=true threads=1'];
+
+export type Scenario = Combination<typeof dimensions>;
+
+export const scenarios: readonly Scenario[] = pairwise(dimensions, refusedPairs);
+
+export function titleOf(scenario: object): string {
+  return Object.entries(scenario)
+    .filter(([, value]) => value)
+    .map(([name, value]) => (value === true ? name : `${name}=${value}`))
+    .join(' ');
+}

@@ -1,0 +1,59 @@
+import avro from 'avsc';
+
+const record = (name: string, fields: object[], doc = ''): object => ({ type: 'record', name, doc, fields });
+const id = { name: 'id', type: 'int' };
+const [shop, item] = [
+  { name: 'shop', type: 'string' },
+  { name: 'item', type: 'int' },
+];
+const valueFields = [
+  { name: 'n', type: 'int' },
+  { name: 'color', type: 'string' },
+];
+
+/** The Avro schemas of the registry. The id of a schema is its place here, from 1. */
+export const avroSchemas = {
+  text: 'string',
+  textAgain: { type: 'string' },
+  id: record('Key', [id]),
+  idAgain: record('Key', [id], 'Another producer has registered the same fields.'),
+  idAndRegion: record('Key', [id, { name: 'region', type: ['null', 'string'], default: null }]),
+  shopAndItem: record('Key', [shop, item]),
+  itemAndShop: record('Key', [item, shop]),
+  value: record('Value', valueFields),
+  valueWithNote: record('Value', [...valueFields, { name: 'note', type: 'string', default: '' }]),
+} as const;
+
+export type SchemaName = keyof typeof avroSchemas;
+
+const names = Object.keys(avroSchemas) as SchemaName[];
+const types = names.map((name) => avro.Type.forSchema(avroSchemas[name] as avro.Schema));
+const frameBytes = 5;
+
+export function idOf(name: SchemaName): number {
+  return names.indexOf(name) + 1;
+}
+
+/** Encodes a value as Confluent's serializer does. */
+export function framed(name: SchemaName, value: unknown): Buffer {
+  return Buffer.concat([Buffer.from([0, 0, 0, 0, idOf(name)]), types[idOf(name) - 1]!.toBuffer(value)]);
+}
+
+export function unframed(bytes: Buffer): unknown {
+  return types[bytes.readInt32BE(1) - 1]!.fromBuffer(bytes.subarray(frameBytes));
+}
+
+/** Encodes a record as Connect's `JsonConverter` does. A field that is null is an optional string. */
+export function enveloped(name: string, payload: object): string {
+  const fields = Object.entries(payload).map(([field, value]) => ({
+    type: typeof value === 'number' ? 'int32' : 'string',
+    optional: value === null,
+    field,
+  }));
+  return JSON.stringify({ schema: { name, type: 'struct', fields, optional: false }, payload });
+}
+
+export function unenveloped(bytes: Buffer): unknown {
+  const json = JSON.parse(bytes.toString());
+  return json.payload ?? json;
+}

@@ -1,0 +1,50 @@
+import type { Random } from '../protocol/mutations.ts';
+import { Stage } from './stage.ts';
+
+export interface SeededTests<S> {
+  readonly scenarios: readonly S[];
+  title(scenario: S): string;
+  /** Returns all faults that the run has found, as text. */
+  run(stage: Stage, scenario: S, seed: number): Promise<readonly string[]>;
+}
+
+/** A run mostly waits for the timers of nodes, so several run at once. */
+const runsAtOnce = Number(process.env.MODEL_AT_ONCE ?? 4);
+const runTimeoutMs = 240_000;
+
+/** Declares a test for each seed. MODEL_SEED is the first seed and MODEL_RUNS their number; by default, each scenario runs once. */
+export function forEachSeed<S>({ scenarios, title, run }: SeededTests<S>): void {
+  const first = Number(process.env.MODEL_SEED ?? 0);
+  const seeds = Array.from({ length: Number(process.env.MODEL_RUNS ?? scenarios.length) }, (_, i) => first + i);
+  const scenarioOf = (seed: number): S => scenarios[seed % scenarios.length]!;
+  const started = new Map<number, Promise<readonly string[]>>();
+  let stage: Stage;
+
+  before(async () => {
+    stage = await Stage.start();
+  });
+
+  after(async function () {
+    this.timeout(runTimeoutMs);
+    await Promise.allSettled(started.values());
+    await stage?.stop();
+  });
+
+  for (const [i, seed] of seeds.entries()) {
+    it(`seed ${seed}: ${title(scenarioOf(seed))}`, async () => {
+      for (const next of seeds.slice(i, i + runsAtOnce).filter((each) => !started.has(each))) {
+        const asFault = (error: Error): string[] => [`the run failed: ${error.stack}`];
+        started.set(next, run(stage, scenarioOf(next), next).catch(asFault));
+      }
+      const faults = await started.get(seed)!;
+      if (faults.length === 0) return;
+      const message = [`To repeat: MODEL_SEED=${seed} MODEL_RUNS=1`, ...faults].join('\n\n');
+      throw Object.assign(new Error(message), { stack: '' });
+    }).timeout(runTimeoutMs);
+  }
+}
+
+export function shuffled<T>(random: Random, items: readonly T[]): T[] {
+  const left = [...items];
+  return items.map(() => left.splice(random.below(left.length), 1)[0]!);
+}

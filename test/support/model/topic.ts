@@ -1,0 +1,100 @@
+import { ConfigResourceTypes, type Message } from 'kafkajs';
+import type { Log } from '../../../src/kafka/log.ts';
+import { makeKafkaLog } from '../kafka-log.ts';
+import { CollectingReader, type ReadRecord } from '../read-log.ts';
+import type { Stage } from './stage.ts';
+import { waitFor } from './wait.ts';
+
+type Settings = Readonly<Record<string, string>>;
+
+const entriesOf = (settings: Settings) => Object.entries(settings).map(([name, value]) => ({ name, value }));
+const compactAtOnce = { 'delete.retention.ms': '1', 'segment.ms': '50', 'min.cleanable.dirty.ratio': '0' };
+
+/** A topic as Kafka has it. The tests look at its records to learn where writes went, never to learn what a read must return. */
+export class Topic {
+  readonly name: string;
+  readonly partitions: number;
+  readonly #stage: Stage;
+  readonly #settings: Settings;
+  readonly #log: Log;
+  #reader: CollectingReader | undefined;
+
+  private constructor(stage: Stage, name: string, partitions: number, settings: Settings) {
+    this.name = name;
+    this.partitions = partitions;
+    this.#stage = stage;
+    this.#settings = { 'cleanup.policy': 'compact', 'max.message.bytes': '2000000', ...settings };
+    this.#log = makeKafkaLog(stage.broker, name);
+  }
+
+  static async create(stage: Stage, name: string, partitions: number, settings: Settings = {}): Promise<Topic> {
+    const topic = new Topic(stage, name, partitions, settings);
+    const topics = [{ topic: name, numPartitions: partitions, configEntries: entriesOf(topic.#settings) }];
+    await stage.admin.createTopics({ topics, waitForLeaders: false });
+    return topic;
+  }
+
+  /** The records that the last `read` found, oldest first. */
+  get records(): readonly ReadRecord[] {
+    return this.#reader?.records ?? [];
+  }
+
+  async produce(messages: Message[]): Promise<void> {
+    await this.#stage.producer.send({ topic: this.name, messages });
+  }
+
+  /** Reads on to the end of each partition, and returns these ends. */
+  async read(): Promise<readonly number[]> {
+    this.#reader ??= new CollectingReader(
+      this.#log,
+      (await this.#log.ends()).map(({ earliest }) => earliest),
+    );
+    const { positions } = this.#reader;
+    const ends = await this.#log.highWatermarks();
+    await waitFor(`the end of ${this.name}`, () => ends.every((end, partition) => positions[partition]! >= end));
+    return ends;
+  }
+
+  /** Deletes the oldest records, as retention does. */
+  async deleteBefore(offsets: readonly number[]): Promise<void> {
+    const partitions = offsets.map((offset, partition) => ({ partition, offset: String(offset) }));
+    await this.#stage.admin.deleteTopicRecords({ topic: this.name, partitions });
+    await this.#readAgain();
+  }
+
+  /** Resolves when the broker has removed all overwritten records and all tombstones. */
+  async compact(): Promise<void> {
+    await this.#configure({ ...this.#settings, ...compactAtOnce });
+    await waitFor(`the compaction of ${this.name}`, async () => {
+      // The broker looks at a partition again only if it has new records.
+      const partitions = new Set(this.records.filter(({ value }) => value === null).map(({ partition }) => partition));
+      if (partitions.size === 0) return true;
+      await this.produce([...partitions].map((partition) => ({ key: Topic.filler, value: null, partition })));
+      await this.#readAgain();
+      return this.records.every(({ key, value }) => value !== null || key!.equals(Topic.filler));
+    });
+    await this.#configure(this.#settings);
+  }
+
+  /** The key of tombstones that only make the broker compact. */
+  static readonly filler = Buffer.from('\0bitacora/filler');
+
+  async remove(): Promise<void> {
+    await this.#reader?.stop();
+    await this.#log.stop();
+    const { admin } = this.#stage;
+    const topics = (await admin.listTopics()).filter((name) => [this.name, `${this.name}-members`].includes(name));
+    await admin.deleteTopics({ topics });
+  }
+
+  async #readAgain(): Promise<void> {
+    await this.#reader?.stop();
+    this.#reader = undefined;
+    await this.read();
+  }
+
+  async #configure(settings: Settings): Promise<void> {
+    const resources = [{ type: ConfigResourceTypes.TOPIC, name: this.name, configEntries: entriesOf(settings) }];
+    await this.#stage.admin.alterConfigs({ validateOnly: false, resources });
+  }
+}

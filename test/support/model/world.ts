@@ -1,0 +1,180 @@
+import { openTable, type TopicTable } from '../../../src/embed/embed.ts';
+import { encodeBytes } from '../http-client.ts';
+import { Random } from '../protocol/mutations.ts';
+import type { ReadRecord } from '../read-log.ts';
+import { Cluster, type Environment } from './cluster.ts';
+import type { Doors } from './doors.ts';
+import { type KeyKind, keyKinds, type Row } from './key-kinds.ts';
+import { Model } from './model.ts';
+import type { Scenario } from './scenarios.ts';
+import type { Stage } from './stage.ts';
+import { Topic } from './topic.ts';
+import { shown, type Value, type ValueKind, valueKinds } from './value-kinds.ts';
+
+export type Library = TopicTable<Value, unknown>;
+
+export const colors = ['red', 'green', 'blue'];
+/** A value with this time to live has expired before the next step. */
+export const shortTtlMs = 20;
+/** A value with this time to live outlasts the run. */
+export const longTtlMs = 3_600_000;
+
+const withRetention = { 'cleanup.policy': 'compact,delete', 'retention.ms': '86400000' };
+
+/** Shows the bytes of a key on one short line. */
+export function shownKey(key: Buffer): string {
+  const text = key.toString('latin1').replace(/"type": ?"struct".*"optional": ?false\}/, '…');
+  return text.replace(/[^ -~…]/g, (byte) => encodeBytes(Buffer.from(byte, 'latin1')));
+}
+
+/** The time by which a record competes with those of other partitions. */
+export function timeOf({ headers, timestampMs }: ReadRecord): number {
+  return Number(headers['bitacora-as-of'] ?? timestampMs);
+}
+
+/** Everything that one run has: a topic, two nodes, the library and the model. */
+export class World {
+  readonly model = new Model();
+  readonly stage: Stage;
+  readonly scenario: Scenario;
+  readonly random: Random;
+  readonly keys: KeyKind;
+  readonly values: ValueKind;
+  readonly cluster: Cluster;
+  /** The settings that nodes and `load --topic` share. */
+  readonly environment: Environment;
+  /** This row always has a value in its first spelling, so the table never forgets the schema of its keys. */
+  readonly anchor: Row;
+  /** All other rows. */
+  readonly rows: readonly Row[];
+  library: Library | undefined;
+  /** Whether writes may have `shortTtlMs`. */
+  hasShortTtls = false;
+  readonly #name: string;
+  readonly #topics: Topic[] = [];
+  readonly #rowNames = new WeakMap<ReadRecord, string>();
+  #writes = 0;
+
+  constructor(stage: Stage, scenario: Scenario, seed: number) {
+    this.stage = stage;
+    this.scenario = scenario;
+    this.random = new Random(seed);
+    this.#name = `model-${seed}`;
+    this.keys = keyKinds[scenario.keys](scenario.versions);
+    this.values = valueKinds[scenario.values](scenario.versions);
+    this.anchor = this.keys.rows[0]!;
+    this.rows = this.keys.rows.slice(1);
+    this.environment = {
+      BROKER_LIST: stage.broker.brokerList,
+      KEY_FORMAT: this.keys.format,
+      VALUE_FORMAT: this.values.format,
+      ALLOW_RETENTION: String(scenario.retention),
+      ...((this.keys.subject ?? this.values.subject) && { SCHEMA_REGISTRY_URL: stage.registry.url }),
+    };
+    const indexes = scenario.indexes && { INDEXES: 'color,n' };
+    const rights = { app: ['read', 'write'], part: [`read:*/${encodeBytes(this.keys.prefix)}`] };
+    this.cluster = new Cluster({
+      size: 2,
+      shard: scenario.shard,
+      environment: { ...this.environment, ...indexes, READ_THREADS: String(scenario.threads) },
+      rights: scenario.tokens ? rights : undefined,
+    });
+  }
+
+  /** The newest topic. */
+  get topic(): Topic {
+    return this.#topics.at(-1)!;
+  }
+
+  /** Makes a new topic, in which no row has a value. */
+  async addTopic(): Promise<void> {
+    const { stage, scenario } = this;
+    const name = `${this.#name}-${this.#topics.length}`;
+    stage.register(`${name}-key`, this.keys.subject);
+    stage.register(`${name}-value`, this.values.subject);
+    this.#topics.push(await Topic.create(stage, name, scenario.partitions, scenario.retention ? withRetention : {}));
+    for (const row of this.keys.rows) this.model.set(row, { value: undefined }, `new topic ${name}`);
+  }
+
+  /** Tells the nodes to serve the newest topic. */
+  serveTopic(): void {
+    const { name: topic } = this.topic;
+    const file = JSON.stringify({ tables: { rows: { topic } } });
+    const { cluster } = this;
+    cluster.set(this.scenario.swap ? { CONFIG_FILE: cluster.write('config.json', file) } : { KAFKA_TOPIC: topic });
+  }
+
+  /** Opens the newest topic in the library, if that has the format of the keys. */
+  async openLibrary(): Promise<void> {
+    const { stage, scenario, keys, values } = this;
+    await this.library?.close();
+    this.library =
+      keys.library &&
+      (await openTable({
+        brokers: [stage.broker.brokerList],
+        topic: this.topic.name,
+        key: keys.library.format(stage.registry.url),
+        value: values.libraryFormat(stage.registry.url),
+        indexes: scenario.indexes ? ['color', 'n'] : [],
+        allowRetention: scenario.retention,
+      }));
+  }
+
+  /** Resolves when the nodes, the library and `recordsOf` have all that was written. */
+  async catchUp(): Promise<void> {
+    const partitions = Array.from({ length: this.topic.partitions }, (_, partition) => partition);
+    const reached = partitions.map((partition) => this.library?.reach(partition));
+    await Promise.all([this.cluster.catchUp(), this.topic.read(), ...reached]);
+  }
+
+  anyNode(): Doors {
+    return this.cluster.doors(this.random.pick(this.cluster.numbers));
+  }
+
+  newValue(): Value {
+    this.#writes += 1;
+    return { n: this.#writes, color: this.random.pick(colors) };
+  }
+
+  /** The records of a row in all its spellings, oldest first. */
+  recordsOf({ name }: Pick<Row, 'name'>): ReadRecord[] {
+    return this.topic.records.filter((record) => {
+      if (record.key!.equals(Topic.filler)) return false;
+      if (!this.#rowNames.has(record)) this.#rowNames.set(record, this.keys.nameOfBytes(record.key!));
+      return this.#rowNames.get(record) === name;
+    });
+  }
+
+  /** The values of a row that compaction would keep: each is the last record of its bytes in its partition. */
+  keptValuesOf(row: Row): ReadRecord[] {
+    const last = new Map(this.recordsOf(row).map((each) => [`${each.partition} ${each.key!.toString('hex')}`, each]));
+    return [...last.values()].filter(({ value }) => value !== null);
+  }
+
+  /** The bytes of the key under which the model's value of the row was written last. */
+  countingKeyOf(row: Row): Buffer | undefined {
+    const n = this.model.get(row).value?.n;
+    return this.recordsOf(row).findLast(({ value }) => value !== null && this.values.decode(value).n === n)?.key ?? undefined;
+  }
+
+  /** Whether a node may write a tombstone for the row at any moment. */
+  isExpiring(row: Row): boolean {
+    const isSoon = (time: string | undefined): boolean => Number(time) < Date.now() + shortTtlMs;
+    return this.keptValuesOf(row).some(({ headers }) => isSoon(headers['bitacora-expires-at']));
+  }
+
+  /** Ends a moment of the run: its disagreements become faults. */
+  report(moment: string): void {
+    const lineOf = (record: ReadRecord): string => {
+      const { partition, offset, key, value } = record;
+      const content = value === null ? 'tombstone' : shown(this.values.decode(value));
+      return `${partition}:${offset} at ${timeOf(record) % 10_000_000} ${shownKey(key!)} ${content}`;
+    };
+    this.model.report(moment, (name) => this.recordsOf({ name }).map(lineOf));
+  }
+
+  async close(): Promise<void> {
+    await Promise.all([this.library?.close(), this.cluster.remove()]);
+    for (const topic of this.#topics) await topic.remove();
+  }
+}
