@@ -47,7 +47,7 @@ export class Comparison {
     const { model, keys } = this.#world;
     const filledIn = keys.rows.find(({ name }) => name === row.filledIn);
     // A node that still remembers the row's tombstone returns nothing, and others return the row that the schema fills in.
-    const mayBeOther = filledIn !== undefined && value !== undefined && this.#world.recordsOf(row).length === 0;
+    const mayBeOther = filledIn !== undefined && value !== undefined && this.#world.mayBeForgotten(row);
     const state = model.get(mayBeOther ? filledIn : row);
     this.#compare(row, value, state.value);
     const hasWrongExpiry = expiresAt !== undefined && (expiresAt.ms !== undefined) !== (state.expires ?? false);

@@ -121,12 +121,13 @@ class Run {
     const world = this.#world;
     const { model, cluster, topic, library } = world;
     const starts = await topic.read();
-    const [kept, lost] = [[], []] as [Row[], Row[]];
-    for (const row of world.rows) (world.random.below(2) === 0 ? kept : lost).push(row);
     await foreignPut(world, world.anchor);
-    for (const row of kept) await this.#takePlainStep(row);
+    await world.catchUp();
+    for (const row of world.rows.filter(() => world.random.below(2) === 0)) await this.#takePlainStep(row);
     await topic.deleteBefore(starts);
-    for (const row of lost) model.set(row, { value: undefined }, 'retention');
+    for (const row of world.rows) {
+      if (world.recordsOf(row).length === 0) model.set(row, { value: undefined }, 'retention');
+    }
     const isGone = async (): Promise<boolean> => {
       const scans = cluster.numbers.map(async (number) => collected((await cluster.doors(number).avro()).scan()));
       const inLibrary = library === undefined ? [] : (await collected(library.entries())).map(([, entry]) => entry);
@@ -191,6 +192,7 @@ class Run {
     const world = this.#world;
     const { model, cluster } = world;
     const faults = model.faults.length;
+    await this.#recallForgottenRows();
     const changed = await step.run(world, row).catch((error) => model.disagree(row.name, step.name, `${error}`));
     await world.catchUp();
     for (const number of cluster.numbers) {
@@ -201,6 +203,14 @@ class Run {
     }
     world.report(`after ${step.name}`);
     if (model.faults.length > faults) await this.#adoptTable();
+  }
+
+  /** Writes rows again whose text would otherwise be that of a new key, which may get any schema. */
+  async #recallForgottenRows(): Promise<void> {
+    const world = this.#world;
+    const forgotten = world.keys.needsAllRows ? world.rows.filter((row) => world.mayBeForgotten(row)) : [];
+    for (const row of forgotten) await foreignPut(world, row);
+    if (forgotten.length > 0) await world.catchUp();
   }
 
   /** Makes the model equal to the table, so that one fault is not reported again by each later read. */

@@ -1,5 +1,6 @@
-import { ConfigResourceTypes, type Message } from 'kafkajs';
+import { type Admin, ConfigResourceTypes, type Message, Partitioners, type Producer } from 'kafkajs';
 import type { Log } from '../../../src/kafka/log.ts';
+import { kafkajsClient } from '../kafka/client.ts';
 import { makeKafkaLog } from '../kafka-log.ts';
 import { CollectingReader, type ReadRecord } from '../read-log.ts';
 import type { Stage } from './stage.ts';
@@ -14,7 +15,8 @@ const compactAtOnce = { 'delete.retention.ms': '1', 'segment.ms': '50', 'min.cle
 export class Topic {
   readonly name: string;
   readonly partitions: number;
-  readonly #stage: Stage;
+  readonly #admin: Admin;
+  readonly #producer: Producer;
   readonly #settings: Settings;
   readonly #log: Log;
   #reader: CollectingReader | undefined;
@@ -22,7 +24,10 @@ export class Topic {
   private constructor(stage: Stage, name: string, partitions: number, settings: Settings) {
     this.name = name;
     this.partitions = partitions;
-    this.#stage = stage;
+    // A client of kafkajs fails once a topic that it has used is deleted, so topics share none.
+    const kafka = kafkajsClient(stage.broker, { connectionTimeout: 20_000 });
+    this.#admin = kafka.admin();
+    this.#producer = kafka.producer({ createPartitioner: Partitioners.DefaultPartitioner });
     this.#settings = { 'cleanup.policy': 'compact', 'max.message.bytes': '2000000', ...settings };
     this.#log = makeKafkaLog(stage.broker, name);
   }
@@ -30,7 +35,8 @@ export class Topic {
   static async create(stage: Stage, name: string, partitions: number, settings: Settings = {}): Promise<Topic> {
     const topic = new Topic(stage, name, partitions, settings);
     const topics = [{ topic: name, numPartitions: partitions, configEntries: entriesOf(topic.#settings) }];
-    await stage.admin.createTopics({ topics, waitForLeaders: false });
+    await Promise.all([topic.#admin.connect(), topic.#producer.connect()]);
+    await topic.#admin.createTopics({ topics, waitForLeaders: false });
     return topic;
   }
 
@@ -40,7 +46,7 @@ export class Topic {
   }
 
   async produce(messages: Message[]): Promise<void> {
-    await this.#stage.producer.send({ topic: this.name, messages });
+    await this.#producer.send({ topic: this.name, messages });
   }
 
   /** Reads on to the end of each partition, and returns these ends. */
@@ -58,7 +64,9 @@ export class Topic {
   /** Deletes the oldest records, as retention does. */
   async deleteBefore(offsets: readonly number[]): Promise<void> {
     const partitions = offsets.map((offset, partition) => ({ partition, offset: String(offset) }));
-    await this.#stage.admin.deleteTopicRecords({ topic: this.name, partitions });
+    // kafkajs looks for the leaders only among the topics that it knows.
+    await this.#admin.fetchTopicOffsets(this.name);
+    await this.#admin.deleteTopicRecords({ topic: this.name, partitions });
     await this.#readAgain();
   }
 
@@ -82,9 +90,10 @@ export class Topic {
   async remove(): Promise<void> {
     await this.#reader?.stop();
     await this.#log.stop();
-    const { admin } = this.#stage;
+    const admin = this.#admin;
     const topics = (await admin.listTopics()).filter((name) => [this.name, `${this.name}-members`].includes(name));
     await admin.deleteTopics({ topics });
+    await Promise.all([admin.disconnect(), this.#producer.disconnect()]);
   }
 
   async #readAgain(): Promise<void> {
@@ -95,6 +104,6 @@ export class Topic {
 
   async #configure(settings: Settings): Promise<void> {
     const resources = [{ type: ConfigResourceTypes.TOPIC, name: this.name, configEntries: entriesOf(settings) }];
-    await this.#stage.admin.alterConfigs({ validateOnly: false, resources });
+    await this.#admin.alterConfigs({ validateOnly: false, resources });
   }
 }

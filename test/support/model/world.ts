@@ -19,6 +19,8 @@ export const shortTtlMs = 20;
 /** A value with this time to live outlasts the run. */
 export const longTtlMs = 3_600_000;
 
+/** A node forgets a tombstone a minute after its time. Only a very slow run takes that long. */
+const tombstoneKnownMs = 40_000;
 const withRetention = { 'cleanup.policy': 'compact,delete', 'retention.ms': '86400000' };
 
 /** Shows the bytes of a key on one short line. */
@@ -154,7 +156,15 @@ export class World {
   /** The bytes of the key under which the model's value of the row was written last. */
   countingKeyOf(row: Row): Buffer | undefined {
     const n = this.model.get(row).value?.n;
-    return this.recordsOf(row).findLast(({ value }) => value !== null && this.values.decode(value).n === n)?.key ?? undefined;
+    return (
+      this.recordsOf(row).findLast(({ value }) => value !== null && this.values.decode(value).n === n)?.key ?? undefined
+    );
+  }
+
+  /** Whether a node may know nothing of the row, because it has no value and no recent tombstone. */
+  mayBeForgotten(row: Row): boolean {
+    const isOld = (record: ReadRecord): boolean => timeOf(record) < Date.now() - tombstoneKnownMs;
+    return this.model.get(row).value === undefined && this.recordsOf(row).every(isOld);
   }
 
   /** Whether a node may write a tombstone for the row at any moment. */

@@ -1,0 +1,196 @@
+import type { Random } from '../protocol/mutations.ts';
+import type { Doors, Request } from './doors.ts';
+import { collected } from './readers.ts';
+import type { KeySpace } from './rights-cases.ts';
+import { pages, type Response, redisPages, respond } from './rights-responses.ts';
+import { cities, foreignItems, items, person } from './rights-tables.ts';
+import { shownKey } from './world.ts';
+
+/** A request that goes to both tables. */
+export interface Probe {
+  readonly name: string;
+  /** A rejection counts as a response. */
+  send(doors: Doors): Promise<unknown>;
+  /** What the token with the prefixes must get, so that equal refusals do not pass. */
+  readonly expected?: { readonly what: string; holds(response: never): boolean };
+}
+
+type Argument = string | Buffer;
+
+const label = (value: unknown): string =>
+  JSON.stringify(value, (_, each) => (each?.type === 'Buffer' ? shownKey(Buffer.from(each.data)) : each));
+
+function http(method: string, path: string, request: Request = {}, status?: number): Probe {
+  const holds = (response: Response): boolean => response.status === status;
+  return {
+    name: `${method} ${path} ${label(request)}`,
+    send: (doors) => respond(doors, method, path, request),
+    ...(status && { expected: { what: `the status ${status}`, holds } }),
+  };
+}
+
+function paged(path: string, query: NonNullable<Request['query']>, rows?: number): Probe {
+  const holds = (all: Response[]): boolean => all.flatMap(({ body }) => body.entries ?? []).length === rows;
+  return {
+    name: `GET ${path} ${label(query)}`,
+    send: (doors) => pages(doors, path, query),
+    ...(rows && { expected: { what: `${rows} rows`, holds } }),
+  };
+}
+
+function avro(name: string, call: (client: Awaited<ReturnType<Doors['avro']>>) => Promise<unknown>): Probe {
+  return { name: `Avro ${name}`, send: async (doors) => call(await doors.avro()) };
+}
+
+function redis(command: string, ...args: Argument[]): Probe {
+  return { name: `Redis ${command} ${label(args)}`, send: (doors) => doors.redis.callBuffer(command, ...args) };
+}
+
+function expecting<T>(probe: Probe, what: string, holds: (response: T) => boolean): Probe {
+  return { ...probe, expected: { what, holds } };
+}
+
+function anyFilter(random: Random): object {
+  const email = { $prefix: random.pick(['a', 'b', 'c', 'd', 'z']) + random.pick(['', '@s', '@n']) };
+  const city = random.pick([...cities, 'nowhere']);
+  return random.pick([{ email }, { city }, { email, city }, { email, city }, { city, age: { $gte: 2 } }]);
+}
+
+function keyReads(keys: KeySpace): Probe[] {
+  const get = (key: string, status?: number): Probe => http('GET', '/rpc', { query: { key } }, status);
+  const absent = [...items.taken, items.unused.at(-1)!].map((item) => keys.own(item));
+  const all = [...items.stored.map((item) => keys.own(item)), ...foreignItems.flatMap(keys.foreign), ...absent];
+  const shorts = keys.collisions.flatMap(({ short }) => [short, `${short}.0`]);
+  const [texts, bytes] = [[...new Set(all.map(({ text }) => text)), ...shorts], all.map((key) => key.bytes)];
+  const outside = [...items.stored, ...items.taken].flatMap(keys.respelled);
+  const inBase64 = [...bytes, ...outside].map((key) => key.toString('base64'));
+  return [
+    ...[1, 5].map((item) => get(keys.own(item).text, 200)),
+    get(keys.own(items.unused.at(-1)!).text, 404),
+    get(keys.own(items.taken.at(-1)!).text, 404),
+    ...keys.collisions.slice(-1).flatMap(({ short }) => (keys.format === 'json' ? get(short, 404) : get(short))),
+    ...foreignItems.slice(0, 4).map((item) => get(keys.foreign(item)[0]!.text, 403)),
+    ...['no key', '{"id":42}', '7', '{"shop":"north"}'].map((text) => get(text)),
+    http('GET', '/rpc', { query: { key: keys.own(1).text, headers: true, consistency: 'linearizable' } }, 200),
+    ...[absent[0]!, absent[2]!].map(({ text }) => http('GET', '/rpc/cluster', { query: { key: text } })),
+    { ...http('POST', '/rpc/batch', { body: { keys: texts } }), name: 'a batch of texts' },
+    { ...http('POST', '/rpc/batch', { body: { keyEncoding: 'base64', keys: inBase64 } }), name: 'a batch in base64' },
+    avro('getMany', (client) => client.getMany([...bytes, ...outside])),
+    { ...redis('MGET', ...bytes.slice(0, items.stored.length)), name: 'Redis MGET of its own keys' },
+    ...[bytes[0]!, absent[2]!.bytes, keys.foreign(1)[0]!.bytes].flatMap((key) => [
+      ...['GET', 'EXISTS', 'TYPE', 'TTL'].map((command) => redis(command, key)),
+      avro(`get ${shownKey(key)}`, (client) => client.get(key)),
+    ]),
+    ...[...texts.slice(0, 1), ...texts.slice(items.stored.length)].map((text) => redis('HGETALL', text)),
+  ];
+}
+
+function listings(random: Random, keys: KeySpace, rows: number | undefined): Probe[] {
+  const prefix = keys.prefixes[0]!;
+  const [from, to] = [keys.own(2).text, keys.own(5).text];
+  const queries = Array.from({ length: 10 }, () => ({ where: JSON.stringify(anyFilter(random)) }));
+  const where = anyFilter(random) as { city: string };
+  const pattern = Buffer.from(`${prefix.toString('latin1').replace(/[[\]*?\\]/g, '\\$&')}*`, 'latin1');
+  return [
+    ...['bytes', 'key'].flatMap((order) => [
+      paged('/rpc/scan', { prefix, order, limit: 1 + random.below(3) }, rows),
+      paged('/rpc/scan', { prefix, order, keysOnly: true }, rows),
+      // This key comes after those of the token, whichever field is compared first, and before the crowd.
+      paged('/rpc/scan', { prefix, order, after: keys.foreign(99)[0]!.bytes }),
+      ...keys.prefixes.slice(1).map((other) => paged('/rpc/scan', { prefix: other, order })),
+    ]),
+    paged('/rpc/scan', { prefix, from, to, limit: 2 }),
+    http('GET', '/rpc/scan', {}, 403),
+    ...queries.map((query, i) => paged('/rpc/query', i % 3 === 0 ? { ...query, count: true } : { ...query, limit: 2 })),
+    ...['email', '-city'].map((sort) => paged('/rpc/query', { sort, limit: 2 })),
+    paged('/rpc/query', { prefix, count: true }),
+    paged('/rpc/query', {}),
+    avro('scan', (client) => collected(client.scan({ prefix }))),
+    avro('scan of all keys', (client) => collected(client.scan())),
+    avro(`query ${label(where)}`, (client) => collected(client.query({ where }))),
+    avro('count', (client) => client.count()),
+    { name: 'Redis SCAN', send: (doors) => redisPages(doors, 'COUNT', '2') },
+    { name: 'Redis SCAN with MATCH', send: (doors) => redisPages(doors, 'MATCH', pattern, 'COUNT', '2') },
+    ...[redis('KEYS', '*'), redis('KEYS', pattern), redis('DBSIZE')],
+    {
+      name: 'whether Redis RANDOMKEY has a prefix of the token',
+      async send({ redis }) {
+        const key = await redis.randomkeyBuffer();
+        return key && keys.prefixes.some((each) => key.subarray(0, each.length).equals(each));
+      },
+    },
+  ];
+}
+
+function statusPages(rows: number | undefined): Probe[] {
+  const hasCount = ({ body }: Response): boolean => (body.tables as { keys: number }[])[0]!.keys === rows;
+  const tables = http('GET', '/tables');
+  return [
+    rows === undefined ? tables : expecting(tables, `a count of ${rows} keys`, hasCount),
+    http('GET', '/'),
+    {
+      name: 'the members of GET /cluster, without their positions',
+      async send(doors) {
+        const { members } = await doors.ok<{ members: object[] }>('GET', '/cluster');
+        return { ...members[0], partitions: undefined };
+      },
+    },
+    {
+      name: 'the keys in Redis INFO',
+      // Its other figures are those of the process, as in /metrics.
+      send: async ({ redis }) => (await redis.info()).split('\r\n').filter((line) => /^db\d|_keys:/.test(line)),
+    },
+  ];
+}
+
+/** Requests that change nothing. `rows`: how many rows the token has under its first prefix, if it has no others. */
+export function reads(random: Random, keys: KeySpace, shard: boolean, rows?: number): Probe[] {
+  // With SHARD, /tables counts what the node keeps.
+  return [...keyReads(keys), ...listings(random, keys, rows), ...statusPages(shard ? undefined : rows)];
+}
+
+/** Writes without conditions, which create and delete rows. They leave the last of `items.taken` alone. */
+export function writes(random: Random, keys: KeySpace): Probe[] {
+  const value = () => person(random, 'north.org');
+  const put = (key: string, status?: number): Probe => http('PUT', '/rpc', { query: { key }, body: value() }, status);
+  const remove = (key: string, status?: number): Probe => http('DELETE', '/rpc', { query: { key } }, status);
+  const [own, foreign] = [(item: number) => keys.own(item), (item: number) => keys.foreign(item)[0]!];
+  const [json, batch] = [JSON.stringify(value()), [own(22), foreign(3), own(3), foreign(4)]];
+  const script = 'return redis.call("GET", KEYS[1])';
+  return [
+    ...[own(21), own(1), own(11)].map(({ text }) => put(text, 200)),
+    ...[own(2), own(13)].map(({ text }) => remove(text, 200)),
+    ...[1, 2].flatMap((item) => [put(foreign(item).text, 403), remove(foreign(item + 4).text, 403)]),
+    ...keys.collisions.slice(0, 1).map(({ short }) => put(short, 200)),
+    ...keys.collisions.slice(1).map(({ short }) => remove(short, 200)),
+    put('no key'),
+    http('POST', '/rpc/batch', { body: { writes: batch.map(({ text }) => ({ key: text, value: value() })) } }),
+    http('POST', '/rpc/batch', { body: { dryRun: true, writes: batch.map(({ text }) => ({ key: text, value: 1 })) } }),
+    avro('put', (client) =>
+      client.putMany([own(23), own(12), foreign(7)].map(({ bytes }) => ({ key: bytes, value: json }))),
+    ),
+    ...[own(13), foreign(8)].flatMap(({ bytes }) => [
+      avro(`delete ${shownKey(bytes)}`, (client) => client.delete(bytes)),
+      redis('DEL', bytes),
+      redis('EVAL', script, '1', bytes),
+    ]),
+    ...[own(24), foreign(1)].map(({ bytes }) => redis('SET', bytes, json)),
+    ...[redis('SCRIPT', 'EXISTS', '0'.repeat(40)), redis('FLUSHDB')],
+  ];
+}
+
+/** Writes that depend on what is stored. They create no row, because the spelling that nodes agree on is outside the law. */
+export function conditionalWrites(keys: KeySpace): Probe[] {
+  const patch = { 'Content-Type': 'application/merge-patch+json' };
+  const each = (key: string, ...statuses: number[]): Probe[] => [
+    http('PATCH', '/rpc', { query: { key }, headers: patch, body: { age: 9 } }, statuses[0]),
+    http('PATCH', '/rpc', { query: { key, ttlMs: 3_600_000 } }, statuses[0]),
+    http('PUT', '/rpc', { query: { key }, headers: { 'If-Match': '*' }, body: { age: 10 } }, statuses[1]),
+    http('DELETE', '/rpc', { query: { key }, headers: { 'If-Match': '"0-999999"' } }, statuses[2]),
+  ];
+  return [
+    ...each(keys.own(3).text, 200, 200, 412),
+    ...each(keys.own(13).text, 404, 412, 412),
+    ...[1, 2].flatMap((item) => each(keys.foreign(item)[0]!.text, 403, 403, 403)),
+  ];
+}

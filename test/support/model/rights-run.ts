@@ -1,0 +1,192 @@
+import { Random } from '../protocol/mutations.ts';
+import type { Query, WatchEvent } from './doors.ts';
+import { collected } from './readers.ts';
+import { type KeySpace, keySpaces, type RightsCase } from './rights-cases.ts';
+import { conditionalWrites, type Probe, reads, writes } from './rights-probes.ts';
+import { comparable, difference, pages } from './rights-responses.ts';
+import { cities, foreignItems, items, recordsOfTwins, Twin } from './rights-tables.ts';
+import type { Stage } from './stage.ts';
+import { ignoreTimeout, waitFor } from './wait.ts';
+import { shownKey } from './world.ts';
+
+/** One watch, at both tables. */
+interface Watch {
+  readonly name: string;
+  readonly events: readonly WatchEvent[][];
+}
+
+const settleWithinMs = 5_000;
+
+/** Runs one seed, and returns all faults that it shows. */
+export async function runRightsCase(stage: Stage, rightsCase: RightsCase, seed: number): Promise<readonly string[]> {
+  const random = new Random(seed);
+  const keys: KeySpace = keySpaces[rightsCase.keys];
+  const { shard, crowd } = rightsCase;
+  const records = recordsOfTwins(random, keys, crowd);
+  const twins = await Promise.all(
+    ['a', 'b'].map((name) => Twin.create(stage, `rights-${seed}-${name}`, keys, rightsCase)),
+  );
+  const run = new RightsRun(random, keys, twins);
+  try {
+    await Promise.all(twins.map((twin, i) => twin.start(records[i]!, shard)));
+    await run.startWatches();
+    const firstReads = reads(random, keys, shard, items.stored.length);
+    await run.send('part', firstReads);
+    await run.send('none', firstReads);
+    await run.keepingForeignRows(async () => {
+      await run.send('part', writes(random, keys), { changes: true });
+      await run.send('part', conditionalWrites(keys), { changes: true });
+    });
+    if (crowd === 0) await run.send('part', reads(random, keys, shard));
+    await run.flushScripts();
+    await run.writeAsOthers();
+    await run.compareWatches();
+  } catch (error) {
+    run.faults.push(`FAULT the run has stopped: ${(error as Error).stack}`);
+  } finally {
+    await Promise.all(twins.map((twin) => twin.remove()));
+  }
+  if (run.faults.length === 0) return [];
+  const listed = records.map((all) => all.slice(-40).map(({ key }) => `\n  ${shownKey(key as Buffer)}`));
+  return [...run.faults, ...listed.map((lines, i) => `The last keys of table ${i} at the start:${lines.join('')}`)];
+}
+
+class RightsRun {
+  readonly faults: string[] = [];
+  readonly #random: Random;
+  readonly #keys: KeySpace;
+  readonly #twins: readonly Twin[];
+  readonly #watches: Watch[] = [];
+
+  constructor(random: Random, keys: KeySpace, twins: readonly Twin[]) {
+    this.#random = random;
+    this.#keys = keys;
+    this.#twins = twins;
+  }
+
+  /** Sends each request to both tables, and compares the responses. */
+  async send(token: 'part' | 'none', probes: readonly Probe[], { changes = false } = {}): Promise<void> {
+    for (const { name, send, expected } of probes) {
+      const number = this.#random.pick(this.#twins[0]!.cluster.numbers);
+      const ask = ({ cluster }: Twin) => send(cluster.doors(number, token)).catch((error: unknown) => error);
+      const responses = await Promise.all(this.#twins.map(ask));
+      const texts = this.#compare(`token "${token}" at node ${number}: ${name}`, responses);
+      const wrong = responses.findIndex((each) => each instanceof Error || !expected?.holds(each as never));
+      if (token === 'part' && expected !== undefined && wrong >= 0 && texts[0] === texts[1]) {
+        this.faults.push(`FAULT neither table gives ${expected.what}: ${name}\n  ${texts[wrong]!.slice(0, 500)}`);
+      }
+      if (changes) await this.#catchUp();
+    }
+  }
+
+  async startWatches(): Promise<void> {
+    const keys = this.#keys;
+    const texts = [3, 4, ...items.taken, 21].map((item) => keys.own(item).text);
+    const queries: Query[] = [
+      ...keys.prefixes.map((prefix) => ({ prefix })),
+      { prefix: keys.prefixes[0], where: JSON.stringify({ city: this.#random.pick(cities) }) },
+      ...[...texts, keys.foreign(1)[0]!.text, ...keys.collisions.map(({ short }) => short)].map((key) => ({ key })),
+      {},
+    ];
+    for (const number of this.#twins[0]!.cluster.numbers) {
+      for (const query of queries) {
+        const name = Object.entries(query).map(([name, value]) => `${name}=${shownKey(Buffer.from(value as string))}`);
+        const events = this.#twins.map(({ cluster }) => {
+          const heard: WatchEvent[] = [];
+          cluster.doors(number, 'part').watch({ ...query, initial: true }, (event) => heard.push(event));
+          return heard;
+        });
+        this.#watches.push({ name: `watch at node ${number} ${name.join(' ')}`, events });
+      }
+    }
+    const isOpen = (heard: readonly WatchEvent[]) => heard.some(({ event }) => event === 'synced' || event === 'error');
+    await waitFor('the watches to begin', () => this.#watches.every(({ events }) => events.every(isOpen)));
+  }
+
+  /** Checks that `write` changes no foreign row, except those of which the token creates its own. */
+  async keepingForeignRows(write: () => Promise<void>): Promise<void> {
+    const keys = this.#keys;
+    const texts = [
+      ...foreignItems.map((item) => keys.foreign(item)[0]!.text),
+      keys.own(items.taken.at(-1)!).text,
+      ...keys.collisions.map(({ bytes }) => bytes.toString()),
+    ];
+    const doors = this.#twins[1]!.cluster.doors(0);
+    const read = async (): Promise<string> => {
+      type Values = { values: { value?: string }[] };
+      const { values } = await doors.ok<Values>('POST', '/rpc/batch', { body: { keys: texts } });
+      return JSON.stringify(values.map(({ value }, i) => [texts[i], value]));
+    };
+    const before = await read();
+    await write();
+    const after = await read();
+    if (before !== after) this.faults.push(`FAULT the token has changed foreign rows:\n  ${before}\n  ${after}`);
+  }
+
+  async flushScripts(): Promise<void> {
+    const { cluster } = this.#twins[0]!;
+    const { redis } = cluster.doors(0);
+    const hash = (await redis.script('LOAD', 'return 1')) as string;
+    await Promise.allSettled([cluster.doors(0, 'none').redis.script('FLUSH')]);
+    const [isKept] = (await redis.script('EXISTS', hash)) as number[];
+    if (isKept !== 1)
+      this.faults.push('FAULT SCRIPT FLUSH by a token without rights has dropped the scripts of others');
+  }
+
+  /** Writes foreign rows to one table. One of the token's rows goes: by a tombstone in one table, and by another spelling in the other. */
+  async writeAsOthers(): Promise<void> {
+    const keys = this.#keys;
+    const [few, many] = this.#twins as [Twin, Twin];
+    const { text, bytes } = keys.own(4);
+    const [respelled] = keys.respelled(4);
+    const { partition } = await many.cluster
+      .doors(0)
+      .ok<{ partition: number }>('GET', '/rpc', { query: { key: text } });
+    const tombstone = { key: bytes, value: null, partition };
+    const secret = JSON.stringify({ email: 'late@secret.com', city: cities[0] });
+    const foreign = [keys.foreign(1)[0]!, ...keys.collisions].map((key) => ({ key: key.bytes, value: secret }));
+    await few.topic.produce([tombstone]);
+    await many.topic.produce([...foreign, respelled ? { key: respelled, value: secret, partition } : tombstone]);
+    await this.#catchUp();
+    const prefix = keys.prefixes[0]!;
+    await this.send('part', [
+      {
+        name: 'a row that has left',
+        send: (doors) => doors.http('GET', '/rpc', { query: { key: text } }).then((a) => a.status),
+      },
+      { name: 'a scan after a row has left', send: (doors) => pages(doors, '/rpc/scan', { prefix, limit: 2 }) },
+      { name: 'a query after a row has left', send: (doors) => pages(doors, '/rpc/query', { limit: 2 }) },
+    ]);
+    const avroScan = async ({ cluster }: Twin) => collected((await cluster.doors(0, 'part').avro()).scan({ prefix }));
+    if ((await avroScan(many)).some(({ value }) => value.includes('secret')))
+      this.faults.push('FAULT Avro shows a secret');
+  }
+
+  async compareWatches(): Promise<void> {
+    const left = this.#keys.own(4).text;
+    // Events of different keys have no order.
+    const byKey = (heard: readonly WatchEvent[]): WatchEvent[] =>
+      heard.filter(({ event }) => event !== 'bookmark').sort((a, b) => (a.key ?? '').localeCompare(b.key ?? ''));
+    const areEqual = ({ events }: Watch): boolean => new Set(this.#comparable(events.map(byKey))).size === 1;
+    const haveHeard = (): boolean =>
+      this.#watches.some(({ events }) => events[0]!.some(({ event, key }) => event === 'delete' && key === left));
+    const areSettled = (): boolean => haveHeard() && this.#watches.every(areEqual);
+    await waitFor('the watches', areSettled, settleWithinMs).catch(ignoreTimeout);
+    if (!haveHeard()) this.faults.push(`FAULT no watch has heard that ${left} was deleted`);
+    for (const { name, events } of this.#watches) this.#compare(name, events.map(byKey));
+  }
+
+  #comparable(responses: readonly unknown[]): string[] {
+    return responses.map((response, i) => comparable(response, this.#twins[i]!.topic.name));
+  }
+
+  #compare(request: string, responses: readonly unknown[]): string[] {
+    const [one, other] = this.#comparable(responses) as [string, string];
+    if (one !== other) this.faults.push(`FAULT the responses differ: ${request}\n${difference(one, other)}`);
+    return [one, other];
+  }
+
+  async #catchUp(): Promise<void> {
+    await Promise.all(this.#twins.map(({ cluster }) => cluster.catchUp()));
+  }
+}
