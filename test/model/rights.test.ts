@@ -1,6 +1,5 @@
 import { rightsCases } from '../support/model/rights-cases.ts';
 import { runRightsCase } from '../support/model/rights-run.ts';
-import { titleOf } from '../support/model/scenarios.ts';
 import { forEachSeed } from '../support/model/seeds.ts';
 
 // A row belongs to the prefix that its counting spelling has. For a token, any other row is like one that does not exist.
@@ -8,5 +7,5 @@ import { forEachSeed } from '../support/model/seeds.ts';
 // conditions, and the order in which a scan by key compares fields. A new request joins test/support/model/rights-probes.ts.
 
 describe("two tables that differ only outside a token's prefixes give that token the same responses", () => {
-  forEachSeed({ scenarios: rightsCases, title: titleOf, run: runRightsCase });
+  forEachSeed({ scenarios: rightsCases, run: runRightsCase });
 });

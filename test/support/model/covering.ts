@@ -14,19 +14,19 @@ export function pairsIn(choices: Choices): string[] {
 
 /** Returns few combinations that together have each pair of values, except the pairs in `refused`. The result is always the same. */
 export function pairwise<D extends Dimensions>(dimensions: D, refused: readonly string[]): Combination<D>[] {
+  const counters = new Map<string, { uses: number }>();
+  const counterOf = (pair: string) => counters.get(pair) ?? counters.set(pair, { uses: 0 }).get(pair)!;
   const candidates = Object.entries(dimensions)
     .reduce<Choices[]>((all, [name, values]) => all.flatMap((one) => values.map((v) => ({ ...one, [name]: v }))), [{}])
-    .map((choices) => ({ choices, pairs: pairsIn(choices) }))
-    .filter(({ pairs }) => !pairs.some((pair) => refused.includes(pair)));
-  const uses = new Map<string, number>();
-  // A new pair counts most. Among equals, rare pairs win, so that no value is in nearly all combinations.
-  const gain = (pair: string): number => (uses.has(pair) ? -uses.get(pair)! : 10_000);
+    .map((choices) => ({ choices, pairs: pairsIn(choices).map(counterOf) }))
+    .filter(({ pairs }) => !refused.some((pair) => pairs.includes(counterOf(pair))));
   const chosen: Choices[] = [];
   for (;;) {
-    const scores = candidates.map(({ pairs }) => pairs.reduce((sum, pair) => sum + gain(pair), 0));
+    // A new pair counts most. Among equals, rare pairs win, so that no value is in nearly all combinations.
+    const scores = candidates.map(({ pairs }) => pairs.reduce((sum, { uses }) => sum + (uses ? -uses : 10_000), 0));
     const best = candidates[scores.indexOf(scores.reduce((a, b) => Math.max(a, b)))]!;
-    if (best.pairs.every((pair) => uses.has(pair))) return chosen as Combination<D>[];
-    for (const pair of best.pairs) uses.set(pair, (uses.get(pair) ?? 0) + 1);
+    if (best.pairs.every(({ uses }) => uses > 0)) return chosen as Combination<D>[];
+    for (const pair of best.pairs) pair.uses += 1;
     chosen.push(best.choices);
   }
 }

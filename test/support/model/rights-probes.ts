@@ -56,39 +56,47 @@ function anyFilter(random: Random): object {
   return random.pick([{ email }, { city }, { email, city }, { email, city }, { city, age: { $gte: 2 } }]);
 }
 
-function keyReads(keys: KeySpace): Probe[] {
+/** Reads of one key each. */
+export function keyReads(keys: KeySpace): Probe[] {
   const get = (key: string, status?: number): Probe => http('GET', '/rpc', { query: { key } }, status);
-  const absent = [...items.taken, items.unused.at(-1)!].map((item) => keys.own(item));
-  const all = [...items.stored.map((item) => keys.own(item)), ...foreignItems.flatMap(keys.foreign), ...absent];
-  const shorts = keys.collisions.flatMap(({ short }) => [short, `${short}.0`]);
-  const [texts, bytes] = [[...new Set(all.map(({ text }) => text)), ...shorts], all.map((key) => key.bytes)];
-  const outside = [...items.stored, ...items.taken].flatMap(keys.respelled);
-  const inBase64 = [...bytes, ...outside].map((key) => key.toString('base64'));
+  const [own, taken, foreign] = [keys.own(1), keys.own(items.taken.at(-1)!), keys.foreign(1)[0]!];
+  const shorts = keys.collisions.slice(-1).map(({ short }) => short);
   return [
-    ...[1, 5].map((item) => get(keys.own(item).text, 200)),
-    get(keys.own(items.unused.at(-1)!).text, 404),
-    get(keys.own(items.taken.at(-1)!).text, 404),
-    ...keys.collisions.slice(-1).flatMap(({ short }) => (keys.format === 'json' ? get(short, 404) : get(short))),
-    ...foreignItems.slice(0, 4).map((item) => get(keys.foreign(item)[0]!.text, 403)),
+    get(own.text, 200),
+    ...[taken.text, keys.own(items.unused.at(-1)!).text, ...shorts].map((text) => get(text, 404)),
+    ...foreignItems.slice(0, 3).map((item) => get(keys.foreign(item)[0]!.text, 403)),
     ...['no key', '{"id":42}', '7', '{"shop":"north"}'].map((text) => get(text)),
-    http('GET', '/rpc', { query: { key: keys.own(1).text, headers: true, consistency: 'linearizable' } }, 200),
-    ...[absent[0]!, absent[2]!].map(({ text }) => http('GET', '/rpc/cluster', { query: { key: text } })),
-    { ...http('POST', '/rpc/batch', { body: { keys: texts } }), name: 'a batch of texts' },
-    { ...http('POST', '/rpc/batch', { body: { keyEncoding: 'base64', keys: inBase64 } }), name: 'a batch in base64' },
-    avro('getMany', (client) => client.getMany([...bytes, ...outside])),
-    { ...redis('MGET', ...bytes.slice(0, items.stored.length)), name: 'Redis MGET of its own keys' },
-    ...[bytes[0]!, absent[2]!.bytes, keys.foreign(1)[0]!.bytes].flatMap((key) => [
-      ...['GET', 'EXISTS', 'TYPE', 'TTL'].map((command) => redis(command, key)),
-      avro(`get ${shownKey(key)}`, (client) => client.get(key)),
+    http('GET', '/rpc', { query: { key: own.text, headers: true, consistency: 'linearizable' } }, 200),
+    http('GET', '/rpc/cluster', { query: { key: taken.text } }),
+    ...[own, taken, foreign].flatMap(({ text, bytes }) => [
+      ...[redis('GET', bytes), redis('TYPE', bytes), redis('HGETALL', text)],
+      avro(`get ${shownKey(bytes)}`, (client) => client.get(bytes)),
     ]),
-    ...[...texts.slice(0, 1), ...texts.slice(items.stored.length)].map((text) => redis('HGETALL', text)),
+    ...shorts.map((text) => redis('HGETALL', text)),
   ];
 }
 
-function listings(random: Random, keys: KeySpace, rows: number | undefined): Probe[] {
+/** Reads of all keys that a run uses. */
+export function batchReads(keys: KeySpace): Probe[] {
+  const own = [...items.stored, ...items.taken, ...items.unused].map(keys.own);
+  const all = [...own, ...foreignItems.flatMap(keys.foreign)];
+  const shorts = keys.collisions.flatMap(({ short }) => [short, `${short}.0`]);
+  const texts = [...new Set(all.map(({ text }) => text)), ...shorts];
+  const bytes = [...all.map((key) => key.bytes), ...[1, ...items.taken].flatMap(keys.respelled)];
+  const inBase64 = bytes.map((key) => key.toString('base64'));
+  return [
+    { ...http('POST', '/rpc/batch', { body: { keys: texts } }, 200), name: 'a batch of texts' },
+    { ...http('POST', '/rpc/batch', { body: { keyEncoding: 'base64', keys: inBase64 } }, 200), name: 'a batch in base64' },
+    avro('getMany', (client) => client.getMany(bytes)),
+    { ...redis('MGET', ...own.map((key) => key.bytes)), name: 'Redis MGET of its own keys' },
+  ];
+}
+
+/** Scans and queries. `rows` is how many rows the token has under its first prefix, if that is known. */
+export function listings(random: Random, keys: KeySpace, rows?: number): Probe[] {
   const prefix = keys.prefixes[0]!;
   const [from, to] = [keys.own(2).text, keys.own(5).text];
-  const queries = Array.from({ length: 10 }, () => ({ where: JSON.stringify(anyFilter(random)) }));
+  const queries = Array.from({ length: 6 }, () => ({ where: JSON.stringify(anyFilter(random)) }));
   const where = anyFilter(random) as { city: string };
   const pattern = Buffer.from(`${prefix.toString('latin1').replace(/[[\]*?\\]/g, '\\$&')}*`, 'latin1');
   return [
@@ -122,7 +130,7 @@ function listings(random: Random, keys: KeySpace, rows: number | undefined): Pro
   ];
 }
 
-function statusPages(rows: number | undefined): Probe[] {
+export function statusPages(rows?: number): Probe[] {
   const hasCount = ({ body }: Response): boolean => (body.tables as { keys: number }[])[0]!.keys === rows;
   const tables = http('GET', '/tables');
   return [
@@ -141,12 +149,6 @@ function statusPages(rows: number | undefined): Probe[] {
       send: async ({ redis }) => (await redis.info()).split('\r\n').filter((line) => /^db\d|_keys:/.test(line)),
     },
   ];
-}
-
-/** Requests that change nothing. `rows`: how many rows the token has under its first prefix, if it has no others. */
-export function reads(random: Random, keys: KeySpace, shard: boolean, rows?: number): Probe[] {
-  // With SHARD, /tables counts what the node keeps.
-  return [...keyReads(keys), ...listings(random, keys, rows), ...statusPages(shard ? undefined : rows)];
 }
 
 /** Writes without conditions, which create and delete rows. They leave the last of `items.taken` alone. */

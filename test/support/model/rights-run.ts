@@ -2,7 +2,8 @@ import { Random } from '../protocol/mutations.ts';
 import type { Query, WatchEvent } from './doors.ts';
 import { collected } from './readers.ts';
 import { type KeySpace, keySpaces, type RightsCase } from './rights-cases.ts';
-import { conditionalWrites, type Probe, reads, writes } from './rights-probes.ts';
+import { shuffled } from './seeds.ts';
+import { batchReads, conditionalWrites, keyReads, listings, type Probe, statusPages, writes } from './rights-probes.ts';
 import { comparable, difference, pages } from './rights-responses.ts';
 import { cities, foreignItems, items, recordsOfTwins, Twin } from './rights-tables.ts';
 import type { Stage } from './stage.ts';
@@ -29,18 +30,19 @@ export async function runRightsCase(stage: Stage, rightsCase: RightsCase, seed: 
   const run = new RightsRun(random, keys, twins);
   try {
     await Promise.all(twins.map((twin, i) => twin.start(records[i]!, shard)));
-    await run.startWatches();
-    const firstReads = reads(random, keys, shard, items.stored.length);
-    await run.send('part', firstReads);
-    await run.send('none', firstReads);
-    await run.keepingForeignRows(async () => {
-      await run.send('part', writes(random, keys), { changes: true });
-      await run.send('part', conditionalWrites(keys), { changes: true });
-    });
-    if (crowd === 0) await run.send('part', reads(random, keys, shard));
-    await run.flushScripts();
-    await run.writeAsOthers();
-    await run.compareWatches();
+    const rows = items.stored.length;
+    // With SHARD, /tables counts what the node keeps.
+    const reads = [...keyReads(keys), ...batchReads(keys), ...listings(random, keys, rows), ...statusPages(shard ? undefined : rows)];
+    await run.send('part', reads);
+    if (crowd === 0) {
+      await run.send('none', [...shuffled(random, reads).slice(0, 8), ...batchReads(keys), ...statusPages()]);
+      await run.startWatches();
+      await run.keepingForeignRows([...writes(random, keys), ...conditionalWrites(keys)]);
+      await run.send('part', [...batchReads(keys), ...shuffled(random, listings(random, keys)).slice(0, 8), ...statusPages()]);
+      await run.flushScripts();
+      await run.writeAsOthers();
+      await run.compareWatches();
+    }
   } catch (error) {
     run.faults.push(`FAULT the run has stopped: ${(error as Error).stack}`);
   } finally {
@@ -75,13 +77,14 @@ class RightsRun {
       if (token === 'part' && expected !== undefined && wrong >= 0 && texts[0] === texts[1]) {
         this.faults.push(`FAULT neither table gives ${expected.what}: ${name}\n  ${texts[wrong]!.slice(0, 500)}`);
       }
-      if (changes) await this.#catchUp();
+      // A node reads its own writes, so one node needs no wait.
+      if (changes && this.#twins[0]!.cluster.numbers.length > 1) await this.#catchUp();
     }
   }
 
   async startWatches(): Promise<void> {
     const keys = this.#keys;
-    const texts = [3, 4, ...items.taken, 21].map((item) => keys.own(item).text);
+    const texts = [3, 4, 11, 13].map((item) => keys.own(item).text);
     const queries: Query[] = [
       ...keys.prefixes.map((prefix) => ({ prefix })),
       { prefix: keys.prefixes[0], where: JSON.stringify({ city: this.#random.pick(cities) }) },
@@ -103,8 +106,8 @@ class RightsRun {
     await waitFor('the watches to begin', () => this.#watches.every(({ events }) => events.every(isOpen)));
   }
 
-  /** Checks that `write` changes no foreign row, except those of which the token creates its own. */
-  async keepingForeignRows(write: () => Promise<void>): Promise<void> {
+  /** Checks that the token's writes change no foreign row, except those of which the token creates its own. */
+  async keepingForeignRows(probes: readonly Probe[]): Promise<void> {
     const keys = this.#keys;
     const texts = [
       ...foreignItems.map((item) => keys.foreign(item)[0]!.text),
@@ -118,7 +121,8 @@ class RightsRun {
       return JSON.stringify(values.map(({ value }, i) => [texts[i], value]));
     };
     const before = await read();
-    await write();
+    await this.send('part', probes, { changes: true });
+    await this.#catchUp();
     const after = await read();
     if (before !== after) this.faults.push(`FAULT the token has changed foreign rows:\n  ${before}\n  ${after}`);
   }

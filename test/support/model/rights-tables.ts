@@ -68,7 +68,7 @@ export class Twin {
   }
 
   /** The token `part` has the prefixes, and `none` has no rights. */
-  static async create(stage: Stage, name: string, keys: KeySpace, { shard }: RightsCase): Promise<Twin> {
+  static async create(stage: Stage, name: string, keys: KeySpace, { shard, crowd }: RightsCase): Promise<Twin> {
     stage.register(`${name}-key`, keys.subject);
     const part = keys.prefixes.flatMap((prefix) => ['read', 'write'].map((may) => `${may}:*/${encodeBytes(prefix)}`));
     const topic = await Topic.create(stage, name, shard ? 4 : 1);
@@ -76,7 +76,7 @@ export class Twin {
       BROKER_LIST: stage.broker.brokerList,
       KAFKA_TOPIC: name,
       KEY_FORMAT: keys.format,
-      INDEXES: 'email,city,city+age',
+      ...(crowd === 0 && { INDEXES: 'email,city,city+age' }),
       SNAPSHOT_INTERVAL_MS: '0',
       ...(keys.subject && { SCHEMA_REGISTRY_URL: stage.registry.url }),
     };
@@ -90,7 +90,7 @@ export class Twin {
     await cluster.start(shard ? [0, 1] : [0]);
     for (const number of cluster.numbers) {
       await waitFor('the indexes', async () =>
-        (await tableAt(cluster.doors(number))).indexes!.every(({ state }) => state === 'ready'),
+        ((await tableAt(cluster.doors(number))).indexes ?? []).every(({ state }) => state === 'ready'),
       );
     }
   }

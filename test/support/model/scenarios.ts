@@ -22,10 +22,3 @@ export const refusedPairs = ['shard=true threads=1'];
 export type Scenario = Combination<typeof dimensions>;
 
 export const scenarios: readonly Scenario[] = pairwise(dimensions, refusedPairs);
-
-export function titleOf(scenario: object): string {
-  return Object.entries(scenario)
-    .filter(([, value]) => value)
-    .map(([name, value]) => (value === true ? name : `${name}=${value}`))
-    .join(' ');
-}

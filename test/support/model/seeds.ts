@@ -3,7 +3,6 @@ import { Stage } from './stage.ts';
 
 export interface SeededTests<S> {
   readonly scenarios: readonly S[];
-  title(scenario: S): string;
   /** Returns all faults that the run has found, as text. */
   run(stage: Stage, scenario: S, seed: number): Promise<readonly string[]>;
 }
@@ -12,8 +11,15 @@ export interface SeededTests<S> {
 const runsAtOnce = Number(process.env.MODEL_AT_ONCE ?? 4);
 const runTimeoutMs = 240_000;
 
+function titleOf(scenario: object): string {
+  return Object.entries(scenario)
+    .filter(([, value]) => value)
+    .map(([name, value]) => (value === true ? name : `${name}=${value}`))
+    .join(' ');
+}
+
 /** Declares a test for each seed. MODEL_SEED is the first seed and MODEL_RUNS their number; by default, each scenario runs once. */
-export function forEachSeed<S>({ scenarios, title, run }: SeededTests<S>): void {
+export function forEachSeed<S extends object>({ scenarios, run }: SeededTests<S>): void {
   const first = Number(process.env.MODEL_SEED ?? 0);
   const seeds = Array.from({ length: Number(process.env.MODEL_RUNS ?? scenarios.length) }, (_, i) => first + i);
   const scenarioOf = (seed: number): S => scenarios[seed % scenarios.length]!;
@@ -31,7 +37,7 @@ export function forEachSeed<S>({ scenarios, title, run }: SeededTests<S>): void 
   });
 
   for (const [i, seed] of seeds.entries()) {
-    it(`seed ${seed}: ${title(scenarioOf(seed))}`, async () => {
+    it(`seed ${seed}: ${titleOf(scenarioOf(seed))}`, async () => {
       for (const next of seeds.slice(i, i + runsAtOnce).filter((each) => !started.has(each))) {
         const asFault = (error: Error): string[] => [`the run failed: ${error.stack}`];
         started.set(next, run(stage, scenarioOf(next), next).catch(asFault));
