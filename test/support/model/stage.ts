@@ -1,0 +1,35 @@
+import { EmbeddedBroker } from '../kafka/embedded-broker.ts';
+import { registered, type ScriptedRegistry, scriptedRegistry } from '../scripted-registry.ts';
+import { avroSchemas, idOf, type SchemaName } from './schemas.ts';
+
+/** The servers that all runs share. */
+export class Stage {
+  readonly broker: EmbeddedBroker;
+  readonly registry: ScriptedRegistry;
+
+  private constructor(broker: EmbeddedBroker, registry: ScriptedRegistry) {
+    this.broker = broker;
+    this.registry = registry;
+  }
+
+  static async start(): Promise<Stage> {
+    const schemas = Object.entries(avroSchemas).map(([name, schema]) => [
+      `schemas/ids/${idOf(name as SchemaName)}`,
+      registered(JSON.stringify(schema)),
+    ]);
+    const broker = await EmbeddedBroker.launch({ flags: ['--flush', 'none'] });
+    return new Stage(broker, await scriptedRegistry(Object.fromEntries(schemas)));
+  }
+
+  /** Makes the schema the latest one of the subject. */
+  register(subject: string, name: SchemaName | undefined): void {
+    if (name === undefined) return;
+    const latest = registered(JSON.stringify(avroSchemas[name]), { id: idOf(name), version: 1, subject });
+    this.registry.answers[`subjects/${subject}/versions/latest`] = latest;
+  }
+
+  async stop(): Promise<void> {
+    await this.registry.stop();
+    await this.broker.stop();
+  }
+}
