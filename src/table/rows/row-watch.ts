@@ -109,7 +109,9 @@ function rowChanges(
   // Kafka may have deleted the record.
   const isDropped = seen.length > 0 && store.state(key, clock.nowMs()) === undefined;
   const first = ranked(isDropped ? seen : [own, ...seen])[0]!;
-  const ownChange = change.transition === firstSight ? change : { key, record, gone, position };
+  // The former value of this spelling is the watcher's only if it can have had no other.
+  const isFormerKnown = change.transition === firstSight || !others.some((each) => isWatched(each.key));
+  const ownChange = isFormerKnown ? change : { key, record, gone, position };
   const counting = first === own ? ownChange : { ...store.state(first.key, clock.nowMs())!, position };
   const isShown = isWatched(first.key);
   if (isFirstWalk || (isWalked && isShown && first !== own)) return first === own ? [counting] : [];
