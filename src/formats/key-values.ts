@@ -75,6 +75,11 @@ export class KeyValues {
     return 2 * this.orders.version + Number(this.#hasOthers && this.takesText);
   }
 
+  /** A key with the schema that was met last. */
+  get example(): Buffer | undefined {
+    return [...this.#seen.values()].at(-1)?.example;
+  }
+
   /** See `Spellings`. */
   get takesText(): boolean {
     return this.#spellings.takesText ?? false;
@@ -185,7 +190,7 @@ export class KeyValues {
 
   /** `parameter_invalid`, with a key that fits. */
   refusal(detail: string): BitacoraError {
-    const example = [...this.#seen.values()].at(-1)?.example;
+    const { example } = this;
     const shown = example === undefined ? '' : ` Keys of this table look like ${blurred(this.textOf(example))}.`;
     return new BitacoraError('parameter_invalid', detail + shown);
   }

@@ -168,7 +168,7 @@ export const errorTable = {
   key_ambiguous: {
     status: 409,
     title: 'The key names a row that is stored under other bytes; nothing was written',
-    cure: 'Write the row by its text over HTTP, or by the bytes that a scan of the same port lists.',
+    cure: 'Write the row by its text over HTTP, or use the bytes of its latest record.',
   },
   partitions_differ: {
     status: 422,

@@ -50,8 +50,6 @@ export interface Command {
   readonly isWriteOnly?: (args: readonly Buffer[]) => boolean;
   /** It reads values as JSON objects. */
   readonly readsFields?: true;
-  /** It changes fields of the value, which has to be that of the row. */
-  readonly changesFields?: true;
   /** It is about a transaction, so MULTI does not queue it. */
   readonly isAtOnce?: true;
   /** What it does to its keys: at the owner, in a transaction or in a script. Throws an `ErrorReply`, but only before it changes anything. */

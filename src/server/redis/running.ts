@@ -2,7 +2,7 @@ import { BitacoraError } from '../../runtime/errors.ts';
 import type { Consistency, Reading, StoredValue } from '../../table/table.ts';
 import { resultBytesMax } from '../../table/write/operation.ts';
 import { togetherMax } from '../../table/write/write-checks.ts';
-import { type Call, type Command, keysOf, linearizable, local, type Request } from './command.ts';
+import { type Call, type Command, keysOf, linearizable, local, nameOf, type Request } from './command.ts';
 import { isHash } from './data/hash-record.ts';
 import { distinct, type Item, Keyspace, Refusal } from './data/keyspace.ts';
 import { applyAll, runOperation, type Watched } from './operations.ts';
@@ -43,9 +43,17 @@ export async function runTogether(
   if (Math.max(reads.length, writes.length) > togetherMax) {
     throw new Refusal(`A transaction or script may use up to ${togetherMax} keys.`);
   }
-  const rowKeys = requests.flatMap(({ command, args }) => (command.changesFields ? args[0]! : []));
-  const { result } = await table.execute(runOperation, run, rowKeys);
+  const { result } = await table.execute(runOperation, run, table.hasKeysByValue ? replacedBy(requests) : undefined);
   return result?.map((bytes) => new Encoded(bytes.toString('latin1')));
+}
+
+/** The keys that the commands only give new values, whatever they have. */
+function replacedBy(requests: readonly Request[]): Buffer[] {
+  const replaces = ({ command: { name }, args }: Request): boolean =>
+    /^(mset|p?setex)$/.test(name) ||
+    (name === 'set' && !args.slice(2).some((each) => /^(nx|xx|get|keepttl)$/.test(nameOf(each))));
+  const used = new Set(requests.flatMap((request) => (replaces(request) ? [] : keysOf(request).map(String))));
+  return requests.flatMap(keysOf).filter((key) => !used.has(String(key)));
 }
 
 export function isWrite(request: Request): boolean {

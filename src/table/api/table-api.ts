@@ -331,10 +331,10 @@ export class TableApi {
     return amend(this.#use, amendment, wait);
   }
 
-  /** Runs an operation on exact bytes, and resolves when this node's reads see its writes. */
-  execute<Args, Result>(operation: Operation<Args, Result>, args: Args, rowKeys = noKeys): Promise<Executed<Result>> {
+  /** Runs an operation on exact bytes, and resolves when this node's reads see its writes. See `execute` for `replaced`. */
+  execute<Args, Result>(operation: Operation<Args, Result>, args: Args, replaced = noKeys): Promise<Executed<Result>> {
     try {
-      const executed = execute(this.#use, operation, args, rowKeys);
+      const executed = execute(this.#use, operation, args, replaced);
       return this.#onWritten === undefined ? executed : executed.then((each) => this.#told(each.records, each));
     } catch (error) {
       return Promise.reject(error);

@@ -1,8 +1,7 @@
 import { patchText } from '../../formats/edit.ts';
-import { BitacoraError } from '../../runtime/errors.ts';
+import type { BitacoraError } from '../../runtime/errors.ts';
 import { type Key, type Row, rowOfBytes } from '../rows/row.ts';
 import type { FoundRows, RowChange, RowRequest } from '../rows/row-writes.ts';
-import { sees } from '../rows/scope.ts';
 import { planWrite, type WritePlan } from '../rows/write-plan.ts';
 import { beginInSlices, errorAsAnswer } from '../slices.ts';
 import type { Condition, Operation, OwnedWrite } from '../write/operation.ts';
@@ -110,29 +109,23 @@ export function amend(use: Use, { key, patch, ttlMs, onlyIf }: Amendment, wait: 
   return submit(use, { changes: [{ key, effect: 'change', onlyIf }], wait, check, make, recordsOf: () => [] });
 }
 
-/** `rowKeys`: the operation takes their values for those of rows, so each must be the spelling that counts. */
+/** `replaced`: the keys to which the operation gives a value whatever they have. */
 export function execute<Args, Result>(
   use: Use,
   operation: Operation<Args, Result>,
   args: Args,
-  rowKeys: readonly Buffer[],
+  replaced: readonly Buffer[],
 ): Promise<Executed<Result>> {
   const { table, rights } = use;
   const wait = 'applied';
   rights?.checkKeys(operation.keys(args));
   if (table.rowWrites === undefined) return table.execute(operation, args, { wait });
+  const names = new Set(replaced.map((key) => key.toString('latin1')));
   return submit(use, {
-    changes: operation.keys(args).writes.map((key) => ({ key, effect: 'unknown' })),
+    changes: operation
+      .keys(args)
+      .writes.map((key) => ({ key, effect: names.has(key.toString('latin1')) ? 'put' : 'unknown' })),
     wait,
-    check: (rows) => {
-      for (const {
-        key,
-        spellings: [first],
-      } of rows) {
-        const isOther = first?.copy.isLive && !first.key.equals(key) && sees(rights?.scope('write'), first.key);
-        if (isOther && rowKeys.some((each) => each.equals(key))) throw ambiguous();
-      }
-    },
     make: (plans) => {
       const times = plans.flatMap(({ beatsMs }) => beatsMs ?? []);
       return table.execute(operation, times.length === 0 ? args : { ...args, beatsMs: Math.max(...times) }, { wait });
@@ -145,7 +138,6 @@ function submit<T>({ table, rights }: Use, request: Request<T>, found?: FoundRow
   const { changes, wait, make, recordsOf } = request;
   const check = (rows: readonly Row[]): void => {
     if (!rows.every((row) => isAllowed(rights, 'write', row))) throw rights!.refusal('write');
-    if (rows.some(({ wouldHide }) => wouldHide)) throw ambiguous();
     request.check?.(rows);
   };
   const scope = rights?.scope('write');
@@ -175,10 +167,4 @@ function recordOf(
   const record = { key, value, expiresAtMs, contentType, onlyIf, headers, keepsHeaders, beatsMs };
   checkHash(record);
   return record;
-}
-
-function ambiguous(): BitacoraError {
-  const detail =
-    'The key names a row that is stored under other bytes, and this write would hide it. Nothing was written. Write the row over HTTP, or use the bytes that a scan of this port lists.';
-  return new BitacoraError('key_ambiguous', detail);
 }

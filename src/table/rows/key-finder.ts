@@ -208,7 +208,10 @@ export class KeyFinder implements Lookup {
       const { exact, short } = this.values.meanings(text);
       for (const value of [...exact, ...short]) values.add(value);
     }
-    return [...values].flatMap((value) => this.spellings(value).map(({ key }) => key));
+    const stored = [...values].flatMap((value) => this.spellings(value).map(({ key }) => key));
+    // The other node may keep no key to spell a new one like.
+    const { example } = this.index;
+    return example === undefined || stored.length >= texts.length ? stored : [...stored, example];
   }
 
   /** What the index would have for keys that other nodes keep. */
@@ -271,7 +274,10 @@ export class KeyFinder implements Lookup {
     const spellings = value === undefined ? [] : withCopies(lookup.spellings(value), lookup);
     const isNew = key[0]! > 1 && !spellings.some((each) => sees(scope, each.key)) && !lookup.exactly(key);
     const named = isNew ? this.#stored(key, lookup, scope) : undefined;
-    return { key, value, spellings, wouldHide: named !== undefined && !named.isAbsent && named.value !== value };
+    const wouldHide = named !== undefined && !named.isAbsent && named.value !== value;
+    const [first] = spellings;
+    const isElsewhere = first?.copy.isLive === true && !first.key.equals(key) && sees(scope, first.key);
+    return { key, value, spellings, isElsewhere, wouldHide };
   }
 
   async #rowOfText(text: Buffer, { purpose, scope }: Search, lookup: Lookup): Promise<Row> {

@@ -35,7 +35,8 @@ export class NewKeys {
   /** A key to spell new ones like: the newest, or one of the client's own, since those of others must not change what it gets. */
   example(scope: Scope | undefined): Buffer | undefined {
     const { index, values, store, clock } = this.#options;
-    if (scope === undefined) return index.example;
+    // With SHARD, only other nodes may have keys.
+    if (scope === undefined) return index.example ?? (store.size.values === 0 ? values.example : undefined);
     for (const prefix of store.isOrdered ? scope.prefixes : []) {
       const [key] = store.scan({ prefix, limit: 1, keysOnly: true }, clock.nowMs()).entries[0] ?? [];
       if (key !== undefined && values.mayHaveValue(key) && !index.isSuperseded(key)) return key;

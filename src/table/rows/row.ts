@@ -17,6 +17,8 @@ export interface Row {
   readonly isAstray?: boolean;
   /** The text names no key within the client's prefixes. `key` is the text then. */
   readonly isRefused?: boolean;
+  /** The key was given as bytes, and the client's row has its value under others. */
+  readonly isElsewhere?: boolean;
   /** The key was given as bytes that the table lacks, and that as text name a row with another value. */
   readonly wouldHide?: boolean;
 }

@@ -36,7 +36,10 @@ const none: readonly Spelled[] = [];
  * takes each spelling for a key of its own, and removes tombstones in the end, so a row without a value must leave none under any.
  * See docs/adr/0029-one-layer-under-every-door.md.
  */
-export function planWrite({ key, spellings, isAbsent, isAstray }: Row, intent: Intent): WritePlan {
+export function planWrite(
+  { key, spellings, isAbsent, isAstray, isElsewhere, wouldHide }: Row,
+  intent: Intent,
+): WritePlan {
   const { effect } = intent;
   const [first] = spellings;
   const own = spellings.find((each) => each.key.equals(key));
@@ -44,7 +47,11 @@ export function planWrite({ key, spellings, isAbsent, isAstray }: Row, intent: I
   const holding = others.filter(holdsValue);
   let { onlyIf } = intent;
   let refusal: BitacoraError | undefined;
-  if (isAstray) onlyIf = onlyIf === 'absent' ? impossible : (onlyIf ?? 'present');
+  if (isElsewhere && effect === 'delete' && onlyIf === 'present') onlyIf = undefined;
+  // The owner would look at these bytes, and so not at the row's value.
+  else if (wouldHide || (isElsewhere && (onlyIf !== undefined || effect === 'change' || effect === 'unknown')))
+    refusal = ambiguous();
+  else if (isAstray) onlyIf = onlyIf === 'absent' ? impossible : (onlyIf ?? 'present');
   // The bytes still have a value that another spelling hides, which their owner would take for the row's.
   else if (isAbsent && own?.copy.isLive) {
     if (effect === 'change') refusal = new BitacoraError('key_not_found', 'No value is stored under this key.');
@@ -61,9 +68,15 @@ export function planWrite({ key, spellings, isAbsent, isAstray }: Row, intent: I
     key,
     onlyIf,
     beatsMs: others.length === 0 ? undefined : Math.max(...spellings.map(({ copy }) => rankMs(copy.timestampMs))),
-    after: isClearedFirst || effect === 'put' || effect === 'change' ? none : holding,
+    after: isClearedFirst ? none : holding,
     refusal,
   };
+}
+
+function ambiguous(): BitacoraError {
+  const detail =
+    'The key names a row that is stored under other bytes, and this write would hide it. Nothing was written. Write the row by its text over HTTP, or use the bytes of its latest record.';
+  return new BitacoraError('key_ambiguous', detail);
 }
 
 /** The spellings that would come back, of a row that has no value. */

@@ -41,6 +41,8 @@ export class Router {
   readonly #options: RouterOptions;
   readonly #partitions = new Map<number, OwnedPartition>();
   readonly #forwarding: Forwarding;
+  /** By partition, with SHARD: resolves when the calls so far know the copies of their keys at other nodes. */
+  readonly #asking = new Map<number, Promise<unknown>>();
 
   constructor(options: RouterOptions) {
     const { replica, clock } = options;
@@ -191,7 +193,11 @@ export class Router {
     let elsewhere: Job['elsewhere'];
     if (holders !== undefined) {
       const withValues = !call.operation.isBlind?.(call.args);
-      elsewhere = await holders.elsewhere(call.keys, { withValues, positions: agreement.active?.markers });
+      const asked = holders.elsewhere(call.keys, { withValues, positions: agreement.active?.markers });
+      // Answers come in any order, and the writes of one key must keep theirs.
+      const inTurn = Promise.allSettled([this.#asking.get(partition), asked]).then(() => {});
+      this.#asking.set(partition, inTurn);
+      elsewhere = await inTurn.then(() => asked);
     }
     if (call.operation.prepare !== undefined) {
       const here = call.keys.map((key) => store.get(key, clock.nowMs()));

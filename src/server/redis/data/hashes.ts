@@ -11,7 +11,7 @@ const notAnInteger = new ErrorReply('ERR hash value is not an integer');
 const notAFloat = new ErrorReply('ERR hash value is not a float');
 /** As many as HMGET can name. */
 const drawsMax = 10_000;
-const writes = { needs: 'write', keys: oneKey, changesFields: true } as const;
+const writes = { needs: 'write', keys: oneKey } as const;
 
 export const hashCommands: readonly Command[] = [
   fieldReader('hget', (value) => value ?? null),
