@@ -2,13 +2,15 @@ import type { ChildProcess } from 'node:child_process';
 import { mkdtemp, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { type Admin, ConfigResourceTypes } from 'kafkajs';
+import kafkajs, { type Admin } from 'kafkajs';
 import { conformance } from '../support/conformance/conformance.ts';
 import { until } from '../support/conformance/until.ts';
 import { kafkajsClient } from '../support/kafka/client.ts';
 import { javaKafka, killServer, logExcerpt, spawnServer } from '../support/kafka/java.ts';
 import { orSkip } from '../support/kafka/kafka.ts';
 import { freshTopicName } from '../support/kafka/topics.ts';
+
+const { ConfigResourceTypes } = kafkajs;
 
 const jvmFlags = ['-Xmx256m', '-XX:+UseSerialGC', '-XX:TieredStopAtLevel=1'];
 const startTimeoutMs = 100_000;

@@ -4,7 +4,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { connect } from 'node:tls';
 import { expect } from 'chai';
-import { type Kafka, KafkaJSSASLAuthenticationError, type SASLOptions } from 'kafkajs';
+import kafkajs, { type Kafka, type SASLOptions } from 'kafkajs';
 import { AccessFile, tokenOf } from '../../support/access-file.ts';
 import { makeCertificate } from '../../support/broker/certificate.ts';
 import { until } from '../../support/conformance/until.ts';
@@ -14,6 +14,8 @@ import { orSkip } from '../../support/kafka/kafka.ts';
 import { freePort } from '../../support/kafka/ports.ts';
 import { freshTopicName } from '../../support/kafka/topics.ts';
 import { NodeProcess } from '../../support/node-process.ts';
+
+const { KafkaJSSASLAuthenticationError } = kafkajs;
 
 describe('an embedded broker that asks for TLS and a login', () => {
   let broker: EmbeddedBroker;

@@ -9,6 +9,7 @@ import { expect } from 'chai';
 import { FolderInUseError, FolderLock } from '../../../src/broker/folder-lock.ts';
 import { systemClock } from '../../../src/runtime/clock.ts';
 import { FakeClock, settled } from '../../support/fake-clock.ts';
+import { typeScriptFlags, typeScriptLoader } from '../../support/typescript/flags.ts';
 
 const lockFile = fileURLToPath(new URL('../../../src/broker/folder-lock.ts', import.meta.url));
 const clockFile = fileURLToPath(new URL('../../../src/runtime/clock.ts', import.meta.url));
@@ -41,7 +42,7 @@ describe('the lock of a data folder', () => {
       `FolderLock.take(${JSON.stringify(folder)}, systemClock).then(() => console.log('taken'), () => console.log('refused'));`,
       'setInterval(() => {}, 1000);',
     ].join('\n');
-    const child = spawn(process.execPath, ['--import', 'tsx', '--input-type=module', '-e', script], {
+    const child = spawn(process.execPath, [...typeScriptFlags, '--input-type=module', '-e', script], {
       stdio: ['ignore', 'pipe', 'inherit'],
     });
     children.push(child);
@@ -72,7 +73,7 @@ describe('the lock of a data folder', () => {
   it('is refused while another thread of the process has it, and left to whoever knows that one to have ended', async () => {
     const script = [
       // A thread does not have the loader of its process.
-      "import('tsx/esm/api').then(({ register }) => register())",
+      `import(${JSON.stringify(typeScriptLoader)})`,
       `  .then(() => import(${JSON.stringify(lockFile)}))`,
       `  .then(({ FolderLock }) => import(${JSON.stringify(clockFile)})`,
       `    .then(({ systemClock }) => FolderLock.take(${JSON.stringify(folder)}, systemClock, 'the token')))`,

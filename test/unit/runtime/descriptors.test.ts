@@ -4,6 +4,7 @@ import { promisify } from 'node:util';
 import { expect } from 'chai';
 import { connectionsWithin } from '../../../src/runtime/descriptors.ts';
 import { onLinuxOnly } from '../../support/broker/process-use.ts';
+import { typeScriptLoader } from '../../support/typescript/flags.ts';
 
 const source = fileURLToPath(new URL('../../../src/runtime/descriptors.ts', import.meta.url));
 
@@ -20,7 +21,7 @@ describe('the limit of open files', () => {
   it('is what the system says of the process', async function () {
     onLinuxOnly(this);
     const script = `import(${JSON.stringify(source)}).then(({ descriptorLimit }) => console.log(descriptorLimit()))`;
-    const node = `exec "${process.execPath}" --import tsx -e '${script}'`;
+    const node = `exec "${process.execPath}" --import "${typeScriptLoader}" -e '${script}'`;
     const { stdout } = await promisify(execFile)('sh', ['-c', `ulimit -n 300 && ${node}`]);
     expect(stdout).to.equal('300\n');
   });

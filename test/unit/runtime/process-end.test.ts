@@ -3,12 +3,13 @@ import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect } from 'chai';
+import { typeScriptFlags } from '../../support/typescript/flags.ts';
 
 const source = new URL('../../../src/runtime/process-end.ts', import.meta.url).href;
 
 function run(program: string) {
   const code = `import { exitWhenIdle, limitStopping } from '${source}'; ${program}`;
-  const argv = ['--import=tsx', '--input-type=module', '-e', code];
+  const argv = [...typeScriptFlags, '--input-type=module', '-e', code];
   const { status, signal, stderr, error } = spawnSync(process.execPath, argv, {
     timeout: 40_000,
     killSignal: 'SIGKILL',

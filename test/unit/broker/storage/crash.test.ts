@@ -6,6 +6,7 @@ import { text } from 'node:stream/consumers';
 import { fileURLToPath } from 'node:url';
 import { expect } from 'chai';
 import { testCount } from '../../../support/counts.ts';
+import { typeScriptFlags } from '../../../support/typescript/flags.ts';
 import { append, compacted, LogRig, recordsOf } from './log-rig.ts';
 
 const program = fileURLToPath(new URL('append-process.ts', import.meta.url));
@@ -30,7 +31,7 @@ describe('partition log of a process that ends badly', () => {
 
   /** Runs the process until it has printed so much, and kills it then: in a write, between two, at a roll. */
   async function appendUntilKilled(folder: string, args: readonly string[], printedBytes: number): Promise<number> {
-    const child = spawn(process.execPath, ['--import', 'tsx', program, folder, ...args], {
+    const child = spawn(process.execPath, [...typeScriptFlags, program, folder, ...args], {
       stdio: ['ignore', 'pipe', 'inherit'],
     });
     const output = text(child.stdout);
@@ -83,7 +84,7 @@ describe('partition log of a process that ends badly', () => {
     const folder = await rig.folder();
     // The shell's limit on the size of files stands in for a full disk: the write in question ends half-way, the next one fails.
     const command = 'ulimit -f 1024; exec "$0" "$@"';
-    const args = ['-c', command, process.execPath, '--import', 'tsx', program, folder, '100000', '10000000'];
+    const args = ['-c', command, process.execPath, ...typeScriptFlags, program, folder, '100000', '10000000'];
     const child = spawn('bash', args, { stdio: ['ignore', 'pipe', 'inherit'] });
     const [output] = await Promise.all([text(child.stdout), once(child, 'exit')]);
     const lines = linesOf(output);

@@ -5,6 +5,7 @@ import { fileURLToPath } from 'node:url';
 import { expect } from 'chai';
 import { FailingDisk } from '../../../support/failing-disk.ts';
 import { SnapshotRig } from '../../../support/snapshot-rig.ts';
+import { typeScriptFlags } from '../../../support/typescript/flags.ts';
 
 const program = fileURLToPath(new URL('write-process.ts', import.meta.url));
 
@@ -78,7 +79,7 @@ describe('writer of snapshots', () => {
   it('leaves a sound snapshot, no older than it said, when it is killed', async function () {
     this.timeout(180_000);
     for (let round = 0; round < 5; round += 1) {
-      const child = spawn(process.execPath, ['--import', 'tsx', program, rig.path], {
+      const child = spawn(process.execPath, [...typeScriptFlags, program, rig.path], {
         stdio: ['ignore', 'pipe', 'inherit'],
       });
       const output = text(child.stdout);
@@ -94,10 +95,10 @@ describe('writer of snapshots', () => {
     this.timeout(60_000);
     await rig.write('old');
     // The shell's limit on the size of files stands in for a full disk.
-    const args = ['-c', 'ulimit -f 1; exec "$0" "$@"', process.execPath, '--import', 'tsx', program, rig.path];
+    const args = ['-c', 'ulimit -f 1; exec "$0" "$@"', process.execPath, ...typeScriptFlags, program, rig.path];
     const child = spawn('bash', args, {
       stdio: ['ignore', 'pipe', 'inherit'],
-      // What tsx keeps of a file it has seen is a file, too.
+      // What the loader keeps of a file it has seen is a file, too.
       env: { ...process.env, TSX_DISABLE_CACHE: '1' },
     });
     const [output] = await Promise.all([text(child.stdout), once(child, 'exit')]);
