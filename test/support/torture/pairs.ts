@@ -18,6 +18,7 @@ export interface PairState {
 
 export const pairsAt = 0;
 export const phaseAt = 32;
+export const stopAt = 48;
 
 export function writeKey(key: Buffer, number: number): void {
   for (let at = keyBytes - 1, rest = number; at >= 0; at -= 1, rest = Math.floor(rest / 10))

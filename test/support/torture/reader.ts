@@ -8,6 +8,7 @@ import {
   pairsAt,
   phaseAt,
   randomNumbers,
+  stopAt,
   valueBytesMax,
   versionOf,
   writeKey,
@@ -17,6 +18,8 @@ export interface ReaderTask extends PairState {
   readonly store: SharedStore;
   readonly reads: number;
   readonly seed: number;
+  /** All readers stop early when one has seen one of these. */
+  readonly stopAfter: readonly Fault[];
 }
 
 /** Reads by what they showed. All but the first two are faults. */
@@ -30,15 +33,21 @@ export interface Seen {
   early: number;
   /** One key of a pair without the other. */
   half: number;
+  /** A reference to a chunk or a segment that the reader does not have. */
+  dangling: number;
+  /** Any other exception of the reader. It says nothing about its cause, so no test may expect it. */
+  thrown: number;
 }
 
-const { store, reads, seed, begun, ended, shared } = workerData as ReaderTask;
+export type Fault = Exclude<keyof Seen, 'right' | 'none' | 'thrown'>;
+
+const { store, reads, seed, stopAfter, begun, ended, shared } = workerData as ReaderTask;
 const reader = new SharedReader(store);
 const random = randomNumbers(seed);
 const key = Buffer.alloc(keyBytes);
 const bytes = Buffer.alloc(1024 * 1024);
 const value = { bytes, view: new DataView(bytes.buffer, bytes.byteOffset) };
-const seen: Seen = { right: 0, none: 0, torn: 0, stale: 0, early: 0, half: 0 };
+const seen: Seen = { right: 0, none: 0, torn: 0, stale: 0, early: 0, half: 0, dangling: 0, thrown: 0 };
 let isTorn = false;
 const take = (entry: EntryCursor): number => {
   const length = entry.valueBytes;
@@ -49,7 +58,13 @@ const take = (entry: EntryCursor): number => {
 /** undefined: none. */
 function read(number: number): number | undefined {
   writeKey(key, number);
-  const length = reader.read(key, 0, key.length, () => 1, take);
+  let length: number | undefined;
+  try {
+    length = reader.read(key, 0, key.length, () => 1, take);
+  } catch (error) {
+    const isDangling = error instanceof TypeError && error.message.startsWith('Cannot read properties of undefined');
+    seen[isDangling ? 'dangling' : 'thrown'] += 1;
+  }
   if (length === undefined) return undefined;
   const version = length > valueBytesMax ? undefined : versionOf(value.view, length, number);
   isTorn = version === undefined;
@@ -57,6 +72,10 @@ function read(number: number): number | undefined {
 }
 
 for (let n = 0; n < reads; n += 2) {
+  if (n % 4_096 === 0) {
+    if (stopAfter.some((fault) => seen[fault] > 0)) Atomics.store(shared, stopAt, 1);
+    if (Atomics.load(shared, stopAt) === 1) break;
+  }
   const pair = random() % Atomics.load(shared, pairsAt);
   const phase = Atomics.load(shared, phaseAt);
   const atLeast = Atomics.load(ended, pair);

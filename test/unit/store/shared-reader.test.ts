@@ -7,23 +7,28 @@ import { Share } from '../../../src/store/share.ts';
 import { testCount } from '../../support/counts.ts';
 import { DumpedStore } from '../../support/dumped-store.ts';
 import { PairRecord, pairsAt, phaseAt, randomNumbers } from '../../support/torture/pairs.ts';
-import type { ReaderTask, Seen } from '../../support/torture/reader.ts';
+import type { Fault, ReaderTask, Seen } from '../../support/torture/reader.ts';
+import { typeScriptLoader } from '../../support/typescript/flags.ts';
 
 const readers = 2;
 const pairsMax = 60_000;
 const reads = Number(process.env.SHARED_READS ?? testCount(50_000_000));
 
 /** Threads cannot load TypeScript by themselves. */
-const program = `import('tsx/esm/api').then(({ register }) => {
-  register();
-  return import(${JSON.stringify(new URL('../../support/torture/reader.ts', import.meta.url).href)});
-});`;
+const readerUrl = new URL('../../support/torture/reader.ts', import.meta.url).href;
+const program = `import(${JSON.stringify(typeScriptLoader)}).then(() => import(${JSON.stringify(readerUrl)}));`;
 
 /** What is wrong with the writer, to see that the readers notice. */
 type Bug = 'changes are not announced' | 'a batch is not one change' | 'memory is used again before readers hear of it';
 
+interface Torture {
+  readonly reads: number;
+  readonly bug?: Bug;
+  readonly stopAfter?: readonly Fault[];
+}
+
 /** Reads in threads, while the store changes in every way that it can. */
-async function torture({ reads, bug }: { readonly reads: number; readonly bug?: Bug }): Promise<Seen> {
+async function torture({ reads, bug, stopAfter = [] }: Torture): Promise<Seen> {
   const share = new Share();
   const batch = { begin: () => share.begin(), end: () => share.end() };
   if (bug === 'a batch is not one change') batch.begin = batch.end = () => {};
@@ -62,6 +67,7 @@ async function torture({ reads, bug }: { readonly reads: number; readonly bug?: 
       store: { ...store.attach(ours), news },
       ...{ begun, ended, shared },
       reads: reads / readers,
+      stopAfter,
       seed: 77 + workers.length,
     };
     const worker = new Worker(program, { eval: true, workerData: task, transferList: [news] });
@@ -113,6 +119,8 @@ async function torture({ reads, bug }: { readonly reads: number; readonly bug?: 
     stale: sum('stale'),
     early: sum('early'),
     half: sum('half'),
+    dangling: sum('dangling'),
+    thrown: sum('thrown'),
   };
 }
 
@@ -120,26 +128,22 @@ describe('a store that other threads read', () => {
   it('shows them nothing but what it has', async function () {
     this.timeout(Math.max(120_000, reads / 100));
     const seen = await torture({ reads });
-    expect(seen).to.include({ torn: 0, stale: 0, early: 0, half: 0 });
+    expect(seen).to.include({ torn: 0, stale: 0, early: 0, half: 0, dangling: 0, thrown: 0 });
     expect(seen.right / reads).to.be.above(0.8);
   });
 
-  const bugs: Readonly<Record<Bug, RegExp>> = {
-    'changes are not announced': /torn|stale|half|failed/,
-    'a batch is not one change': /half/,
-    'memory is used again before readers hear of it': /torn|stale|failed/,
+  const faultsOf: Readonly<Record<Bug, readonly Fault[]>> = {
+    'changes are not announced': ['torn', 'half'],
+    'a batch is not one change': ['half'],
+    'memory is used again before readers hear of it': ['dangling'],
   };
-  for (const [bug, fault] of Object.entries(bugs)) {
+  for (const [bug, faults] of Object.entries(faultsOf)) {
     it(`would be found out if ${bug}`, async function () {
-      this.timeout(120_000);
-      const found = await torture({ reads: 4_000_000, bug: bug as Bug }).then(
-        ({ right, none, ...faults }) =>
-          Object.entries(faults)
-            .filter(([, count]) => count > 0)
-            .join(),
-        (error: Error) => `failed: ${error.message}`,
-      );
-      expect(found).to.match(fault);
+      this.timeout(240_000);
+      // A race needs luck, so the readers go on until it has happened.
+      const seen = await torture({ reads: 40_000_000, bug: bug as Bug, stopAfter: faults });
+      const found = faults.filter((fault) => seen[fault] > 0);
+      expect(found, JSON.stringify(seen)).not.to.be.empty;
     });
   }
 });
