@@ -1,6 +1,6 @@
 import { type Clock, systemClock } from '../../src/runtime/clock.ts';
 
-/** Real time, only faster: for parts that wait for seconds, over real parts that do not. */
+/** Real time, only faster, for parts in memory. Over real sockets it misses deadlines on a busy machine: use `SkippingClock` or the system's clock. */
 export class FastClock implements Clock {
   readonly #factor: number;
 

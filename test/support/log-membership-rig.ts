@@ -1,6 +1,6 @@
 import { LogMembership } from '../../src/cluster/membership/log-topic/log-membership.ts';
 import type { Log } from '../../src/kafka/log.ts';
-import { FastClock } from './fast-clock.ts';
+import type { Clock } from '../../src/runtime/clock.ts';
 import type { MembershipCluster } from './membership-contract.ts';
 import { keepingLogger } from './replica-rig.ts';
 
@@ -41,8 +41,8 @@ function mutable(inner: Log): Mutable {
   };
 }
 
-/** Adapters over one members' topic, each by a log of its own; seconds pass `factor` times as fast. */
-export async function logMembershipCluster(openLog: () => Log, factor: number): Promise<MembershipCluster> {
+/** Adapters over one members' topic, each by a log of its own. */
+export async function logMembershipCluster(openLog: () => Log, clock: Clock): Promise<MembershipCluster> {
   const planter = openLog();
   await planter.run();
   const logs = new Map<unknown, Mutable>();
@@ -51,7 +51,7 @@ export async function logMembershipCluster(openLog: () => Log, factor: number): 
       const entry = mutable(openLog());
       const membership = new LogMembership({
         log: entry.log,
-        clock: new FastClock(factor),
+        clock,
         logger: keepingLogger([]),
         onFatal,
       });

@@ -124,11 +124,11 @@ export async function shardNodes(
     replicas = 2,
     partitioner = 'murmur2' as PartitionerChoice,
     format = (): TableFormat => plain,
+    clock = new FastClock(factor) as Clock,
   } = {},
-): Promise<{ topic: MemoryLog; nodes: ShardNode[]; clock: FastClock }> {
+): Promise<{ topic: MemoryLog; nodes: ShardNode[]; clock: Clock }> {
   const topic = new MemoryLog('topic');
   await topic.create({ partitions, maxMessageBytes });
-  const clock = new FastClock(factor);
   const nodes: ShardNode[] = [];
   for (let i = 0; i < count; i += 1) {
     nodes.push(new ShardNode(new Shard(i, count, replicas), topic, nodes, partitioner, clock, format()));

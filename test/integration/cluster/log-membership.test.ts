@@ -1,4 +1,5 @@
 import { expect } from 'chai';
+import { systemClock } from '../../../src/runtime/clock.ts';
 import { type Kafka, kafkaName, sharedKafka } from '../../support/kafka/kafka.ts';
 import { createTopic, freshTopicName, produceRaw, rawRecords } from '../../support/kafka/topics.ts';
 import { makeKafkaLog } from '../../support/kafka-log.ts';
@@ -16,7 +17,7 @@ describe(`log membership on ${kafkaName}`, () => {
 
   function makeCluster(topic = freshTopicName('members')) {
     let logs = 0;
-    return logMembershipCluster(() => makeKafkaLog(kafka, topic, { groupSuffix: String(logs++) }), 5);
+    return logMembershipCluster(() => makeKafkaLog(kafka, topic, { groupSuffix: String(logs++) }), systemClock);
   }
 
   membershipContract('a compacted topic', {

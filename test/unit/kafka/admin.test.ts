@@ -4,8 +4,8 @@ import { apis } from '../../../src/kafka/connection/apis.ts';
 import type { Log } from '../../../src/kafka/log.ts';
 import { kafkaErrors } from '../../../src/kafka/protocol/errors.ts';
 import type { BitacoraError } from '../../../src/runtime/errors.ts';
-import { FastClock } from '../../support/fast-clock.ts';
 import { silentLogger } from '../../support/kafka-log.ts';
+import { SkippingClock } from '../../support/skipping-clock.ts';
 import { ScriptedCluster } from '../../support/wire/scripted-cluster.ts';
 
 describe('what the client asks about a topic', () => {
@@ -19,7 +19,7 @@ describe('what the client asks about a topic', () => {
       connection: { brokers: [cluster.brokers[0]!.hostPort], clientId: 'admin', tls: undefined, sasl: undefined },
       groupSuffix: 'test',
       writeTimeoutMs: 1_000,
-      clock: new FastClock(20),
+      clock: new SkippingClock(20),
       logger: silentLogger,
     });
     log = client.topic(cluster.topic);

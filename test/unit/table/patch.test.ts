@@ -52,7 +52,7 @@ describe('patches at several nodes', () => {
       return tableFormat({ topic: 'topic', key: 'string', value: 'registry', registry: registries.at(-1) });
     };
     try {
-      tables = (await shardNodes(3, { format, replicas: 1 })).nodes.map(({ table }) => table);
+      tables = (await shardNodes(3, { format, replicas: 1, clock: systemClock })).nodes.map(({ table }) => table);
       const bytesOf = (row: object) => Buffer.concat([framingOf({ id: 7 }), type.toBuffer(row)]);
       await tables[0]!.put(key, bytesOf(Object.fromEntries(names.map((name) => [name, 0]))), { wait });
       await patchAll();

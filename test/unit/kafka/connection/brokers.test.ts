@@ -7,7 +7,7 @@ import { kafkaErrors } from '../../../../src/kafka/protocol/errors.ts';
 import { noUuid } from '../../../../src/kafka/protocol/schema.ts';
 import { systemClock } from '../../../../src/runtime/clock.ts';
 import { createLogger } from '../../../../src/runtime/logger.ts';
-import { FastClock } from '../../../support/fast-clock.ts';
+import { SkippingClock } from '../../../support/skipping-clock.ts';
 import { ScriptedBroker } from '../../../support/wire/scripted-broker.ts';
 
 const topicId = 'a52ddd4c-3b1f-4d6f-9d2e-1a2b3c4d5e6f';
@@ -65,7 +65,7 @@ describe('the brokers of a cluster', () => {
     const connection = { brokers: list, clientId: 'test', tls: undefined, sasl: undefined };
     const brokers = new Brokers({
       connection,
-      clock: new FastClock(10),
+      clock: new SkippingClock(10),
       logger: createLogger('silent', { terminal: false }),
     });
     made.push(brokers);

@@ -5,17 +5,17 @@ import { kafkaErrors } from '../../../../src/kafka/protocol/errors.ts';
 import { ReaderStats, TopicReader } from '../../../../src/kafka/read/reader.ts';
 import { type Clock, systemClock } from '../../../../src/runtime/clock.ts';
 import { until } from '../../../support/conformance/until.ts';
-import { FastClock } from '../../../support/fast-clock.ts';
 import { CollectingReader } from '../../../support/read-log.ts';
 import { keepingLogger } from '../../../support/replica-rig.ts';
+import { SkippingClock } from '../../../support/skipping-clock.ts';
 import { ScriptedCluster, type ScriptedPartition } from '../../../support/wire/scripted-cluster.ts';
 
-const fast = new FastClock(20);
+const skipping = new SkippingClock(20);
 /** Pauses are short, but deadlines for answers keep their length, so that a busy machine misses none. */
 const patient: Clock = {
-  nowMs: () => fast.nowMs(),
-  monotonicMs: () => fast.monotonicMs(),
-  after: (delayMs, callback) => (delayMs <= 1_000 ? fast : systemClock).after(delayMs, callback),
+  nowMs: () => skipping.nowMs(),
+  monotonicMs: () => skipping.monotonicMs(),
+  after: (delayMs, callback) => (delayMs <= 1_000 ? skipping : systemClock).after(delayMs, callback),
 };
 const [leader, follower] = [0, 1];
 
@@ -187,14 +187,14 @@ describe('reading from the nearest replica', function () {
   });
 
   it('names the racks of the brokers if none is in its own', async () => {
-    read('zone-b', { clock: fast });
+    read('zone-b', { clock: skipping });
     await until(() => warnings().length > 0);
     expect(warnings()[0]).to.include('no broker is in that rack; their racks are a, b, c');
   });
 
   it('names the setting that the brokers lack', async () => {
     cluster.selectsReplicas = false;
-    read('b', { clock: fast });
+    read('b', { clock: skipping });
     await until(() => warnings().length > 0);
     expect(warnings()[0]).to.include('set replica.selector.class=');
   });

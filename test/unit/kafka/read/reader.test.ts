@@ -13,9 +13,9 @@ import { ReaderStats, TopicReader } from '../../../../src/kafka/read/reader.ts';
 import { registerReaderMetrics } from '../../../../src/kafka/read/reader-metrics.ts';
 import { type Clock, systemClock } from '../../../../src/runtime/clock.ts';
 import { Metrics } from '../../../../src/runtime/metrics.ts';
-import { FastClock } from '../../../support/fast-clock.ts';
 import { CollectingReader } from '../../../support/read-log.ts';
 import { keepingLogger } from '../../../support/replica-rig.ts';
+import { SkippingClock } from '../../../support/skipping-clock.ts';
 import { ScriptedCluster } from '../../../support/wire/scripted-cluster.ts';
 
 const record = (key: string) => ({ key: Buffer.from(key), value: Buffer.from(key), timestampMs: 1 });
@@ -44,7 +44,7 @@ interface ReadOptions {
 }
 
 /** Pauses between tries take seconds, of which there is nothing to be seen here. */
-const fastClock = new FastClock(20);
+const skippingClock = new SkippingClock(20);
 
 describe('the topic reader', () => {
   let cluster: ScriptedCluster;
@@ -66,7 +66,7 @@ describe('the topic reader', () => {
 
   function read(
     from: readonly (number | ReadFrom)[] = [0],
-    { isolation = 'read_committed', topicId, beforeBatch, clock = fastClock }: ReadOptions = {},
+    { isolation = 'read_committed', topicId, beforeBatch, clock = skippingClock }: ReadOptions = {},
   ): CollectingReader {
     const logger = keepingLogger(lines);
     const connection = {
@@ -273,7 +273,7 @@ describe('the topic reader', () => {
     const [log] = cluster.partitions;
     log!.put('a');
     cluster.brokers[0]!.freeze();
-    read([0], { clock: new FastClock(5) });
+    read([0], { clock: new SkippingClock(5) });
     await until(() => cluster.brokers[1]!.asked(apis.metadata).length >= 2);
     log!.leader = 1;
     log!.leaderEpoch = 1;
@@ -286,11 +286,11 @@ describe('the topic reader', () => {
     const [log] = cluster.partitions;
     const waits: number[] = [];
     const clock: Clock = {
-      nowMs: () => fastClock.nowMs(),
-      monotonicMs: () => fastClock.monotonicMs(),
+      nowMs: () => skippingClock.nowMs(),
+      monotonicMs: () => skippingClock.monotonicMs(),
       after: (delayMs, callback) => {
         waits.push(delayMs);
-        return fastClock.after(delayMs, callback);
+        return skippingClock.after(delayMs, callback);
       },
     };
     read([0], { clock });
@@ -623,9 +623,9 @@ describe('the topic reader', () => {
       return { throttleTimeMs, responses: [] };
     });
     await until(() => answers >= 1);
-    const startedMs = fastClock.monotonicMs();
+    const startedMs = skippingClock.monotonicMs();
     await until(() => answers >= 12);
-    expect(fastClock.monotonicMs() - startedMs).to.be.at.least(10 * throttleTimeMs);
+    expect(skippingClock.monotonicMs() - startedMs).to.be.at.least(10 * throttleTimeMs);
   });
 
   it('does not let a large batch of one partition starve another', async () => {

@@ -9,7 +9,7 @@ import { PartitionWriter } from '../../../../src/kafka/write/writer.ts';
 import { systemClock } from '../../../../src/runtime/clock.ts';
 import { BitacoraError } from '../../../../src/runtime/errors.ts';
 import { createLogger } from '../../../../src/runtime/logger.ts';
-import { FastClock } from '../../../support/fast-clock.ts';
+import { SkippingClock } from '../../../support/skipping-clock.ts';
 import { ScriptedBroker } from '../../../support/wire/scripted-broker.ts';
 
 /** What befalls one Produce request. */
@@ -137,7 +137,7 @@ describe('the partition writer under group commit, whatever a broker does', () =
         const commit = new GroupCommit(
           new PartitionWriter({ brokers, topic: 't', partition: 0, requestTimeoutMs: 5_000 }),
           {
-            clock: new FastClock(50),
+            clock: new SkippingClock(50),
             writeTimeoutMs: 10_000,
             batchBytesMax: 100_000,
             batchRecordsMax: 20,

@@ -7,7 +7,7 @@ import { type KafkaErrorName, kafkaErrors } from '../../../../src/kafka/protocol
 import { hasSoundCrc, readHeader, recordBytes, walkRecords } from '../../../../src/kafka/protocol/record-batch.ts';
 import { PartitionWriter, sequenceAfter } from '../../../../src/kafka/write/writer.ts';
 import { createLogger } from '../../../../src/runtime/logger.ts';
-import { FastClock } from '../../../support/fast-clock.ts';
+import { SkippingClock } from '../../../support/skipping-clock.ts';
 import { ScriptedBroker } from '../../../support/wire/scripted-broker.ts';
 
 const topic = 't';
@@ -58,7 +58,11 @@ describe('the partition writer', () => {
       tls: undefined,
       sasl: undefined,
     };
-    brokers = new Brokers({ connection, clock: new FastClock(5), logger: createLogger('silent', { terminal: false }) });
+    brokers = new Brokers({
+      connection,
+      clock: new SkippingClock(5),
+      logger: createLogger('silent', { terminal: false }),
+    });
     writer = new PartitionWriter({ brokers, topic, partition: 3, requestTimeoutMs: 10_000 });
   });
 

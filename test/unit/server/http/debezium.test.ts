@@ -4,13 +4,13 @@ import { type FormatName, tableFormat } from '../../../../src/formats/formats.ts
 import { protobufCodec } from '../../../../src/formats/protobuf/codec.ts';
 import { SchemaRegistry } from '../../../../src/formats/registry.ts';
 import { framingOf } from '../../../../src/formats/schema-id.ts';
-import { FastClock } from '../../../support/fast-clock.ts';
 import { ask } from '../../../support/http-client.ts';
 import { HeldLog, startNode, type TestNode, until } from '../../../support/http-node.ts';
 import { silentLogger } from '../../../support/kafka-log.ts';
 import { RedisRig } from '../../../support/redis/redis-rig.ts';
 import { type Recorded, recorded } from '../../../support/schema-node.ts';
 import { registered, scriptedRegistry } from '../../../support/scripted-registry.ts';
+import { SkippingClock } from '../../../support/skipping-clock.ts';
 
 describe('the topics of Kafka Connect and Debezium', () => {
   let node: TestNode;
@@ -173,7 +173,7 @@ describe('the topics of Kafka Connect and Debezium', () => {
       'schemas/ids/1': registered(schemas[0]),
       'schemas/ids/2': registered(schemas[1]),
     });
-    const registry = new SchemaRegistry({ url: server.url }, { clock: new FastClock(5), logger: silentLogger });
+    const registry = new SchemaRegistry({ url: server.url }, { clock: new SkippingClock(5), logger: silentLogger });
     try {
       server.isDown = true;
       const event = (id: number, op: string): Recorded => [
@@ -212,7 +212,7 @@ describe('the topics of Kafka Connect and Debezium', () => {
         schemas.map((each, i) => [`schemas/ids/${i + 1}`, registered(each, { schemaType: 'PROTOBUF' })]),
       ),
     );
-    const registry = new SchemaRegistry({ url: server.url }, { clock: new FastClock(5), logger: silentLogger });
+    const registry = new SchemaRegistry({ url: server.url }, { clock: new SkippingClock(5), logger: silentLogger });
     const row = (id: number) => ({ item_id: id, net_ratio: { scale: 3, value: 'fQ==' } });
     const source = { connector: 'postgresql' };
     const values = [

@@ -5,11 +5,11 @@ import { SchemaRegistry } from '../../../../src/formats/registry.ts';
 import { framingOf } from '../../../../src/formats/schema-id.ts';
 import { partitioners } from '../../../../src/kafka/partitioner.ts';
 import { EventStream } from '../../../support/event-stream.ts';
-import { FastClock } from '../../../support/fast-clock.ts';
 import { ask } from '../../../support/http-client.ts';
 import { HeldLog, type NodeOptions, startNode, type TestNode, until } from '../../../support/http-node.ts';
 import { silentLogger } from '../../../support/kafka-log.ts';
 import { registered, type ScriptedRegistry, scriptedRegistry } from '../../../support/scripted-registry.ts';
+import { SkippingClock } from '../../../support/skipping-clock.ts';
 
 const record = (...fields: object[]) => ({ type: 'record', name: 'Key', fields });
 const schemas: Record<number, unknown> = {
@@ -34,7 +34,7 @@ describe('keys that are their values', () => {
     const byId = Object.entries(schemas).map(([id, schema]) => [`schemas/ids/${id}`, registered(schema)]);
     server = await scriptedRegistry(Object.fromEntries(byId));
     latestIs(2);
-    registry = new SchemaRegistry({ url: server.url }, { clock: new FastClock(5), logger: silentLogger });
+    registry = new SchemaRegistry({ url: server.url }, { clock: new SkippingClock(5), logger: silentLogger });
     timeMs = 1_600_000_000_000;
     await topicWith(1);
   });

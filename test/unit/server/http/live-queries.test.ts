@@ -5,11 +5,11 @@ import { SchemaRegistry } from '../../../../src/formats/registry.ts';
 import { framingOf } from '../../../../src/formats/schema-id.ts';
 import { AccessFile, tokenOf } from '../../../support/access-file.ts';
 import { EventStream } from '../../../support/event-stream.ts';
-import { FastClock } from '../../../support/fast-clock.ts';
 import { ask } from '../../../support/http-client.ts';
 import { HeldLog, type NodeOptions, startReadyNode, type TestNode, until } from '../../../support/http-node.ts';
 import { silentLogger } from '../../../support/kafka-log.ts';
 import { registered, scriptedRegistry } from '../../../support/scripted-registry.ts';
+import { SkippingClock } from '../../../support/skipping-clock.ts';
 
 describe('GET /rpc/watch with where and fields', () => {
   const ends: (() => unknown)[] = [];
@@ -167,7 +167,7 @@ describe('GET /rpc/watch with where and fields', () => {
     const server = await scriptedRegistry(
       Object.fromEntries([1, 2, 3].map((id) => [`schemas/ids/${id}`, registered(schema)])),
     );
-    const registry = new SchemaRegistry({ url: server.url }, { clock: new FastClock(5), logger: silentLogger });
+    const registry = new SchemaRegistry({ url: server.url }, { clock: new SkippingClock(5), logger: silentLogger });
     ends.push(
       () => registry.stop(),
       () => server.stop(),

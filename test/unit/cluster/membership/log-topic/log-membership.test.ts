@@ -3,6 +3,7 @@ import { formatHeartbeat } from '../../../../../src/cluster/membership/log-topic
 import { LogMembership } from '../../../../../src/cluster/membership/log-topic/log-membership.ts';
 import { BitacoraError, FatalError } from '../../../../../src/runtime/errors.ts';
 import { FakeClock } from '../../../../support/fake-clock.ts';
+import { FastClock } from '../../../../support/fast-clock.ts';
 import { logMembershipCluster } from '../../../../support/log-membership-rig.ts';
 import { membershipContract } from '../../../../support/membership-contract.ts';
 import { MemoryLog } from '../../../../support/memory-log.ts';
@@ -18,7 +19,7 @@ describe('log membership', () => {
     abilities: { notices: true, refusesSecond: true, forgets: true },
     makeCluster: () => {
       const shared = new MemoryLog('members');
-      return logMembershipCluster(() => shared, 20);
+      return logMembershipCluster(() => shared, new FastClock(20));
     },
   });
 
