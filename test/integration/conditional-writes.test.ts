@@ -1,8 +1,10 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import { expect } from 'chai';
+import { InProcessNode } from '../support/in-process-node.ts';
 import { type Kafka, sharedKafka } from '../support/kafka/kafka.ts';
 import { freshTopicName, rawRecords } from '../support/kafka/topics.ts';
 import { NodeProcess } from '../support/node-process.ts';
+import type { NodeKind, RunningNode } from '../support/running-node.ts';
 
 const partitions = 3;
 /** How often the lock is taken, and after how many times a node is killed. */
@@ -13,11 +15,11 @@ describe('conditional writes at three nodes', function () {
   this.timeout(120_000 + 500 * holds);
   let kafka: Kafka;
   let topic: string;
-  let nodes: NodeProcess[];
+  let nodes: RunningNode[];
 
-  const start = async () =>
+  const start = async (kind: NodeKind<RunningNode>) =>
     (
-      await NodeProcess.start({
+      await kind.start({
         BROKER_LIST: kafka.brokerList,
         KAFKA_TOPIC: topic,
         KAFKA_PARTITIONS: String(partitions),
@@ -28,26 +30,27 @@ describe('conditional writes at three nodes', function () {
     kafka = await sharedKafka(this);
   });
 
-  beforeEach(async () => {
+  async function startAll(kind: NodeKind<RunningNode>): Promise<void> {
     topic = freshTopicName('conditional');
-    nodes = [await start()];
-    nodes.push(...(await Promise.all([start(), start()])));
+    nodes = [await start(kind)];
+    nodes.push(...(await Promise.all([start(kind), start(kind)])));
     // Each knows the others.
     for (const node of nodes) await node.until(async () => (await members(node)) === nodes.length);
-  });
+  }
 
-  afterEach(() => Promise.all(nodes.map((node) => node.kill())));
+  afterEach(() => Promise.all(nodes.map((node) => node.end())));
 
-  const members = async (node: NodeProcess) => {
+  const members = async (node: RunningNode) => {
     const body = (await (await node.fetch('/cluster')).json()) as { members: { ready: boolean }[] };
     return body.members.filter(({ ready }) => ready).length;
   };
-  const write = async (node: NodeProcess, method: string, query: string, headers: Record<string, string> = {}) => {
+  const write = async (node: RunningNode, method: string, query: string, headers: Record<string, string> = {}) => {
     const response = await node.fetch(`/rpc?${query}`, { method, headers }).catch(() => undefined);
     return { status: response?.status ?? 0, etag: response?.headers.get('etag') ?? '' };
   };
 
   it('lose no increment of a counter', async () => {
+    await startAll(InProcessNode);
     const each = 40;
     const conflicts = { count: 0 };
     await Promise.all(
@@ -77,6 +80,7 @@ describe('conditional writes at three nodes', function () {
   });
 
   it('let one client at a time have a lock, while nodes are killed', async () => {
+    await startAll(NodeProcess);
     const ttlMs = 2_000;
     const held: { token: number; fromMs: number; toMs: number }[] = [];
     const clients = Array.from({ length: 16 }, async (_, client) => {
@@ -98,8 +102,8 @@ describe('conditional writes at three nodes', function () {
     for (let kills = 1; kills * holdsPerKill < holds; kills += 1) {
       while (held.length < kills * holdsPerKill) await sleep(10);
       const at = kills % nodes.length;
-      await nodes[at]!.kill();
-      nodes[at] = await start();
+      await (nodes[at] as NodeProcess).kill();
+      nodes[at] = await start(NodeProcess);
     }
     await Promise.all(clients);
     held.sort((a, b) => a.token - b.token);
@@ -110,6 +114,7 @@ describe('conditional writes at three nodes', function () {
   });
 
   it('write a tombstone for each value that has expired', async () => {
+    await startAll(InProcessNode);
     for (const key of ['a', 'b', 'c', 'd']) await write(nodes[0]!, 'PUT', `key=${key}&value=v&ttlMs=300`);
     await write(nodes[0]!, 'PUT', 'key=kept&value=v&ttlMs=600000');
     const deleted = async () => {

@@ -4,13 +4,13 @@ import { join } from 'node:path';
 import { expect } from 'chai';
 import type { Browser, Page } from 'playwright-core';
 import { startBrowser } from '../support/browser.ts';
-import { CliProcess } from '../support/cli-process.ts';
+import { runCli } from '../support/cli-process.ts';
+import { InProcessNode } from '../support/in-process-node.ts';
 import { kafkaName, type OwnKafka, orSkip, ownKafka } from '../support/kafka/kafka.ts';
-import { NodeProcess } from '../support/node-process.ts';
 
 describe(`the console and bitacora status while tables change, on ${kafkaName}`, function () {
   this.timeout(90_000);
-  const nodes: NodeProcess[] = [];
+  const nodes: InProcessNode[] = [];
   const errors: string[] = [];
   const first = { main: {}, next: { topic: 'prices-2' } };
   let kafka: OwnKafka;
@@ -43,7 +43,7 @@ describe(`the console and bitacora status while tables change, on ${kafkaName}`,
     folder = await mkdtemp(join(tmpdir(), 'bitacora-console-tables-'));
     await setTables({ ...first, prices: { topic: 'prices-1' } });
     for (const i of [0, 1]) {
-      nodes.push(await NodeProcess.start({ BROKER_LIST: kafka.brokerList, CONFIG_FILE: join(folder, `${i}.json`) }));
+      nodes.push(await InProcessNode.start({ BROKER_LIST: kafka.brokerList, CONFIG_FILE: join(folder, `${i}.json`) }));
     }
     for (const node of nodes) await node.ready();
     await put('main', 'k', 'of-main');
@@ -53,7 +53,7 @@ describe(`the console and bitacora status while tables change, on ${kafkaName}`,
   });
   afterEach(() => expect(errors).to.deep.equal([]));
   after(async () => {
-    await Promise.all(nodes.map((node) => node.kill()));
+    await Promise.all(nodes.map((node) => node.end()));
     await browser?.close();
     if (folder) await rm(folder, { recursive: true, force: true });
   });
@@ -91,7 +91,7 @@ describe(`the console and bitacora status while tables change, on ${kafkaName}`,
     await detail.getByText('after-swap').waitFor();
     await keys.getByRole('link', { name: 'only-new' }).waitFor();
 
-    const status = (await new CliProcess(kafka, ['status']).result()).stdout.toString();
+    const status = (await runCli(kafka, ['status'])).stdout.toString();
     expect(status).to.include('Table "prices" is switching to topic "prices-2". Nodes that have switched: 1 of 2.');
     expect(status).to.match(new RegExp(`:${nodes[1]!.port} +prices-1 +waiting`));
 

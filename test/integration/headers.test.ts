@@ -4,10 +4,10 @@ import { join } from 'node:path';
 import { expect } from 'chai';
 import { connect } from '../../src/client/client.ts';
 import { startBrowser } from '../support/browser.ts';
+import { InProcessNode } from '../support/in-process-node.ts';
 import { type Kafka, kafkaName, orSkip, sharedKafka } from '../support/kafka/kafka.ts';
 import { freePort } from '../support/kafka/ports.ts';
 import { freshTopicName, produceRaw, rawRecords } from '../support/kafka/topics.ts';
-import { NodeProcess } from '../support/node-process.ts';
 import { RedisClient } from '../support/redis/redis-rig.ts';
 
 const kept = {
@@ -18,7 +18,7 @@ const kept = {
 const foreign = { ...kept, ce_id: '7' };
 
 interface Member {
-  readonly node: NodeProcess;
+  readonly node: InProcessNode;
   readonly environment: Readonly<Record<string, string>>;
 }
 
@@ -42,7 +42,7 @@ const changes: Readonly<Record<string, (member: Member, key: string) => Promise<
   },
 };
 
-async function write(node: NodeProcess, method: string, query: string): Promise<void> {
+async function write(node: InProcessNode, method: string, query: string): Promise<void> {
   const response = await node.fetch(`/rpc?${query}`, { method });
   expect(response.status, await response.text()).to.equal(200);
 }
@@ -67,7 +67,7 @@ describe(`headers of other producers, on ${kafkaName}`, function () {
     topic = freshTopicName('headers');
   });
   afterEach(async () => {
-    await Promise.all(members.splice(0).map(({ node }) => node.kill()));
+    await Promise.all(members.splice(0).map(({ node }) => node.end()));
     await rm(folder, { recursive: true });
   });
 
@@ -86,7 +86,7 @@ describe(`headers of other producers, on ${kafkaName}`, function () {
   /** Starts the nodes, and waits until each sees all others ready. */
   async function start(...environments: Readonly<Record<string, string>>[]): Promise<void> {
     members = await Promise.all(
-      environments.map(async (environment) => ({ environment, node: await NodeProcess.start(environment) })),
+      environments.map(async (environment) => ({ environment, node: await InProcessNode.start(environment) })),
     );
     for (const { node } of members) {
       await node.until(async () => {
@@ -96,7 +96,7 @@ describe(`headers of other producers, on ${kafkaName}`, function () {
     }
   }
 
-  const read = async (node: NodeProcess, key: string, query = '&consistency=linearizable') =>
+  const read = async (node: InProcessNode, key: string, query = '&consistency=linearizable') =>
     (await (await node.fetch(`/rpc?key=${key}&headers=true${query}`)).json()) as { headers: object[] };
 
   /** A key for each change through each node. Only one of the nodes can be its owner. */

@@ -1,7 +1,7 @@
 import { expect } from 'chai';
 import { type Client, connect, type QueryOptions } from '../../src/client/client.ts';
 import { AccessFile, tokenOf } from '../support/access-file.ts';
-import { CliProcess } from '../support/cli-process.ts';
+import { runCli } from '../support/cli-process.ts';
 import { type Kafka, kafkaName, sharedKafka } from '../support/kafka/kafka.ts';
 import { createTopic, freshTopicName } from '../support/kafka/topics.ts';
 import { NodeProcess } from '../support/node-process.ts';
@@ -62,8 +62,8 @@ describe(`queries by the command and the client, on ${kafkaName}`, function () {
 
   describe('bitacora query', () => {
     async function query(...argv: string[]) {
-      const cli = new CliProcess(kafka, ['query', ...argv], { BITACORA_URL: node.url, BITACORA_TOKEN: tokenOf('ana') });
-      const { code, stdout, stderr } = await cli.result();
+      const environment = { BITACORA_URL: node.url, BITACORA_TOKEN: tokenOf('ana') };
+      const { code, stdout, stderr } = await runCli(kafka, ['query', ...argv], '', environment);
       return { code, lines: stdout.toString().split('\n').slice(0, -1), stderr };
     }
 

@@ -5,11 +5,13 @@ import { expect } from 'chai';
 import { partitioners } from '../../src/kafka/partitioner.ts';
 import { AccessFile, tokenOf } from '../support/access-file.ts';
 import { outputOf, runCli } from '../support/cli-process.ts';
+import { InProcessNode } from '../support/in-process-node.ts';
 import { type Kafka, kafkaName, sharedKafka } from '../support/kafka/kafka.ts';
 import { freePort } from '../support/kafka/ports.ts';
 import { addPartitions, createTopic, freshTopicName, produceRaw, rawRecords } from '../support/kafka/topics.ts';
 import { NodeProcess } from '../support/node-process.ts';
 import { advisedRehome, createKey, oldKeysOf, problemsAbout } from '../support/owners.ts';
+import type { RunningNode } from '../support/running-node.ts';
 
 const compact = { 'cleanup.policy': 'compact' };
 /** Their partition is 0 of three, and 3 of six. */
@@ -21,7 +23,7 @@ describe(`the agreement of owners, on ${kafkaName}`, function () {
   this.timeout(120_000);
   let kafka: Kafka;
   let topic: string;
-  const nodes: NodeProcess[] = [];
+  const nodes: RunningNode[] = [];
 
   before(async function () {
     kafka = await sharedKafka(this);
@@ -29,15 +31,15 @@ describe(`the agreement of owners, on ${kafkaName}`, function () {
   beforeEach(() => {
     topic = freshTopicName('rehome');
   });
-  afterEach(() => Promise.all(nodes.splice(0).map((node) => node.kill())));
+  afterEach(() => Promise.all(nodes.splice(0).map((node) => node.end())));
 
-  async function start(environment: Record<string, string> = {}): Promise<NodeProcess> {
-    const node = await NodeProcess.start({ BROKER_LIST: kafka.brokerList, KAFKA_TOPIC: topic, ...environment });
+  async function start(environment: Record<string, string> = {}): Promise<InProcessNode> {
+    const node = await InProcessNode.start({ BROKER_LIST: kafka.brokerList, KAFKA_TOPIC: topic, ...environment });
     nodes.push(node);
     return node.ready();
   }
 
-  async function partitionOfWrite(node: NodeProcess, key: string): Promise<number> {
+  async function partitionOfWrite(node: RunningNode, key: string): Promise<number> {
     let partition = -1;
     await node.until(async () => {
       const response = await node.fetch(`/rpc?key=${key}&value=node`, { method: 'PUT' });
@@ -48,7 +50,7 @@ describe(`the agreement of owners, on ${kafkaName}`, function () {
   }
 
   /** Tries to add one. Returns the status of the write, or of a read that has failed. */
-  async function increment(node: NodeProcess): Promise<number> {
+  async function increment(node: RunningNode): Promise<number> {
     const read = await node.fetch(`/rpc?key=${counter}`);
     const { value } = (await read.json()) as { value: string };
     if (!read.ok) return 503;
@@ -170,7 +172,7 @@ describe(`the agreement of owners, on ${kafkaName}`, function () {
       node.token = tokenOf('ana');
       expect((await node.fetch('/rpc/rehome', { method: 'POST' })).status).to.equal(200);
     } finally {
-      await Promise.all(nodes.splice(0).map((node) => node.kill()));
+      await Promise.all(nodes.splice(0).map((node) => node.end()));
       access.remove();
       await rm(folder, { recursive: true });
     }

@@ -4,14 +4,16 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
 import { expect } from 'chai';
-import { AclOperationTypes, AclPermissionTypes, AclResourceTypes, ResourcePatternTypes } from 'kafkajs';
-import { CliProcess } from '../support/cli-process.ts';
+import kafkajs from 'kafkajs';
+import { runCli } from '../support/cli-process.ts';
 import { type OwnKafka, onKafkaOnly, ownKafka } from '../support/kafka/kafka.ts';
 import { freePort } from '../support/kafka/ports.ts';
 import { createTopic, freshTopicName, produceRaw, rawRecords, withAdmin } from '../support/kafka/topics.ts';
 import { NodeProcess } from '../support/node-process.ts';
 import { createKey, oldKeysOf, problemsAbout } from '../support/owners.ts';
 import { current } from '../support/release.ts';
+
+const { AclOperationTypes, AclPermissionTypes, AclResourceTypes, ResourcePatternTypes } = kafkajs;
 
 const run = promisify(execFile);
 const storePassword = 'store-password';
@@ -86,7 +88,7 @@ describe('a Kafka that asks for TLS and a login', () => {
 
   /** What doctor says that the login lacks. */
   async function lacking(environment: Record<string, string>): Promise<string[]> {
-    const { stdout } = await new CliProcess(kafka, ['doctor', '--json'], { ...secure, ...environment }).result();
+    const { stdout } = await runCli(kafka, ['doctor', '--json'], '', { ...secure, ...environment });
     const { problems } = JSON.parse(stdout.toString()) as { problems: { problem: string }[] };
     return problems.flatMap(
       ({ problem }) => /(?<=^This login lacks ).*?(?=\. So)|^The (login|rights) .*/.exec(problem)?.[0] ?? [],

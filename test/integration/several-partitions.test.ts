@@ -3,8 +3,9 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { expect } from 'chai';
-import { ConfigResourceTypes } from 'kafkajs';
+import kafkajs from 'kafkajs';
 import { foreignProducers, type Producer } from '../support/conformance/producers.ts';
+import { InProcessNode } from '../support/in-process-node.ts';
 import { type Kafka, kafkaName, sharedKafka } from '../support/kafka/kafka.ts';
 import { freePort } from '../support/kafka/ports.ts';
 import {
@@ -15,7 +16,8 @@ import {
   rawRecords,
   withAdmin,
 } from '../support/kafka/topics.ts';
-import { NodeProcess } from '../support/node-process.ts';
+
+const { ConfigResourceTypes } = kafkajs;
 
 const partitions = 12;
 const shared = Array.from({ length: 30 }, (_, i) => `shared-${i}`);
@@ -26,8 +28,8 @@ describe(`a topic that several clients write, each by its own partitioner, on ${
   let topic: string;
   let dataDir: string;
   let port: number;
-  let node: NodeProcess;
-  const nodes: NodeProcess[] = [];
+  let node: InProcessNode;
+  const nodes: InProcessNode[] = [];
   /** What the clients have written, the last value of each key. */
   const expected = new Map<string, string>();
 
@@ -43,12 +45,12 @@ describe(`a topic that several clients write, each by its own partitioner, on ${
   });
 
   after(async () => {
-    await Promise.all(nodes.map((each) => each.kill()));
+    await Promise.all(nodes.map((each) => each.end()));
     await rm(dataDir, { recursive: true, force: true });
   });
 
-  async function start(environment: Record<string, string> = {}): Promise<NodeProcess> {
-    const started = await NodeProcess.start({ BROKER_LIST: kafka.brokerList, KAFKA_TOPIC: topic, ...environment });
+  async function start(environment: Record<string, string> = {}): Promise<InProcessNode> {
+    const started = await InProcessNode.start({ BROKER_LIST: kafka.brokerList, KAFKA_TOPIC: topic, ...environment });
     nodes.push(started);
     return started.ready();
   }
@@ -63,7 +65,7 @@ describe(`a topic that several clients write, each by its own partitioner, on ${
     }
   }
 
-  async function valuesOf(asked: NodeProcess): Promise<Map<string, string>> {
+  async function valuesOf(asked: InProcessNode): Promise<Map<string, string>> {
     // The keys are sorted after the node is ready.
     await asked.until(async () => (await asked.fetch('/rpc/scan?limit=1')).ok);
     const answer = await asked.fetch('/rpc/scan?limit=10000&consistency=linearizable');

@@ -5,12 +5,14 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { expect } from 'chai';
 import { outputOf } from '../support/cli-process.ts';
 import { faultSeed, noteCheckedWrites } from '../support/faults/fault-run.ts';
+import { InProcessNode } from '../support/in-process-node.ts';
 import { kafkajsClient } from '../support/kafka/client.ts';
 import { type Kafka, kafkaName, sharedKafka } from '../support/kafka/kafka.ts';
 import { freePort } from '../support/kafka/ports.ts';
 import { createTopic, freshTopicName, produceRaw, rawRecords } from '../support/kafka/topics.ts';
 import { NodeProcess } from '../support/node-process.ts';
 import { mutated, Random } from '../support/protocol/mutations.ts';
+import type { NodeKind, RunningNode } from '../support/running-node.ts';
 
 const partitions = 3;
 const keys = 120;
@@ -22,7 +24,7 @@ describe(`a node that starts again, on ${kafkaName}`, () => {
   let port: number;
   /** What the log says, by key. */
   let expected: Map<string, string>;
-  const nodes: NodeProcess[] = [];
+  const nodes: RunningNode[] = [];
 
   before(async function () {
     kafka = await sharedKafka(this);
@@ -37,17 +39,19 @@ describe(`a node that starts again, on ${kafkaName}`, () => {
   });
 
   afterEach(async () => {
-    await Promise.all(nodes.splice(0).map((node) => node.kill()));
+    await Promise.all(nodes.splice(0).map((node) => node.end()));
     await rm(dataDir, { recursive: true, force: true });
   });
 
   /** Always the same node: its name and its folder are what it finds its snapshot by. */
-  async function start(environment: Record<string, string> = {}): Promise<NodeProcess> {
+  async function startAs<N extends RunningNode>(kind: NodeKind<N>, environment: Record<string, string>): Promise<N> {
     const own = { BROKER_LIST: kafka.brokerList, KAFKA_TOPIC: topic, API_PORT: String(port), DATA_DIR: dataDir };
-    const node = await NodeProcess.start({ ...own, SNAPSHOT_INTERVAL_MS: '3600000', ...environment });
+    const node = await kind.start({ ...own, SNAPSHOT_INTERVAL_MS: '3600000', ...environment });
     nodes.push(node);
     return node.ready();
   }
+  const start = (environment = {}) => startAs(InProcessNode, environment);
+  const startProcess = (environment = {}) => startAs(NodeProcess, environment);
 
   /** Writes and deletes as another program does. */
   async function writeAll(round: string, every = 1): Promise<void> {
@@ -61,7 +65,7 @@ describe(`a node that starts again, on ${kafkaName}`, () => {
     }
   }
 
-  async function expectAsLogged(node: NodeProcess): Promise<void> {
+  async function expectAsLogged(node: RunningNode): Promise<void> {
     for (let i = 0; i < keys; i += 1) {
       const key = `key-${i}`;
       const answer = await node.fetch(`/rpc?key=${key}`, { headers: { Accept: 'text/plain' } });
@@ -69,9 +73,9 @@ describe(`a node that starts again, on ${kafkaName}`, () => {
     }
   }
 
-  const startedFrom = async (node: NodeProcess) => (await node.tables())[0]!.startedFrom;
+  const startedFrom = async (node: RunningNode) => (await node.tables())[0]!.startedFrom;
 
-  async function stopWithSnapshot(node: NodeProcess): Promise<void> {
+  async function stopWithSnapshot(node: RunningNode): Promise<void> {
     expect(await node.stop()).to.equal(0);
     expect(node.output).to.contain('wrote a snapshot');
   }
@@ -105,7 +109,7 @@ describe(`a node that starts again, on ${kafkaName}`, () => {
   it('goes on from its snapshot, with what was written and deleted meanwhile', async function () {
     this.timeout(120_000);
     await writeAll('first');
-    const first = await start();
+    const first = await startProcess();
     expect(await startedFrom(first)).to.deep.equal({ place: 'beginning', because: 'there is no snapshot' });
     expect((await first.fetch('/rpc?key=over%20HTTP&value=1', { method: 'POST' })).status).to.equal(200);
     await stopWithSnapshot(first);
@@ -150,7 +154,7 @@ describe(`a node that starts again, on ${kafkaName}`, () => {
   it('goes on from the last snapshot of its timer when it was killed', async function () {
     this.timeout(120_000);
     await writeAll('first');
-    const first = await start({ SNAPSHOT_INTERVAL_MS: '200' });
+    const first = await startProcess({ SNAPSHOT_INTERVAL_MS: '200' });
     await first.until(async () => (await first.metric('bitacora_snapshot_last_success_timestamp_seconds')) > 0);
     await writeAll('second', 3);
     await first.kill();
@@ -165,7 +169,7 @@ describe(`a node that starts again, on ${kafkaName}`, () => {
     /** By key; undefined: deleted. A key is missing while nobody knows whether its last write has happened. */
     const acknowledged = new Map<string, string | undefined>();
     let writes = 0;
-    const write = async (node: NodeProcess, client: number, round: number): Promise<void> => {
+    const write = async (node: RunningNode, client: number, round: number): Promise<void> => {
       const random = new Random(faultSeed * 100 + round * 10 + client);
       for (let step = 0; ; step += 1) {
         const isDelete = step > 0 && random.below(4) === 0;
@@ -184,7 +188,7 @@ describe(`a node that starts again, on ${kafkaName}`, () => {
     const random = new Random(faultSeed);
     const folder = join(dataDir, 'snapshots');
     for (let round = 0; round < 5; round += 1) {
-      const node = await start({ SNAPSHOT_INTERVAL_MS: '20' });
+      const node = await startProcess({ SNAPSHOT_INTERVAL_MS: '20' });
       await node.until(async () => (await node.fetch('/rpc/scan?limit=1')).ok);
       const answer = await node.fetch('/rpc/scan?limit=10000');
       const { entries } = (await answer.json()) as { entries: { key: string; value: string }[] };
@@ -266,7 +270,7 @@ describe(`a node that starts again, on ${kafkaName}`, () => {
   });
 
   /** Nothing has been applied since: there may be none to write. */
-  async function stopWithSnapshotOrNone(node: NodeProcess): Promise<void> {
+  async function stopWithSnapshotOrNone(node: RunningNode): Promise<void> {
     expect(await node.stop()).to.equal(0);
     expect(node.output).not.to.contain('could not write');
   }

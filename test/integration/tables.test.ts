@@ -3,10 +3,10 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect } from 'chai';
 import { connect } from '../../src/client/client.ts';
+import { InProcessNode } from '../support/in-process-node.ts';
 import { type Kafka, sharedKafka } from '../support/kafka/kafka.ts';
 import { freePort } from '../support/kafka/ports.ts';
 import { createTopic, freshTopicName } from '../support/kafka/topics.ts';
-import { NodeProcess } from '../support/node-process.ts';
 
 describe('a node with several tables', function () {
   this.timeout(60_000);
@@ -14,11 +14,11 @@ describe('a node with several tables', function () {
   let kafka: Kafka;
   let folder: string;
   let port: number;
-  let node: NodeProcess;
+  let node: InProcessNode;
 
   const start = async (KAFKA_TOPIC: string): Promise<void> => {
     const snapshots = { DATA_DIR: folder, SNAPSHOT_INTERVAL_MS: '60000', API_PORT: String(port) };
-    node = await NodeProcess.start({ BROKER_LIST: kafka.brokerList, KAFKA_TOPIC, ...snapshots });
+    node = await InProcessNode.start({ BROKER_LIST: kafka.brokerList, KAFKA_TOPIC, ...snapshots });
     await node.ready();
   };
   const get = async (query: string) => (await node.fetch(`/rpc?${query}`)).json();
@@ -31,7 +31,7 @@ describe('a node with several tables', function () {
   });
 
   after(async () => {
-    await node?.kill();
+    await node?.end();
     if (folder) await rm(folder, { recursive: true, force: true });
   });
 

@@ -1,8 +1,12 @@
 import { type ChildProcess, spawn } from 'node:child_process';
 import { once } from 'node:events';
+import { PassThrough, Writable } from 'node:stream';
 import { fileURLToPath } from 'node:url';
 
 export const program = fileURLToPath(new URL('../../dist/cli.js', import.meta.url));
+
+/** A pipe delivers its input in pieces of this size. */
+const pipeBytes = 65_536;
 
 export interface CliResult {
   /** null when a signal ended it. */
@@ -11,7 +15,12 @@ export interface CliResult {
   readonly stderr: string;
 }
 
-/** The built command line as a process of its own, as a user runs it. */
+function environmentOf(kafka: { brokerList: string }, own: Record<string, string>): NodeJS.ProcessEnv {
+  const { PATH, HOME } = process.env;
+  return { PATH, HOME, BROKER_LIST: kafka.brokerList, ...own };
+}
+
+/** The built command line as a process of its own, for tests of signals, pipes and the built program. Other tests call `runCli`. */
 export class CliProcess {
   readonly child: ChildProcess;
   readonly #stdout: Buffer[] = [];
@@ -20,8 +29,7 @@ export class CliProcess {
   #onOutput: () => void = () => {};
 
   constructor(kafka: { brokerList: string }, argv: readonly string[], environment: Record<string, string> = {}) {
-    const { PATH, HOME } = process.env;
-    const env = { PATH, HOME, BROKER_LIST: kafka.brokerList, ...environment };
+    const env = environmentOf(kafka, environment);
     this.child = spawn(process.execPath, [program, ...argv], { env, stdio: ['pipe', 'pipe', 'pipe'] });
     this.child.stdout!.on('data', (chunk: Buffer) => {
       this.#stdout.push(chunk);
@@ -66,15 +74,42 @@ export class CliProcess {
   }
 }
 
-/** Runs a command to its end. */
-export function runCli(
+/** Runs a command to its end in this process, which takes a small part of the time that a new process needs to start. */
+export async function runCli(
   kafka: { brokerList: string },
   argv: readonly string[],
   input: string | Buffer = '',
+  environment: Record<string, string> = {},
 ): Promise<CliResult> {
-  const cli = new CliProcess(kafka, argv);
-  cli.child.stdin!.end(input);
-  return cli.result();
+  // The commands change kafkajs when they are loaded, so only files that call this function load them.
+  const [{ commands }, { dispatch }, { Output }] = await Promise.all([
+    import('../../src/cli/commands.ts'),
+    import('../../src/cli/dispatch.ts'),
+    import('../../src/cli/output.ts'),
+  ]);
+  const chunks: Buffer[] = [];
+  const stdout = new Writable({
+    write(chunk: Buffer, _encoding, done) {
+      chunks.push(Buffer.from(chunk));
+      done();
+    },
+  });
+  const stdin = new PassThrough();
+  const bytes = Buffer.from(input);
+  for (let at = 0; at < bytes.length; at += pipeBytes) stdin.write(bytes.subarray(at, at + pipeBytes));
+  let stderr = '';
+  const output = new Output(stdout);
+  const code = await dispatch(commands, argv, {
+    environment: environmentOf(kafka, environment),
+    stdin: stdin.end(),
+    output,
+    note: (line) => {
+      stderr += `${line}\n`;
+    },
+    interrupted: () => new AbortController().signal,
+  });
+  await output.flush();
+  return { code, stdout: Buffer.concat(chunks), stderr };
 }
 
 /** The standard output of a command that must succeed. */

@@ -7,27 +7,28 @@ import { until } from './conformance/until.ts';
 import type { Kafka } from './kafka/kafka.ts';
 import { createTopic, freshTopicName, produceRaw } from './kafka/topics.ts';
 import { NodeProcess, type TableStatus } from './node-process.ts';
+import type { NodeKind, RunningNode } from './running-node.ts';
 
 export type TablesInFile = Record<string, Record<string, unknown>>;
 
 /** The nodes of one cluster, each with a CONFIG_FILE of its own. */
-export class ConfiguredNodes {
-  readonly all: NodeProcess[] = [];
+export class ConfiguredNodes<N extends RunningNode = RunningNode> {
+  readonly all: N[] = [];
   readonly folder = mkdtempSync(join(tmpdir(), 'bitacora-configured-'));
   readonly #clusterName = freshTopicName('cluster');
   readonly #kafka: Kafka;
+  readonly #kind: NodeKind<N>;
 
-  constructor(kafka: Kafka) {
+  constructor(kafka: Kafka, kind: NodeKind<N>) {
+    this.#kind = kind;
     this.#kafka = kafka;
   }
 
-  async start(tables: TablesInFile, environment: Record<string, string> = {}, program?: string[]) {
+  async start(tables: TablesInFile, environment: Record<string, string> = {}) {
     const number = this.all.length;
     this.configure(tables, number);
     const own = { CONFIG_FILE: this.#fileOf(number), DATA_DIR: this.folder, READ_TIMEOUT_MS: '3000' };
-    const node = await NodeProcess.start({ BROKER_LIST: this.#kafka.brokerList, ...own, ...environment }, [], {
-      program,
-    });
+    const node = await this.#kind.start({ BROKER_LIST: this.#kafka.brokerList, ...own, ...environment });
     this.all.push(node);
     return node;
   }
@@ -53,7 +54,7 @@ export class ConfiguredNodes {
   }
 
   async stop(): Promise<void> {
-    await Promise.all(this.all.map((node) => node.kill()));
+    await Promise.all(this.all.map((node) => node.end()));
     rmSync(this.folder, { recursive: true, force: true });
   }
 
@@ -62,13 +63,13 @@ export class ConfiguredNodes {
   }
 }
 
-export async function tableAt(node: NodeProcess, name: string) {
+export async function tableAt(node: RunningNode, name: string) {
   const tables = (await node.tables()) as (TableStatus & { topic?: string; swap?: SwapStatus })[];
   return tables.find(({ table }) => table === name);
 }
 
 /** Waits until the nodes serve the topic, and the swap is over. */
-export async function settledOn(nodes: readonly NodeProcess[], name: string, topic: string, timeoutMs = 60_000) {
+export async function settledOn(nodes: readonly RunningNode[], name: string, topic: string, timeoutMs = 60_000) {
   for (const node of nodes) {
     const isSettled = async () => {
       const table = await tableAt(node, name);
@@ -97,7 +98,7 @@ export class Reader {
   readonly #done: Promise<unknown>;
   #isOver = false;
 
-  constructor(node: NodeProcess, keys: number, pauseMs: number) {
+  constructor(node: RunningNode, keys: number, pauseMs: number) {
     this.#done = this.#read(node, keys, pauseMs).catch((error: Error) => this.seen.push(error.message));
   }
 
@@ -107,7 +108,7 @@ export class Reader {
     return this.seen;
   }
 
-  async #read(node: NodeProcess, keys: number, pauseMs: number): Promise<void> {
+  async #read(node: RunningNode, keys: number, pauseMs: number): Promise<void> {
     const key = () => `k${Math.floor(Math.random() * keys)}`;
     const headers = { 'Content-Type': 'application/json' };
     const ways = [
@@ -132,7 +133,7 @@ export class Reader {
 
 /** Swaps a table at three nodes that are being read, and swaps it back. Returns how many reads were made. */
 export async function swapUnderReads(kafka: Kafka, keys: number, environments: Record<string, string>[]) {
-  const nodes = new ConfiguredNodes(kafka);
+  const nodes = new ConfiguredNodes(kafka, NodeProcess);
   const [old, fresh] = [await filledTopic(kafka, 'old', keys, 3), await filledTopic(kafka, 'new', keys, 3)];
   let readers: Reader[] = [];
   try {

@@ -1,15 +1,17 @@
 import { type ChildProcess, spawn } from 'node:child_process';
 import { once } from 'node:events';
-import { setTimeout as sleep } from 'node:timers/promises';
 import { fileURLToPath } from 'node:url';
-import { freePort } from './kafka/ports.ts';
+import { environmentOf, RunningNode } from './running-node.ts';
+import { typeScriptFlags } from './typescript/flags.ts';
+
+export { type ReadyStatus, type TableStatus, withoutTables } from './running-node.ts';
 
 const built = [fileURLToPath(new URL('../../dist/cli.js', import.meta.url))];
 
 /** The program from its sources, after a module of test/support/faults has changed them. The built program is a bundle, which none can change. */
 export function changedProgram(name: string): string[] {
   const [change, program] = [`faults/${name}.mjs`, '../../src/cli.ts'].map((path) => new URL(path, import.meta.url));
-  return ['--import', 'tsx', '--import', change!.href, fileURLToPath(program!)];
+  return [...typeScriptFlags, '--import', change!.href, fileURLToPath(program!)];
 }
 
 export interface ProcessOptions {
@@ -19,39 +21,15 @@ export interface ProcessOptions {
   readonly program?: readonly string[] | undefined;
 }
 
-export interface ReadyStatus {
-  readonly status: string;
-  readonly state: string;
-  readonly reason?: string;
-  readonly logAnswers: boolean;
-  readonly partitions: ReadonlyArray<{ table: string; partition: number; position: number; end: number; lag: number }>;
-}
-
-export interface TableStatus {
-  readonly table: string;
-  readonly state: string;
-  readonly ready: boolean;
-  readonly reason?: string;
-  readonly keys: number;
-  readonly startedFrom?: { readonly place: string; readonly keys?: number; readonly because?: string };
-}
-
-/** The built program as a process of its own, as a user runs it. */
-export class NodeProcess {
-  readonly url: string;
-  readonly port: number;
-  readonly avroPort: number;
-  /** Sent with every request, if the node has an access file. */
-  token: string | undefined;
+/** The built program as a process of its own, as a user runs it. A test that needs no process starts an `InProcessNode`. */
+export class NodeProcess extends RunningNode {
   readonly #child: ChildProcess;
   readonly #exited: Promise<number | null>;
   #output = '';
 
-  private constructor(child: ChildProcess, port: number, avroPort: number) {
+  private constructor(child: ChildProcess, environment: NodeJS.ProcessEnv) {
+    super(environment);
     this.#child = child;
-    this.port = port;
-    this.avroPort = avroPort;
-    this.url = `http://127.0.0.1:${port}`;
     child.stdout?.on('data', (chunk: Buffer) => {
       this.#output += chunk.toString();
     });
@@ -67,20 +45,13 @@ export class NodeProcess {
     argv: readonly string[] = [],
     { openFilesMax, program = built }: ProcessOptions = {},
   ): Promise<NodeProcess> {
-    const port = environment.API_PORT === undefined ? await freePort() : Number(environment.API_PORT);
-    const avroPort = environment.AVRO_PORT === undefined ? await freePort() : Number(environment.AVRO_PORT);
-    // READ_THREADS=1 runs any suite with reader threads, which clients must not notice.
-    const { PATH, HOME, READ_THREADS: threads = '0' } = process.env;
-    // Below DATA_DIR, which is nobody's own unless a test says so.
-    const usual = { SNAPSHOT_INTERVAL_MS: '0', CREATE_TOPIC: 'true', READ_THREADS: environment.SHARD ? '0' : threads };
-    const env = { PATH, HOME, API_PORT: String(port), AVRO_PORT: String(avroPort), ...usual, ...environment };
+    const env = await environmentOf(environment);
     const limit = openFilesMax === undefined ? '' : `ulimit -n ${openFilesMax} && `;
     const command = ['-c', `${limit}exec "$0" "$@"`, process.execPath, ...program, ...argv];
     const child = spawn('sh', command, { env, stdio: ['ignore', 'pipe', 'pipe'] });
-    return new NodeProcess(child, port, avroPort);
+    return new NodeProcess(child, env);
   }
 
-  /** All that it has printed so far, both streams. */
   get output(): string {
     return this.#output;
   }
@@ -94,39 +65,8 @@ export class NodeProcess {
     return this.#exited;
   }
 
-  fetch(path: string, init?: RequestInit): Promise<Response> {
-    const headers = new Headers(init?.headers);
-    if (this.token !== undefined) headers.set('authorization', `Bearer ${this.token}`);
-    return fetch(`${this.url}${path}`, { ...init, headers });
-  }
-
-  async status(): Promise<ReadyStatus> {
-    return (await (await this.fetch('/health/ready')).json()) as ReadyStatus;
-  }
-
-  async tables(): Promise<readonly TableStatus[]> {
-    return ((await (await this.fetch('/tables')).json()) as { tables: TableStatus[] }).tables;
-  }
-
-  /** Resolves once the API answers; rejects when the program ends before. */
-  async live(): Promise<this> {
-    await this.until(async () => (await this.fetch('/health/live')).ok);
-    return this;
-  }
-
-  async ready(): Promise<this> {
-    await this.until(async () => (await this.fetch('/health/ready')).ok);
-    return this;
-  }
-
-  /** Asks until the answer is true; an answer that cannot be had counts as false. The test's own time-out is the bound. */
-  async until(question: () => Promise<boolean>): Promise<void> {
-    while (!(await question().catch(() => false))) {
-      if (this.#child.exitCode !== null || this.#child.signalCode !== null) {
-        throw new Error(`the node ended early:\n${this.#output}`);
-      }
-      await sleep(30);
-    }
+  protected get hasEnded(): boolean {
+    return this.#child.exitCode !== null || this.#child.signalCode !== null;
   }
 
   /** Ends it as an orchestrator does, and answers its exit code. */
@@ -144,21 +84,12 @@ export class NodeProcess {
     this.#child.kill('SIGCONT');
   }
 
-  /** The value of a metric; `labels` as they stand in the text, e.g. `outcome="hit"`. */
-  async metric(name: string, labels?: string): Promise<number> {
-    const start = labels === undefined ? `${name} ` : `${name}{${labels}} `;
-    const text = withoutTables(await (await this.fetch('/metrics')).text());
-    const line = text.split('\n').find((each) => each.startsWith(start));
-    return line === undefined ? 0 : Number(line.slice(start.length));
+  end(): Promise<void> {
+    return this.kill();
   }
 
   async kill(): Promise<void> {
     this.#child.kill('SIGKILL');
     await this.#exited;
   }
-}
-
-/** Metrics as a node with one table would have them without labels for tables. */
-export function withoutTables(metrics: string): string {
-  return metrics.replace(/\{table="[^"]*",?/g, '{').replaceAll('{}', '');
 }

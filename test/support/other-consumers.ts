@@ -6,6 +6,7 @@ import { GlobalTable, kafkaStreams } from './conformance/global-table.ts';
 import { runWell } from './conformance/program.ts';
 import { confluentKafka, pythonWith } from './conformance/python.ts';
 import { until } from './conformance/until.ts';
+import { InProcessNode } from './in-process-node.ts';
 import type { JavaProgram } from './kafka/java.ts';
 import { type Kafka, kafkaName, orSkip, sharedKafka } from './kafka/kafka.ts';
 import { createTopic, freshTopicName, rawRecords, withAdmin } from './kafka/topics.ts';
@@ -153,7 +154,7 @@ export function describeConsumers(
       const early = await startGlobalTable();
       followers = Promise.all(isolationLevels.map(readByPython));
       followers.catch(() => {});
-      nodes = await ThreeNodes.start((node, peers) => ({
+      nodes = await ThreeNodes.start(InProcessNode, (node, peers) => ({
         ...{ BROKER_LIST: kafka.brokerList, KAFKA_TOPIC: topic, KEY_FORMAT: 'long', VALUE_FORMAT: 'string' },
         ...settingsOf(node, peers),
       }));
@@ -178,7 +179,7 @@ export function describeConsumers(
       }
     });
 
-    after(() => Promise.all([nodes?.kill(), ...globalTables.map((each) => each.stop())]));
+    after(() => Promise.all([nodes?.end(), ...globalTables.map((each) => each.stop())]));
 
     async function allWritten(): Promise<void> {
       const count = Object.values(user.written).flat().length;

@@ -1,14 +1,14 @@
 import { runCli } from './cli-process.ts';
 import type { Kafka } from './kafka/kafka.ts';
 import { rawRecords } from './kafka/topics.ts';
-import type { NodeProcess } from './node-process.ts';
+import type { RunningNode } from './running-node.ts';
 
 type Reachable = Pick<Kafka, 'brokerList'>;
 
 const oldPrefix = '\0bitacora/';
 
 /** Makes a conditional write, so that the key's partition gets an owner. */
-export async function createKey(node: NodeProcess, key: string, table?: string): Promise<void> {
+export async function createKey(node: RunningNode, key: string, table?: string): Promise<void> {
   const path = `/rpc?key=${key}&value=0${table === undefined ? '' : `&table=${table}`}`;
   const deadline = AbortSignal.timeout(30_000);
   for (;;) {
@@ -26,7 +26,7 @@ export async function oldKeysOf(kafka: Parameters<typeof rawRecords>[0], topic: 
 }
 
 /** What `bitacora doctor` says about the keys and records of the topic. The Kafka of a test has other faults. */
-export async function problemsAbout(kafka: Reachable, topic: string, node: NodeProcess): Promise<string[]> {
+export async function problemsAbout(kafka: Reachable, topic: string, node: RunningNode): Promise<string[]> {
   const { stdout, stderr } = await runCli(kafka, [
     'doctor',
     '--json',

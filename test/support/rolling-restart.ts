@@ -3,6 +3,7 @@ import { expect } from 'chai';
 import { until } from './conformance/until.ts';
 import type { Kafka } from './kafka/kafka.ts';
 import { createTopic, freshTopicName } from './kafka/topics.ts';
+import { NodeProcess } from './node-process.ts';
 import { nodeNumbers, type SettingsOf, ThreeNodes } from './three-nodes.ts';
 
 const partitions = 6;
@@ -21,7 +22,7 @@ type Request = () => Promise<void>;
 export async function expectSmoothRestarts(kafka: Kafka, rounds: number, settingsOf?: SettingsOf): Promise<void> {
   const topic = freshTopicName('restarts');
   await createTopic(kafka, topic, { partitions, config: { 'cleanup.policy': 'compact' } });
-  const nodes = await ThreeNodes.start((node, peers) => ({
+  const nodes = await ThreeNodes.start(NodeProcess, (node, peers) => ({
     ...{ BROKER_LIST: kafka.brokerList, KAFKA_TOPIC: topic },
     ...settingsOf?.(node, peers),
   }));
@@ -44,7 +45,7 @@ export async function expectSmoothRestarts(kafka: Kafka, rounds: number, setting
       expect(count, key).to.be.at.least(replies.reduce((a, b) => Math.max(a, b)));
     }
   } finally {
-    await Promise.all([load.stop(), nodes.kill()]);
+    await Promise.all([load.stop(), nodes.end()]);
   }
 }
 

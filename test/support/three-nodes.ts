@@ -1,7 +1,7 @@
 import { Redis } from 'ioredis';
 import { until } from './conformance/until.ts';
 import { freePort } from './kafka/ports.ts';
-import { NodeProcess } from './node-process.ts';
+import type { NodeKind, RunningNode } from './running-node.ts';
 
 export const nodeNumbers = [0, 1, 2] as const;
 
@@ -10,34 +10,39 @@ export type SettingsOf = (node: number, peers: string) => Record<string, string>
 
 /** Three nodes with Redis ports, each of which comes back at its address when it is restarted. */
 export class ThreeNodes {
+  readonly #kind: NodeKind<RunningNode>;
   readonly #environments: Record<string, string>[];
-  readonly #processes: NodeProcess[] = [];
+  readonly #nodes: RunningNode[] = [];
   readonly #clients = new Map<number, Redis>();
 
-  private constructor(environments: Record<string, string>[]) {
+  private constructor(kind: NodeKind<RunningNode>, environments: Record<string, string>[]) {
+    this.#kind = kind;
     this.#environments = environments;
   }
 
   /** Resolves when each node knows that all are ready. */
-  static async start(settingsOf: SettingsOf): Promise<ThreeNodes> {
+  static async start(kind: NodeKind<RunningNode>, settingsOf: SettingsOf): Promise<ThreeNodes> {
     const port = async (): Promise<string> => String(await freePort());
     const ports = await Promise.all(
       nodeNumbers.map(async () => ({ API_PORT: await port(), AVRO_PORT: await port(), REDIS_PORT: await port() })),
     );
     const peers = ports.map(({ API_PORT }) => `127.0.0.1:${API_PORT}`).join();
-    const nodes = new ThreeNodes(ports.map((each, node) => ({ ...each, ...settingsOf(node, peers) })));
+    const nodes = new ThreeNodes(
+      kind,
+      ports.map((each, node) => ({ ...each, ...settingsOf(node, peers) })),
+    );
     try {
       await Promise.all(nodeNumbers.map((node) => nodes.#start(node)));
       await nodes.#allKnowEachOther();
       return nodes;
     } catch (error) {
-      await nodes.kill();
+      await nodes.end();
       throw error;
     }
   }
 
-  at(node: number): NodeProcess {
-    return this.#processes[node]!;
+  at(node: number): RunningNode {
+    return this.#nodes[node]!;
   }
 
   /** A client that never repeats a command. */
@@ -45,21 +50,21 @@ export class ThreeNodes {
     return this.#clients.get(node)!;
   }
 
-  /** As a rolling deploy does it: SIGTERM, a new process, and a wait until that one is ready. */
+  /** As a rolling deploy does it: a stop in good order, a new node, and a wait until that one is ready. */
   async restart(node: number): Promise<void> {
     const code = await this.at(node).stop();
     if (code !== 0) throw new Error(`node ${node} ended with ${code}:\n${this.at(node).output}`);
     await this.#start(node);
   }
 
-  async kill(): Promise<void> {
+  async end(): Promise<void> {
     for (const client of this.#clients.values()) client.disconnect();
-    await Promise.all(this.#processes.map((each) => each.kill()));
+    await Promise.all(this.#nodes.map((each) => each.end()));
   }
 
   async #start(node: number): Promise<void> {
     const environment = this.#environments[node]!;
-    this.#processes[node] = await NodeProcess.start(environment);
+    this.#nodes[node] = await this.#kind.start(environment);
     await this.at(node).ready();
     const options = { lazyConnect: true, retryStrategy: () => null, enableOfflineQueue: false };
     const client = new Redis(Number(environment.REDIS_PORT), '127.0.0.1', options);
@@ -71,7 +76,7 @@ export class ThreeNodes {
   }
 
   async #allKnowEachOther(): Promise<void> {
-    for (const node of this.#processes) {
+    for (const node of this.#nodes) {
       await until(async () => {
         const { members } = (await (await node.fetch('/cluster')).json()) as { members: { ready: boolean }[] };
         return members.filter(({ ready }) => ready).length === nodeNumbers.length;

@@ -13,9 +13,9 @@ import {
   goldenFrames,
   goldenText,
 } from '../../support/avro/java-golden.ts';
+import { InProcessNode } from '../../support/in-process-node.ts';
 import { type Kafka, kafkaName, orSkip, sharedKafka } from '../../support/kafka/kafka.ts';
 import { freshTopicName } from '../../support/kafka/topics.ts';
-import { NodeProcess } from '../../support/node-process.ts';
 
 /** What the node answers to one message. Positions and offsets are the same in every run. */
 interface Answer {
@@ -85,7 +85,7 @@ const connections = Object.keys(expected) as GoldenConnection[];
 
 describe(`the golden bytes of Avro's Java client, on ${kafkaName}`, () => {
   let kafka: Kafka;
-  let node: NodeProcess | undefined;
+  let node: InProcessNode | undefined;
 
   before(async function () {
     kafka = await sharedKafka(this);
@@ -93,12 +93,12 @@ describe(`the golden bytes of Avro's Java client, on ${kafkaName}`, () => {
 
   beforeEach(async () => {
     // A new one, because its answers depend on the protocols that it remembers and on the topic.
-    node = await NodeProcess.start({ BROKER_LIST: kafka.brokerList, KAFKA_TOPIC: freshTopicName('avro-golden') });
+    node = await InProcessNode.start({ BROKER_LIST: kafka.brokerList, KAFKA_TOPIC: freshTopicName('avro-golden') });
     await node.ready();
   });
 
   afterEach(async () => {
-    await node?.kill();
+    await node?.end();
   });
 
   it('are what Java sends; else run `npx tsx test/support/avro/java-write-golden.ts` and check the difference', async function () {

@@ -2,7 +2,7 @@ import { randomBytes } from 'node:crypto';
 import { once } from 'node:events';
 import { expect } from 'chai';
 import { AccessFile, tokenOf } from '../../support/access-file.ts';
-import { CliProcess, type CliResult } from '../../support/cli-process.ts';
+import { CliProcess, type CliResult, runCli } from '../../support/cli-process.ts';
 import { type Kafka, kafkaName, sharedKafka } from '../../support/kafka/kafka.ts';
 import { createTopic, freshTopicName, produceRaw } from '../../support/kafka/topics.ts';
 import { NodeProcess } from '../../support/node-process.ts';
@@ -43,14 +43,14 @@ describe(`bitacora get, set, delete, scan and watch with ${kafkaName}`, function
     return started;
   }
 
+  const atNode = () => ({ BITACORA_URL: node.url, BITACORA_TOKEN: tokenOf('ana') });
+
   function start(...argv: string[]): CliProcess {
-    return new CliProcess(kafka, argv, { BITACORA_URL: node.url, BITACORA_TOKEN: tokenOf('ana') });
+    return new CliProcess(kafka, argv, atNode());
   }
 
   function run(argv: readonly string[], input: string | Buffer = ''): Promise<CliResult> {
-    const cli = start(...argv);
-    cli.child.stdin!.end(input);
-    return cli.result();
+    return runCli(kafka, argv, input, atNode());
   }
 
   async function printed(...argv: string[]): Promise<string> {

@@ -1,11 +1,14 @@
+import { setTimeout as sleep } from 'node:timers/promises';
 import { expect } from 'chai';
 import { partitioners } from '../../../src/kafka/partitioner.ts';
-import { CliProcess, outputOf } from '../../support/cli-process.ts';
+import { CliProcess, outputOf, runCli } from '../../support/cli-process.ts';
+import { InProcessNode } from '../../support/in-process-node.ts';
 import { EmbeddedBroker } from '../../support/kafka/embedded-broker.ts';
 import { kafkaName, type OwnKafka, onEmbeddedBroker, ownKafka } from '../../support/kafka/kafka.ts';
 import { freePort } from '../../support/kafka/ports.ts';
 import { createTopic, produceRaw } from '../../support/kafka/topics.ts';
 import { NodeProcess } from '../../support/node-process.ts';
+import type { NodeKind, RunningNode } from '../../support/running-node.ts';
 
 interface Problem {
   readonly problem: string;
@@ -18,7 +21,7 @@ const always = /has only one copy/;
 
 describe(`bitacora doctor, on ${kafkaName}`, () => {
   let kafka: OwnKafka;
-  const nodes: NodeProcess[] = [];
+  const nodes: RunningNode[] = [];
 
   before(async function () {
     kafka = await ownKafka(this);
@@ -28,15 +31,19 @@ describe(`bitacora doctor, on ${kafkaName}`, () => {
     await Promise.all(nodes.splice(0).map((node) => node.stop()));
   });
 
-  async function start(environment: Record<string, string> = {}): Promise<NodeProcess> {
-    const node = await NodeProcess.start({ BROKER_LIST: kafka.brokerList, ...environment });
+  async function startAs<N extends RunningNode>(kind: NodeKind<N>, environment: Record<string, string>): Promise<N> {
+    const node = await kind.start({ BROKER_LIST: kafka.brokerList, ...environment });
     nodes.push(node);
     return node.ready();
   }
+  const start = (environment = {}) => startAs(InProcessNode, environment);
+  const startProcess = (environment = {}) => startAs(NodeProcess, environment);
 
   async function doctor(argv: readonly string[] = [], environment: Record<string, string> = {}): Promise<Problem[]> {
-    const cli = new CliProcess(kafka, ['doctor', '--json', ...argv], environment);
-    const { code, stdout, stderr } = await cli.result();
+    const words = ['doctor', '--json', ...argv];
+    const { code, stdout, stderr } = await (environment.NODE_OPTIONS === undefined
+      ? runCli(kafka, words, '', environment)
+      : new CliProcess(kafka, words, environment).result());
     if (stdout.length === 0) throw new Error(stderr);
     const { problems } = JSON.parse(stdout.toString()) as { problems: Problem[] };
     expect(code).to.equal(problems.length === 0 ? 0 : 1);
@@ -48,7 +55,7 @@ describe(`bitacora doctor, on ${kafkaName}`, () => {
     const deadline = AbortSignal.timeout(20_000);
     let problems = await doctor(...how);
     const isIt = () => problems.length === 1 && problem.test(problems[0]!.problem);
-    while (!isIt() && !deadline.aborted) problems = await doctor(...how);
+    while (!isIt() && !deadline.aborted) problems = await sleep(200).then(() => doctor(...how));
     expect(problems.map((each) => each.problem)).to.have.length(1);
     expect(problems[0]!.problem).to.match(problem);
     expect(problems[0]!.advice).to.match(advice);
@@ -154,7 +161,7 @@ describe(`bitacora doctor, on ${kafkaName}`, () => {
   });
 
   it('finds nodes that do not know each other, or do not respond', async () => {
-    const node = await start();
+    const node = await startProcess();
     await start({ CLUSTER_SECRET: 'only one node has this' });
     // The other one can read what this one signs.
     await only(/knows 0 of 1 other node/, /same CLUSTER_SECRET/);

@@ -6,7 +6,7 @@ import { join } from 'node:path';
 import { text } from 'node:stream/consumers';
 import { expect } from 'chai';
 import { partitioners } from '../../../src/kafka/partitioner.ts';
-import { CliProcess } from '../../support/cli-process.ts';
+import { runCli } from '../../support/cli-process.ts';
 import { type Kafka, kafkaName, sharedKafka } from '../../support/kafka/kafka.ts';
 import { createTopic, freshTopicName, produceRaw, rawRecords, withAdmin } from '../../support/kafka/topics.ts';
 import { NodeProcess } from '../../support/node-process.ts';
@@ -58,9 +58,10 @@ describe(`bitacora load with ${kafkaName}`, function () {
   }
 
   async function load(input: string, argv: readonly string[], environment: Record<string, string> = {}) {
-    const cli = new CliProcess(kafka, ['load', '-', ...argv], { BITACORA_URL: node.url, ...environment });
-    cli.child.stdin!.end(input);
-    const { code, stdout, stderr } = await cli.result();
+    const { code, stdout, stderr } = await runCli(kafka, ['load', '-', ...argv], input, {
+      BITACORA_URL: node.url,
+      ...environment,
+    });
     return { code, said: stderr + stdout.toString() };
   }
 

@@ -1,8 +1,10 @@
 import { expect } from 'chai';
 import { Client, connect, DatabaseError } from '../../../src/client/client.ts';
+import { InProcessNode } from '../../support/in-process-node.ts';
 import { type Kafka, kafkaName, sharedKafka } from '../../support/kafka/kafka.ts';
 import { createTopic, deleteTopic, freshTopicName, openTransaction, rawRecords } from '../../support/kafka/topics.ts';
 import { NodeProcess } from '../../support/node-process.ts';
+import type { NodeKind, RunningNode } from '../../support/running-node.ts';
 
 const compacted = { config: { 'cleanup.policy': 'compact' } };
 /** Longer than any test. */
@@ -12,7 +14,7 @@ describe(`the client of nodes on ${kafkaName}`, function () {
   this.timeout(120_000);
   let kafka: Kafka;
   let topic: string;
-  const nodes: NodeProcess[] = [];
+  const nodes: RunningNode[] = [];
   const clients: Client[] = [];
 
   before(async function () {
@@ -26,17 +28,19 @@ describe(`the client of nodes on ${kafkaName}`, function () {
 
   afterEach(async () => {
     const closing = clients.splice(0).map((client) => client.close());
-    await Promise.all(nodes.splice(0).map((node) => node.kill()));
+    await Promise.all(nodes.splice(0).map((node) => node.end()));
     await Promise.all(closing);
   });
 
-  async function start(environment: Record<string, string> = {}): Promise<NodeProcess> {
-    const node = await NodeProcess.start({ BROKER_LIST: kafka.brokerList, KAFKA_TOPIC: topic, ...environment });
+  async function startAs<N extends RunningNode>(kind: NodeKind<N>, environment: Record<string, string>): Promise<N> {
+    const node = await kind.start({ BROKER_LIST: kafka.brokerList, KAFKA_TOPIC: topic, ...environment });
     nodes.push(node);
     return node.ready();
   }
+  const start = (environment = {}) => startAs(InProcessNode, environment);
+  const startProcess = (environment = {}) => startAs(NodeProcess, environment);
 
-  async function clientOf(...to: readonly NodeProcess[]): Promise<Client> {
+  async function clientOf(...to: readonly RunningNode[]): Promise<Client> {
     const client = await connect({ nodes: to.map(({ avroPort }) => `127.0.0.1:${avroPort}`), timeoutMs });
     clients.push(client);
     return client;
@@ -143,7 +147,7 @@ describe(`the client of nodes on ${kafkaName}`, function () {
   });
 
   it('reads its own writes at a node that was behind', async () => {
-    const [first, second] = await Promise.all([start(), start()]);
+    const [first, second] = await Promise.all([startProcess(), startProcess()]);
     const client = await clientOf(first, second);
     second.pause();
     for (const wait of ['logged', 'applied'] as const) {
@@ -217,7 +221,7 @@ describe(`the client of nodes on ${kafkaName}`, function () {
   }
 
   it('goes on to another node when one is killed: no read fails, no write is lost or duplicated', async () => {
-    const [first, second] = await Promise.all([start(), start()]);
+    const [first, second] = await Promise.all([startProcess(), start()]);
     const client = await clientOf(first, second);
     const outcome = await load(client, () => first.kill());
     expectSound(outcome);
@@ -225,7 +229,7 @@ describe(`the client of nodes on ${kafkaName}`, function () {
   });
 
   it('reports the outcome of a write as unknown when its node was killed, and goes on to another node', async () => {
-    const [first, second] = await Promise.all([start(), start()]);
+    const [first, second] = await Promise.all([startProcess(), start()]);
     const client = await clientOf(first, second);
     await client.put('k', '1');
     first.pause();
@@ -238,7 +242,7 @@ describe(`the client of nodes on ${kafkaName}`, function () {
   });
 
   it('goes on to another node when one shuts down', async () => {
-    const [first, second] = await Promise.all([start(), start()]);
+    const [first, second] = await Promise.all([startProcess(), start()]);
     const client = await clientOf(first, second);
     const outcome = await load(client, async () => expect(await first.stop()).to.equal(0));
     expectSound(outcome);
@@ -246,7 +250,7 @@ describe(`the client of nodes on ${kafkaName}`, function () {
   });
 
   it('continues when the only node has restarted', async () => {
-    const first = await start();
+    const first = await startProcess();
     const client = await clientOf(first);
     const again = { API_PORT: String(first.port), AVRO_PORT: String(first.avroPort) };
     const outcome = await load(client, async () => {
@@ -258,7 +262,7 @@ describe(`the client of nodes on ${kafkaName}`, function () {
   });
 
   it('goes on with a watch when its node is killed: no change of a key is lost, repeated or out of order', async () => {
-    const [first, second] = await Promise.all([start(), start()]);
+    const [first, second] = await Promise.all([startProcess(), start()]);
     for (const node of [first, second]) await node.until(async () => (await node.fetch('/rpc/scan')).ok);
     const [watcher, writer] = [await clientOf(first, second), await clientOf(second)];
     const keys = names(8);
@@ -285,7 +289,7 @@ describe(`the client of nodes on ${kafkaName}`, function () {
   });
 
   it('starts a new session when its topic is deleted and created again', async () => {
-    const both = await Promise.all([start(), start()]);
+    const both = await Promise.all([startProcess(), start()]);
     const client = await clientOf(...both);
     await Promise.all(names(300).map((key) => client.put(key, 'old')));
     await deleteTopic(kafka, topic);
@@ -325,7 +329,7 @@ describe(`the client of nodes on ${kafkaName}`, function () {
   });
 
   it('waits for a node that starts later', async () => {
-    const ports = await start();
+    const ports = await startProcess();
     await ports.kill();
     const client = new Client({ nodes: [`127.0.0.1:${ports.avroPort}`], timeoutMs });
     clients.push(client);

@@ -2,16 +2,16 @@ import { mkdtemp, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect } from 'chai';
-import { CliProcess } from '../../support/cli-process.ts';
+import { runCli } from '../../support/cli-process.ts';
+import { InProcessNode } from '../../support/in-process-node.ts';
 import { kafkaName, type OwnKafka, ownKafka } from '../../support/kafka/kafka.ts';
 import { freePort } from '../../support/kafka/ports.ts';
-import { NodeProcess } from '../../support/node-process.ts';
 
 describe(`the name of a cluster, on ${kafkaName}`, function () {
   this.timeout(90_000);
   let kafka: OwnKafka;
   let folder: string;
-  const nodes: NodeProcess[] = [];
+  const nodes: InProcessNode[] = [];
 
   before(async function () {
     kafka = await ownKafka(this);
@@ -20,20 +20,20 @@ describe(`the name of a cluster, on ${kafkaName}`, function () {
   afterEach(() => Promise.all(nodes.splice(0).map((node) => node.stop())));
   after(async () => folder && rm(folder, { recursive: true, force: true }));
 
-  async function start(environment: Record<string, string>): Promise<NodeProcess> {
-    const node = await NodeProcess.start({ BROKER_LIST: kafka.brokerList, ...environment });
+  async function start(environment: Record<string, string>): Promise<InProcessNode> {
+    const node = await InProcessNode.start({ BROKER_LIST: kafka.brokerList, ...environment });
     nodes.push(node);
     return node;
   }
 
-  async function withFile(content: object, environment: Record<string, string> = {}): Promise<NodeProcess> {
+  async function withFile(content: object, environment: Record<string, string> = {}): Promise<InProcessNode> {
     const path = join(folder, `${nodes.length}.json`);
     await writeFile(path, JSON.stringify(content));
     return start({ CONFIG_FILE: path, ...environment });
   }
 
-  function meet(...group: NodeProcess[]): Promise<unknown> {
-    const hasAll = async (node: NodeProcess): Promise<boolean> => {
+  function meet(...group: InProcessNode[]): Promise<unknown> {
+    const hasAll = async (node: InProcessNode): Promise<boolean> => {
       const { members } = (await (await node.fetch('/cluster')).json()) as {
         members: { url: string; ready: boolean }[];
       };
@@ -43,7 +43,7 @@ describe(`the name of a cluster, on ${kafkaName}`, function () {
   }
 
   async function cli<T>(command: string): Promise<T> {
-    return JSON.parse((await new CliProcess(kafka, [command, '--json']).result()).stdout.toString()) as T;
+    return JSON.parse((await runCli(kafka, [command, '--json'])).stdout.toString()) as T;
   }
 
   async function clusterNames(): Promise<string[]> {

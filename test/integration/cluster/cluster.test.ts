@@ -2,10 +2,12 @@ import { once } from 'node:events';
 import { type AddressInfo, createServer } from 'node:net';
 import { expect } from 'chai';
 import { connect } from '../../../src/client/client.ts';
+import { InProcessNode } from '../../support/in-process-node.ts';
 import { type Kafka, sharedKafka } from '../../support/kafka/kafka.ts';
 import { freePort } from '../../support/kafka/ports.ts';
 import { freshTopicName } from '../../support/kafka/topics.ts';
 import { NodeProcess } from '../../support/node-process.ts';
+import type { NodeKind, RunningNode } from '../../support/running-node.ts';
 import { RawClient } from '../../support/zookeeper/raw-client.ts';
 import { type OwnZookeeper, ownZookeeper } from '../../support/zookeeper/zookeeper.ts';
 
@@ -27,7 +29,7 @@ describe('nodes on one machine', function () {
   this.timeout(60_000);
   let kafka: Kafka;
   let zookeeper: OwnZookeeper;
-  const nodes: NodeProcess[] = [];
+  const nodes: RunningNode[] = [];
 
   before(async function () {
     kafka = await sharedKafka(this);
@@ -37,20 +39,24 @@ describe('nodes on one machine', function () {
   after(() => zookeeper?.stop());
 
   afterEach(async () => {
-    await Promise.all(nodes.splice(0).map((node) => node.kill()));
+    await Promise.all(nodes.splice(0).map((node) => node.end()));
   });
 
-  async function start(topic: string, environment: Record<string, string> = {}): Promise<NodeProcess> {
-    const node = await NodeProcess.start({ BROKER_LIST: kafka.brokerList, KAFKA_TOPIC: topic, ...environment });
-    nodes.push(node);
-    return node;
-  }
+  const starter =
+    <N extends RunningNode>(kind: NodeKind<N>) =>
+    async (topic: string, environment: Record<string, string> = {}): Promise<N> => {
+      const node = await kind.start({ BROKER_LIST: kafka.brokerList, KAFKA_TOPIC: topic, ...environment });
+      nodes.push(node);
+      return node;
+    };
+  const start = starter(InProcessNode);
+  const startProcess = starter(NodeProcess);
 
-  const idOf = (node: NodeProcess) => `127.0.0.1:${node.port}`;
-  const members = async (node: NodeProcess) =>
+  const idOf = (node: RunningNode) => `127.0.0.1:${node.port}`;
+  const members = async (node: RunningNode) =>
     ((await (await node.fetch('/cluster')).json()) as { members: MemberPage[] }).members;
   /** Until `node` knows the others and no more, and each has answered it. */
-  const sees = (node: NodeProcess, ...others: NodeProcess[]) =>
+  const sees = (node: RunningNode, ...others: RunningNode[]) =>
     node.until(async () => {
       const answering = (await members(node)).filter(({ state }) => state === 'serving').map(({ id }) => id);
       return answering.sort().join() === [node, ...others].map(idOf).sort().join();
@@ -93,7 +99,11 @@ describe('nodes on one machine', function () {
       it('notice who leaves and who is killed, and do not wait for it meanwhile; it may come back', async () => {
         const topic = freshTopicName('cluster-kill');
         const found = { ...environment(), ...patient };
-        const all = await Promise.all([start(topic, found), start(topic, found), start(topic, found)]);
+        const all = await Promise.all([
+          startProcess(topic, found),
+          startProcess(topic, found),
+          startProcess(topic, found),
+        ]);
         const [node, leaver, victim] = (await Promise.all(all.map((each) => each.ready()))) as [
           NodeProcess,
           NodeProcess,
@@ -106,7 +116,7 @@ describe('nodes on one machine', function () {
         expect((await node.fetch('/rpc?key=missing')).status).to.equal(404);
         await node.until(async () => (await members(node)).length === 1);
 
-        const again = await (await start(topic, { ...found, API_PORT: String(victim.port) })).ready();
+        const again = await (await startProcess(topic, { ...found, API_PORT: String(victim.port) })).ready();
         await sees(node, again);
       });
 
@@ -115,12 +125,12 @@ describe('nodes on one machine', function () {
         const API_PORT = String(await freePort());
         // Two machines whose operator gave both the same name. Neither reaches itself by it, which each says.
         const named = { ...environment(), API_PORT, NODENAME: 'node.invalid' };
-        const first = await (await start(topic, named)).ready();
+        const first = await (await startProcess(topic, named)).ready();
         expect(first.output).to.match(/cannot reach itself at http:\/\/node\.invalid:\d+ .*set NODENAME/);
         await first.until(async () =>
           /^bitacora_cluster_registered\S* 1$/m.test(await (await first.fetch('/metrics')).text()),
         );
-        const second = await start(topic, { ...named, API_HOST: '127.0.0.2' });
+        const second = await startProcess(topic, { ...named, API_HOST: '127.0.0.2' });
         expect(await second.exited).to.equal(1);
         const lines = second.output.split('\n').filter((line) => line.startsWith('bitacora:'));
         expect(lines).to.have.length(1);
@@ -133,10 +143,10 @@ describe('nodes on one machine', function () {
   it('refuse to start where another node answers at their address, before they say a word to Kafka', async () => {
     const topic = freshTopicName('cluster-address');
     const LOG_LEVEL = 'debug';
-    const first = await (await start(topic, { LOG_LEVEL })).ready();
+    const first = await (await startProcess(topic, { LOG_LEVEL })).ready();
     expect(first.output).to.include('connected to Kafka at');
     const environment = { API_HOST: '127.0.0.2', NODENAME: '127.0.0.1', API_PORT: String(first.port), LOG_LEVEL };
-    const second = await start(topic, environment);
+    const second = await startProcess(topic, environment);
     expect(await second.exited).to.equal(1);
     expect(second.output).to.include(`bitacora: another node is alive under the id ${idOf(first)}`);
     expect(second.output).to.not.include('connected to Kafka at');
@@ -149,7 +159,7 @@ describe('nodes on one machine', function () {
     await once(silent, 'listening');
     const { port } = silent.address() as AddressInfo;
     const environment = { API_HOST: '127.0.0.2', NODENAME: '127.0.0.1', API_PORT: String(port), LOG_LEVEL: 'debug' };
-    const node = await start(freshTopicName('cluster-stop'), environment);
+    const node = await startProcess(freshTopicName('cluster-stop'), environment);
     await once(silent, 'connection');
     expect(await node.stop()).to.equal(0);
     silent.close();
@@ -183,7 +193,7 @@ describe('nodes on one machine', function () {
     await Promise.all([first.ready(), second.ready()]);
     await sees(first, second);
     await zookeeper.kill();
-    const away = (node: NodeProcess) =>
+    const away = (node: RunningNode) =>
       node.output.split('\n').filter((line) => /ZooKeeper/.test(line) && /"level":40/.test(line));
     await first.until(async () => away(first).length > 0);
     // It starts although there is no ZooKeeper, and serves.

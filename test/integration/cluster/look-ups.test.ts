@@ -1,5 +1,6 @@
 import { randomBytes } from 'node:crypto';
 import { expect } from 'chai';
+import { InProcessNode } from '../../support/in-process-node.ts';
 import { heldBytes, holdConsumer } from '../../support/kafka/hold-consumer.ts';
 import { type Kafka, sharedKafka } from '../../support/kafka/kafka.ts';
 import { freePort } from '../../support/kafka/ports.ts';
@@ -7,6 +8,7 @@ import { type KafkaTools, kafkaTools } from '../../support/kafka/tools.ts';
 import { createTopic, freshTopicName, produceRaw, rawRecords } from '../../support/kafka/topics.ts';
 import { NodeProcess } from '../../support/node-process.ts';
 import { Pipeline } from '../../support/pipeline.ts';
+import type { NodeKind, RunningNode } from '../../support/running-node.ts';
 
 /** Long enough that no deadline decides a test that another event is to decide. */
 const patient = { PEER_TIMEOUT_MS: '60000' };
@@ -15,7 +17,7 @@ describe('look-ups at other nodes', function () {
   this.timeout(60_000);
   let kafka: Kafka;
   let tools: KafkaTools;
-  const nodes: NodeProcess[] = [];
+  const nodes: RunningNode[] = [];
 
   before(async function () {
     kafka = await sharedKafka(this);
@@ -23,7 +25,7 @@ describe('look-ups at other nodes', function () {
   });
 
   afterEach(async () => {
-    await Promise.all(nodes.splice(0).map((node) => node.kill()));
+    await Promise.all(nodes.splice(0).map((node) => node.end()));
   });
 
   /** Ports of a cluster whose nodes know each other by PEERS. */
@@ -32,28 +34,32 @@ describe('look-ups at other nodes', function () {
     return { ports, PEERS: ports.map((port) => `127.0.0.1:${port}`).join(',') };
   }
 
-  async function start(topic: string, port: number, environment: Record<string, string>): Promise<NodeProcess> {
-    const node = await NodeProcess.start({
-      BROKER_LIST: kafka.brokerList,
-      KAFKA_TOPIC: topic,
-      API_PORT: String(port),
-      ...environment,
-    });
-    nodes.push(node);
-    return node.live();
-  }
+  const starter =
+    <N extends RunningNode>(kind: NodeKind<N>) =>
+    async (topic: string, port: number, environment: Record<string, string>): Promise<N> => {
+      const node = await kind.start({
+        BROKER_LIST: kafka.brokerList,
+        KAFKA_TOPIC: topic,
+        API_PORT: String(port),
+        ...environment,
+      });
+      nodes.push(node);
+      return node.live();
+    };
+  const start = starter(InProcessNode);
+  const startProcess = starter(NodeProcess);
 
   const hold = (port: number, options?: { anything: boolean }) =>
     holdConsumer(kafka, tools, `bitacora-127.0.0.1:${port}`, options);
-  const set = (node: NodeProcess, key: string, value: string) =>
+  const set = (node: RunningNode, key: string, value: string) =>
     node.fetch(`/rpc?key=${key}&value=${value}`, { method: 'POST' });
-  const read = async (node: NodeProcess, key: string) =>
+  const read = async (node: RunningNode, key: string) =>
     (await (await node.fetch(`/rpc?key=${key}`)).json()) as Record<string, unknown>;
-  const fill = (node: NodeProcess) => node.fetch('/rpc?key=filler', { method: 'PUT', body: randomBytes(heldBytes) });
+  const fill = (node: RunningNode) => node.fetch('/rpc?key=filler', { method: 'PUT', body: randomBytes(heldBytes) });
   /** Until the node knows how many partitions there are. */
-  const connected = (node: NodeProcess) => node.until(async () => (await node.status()).partitions.length > 0);
+  const connected = (node: RunningNode) => node.until(async () => (await node.status()).partitions.length > 0);
   /** A node that was up before its peers does not ask them until it has checked them again. */
-  const reaches = (node: NodeProcess, peers: number) =>
+  const reaches = (node: RunningNode, peers: number) =>
     node.until(async () => (await node.metric('bitacora_cluster_members', 'state="reachable"')) === peers);
 
   it('answer for a node that has read nothing yet, by which it never says 404 for what others have', async () => {
@@ -86,7 +92,10 @@ describe('look-ups at other nodes', function () {
   it('are over as soon as the log delivers the key, value or tombstone, whatever the peers do', async () => {
     const topic = freshTopicName('log-wins');
     const { ports, PEERS } = await portsOf(3);
-    const others = await Promise.all([start(topic, ports[0]!, { PEERS }), start(topic, ports[1]!, { PEERS })]);
+    const others = await Promise.all([
+      startProcess(topic, ports[0]!, { PEERS }),
+      startProcess(topic, ports[1]!, { PEERS }),
+    ]);
     await Promise.all(others.map((node) => node.ready()));
     await fill(others[0]!);
     await set(others[0]!, 'one', '1');
@@ -94,7 +103,7 @@ describe('look-ups at other nodes', function () {
     await others[0]!.fetch('/rpc?key=gone', { method: 'DELETE' });
 
     const release = await hold(ports[2]!);
-    const node = await start(topic, ports[2]!, { PEERS, ...patient });
+    const node = await startProcess(topic, ports[2]!, { PEERS, ...patient });
     await connected(node);
     for (const other of others) other.pause();
     const [one, gone] = [read(node, 'one'), read(node, 'gone')];
@@ -118,7 +127,10 @@ describe('look-ups at other nodes', function () {
     };
     await createTopic(kafka, topic, { config });
     const { ports, PEERS } = await portsOf(3);
-    const [ahead, behind] = await Promise.all([start(topic, ports[0]!, { PEERS }), start(topic, ports[1]!, { PEERS })]);
+    const [ahead, behind] = await Promise.all([
+      startProcess(topic, ports[0]!, { PEERS }),
+      startProcess(topic, ports[1]!, { PEERS }),
+    ]);
     await Promise.all([ahead.ready(), behind.ready()]);
     await set(ahead, 'gone', '1');
     await behind.until(async () => (await behind.fetch('/rpc/cluster?key=gone')).ok);
@@ -126,7 +138,7 @@ describe('look-ups at other nodes', function () {
     await ahead.fetch('/rpc?key=gone', { method: 'DELETE' });
     expect((await ahead.fetch('/rpc?key=gone')).status).to.equal(404);
 
-    const late = await (await start(topic, ports[2]!, { PEERS, ...patient })).ready();
+    const late = await (await startProcess(topic, ports[2]!, { PEERS, ...patient })).ready();
     expect((await behind.fetch('/rpc/cluster?key=gone')).status).to.equal(200);
     expect(await read(late, 'gone')).to.include({ status: 404, code: 'key_not_found' });
     await late.kill();
@@ -136,7 +148,7 @@ describe('look-ups at other nodes', function () {
       await produceRaw(kafka, topic, [{ key: 'other', value: 'ends the segment' }]);
       isThere = (await rawRecords(kafka, topic)).some(({ key }) => key?.toString() === 'gone');
     }
-    const later = await (await start(topic, ports[2]!, { PEERS, PEER_TIMEOUT_MS: '3000' })).ready();
+    const later = await (await startProcess(topic, ports[2]!, { PEERS, PEER_TIMEOUT_MS: '3000' })).ready();
     ahead.pause();
     expect(await read(later, 'gone')).to.include({ status: 404, code: 'key_not_found' });
     expect(await later.metric('bitacora_peer_answers_dropped_total', 'reason="stale"')).to.equal(1);
@@ -146,8 +158,11 @@ describe('look-ups at other nodes', function () {
   it('are one a key and peer, however many callers wait', async () => {
     const topic = freshTopicName('one-flight');
     const { ports, PEERS } = await portsOf(3);
-    const others = await Promise.all([start(topic, ports[1]!, { PEERS }), start(topic, ports[2]!, { PEERS })]);
-    const node = await start(topic, ports[0]!, { PEERS, ...patient });
+    const others = await Promise.all([
+      startProcess(topic, ports[1]!, { PEERS }),
+      startProcess(topic, ports[2]!, { PEERS }),
+    ]);
+    const node = await startProcess(topic, ports[0]!, { PEERS, ...patient });
     await Promise.all([...others, node].map((each) => each.ready()));
     for (const other of others) other.pause();
     const callers = Array.from({ length: 1_000 }, () => Pipeline.get(node, '/rpc?key=missing', 1));
@@ -169,14 +184,14 @@ describe('look-ups at other nodes', function () {
   it('do not wait for a node that was killed, nor long for one that hangs', async () => {
     const topic = freshTopicName('dead-peer');
     const { ports, PEERS } = await portsOf(3);
-    const all = await Promise.all(ports.map((port) => start(topic, port, { PEERS, ...patient })));
+    const all = await Promise.all(ports.map((port) => startProcess(topic, port, { PEERS, ...patient })));
     await Promise.all(all.map((node) => node.ready()));
     const [node, other, dead] = all as [NodeProcess, NodeProcess, NodeProcess];
     await reaches(node, 2);
     await dead.kill();
     expect((await node.fetch('/rpc?key=missing')).status).to.equal(404);
     // The other one answers at the end of the log: the one that hangs is not waited for, or this would take a minute.
-    const hanging = await start(topic, ports[2]!, { PEERS });
+    const hanging = await startProcess(topic, ports[2]!, { PEERS });
     await hanging.ready();
     hanging.pause();
     expect((await node.fetch('/rpc?key=missing')).status).to.equal(404);

@@ -6,17 +6,18 @@ import { AccessFile, tokenOf } from '../../support/access-file.ts';
 import { ConfiguredNodes, filledTopic, settledOn, swapUnderReads, tableAt } from '../../support/configured-nodes.ts';
 import { until } from '../../support/conformance/until.ts';
 import { EventStream } from '../../support/event-stream.ts';
+import { InProcessNode } from '../../support/in-process-node.ts';
 import { type Kafka, kafkaName, sharedKafka } from '../../support/kafka/kafka.ts';
 import { freePort } from '../../support/kafka/ports.ts';
 import { createTopic, freshTopicName, produceRaw, withAdmin } from '../../support/kafka/topics.ts';
-import type { NodeProcess } from '../../support/node-process.ts';
 import { RedisClient } from '../../support/redis/redis-rig.ts';
+import type { RunningNode } from '../../support/running-node.ts';
 
 const json = async (response: Promise<Response>) => (await (await response).json()) as Record<string, unknown>;
-const get = (node: NodeProcess, query = 'key=k0') => json(node.fetch(`/rpc?${query}`));
-const put = (node: NodeProcess, query = 'key=w', headers = {}) =>
+const get = (node: RunningNode, query = 'key=k0') => json(node.fetch(`/rpc?${query}`));
+const put = (node: RunningNode, query = 'key=w', headers = {}) =>
   json(node.fetch(`/rpc?${query}&value=written`, { method: 'PUT', headers }));
-const swapAt = async (node: NodeProcess) => (await tableAt(node, 'products'))?.swap;
+const swapAt = async (node: RunningNode) => (await tableAt(node, 'products'))?.swap;
 
 describe(`tables of a CONFIG_FILE that changes, on ${kafkaName}`, function () {
   this.timeout(180_000);
@@ -27,7 +28,7 @@ describe(`tables of a CONFIG_FILE that changes, on ${kafkaName}`, function () {
 
   beforeEach(async function () {
     kafka = await sharedKafka(this);
-    nodes = new ConfiguredNodes(kafka);
+    nodes = new ConfiguredNodes(kafka, InProcessNode);
     [old, fresh] = [await filledTopic(kafka, 'old', 10), await filledTopic(kafka, 'new', 10)];
   });
   afterEach(() => nodes?.stop());
@@ -45,7 +46,7 @@ describe(`tables of a CONFIG_FILE that changes, on ${kafkaName}`, function () {
 
   it('take no writes from when one node has the change until all have switched', async () => {
     await nodes.startAll({ products: { topic: old } }, [{}, {}]);
-    const [first, second] = nodes.all as [NodeProcess, NodeProcess];
+    const [first, second] = nodes.all as [RunningNode, RunningNode];
     const before = await first.fetch('/rpc?key=k0');
     nodes.configure({ products: { topic: fresh } }, 0);
     await until(async () => (await get(first)).value === 'new');
