@@ -1,16 +1,21 @@
 import { execFile } from 'node:child_process';
 import { join } from 'node:path';
+import { PassThrough, Readable } from 'node:stream';
+import { text } from 'node:stream/consumers';
 import { fileURLToPath, pathToFileURL } from 'node:url';
 import { promisify } from 'node:util';
 import type { Context } from 'mocha';
 import { keptFolder } from './conformance/kept.ts';
+import { InProcessNode } from './in-process-node.ts';
+import { NodeProcess } from './node-process.ts';
+import type { RunningNode } from './running-node.ts';
 
 const run = promisify(execFile);
 const root = fileURLToPath(new URL('../..', import.meta.url));
 const buildWithinMs = 600_000;
 
-/** The commits that users may run. docs/UPGRADING.md has what is promised to them. */
-export const releases = ['42f3d97'] as const;
+/** The commits that users may run, oldest first. docs/UPGRADING.md has what is promised to them. */
+export const releases = ['42f3d97', '825b14c0'] as const;
 
 /** A built bitacora: an old one, or the one of this checkout. */
 export class Build {
@@ -25,6 +30,31 @@ export class Build {
     return [join(this.#folder, 'dist/cli.js')];
   }
 
+  /** Starts a node. One of this checkout runs in the test's process, unless it hosts the broker. */
+  start(environment: Record<string, string>): Promise<RunningNode> {
+    if (this === current && environment.BROKER_LIST !== undefined) return InProcessNode.start(environment);
+    return NodeProcess.start(environment, [], { program: this.program });
+  }
+
+  /** Returns what `--help` prints after these words. It starts no process, since tests ask about every command. */
+  async help(words: readonly string[]): Promise<string> {
+    const { commands } = await this.#load<typeof import('../../src/cli/commands.ts')>('cli/commands');
+    const { dispatch } = await this.#load<typeof import('../../src/cli/dispatch.ts')>('cli/dispatch');
+    const { Output } = await this.#load<typeof import('../../src/cli/output.ts')>('cli/output');
+    const stdout = new PassThrough();
+    const printed = text(stdout);
+    const code = await dispatch(commands, [...words, '--help'], {
+      environment: {},
+      stdin: Readable.from([]),
+      output: new Output(stdout),
+      note: () => {},
+      interrupted: () => new AbortController().signal,
+    });
+    stdout.end();
+    if (code !== 0) throw new Error(`bitacora ${words.join(' ')} --help ended with ${code}`);
+    return printed;
+  }
+
   /** Returns the output of a command that must succeed. */
   async command(argv: readonly string[], environment: Record<string, string> = {}): Promise<string> {
     const env = { PATH: process.env.PATH, HOME: process.env.HOME, ...environment };
@@ -34,11 +64,15 @@ export class Build {
   }
 
   client(): Promise<typeof import('../../src/client/client.ts')> {
-    return import(pathToFileURL(join(this.#folder, 'dist/client/client.js')).href);
+    return this.#load('client/client');
   }
 
   library(): Promise<typeof import('../../src/embed/embed.ts')> {
-    return import(pathToFileURL(join(this.#folder, 'dist/embed/embed.js')).href);
+    return this.#load('embed/embed');
+  }
+
+  #load<Module>(name: string): Promise<Module> {
+    return import(pathToFileURL(join(this.#folder, `dist/${name}.js`)).href);
   }
 }
 
@@ -52,7 +86,7 @@ export async function released(context: Context, commit: string = releases[0]): 
       throw new Error(`This clone does not have the release ${commit}. Run "git fetch --unshallow".`, { cause });
     });
     await run('tar', ['-xf', 'release.tar'], { cwd });
-    await run('npm', ['ci', '--include=dev', '--no-audit', '--no-fund'], { cwd });
+    await run('npm', ['ci', '--include=dev', '--no-audit', '--no-fund', '--prefer-offline'], { cwd });
   });
   return new Build(folder);
 }

@@ -2,9 +2,9 @@ import { expect } from 'chai';
 import { outputOf, runCli } from '../support/cli-process.ts';
 import { type Kafka, kafkaName, sharedKafka } from '../support/kafka/kafka.ts';
 import { addPartitions, createTopic, freshTopicName } from '../support/kafka/topics.ts';
-import { NodeProcess } from '../support/node-process.ts';
 import { advisedRehome, createKey, oldKeysOf, problemsAbout } from '../support/owners.ts';
 import { type Build, current, released } from '../support/release.ts';
+import type { RunningNode } from '../support/running-node.ts';
 
 const keys = Array.from({ length: 12 }, (_, i) => `key-${i}`);
 
@@ -13,17 +13,17 @@ describe(`a topic with the owner records of release 0.1.0, on ${kafkaName}`, fun
   let kafka: Kafka;
   let old: Build;
   let topic: string;
-  let oldNode: NodeProcess;
-  const nodes: NodeProcess[] = [];
+  let oldNode: RunningNode;
+  const nodes: RunningNode[] = [];
 
-  async function start({ program }: Build, environment: Record<string, string> = {}): Promise<NodeProcess> {
+  async function start(build: Build, environment: Record<string, string> = {}): Promise<RunningNode> {
     const settings = { BROKER_LIST: kafka.brokerList, KAFKA_TOPIC: topic, ...environment };
-    const node = await NodeProcess.start(settings, [], { program });
+    const node = await build.start(settings);
     nodes.push(node);
     return node.ready();
   }
 
-  async function refusalOf(node: NodeProcess, ...flags: string[]): Promise<string> {
+  async function refusalOf(node: RunningNode, ...flags: string[]): Promise<string> {
     const { code, stderr } = await runCli(kafka, ['rehome', '--node', node.url, ...flags]);
     expect(code).to.equal(3);
     return stderr;
@@ -40,7 +40,7 @@ describe(`a topic with the owner records of release 0.1.0, on ${kafkaName}`, fun
     for (const key of keys) await createKey(oldNode, key);
     expect(await oldKeysOf(kafka, topic)).to.have.members(['homes', 'owner/0', 'owner/1', 'owner/2']);
   });
-  afterEach(() => Promise.all(nodes.splice(0).map((node) => node.kill())));
+  afterEach(() => Promise.all(nodes.splice(0).map((node) => node.end())));
 
   it('is rehomed only without them, and loses them only when the old node has gone', async () => {
     const node = await start(current);

@@ -3,8 +3,8 @@ import { Redis } from 'ioredis';
 import { type Kafka, sharedKafka } from '../support/kafka/kafka.ts';
 import { freePort } from '../support/kafka/ports.ts';
 import { freshTopicName } from '../support/kafka/topics.ts';
-import { NodeProcess } from '../support/node-process.ts';
 import { type Build, current, released, releases } from '../support/release.ts';
+import type { RunningNode } from '../support/running-node.ts';
 
 for (const commit of releases) {
   describe(`programs of release ${commit}`, function () {
@@ -12,7 +12,7 @@ for (const commit of releases) {
     let old: Build;
     let kafka: Kafka;
     let topic: string;
-    const nodes: NodeProcess[] = [];
+    const nodes: RunningNode[] = [];
 
     before(async function () {
       kafka = await sharedKafka(this);
@@ -23,11 +23,11 @@ for (const commit of releases) {
       topic = freshTopicName('upgrade');
     });
 
-    afterEach(() => Promise.all(nodes.splice(0).map((node) => node.kill())));
+    afterEach(() => Promise.all(nodes.splice(0).map((node) => node.end())));
 
-    async function start({ program }: Build, own: Record<string, string> = {}): Promise<NodeProcess> {
+    async function start(build: Build, own: Record<string, string> = {}): Promise<RunningNode> {
       const environment = { BROKER_LIST: kafka.brokerList, KAFKA_TOPIC: topic, KAFKA_PARTITIONS: '3', ...own };
-      const node = await NodeProcess.start(environment, [], { program });
+      const node = await build.start(environment);
       nodes.push(node);
       return node.ready();
     }
@@ -42,10 +42,10 @@ for (const commit of releases) {
           ]);
         expect(namesIn(now)).to.include.members(namesIn(before));
       }
-      const commands = [...(await old.command(['--help'])).matchAll(/^ {2}([a-z]+(?: [a-z-]+)?)(?: [A-Z[]| {2})/gm)];
+      const commands = [...(await old.help([])).matchAll(/^ {2}([a-z]+(?: [a-z-]+)?)(?: [A-Z[]| {2})/gm)];
       expect(commands).to.have.length.above(25);
       for (const [, command] of commands) {
-        const help = (build: Build) => build.command([...command!.split(' '), '--help']);
+        const help = (build: Build) => build.help(command!.split(' '));
         const [before, now] = await Promise.all([help(old), help(current)]);
         const namesIn = (text: string) => text.match(/^ {2}--[a-z-]+|(?<=\(or )[A-Z_]+/gm) ?? [];
         expect(namesIn(now), command).to.include.members(namesIn(before));

@@ -1,23 +1,30 @@
-import { mkdtemp, rm } from 'node:fs/promises';
+import { mkdtemp, readdir, readFile, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect } from 'chai';
+import { Redis } from 'ioredis';
+import { errorTable } from '../../src/runtime/errors.ts';
+import { outputOf } from '../support/cli-process.ts';
+import { until } from '../support/conformance/until.ts';
 import { EventStream } from '../support/event-stream.ts';
 import { type Kafka, sharedKafka } from '../support/kafka/kafka.ts';
 import { freePort } from '../support/kafka/ports.ts';
+import { quotasOf, setQuotas } from '../support/kafka/quotas.ts';
 import { freshTopicName, produceRaw, rawRecords } from '../support/kafka/topics.ts';
-import { NodeProcess } from '../support/node-process.ts';
+import { createKey } from '../support/owners.ts';
 import { type Build, current, released, releases } from '../support/release.ts';
+import type { RunningNode } from '../support/running-node.ts';
 import { registered, scriptedRegistry } from '../support/scripted-registry.ts';
 
 for (const commit of releases) {
   describe(`what release ${commit} has stored`, function () {
     this.timeout(120_000);
+    const isFirst = commit === releases[0];
     let old: Build;
     let kafka: Kafka;
     let folder: string;
     let topic: string;
-    const nodes: NodeProcess[] = [];
+    const nodes: RunningNode[] = [];
 
     before(async function () {
       kafka = await sharedKafka(this);
@@ -30,20 +37,22 @@ for (const commit of releases) {
     });
 
     afterEach(async () => {
-      await Promise.all(nodes.splice(0).map((node) => node.kill()));
+      await Promise.all(nodes.splice(0).map((node) => node.end()));
       await rm(folder, { recursive: true });
     });
 
-    async function start({ program }: Build, environment: Record<string, string>): Promise<NodeProcess> {
-      const node = await NodeProcess.start({ DATA_DIR: folder, ...environment }, [], { program });
+    async function start(build: Build, environment: Record<string, string>): Promise<RunningNode> {
+      const node = await build.start({ DATA_DIR: folder, ...environment });
       nodes.push(node);
       return node.ready();
     }
 
     const onKafka = () => ({ BROKER_LIST: kafka.brokerList, KAFKA_TOPIC: topic, KAFKA_PARTITIONS: '3' });
 
+    const keysIn = async (name: string) => (await rawRecords(kafka, name)).map(({ key }) => String(key));
+
     /** Makes every kind of write. The condition gives the topic owners. */
-    async function fill(node: NodeProcess): Promise<void> {
+    async function fill(node: RunningNode): Promise<void> {
       const write = async (method: string, query: string, init: RequestInit = {}) =>
         expect((await node.fetch(`/rpc?${query}`, { method, ...init })).status, query).to.equal(200);
       for (let i = 0; i < 20; i += 1) await write('PUT', `key=plain-${i}&value=${i}`);
@@ -54,7 +63,7 @@ for (const commit of releases) {
       await write('DELETE', 'key=plain-3');
     }
 
-    async function entriesOf(node: NodeProcess): Promise<unknown[]> {
+    async function entriesOf(node: RunningNode): Promise<unknown[]> {
       let entries: unknown[] | undefined;
       await node.until(async () => {
         ({ entries } = (await (await node.fetch('/rpc/scan?consistency=linearizable')).json()) as { entries: [] });
@@ -63,7 +72,7 @@ for (const commit of releases) {
       return entries!;
     }
 
-    async function expectConditionsHold(node: NodeProcess): Promise<void> {
+    async function expectConditionsHold(node: RunningNode): Promise<void> {
       const etag = (await node.fetch('/rpc?key=lock')).headers.get('etag')!;
       const put = async (headers: Record<string, string>) =>
         (await node.fetch('/rpc?key=lock&value=next', { method: 'PUT', headers })).status;
@@ -82,7 +91,7 @@ for (const commit of releases) {
         const entries = await entriesOf(before);
         const groups = await old.command(['groups', 'describe', 'readers', '--json'], tools);
         expect(entries).to.have.length(23);
-        await before[end]();
+        await (end === 'stop' ? before.stop() : before.end());
 
         const after = await start(current, environment);
         expect(await entriesOf(after)).to.deep.equal(entries);
@@ -139,8 +148,12 @@ for (const commit of releases) {
       const before = await start(old, { ...onKafka(), PARTITIONER: 'crc32' });
       await fill(before);
       const entries = (await entriesOf(before)) as { key: string; partition: number }[];
-      await before.kill();
-      expect((await rawRecords(kafka, topic)).map(({ key }) => String(key))).to.include('\0bitacora/homes');
+      await before.end();
+      if (isFirst) expect(await keysIn(topic)).to.include('\0bitacora/homes');
+      else
+        expect((await keysIn(`${topic}-members`)).join())
+          .to.include('bitacora/agreement/')
+          .and.include('bitacora/owner/');
 
       const after = await start(current, { ...onKafka(), PARTITIONER: 'murmur2' });
       expect(await entriesOf(after)).to.deep.equal(entries);
@@ -159,7 +172,7 @@ for (const commit of releases) {
       await current.command(['import', '--topic', copy, '--verify', file], tools);
       const after = await start(current, { ...onKafka(), KAFKA_TOPIC: copy });
       // An export has no owner records, so the offsets differ.
-      const valuesOf = async (node: NodeProcess) =>
+      const valuesOf = async (node: RunningNode) =>
         (await entriesOf(node)).map((entry) => ({ ...(entry as object), offset: undefined }));
       expect(await valuesOf(after)).to.deep.equal(await valuesOf(before));
       await expectConditionsHold(after);
@@ -203,7 +216,7 @@ for (const commit of releases) {
       const environment = { ...onKafka(), SCHEMA_REGISTRY_URL: registry.url };
       const before = await start(old, environment);
       await produceRaw(kafka, topic, [{ key: 'row', value: Buffer.from([0, 0, 0, 0, 7, 84]) }]);
-      const read = async (node: NodeProcess) => (await node.fetch('/rpc?key=row&consistency=linearizable')).json();
+      const read = async (node: RunningNode) => (await node.fetch('/rpc?key=row&consistency=linearizable')).json();
       const row = await read(before);
       expect(row).to.deep.include({ value: { n: 42 } });
       await before.stop();
@@ -232,6 +245,125 @@ for (const commit of releases) {
       const after = await (await current.library()).replicate(options);
       const total = await after.propose(4).finally(() => after.close());
       expect([total, after.machine.applied]).to.deep.equal([10, 1]);
+    });
+
+    // The first release has none of the following formats.
+    if (isFirst) return;
+
+    async function put(node: RunningNode, key: string, value: unknown): Promise<void> {
+      const init = { method: 'PUT', body: JSON.stringify(value) };
+      const response = await node.fetch(`/rpc?key=${encodeURIComponent(key)}`, init);
+      expect(response.status, await response.text()).to.equal(200);
+    }
+
+    /** Returns the keys of the cheap rows by price, once the index on `price` finds them. */
+    async function cheapKeysOf(node: RunningNode): Promise<string[]> {
+      const init = { method: 'POST', body: JSON.stringify({ where: { price: { $lt: 3 } }, sort: ['price'] }) };
+      const { entries } = await until(async () => {
+        const response = await node.fetch('/rpc/query?consistency=linearizable', init);
+        const page = (await response.json()) as { index?: unknown; entries: { key: string }[] };
+        return page.index ? page : undefined;
+      });
+      return entries.map(({ key }) => key);
+    }
+
+    it('a snapshot of version 2, with the orders of its keys and of an index', async () => {
+      const own = { API_PORT: String(await freePort()), SNAPSHOT_INTERVAL_MS: '600000' };
+      const environment = { ...onKafka(), ...own, VALUE_FORMAT: 'json', INDEXES: 'price' };
+      const before = await start(old, environment);
+      for (let i = 0; i < 20; i += 1) await put(before, `row-${i}`, { price: 19 - i });
+      expect(await cheapKeysOf(before)).to.deep.equal(['row-19', 'row-18', 'row-17']);
+      const entries = await entriesOf(before);
+      await before.stop();
+      const [name] = await readdir(join(folder, 'snapshots'));
+      const snapshot = await readFile(join(folder, 'snapshots', name!), 'latin1');
+      expect(snapshot.slice(0, 8)).to.equal('BITASNP\x02');
+      expect(snapshot.includes('index [\\"price\\"]'), 'the snapshot has the index').to.equal(true);
+
+      const after = await start(current, environment);
+      expect((await after.tables())[0]!.startedFrom).to.include({ place: 'snapshot', keys: 20 });
+      expect(await entriesOf(after)).to.deep.equal(entries);
+      await put(after, 'row-0', { price: 0.5 });
+      expect(await cheapKeysOf(after)).to.deep.equal(['row-19', 'row-0', 'row-18', 'row-17']);
+      expect(after.output).not.to.contain('cannot use');
+    });
+
+    it('the sample key in the side topic, by which new keys are encoded', async () => {
+      const environment = { ...onKafka(), KEY_FORMAT: 'json', VALUE_FORMAT: 'json' };
+      const before = await start(old, environment);
+      await createKey(before, encodeURIComponent('{"shop":1,"id":1}'));
+      await before.end();
+      expect((await keysIn(`${topic}-members`)).join()).to.include('bitacora/spelling/');
+
+      // Without the sample, a node follows the newest key.
+      await produceRaw(kafka, topic, [{ key: '{ "id": 3, "shop": 1 }', value: '3', partition: 2 }]);
+
+      await createKey(await start(current, environment), encodeURIComponent('{"id":2,"shop":1}'));
+      expect(await keysIn(topic)).to.include('{"shop":1,"id":2}');
+    });
+
+    it('a configuration file, and a topic that a load has filled', async () => {
+      const [rows, CONFIG_FILE] = [join(folder, 'rows.csv'), join(folder, 'bitacora.yaml')];
+      await writeFile(rows, 'sku,price\na,2\nb,1\nc,9\n');
+      const products = `{ topic: ${topic}, valueFormat: json, readOnly: true, indexes: [price, [sku, price]] }`;
+      const tables = `tables:\n  sessions: { topic: ${topic}-sessions }\n  products: ${products}\n`;
+      await writeFile(CONFIG_FILE, `clusterName: ${topic}\ndefaultTable: products\nvalueBytesMax: 1000\n${tables}`);
+      const environment = { BROKER_LIST: kafka.brokerList, CONFIG_FILE };
+      await old.command(['config', 'check', CONFIG_FILE]);
+      await old.command(['load', rows, '--key', 'sku', '--topic', topic], { BROKER_LIST: kafka.brokerList });
+      expect(await keysIn(`${topic}-members`)).to.include('bitacora/load');
+
+      const node = await start(current, environment);
+      expect(await cheapKeysOf(node)).to.deep.equal(['b', 'a']);
+      const statusOf = async (table: string, body: string) =>
+        (await node.fetch(`/rpc?table=${table}&key=k`, { method: 'PUT', body })).status;
+      expect(await statusOf('products', '1')).to.equal(errorTable.read_only.status);
+      expect([await statusOf('sessions', '1'), await statusOf('sessions', '1'.repeat(1_001))]).to.deep.equal([
+        200, 413,
+      ]);
+    });
+
+    it('a Redis hash', async () => {
+      const withRedis = async <T>(build: Build, use: (redis: Redis) => Promise<T>): Promise<T> => {
+        const port = await freePort();
+        const node = await start(build, { ...onKafka(), REDIS_PORT: String(port) });
+        const redis = new Redis({ port, host: '127.0.0.1', retryStrategy: null });
+        const result = await use(redis).finally(() => redis.disconnect());
+        await node.stop();
+        return result;
+      };
+      const bytes = Buffer.from([0, 255]);
+      await withRedis(old, (redis) => redis.hset('user', 'visits', '41', 'photo', bytes, 'text', 'base64:plain'));
+      await withRedis(current, async (redis) => {
+        expect([await redis.type('user'), await redis.hincrby('user', 'visits', 1)]).to.deep.equal(['hash', 42]);
+        const fields = { visits: Buffer.from('42'), photo: bytes, text: Buffer.from('base64:plain') };
+        expect(await redis.hgetallBuffer('user')).to.deep.equal(fields);
+      });
+    });
+
+    it('dumps in CSV and in JSON lines', async () => {
+      const values = ['"42"', '42', 'null', '"=1+1"', '{"n":9007199254740993,"in":{"a":[]}}', '{"n":1.50}'];
+      const before = await start(old, { ...onKafka(), VALUE_FORMAT: 'json' });
+      for (const [i, body] of values.entries()) await before.fetch(`/rpc?key=00${i}`, { method: 'PUT', body });
+      await entriesOf(before);
+      for (const format of ['csv', 'jsonl']) {
+        const dump = await old.command(['dump', '--format', format, '--node', before.url]);
+        const copy = `${topic}-${format}`;
+        const after = await start(current, { ...onKafka(), KAFKA_TOPIC: copy, VALUE_FORMAT: 'json' });
+        await outputOf(kafka, ['load', '-', '--node', after.url], dump);
+        const stored = (await rawRecords(kafka, copy)).map(({ key, value }) => `${key} ${value}`);
+        expect(stored, format).to.have.members(values.map((value, i) => `00${i} ${value}`));
+      }
+    });
+
+    it('the quotas in the metadata of the embedded broker', async () => {
+      const environment = { BROKER_PORT: String(await freePort()) };
+      const broker = { brokerList: `127.0.0.1:${environment.BROKER_PORT}` };
+      const before = await start(old, environment);
+      await setQuotas(broker, 'importer', { producer_byte_rate: 123_456 });
+      await before.end();
+      await start(current, environment);
+      expect(await quotasOf(broker, 'importer')).to.deep.equal({ producer_byte_rate: 123_456 });
     });
   });
 }
