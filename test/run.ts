@@ -1,54 +1,14 @@
 // Runs the suites of `npm test` (quick) or `npm run test:full` (full) side by side, or some of them: tsx test/run.ts full kafka upgrade
-import { readdirSync, readFileSync, rmSync } from 'node:fs';
+import { existsSync, mkdtempSync, readFileSync, rmSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
 import concurrently from 'concurrently';
+import { groups } from './suites.ts';
 import { memoryFolder } from './support/memory-folder.ts';
+import type { FileCost } from './support/processor-time.ts';
 
-/** The main job of a node: set, get, delete, scan and watch. */
-const mainJobFiles = ['node', 'scan', 'cli/data'].map((name) => `test/integration/${name}.test.ts`);
-const mainJob = mainJobFiles.join(' ');
-const withoutMainJob = mainJobFiles.map((file) => `--ignore ${file}`).join(' ');
-const unit = "'test/unit/**/*.test.ts'";
-/** A test that needs Java has this mark in its title, if it is a unit test or belongs to the main job. */
-const withJava = "--fgrep '[Java]'";
-const withoutJava = `${withJava} --invert`;
-const embedded = 'TEST_BROKER=embedded mocha';
-const small = `TEST_COUNTS=small SHARED_READS=2000000 mocha ${withoutJava}`;
-
-/** These prove nothing more on a real Kafka, or take too long there for every change. The nightly run has them. */
-const embeddedOnly = [
-  ...['access', 'attacks', 'conditional-writes', 'console*', 'examples', 'log-tail', 'monitoring', 'pages'],
-  ...['read-threads', 'recipes', 'scan', 'schema-registry', 'shards', 'tables', 'traces', 'unpack', 'web-pages'],
-  ...['format-laws', 'last-epochs'],
-];
-
-const filesWithCounts = readdirSync('test/unit', { recursive: true, encoding: 'utf8' })
-  .map((name) => `test/unit/${name}`)
-  .filter((path) => path.endsWith('.test.ts') && /support\/(counts|fuzz)\.ts'/.test(readFileSync(path, 'utf8')));
-
-/** The longest suites come first, so that the processors stay busy until the end. */
-const groups: Readonly<Record<string, Readonly<Record<string, string>>>> = {
-  quick: {
-    'unit-kafka': `${small} 'test/unit/{broker,kafka}/**/*.test.ts'`,
-    'unit-node': `${small} ${unit} --ignore 'test/unit/{broker,kafka,store,table}/**'`,
-    'unit-table': `${small} 'test/unit/{store,table}/**/*.test.ts'`,
-    'main-job': `${embedded} ${withoutJava} ${mainJob}`,
-  },
-  full: {
-    kafka: `mocha 'test/integration/*.test.ts' 'test/integration/{cli,kafka}/*.test.ts' --ignore 'test/integration/{${embeddedOnly}}.test.ts'`,
-    node: `${embedded} 'test/integration/**/*.test.ts' --ignore 'test/integration/{cli,cluster,embed}/**' ${withoutMainJob}`,
-    programs: `${embedded} 'test/integration/{cli,cluster,embed}/**/*.test.ts' ${withoutMainJob}`,
-    conformance: 'npm run --silent test:conformance',
-    // With less room for garbage, which the tests that bound memory would take for a leak.
-    'node-24':
-      'NODE_OPTIONS=--max-semi-space-size=8 FUZZ_COUNT=2000 STORE_STEPS=15000 SHARED_READS=2000000 ' +
-      'npx --yes --package=node@24 -- npm run --silent test:unit',
-    counts: `mocha ${withoutJava} ${filesWithCounts.join(' ')}`,
-    upgrade: "mocha 'test/upgrade/**/*.test.ts'",
-    install: "mocha 'test/install/**/*.test.ts'",
-    java: `${embedded} ${withJava} ${unit} ${mainJob}`,
-    check: 'npm run --silent check',
-  },
-};
+// Much of a suite's time is waiting, so two processors keep up with four suites.
+const suitesAtOnce = Number(process.env.TEST_PROCESSES ?? 4);
 
 const [group = '', ...chosen] = process.argv.slice(2);
 const suites = groups[group] ?? {};
@@ -60,12 +20,58 @@ if (names.length === 0 || names.some((name) => !Object.hasOwn(suites, name))) {
 }
 
 // On a disk, one suite's writes delay another's: a Kafka then needs 14 s instead of 1 s to create 50 partitions.
-const folder = memoryFolder(2 * 2 ** 30);
-if (folder !== undefined) process.on('exit', () => rmSync(folder, { recursive: true, force: true, maxRetries: 3 }));
-const env = folder === undefined ? {} : { TMPDIR: folder };
+const inMemory = memoryFolder(2 * 2 ** 30);
+const folder = inMemory ?? mkdtempSync(join(tmpdir(), 'bitacora-run-'));
+process.on('exit', () => rmSync(folder, { recursive: true, force: true, maxRetries: 3 }));
 
-const commands = names.map((name) => ({ name, command: suites[name]!, env }));
-// Much of a suite's time is waiting, so two processors keep up with four suites.
-await concurrently(commands, { group: true, maxProcesses: 4, timings: true }).result.catch(() => {
+const commands = names.map((name) => ({
+  name,
+  // The shell's `times` prints the processor time of all processes that the suite has started.
+  command: '(eval "$TEST_COMMAND"); code=$?; times >"$TEST_COSTS.times"; exit $code',
+  env: {
+    TEST_COMMAND: suites[name],
+    TEST_COSTS: join(folder, `${name}.costs`),
+    ...(inMemory !== undefined && { TMPDIR: inMemory }),
+  },
+}));
+const { result } = concurrently(commands, { group: true, maxProcesses: suitesAtOnce });
+const ends = await result.catch((events: Awaited<typeof result>) => {
   process.exitCode = 1;
+  return events;
 });
+
+function textOf(name: string): string {
+  return existsSync(join(folder, name)) ? readFileSync(join(folder, name), 'utf8') : '';
+}
+
+function printCosts(
+  heading: string,
+  costs: readonly (Omit<FileCost, 'file' | 'processes'> & { text: string })[],
+): void {
+  console.log(`\nprocessor s  wall s  ${heading}`);
+  for (const { processorSeconds, wallSeconds, text } of costs.toSorted(
+    (a, b) => a.processorSeconds - b.processorSeconds,
+  )) {
+    console.log(`${processorSeconds.toFixed(1).padStart(11)}  ${wallSeconds.toFixed(1).padStart(6)}  ${text}`);
+  }
+}
+
+const suiteCosts = ends.map(({ command: { name }, exitCode, timings }) => ({
+  processorSeconds: [...textOf(`${name}.costs.times`).matchAll(/(\d+)m([\d.]+)s/g)].reduce(
+    (sum, [, minutes, seconds]) => sum + 60 * Number(minutes) + Number(seconds),
+    0,
+  ),
+  wallSeconds: timings.durationSeconds,
+  text: exitCode === 0 ? name : `${name} (failed)`,
+}));
+const fileCosts = names.flatMap((name) =>
+  textOf(`${name}.costs`)
+    .split('\n')
+    .filter(Boolean)
+    .map((line) => JSON.parse(line) as FileCost)
+    .map((cost) => ({ ...cost, text: `${String(cost.processes).padStart(9)}  ${cost.file} [${name}]` })),
+);
+printCosts('processes  file [suite]', fileCosts);
+printCosts('suite', suiteCosts);
+const totalSeconds = suiteCosts.reduce((sum, { processorSeconds }) => sum + processorSeconds, 0);
+console.log(`${totalSeconds.toFixed(1).padStart(11)}          in all`);
