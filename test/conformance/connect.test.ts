@@ -6,13 +6,13 @@ import kafkajs, { type Admin } from 'kafkajs';
 import { conformance } from '../support/conformance/conformance.ts';
 import { until } from '../support/conformance/until.ts';
 import { kafkajsClient } from '../support/kafka/client.ts';
-import { javaKafka, killServer, logExcerpt, spawnServer } from '../support/kafka/java.ts';
+import { briefJvmFlags, javaKafka, killServer, logExcerpt, spawnServer } from '../support/kafka/java.ts';
 import { orSkip } from '../support/kafka/kafka.ts';
 import { freshTopicName } from '../support/kafka/topics.ts';
 
 const { ConfigResourceTypes } = kafkajs;
 
-const jvmFlags = ['-Xmx256m', '-XX:+UseSerialGC', '-XX:TieredStopAtLevel=1'];
+const jvmFlags = ['-Xmx256m', ...briefJvmFlags];
 const startTimeoutMs = 100_000;
 
 conformance('Kafka Connect with MirrorMaker 2', (suite) => {

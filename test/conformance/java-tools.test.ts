@@ -6,7 +6,7 @@ import { conformance } from '../support/conformance/conformance.ts';
 import { runWell } from '../support/conformance/program.ts';
 import { freshTopic } from '../support/conformance/topics.ts';
 import { kafkajsClient } from '../support/kafka/client.ts';
-import { javaKafka } from '../support/kafka/java.ts';
+import { briefJvmFlags, javaKafka } from '../support/kafka/java.ts';
 import { type KafkaTools, kafkaTools } from '../support/kafka/tools.ts';
 import { freshTopicName } from '../support/kafka/topics.ts';
 
@@ -309,7 +309,9 @@ conformance('Kafka’s Java tools', (suite) => {
     const groupId = freshTopicName('verifiable');
     const args = ['--bootstrap-server', suite.brokerList, '--topic', topic, '--max-messages', '1000', '--acks', '-1'];
     const { java, classPath } = await javaKafka();
-    const written = eventsOf((await runWell(java, ['-cp', classPath, verifiableProducer, ...args])).stdout);
+    const written = eventsOf(
+      (await runWell(java, [...briefJvmFlags, '-cp', classPath, verifiableProducer, ...args])).stdout,
+    );
     expect(written.filter(({ name }) => name === 'producer_send_success')).to.have.length(1000);
     expect(written.at(-1)).to.include({ name: 'tool_data', sent: 1000, acked: 1000 });
     const settings = ['--topic', topic, '--group-id', groupId, '--max-messages', '1000', '--reset-policy', 'earliest'];

@@ -5,7 +5,7 @@ import { BasicClientSideCache, createClient } from 'redis';
 import { run, runWell } from '../support/conformance/program.ts';
 import { pythonWith } from '../support/conformance/python.ts';
 import { redisPy } from '../support/conformance/redis-py.ts';
-import { javaProgram } from '../support/kafka/java.ts';
+import { briefJvmFlags, javaProgram } from '../support/kafka/java.ts';
 import { type Kafka, orSkip, sharedKafka } from '../support/kafka/kafka.ts';
 import { freePort } from '../support/kafka/ports.ts';
 import { freshTopicName } from '../support/kafka/topics.ts';
@@ -164,7 +164,7 @@ describe('client-side caches that follow CLIENT TRACKING, with writes at another
   it('Lettuce', async function () {
     const { java, classPath } = await orSkip(this, javaProgram(lettuce));
     const program = fileURLToPath(new URL('LettuceClient.java', lettuceFolder));
-    const { stdout } = await runWell(java, ['-cp', classPath, program, ...ports.map(String)]);
+    const { stdout } = await runWell(java, [...briefJvmFlags, '-cp', classPath, program, ...ports.map(String)]);
     expect(stdout).to.equal('sum 10\ncached 19\n');
   });
 });

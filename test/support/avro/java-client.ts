@@ -1,7 +1,7 @@
 import { readFileSync } from 'node:fs';
 import { fileURLToPath } from 'node:url';
 import { runWell } from '../conformance/program.ts';
-import { type JavaProgram, javaProgram } from '../kafka/java.ts';
+import { briefJvmFlags, type JavaProgram, javaProgram } from '../kafka/java.ts';
 import { Unavailable } from '../kafka/unavailable.ts';
 
 const pomPath = fileURLToPath(new URL('java/pom.xml', import.meta.url));
@@ -9,7 +9,7 @@ const clientPath = fileURLToPath(new URL('java/AvroClient.java', import.meta.url
 /** The schemas are read from where Java is started. */
 const root = fileURLToPath(new URL('../../../', import.meta.url));
 /** A start that costs less, for runs that are over soon. */
-const briefRun = ['-Xmx512m', '-XX:+UseSerialGC', '-XX:TieredStopAtLevel=1'];
+const briefRun = ['-Xmx512m', ...briefJvmFlags];
 
 export const avroVersion = /<avro\.version>(.+)<\/avro\.version>/.exec(readFileSync(pomPath, 'utf8'))![1]!;
 

@@ -4,13 +4,13 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import type { Reachable } from '../kafka/client.ts';
-import { type JavaProgram, javaProgram, KAFKA_VERSION, killServer, spawnServer } from '../kafka/java.ts';
+import { briefJvmFlags, type JavaProgram, javaProgram, KAFKA_VERSION, killServer, spawnServer } from '../kafka/java.ts';
 import { freshTopicName } from '../kafka/topics.ts';
 
 const source = fileURLToPath(new URL('streams/GlobalTable.java', import.meta.url));
 const pomPath = fileURLToPath(new URL('streams/pom.xml', import.meta.url));
 
-export const streamsJvmFlags = ['-Xmx256m', '-XX:+UseSerialGC', '-XX:TieredStopAtLevel=1'];
+export const streamsJvmFlags = ['-Xmx256m', ...briefJvmFlags];
 
 export function kafkaStreams(): Promise<JavaProgram> {
   return javaProgram({ name: 'Kafka-Streams', version: KAFKA_VERSION, megabytes: 26, pomPath });

@@ -22,7 +22,7 @@ export async function pythonWith(...packages: readonly string[]): Promise<string
     async (unfinished) => {
       try {
         await runWell('python3', ['-m', 'venv', unfinished], { timeoutMs: fillTimeoutMs });
-        const install = ['-m', 'pip', 'install', '--quiet', '--disable-pip-version-check', ...packages];
+        const install = ['-m', 'pip', 'install', '--quiet', '--disable-pip-version-check', '--no-compile', ...packages];
         await runWell(join(unfinished, 'bin', 'python'), install, { timeoutMs: fillTimeoutMs });
       } catch (error) {
         throw new Unavailable(`${packages.join(' and ')} cannot be installed for Python: ${(error as Error).message}`);

@@ -3,11 +3,11 @@ import { readFileSync } from 'node:fs';
 import { mkdir, symlink } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import { fileURLToPath } from 'node:url';
-import { javaKafka, javaProgram, killServer, logExcerpt, spawnServer } from '../kafka/java.ts';
+import { briefJvmFlags, javaKafka, javaProgram, killServer, logExcerpt, spawnServer } from '../kafka/java.ts';
 
 const pomPath = fileURLToPath(new URL('pom.xml', import.meta.url));
 const version = /<debezium\.version>(.+)<\/debezium\.version>/.exec(readFileSync(pomPath, 'utf8'))![1]!;
-const jvmFlags = ['-Xmx768m', '-XX:+UseSerialGC', '-XX:TieredStopAtLevel=1'];
+const jvmFlags = ['-Xmx768m', ...briefJvmFlags];
 const main = 'org.apache.kafka.connect.cli.ConnectStandalone';
 
 /** The folder with the jars of Debezium and of Apicurio's converter, downloaded on first use. */

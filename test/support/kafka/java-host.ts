@@ -2,7 +2,7 @@ import { type ChildProcessWithoutNullStreams, spawn } from 'node:child_process';
 import { createInterface } from 'node:readline';
 import { fileURLToPath } from 'node:url';
 import type { Ended } from '../conformance/program.ts';
-import { javaKafka } from './java.ts';
+import { briefJvmFlags, javaKafka } from './java.ts';
 
 /** A class with a `main`, by name, or a source file that is compiled and run. */
 export type JavaMain = { readonly main: string } | { readonly source: string };
@@ -14,7 +14,7 @@ interface Host {
 }
 
 const hostPath = fileURLToPath(new URL('JavaHost.java', import.meta.url));
-const jvmFlags = ['-Xmx768m', '-XX:+UseSerialGC', '-XX:TieredStopAtLevel=1', '-Dfile.encoding=UTF-8'];
+const jvmFlags = ['-Xmx768m', ...briefJvmFlags, '-Dfile.encoding=UTF-8'];
 const timeoutMs = 120_000;
 
 let host: Promise<Host> | undefined;

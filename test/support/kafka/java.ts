@@ -12,6 +12,14 @@ import { Unavailable } from './unavailable.ts';
 const OLDEST_JAVA = 17;
 const LOG_EXCERPT_CHARACTERS = 3_000;
 
+/** Without these flags, a JVM that lives for seconds spends most of its time on verifying and optimizing its classes. */
+export const briefJvmFlags = [
+  '-XX:+UseSerialGC',
+  '-XX:TieredStopAtLevel=1',
+  '-XX:+UnlockDiagnosticVMOptions',
+  '-XX:-BytecodeVerificationRemote',
+] as const;
+
 const pomPath = fileURLToPath(new URL('pom.xml', import.meta.url));
 
 export const KAFKA_VERSION = /<kafka\.version>(.+)<\/kafka\.version>/.exec(readFileSync(pomPath, 'utf8'))![1]!;
@@ -125,8 +133,9 @@ async function download({ name, version, megabytes, pomPath, packed }: Jars, fol
   const goal = `dependency:${packed ? 'unpack' : 'copy'}-dependencies`;
   // Maven notes what it has unpacked, by default beside the pom, and does not do so again.
   const folders = [`-DoutputDirectory=${folder}`, `-DmarkersDirectory=${join(folder, 'markers')}`];
+  const env = { ...process.env, MAVEN_OPTS: [...briefJvmFlags, process.env.MAVEN_OPTS ?? ''].join(' ') };
   const args = ['-q', '-B', '-f', pomPath, goal, ...folders];
-  await promisify(execFile)('mvn', args, { timeout: fillTimeoutMs }).catch((error: ExecFileException) => {
+  await promisify(execFile)('mvn', args, { timeout: fillTimeoutMs, env }).catch((error: ExecFileException) => {
     const cause = error.stdout?.split('\n').find((line) => line.includes('ERROR')) ?? error.message;
     throw new Unavailable(`Maven could not download ${name}'s jars: ${stripVTControlCharacters(cause)}`);
   });

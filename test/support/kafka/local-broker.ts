@@ -5,7 +5,7 @@ import { mkdtemp, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { delimiter, join } from 'node:path';
 import { waitUntilReady } from './client.ts';
-import { type JavaProgram, javaKafka, killServer, logExcerpt, spawnServer } from './java.ts';
+import { briefJvmFlags, type JavaProgram, javaKafka, killServer, logExcerpt, spawnServer } from './java.ts';
 import { runJava } from './java-host.ts';
 import { freePort, waitUntilListening } from './ports.ts';
 import { type ServerSettings, serverSettings } from './settings.ts';
@@ -14,7 +14,7 @@ const HOST = '127.0.0.1';
 const START_TIMEOUT_MS = 60_000;
 
 /** One small server that lives for seconds: quick to start rather than fast when warm. */
-const JVM_FLAGS = ['-Xms64m', '-Xmx512m', '-XX:+UseSerialGC', '-XX:TieredStopAtLevel=1', '-Dlog4j2.level=INFO'];
+const JVM_FLAGS = ['-Xms64m', '-Xmx512m', ...briefJvmFlags, '-Dlog4j2.level=INFO'];
 
 export interface LocalBrokerOptions {
   /** A free one by default. */

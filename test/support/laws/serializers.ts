@@ -2,7 +2,7 @@ import { spawn } from 'node:child_process';
 import { createInterface } from 'node:readline';
 import { fileURLToPath } from 'node:url';
 import { confluentKafka, pythonWith } from '../conformance/python.ts';
-import { javaKafka, killServer } from '../kafka/java.ts';
+import { briefJvmFlags, javaKafka, killServer } from '../kafka/java.ts';
 
 /** The keys or the values of a topic, and how its producers write them. */
 export interface Source {
@@ -39,7 +39,7 @@ export async function pythonSerializers(): Promise<Serializers & { readonly regi
 /** Those of Kafka and Kafka Connect. */
 export async function javaSerializers(): Promise<Serializers> {
   const { java, classPath } = await javaKafka();
-  return start(java, ['-XX:+UseSerialGC', '-XX:TieredStopAtLevel=1', '-cp', classPath, pathOf('Serializers.java')]);
+  return start(java, [...briefJvmFlags, '-cp', classPath, pathOf('Serializers.java')]);
 }
 
 function start(program: string, args: readonly string[]): Serializers & { next<T>(): Promise<T> } {

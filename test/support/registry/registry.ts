@@ -4,13 +4,13 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
 import { fileURLToPath } from 'node:url';
-import { javaProgram, killServer, logExcerpt, spawnServer } from '../kafka/java.ts';
+import { briefJvmFlags, javaProgram, killServer, logExcerpt, spawnServer } from '../kafka/java.ts';
 
 const pomPath = fileURLToPath(new URL('pom.xml', import.meta.url));
 const version = /<registry\.version>(.+)<\/registry\.version>/.exec(readFileSync(pomPath, 'utf8'))![1]!;
 
 const startTimeoutMs = 60_000;
-const jvmFlags = ['-Xmx256m', '-XX:+UseSerialGC', '-XX:TieredStopAtLevel=1'];
+const jvmFlags = ['-Xmx256m', ...briefJvmFlags];
 const settings = ['-Dquarkus.http.host=127.0.0.1', '-Dquarkus.http.port=0'];
 
 export interface Registry {

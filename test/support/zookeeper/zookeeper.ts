@@ -7,7 +7,7 @@ import { join } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
 import { fileURLToPath } from 'node:url';
 import type { Context } from 'mocha';
-import { type JavaProgram, javaProgram, killServer, logExcerpt, spawnServer } from '../kafka/java.ts';
+import { briefJvmFlags, type JavaProgram, javaProgram, killServer, logExcerpt, spawnServer } from '../kafka/java.ts';
 import { onTeardown, orSkip } from '../kafka/kafka.ts';
 import { freePort } from '../kafka/ports.ts';
 
@@ -26,8 +26,7 @@ const version = /<zookeeper\.version>(.+)<\/zookeeper\.version>/.exec(readFileSy
 const JVM_FLAGS = [
   '-Xms32m',
   '-Xmx128m',
-  '-XX:+UseSerialGC',
-  '-XX:TieredStopAtLevel=1',
+  ...briefJvmFlags,
   '-Dzookeeper.forceSync=no',
   '-Dorg.slf4j.simpleLogger.defaultLogLevel=warn',
 ];
