@@ -27,6 +27,7 @@ const singleWrites = writers.flatMap((writer) =>
   ['put', 'delete'].map(
     (verb): Step => ({
       name: `${writer.name} ${verb}`,
+      usesLibrary: writer.bypassesNodes ?? false,
       appliesTo: (world, row) => canUse(world, writer, row),
       async run(world, row) {
         const write = verb === 'put' ? newPut(world, row) : newDelete(row);
@@ -38,6 +39,7 @@ const singleWrites = writers.flatMap((writer) =>
 
 const race: Step = {
   name: 'race',
+  usesLibrary: true,
   async run(world, row) {
     const racers = shuffled(world.random, writers)
       .filter((writer) => canUse(world, writer, row))

@@ -170,12 +170,12 @@ const libraryReaders: Readonly<Record<string, LibraryReader>> = {
   size: async ({ compare, library }) => compare.count(library.size),
 };
 
-/** Reads the table in every way, at each node and in the library. A reader that fails does not stop the others. */
-export async function readEverything(world: World): Promise<void> {
+/** Reads the table in every way, at the nodes with these numbers and in the library. A reader that fails does not stop the others. */
+export async function readEverything(world: World, numbers: readonly number[]): Promise<void> {
   const { cluster, library, model } = world;
   const attempt = (name: string, read: (reading: Reading) => Promise<void>): Promise<void> =>
     read({ world, compare: Comparison.of(world, name) }).catch((error) => model.disagree('a read', name, `${error}`));
-  for (const number of cluster.numbers) {
+  for (const number of numbers) {
     for (const [name, read] of Object.entries(nodeReaders)) {
       await attempt(`${name} at ${number}`, (reading) => read({ ...reading, doors: cluster.doors(number), number }));
     }

@@ -151,7 +151,7 @@ export function statusPages(rows?: number): Probe[] {
   ];
 }
 
-/** Writes without conditions, which create and delete rows. They leave the last of `items.taken` alone. */
+/** Writes without conditions, which create and delete rows. They create the first two rows of `items.taken`, and try to delete the others. */
 export function writes(random: Random, keys: KeySpace): Probe[] {
   const value = () => person(random, 'north.org');
   const put = (key: string, status?: number): Probe => http('PUT', '/rpc', { query: { key }, body: value() }, status);
@@ -171,7 +171,7 @@ export function writes(random: Random, keys: KeySpace): Probe[] {
     avro('put', (client) =>
       client.putMany([own(23), own(12), foreign(7)].map(({ bytes }) => ({ key: bytes, value: json }))),
     ),
-    ...[own(13), foreign(8)].flatMap(({ bytes }) => [
+    ...[own(14), foreign(8)].flatMap(({ bytes }) => [
       avro(`delete ${shownKey(bytes)}`, (client) => client.delete(bytes)),
       redis('DEL', bytes),
       redis('EVAL', script, '1', bytes),

@@ -31,11 +31,12 @@ export async function runRightsCase(stage: Stage, rightsCase: RightsCase, seed: 
   try {
     await Promise.all(twins.map((twin, i) => twin.start(records[i]!, shard)));
     const rows = items.stored.length;
+    const reads = [...keyReads(keys), ...batchReads(keys), ...listings(random, keys, rows)];
     // With SHARD, /tables counts what the node keeps.
-    const reads = [...keyReads(keys), ...batchReads(keys), ...listings(random, keys, rows), ...statusPages(shard ? undefined : rows)];
-    await run.send('part', reads);
+    await run.send('part', [...reads, ...statusPages(shard ? undefined : rows)]);
     if (crowd === 0) {
-      await run.send('none', [...shuffled(random, reads).slice(0, 8), ...batchReads(keys), ...statusPages()]);
+      // A token without rights is for monitoring, so the status pages tell it of the whole table.
+      await run.send('none', [...shuffled(random, reads).slice(0, 8), ...batchReads(keys)]);
       await run.startWatches();
       await run.keepingForeignRows([...writes(random, keys), ...conditionalWrites(keys)]);
       await run.send('part', [...batchReads(keys), ...shuffled(random, listings(random, keys)).slice(0, 8), ...statusPages()]);
@@ -49,7 +50,7 @@ export async function runRightsCase(stage: Stage, rightsCase: RightsCase, seed: 
     await Promise.all(twins.map((twin) => twin.remove()));
   }
   if (run.faults.length === 0) return [];
-  const listed = records.map((all) => all.slice(-40).map(({ key }) => `\n  ${shownKey(key as Buffer)}`));
+  const listed = records.map((all) => all.slice(-40).map(({ key }) => `\n  ${shownKey(Buffer.from(key!))}`));
   return [...run.faults, ...listed.map((lines, i) => `The last keys of table ${i} at the start:${lines.join('')}`)];
 }
 
@@ -111,20 +112,21 @@ class RightsRun {
     const keys = this.#keys;
     const texts = [
       ...foreignItems.map((item) => keys.foreign(item)[0]!.text),
-      keys.own(items.taken.at(-1)!).text,
+      ...items.taken.slice(2).map((item) => keys.own(item).text),
       ...keys.collisions.map(({ bytes }) => bytes.toString()),
     ];
     const doors = this.#twins[1]!.cluster.doors(0);
-    const read = async (): Promise<string> => {
+    const read = async (): Promise<(string | undefined)[]> => {
       type Values = { values: { value?: string }[] };
       const { values } = await doors.ok<Values>('POST', '/rpc/batch', { body: { keys: texts } });
-      return JSON.stringify(values.map(({ value }, i) => [texts[i], value]));
+      return values.map(({ value }) => value);
     };
     const before = await read();
     await this.send('part', probes, { changes: true });
     await this.#catchUp();
     const after = await read();
-    if (before !== after) this.faults.push(`FAULT the token has changed foreign rows:\n  ${before}\n  ${after}`);
+    const changed = texts.filter((_, i) => before[i] !== after[i]);
+    if (changed.length > 0) this.faults.push(`FAULT the token has changed foreign rows: ${changed.join(' ')}`);
   }
 
   async flushScripts(): Promise<void> {

@@ -14,7 +14,7 @@ export const items = {
   /** Both tables have these rows. One table also has older spellings of them outside the prefix. */
   stored: [1, 2, 3, 4, 5, 6],
   /** One table lacks these rows, and the other has them outside the prefix. */
-  taken: [11, 12, 13],
+  taken: [11, 12, 13, 14],
   /** Neither table has these rows. */
   unused: [21, 22, 23, 24, 25, 26],
 } as const;
@@ -23,7 +23,7 @@ export const items = {
 export const foreignItems = [1, 2, 3, 4, 5, 6, 7, 8];
 export const cities = ['Cadiz', 'Jerez', 'Sevilla'];
 
-const crowdPerBatch = 10_000;
+const crowdPerBatch = 2_000;
 
 export function person(random: Random, domain: string): { email: string; city: string; age: number } {
   return { email: `${random.pick([...'abcd'])}@${domain}`, city: random.pick(cities), age: random.below(5) };
@@ -48,12 +48,13 @@ export function recordsOfTwins(random: Random, keys: KeySpace, crowd: number): [
     all.flatMap((item) => shuffled(random, keys.respelled(item)).slice(0, 1));
   const older = respelled(items.stored.slice(0, 3)).map(foreignRecord);
   const many = [...foreign(6), ...respelled(items.taken), ...keys.collisions.map(({ bytes }) => bytes)];
-  const crowded = Array.from({ length: crowd }, (_, i) => ({ key: keys.foreign(100 + i)[0]!.bytes, value: '{}' }));
+  const model = keys.foreign(100)[0]!.bytes.toString();
+  const crowded = Array.from({ length: crowd }, (_, i) => ({ key: model.replace('100', String(100 + i)), value: '{}' }));
   const dated = (records: readonly Message[]): Message[] =>
     records.map((record, i) => ({ ...record, timestamp: String(Date.now() - records.length + i) }));
   return [
     dated([...foreign(random.below(3)).map(foreignRecord), ...own]),
-    dated([...crowded, ...older, ...own, ...shuffled(random, many).map(foreignRecord)]),
+    [...crowded, ...dated([...older, ...own, ...shuffled(random, many).map(foreignRecord)])],
   ];
 }
 

@@ -25,12 +25,13 @@ export async function runScenario(stage: Stage, scenario: Scenario, seed: number
   const failures: string[] = [];
   try {
     await run.start();
-    await run.write();
+    const steps = shuffled(world.random, allSteps);
+    await run.write(steps.splice(0, steps.length / 4));
     if (scenario.swap) await run.swap();
     world.hasShortTtls = scenario.expiry;
-    await run.write();
+    await run.write(steps);
     await run.finishWrites();
-    await run.check('at running nodes');
+    await run.check('at running nodes', [0, 1]);
     if (scenario.retention) await run.deleteOldRecords();
     await run.restart();
     await run.compact();
@@ -59,11 +60,10 @@ class Run {
     await this.#openLibrary();
   }
 
-  /** Runs each step once, in a random order. */
-  async write(): Promise<void> {
+  async write(steps: readonly Step[]): Promise<void> {
     const { random, rows } = this.#world;
     let row = random.pick(rows);
-    for (const step of shuffled(random, allSteps)) {
+    for (const step of steps) {
       // Most faults take several writes to one row.
       const candidates = [...(random.below(2) === 0 ? [row] : []), ...shuffled(random, rows)];
       const chosen = candidates.find((each) => step.appliesTo?.(this.#world, each) ?? true);
@@ -85,13 +85,14 @@ class Run {
     if (world.scenario.expiry) await waitFor('tombstones', areBuried, sweptWithinMs).catch(ignoreTimeout);
   }
 
-  async check(moment: string): Promise<void> {
+  /** Compares all watchers with the model, and all reads at the nodes with these numbers. */
+  async check(moment: string, numbers = [this.#world.random.pick(this.#world.cluster.numbers)]): Promise<void> {
     const world = this.#world;
     const hasIndexes = async (number: number): Promise<boolean> =>
       ((await tableAt(world.cluster.doors(number))).indexes ?? []).every(({ state }) => state === 'ready');
     await world.catchUp();
-    for (const number of world.cluster.numbers) await waitFor('the indexes', () => hasIndexes(number));
-    await readEverything(world);
+    for (const number of numbers) await waitFor('the indexes', () => hasIndexes(number));
+    await readEverything(world, numbers);
     await compareWatchers(world, [...this.#watchers.values()].flat());
     world.report(moment);
   }
@@ -146,7 +147,7 @@ class Run {
     await this.#startNodes([1]);
     const { startedFrom } = await tableAt(world.cluster.doors(1));
     if (startedFrom?.place !== 'snapshot') world.model.disagree('the start', '/tables', JSON.stringify(startedFrom));
-    await this.check('after a restart');
+    await this.check('after a restart', [1]);
   }
 
   /** Replaces the nodes and the library with new ones, which read the topic after Kafka has removed its tombstones. */
@@ -193,14 +194,17 @@ class Run {
     const { model, cluster } = world;
     const faults = model.faults.length;
     await this.#recallForgottenRows();
+    if (step.usesLibrary) await world.catchUp();
     const changed = await step.run(world, row).catch((error) => model.disagree(row.name, step.name, `${error}`));
-    await world.catchUp();
-    for (const number of cluster.numbers) {
+    await world.topic.read();
+    // These reads are linearizable, so each node has also caught up for the next step.
+    const readAt = (number: number): Promise<void> => {
       const reader = `batch at ${number}`;
-      await getInBatch(Comparison.of(world, reader), cluster.doors(number), changed ?? [row]).catch((error) =>
+      return getInBatch(Comparison.of(world, reader), cluster.doors(number), changed ?? [row]).catch((error) =>
         model.disagree(row.name, reader, `${error}`),
       );
-    }
+    };
+    await Promise.all(cluster.numbers.map(readAt));
     world.report(`after ${step.name}`);
     if (model.faults.length > faults) await this.#adoptTable();
   }

@@ -8,6 +8,8 @@ import type { Write } from './writers.ts';
 /** A step writes, and tells the model what was acknowledged. All nodes have caught up before it. */
 export interface Step {
   readonly name: string;
+  /** Whether the library must have caught up too. */
+  readonly usesLibrary?: boolean;
   /** Whether the step can run on this row now. By default, it can. */
   appliesTo?(world: World, row: Row): boolean;
   /** Returns the rows that it may have changed, if these are more than `row`. */
