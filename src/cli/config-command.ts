@@ -51,7 +51,8 @@ export const configCommand = command({
         const inherited = name === 'topic' ? (entry?.place ?? sourceOf('kafkaTopic')) : sourceOf(name);
         const value: unknown = table[name];
         const source = name in own ? entry!.places[name]! : inherited;
-        return { name, value: typeof value === 'string' ? value : JSON.stringify(value), source };
+        const text = typeof value === 'string' ? value : JSON.stringify(value);
+        return { name, value: mayHaveSecret(text) ? hidden : text, source };
       });
     };
     const report = {

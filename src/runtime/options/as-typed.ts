@@ -27,12 +27,17 @@ export function existingPath(path: string): string {
  * in place of its path, or the next line of a file, which has run into this one.
  */
 export function mayHaveSecret(text: string): boolean {
-  const isInAddress = /:\/\/.*[@?]/s.test(text) || (text.includes(':') && text.lastIndexOf('@') > text.indexOf(':'));
+  const isInAddress = /:\/.*[@?]/s.test(text) || (text.includes(':') && text.lastIndexOf('@') > text.indexOf(':'));
   return (
     isInAddress ||
     text.includes('-----BEGIN') ||
     /(pass|secret|token|jaas|user.?info|key)[\w.-]{0,40}["']?[\s:=]+\S/i.test(text)
   );
+}
+
+/** A value for an error, unless it may have a secret. */
+export function shownValue(text: string): string {
+  return mayHaveSecret(text) ? '(hidden)' : JSON.stringify(text);
 }
 
 /** Names what the text probably has by mistake, without showing the text. */

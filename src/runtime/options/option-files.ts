@@ -1,6 +1,7 @@
 import { readFileSync, statSync } from 'node:fs';
 import { FatalError } from '../errors.ts';
 import { decodeLoosely } from '../text-file.ts';
+import { mayHaveSecret, shownValue } from './as-typed.ts';
 
 /** By path. undefined: the file cannot be read. */
 export type FileContents = Map<string, Buffer | undefined>;
@@ -36,8 +37,9 @@ export function readOptionBytes(env: string, path: string): Buffer {
     return bytes;
   } catch (error) {
     recording?.set(path, undefined);
-    const reason = (error as Error).message;
-    throw new FatalError(`${env} is ${JSON.stringify(path)}: expected a readable file (${reason})`, { cause: error });
+    const { code, message } = error as NodeJS.ErrnoException;
+    const reason = mayHaveSecret(path) ? code : message;
+    throw new FatalError(`${env} is ${shownValue(path)}: expected a readable file (${reason})`);
   }
 }
 

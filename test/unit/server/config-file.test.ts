@@ -219,6 +219,40 @@ describe('CONFIG_FILE', () => {
     expect(await run(['config', 'check', path], { AVRO_PORT: '1' })).to.include({ code: 1, stdout: '' });
   });
 
+  it('shows no secret that stands in the wrong place', async () => {
+    const values = [
+      'SASL_SSL://ana:hunter2@k:9092',
+      'ana:hunter2@k:9092',
+      'https://k/?t=hunter2',
+      'x clusterSecret=hunter2',
+    ];
+    const lines = [
+      ...[...fileOptions.keys()].flatMap((name) => [
+        ...values.map((value) => `${name}: ${value}`),
+        `${name}: x\n  kafkaSaslPassword hunter2`,
+      ]),
+      ...[
+        'kafkaSaslPassword hunter2',
+        'kafkaSaslPassword hunter2: x',
+        'sasl.password=hunter2: x',
+        '{clusterSecret hunter2}',
+      ],
+      ...[
+        'kafkaSaslPassword:hunter2',
+        'kafkaSaslPassword = hunter2',
+        'tables:\n  a:\n    topic: a\n      clusterSecret hunter2',
+      ],
+      ...['tables:\n  clusterSecret hunter2:', 'tables:\n  a: {clusterSecret hunter2}', 'kafkaSaslPassword: |hunter2'],
+    ];
+    const shown: string[] = [];
+    for (const line of lines) {
+      writeFileSync(path, `${line}\n`);
+      const printed = JSON.stringify(await run(['config', 'check', path]));
+      if (printed.includes('hunter2')) shown.push(printed);
+    }
+    expect(shown, shown.join('\n')).to.deep.equal([]);
+  });
+
   describe('while a node runs', () => {
     /** Returns a function that saves a text, lets the node read the file, and returns what that caused. */
     function watching(

@@ -1,0 +1,221 @@
+import { readFileSync } from 'node:fs';
+import type { ServerResponse } from 'node:http';
+import { expect } from 'chai';
+import type { Message } from 'kafkajs';
+import { json, openTable, registry } from '../../src/embed/embed.ts';
+import { hashType } from '../../src/table/write/write-checks.ts';
+import { runCli } from '../support/cli-process.ts';
+import { ask } from '../support/http-client.ts';
+import { createTopic, freshTopicName, produceRaw, rawRecords } from '../support/kafka/topics.ts';
+import { Cluster, type ClusterOptions, type Environment } from '../support/model/cluster.ts';
+import { Stage } from '../support/model/stage.ts';
+import type { HexRecord } from '../support/registry/apicurio/records.ts';
+import { registered } from '../support/scripted-registry.ts';
+
+const keySchema = { type: 'struct', fields: [{ type: 'int32', optional: false, field: 'id' }], name: 'Key' };
+const connectKey = (id: number) => JSON.stringify({ schema: keySchema, payload: { id } });
+const failureOf = (work: Promise<unknown>) =>
+  work.then(
+    () => undefined,
+    (error) => error,
+  );
+
+describe('a rule holds at every door', () => {
+  let stage: Stage;
+  let topic: string;
+  let cluster: Cluster | undefined;
+  let closers: (() => Promise<unknown>)[];
+
+  before(async () => {
+    stage = await Stage.start();
+  });
+
+  beforeEach(async () => {
+    [topic, cluster, closers] = [freshTopicName('doors'), undefined, []];
+    await createTopic(stage.broker, topic, { config: { 'cleanup.policy': 'compact' } });
+  });
+
+  afterEach(() => Promise.all([cluster?.remove(), ...closers.map((close) => close())]));
+  after(() => stage.stop());
+
+  async function start(records: Message[], settings: Environment = {}, rights?: ClusterOptions['rights']) {
+    if (records.length > 0) await produceRaw(stage.broker, topic, records);
+    const environment = { BROKER_LIST: stage.broker.brokerList, KAFKA_TOPIC: topic, ...settings };
+    cluster = new Cluster({ size: 1, shard: false, environment, rights });
+    await cluster.start([0]);
+    return cluster.doors(0);
+  }
+
+  async function library<V, K = string>(options: Pick<Parameters<typeof openTable<V, K>>[0], 'key' | 'value'>) {
+    const table = await openTable<V, K>({ brokers: [stage.broker.brokerList], topic, ...options });
+    closers.push(() => table.close());
+    return table;
+  }
+
+  it("writes the headers of Apicurio's serializers, also from the library", async () => {
+    const path = new URL('../support/registry/apicurio/records.json', import.meta.url);
+    const [record] = JSON.parse(readFileSync(path, 'utf8')) as [HexRecord];
+    const schema = (name: string, fields: object) => ({
+      ...{ type: 'record', name, namespace: 'shop' },
+      fields: Object.entries(fields).map(([name, type]) => ({ name, type })),
+    });
+    const schemas = [
+      schema('Key', { id: 'int' }),
+      schema('User', { name: 'string', city: schema('City', { zip: 'string' }) }),
+    ];
+    const { answers, url } = stage.registry;
+    for (const [i, each] of schemas.entries()) {
+      answers[`apis/registry/v2/ids/globalIds/${i + 1}`] = (response: ServerResponse) =>
+        void response.end(JSON.stringify(each));
+      answers[`apis/registry/v2/ids/globalIds/${i + 1}/references`] = [];
+    }
+    answers[`apis/ccompat/v7/subjects/${topic}-key/versions/latest`] = registered(schemas[0], { id: 1 });
+    const hex = (text: string) => Buffer.from(text, 'hex');
+    const headers = Object.fromEntries(Object.entries(record.headers).map(([name, value]) => [name, hex(value)]));
+    const connection = { url: `${url}/apis/ccompat/v7` };
+    const doors = await start([{ key: hex(record.key), value: hex(record.value!), headers }], {
+      ...{ KEY_FORMAT: 'registry', VALUE_FORMAT: 'registry', SCHEMA_REGISTRY_URL: connection.url },
+    });
+    const users = await library<object>({ key: registry(connection), value: registry(connection) });
+    const eva = { name: 'Eva', city: { zip: 'N1' } };
+    await users.put('43', eva);
+    await doors.ok('PUT', '/rpc', { query: { key: '44' }, body: eva });
+    await users.delete('42');
+    const [theirs, byLibrary, byHttp, tombstone] = await rawRecords(stage.broker, topic);
+    expect(byLibrary!.headers).to.deep.equal(theirs!.headers).and.deep.equal(byHttp!.headers);
+    expect(tombstone!.headers).to.have.keys('apicurio.key.globalId', 'apicurio.key.encoding');
+    const query = { key: '43', consistency: 'linearizable' };
+    expect([
+      users.get('43')!.value,
+      (await doors.ok<{ value: unknown }>('GET', '/rpc', { query })).value,
+    ]).to.deep.equal([eva, eva]);
+  });
+
+  it('refuses a time to live that is not above zero', async () => {
+    const doors = await start([]);
+    const table = await library({ value: json() });
+    for (const ttlMs of [-5, 0, Number.NaN, 1e13]) {
+      expect(await failureOf(table.put('k', 1, { ttlMs })), String(ttlMs)).to.include({ code: 'parameter_invalid' });
+      expect((await doors.http('PUT', '/rpc', { query: { key: 'k', value: '1', ttlMs } })).status).to.equal(400);
+    }
+    expect(await rawRecords(stage.broker, topic)).to.deep.equal([]);
+  });
+
+  it('refuses bytes that would hide a row, or that would miss its value', async () => {
+    const doors = await start([{ key: connectKey(42), value: '{"price":5}' }], { KEY_FORMAT: 'connect' });
+    const [{ redis }, avro] = [doors, await doors.avro()];
+    const hiding = [
+      redis.hset('42', 'price', 6),
+      redis.set('42', 'x'),
+      redis.eval("redis.call('set',KEYS[1],1)", 1, '42'),
+    ];
+    const missing = [redis.hset('{"id":42}', 'price', 6), redis.incr('{"id":42}'), redis.setnx('{"id":42}', 'x')];
+    for (const error of await Promise.all([...hiding, ...missing].map(failureOf)))
+      expect(String(error)).to.include('WRONGTYPE');
+    for (const write of [avro.put('42', 'x'), avro.delete('42'), avro.put('{"id":42}', 'x', { onlyIf: 'absent' })].map(
+      failureOf,
+    )) {
+      expect(await write).to.include({ code: 'key_ambiguous' });
+    }
+    expect(await redis.hgetall('42')).to.deep.equal({ price: '5' });
+    expect(await rawRecords(stage.broker, topic)).to.have.length(1);
+    await redis.set(connectKey(42), '{"price":6}');
+    expect(await redis.hgetall('42')).to.deep.equal({ price: '6' });
+  });
+
+  it('keeps a hash a JSON object', async () => {
+    const doors = await start([]);
+    await doors.redis.hset('h', 'a', 'b');
+    const send = async (method: string, type: string, body: string) =>
+      (await ask({ port: doors.ports.http }, method, '/rpc?key=h', { headers: { 'Content-Type': type }, body })).status;
+    expect([await send('PATCH', 'application/merge-patch+json', '5'), await send('PUT', hashType, '[]')]).to.deep.equal(
+      [422, 422],
+    );
+    const avro = await doors.avro();
+    expect(await failureOf(avro.put('h', '{', { contentType: hashType }))).to.include({ code: 'value_mismatch' });
+    expect(await send('PATCH', 'application/merge-patch+json', '{"c":"d"}')).to.equal(200);
+    expect(await doors.redis.hgetall('h')).to.deep.equal({ a: 'b', c: 'd' });
+  });
+
+  it('sends a watcher only what matches `where`, and warns of an option that it does not know', async () => {
+    const doors = await start([
+      { key: 'a', value: '{"n":1}' },
+      { key: 'b', value: '{"n":2}' },
+    ]);
+    const [avro, table] = [await doors.avro(), await library({ value: json() })];
+    const warnings: string[] = [];
+    const { emitWarning } = process;
+    process.emitWarning = (warning) => void warnings.push(String(warning));
+    closers.push(async () => Object.assign(process, { emitWarning }));
+    const options = { where: { n: 1 }, wehre: {} };
+    const watches = [avro.watch(options), table.changes(options)];
+    const expectNext = async (expected: string) => {
+      for (const watch of watches) {
+        const {
+          type,
+          key = '',
+          reason = '',
+        } = (await watch.next()).value as { type: string; key?: unknown; reason?: string };
+        expect(`${type} ${key} ${reason}`.trim()).to.equal(expected);
+      }
+    };
+    await expectNext('put a');
+    await expectNext('synced');
+    for (const [key, n] of [
+      ['b', 3],
+      ['c', 4],
+      ['a', 5],
+      ['b', 1],
+    ] as const)
+      await avro.put(key, JSON.stringify({ n }));
+    await expectNext('delete a unmatched');
+    await expectNext('put b');
+    await avro.delete('b');
+    await expectNext('delete b deleted');
+    await Promise.all(watches.map((watch) => watch.return()));
+    expect(warnings.map((text) => text.split(',')[0])).to.deep.equal([
+      'watch has no option "wehre"',
+      'changes has no option "wehre"',
+    ]);
+  });
+
+  it('lets only an administrator drop the scripts of others', async () => {
+    await start([], {}, { app: ['read', 'write'], monitoring: [], ana: ['admin'] });
+    const [app, monitoring, ana] = ['app', 'monitoring', 'ana'].map((name) => cluster!.doors(0, name).redis);
+    const hash = (await app!.script('LOAD', 'return 1')) as string;
+    const refused = [monitoring!.script('FLUSH'), monitoring!.script('LOAD', 'return 2'), app!.script('FLUSH')];
+    for (const error of await Promise.all(refused.map(failureOf))) expect(String(error)).to.include('NOPERM');
+    expect(await app!.evalsha(hash, 0)).to.equal(1);
+    await ana!.script('FLUSH');
+    expect(await app!.script('EXISTS', hash)).to.deep.equal([0]);
+  });
+
+  describe('load --topic --sync', () => {
+    const sync = (environment = {}) =>
+      runCli(
+        stage.broker,
+        ['load', '-', '--format', 'jsonl', '--topic', topic, '--sync'],
+        '{"key":"{\\"id\\":1}","value":1}\n',
+        environment,
+      );
+
+    for (const key of ['{"id": 1}', connectKey(1), Buffer.of(0, 0, 0, 0, 1, 2)]) {
+      it(`does not delete what nodes may take for a key of the file: ${JSON.stringify(key.toString().slice(0, 12))}`, async () => {
+        await produceRaw(stage.broker, topic, [{ key, value: '0' }]);
+        const { code, stderr } = await sync();
+        expect([code, stderr.includes('Set KEY_FORMAT')], stderr).to.deep.equal([1, true]);
+        expect(await rawRecords(stage.broker, topic)).to.have.length(1);
+        expect((await sync({ KEY_FORMAT: 'string' })).stdout.toString()).to.include('deleted 1 key');
+      });
+    }
+
+    it('deletes other keys in JSON', async () => {
+      await produceRaw(
+        stage.broker,
+        topic,
+        ['{"id":1}', '{"id": 2}', '1'].map((key) => ({ key, value: '0' })),
+      );
+      expect((await sync()).stdout.toString()).to.include('deleted 2 keys');
+    });
+  });
+});
