@@ -268,8 +268,7 @@ function listView(table) {
   ];
   const pages = (/** @type {import('./dom.js').Child} */ text) =>
     h('nav.pages', { id: 'pages', 'aria-label': 'Pages of keys' }, text, links);
-  // A table's count has older spellings of keys too, so a whole list goes by its own length.
-  const isTable = place.prefix === '' && !isQuery(place) && isPart;
+  const isTable = place.prefix === '' && !isQuery(place) && isPart && table.keys !== undefined;
   if (showsRows())
     return [
       ...rowsView(list, isTable ? table.keys : total),

@@ -71,8 +71,8 @@ export function overview({ tables, members }) {
             reason !== undefined && h('p.reason', reason),
             swap && h('p.reason', `Switching to ${swap.topic}`),
           ],
-          count(keys),
-          bytes(memoryBytes),
+          keys === undefined ? '–' : count(keys),
+          memoryBytes === undefined ? '–' : bytes(memoryBytes),
           isLagKnown(state) ? lag(partitionsOf(table, topic), lagMs) : '–',
           count(partitionsOf(table, topic).length),
           [
