@@ -86,7 +86,10 @@ export function batchReads(keys: KeySpace): Probe[] {
   const inBase64 = bytes.map((key) => key.toString('base64'));
   return [
     { ...http('POST', '/rpc/batch', { body: { keys: texts } }, 200), name: 'a batch of texts' },
-    { ...http('POST', '/rpc/batch', { body: { keyEncoding: 'base64', keys: inBase64 } }, 200), name: 'a batch in base64' },
+    {
+      ...http('POST', '/rpc/batch', { body: { keyEncoding: 'base64', keys: inBase64 } }, 200),
+      name: 'a batch in base64',
+    },
     avro('getMany', (client) => client.getMany(bytes)),
     { ...redis('MGET', ...own.map((key) => key.bytes)), name: 'Redis MGET of its own keys' },
   ];

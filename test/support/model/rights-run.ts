@@ -2,10 +2,10 @@ import { Random } from '../protocol/mutations.ts';
 import type { Query, WatchEvent } from './doors.ts';
 import { collected } from './readers.ts';
 import { type KeySpace, keySpaces, type RightsCase } from './rights-cases.ts';
-import { shuffled } from './seeds.ts';
 import { batchReads, conditionalWrites, keyReads, listings, type Probe, statusPages, writes } from './rights-probes.ts';
 import { comparable, difference, pages } from './rights-responses.ts';
 import { cities, foreignItems, items, recordsOfTwins, Twin } from './rights-tables.ts';
+import { shuffled } from './seeds.ts';
 import type { Stage } from './stage.ts';
 import { ignoreTimeout, waitFor } from './wait.ts';
 import { shownKey } from './world.ts';
@@ -39,7 +39,11 @@ export async function runRightsCase(stage: Stage, rightsCase: RightsCase, seed: 
       await run.send('none', [...shuffled(random, reads).slice(0, 8), ...batchReads(keys)]);
       await run.startWatches();
       await run.keepingForeignRows([...writes(random, keys), ...conditionalWrites(keys)]);
-      await run.send('part', [...batchReads(keys), ...shuffled(random, listings(random, keys)).slice(0, 8), ...statusPages()]);
+      await run.send('part', [
+        ...batchReads(keys),
+        ...shuffled(random, listings(random, keys)).slice(0, 8),
+        ...statusPages(),
+      ]);
       await run.flushScripts();
       await run.writeAsOthers();
       await run.compareWatches();

@@ -49,7 +49,10 @@ export function recordsOfTwins(random: Random, keys: KeySpace, crowd: number): [
   const older = respelled(items.stored.slice(0, 3)).map(foreignRecord);
   const many = [...foreign(6), ...respelled(items.taken), ...keys.collisions.map(({ bytes }) => bytes)];
   const model = keys.foreign(100)[0]!.bytes.toString();
-  const crowded = Array.from({ length: crowd }, (_, i) => ({ key: model.replace('100', String(100 + i)), value: '{}' }));
+  const crowded = Array.from({ length: crowd }, (_, i) => ({
+    key: model.replace('100', String(100 + i)),
+    value: '{}',
+  }));
   const dated = (records: readonly Message[]): Message[] =>
     records.map((record, i) => ({ ...record, timestamp: String(Date.now() - records.length + i) }));
   return [
