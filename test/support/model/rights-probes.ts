@@ -154,7 +154,7 @@ export function statusPages(rows?: number): Probe[] {
   ];
 }
 
-/** Writes without conditions, which create and delete rows. They create the first two rows of `items.taken`, and try to delete the others. */
+/** Writes without conditions, which create and delete rows. They create the first two rows of `items.taken`, and delete the others. */
 export function writes(random: Random, keys: KeySpace): Probe[] {
   const value = () => person(random, 'north.org');
   const put = (key: string, status?: number): Probe => http('PUT', '/rpc', { query: { key }, body: value() }, status);

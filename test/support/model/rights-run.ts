@@ -111,12 +111,11 @@ class RightsRun {
     await waitFor('the watches to begin', () => this.#watches.every(({ events }) => events.every(isOpen)));
   }
 
-  /** Checks that the token's writes change no foreign row, except those of which the token creates its own. */
+  /** Checks that the token's writes change no row that it cannot spell with a prefix. */
   async keepingForeignRows(probes: readonly Probe[]): Promise<void> {
     const keys = this.#keys;
     const texts = [
       ...foreignItems.map((item) => keys.foreign(item)[0]!.text),
-      ...items.taken.slice(2).map((item) => keys.own(item).text),
       ...keys.collisions.map(({ bytes }) => bytes.toString()),
     ];
     const doors = this.#twins[1]!.cluster.doors(0);

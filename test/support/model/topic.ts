@@ -1,4 +1,4 @@
-import { type Admin, ConfigResourceTypes, type Message, Partitioners, type Producer } from 'kafkajs';
+import kafkajs, { type Admin, type Message, type Producer } from 'kafkajs';
 import type { Log } from '../../../src/kafka/log.ts';
 import { kafkajsClient } from '../kafka/client.ts';
 import { makeKafkaLog } from '../kafka-log.ts';
@@ -8,6 +8,7 @@ import { waitFor } from './wait.ts';
 
 type Settings = Readonly<Record<string, string>>;
 
+const { ConfigResourceTypes, Partitioners } = kafkajs;
 const entriesOf = (settings: Settings) => Object.entries(settings).map(([name, value]) => ({ name, value }));
 const compactAtOnce = { 'delete.retention.ms': '1', 'segment.ms': '50', 'min.cleanable.dirty.ratio': '0' };
 
