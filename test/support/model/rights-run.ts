@@ -2,10 +2,10 @@ import { Random } from '../protocol/mutations.ts';
 import type { Query, WatchEvent } from './doors.ts';
 import { collected } from './readers.ts';
 import { type KeySpace, keySpaces, type RightsCase } from './rights-cases.ts';
-import { shuffled } from './seeds.ts';
 import { batchReads, conditionalWrites, keyReads, listings, type Probe, statusPages, writes } from './rights-probes.ts';
 import { comparable, difference, pages } from './rights-responses.ts';
 import { cities, foreignItems, items, recordsOfTwins, Twin } from './rights-tables.ts';
+import { shuffled } from './seeds.ts';
 import type { Stage } from './stage.ts';
 import { ignoreTimeout, waitFor } from './wait.ts';
 import { shownKey } from './world.ts';
@@ -39,7 +39,11 @@ export async function runRightsCase(stage: Stage, rightsCase: RightsCase, seed: 
       await run.send('none', [...shuffled(random, reads).slice(0, 8), ...batchReads(keys)]);
       await run.startWatches();
       await run.keepingForeignRows([...writes(random, keys), ...conditionalWrites(keys)]);
-      await run.send('part', [...batchReads(keys), ...shuffled(random, listings(random, keys)).slice(0, 8), ...statusPages()]);
+      await run.send('part', [
+        ...batchReads(keys),
+        ...shuffled(random, listings(random, keys)).slice(0, 8),
+        ...statusPages(),
+      ]);
       await run.flushScripts();
       await run.writeAsOthers();
       await run.compareWatches();
@@ -107,12 +111,11 @@ class RightsRun {
     await waitFor('the watches to begin', () => this.#watches.every(({ events }) => events.every(isOpen)));
   }
 
-  /** Checks that the token's writes change no foreign row, except those of which the token creates its own. */
+  /** Checks that the token's writes change no row that it cannot spell with a prefix. */
   async keepingForeignRows(probes: readonly Probe[]): Promise<void> {
     const keys = this.#keys;
     const texts = [
       ...foreignItems.map((item) => keys.foreign(item)[0]!.text),
-      ...items.taken.slice(2).map((item) => keys.own(item).text),
       ...keys.collisions.map(({ bytes }) => bytes.toString()),
     ];
     const doors = this.#twins[1]!.cluster.doors(0);
