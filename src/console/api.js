@@ -4,7 +4,7 @@
  * @typedef {{ key: string, keyEncoding?: 'base64', value?: any, valueJson?: string, encoding?: 'base64', schema?: { id?: number, type: string },
  *   decodeError?: string, partition: number, offset: number, timestamp: number, topic?: string, expiresAt?: number,
  *   contentType?: string }} Entry
- * @typedef {{ table: string, state: string, ready: boolean, reason?: string, keys: number, splitKeys: number, memoryBytes: number,
+ * @typedef {{ table: string, state: string, ready: boolean, reason?: string, keys?: number, memoryBytes?: number,
  *   lagMs: number, logAnswers: boolean, format: { key: string, value: string }, startedFrom?: { place: string, keys?: number, because?: string },
  *   progress?: { offsetsDone: number, offsetsTotal: number, percent: number, offsetsPerSecond: number, remainingMs?: number },
  *   ownership: { partitions?: number, oldRecords: number, whyOldRecords?: string },

@@ -268,15 +268,12 @@ function listView(table) {
   ];
   const pages = (/** @type {import('./dom.js').Child} */ text) =>
     h('nav.pages', { id: 'pages', 'aria-label': 'Pages of keys' }, text, links);
-  const isTable = place.prefix === '' && !isQuery(place) && isPart && table.keys !== undefined;
+  const all = place.prefix === '' && !isQuery(place) && isPart ? table.keys : undefined;
   if (showsRows())
-    return [
-      ...rowsView(list, isTable ? table.keys : total),
-      isPart && pages(h('span', `${rowCount(rows.length)} on this page`)),
-    ];
+    return [...rowsView(list, all ?? total), isPart && pages(h('span', `${rowCount(rows.length)} on this page`))];
   return [
     entryTable(rows, (key) => address({ key }), place.key),
-    pages(h('span', { role: 'status' }, `${count(rows.length)}${isTable ? ` of ${count(table.keys)}` : ''} keys`)),
+    pages(h('span', { role: 'status' }, `${count(rows.length)}${all === undefined ? '' : ` of ${count(all)}`} keys`)),
   ];
 }
 

@@ -1,3 +1,4 @@
+import { setMaxListeners } from 'node:events';
 import { plain } from '../formats/format.ts';
 import type { Where } from '../formats/query/javascript.ts';
 import { parseQuery, type Query, queryLimitMax } from '../formats/query/query.ts';
@@ -192,6 +193,8 @@ export class TopicTable<V, K = string> extends Openable {
       metrics: new Metrics({ process: false }),
       onFatal: (error: FatalError) => fail(new BitacoraError('topic_unusable', error.message, { cause: error })),
     });
+    // Each `changes` that waits listens to it.
+    setMaxListeners(0, this.#closing.signal);
     this.#api = new TableApi(this.#table);
     this.#stopWaiting = whileOpen(() => {
       const { state, reason } = this.#table.status();

@@ -28,11 +28,8 @@ export function existingPath(path: string): string {
  */
 export function mayHaveSecret(text: string): boolean {
   const isInAddress = /:\/.*[@?]/s.test(text) || (text.includes(':') && text.lastIndexOf('@') > text.indexOf(':'));
-  return (
-    isInAddress ||
-    text.includes('-----BEGIN') ||
-    /(pass|secret|token|jaas|user.?info|key)[\w.-]{0,40}["']?[\s:=]+\S/i.test(text)
-  );
+  const namesSecret = /(password|passwd|secret|token|jaas.?config|user.?info|ssl.?key|\.pem)["']?[\s:=]+\S/i.test(text);
+  return isInAddress || namesSecret || text.includes('-----BEGIN');
 }
 
 /** A value for an error, unless it may have a secret. */

@@ -46,7 +46,8 @@ export class Watches {
     if (table.shard !== undefined && (key === null || !table.info.areHomesKept)) throw partialWatch;
     const keys = key === null ? { prefix } : { key };
     // A filter is about rows, as in a query. For one key, the client has chosen the spelling.
-    const changes = 'where' in parameters && key === null ? await table.watchRows(keys) : table.watchBytes(keys);
+    const changes =
+      'where' in parameters && key === null ? await table.watchRows({ prefix }, true) : table.watchBytes(keys);
     const next = 'where' in parameters ? this.#filtered(changes, parameters.where, table) : changes;
     const topic = namedTopic(table);
     const page = await next({ after, limit, waitMs: 0 });

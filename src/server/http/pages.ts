@@ -209,7 +209,8 @@ async function showTables({ tables }: ApiContext, response: Response, client: Cl
       ...{ state, ready, reason, keys: await own.rowCount() },
       // These tell of all rows.
       ...(!own.isPartial && { splitKeys, memoryBytes }),
-      ...{ lagMs: Math.round(lagMs), logAnswers, startedFrom, progress, ownership: ownershipOf(table) },
+      ...{ lagMs: Math.round(lagMs), logAnswers, progress, ownership: ownershipOf(table) },
+      startedFrom: own.isPartial ? undefined : startedFrom,
       retention: retention && { ...retention, effect: retentionEffect(retention) },
       indexes: own.isPartial ? indexes?.map(({ fields, state }) => ({ fields, state })) : indexes,
       swap: tables.changes.swapOf(table.name),

@@ -194,7 +194,7 @@ function jsonChange(
 
 function watchOf({ key, prefix }: WatchValues, table: TableApi): Promise<NextChanges> {
   if (key === undefined) return table.watchRows({ prefix: prefix ?? Buffer.alloc(0) });
-  if (prefix === undefined) return table.watchRows({ key: { text: key } });
+  if (prefix === undefined) return table.watchRows({ text: key });
   throw new BitacoraError('parameter_invalid', 'Watch a "key" or a "prefix", not both.');
 }
 

@@ -8,6 +8,7 @@ import type { ValueView } from '../../store/store.ts';
 import type { Consistency, Reading } from '../peers.ts';
 import type { QueryResult } from '../query/query-run.ts';
 import type { Key, Row } from '../rows/row.ts';
+import type { WatchedRows } from '../rows/row-watch.ts';
 import type { Shard } from '../shard/shard.ts';
 import type { Readings, Table } from '../table.ts';
 import type { ChangeListener, ChangePage, WatchRequest } from '../watch/changes.ts';
@@ -255,14 +256,16 @@ export class TableApi {
     return this.#watch(watched, undefined);
   }
 
-  /** Watches one row, or those with a prefix. */
-  async watchRows(watched: { readonly key: Key } | { readonly prefix: Buffer }): Promise<NextChanges> {
+  /** Watches one row by its text, or those with a prefix. See `WatchedRows` for `showsBytes`. */
+  async watchRows(
+    watched: { readonly text: Buffer } | { readonly prefix: Buffer },
+    showsBytes = false,
+  ): Promise<NextChanges> {
     const { rights } = this.#use;
-    if ('prefix' in watched) return this.#watch(watched, { text: undefined });
-    const [row] = (await rowsToRead(this.#use, [watched.key], local)).rows as [Row];
+    if ('prefix' in watched) return this.#watch(watched, { text: undefined, showsBytes });
+    const [row] = (await rowsToRead(this.#use, [watched], local)).rows as [Row];
     if (!isAllowed(rights, 'read', row)) throw rights!.refusal('read');
-    const text = Buffer.isBuffer(watched.key) ? watched.key : watched.key.text;
-    return this.#watch({ key: row.key }, { text });
+    return this.#watch({ key: row.key }, { text: watched.text, showsBytes });
   }
 
   /** Calls the listener for each change of a key with the prefix, until the returned function is called or the client loses the right. */
@@ -358,7 +361,7 @@ export class TableApi {
   }
 
   /** Checks the rights before and after each wait, so that a client gets nothing after it has lost them. */
-  #watch(keys: WatchRequest['keys'], rows: { readonly text: Buffer | undefined } | undefined): NextChanges {
+  #watch(keys: WatchRequest['keys'], rows: Omit<WatchedRows, 'scope'> | undefined): NextChanges {
     const { table, rights } = this.#use;
     const check = (key: Buffer): void => {
       rights?.renew();
@@ -369,7 +372,10 @@ export class TableApi {
       const watched = 'key' in keys ? keys.key : keys.prefix;
       check(watched);
       const request = { keys, after, query, limit, waitMs, signal };
-      const page = await table.watch(request, rows && { text: rows.text, scope: rights?.scope('read') });
+      const page = await table.watch(
+        request,
+        rows && { text: rows.text, showsBytes: rows.showsBytes, scope: rights?.scope('read') },
+      );
       check(watched);
       // A text may name rows under other prefixes of the client.
       if (rights !== undefined && 'key' in keys) for (const { key } of page.changes) rights.check('read', key);

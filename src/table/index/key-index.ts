@@ -106,7 +106,10 @@ export class KeyIndex implements KeyObserver {
   added(key: Buffer, hash: number, timestampMs: number): void {
     if (this.#next === undefined || this.#add(key, hash, timestampMs)) return;
     if (this.#isEarly || this.#waiting.push(hash) > waitingMax) this.#restart();
-    else this.#work();
+    else {
+      this.#work();
+      this.#tell('');
+    }
   }
 
   changing(hash: number): void {
@@ -202,7 +205,7 @@ export class KeyIndex implements KeyObserver {
     if (value !== undefined) yield [value, ranked(spellings)];
   }
 
-  /** Calls the listener when one of the values gets a spelling, texts may have other meanings, or `respelled` leaves 0, until the returned function is called. */
+  /** Calls the listener when one of the values gets a spelling, texts may have other meanings, a key waits for its schema, or `respelled` leaves 0, until the returned function is called. */
   listen(values: readonly string[], listener: () => void): () => void {
     const names = ['', ...values];
     for (const name of names) this.#listeners.set(name, (this.#listeners.get(name) ?? new Set()).add(listener));

@@ -19,21 +19,14 @@ export type Plan = readonly Stretch[];
 const beginningsMax = 4_000;
 const entryBytes = 12;
 
-/** The cheapest way through indexes, by the sizes of their stretches. undefined: none helps. */
-export function planOf(query: Query, indexes: readonly FieldIndex[]): Plan | undefined {
-  const limit = query.isCount ? 0 : query.limit;
-  const choose = (plans: readonly Plan[]): Plan | undefined => cheapest(plans, limit);
-  return choose(plansOf(query, indexes, choose));
-}
-
-/** All ways through indexes. `choose` picks one of those for each filter of an `$or`. */
-export function plansOf(
-  { filter, order }: Query,
+/** The cheapest way through indexes. `costsOf` compares several; by default, by the sizes of their stretches. undefined: none helps. */
+export function planOf(
+  { filter, order, limit, isCount }: Query,
   indexes: readonly FieldIndex[],
-  choose: (plans: readonly Plan[]) => Plan | undefined,
-): Plan[] {
+  costsOf = (plans: readonly Plan[]): readonly number[] => costsBySize(plans, isCount ? 0 : limit),
+): Plan | undefined {
   const built = indexes.filter(({ isBuilt }) => isBuilt);
-  const plansFor = (clause: Clause, sortedBy: string | undefined, combinationsMax: number): Plan[] => {
+  const cheapest = (clause: Clause, sortedBy: string | undefined, combinationsMax: number): Plan | undefined => {
     const plans: Plan[] = [];
     for (const index of built) {
       const plan = planIn(index, clause.conditions, sortedBy, combinationsMax);
@@ -41,31 +34,27 @@ export function plansOf(
     }
     for (const clauses of clause.alternatives) {
       const share = combinationsMax / clause.alternatives.length / clauses.length;
-      const parts = clauses.map((each) => choose(plansFor(each, undefined, share)));
+      const parts = clauses.map((each) => cheapest(each, undefined, share));
       if (!parts.includes(undefined)) plans.push((parts as Plan[]).flat());
     }
-    return plans;
+    if (plans.length < 2) return plans[0];
+    const costs = costsOf(plans);
+    return plans[costs.indexOf(Math.min(...costs))];
   };
-  return built.length === 0 ? [] : plansFor(filter, order.fields[0]?.path.name, beginningsMax);
+  return built.length === 0 ? undefined : cheapest(filter, order.fields[0]?.path.name, beginningsMax);
 }
 
 export function isSorted(plan: Plan): boolean {
   return plan.some(({ sortedAfter }) => sortedAfter !== undefined);
 }
 
-export function bytesOf(plan: Plan): number {
-  return plan.reduce((sum, { index, from, to }) => sum + index.texts.bytesBetween(from, to), 1);
-}
-
-function cheapest(plans: readonly Plan[], limit: number): Plan | undefined {
-  if (plans.length < 2) return plans[0];
-  const sizes = plans.map(bytesOf);
+function costsBySize(plans: readonly Plan[], limit: number): number[] {
+  const sizes = plans.map((plan) =>
+    plan.reduce((sum, { index, from, to }) => sum + index.texts.bytesBetween(from, to), 1),
+  );
   const smallest = Math.min(...sizes);
   // A sorted walk ends at the limit, which it reaches the sooner the more of its entries match.
-  const costs = sizes.map((size, i) =>
-    isSorted(plans[i]!) ? Math.min(size, (limit * entryBytes * size) / smallest) : size,
-  );
-  return plans[costs.indexOf(Math.min(...costs))];
+  return sizes.map((size, i) => (isSorted(plans[i]!) ? Math.min(size, (limit * entryBytes * size) / smallest) : size));
 }
 
 function planIn(

@@ -1,47 +1,59 @@
+import type { DocumentReader } from '../../formats/query/documents.ts';
 import type { Query } from '../../formats/query/query.ts';
-import { paced } from '../../runtime/turns.ts';
 import type { Rows } from '../../store/rows.ts';
 import type { FieldIndex } from '../index/field-index.ts';
-import { Best } from './best.ts';
-import { bytesOf, isSorted, type Plan, plansOf } from './plan.ts';
-import { hasPrefix, walksOf } from './walks.ts';
+import { documentIn } from '../index/field-indexes.ts';
+import { isSorted, type Plan, planOf } from './plan.ts';
+import { hasPrefix } from './walks.ts';
 
-/** Plans with more entries of the client's count as equally long. */
-const countedMax = 4_096;
-const idsPerStep = 4_096;
+const [sampledRowsMax, sampledBytesMax] = [32, 64 * 1024];
+/** A sorted walk ends at the limit, so it may cover this many times more rows than another. */
+const sortedFactor = 8;
 
 /**
- * The cheapest way through indexes for a client with prefixes. The size of a stretch would tell it what the values of others are, so only
- * its own entries count. `pause` gives other requests a turn, and throws if the query has to end.
+ * A cheap way through indexes for a client with prefixes. The size of a stretch would tell it what the values of others are, so the first
+ * of its own rows stand for the table.
  */
-export async function privatePlanOf(
+export function privatePlanOf(
   query: Query,
   indexes: readonly FieldIndex[],
   rows: Rows,
-  pause: (turn: Promise<void>) => Promise<void>,
-): Promise<Plan | undefined> {
-  // A sorted walk ends at the limit, so it goes first among equals.
-  const plans = plansOf(query, indexes, ([first]) => first).sort((a, b) => Number(isSorted(b)) - Number(isSorted(a)));
-  if (plans.length < 2) return plans[0];
-  const pace = paced();
-  const counts = plans.map(() => countedMax);
-  // The order only saves time: once a short plan is counted, no other has to be counted further.
-  for (const [at, plan] of [...plans.entries()].sort(([, a], [, b]) => bytesOf(a) - bytesOf(b))) {
-    const enough = Math.min(countedMax, Math.min(...counts) + 1);
-    let [count, left] = [0, idsPerStep];
-    const countOwn = (id: number): boolean => {
-      const entry = rows.valueOf(id);
-      if (entry !== undefined && query.prefixes.some((prefix) => hasPrefix(entry, prefix))) count += 1;
-      left -= 1;
-      return left > 0 && count < enough;
-    };
-    for (const walk of walksOf(query, plan, rows, new Best(query.limit))) {
-      for (; count < enough && !walk(countOwn); left = idsPerStep) {
-        const turn = pace();
-        if (turn !== undefined) await pause(turn);
-      }
+  reader: DocumentReader,
+): Plan | undefined {
+  let sample: Map<FieldIndex, string[]> | undefined;
+  const costOf = (plan: Plan): number => {
+    sample ??= entriesOfSample(query, indexes, rows, reader);
+    let rowCount = 0;
+    for (const index of new Set(plan.map((stretch) => stretch.index))) {
+      const entries = sample.get(index)!;
+      const covers = (entry: string) =>
+        plan.some((each) => each.index === index && entry >= each.from && entry < each.to);
+      // Of two values that the sample lacks, that of the field with more different values is likely the rarer one.
+      rowCount += entries.filter(covers).length + 1 / (new Set(entries).size + 1);
     }
-    counts[at] = count;
+    return isSorted(plan) ? rowCount / sortedFactor : rowCount;
+  };
+  return planOf(query, indexes, (plans) => plans.map(costOf));
+}
+
+function entriesOfSample(
+  { prefixes }: Query,
+  indexes: readonly FieldIndex[],
+  rows: Rows,
+  reader: DocumentReader,
+): Map<FieldIndex, string[]> {
+  const sample = new Map(indexes.map((index): [FieldIndex, string[]] => [index, []]));
+  let [count, bytes] = [0, 0];
+  for (const prefix of prefixes) {
+    for (const id of rows.idsFrom(prefix)) {
+      if (count >= sampledRowsMax || bytes >= sampledBytesMax || !hasPrefix(rows.entryOf(id)!, prefix)) break;
+      const entry = rows.valueOf(id);
+      count += 1;
+      bytes += entry?.bytes ?? 0;
+      const document = entry && documentIn(reader, entry);
+      if (typeof document === 'object')
+        for (const [index, entries] of sample) entries.push(...index.entriesOf(document));
+    }
   }
-  return plans[counts.indexOf(Math.min(...counts))];
+  return sample;
 }

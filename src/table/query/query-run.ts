@@ -87,14 +87,7 @@ export class QueryRun {
     const { rows, indexes, clock, timeoutMs } = this.#parts;
     const deadlineMs = clock.monotonicMs() + timeoutMs;
     const { clearings } = indexes;
-    const pause = async (turn: Promise<void>): Promise<void> => {
-      await turn;
-      if (indexes.clearings !== clearings) throw notCaughtUp('The query would leave keys out.');
-      if (clock.monotonicMs() > deadlineMs) throw this.#tooSlow(undefined);
-    };
-    const query = this.#query;
-    let plan = query.isPrivate ? await privatePlanOf(query, indexes.all, rows, pause) : planOf(query, indexes.all);
-    if (plan?.some(({ index }) => !index.isBuilt)) plan = undefined;
+    let plan = this.#plan();
     let walks = walksOf(this.#query, plan, rows, this.#best);
     if (plan === undefined) this.#sieve = Sieve.of(this.#query.filter);
     let stopTracking: (() => void) | undefined;
@@ -117,11 +110,17 @@ export class QueryRun {
 
   /** Like `result`, if an index answers within one slice. Otherwise it returns undefined, and the run cannot be used again. */
   resultAtOnce(): QueryResult | undefined {
-    const { rows, indexes } = this.#parts;
-    const plan = this.#query.isPrivate ? undefined : planOf(this.#query, indexes.all);
+    const { rows } = this.#parts;
+    const plan = this.#plan();
     if (plan === undefined) return undefined;
     const walks = walksOf(this.#query, plan, rows, this.#best);
     return this.#slice(walks, 0) > walks.length ? this.#page(plan) : undefined;
+  }
+
+  #plan(): Plan | undefined {
+    const { rows, indexes } = this.#parts;
+    const query = this.#query;
+    return query.isPrivate ? privatePlanOf(query, indexes.all, rows, this.#reader) : planOf(query, indexes.all);
   }
 
   /** Works for one slice. Returns how many walks are done, and one more once nothing is left to examine again. */

@@ -8,15 +8,12 @@ import { beginsWith } from './scope.ts';
 
 const pageBytesMax = 256 * 1024;
 const passedPerTurn = 1_000;
-/** After so many rows of others in a row, the keys with the prefix tell where the next one of these is. */
-const passedBeforeJumpMin = 4_000;
 
 /** Lists each row of this node's memory once, in the spelling that counts. */
 export class RowScan extends Scan {
   readonly #options: ScanOptions;
   readonly #finder: KeyFinder;
   #fetched: ScanPage | undefined;
-  #passedBeforeJump = passedBeforeJumpMin;
 
   constructor(options: ScanOptions, finder: KeyFinder) {
     super(options);
@@ -57,7 +54,8 @@ export class RowScan extends Scan {
     // No sort text is the beginning of another, and the index has four more characters after each.
     const behind = (value: string): string => `${value}\xff\xff\xff\xff\xff`;
     const entries: (readonly [Buffer, StoredValue])[] = [];
-    let [bytes, passed] = [0, 0];
+    let bytes = 0;
+    let search: AsyncGenerator<void, string | undefined> | undefined;
     for (
       let next: string | undefined = last !== undefined && last >= from ? behind(last) : from;
       next !== undefined;
@@ -75,13 +73,12 @@ export class RowScan extends Scan {
         const found = isWanted ? store.view(first.key, () => clock.nowMs())?.copy(!range.keysOnly) : undefined;
         if (found !== undefined) {
           const { key } = first!;
-          passed = 0;
+          search = undefined;
           bytes += key.length + found.latin1.length;
           const isFull = entries.push([key, found]) >= Math.min(limit, pageEntriesMax) || bytes >= pageBytesMax;
           if (isFull) return { entries, after: key };
           continue;
         }
-        passed += 1;
         leftOfTurn -= 1;
         if (leftOfTurn > 0) continue;
         if (prefix === undefined && first !== undefined) return { entries, after: first.key };
@@ -90,24 +87,27 @@ export class RowScan extends Scan {
       }
       if (next === undefined) break;
       await nextTurn();
-      if (prefix === undefined || passed < this.#passedBeforeJump) continue;
-      [next, passed] = [await this.#firstFrom(next, prefix), 0];
+      if (prefix === undefined) continue;
+      // The rows of others may be many, and so may the keys with the prefix. The walk through the fewer finds the next row first.
+      search ??= this.#firstFrom(next, prefix);
+      const { done, value: first } = await search.next();
+      if (!done) continue;
+      search = undefined;
+      if (first === undefined || first > next) next = first;
     }
     return { entries, after: undefined };
   }
 
-  /** The lowest sort text from `start` on that a key with the prefix has. */
-  async #firstFrom(start: string, prefix: Buffer): Promise<string | undefined> {
-    let [first, count]: [string | undefined, number] = [undefined, 0];
+  /** The lowest sort text from `start` on that a key with the prefix has. It yields after each page of keys. */
+  async *#firstFrom(start: string, prefix: Buffer): AsyncGenerator<void, string | undefined> {
+    let first: string | undefined;
     for await (const entries of new Scan(this.#options).all({ prefix, keysOnly: true })) {
-      count += entries.length;
       for (const [key] of entries) {
         const place = this.#finder.index.placeOf(key);
         if (place >= start && (first === undefined || place < first)) first = place;
       }
+      yield;
     }
-    // Another jump pays only after about as much work as this one took.
-    this.#passedBeforeJump = Math.max(passedBeforeJumpMin, 2 * count);
     return first;
   }
 }

@@ -11,6 +11,8 @@ import { beginsWith, type Scope, sees } from './scope.ts';
 export interface WatchedRows {
   /** The text for which the request has the bytes of a key. undefined: it has a prefix. */
   readonly text: Buffer | undefined;
+  /** The watcher gets the bytes of keys, so two spellings differ even if their texts do not. */
+  readonly showsBytes: boolean;
   readonly scope: Scope | undefined;
 }
 
@@ -50,9 +52,12 @@ async function nextPage(options: RowWatchOptions, request: WatchRequest): Promis
   const { finder, text, scope, watch } = options;
   const { index } = finder;
   const given = request.keys;
-  const isPart = 'prefix' in given ? given.prefix.length > 0 : scope !== undefined;
+  const { after } = request;
+  // A walk has come to only a part of the keys.
+  const isWalking = after === 'start' || (after !== 'now' && after.walk !== undefined);
+  const isPart = isWalking || ('prefix' in given ? given.prefix.length > 0 : scope !== undefined);
   const needsIndex = text !== undefined || isPart || request.query !== undefined;
-  if (needsIndex && !finder.isPlain) await finder.ready(text !== undefined);
+  if (needsIndex && !finder.isPlain) await finder.ready(true);
   // A change of one spelling may hide or uncover the value of another, whatever its own bytes and value are.
   const needsAll = index.respelled > 0;
   const spellingsOf = isPart && needsAll ? (key: Buffer) => index.respelledAs(key) : undefined;
@@ -62,8 +67,7 @@ async function nextPage(options: RowWatchOptions, request: WatchRequest): Promis
   );
   const keys: WatchedKeys =
     'key' in given ? { key: given.key, others, spellingsOf } : { prefix: given.prefix, spellingsOf };
-  const isSettled = !needsIndex || (needsAll && text === undefined);
-  const news = isSettled ? undefined : listen(finder, values, request.signal);
+  const news = needsIndex ? listen(finder, values, request.signal) : undefined;
   try {
     const page = await watch({ ...request, keys, needsAll, signal: news?.signal ?? request.signal });
     // A key that waits for its schema may be one of the spellings.
@@ -93,7 +97,7 @@ function listen({ index }: KeyFinder, values: readonly string[], given: AbortSig
  * from which a watcher gets the change again.
  */
 function rowChanges(
-  { finder, store, clock }: RowWatchOptions,
+  { finder, showsBytes, store, clock }: RowWatchOptions,
   change: Change,
   before: WatchPosition | undefined,
   isWatched: (key: Buffer) => boolean,
@@ -102,7 +106,8 @@ function rowChanges(
   const { key, record, gone, position } = change;
   const others = index.siblings(key).filter((each) => !each.key.equals(key));
   if (others.length === 0) return isWatched(key) ? [change] : [];
-  const isWalked = position.walk?.after.equals(key) ?? false;
+  // A recent change of the key at which the walk stands has a buffer of its own.
+  const isWalked = position.walk?.after === key;
   const isFirstWalk = isWalked && position.walk!.since === undefined;
   const seen = others.filter(({ copy }) => isWalked || copy.offset < (position.seen[copy.partition] ?? 0));
   const own: Spelled = { key, copy: { ...record, isTombstone: gone === 'deleted', isLive: gone === undefined } };
@@ -116,7 +121,7 @@ function rowChanges(
   const isShown = isWatched(first.key);
   if (isFirstWalk || (isWalked && isShown && first !== own)) return first === own ? [counting] : [];
   // The watcher may have had the value of another spelling.
-  const text = isShown ? values.textOf(first.key) : undefined;
+  const text = isShown && !showsBytes ? values.textOf(first.key) : undefined;
   const mayHaveHad = (each: Spelled): boolean => isWatched(each.key) && (!each.copy.isTombstone || each === own);
   const deletions = [own, ...seen]
     .filter((each) => each !== first && mayHaveHad(each) && values.textOf(each.key) !== text)

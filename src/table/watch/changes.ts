@@ -105,6 +105,8 @@ const nothing = Buffer.alloc(0);
 export class Changes {
   /** Set while clients may not watch: watches end with this error. */
   withdrawal: BitacoraError | undefined;
+  /** See `WatchedKeys`. The watchers of each spelling are woken. */
+  spellingsOf: WatchedKeys['spellingsOf'];
   readonly #options: ChangesOptions;
   readonly #recent = new RecentChanges();
   #lastBase: WatchPosition | undefined;
@@ -165,7 +167,11 @@ export class Changes {
     if (!isSame) this.#tell(name, state.record);
     if (!this.#isKept) return;
     const base = this.#base(lineage()!);
-    if (this.#waits.size > 0) this.#waits.wake(name, this.#beforeNext());
+    if (this.#waits.size > 0) {
+      this.#waits.wake(name, this.#beforeNext());
+      for (const each of this.spellingsOf?.(key) ?? [])
+        this.#waits.wake(each.key.toString('latin1'), this.#beforeNext());
+    }
     let transition: Transition | undefined;
     if (this.#interests.size > 0) {
       // Memory may have dropped an expired value before its tombstone came, and nobody knows then which queries had it.

@@ -44,7 +44,6 @@ export class WaitingWatchers {
   }
 
   wait(keys: WatchedKeys, clock: Clock, waitMs: number, signal?: AbortSignal): Promise<Outcome> {
-    if (keys.spellingsOf !== undefined) return this.#wait(this.#byPrefix, [''], clock, waitMs, signal);
     return this.#wait('key' in keys ? this.#byKey : this.#byPrefix, namesOf(keys), clock, waitMs, signal);
   }
 
