@@ -1,6 +1,8 @@
 import { isUtf8 } from 'node:buffer';
 import { BitacoraError } from '../runtime/errors.ts';
 import { attempt, isJson } from './codec.ts';
+import { jsonSpelling } from './json-spelling.ts';
+import { compact } from './json-text.ts';
 import { FieldOrders, isStringText, keySortText, type SortedValue, sortedValue } from './sort-text.ts';
 import type { Spelling, Spellings } from './spelling.ts';
 
@@ -223,12 +225,11 @@ export class KeyValues {
 
   /** The value of a key in plain text, beside keys that have a schema. undefined: it is only bytes. */
   #plainValue(key: Buffer, learns: boolean): string | undefined {
-    if (!this.takesText || !this.hasAny || key[0]! < 2) return undefined;
-    for (const json of this.#readings(key, 'key')) {
-      const value = attempt(() => sortedValue(json, this.orders, learns));
-      if (value !== undefined) return keySortText(value);
-    }
-    return undefined;
+    if (!this.takesText || !this.hasAny || key[0]! < 2 || !isUtf8(key)) return undefined;
+    const text = key.toString();
+    const asJson =
+      this.#hasOthers && isShownJson(text) ? attempt(() => sortedValue(text, this.orders, learns)) : undefined;
+    return keySortText(asJson ?? sortedValue(JSON.stringify(text), this.orders, false));
   }
 
   /** What the text may stand for, exact meanings first. */
@@ -284,6 +285,12 @@ function learnField(fields: Seen['onlyFields'], name: string, isString: boolean)
   fields.set(name, known === undefined ? kind : 'both');
   if (fields.size > onlyFieldsMax) fields.delete([...fields.keys()].sort().at(-1)!);
   return fields.has(name);
+}
+
+/** Whether a node shows a key that is no string as exactly this text. `1.1` and `1.10` in plain text must stay two keys. */
+function isShownJson(text: string): boolean {
+  if (text.startsWith('"') || !isJson(text) || compact(text) !== text) return false;
+  return attempt(() => jsonSpelling.write(text, Buffer.from(text), true).toString()) === text;
 }
 
 function recordOf(name: string, json: string): string {

@@ -179,6 +179,31 @@ describe('a rule holds at every door', () => {
     ]);
   });
 
+  it('tells a client with `where` of the bytes that it has had, when a row gets another schema', async () => {
+    const avro = await (await start([{ key: connectKey(42), value: '{"n":1}' }], { KEY_FORMAT: 'connect' })).avro();
+    const watch = avro.watch({ where: { n: 1 } });
+    expect([(await watch.next()).value!.type, (await watch.next()).value!.type]).to.deep.equal(['put', 'synced']);
+    await produceRaw(stage.broker, topic, [{ key: connectKey(42).replace('int32', 'int64'), value: '{"n":2}' }]);
+    expect((await watch.next()).value).to.deep.include({ type: 'delete', key: Buffer.from(connectKey(42)) });
+    await watch.return();
+  });
+
+  it('tells a token with a prefix nothing of the size of the snapshot', async () => {
+    await start(
+      ['eu:1', 'us:1'].map((key) => ({ key, value: 'v' })),
+      {},
+      { app: ['read'], eu: ['read:*/eu:'] },
+    );
+    await cluster!.stop();
+    await cluster!.start([0]);
+    const tableFor = async (name: string) =>
+      (await cluster!.doors(0, name).ok<{ tables: object[] }>('GET', '/tables')).tables[0];
+    expect(await tableFor('app')).to.deep.include({ keys: 2, startedFrom: { place: 'snapshot', keys: 2 } });
+    expect(await tableFor('eu'))
+      .to.include({ keys: 1 })
+      .and.not.have.any.keys('startedFrom', 'memoryBytes');
+  });
+
   it('lets only an administrator drop the scripts of others', async () => {
     await start([], {}, { app: ['read', 'write'], monitoring: [], ana: ['admin'] });
     const [app, monitoring, ana] = ['app', 'monitoring', 'ana'].map((name) => cluster!.doors(0, name).redis);
@@ -208,6 +233,16 @@ describe('a rule holds at every door', () => {
         expect((await sync({ KEY_FORMAT: 'string' })).stdout.toString()).to.include('deleted 1 key');
       });
     }
+
+    it('does not delete the numbers of the file in binary, with a registry either', async () => {
+      await produceRaw(stage.broker, topic, [{ key: Buffer.from('1565a11f6217a000', 'hex'), value: '0' }]);
+      const argv = ['load', '-', '--format', 'jsonl', '--topic', topic, '--sync'];
+      const file = `{"key":"${0x1565a11f6217a000n}","value":1}\n`;
+      const { stderr } = await runCli(stage.broker, argv, file, { SCHEMA_REGISTRY_URL: stage.registry.url });
+      expect([stderr.includes('Set KEY_FORMAT'), (await rawRecords(stage.broker, topic)).length], stderr).to.deep.equal(
+        [true, 1],
+      );
+    });
 
     it('deletes other keys in JSON', async () => {
       await produceRaw(

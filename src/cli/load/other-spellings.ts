@@ -25,11 +25,12 @@ export async function refuseOtherSpellings(
   // The sort texts are final only when all keys have been seen.
   const known = keys.filter((key) => typeof values.valueOf(key) === 'string');
   const byValue = new Map(known.map((key) => [values.valueOf(key, false), key]));
-  if (byValue.size === 0) return;
+  const byInteger = new Map(keys.flatMap((key) => integerIn(key).map((integer) => [integer, key] as const)));
+  if (byValue.size === 0 && byInteger.size === 0) return;
   for await (const rows of file.rows()) {
     for (const { key, line } of rows) {
       const { exact, short } = values.meanings(Buffer.from(key));
-      const other = [...exact, ...short].map((value) => byValue.get(value)).find(Boolean);
+      const other = byInteger.get(key) ?? [...exact, ...short].map((value) => byValue.get(value)).find(Boolean);
       if (other === undefined) continue;
       const shown = JSON.stringify(other.toString().slice(0, 200));
       throw new FatalError(
@@ -37,4 +38,9 @@ export async function refuseOtherSpellings(
       );
     }
   }
+}
+
+/** What the key is with KEY_FORMAT=int or long. */
+function integerIn(key: Buffer): string[] {
+  return key.length === 4 ? [String(key.readInt32BE())] : key.length === 8 ? [String(key.readBigInt64BE())] : [];
 }

@@ -33,6 +33,8 @@ export interface Write {
 /** A write with the bytes of its value, and all headers that its record needs. */
 export interface EncodedWrite extends Omit<OwnedWrite, 'key' | 'beatsMs'> {
   readonly key: Key;
+  /** The client may not write the key, so the value is not encoded: an error about it would tell of the stored one. */
+  readonly isRefused?: true;
 }
 
 /** Returns a promise only if the format has to look at stored values or ask the registry. Throws or rejects. */
@@ -71,8 +73,7 @@ async function encodeLikeStored(use: Use, write: Write, text: ValueText | undefi
   let bytes: Encoded | null = text?.text ?? (value as Buffer | null);
   if (text !== undefined) {
     const like = format.value.followsStored ? await likeness() : undefined;
-    // The write is going to be refused, and an error about its value would tell of the stored one.
-    if (format.value.followsStored && like === undefined) return encoded(use, write, bytes);
+    if (format.value.followsStored && like === undefined) return { key, value: bytes, isRefused: true };
     bytes = await format.value.bytesOf(text.text, text.form, like && { ...like, name: text.recordName });
   }
   const ofKey = async (): Promise<Likeness> => (await likeness()) ?? { stored: undefined, others: [] };

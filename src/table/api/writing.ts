@@ -35,6 +35,7 @@ type Request<T> = Omit<RowRequest<T>, 'scope' | 'check'> & Partial<Pick<RowReque
 
 export function writeOne(use: Use, write: EncodedWrite, wait: Wait, found?: FoundRows): Promise<Written> {
   const { table, rights } = use;
+  if (write.isRefused) throw rights!.refusal('write');
   if (table.rowWrites === undefined) {
     // A load makes millions of these writes, so each takes as few objects and promises as possible.
     const key = bytesOf(table, write.key);
@@ -44,7 +45,7 @@ export function writeOne(use: Use, write: EncodedWrite, wait: Wait, found?: Foun
   const request: Request<Written> = {
     changes: [changeOf(write)],
     wait,
-    make: ([plan]) => table.write(plannedRecord(write, plan!), wait),
+    make: ([plan]) => table.write(plannedRecord(write, plan!), waitFor(use, [write], wait)),
     recordsOf: ({ key }) => [{ key, isDeletion: write.value === null }],
   };
   return submit(use, request, found);
@@ -52,13 +53,14 @@ export function writeOne(use: Use, write: EncodedWrite, wait: Wait, found?: Foun
 
 /** Makes all writes or none. */
 export function writeAll(use: Use, writes: readonly EncodedWrite[], wait: Wait): Promise<readonly Written[]> {
+  if (writes.some(({ isRefused }) => isRefused)) throw use.rights!.refusal('write');
   return submit(use, {
     changes: writes.map(changeOf),
     wait,
     make: (plans) =>
       use.table.writeTogether(
         writes.map((write, i) => plannedRecord(write, plans[i]!)),
-        { wait },
+        { wait: waitFor(use, writes, wait) },
       ),
     recordsOf: (written) => written.map(({ key }, i) => ({ key, isDeletion: writes[i]!.value === null })),
   });
@@ -146,6 +148,11 @@ function submit<T>({ table, rights }: Use, request: Request<T>, found?: FoundRow
   const rows = changes.map(({ key }) => rowOfBytes(bytesOf(table, key)));
   check(rows);
   return make(rows.map((row, i) => planWrite(row, changes[i]!)));
+}
+
+/** Only memory that has the tombstone of a row shows all spellings that it hides. */
+function waitFor({ table }: Use, writes: readonly EncodedWrite[], wait: Wait): Wait {
+  return table.keys?.haveSpellings && writes.some(({ value }) => value === null) ? 'applied' : wait;
 }
 
 function changeOf({ key, value, onlyIf }: EncodedWrite): RowChange {

@@ -19,6 +19,8 @@ export interface KeyIndexOptions {
 const hashChars = 4;
 /** A few milliseconds. */
 const keysPerTurn = 1_024;
+/** The hidden values of a row with more spellings are counted when somebody asks, and not with each of its records. */
+const trackedSpellingsMax = 8;
 const retryMs = 1_000;
 /** With more keys that wait for their schema, it is cheaper to look at all keys again. */
 const waitingMax = 100_000;
@@ -38,6 +40,8 @@ export class KeyIndex implements KeyObserver {
   readonly #texts = new SortedTexts();
   /** For each key whose value has several spellings: its hash, then the sort text. */
   readonly #shared = new SortedTexts();
+  /** The values that have had more than `trackedSpellingsMax` spellings. */
+  readonly #crowded = new Set<string>();
   readonly #listeners = new Map<string, Set<() => void>>();
   /** Hashes of keys to add. */
   #waiting: number[] = [];
@@ -72,7 +76,7 @@ export class KeyIndex implements KeyObserver {
 
   /** How many stored values do not count, because another spelling has a later record. */
   get hidden(): number {
-    return this.#hidden;
+    return [...this.#crowded].reduce((sum, value) => sum + hiddenAmong(this.spellings(value)), this.#hidden);
   }
 
   /** Resolves when the index has all keys of the store. undefined: it has. */
@@ -125,10 +129,13 @@ export class KeyIndex implements KeyObserver {
     const value = this.placeOf(key);
     const isLeft = this.#having(value, this.#options.store.keysWithHash(hash, 0)).length > 0;
     if (!isLeft && this.#texts.delete(value + uint32Text(hash)) && this.#shared.delete(uint32Text(hash) + value)) {
-      const [other, third] = this.#hashesOf(value);
-      if (third === undefined) this.#shared.delete(uint32Text(other!) + value);
+      const [other, third] = this.#hashesOf(value, 2);
+      if (third === undefined) {
+        this.#shared.delete(uint32Text(other!) + value);
+        this.#crowded.delete(value);
+      }
       this.#respelled -= 1;
-      this.#hidden += hiddenAmong(this.spellings(value));
+      this.#hidden += this.#hiddenOf(value);
     }
     this.changed(hash);
   }
@@ -235,7 +242,7 @@ export class KeyIndex implements KeyObserver {
     if (skips) this.#hasSkipped = true;
     else if (this.#isOutdated || this.#hasSkipped) this.#restart();
     else if (this.#texts.add((value ?? bytesSortText(key)) + uint32Text(hash)) && value !== undefined) {
-      if (this.#texts.sharedMax >= value.length) this.#share(value, key);
+      if (this.#texts.sharedMax >= value.length) this.#share(value, key, hash);
       if (this.#listeners.size > 0) this.#tell(this.#lessons === values.lessons ? value : '');
       this.#lessons = values.lessons;
     }
@@ -243,12 +250,15 @@ export class KeyIndex implements KeyObserver {
   }
 
   /** Takes note if the key that was just added is not the only spelling of its value. */
-  #share(value: string, key: Buffer): void {
-    const hashes = this.#hashesOf(value);
+  #share(value: string, key: Buffer, hash: number): void {
+    const hashes = this.#hashesOf(value, trackedSpellingsMax + 1);
     if (hashes.length < 2) return;
-    for (const hash of hashes) this.#shared.add(uint32Text(hash) + value);
-    const spellings = this.spellings(value);
-    this.#hidden += hiddenAmong(spellings) - hiddenAmong(ranked(spellings.filter((each) => !each.key.equals(key))));
+    for (const each of hashes.length === 2 ? hashes : [hash]) this.#shared.add(uint32Text(each) + value);
+    if (!this.#crowded.has(value)) {
+      this.#hidden -= hiddenAmong(ranked(this.spellings(value).filter((each) => !each.key.equals(key))));
+      if (hashes.length > trackedSpellingsMax) this.#crowded.add(value);
+      this.#hidden += this.#hiddenOf(value);
+    }
     this.#respelled += 1;
     if (this.#respelled === 1) this.#tell('');
   }
@@ -265,17 +275,22 @@ export class KeyIndex implements KeyObserver {
   }
 
   #hiddenBeside(hash: number): number {
-    return this.#sharedValues(hash).reduce((sum, value) => sum + hiddenAmong(this.spellings(value)), 0);
+    return this.#sharedValues(hash).reduce((sum, value) => sum + this.#hiddenOf(value), 0);
+  }
+
+  /** What the value adds to `#hidden`. */
+  #hiddenOf(value: string): number {
+    return this.#crowded.has(value) ? 0 : hiddenAmong(this.spellings(value));
   }
 
   #tell(name: string): void {
     for (const listener of this.#listeners.get(name) ?? []) listener();
   }
 
-  #hashesOf(value: string): number[] {
+  #hashesOf(value: string, countMax = Number.POSITIVE_INFINITY): number[] {
     const hashes: number[] = [];
     for (const text of this.#texts.from(value)) {
-      if (!text.startsWith(value)) break;
+      if (!text.startsWith(value) || hashes.length === countMax) break;
       hashes.push(hashIn(text));
     }
     return hashes;
@@ -295,6 +310,7 @@ export class KeyIndex implements KeyObserver {
   #forget(): void {
     this.#texts.clear();
     this.#shared.clear();
+    this.#crowded.clear();
     [this.#respelled, this.#hidden] = [0, 0];
     this.#hasSkipped = false;
     this.isBuilt = false;

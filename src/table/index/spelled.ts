@@ -23,8 +23,11 @@ export function holdsValue({ copy, hidesValue }: Spelled): boolean {
 /** Puts the spelling that counts first. As between copies of a key, the offset decides within a partition and the time between them. */
 export function ranked(spellings: Spelled[]): Spelled[] {
   if (spellings.length < 2) return spellings;
-  const isLast = ({ copy: { partition, offset } }: Spelled): boolean =>
-    !spellings.some(({ copy }) => copy.partition === partition && copy.offset > offset);
-  const first = spellings.filter(isLast).reduce((a, b) => (beats(b.copy, a.copy) ? b : a));
+  const lasts = new Map<number, Spelled>();
+  for (const each of spellings) {
+    const { partition, offset } = each.copy;
+    if (offset > (lasts.get(partition)?.copy.offset ?? -1)) lasts.set(partition, each);
+  }
+  const first = [...lasts.values()].reduce((a, b) => (beats(b.copy, a.copy) ? b : a));
   return [first, ...spellings.filter((each) => each !== first)];
 }

@@ -135,7 +135,7 @@ export class KeyFinder implements Lookup {
   /** The row of a key in bytes, if this node can tell it without a wait. undefined: `find` knows more. */
   rowAtOnce(key: Buffer, scope: Scope | undefined): Row | undefined {
     if (this.values.areUnique || (this.isPlain && !this.values.mayHaveValue(key))) return rowOfBytes(key);
-    const value = this.#isHere && this.index.working === undefined ? this.values.valueOf(key, false) : null;
+    const value = this.#isHere ? this.values.valueOf(key, false) : null;
     return value === null ? undefined : this.#rowOfKey(key, value, this, scope);
   }
 
@@ -262,9 +262,10 @@ export class KeyFinder implements Lookup {
       const spellings = lookup.spellings(value);
       const [first] = spellings;
       if (first === undefined || !sees(scope, first.key)) continue;
-      return first.copy.isLive
-        ? { key: first.key, value, spellings }
-        : { key: first.key, value, spellings, isAbsent: true };
+      if (first.copy.isLive) return { key: first.key, value, spellings };
+      // Beside keys with a schema, a bare one was a mistake, and its tombstone must not go on hiding a row.
+      const row = this.#options.format.names.key === 'json' ? undefined : liveAmong(short, lookup, scope);
+      return row ?? { key: first.key, value, spellings, isAbsent: true };
     }
     const mayBeBytes = this.values.takesText && sees(scope, text) && !this.values.valueOf(text, false);
     return mayBeBytes && lookup.exactly(text)?.copy.isLive ? rowOfBytes(text) : liveAmong(short, lookup, scope);
@@ -272,7 +273,10 @@ export class KeyFinder implements Lookup {
 
   #rowOfKey(key: Buffer, value: string | undefined, lookup: Lookup, scope: Scope | undefined): Row {
     const spellings = value === undefined ? [] : withCopies(lookup.spellings(value), lookup);
-    const isNew = key[0]! > 1 && !spellings.some((each) => sees(scope, each.key)) && !lookup.exactly(key);
+    const isNew =
+      key[0]! > 1 &&
+      !spellings.some((each) => each.copy.isLive && sees(scope, each.key)) &&
+      !lookup.exactly(key)?.copy.isLive;
     const named = isNew ? this.#stored(key, lookup, scope) : undefined;
     const wouldHide = named !== undefined && !named.isAbsent && named.value !== value;
     const [first] = spellings;

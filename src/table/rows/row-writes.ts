@@ -1,23 +1,22 @@
-import type { Clock } from '../../runtime/clock.ts';
 import { BitacoraError } from '../../runtime/errors.ts';
 import { rankMs } from '../../store/copies.ts';
-import type { StoredValue } from '../../store/store.ts';
 import type { Spelled } from '../index/spelled.ts';
 import type { Consistency } from '../peers.ts';
+import type { Replica } from '../replica/replica.ts';
 import type { OwnedWrite, WrittenRecord } from '../write/operation.ts';
-import { expireOperation } from '../write/operations.ts';
 import type { Wait, Writes, Written } from '../write/writes.ts';
-import type { KeyFinder, Purpose } from './key-finder.ts';
-import { type Key, type Row, rowOfBytes } from './row.ts';
+import type { Purpose } from './key-finder.ts';
+import type { Key, Row } from './row.ts';
+import { expireRow, type RowExpiryParts } from './row-expiry.ts';
 import { RowTurns } from './row-turns.ts';
 import type { Scope } from './scope.ts';
+import { buryAll, hasCode, versionOf } from './tombstones.ts';
 import { type Intent, leftoversOf, planWrite, type WritePlan } from './write-plan.ts';
 
-export interface RowWritesOptions {
-  readonly finder: KeyFinder;
+export interface RowWritesOptions extends RowExpiryParts {
   readonly writes: Pick<Writes, 'write' | 'execute' | 'checkWritable' | 'hasConditions'>;
-  readonly clock: Clock;
-  read(key: Buffer): Promise<StoredValue | undefined>;
+  readonly replica: Pick<Replica, 'partitions'>;
+  readonly writeTimeoutMs: number;
 }
 
 export interface RowChange extends Intent {
@@ -44,11 +43,19 @@ export interface FoundRows {
   readonly mayBeOld: boolean;
 }
 
+/** What a request has written. */
+interface Made<T> {
+  readonly result: T;
+  /** The rows that it has left without a value. */
+  readonly deleted: readonly Row[];
+  /** The versions of the spellings that it has written tombstones for. */
+  readonly buried: ReadonlySet<string>;
+}
+
+const nothingBuried: ReadonlySet<string> = new Set();
 const local: Consistency = { level: 'local' };
 const linearizable: Consistency = { level: 'linearizable' };
 const attemptsMax = 8;
-/** By then, a write that another node began before the value expired has arrived. */
-const expiryGraceMs = 2_000;
 
 /** Carries out the plans of all writes to a table whose rows may have several spellings. */
 export class RowWrites {
@@ -85,168 +92,160 @@ export class RowWrites {
   async find(changes: readonly RowChange[], scope: Scope | undefined, consistency = local): Promise<readonly Row[]> {
     const { finder } = this.#options;
     const keys = changes.map(({ key }) => key);
-    // A value for exact bytes does not wait for the registry or for the rest of the topic, and beats the spellings that are known.
-    const isUrgent = changes.every(
-      ({ key, effect }) => Buffer.isBuffer(key) && (effect === 'put' || effect === 'unknown'),
-    );
-    const asTheyAre = (): Row[] => keys.map((key) => finder.rowSoFar(key as Buffer, scope));
-    if (isUrgent && finder.index.problem !== undefined) return asTheyAre();
+    const areBytes = keys.every((key) => Buffer.isBuffer(key));
+    // Writes by bytes wait for each other, so none waits for the registry. They go by the spellings that are known.
+    const soFar = (): Row[] => keys.map((key) => finder.rowSoFar(key as Buffer, scope));
+    if (areBytes && finder.gather === undefined && consistency === local) {
+      const known = keys.map((key) => finder.rowAtOnce(key, scope));
+      if (!known.includes(undefined)) return known as Row[];
+      if (finder.index.problem !== undefined) return soFar();
+    }
     try {
-      return await finder.find(keys, { purpose: isUrgent ? 'put' : purposeOf(changes), consistency, scope });
+      return await finder.find(keys, { purpose: purposeOf(changes), consistency, scope });
     } catch (error) {
-      if (isUrgent && hasCode(error, 'schema_unavailable')) return asTheyAre();
+      if (areBytes && hasCode(error, 'schema_unavailable')) return soFar();
       throw error;
     }
   }
 
-  /** Writes the tombstone of an expired value, unless another spelling has a later value, which the tombstone might hide. */
-  async expire(tombstone: OwnedWrite): Promise<void> {
-    const { writes, clock } = this.#options;
-    const changes = [{ key: tombstone.key, effect: 'expire' } as const];
-    const isSuperseded = (row: Row): boolean => row.spellings[0]?.copy.isLive ?? false;
-    const [seen] = await this.find(changes, undefined);
-    const isShared = seen!.spellings.length > 1;
-    if (isSuperseded(seen!) || (isShared && clock.nowMs() < tombstone.expiresAtMs! + expiryGraceMs)) return;
-    await this.#turns.take([seen!], true, async (hasWaited) => {
-      const [row] =
-        isShared || hasWaited ? await this.find(changes, undefined, isShared ? linearizable : local) : [seen];
-      if (isSuperseded(row!)) return;
-      const { before } = planWrite(row!, changes[0]!);
-      const written: Written[] = [];
-      try {
-        // If a spelling has changed meanwhile, the row is looked at again with the next sweep.
-        for (const each of before) written.push(await this.#bury(each, 'applied', true));
-        written.push(await writes.write(tombstone, row!.value === undefined ? 'logged' : 'applied'));
-      } finally {
-        if (row!.value !== undefined && written.length > 0) await this.#restore(row!, written);
-      }
-    });
+  expire(tombstone: OwnedWrite): Promise<void> {
+    return expireRow(this.#options, this.#turns, tombstone);
   }
 
-  /** Writes a value again that came under any spelling while the row expired, if one of the tombstones hides it. */
-  async #restore(row: Row, tombstones: readonly Written[]): Promise<void> {
-    const { writes, read } = this.#options;
-    const [now] = await this.find([{ key: row.key, effect: 'change' }], undefined, after(tombstones));
-    const [first, ...others] = now!.spellings;
-    const isOurs = tombstones.some(
-      ({ partition, offset }) => first?.copy.partition === partition && first.copy.offset === offset,
-    );
-    const hidden = others.find((each) => each.copy.isLive && !row.spellings.some((known) => isSame(known, each)));
-    const value = isOurs && hidden !== undefined ? await read(hidden.key) : undefined;
-    if (value === undefined) return;
-    const { key, beatsMs } = planWrite({ ...now!, key: hidden!.key }, { effect: 'change' });
-    const onlyIf = { partition: value.partition, offset: value.offset };
-    await writes.execute(expireOperation, { key, expiresAtMs: value.expiresAtMs, onlyIf, beatsMs }, 'logged');
-  }
-
-  #begin<T>(request: RowRequest<T>, found: readonly Row[], mayBeOld = false): Promise<T> {
+  #begin<T>(request: RowRequest<T>, rows: readonly Row[], mayBeOld?: boolean): Promise<T> {
     const { changes, scope } = request;
-    const isAlone =
-      mayBeOld ||
-      found.some(({ spellings, key, isAstray }) => isAstray || spellings.some((each) => !each.key.equals(key)));
-    const result = this.#turns.take(found, isAlone, async (hasWaited) =>
-      this.#make(request, hasWaited || mayBeOld ? await this.find(changes, scope) : found),
-    );
-    return result.then(({ made, deleted }) =>
-      deleted.length === 0 ? made : this.#sweep(deleted, request.wait).then(() => made),
-    );
+    const { clock, writeTimeoutMs } = this.#options;
+    const deadlineMs = clock.monotonicMs() + writeTimeoutMs;
+    const isAlone = rows.some((row, i) => {
+      if (row.spellings.length === 0) return false;
+      const { before, after } = planWrite(row, changes[i]!);
+      return before.length > 0 || (after.length > 0 && changes[i]!.effect === 'delete');
+    });
+    const find = async (): Promise<readonly Row[]> => {
+      if (clock.monotonicMs() < deadlineMs) return this.find(changes, scope);
+      throw new BitacoraError(
+        'overloaded',
+        'Earlier writes to the same row took too long. Nothing was written. Try again.',
+      );
+    };
+    const made = this.#turns.take({
+      rows,
+      isAlone,
+      mayBeOld,
+      find,
+      run: (found) => this.#make(request, found, isAlone),
+    });
+    return made.then((each) => (each.deleted.length === 0 ? each.result : this.#sweep(each, request.wait)));
   }
 
-  /** Returns what `make` does, and the rows that are left without a value. */
-  async #make<T>(request: RowRequest<T>, found: readonly Row[]): Promise<{ made: T; deleted: readonly Row[] }> {
+  /** `isAlone`: no later write to the rows has begun, so none can come before a tombstone that this one writes last. */
+  async #make<T>(request: RowRequest<T>, found: readonly Row[], isAlone: boolean): Promise<Made<T>> {
     const { changes, scope, wait } = request;
     let rows = withOneSpellingEach(found, changes);
-    for (let attempt = 1; ; attempt += 1) {
+    const findAgain = async (): Promise<readonly Row[]> =>
+      withOneSpellingEach(await this.find(changes, scope, linearizable), changes);
+    for (let attempt = 1; attempt <= attemptsMax; attempt += 1) {
       request.check(rows);
-      const plans = rows.map((row, i) => planWrite(row, changes[i]!));
-      let made: T;
+      const planned = rows.map((row, i) => planWrite(row, changes[i]!));
+      let result: T;
       try {
-        const isDirect = plans.every(({ before, refusal }) => before.length === 0 && refusal === undefined);
-        made = await request.make(isDirect ? plans : await this.#prepare(plans, wait));
+        const isDirect = planned.every(({ before, refusal }) => before.length === 0 && refusal === undefined);
+        const { plans, hasChanged } = isDirect
+          ? { plans: planned, hasChanged: false }
+          : await this.#prepare(planned, wait);
+        // Another node has written a spelling, whose time the write has to beat.
+        if (hasChanged && attempt === 1) {
+          rows = await findAgain();
+          continue;
+        }
+        result = await request.make(plans);
       } catch (error) {
         const isDoubtful = hasCode(error, 'condition_failed') || hasCode(error, 'key_not_found');
         const isByText = (i: number): boolean => !Buffer.isBuffer(changes[i]!.key);
         if (!isDoubtful || !rows.some(({ spellings }, i) => isByText(i) && spellings.length > 0)) throw error;
-        const isGone =
-          (error as BitacoraError).current === undefined && rows.some(({ isAstray, isAbsent }) => isAstray || isAbsent);
         const before = rows;
-        rows = withOneSpellingEach(await this.find(changes, scope, linearizable), changes);
-        const hasMoved = rows.some(
-          ({ key, isAstray, isAbsent }, i) =>
-            !key.equals(before[i]!.key) || isAstray !== before[i]!.isAstray || (before[i]!.isAbsent && !isAbsent),
-        );
-        if (!hasMoved && !(isGone && attempt === 1)) throw error;
-        if (attempt < attemptsMax) continue;
-        throw new BitacoraError('log_unavailable', 'The key keeps changing its bytes. Nothing was written. Try again.');
+        rows = await findAgain();
+        // The owner has seen a value go that this node may not have read yet.
+        const isGone =
+          (error as BitacoraError).current === undefined && before.some((row) => row.isAstray || row.isAbsent);
+        if ((isGone && attempt === 1) || rows.some((row, i) => hasMoved(before[i]!, row))) continue;
+        throw error;
       }
-      const records = request.recordsOf(made);
-      if (!records.some(({ isDeletion }) => isDeletion)) return { made, deleted: [] };
-      const deleted = deletedBy(records, rows);
+      const records = request.recordsOf(result);
+      if (!records.some(({ isDeletion }) => isDeletion)) return { result, deleted: [], buried: nothingBuried };
+      const last = lastDeletions(records, rows);
       const written = new Set(records.map(({ key }) => key.toString('latin1')));
-      const left = deleted.flatMap((row) => plans[rows.indexOf(row)]!.after);
-      await this.#buryAll(
-        left.filter(({ key }) => !written.has(key.toString('latin1'))),
-        wait,
-      ).catch(notAllDeleted);
-      return { made, deleted };
+      const isWritten = ({ key }: Spelled): boolean => written.has(key.toString('latin1'));
+      const left = isAlone ? last.flatMap((i) => planned[i]!.after).filter((each) => !isWritten(each)) : [];
+      await this.#buryAll(left, wait).catch(notAllDeleted);
+      const buried = [
+        ...left,
+        ...last.flatMap((i) => [...planned[i]!.before, ...rows[i]!.spellings.filter(isWritten)]),
+      ];
+      return { result, deleted: last.map((i) => rows[i]!), buried: new Set(buried.map(({ copy }) => versionOf(copy))) };
     }
+    throw new BitacoraError('log_unavailable', 'The key keeps changing its bytes. Nothing was written. Try again.');
   }
 
-  /** Writes the tombstones that come first. Returns plans that beat them. */
-  async #prepare(plans: readonly WritePlan[], wait: Wait): Promise<WritePlan[]> {
+  /** Writes the tombstones that come first. Returns plans that beat them, and whether a spelling has changed since it was found. */
+  async #prepare(
+    planned: readonly WritePlan[],
+    wait: Wait,
+  ): Promise<{ plans: readonly WritePlan[]; hasChanged: boolean }> {
     this.#options.writes.checkWritable();
-    for (const { refusal } of plans) if (refusal !== undefined) throw refusal;
-    const isWritten = ({ key }: Spelled): boolean => plans.some((plan) => plan.key.equals(key));
-    const spellings = plans.flatMap(({ before }) => before).filter((each) => !isWritten(each));
-    const tombstones = await this.#buryAll(spellings, wait).catch((error: unknown) => {
+    for (const { refusal } of planned) if (refusal !== undefined) throw refusal;
+    const tombstones = await this.#buryAll(
+      planned.flatMap(({ before }) => before),
+      wait,
+    ).catch((error: unknown) => {
       if (!hasCode(error, 'write_outcome_unknown')) throw error;
       const detail = 'An older spelling of the key could not be deleted. Nothing was written. Try again.';
       throw new BitacoraError('log_unavailable', detail, { cause: error });
     });
-    const latestMs = Math.max(0, ...tombstones.map(({ timestampMs }) => rankMs(timestampMs)));
-    return plans.map((plan) =>
+    const latestMs = tombstones.reduce((ms, each) => Math.max(ms, rankMs(each?.timestampMs ?? 0)), 0);
+    const plans = planned.map((plan) =>
       plan.before.length === 0 ? plan : { ...plan, beatsMs: Math.max(plan.beatsMs!, latestMs) },
     );
+    return { plans, hasChanged: tombstones.includes(undefined) };
   }
 
-  /** The node may have read other spellings only together with the tombstones that hide them. */
-  async #sweep(deleted: readonly Row[], wait: Wait): Promise<void> {
+  /** Deletes the spellings that are left, such as those that the node has read only together with the tombstone that hides them. */
+  async #sweep<T>({ result, deleted, buried }: Made<T>, wait: Wait): Promise<T> {
     const changes = deleted.map(({ key }): RowChange => ({ key, effect: 'delete' }));
-    const newLeftovers = async (): Promise<Spelled[]> =>
-      (await this.find(changes, undefined)).flatMap((row, i) =>
-        leftoversOf(row).filter((each) => !deleted[i]!.spellings.some((known) => isSame(known, each))),
-      );
+    const findHere = (): Promise<readonly Row[]> => this.find(changes, undefined);
+    // In other partitions than the tombstone's, the node may lack what was written just before. If Kafka cannot say, memory has to do.
+    const find =
+      this.#options.replica.partitions === 1
+        ? findHere
+        : () => this.find(changes, undefined, linearizable).catch(findHere);
+    const leftIn = (rows: readonly Row[]): Spelled[] =>
+      rows.flatMap(leftoversOf).filter(({ copy }) => !buried.has(versionOf(copy)));
     try {
-      if ((await newLeftovers()).length === 0) return;
-      await this.#turns.take(deleted, true, async () => this.#buryAll(await newLeftovers(), wait));
+      const rows = await find();
+      const run = (found: readonly Row[]) => this.#buryAll(leftIn(found), wait);
+      if (leftIn(rows).length > 0) await this.#turns.take({ rows, isAlone: true, mayBeOld: true, find, run });
     } catch (error) {
       // A node that is still reading the topic cannot tell.
       if (!hasCode(error, 'not_caught_up')) notAllDeleted(error);
     }
+    return result;
   }
 
   /** Where conditions are in use, a spelling gets no tombstone if another node was faster. */
-  async #buryAll(spellings: readonly Spelled[], wait: Wait): Promise<Written[]> {
+  #buryAll(spellings: readonly Spelled[], wait: Wait): Promise<(Written | undefined)[]> {
     const { finder, writes } = this.#options;
-    const distinct = new Map(spellings.map((each) => [each.key.toString('latin1'), each]));
-    const written = [...distinct.values()].map((each) =>
-      this.#bury(each, wait, finder.isAgreed || writes.hasConditions).catch((error: unknown) => {
-        if (!hasCode(error, 'condition_failed')) throw error;
-        return [];
-      }),
-    );
-    return (await Promise.all(written)).flat();
-  }
-
-  async #bury({ key, copy }: Spelled, wait: Wait, ifUnchanged: boolean): Promise<Written> {
-    const onlyIf = copy.isLive ? copy : 'absent';
-    return this.#options.writes.write({ key, value: null, onlyIf: ifUnchanged ? onlyIf : undefined }, wait);
+    return buryAll(this.#options, spellings, wait, finder.isAgreed || writes.hasConditions);
   }
 }
 
+function hasMoved(before: Row, now: Row): boolean {
+  return !now.key.equals(before.key) || now.isAstray !== before.isAstray || (before.isAbsent === true && !now.isAbsent);
+}
+
 function purposeOf(changes: readonly RowChange[]): Purpose {
-  if (changes.some(({ onlyIf }) => onlyIf !== undefined)) return 'condition';
-  return changes.every(({ effect }) => effect === 'put') ? 'put' : 'change';
+  if (changes.some(({ key, onlyIf }) => onlyIf !== undefined && !Buffer.isBuffer(key))) return 'condition';
+  // The owner of a key checks what an operation needs, so a node that is still reading the topic can send it on.
+  return changes.every(({ effect }) => effect === 'put' || effect === 'unknown') ? 'put' : 'change';
 }
 
 /** Several texts for one new row get the same bytes, so that their writes keep their order. */
@@ -260,34 +259,19 @@ function withOneSpellingEach(rows: readonly Row[], changes: readonly RowChange[]
   });
 }
 
-/** The rows whose last record is a tombstone, each once. */
-function deletedBy(records: ReturnType<RowRequest<unknown>['recordsOf']>, rows: readonly Row[]): Row[] {
-  const byKey = new Map(rows.map((row) => [row.key.toString('latin1'), row]));
-  const last = new Map<string, Row | undefined>();
+/** The places of the rows whose last record is a tombstone, one for each row. */
+function lastDeletions(records: ReturnType<RowRequest<unknown>['recordsOf']>, rows: readonly Row[]): number[] {
+  const places = new Map(rows.map(({ key }, i) => [key.toString('latin1'), i]));
+  const last = new Map<string, number | undefined>();
   for (const { key, isDeletion } of records) {
-    const row = byKey.get(key.toString('latin1')) ?? rowOfBytes(key);
-    if (row.value !== undefined) last.set(row.value, isDeletion ? row : undefined);
+    const place = places.get(key.toString('latin1'))!;
+    const { value } = rows[place]!;
+    if (value !== undefined) last.set(value, isDeletion ? place : undefined);
   }
-  return [...last.values()].filter((row) => row !== undefined);
-}
-
-function isSame(a: Spelled, b: Spelled): boolean {
-  return a.copy.partition === b.copy.partition && a.copy.offset === b.copy.offset;
-}
-
-/** A read that sees the records. */
-function after(written: readonly Written[]): Consistency {
-  const positions = new Map<number, number>();
-  for (const { partition, offset } of written)
-    positions.set(partition, Math.max(offset + 1, positions.get(partition) ?? 0));
-  return { level: 'session', positions };
+  return [...last.values()].filter((place) => place !== undefined);
 }
 
 function notAllDeleted(cause: unknown): never {
   const detail = 'The key is deleted, but perhaps not its older spellings, which may come back. Delete it again.';
   throw new BitacoraError('write_outcome_unknown', detail, { cause });
-}
-
-function hasCode(error: unknown, code: BitacoraError['code']): boolean {
-  return error instanceof BitacoraError && error.code === code;
 }

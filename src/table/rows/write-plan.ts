@@ -45,6 +45,10 @@ export function planWrite(
   const own = spellings.find((each) => each.key.equals(key));
   const others = spellings.length === Number(own !== undefined) ? none : spellings.filter((each) => each !== own);
   const holding = others.filter(holdsValue);
+  // The bytes still have a value that another spelling hides, which their owner would take for the row's.
+  const isDeleted = own?.copy.isLive === true && !first!.copy.isLive;
+  const isHidden =
+    own?.copy.isLive === true && (isAbsent || (isDeleted && !(effect === 'delete' && intent.onlyIf === 'present')));
   let { onlyIf } = intent;
   let refusal: BitacoraError | undefined;
   if (isElsewhere && effect === 'delete' && onlyIf === 'present') onlyIf = undefined;
@@ -52,10 +56,9 @@ export function planWrite(
   else if (wouldHide || (isElsewhere && (onlyIf !== undefined || effect === 'change' || effect === 'unknown')))
     refusal = ambiguous();
   else if (isAstray) onlyIf = onlyIf === 'absent' ? impossible : (onlyIf ?? 'present');
-  // The bytes still have a value that another spelling hides, which their owner would take for the row's.
-  else if (isAbsent && own?.copy.isLive) {
+  else if (isHidden) {
     if (effect === 'change') refusal = new BitacoraError('key_not_found', 'No value is stored under this key.');
-    else if (onlyIf === 'absent') onlyIf = own.copy;
+    else if (onlyIf === 'absent') onlyIf = own!.copy;
     else if (onlyIf !== undefined) {
       refusal = new BitacoraError('condition_failed', 'The key has no value now, so nothing was written.');
     }
@@ -64,10 +67,11 @@ export function planWrite(
   const mayCreate = effect === 'put' || effect === 'unknown' || effect === 'expire';
   const isClearedFirst = mayCreate && first !== undefined && !first.copy.isLive;
   return {
-    before: isClearedFirst ? holding : none,
+    before: isClearedFirst ? (isDeleted && effect === 'unknown' ? [...holding, own!] : holding) : none,
     key,
     onlyIf,
-    beatsMs: others.length === 0 ? undefined : Math.max(...spellings.map(({ copy }) => rankMs(copy.timestampMs))),
+    beatsMs:
+      others.length === 0 ? undefined : spellings.reduce((ms, { copy }) => Math.max(ms, rankMs(copy.timestampMs)), 0),
     after: isClearedFirst ? none : holding,
     refusal,
   };

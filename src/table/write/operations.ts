@@ -82,9 +82,7 @@ function requireCondition(transaction: Transaction, write: OwnedWrite): void {
   if (onlyIf === undefined) return;
   const last = transaction.last(key);
   const current = last?.isLive ? last : undefined;
-  const isTrue = isExpiry(write)
-    ? last?.isLive === false && !last.isTombstone && isVersion(last, onlyIf)
-    : meets(current, onlyIf);
+  const isTrue = isExpiry(write) ? last?.isLive === false && isVersion(last, onlyIf) : meets(current, onlyIf);
   if (!isTrue) throw conditionFailed(current);
 }
 

@@ -1,11 +1,15 @@
+import { setTimeout as sleep } from 'node:timers/promises';
 import { expect } from 'chai';
 import { tableFormat } from '../../../src/formats/formats.ts';
 import { parseQuery } from '../../../src/formats/query/query.ts';
 import { partitioners } from '../../../src/kafka/partitioner.ts';
+import { BitacoraError } from '../../../src/runtime/errors.ts';
+import { addOperation } from '../../../src/server/redis/operations.ts';
 import { TableApi } from '../../../src/table/api/table-api.ts';
 import { until } from '../../support/conformance/until.ts';
 import { testCount } from '../../support/counts.ts';
 import { type NodeOptions, startReadyNode, type TestNode } from '../../support/http-node.ts';
+import { MemoryLog } from '../../support/memory-log.ts';
 import { Random } from '../../support/protocol/mutations.ts';
 
 const linearizable = { level: 'linearizable' } as const;
@@ -106,11 +110,66 @@ for (const partitions of [1, 4]) {
       }
     });
 
+    it('stays deleted when a write by bytes looks at the value that a tombstone hides', async () => {
+      await start();
+      produce(a, '41');
+      produce(b, null);
+      await read();
+      const amending = api.amend({ key: bytes(a), ttlMs: 60_000, onlyIf: undefined }, 'applied');
+      expect([await amending.catch(({ code }) => code), await read()]).to.deep.equal(['key_not_found', undefined]);
+      expect((await api.execute(addOperation, { key: bytes(a), amount: 1n })).result).to.equal(1n);
+      expect(await read()).to.equal('1');
+    });
+
+    it('is deleted also in a spelling that the node has acknowledged but not read yet', async () => {
+      await start();
+      node.log.holdAfter(0);
+      for (let partition = 0; partition < partitions; partition += 1)
+        node.log.appendForeign(partition, bytes('0'), null, 1);
+      await api.write({ key: bytes(b), value: bytes('v') }, 'logged');
+      const { appends } = node.log;
+      const deleting = api.write({ key: { text: bytes(a) }, value: null }, 'logged');
+      await until(async () => node.log.appends > appends);
+      node.log.release();
+      await deleting;
+      expect(await kept()).to.deep.equal([]);
+    });
+
+    it('sends writes to the same bytes together, also after one has had to wait', async () => {
+      await start();
+      const first = api.write({ key: bytes(b), value: bytes('first') }, 'applied');
+      const held: (() => void)[] = [];
+      node.log.appendInstead = (record) =>
+        new Promise<void>((resolve) => held.push(resolve)).then(() =>
+          MemoryLog.prototype.append.call(node.log, record),
+        );
+      const rest = Array.from({ length: 50 }, (_, i) =>
+        api.write({ key: bytes(a), value: bytes(String(i)) }, 'applied'),
+      );
+      await until(async () => held.length === rest.length);
+      for (const release of held) release();
+      await Promise.all([first, ...rest]);
+      expect(await read()).to.equal('49');
+    });
+
+    it('refuses a write that has waited too long for those before it', async () => {
+      await start({ writeTimeoutMs: 20 });
+      node.log.appendInstead = () => sleep(40).then(() => Promise.reject(new BitacoraError('log_unavailable', '')));
+      const writes = [a, b].map((key) => api.write({ key: bytes(key), value: bytes('v') }, 'applied'));
+      expect(await Promise.all(writes.map((each) => each.catch(({ code }) => code)))).to.deep.equal([
+        'log_unavailable',
+        'overloaded',
+      ]);
+      expect(node.log.appends).to.equal(1);
+    });
+
     it('is counted once, whatever records come and go', async () => {
       await start();
       const random = new Random(partitions);
       for (let step = 0; step < testCount(2_000); step += 1) {
-        const key = random.pick([a, b, c]).replace('1', String(random.below(6)));
+        const x = random.below(6);
+        // One row gets very many spellings.
+        const key = random.pick([a, b, c]).replace('1', String(x)) + ' '.repeat(x === 0 ? random.below(5) : 0);
         produce(key, random.below(3) === 0 ? null : 'v', random.below(40) - 20);
         await node.table.reachEnd();
         if (step % 50 === 49) node.table.store.sweep(2 ** 42, 1_000);

@@ -4,6 +4,7 @@ import { partitioners } from '../../../src/kafka/partitioner.ts';
 import type { BitacoraError } from '../../../src/runtime/errors.ts';
 import { TableApi } from '../../../src/table/api/table-api.ts';
 import type { Condition, Table } from '../../../src/table/table.ts';
+import type { Writes } from '../../../src/table/write/writes.ts';
 import { until } from '../../support/conformance/until.ts';
 import { testCount } from '../../support/counts.ts';
 import type { MemoryLog } from '../../support/memory-log.ts';
@@ -101,6 +102,25 @@ describe('keys by value at nodes that keep a part of the table each', () => {
       const won = await Promise.all(nodes.map(({ table }, i) => write(table, spellings[i]!(item), 'v', 'absent')));
       expect(won.filter(Boolean)).to.have.length(1);
     }
+  });
+
+  it('do not let the node that loses a race for an expired key hide the value of the winner', async () => {
+    const [winner, loser] = nodes.map(({ table }) => table) as [Table, Table];
+    await write(winner, spellings[0]!(100), 'v', 'absent');
+    await write(loser, spellings[0]!(101), 'v', 'absent');
+    const lease = { key: Buffer.from(spellings[2]!(1)), value: Buffer.from('old'), ttlMs: 1 };
+    await new TableApi(winner).write(lease, 'applied');
+    await until(async () => (await read(loser, spellings[0]!(1))) === undefined);
+    // The loser's tombstone for the expired spelling is slow on its way to the owner.
+    const { writes } = loser as unknown as { writes: Writes };
+    writes.write = async (...parts) => {
+      Reflect.deleteProperty(writes, 'write');
+      expect(await write(winner, spellings[0]!(1), 'won', 'absent')).to.equal(true);
+      await new Promise((resolve) => setTimeout(resolve, 2));
+      return writes.write(...parts);
+    };
+    expect(await write(loser, spellings[0]!(1), 'lost', 'absent')).to.equal(false);
+    expect((await read(loser, spellings[0]!(1)))?.latin1).to.equal('won');
   });
 
   it('let one of the nodes have a key that is deleted and taken again, also if another spelling had it', async () => {

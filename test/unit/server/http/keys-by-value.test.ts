@@ -4,6 +4,8 @@ import { type FormatName, tableFormat } from '../../../../src/formats/formats.ts
 import { SchemaRegistry } from '../../../../src/formats/registry.ts';
 import { framingOf } from '../../../../src/formats/schema-id.ts';
 import { partitioners } from '../../../../src/kafka/partitioner.ts';
+import { TableApi } from '../../../../src/table/api/table-api.ts';
+import type { WatchRequest } from '../../../../src/table/table.ts';
 import { EventStream } from '../../../support/event-stream.ts';
 import { ask } from '../../../support/http-client.ts';
 import { HeldLog, type NodeOptions, startNode, type TestNode, until } from '../../../support/http-node.ts';
@@ -307,6 +309,63 @@ describe('keys that are their values', () => {
     await start('registry');
     produce(avro(1, { id: 42 }), 'a');
     expect(await get('42')).to.equal('a');
+  });
+
+  it('keeps plain keys apart with auto, also beside one that names a schema', async () => {
+    delete server.answers['subjects/test-key/versions/latest'];
+    const keys = ['1.1', '1.10', '"a"', 'a', '{"id": 42}'];
+    for (const key of [...keys, '{"id":42}']) produce(key, key);
+    produce(avro(1, { id: 42 }), 'framed');
+    await start('auto');
+    expect(await Promise.all([...keys, '{"id":42}'].map(get))).to.deep.equal([...keys, 'framed']);
+    expect(await listed()).to.have.members([...keys, '{"id":42}']);
+  });
+
+  it('writes by bytes while the registry is down and a key waits for its schema', async () => {
+    await start('auto');
+    server.isDown = true;
+    produce(avro(1, { id: 42 }), 'a');
+    await until(() => node.table.keys!.index.problem !== undefined);
+    const writes = [{ value: 'v' }, { delete: true }].map((write) => ({ key: btoa('session:1'), ...write }));
+    const answer = await ask(node, 'POST', '/rpc/batch', { body: JSON.stringify({ keyEncoding: 'base64', writes }) });
+    expect(answer.json()).to.have.nested.include({ 'written[0].offset': 1, 'written[1].offset': 2 });
+  });
+
+  it('takes a short form again when a bare key beside the records is deleted', async () => {
+    for (const [key, value] of [
+      ['{"id":42}', 'row'],
+      ['42', 'mistake'],
+      ['42', null],
+    ] as const)
+      produce(key, value);
+    await start('connect');
+    expect(await get('42')).to.equal('row');
+  });
+
+  it('tells the watcher of a prefix of a row that leaves it under a schema that the node has to fetch', async () => {
+    for (const key of [avro(2, { id: 1 }), avro(1, { id: 42 }), avro(1, { id: 1 })]) produce(key, 'old');
+    server.answers['schemas/ids/6'] = registered(schemas[2]);
+    await start('registry');
+    const stream = await EventStream.open(node, 'prefix=%00%00%00%00%01');
+    await stream.next();
+    produce(Buffer.concat([framingOf({ id: 6 }), Buffer.of(84)]), 'new');
+    expect(await stream.next()).to.include({ event: 'delete', key: '{"id":42}' });
+    await stream.close();
+  });
+
+  it('tells a watcher of a row that it has had and that gets a later spelling during the first walk', async () => {
+    for (const key of ['{"x":1,"y":2}', '{"x":5,"y":5}']) produce(key, 'old');
+    await start('json');
+    const next = await new TableApi(node.table).watchRows({ prefix: Buffer.alloc(0) });
+    const kept = new Set<string>();
+    for (let after: WatchRequest['after'] = 'start', isCurrent = false; !isCurrent; ) {
+      const page = await next({ after, limit: 1, waitMs: 0 });
+      for (const { key, gone } of page.changes) gone === undefined ? kept.add(String(key)) : kept.delete(String(key));
+      if (after === 'start') produce('{"y":2,"x":1}', null);
+      await node.table.reachEnd();
+      ({ position: after, isCurrent } = page);
+    }
+    expect([...kept]).to.deep.equal(['{"x":5,"y":5}']);
   });
 
   it('leaves keys as bytes with auto if none names a schema', async () => {

@@ -1,0 +1,78 @@
+import type { StoredValue } from '../../store/store.ts';
+import type { Consistency } from '../peers.ts';
+import type { OwnedWrite } from '../write/operation.ts';
+import { expireOperation } from '../write/operations.ts';
+import type { Writes, Written } from '../write/writes.ts';
+import type { KeyFinder } from './key-finder.ts';
+import type { Row } from './row.ts';
+import type { RowTurns } from './row-turns.ts';
+import { bury, type TombstoneParts, versionOf } from './tombstones.ts';
+import { planWrite } from './write-plan.ts';
+
+export interface RowExpiryParts extends TombstoneParts {
+  readonly finder: KeyFinder;
+  readonly writes: Pick<Writes, 'write' | 'execute'>;
+  /** Reads linearizably. */
+  read(key: Buffer): Promise<StoredValue | undefined>;
+}
+
+/** By then, a write that another node began before the value expired has arrived. */
+const graceMs = 2_000;
+
+/**
+ * Writes the tombstone of an expired value, unless another spelling has a later value, which the tombstone might hide. If it rejects or
+ * writes nothing, the next sweep finds the value again.
+ */
+export async function expireRow(parts: RowExpiryParts, turns: RowTurns, tombstone: OwnedWrite): Promise<void> {
+  const { finder, writes, clock } = parts;
+  const find = async (consistency: Consistency): Promise<readonly Row[]> =>
+    finder.find([tombstone.key], { purpose: 'change', consistency, scope: undefined });
+  const rows = await find({ level: 'local' });
+  const isShared = rows[0]!.spellings.length > 1;
+  if (hasValue(rows[0]!) || (isShared && clock.nowMs() < tombstone.expiresAtMs! + graceMs)) return;
+  if (rows[0]!.value === undefined) return void (await writes.write(tombstone, 'logged'));
+  const run = async ([row]: readonly Row[]): Promise<void> => {
+    if (hasValue(row!)) return;
+    const written: Written[] = [];
+    try {
+      for (const each of planWrite(row!, { effect: 'expire' }).before)
+        written.push(await bury(parts, each, 'applied', true));
+      written.push(await writes.write(tombstone, 'applied'));
+    } finally {
+      if (written.length > 0) await restore(parts, row!, (await find(sessionAfter(written)))[0]!, written);
+    }
+  };
+  const findAgain = () => find({ level: isShared ? 'linearizable' : 'local' });
+  await turns.take({ rows, isAlone: true, find: findAgain, run: isShared ? () => findAgain().then(run) : run });
+}
+
+function hasValue({ spellings }: Row): boolean {
+  return spellings[0]?.copy.isLive ?? false;
+}
+
+/** Writes a value again that came under any spelling while the row expired, if one of the tombstones hides it. */
+async function restore(
+  { writes, read }: RowExpiryParts,
+  before: Row,
+  now: Row,
+  tombstones: readonly Written[],
+): Promise<void> {
+  const [first, ...others] = now.spellings;
+  const known = new Set(before.spellings.map(({ copy }) => versionOf(copy)));
+  const hidden = others.find(({ copy }) => copy.isLive && !known.has(versionOf(copy)));
+  if (hidden === undefined || !tombstones.some((each) => versionOf(each) === versionOf(first!.copy))) return;
+  const value = await read(hidden.key);
+  if (value === undefined) return;
+  const { key, beatsMs } = planWrite({ ...now, key: hidden.key }, { effect: 'put' });
+  const onlyIf = { partition: value.partition, offset: value.offset };
+  await writes.execute(expireOperation, { key, expiresAtMs: value.expiresAtMs, onlyIf, beatsMs }, 'logged');
+}
+
+/** A read that sees the records. */
+function sessionAfter(written: readonly Written[]): Consistency {
+  const positions = new Map<number, number>();
+  for (const { partition, offset } of written) {
+    positions.set(partition, Math.max(offset + 1, positions.get(partition) ?? 0));
+  }
+  return { level: 'session', positions };
+}

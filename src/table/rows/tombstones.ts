@@ -1,0 +1,48 @@
+import type { Clock } from '../../runtime/clock.ts';
+import { BitacoraError } from '../../runtime/errors.ts';
+import type { Spelled } from '../index/spelled.ts';
+import type { Wait, Writes, Written } from '../write/writes.ts';
+
+export interface TombstoneParts {
+  readonly writes: Pick<Writes, 'write'>;
+  readonly clock: Clock;
+}
+
+/**
+ * Deletes a spelling that does not count. `ifUnchanged`: only if it has had no record since, because a second tombstone could come after
+ * the next value of the row, and hide it.
+ */
+export async function bury(
+  { writes, clock }: TombstoneParts,
+  { key, copy }: Spelled,
+  wait: Wait,
+  ifUnchanged: boolean,
+): Promise<Written> {
+  if (!ifUnchanged) return writes.write({ key, value: null }, wait);
+  // Only the tombstone of an expiry can have a condition on a record without a live value.
+  return writes.write({ key, value: null, onlyIf: copy, expiresAtMs: copy.isLive ? undefined : clock.nowMs() }, wait);
+}
+
+/** Returns the tombstone of each different spelling; undefined for one that has changed. */
+export function buryAll(
+  parts: TombstoneParts,
+  spellings: readonly Spelled[],
+  wait: Wait,
+  ifUnchanged: boolean,
+): Promise<(Written | undefined)[]> {
+  const distinct = new Map(spellings.map((each) => [each.key.toString('latin1'), each]));
+  const unlessChanged = (error: unknown): undefined => {
+    if (!hasCode(error, 'condition_failed')) throw error;
+    return undefined;
+  };
+  return Promise.all([...distinct.values()].map((each) => bury(parts, each, wait, ifUnchanged).catch(unlessChanged)));
+}
+
+/** Names the record that counts for a spelling. */
+export function versionOf({ partition, offset }: Pick<Written, 'partition' | 'offset'>): string {
+  return `${partition}:${offset}`;
+}
+
+export function hasCode(error: unknown, code: BitacoraError['code']): boolean {
+  return error instanceof BitacoraError && error.code === code;
+}
