@@ -170,7 +170,9 @@ class Run {
 
   async #startNodes(numbers: readonly number[]): Promise<void> {
     await this.#world.cluster.start(numbers);
-    for (const number of numbers) this.#watchers.set(number, await watchNode(this.#world, number));
+    // One node tells of all changes, unless it keeps only a part.
+    const watched = this.#world.scenario.shard ? numbers : numbers.slice(0, 1);
+    for (const number of watched) this.#watchers.set(number, await watchNode(this.#world, number));
   }
 
   async #stopNodes(numbers: readonly number[]): Promise<void> {

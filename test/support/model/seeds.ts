@@ -7,8 +7,8 @@ export interface SeededTests<S> {
   run(stage: Stage, scenario: S, seed: number): Promise<readonly string[]>;
 }
 
-/** A run mostly waits for the timers of nodes, so several run at once. */
-const runsAtOnce = Number(process.env.MODEL_AT_ONCE ?? 4);
+/** A run mostly waits for the timers of nodes, so several run at once. MODEL_AT_ONCE=1 runs them one by one. */
+const runsAtOnce = Number(process.env.MODEL_AT_ONCE ?? 3);
 const runTimeoutMs = 240_000;
 
 function titleOf(scenario: object): string {
