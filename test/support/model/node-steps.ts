@@ -93,8 +93,17 @@ const redisBatches = (['pipeline', 'multi'] as const).map(
       const first = world.random.pick(row.spellings);
       const keys = [first, isFree ? world.random.pick(row.spellings) : first];
       const commands = writes.map((write, i) => redisCommand(world, keys[i]!, write));
-      const replies = await world.anyNode().redis[kind](commands).exec();
-      for (const [error] of replies!) if (error !== null) throw error;
+      const counting = world.countingKeyOf(row);
+      try {
+        const replies = await world.anyNode().redis[kind](commands).exec();
+        for (const [error] of replies!) if (error !== null) throw error;
+      } catch (error) {
+        // A transaction may refuse a spelling that does not count. The next read checks that it has written nothing.
+        const mayRefuse =
+          kind === 'multi' && world.scenario.keys !== 'plain' && !keys.every((key) => counting?.equals(key));
+        if (mayRefuse && `${error}`.includes('key_ambiguous')) return;
+        throw error;
+      }
       const how = `${this.name} ${keys.map(shownKey).join(' ')}`;
       // A pipeline keeps the order only of commands whose keys have the same bytes.
       const isOrdered = kind === 'multi' || first.equals(keys[1]!);
