@@ -80,9 +80,7 @@ describe('the package of the client', function () {
 
   it('is imported by its name', async () => {
     const name = 'bitacora-db/client';
-    const client = (await import(
-      createRequire(join(folder, 'main.mjs')).resolve(name)
-    )) as typeof import('../../../src/client/client.ts');
+    const client = createRequire(join(folder, 'main.mjs'))(name) as typeof import('../../../src/client/client.ts');
     expect(Object.keys(client).sort()).to.deep.equal(['Client', 'DatabaseError', 'connect']);
     const error = await client.connect({ nodes: [] }).catch((reason: unknown) => reason);
     expect(error).to.be.instanceOf(TypeError);
