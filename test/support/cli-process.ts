@@ -74,6 +74,13 @@ export class CliProcess {
   }
 }
 
+/** The modules that run the commands of some version. */
+export type CliModules = readonly [
+  typeof import('../../src/cli/commands.ts'),
+  typeof import('../../src/cli/dispatch.ts'),
+  typeof import('../../src/cli/output.ts'),
+];
+
 /** Runs a command to its end in this process, which takes a small part of the time that a new process needs to start. */
 export async function runCli(
   kafka: { brokerList: string },
@@ -82,11 +89,21 @@ export async function runCli(
   environment: Record<string, string> = {},
 ): Promise<CliResult> {
   // The commands change kafkajs when they are loaded, so only files that call this function load them.
-  const [{ commands }, { dispatch }, { Output }] = await Promise.all([
+  const modules = await Promise.all([
     import('../../src/cli/commands.ts'),
     import('../../src/cli/dispatch.ts'),
     import('../../src/cli/output.ts'),
   ]);
+  return dispatchIn(modules, argv, environmentOf(kafka, environment), input);
+}
+
+/** Does what src/cli.ts does, with buffers in place of the standard streams. */
+export async function dispatchIn(
+  [{ commands }, { dispatch }, { Output }]: CliModules,
+  argv: readonly string[],
+  environment: NodeJS.ProcessEnv,
+  input: string | Buffer = '',
+): Promise<CliResult> {
   const chunks: Buffer[] = [];
   const stdout = new Writable({
     write(chunk: Buffer, _encoding, done) {
@@ -100,7 +117,7 @@ export async function runCli(
   let stderr = '';
   const output = new Output(stdout);
   const code = await dispatch(commands, argv, {
-    environment: environmentOf(kafka, environment),
+    environment,
     stdin: stdin.end(),
     output,
     note: (line) => {

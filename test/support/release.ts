@@ -1,10 +1,9 @@
 import { execFile } from 'node:child_process';
 import { join } from 'node:path';
-import { PassThrough, Readable } from 'node:stream';
-import { text } from 'node:stream/consumers';
 import { fileURLToPath, pathToFileURL } from 'node:url';
 import { promisify } from 'node:util';
 import type { Context } from 'mocha';
+import { type CliModules, dispatchIn } from './cli-process.ts';
 import { keptFolder } from './conformance/kept.ts';
 import { InProcessNode } from './in-process-node.ts';
 import { NodeProcess } from './node-process.ts';
@@ -36,27 +35,20 @@ export class Build {
     return NodeProcess.start(environment, [], { program: this.program });
   }
 
-  /** Returns what `--help` prints after these words. It starts no process, since tests ask about every command. */
-  async help(words: readonly string[]): Promise<string> {
-    const { commands } = await this.#load<typeof import('../../src/cli/commands.ts')>('cli/commands');
-    const { dispatch } = await this.#load<typeof import('../../src/cli/dispatch.ts')>('cli/dispatch');
-    const { Output } = await this.#load<typeof import('../../src/cli/output.ts')>('cli/output');
-    const stdout = new PassThrough();
-    const printed = text(stdout);
-    const code = await dispatch(commands, [...words, '--help'], {
-      environment: {},
-      stdin: Readable.from([]),
-      output: new Output(stdout),
-      note: () => {},
-      interrupted: () => new AbortController().signal,
-    });
-    stdout.end();
-    if (code !== 0) throw new Error(`bitacora ${words.join(' ')} --help ended with ${code}`);
-    return printed;
+  /** Runs a command that must succeed in this process, and returns its output. */
+  async command(argv: readonly string[], environment: Record<string, string> = {}): Promise<string> {
+    const modules: CliModules = [
+      await this.#load('cli/commands'),
+      await this.#load('cli/dispatch'),
+      await this.#load('cli/output'),
+    ];
+    const { code, stdout, stderr } = await dispatchIn(modules, argv, environment);
+    if (code !== 0) throw new Error(`bitacora ${argv.join(' ')} ended with ${code}: ${stderr}`);
+    return stdout.toString();
   }
 
-  /** Returns the output of a command that must succeed. */
-  async command(argv: readonly string[], environment: Record<string, string> = {}): Promise<string> {
+  /** The same by the built program. */
+  async commandProcess(argv: readonly string[], environment: Record<string, string> = {}): Promise<string> {
     const env = { PATH: process.env.PATH, HOME: process.env.HOME, ...environment };
     const running = run(process.execPath, [...this.program, ...argv], { env });
     running.child.stdin?.end();

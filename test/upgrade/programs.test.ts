@@ -42,10 +42,10 @@ for (const commit of releases) {
           ]);
         expect(namesIn(now)).to.include.members(namesIn(before));
       }
-      const commands = [...(await old.help([])).matchAll(/^ {2}([a-z]+(?: [a-z-]+)?)(?: [A-Z[]| {2})/gm)];
+      const commands = [...(await old.command(['--help'])).matchAll(/^ {2}([a-z]+(?: [a-z-]+)?)(?: [A-Z[]| {2})/gm)];
       expect(commands).to.have.length.above(25);
       for (const [, command] of commands) {
-        const help = (build: Build) => build.help(command!.split(' '));
+        const help = (build: Build) => build.command([...command!.split(' '), '--help']);
         const [before, now] = await Promise.all([help(old), help(current)]);
         const namesIn = (text: string) => text.match(/^ {2}--[a-z-]+|(?<=\(or )[A-Z_]+/gm) ?? [];
         expect(namesIn(now), command).to.include.members(namesIn(before));
@@ -90,7 +90,7 @@ for (const commit of releases) {
     it('the commands, at a new node', async () => {
       const node = await start(current);
       const environment = { BITACORA_URL: node.url, BROKER_LIST: kafka.brokerList, KAFKA_TOPIC: topic };
-      const run = (...argv: string[]) => old.command(argv, environment);
+      const run = (...argv: string[]) => old.commandProcess(argv, environment);
       await run('set', 'city', 'Sevilla', '--if-absent', '--ttl', '60s');
       await run('set', 'river', 'Tajo');
       expect(await run('get', 'city')).to.equal('Sevilla');
