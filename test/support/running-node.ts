@@ -1,4 +1,4 @@
-import { setTimeout as sleep } from 'node:timers/promises';
+import { pauseAfter } from './conformance/until.ts';
 import { freePort } from './kafka/ports.ts';
 
 export interface ReadyStatus {
@@ -86,9 +86,10 @@ export abstract class RunningNode {
 
   /** Asks until the answer is true; an answer that cannot be had counts as false. The test's own time-out is the bound. */
   async until(question: () => Promise<boolean>): Promise<void> {
+    const startedAtMs = performance.now();
     while (!(await question().catch(() => false))) {
       if (this.hasEnded) throw new Error(`the node ended early:\n${this.output}`);
-      await sleep(30);
+      await pauseAfter(startedAtMs, 30);
     }
   }
 
