@@ -56,20 +56,30 @@ function printCosts(
   }
 }
 
+function costsOfFiles(suite: string): FileCost[] {
+  const lines = textOf(`${suite}.costs`).split('\n').filter(Boolean);
+  return lines.map((line) => JSON.parse(line) as FileCost);
+}
+
+/** `times` misses processes that outlive the tests, and the files miss what happens outside of mocha. */
+function secondsOfSuite(suite: string): number {
+  const times = [...textOf(`${suite}.costs.times`).matchAll(/(\d+)m([\d.]+)s/g)];
+  return Math.max(
+    times.reduce((sum, [, minutes, seconds]) => sum + 60 * Number(minutes) + Number(seconds), 0),
+    costsOfFiles(suite).reduce((sum, { processorSeconds }) => sum + processorSeconds, 0),
+  );
+}
+
 const suiteCosts = ends.map(({ command: { name }, exitCode, timings }) => ({
-  processorSeconds: [...textOf(`${name}.costs.times`).matchAll(/(\d+)m([\d.]+)s/g)].reduce(
-    (sum, [, minutes, seconds]) => sum + 60 * Number(minutes) + Number(seconds),
-    0,
-  ),
+  processorSeconds: secondsOfSuite(name),
   wallSeconds: timings.durationSeconds,
   text: exitCode === 0 ? name : `${name} (failed)`,
 }));
 const fileCosts = names.flatMap((name) =>
-  textOf(`${name}.costs`)
-    .split('\n')
-    .filter(Boolean)
-    .map((line) => JSON.parse(line) as FileCost)
-    .map((cost) => ({ ...cost, text: `${String(cost.processes).padStart(9)}  ${cost.file} [${name}]` })),
+  costsOfFiles(name).map((cost) => ({
+    ...cost,
+    text: `${String(cost.processes).padStart(9)}  ${cost.file} [${name}]`,
+  })),
 );
 printCosts('processes  file [suite]', fileCosts);
 printCosts('suite', suiteCosts);

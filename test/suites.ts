@@ -83,7 +83,8 @@ const unit = filesIn('unit');
 const unitIn = (...folders: string[]): string[] => folders.flatMap((folder) => filesIn(`unit/${folder}`));
 const unitOfKafka = unitIn('broker', 'kafka');
 const unitOfTable = unitIn('store', 'table');
-const unitOfNode = without(unit, unitOfKafka, unitOfTable);
+const unitOfServer = unitIn('server');
+const unitOfRest = without(unit, unitOfKafka, unitOfTable, unitOfServer);
 
 const clusters = named('cluster-faults', 'compose', 'security', 'cli/no-leader');
 const commands = named('cli/*');
@@ -107,26 +108,27 @@ function commandsOf(suites: Readonly<Record<string, Suite>>): Record<string, str
 export const groups: Readonly<Record<string, Readonly<Record<string, string>>>> = {
   quick: commandsOf({
     'unit-kafka': [small, unitOfKafka],
-    'unit-node': [small, unitOfNode],
+    'unit-server': [small, unitOfServer],
     'unit-table': [small, unitOfTable],
+    'unit-rest': [small, unitOfRest],
     'main-job': [`${embedded} ${withoutJava}`, mainJob],
   }),
   full: {
     ...commandsOf({
       conformance: [embedded, filesIn('conformance')],
       kafka: ['mocha', without(onKafka, clusters, commands, wire)],
-      'kafka-clusters': ['mocha', among(onKafka, clusters)],
-      'kafka-clients': ['mocha', without(among(onKafka, commands, wire), clusters)],
       node: [embedded, without(onEmbedded, commands, wire, brokers, programs, nodes, pages)],
       broker: [embedded, among(onEmbedded, commands, wire, brokers)],
-      cluster: [embedded, nodes],
-      programs: [embedded, programs],
       pages: [embedded, pages],
+      programs: [embedded, programs],
+      cluster: [embedded, nodes],
+      'kafka-clusters': ['mocha', among(onKafka, clusters)],
       upgrade: ['mocha', filesIn('upgrade')],
+      'kafka-clients': ['mocha', without(among(onKafka, commands, wire), clusters)],
+      '24-table': [node24, unitOfTable],
+      '24-node': [node24, [...unitOfServer, ...unitOfRest]],
       model: [embedded, filesIn('model')],
       '24-kafka': [node24, unitOfKafka],
-      '24-node': [node24, unitOfNode],
-      '24-table': [node24, unitOfTable],
       install: ['mocha', filesIn('install')],
       java: [`${embedded} ${withJava}`, mainJob],
     }),

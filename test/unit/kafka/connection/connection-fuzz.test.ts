@@ -8,7 +8,7 @@ import { eachSeed, fuzzCount } from '../../../support/fuzz.ts';
 import { mutated } from '../../../support/protocol/mutations.ts';
 import { ScriptedBroker } from '../../../support/wire/scripted-broker.ts';
 
-const count = fuzzCount(500);
+const count = fuzzCount(2_000);
 
 describe('a connection to a broker that says anything', function () {
   this.timeout(60_000 + count * 4);
