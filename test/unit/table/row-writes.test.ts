@@ -128,6 +128,7 @@ for (const partitions of [1, 4]) {
         node.log.appendForeign(partition, bytes('0'), null, 1);
       await api.write({ key: bytes(b), value: bytes('v') }, 'logged');
       const { appends } = node.log;
+      node.clock.wallMs += 1;
       const deleting = api.write({ key: { text: bytes(a) }, value: null }, 'logged');
       await until(async () => node.log.appends > appends);
       node.log.release();
