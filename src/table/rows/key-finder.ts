@@ -263,9 +263,9 @@ export class KeyFinder implements Lookup {
       const [first] = spellings;
       if (first === undefined || !sees(scope, first.key)) continue;
       if (first.copy.isLive) return { key: first.key, value, spellings };
-      // Beside keys with a schema, a bare one was a mistake, and its tombstone must not go on hiding a row.
-      const row = this.#options.format.names.key === 'json' ? undefined : liveAmong(short, lookup, scope);
-      return row ?? { key: first.key, value, spellings, isAbsent: true };
+      // Beside records with a schema, a bare key was a mistake, and its tombstone must not go on hiding a row.
+      const isMistake = short.length > 0 && this.#options.format.names.key !== 'json';
+      if (!isMistake) return { key: first.key, value, spellings, isAbsent: true };
     }
     const mayBeBytes = this.values.takesText && sees(scope, text) && !this.values.valueOf(text, false);
     return mayBeBytes && lookup.exactly(text)?.copy.isLive ? rowOfBytes(text) : liveAmong(short, lookup, scope);
