@@ -2,7 +2,7 @@ import { patchText } from '../../formats/edit.ts';
 import type { BitacoraError } from '../../runtime/errors.ts';
 import { type Key, type Row, rowOfBytes } from '../rows/row.ts';
 import type { FoundRows, RowChange, RowRequest } from '../rows/row-writes.ts';
-import { planWrite, type WritePlan } from '../rows/write-plan.ts';
+import { ambiguous, planWrite, type WritePlan } from '../rows/write-plan.ts';
 import { beginInSlices, errorAsAnswer } from '../slices.ts';
 import type { Condition, Operation, OwnedWrite } from '../write/operation.ts';
 import { expireOperation } from '../write/operations.ts';
@@ -123,11 +123,20 @@ export function execute<Args, Result>(
   rights?.checkKeys(operation.keys(args));
   if (table.rowWrites === undefined) return table.execute(operation, args, { wait });
   const names = new Set(replaced.map((key) => key.toString('latin1')));
+  const changes = operation
+    .keys(args)
+    .writes.map((key): RowChange => ({ key, effect: names.has(key.toString('latin1')) ? 'put' : 'unknown' }));
+  // An operation takes two spellings for two keys, so what it does to one would miss the other.
+  const check = (rows: readonly Row[]): void => {
+    const keys = new Map<string | undefined, number>();
+    for (const { value } of rows) keys.set(value, (keys.get(value) ?? 0) + 1);
+    if (rows.some(({ value }, i) => value !== undefined && keys.get(value)! > 1 && changes[i]!.effect === 'unknown'))
+      throw ambiguous();
+  };
   return submit(use, {
-    changes: operation
-      .keys(args)
-      .writes.map((key) => ({ key, effect: names.has(key.toString('latin1')) ? 'put' : 'unknown' })),
+    changes,
     wait,
+    check,
     make: (plans) => {
       const times = plans.flatMap(({ beatsMs }) => beatsMs ?? []);
       return table.execute(operation, times.length === 0 ? args : { ...args, beatsMs: Math.max(...times) }, { wait });

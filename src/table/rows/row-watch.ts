@@ -2,7 +2,7 @@ import type { Clock } from '../../runtime/clock.ts';
 import type { Store } from '../../store/store.ts';
 import { ranked, type Spelled } from '../index/spelled.ts';
 import type { Change, ChangePage, WatchedKeys, WatchRequest } from '../watch/changes.ts';
-import { firstSight } from '../watch/decoded.ts';
+import { Decoded, firstSight } from '../watch/decoded.ts';
 import type { WatchPosition } from '../watch/watch-position.ts';
 import type { KeyFinder } from './key-finder.ts';
 import { beginsWith, type Scope, sees } from './scope.ts';
@@ -127,10 +127,14 @@ function rowChanges(
     .filter((each) => each !== first && mayHaveHad(each) && values.textOf(each.key) !== text)
     .map((each, i, all): Change => {
       const isLast = !isShown && i === all.length - 1;
+      // A live query that is in step can have had only the value that this spelling still has.
+      const isKnown = each !== own && !isWalked && change.transition !== undefined;
+      const former = isKnown ? new Decoded(store.state(each.key, Number.NEGATIVE_INFINITY)!.record) : undefined;
       return {
         key: each.key,
         record: counting.record,
         gone: 'deleted',
+        transition: former && { former, value: undefined },
         position: isLast ? position : (before ?? position),
       };
     });

@@ -77,7 +77,7 @@ export function planWrite(
   };
 }
 
-function ambiguous(): BitacoraError {
+export function ambiguous(): BitacoraError {
   const detail =
     'The key names a row that is stored under other bytes, and this write would hide it. Nothing was written. Write the row by its text over HTTP, or use the bytes of its latest record.';
   return new BitacoraError('key_ambiguous', detail);

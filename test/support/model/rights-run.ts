@@ -163,7 +163,12 @@ class RightsRun {
         name: 'a row that has left',
         send: (doors) => doors.http('GET', '/rpc', { query: { key: text } }).then((a) => a.status),
       },
-      { name: 'a scan after a row has left', send: (doors) => pages(doors, '/rpc/scan', { prefix, limit: 2 }) },
+      {
+        name: 'a scan after a row has left',
+        // The old spelling is within the prefix, so it may move the ends of pages.
+        send: async (doors) =>
+          (await pages(doors, '/rpc/scan', { prefix, limit: 2 })).flatMap(({ body }) => body.entries),
+      },
       { name: 'a query after a row has left', send: (doors) => pages(doors, '/rpc/query', { limit: 2 }) },
     ]);
     const avroScan = async ({ cluster }: Twin) => collected((await cluster.doors(0, 'part').avro()).scan({ prefix }));

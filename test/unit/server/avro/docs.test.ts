@@ -7,6 +7,7 @@ import { errorTable } from '../../../../src/runtime/errors.ts';
 import { batchMax } from '../../../../src/server/avro/messages.ts';
 import { pageEntriesMax } from '../../../../src/table/read/scan.ts';
 import { keyBytesMax, scanLimitMax } from '../../../../src/table/table.ts';
+import { ttlMsMax } from '../../../../src/table/write/write-checks.ts';
 
 const read = (path: string): string => readFileSync(new URL(`../../../../${path}`, import.meta.url), 'utf8');
 const page = read('docs/AVRO.md');
@@ -105,7 +106,7 @@ describe('docs/AVRO.md', () => {
     expect(flowing).to.include(`remembers ${constant('server/avro/protocols.ts', 'rememberedMax')} protocols`);
     expect(page).to.include(`bytes, 1 to ${number(keyBytesMax)}`);
     expect(page).to.include(`at most ${number(constant('server/avro/messages.ts', 'positionsMax'))}.`);
-    expect(page).to.include(`or 1 to ${number(constant('table/write/write-checks.ts', 'ttlMsMax'))}:`);
+    expect(page).to.include(`or 1 to ${number(ttlMsMax)}:`);
   });
 
   it('shows a call and its response as Avro writes them', () => {
