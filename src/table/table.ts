@@ -130,7 +130,7 @@ export class Table implements Service {
     const [values, read] = [format.keyValues, this.read.bind(this)];
     this.keys = values && new KeyFinder({ ...parts, format, values, reads, agreement, read });
     this.rowWrites = this.keys && new RowWrites({ ...parts, finder: this.keys, writes: this.writes, read: latest });
-    replica.changes.spellingsOf = this.keys?.index.respelledAs.bind(this.keys.index);
+    replica.changes.spellingsOf = this.keys?.index.fewSpellings.bind(this.keys.index);
     this.indexes = store.rows && new FieldIndexes({ ...parts, rows: store.rows, format: format.value });
     this.indexes?.set(parts.indexes ?? []);
     replica.onComplete = () => {

@@ -28,7 +28,10 @@ export function existingPath(path: string): string {
  */
 export function mayHaveSecret(text: string): boolean {
   const isInAddress = /:\/.*[@?]/s.test(text) || (text.includes(':') && text.lastIndexOf('@') > text.indexOf(':'));
-  const namesSecret = /(password|passwd|secret|token|jaas.?config|user.?info|ssl.?key|\.pem)["']?[\s:=]+\S/i.test(text);
+  const namesSecret =
+    /(password|passwd|secret|token|jaas.?config|user.?info|(ssl|api|access|keystore).?key|_headers|\.pem)["']?[\s:=]+\S/i.test(
+      text,
+    );
   return isInAddress || namesSecret || text.includes('-----BEGIN');
 }
 

@@ -48,6 +48,8 @@ export class KeyIndex implements KeyObserver {
   /** Where the walk through the store goes on. undefined: the index is not kept. */
   #next: number | undefined;
   #working: Promise<void> | undefined;
+  #trying: Promise<void> | undefined;
+  #endTrying = (): void => {};
   #exampleMs = Number.NEGATIVE_INFINITY;
   #respelled = 0;
   #hidden = 0;
@@ -82,6 +84,18 @@ export class KeyIndex implements KeyObserver {
   /** Resolves when the index has all keys of the store. undefined: it has. */
   get working(): Promise<void> | undefined {
     return this.#working;
+  }
+
+  /** Like `working`, but also resolves when there is a `problem`. */
+  get trying(): Promise<void> | undefined {
+    if (this.#working === undefined || this.problem !== undefined) return undefined;
+    this.#trying ??= new Promise<void>((resolve) => {
+      this.#endTrying = () => {
+        this.#trying = undefined;
+        resolve();
+      };
+    });
+    return this.#trying;
   }
 
   /** Starts to keep the index, unless it is kept. */
@@ -192,6 +206,13 @@ export class KeyIndex implements KeyObserver {
       if (spellings.some((each) => each.key.equals(key))) return spellings;
     }
     return [];
+  }
+
+  /** Like `respelledAs`. undefined: there are too many to list them for each record. */
+  fewSpellings(key: Buffer): Spelled[] | undefined {
+    if (this.#crowded.size === 0) return this.respelledAs(key);
+    const values = this.#sharedValues(this.#options.store.hashOf(key, 0, key.length) >>> 0);
+    return values.some((value) => this.#crowded.has(value)) ? undefined : this.respelledAs(key);
   }
 
   /** Whether another spelling of the stored key has a later record. */
@@ -347,12 +368,14 @@ export class KeyIndex implements KeyObserver {
         this.problem = undefined;
       } catch (error) {
         this.problem = (error as BitacoraError).detail;
+        this.#endTrying();
         await pause(clock, retryMs);
       }
     }
     this.isBuilt = this.#next !== undefined;
     if (this.isBuilt) this.#exampleMs = 0;
     this.#working = undefined;
+    this.#endTrying();
   }
 
   /** Adds some of the waiting keys. Returns one whose schema is missing. */

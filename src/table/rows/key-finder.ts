@@ -135,7 +135,9 @@ export class KeyFinder implements Lookup {
   /** The row of a key in bytes, if this node can tell it without a wait. undefined: `find` knows more. */
   rowAtOnce(key: Buffer, scope: Scope | undefined): Row | undefined {
     if (this.values.areUnique || (this.isPlain && !this.values.mayHaveValue(key))) return rowOfBytes(key);
-    const value = this.#isHere ? this.values.valueOf(key, false) : null;
+    // A key whose schema is on its way may be another spelling.
+    const isWhole = this.index.working === undefined || this.index.problem !== undefined;
+    const value = this.#isHere && isWhole ? this.values.valueOf(key, false) : null;
     return value === null ? undefined : this.#rowOfKey(key, value, this, scope);
   }
 
@@ -164,7 +166,8 @@ export class KeyFinder implements Lookup {
     } else {
       if (consistency.level !== 'local') await reads.reach(consistency);
       if (!replica.hasCaughtUp) return this.#findEarly(keys, search);
-      await this.ready(purpose !== 'read' || consistency.level !== 'local');
+      const isBytesWrite = purpose !== 'read' && keys.every((key) => Buffer.isBuffer(key));
+      await this.ready(purpose !== 'read' || consistency.level !== 'local', isBytesWrite);
     }
     const rows: Row[] = [];
     for (const key of keys) {
@@ -183,14 +186,18 @@ export class KeyFinder implements Lookup {
       : [...exact, ...short];
   }
 
-  /** Waits for the index. `isWhole`: also for keys that have come since it was built, and wait for their schema. */
-  async ready(isWhole: boolean): Promise<void> {
+  /**
+   * Waits for the index. `isWhole`: also for keys that have come since it was built, and wait for their schema. `givesUp`: not
+   * while the registry is down.
+   */
+  async ready(isWhole: boolean, givesUp = false): Promise<void> {
     const { replica, readTimeoutMs, clock } = this.#options;
     const { index } = this;
     if (!replica.hasCaughtUp) throw notCaughtUp('It does not know all keys yet.');
     index.build();
     if (index.isBuilt && !isWhole) return;
-    if (index.working !== undefined) await withDeadline(index.working, readTimeoutMs, clock);
+    const working = givesUp ? index.trying : index.working;
+    if (working !== undefined) await withDeadline(working, readTimeoutMs, clock);
     if (index.isBuilt && index.problem === undefined) return;
     throw index.problem === undefined
       ? new BitacoraError('not_caught_up', 'The node is indexing its keys. Try again later, or ask another node.')

@@ -43,7 +43,12 @@ export async function expireRow(parts: RowExpiryParts, turns: RowTurns, tombston
     }
   };
   const findAgain = () => find({ level: isShared ? 'linearizable' : 'local' });
-  await turns.take({ rows, isAlone: true, find: findAgain, run: isShared ? () => findAgain().then(run) : run });
+  await turns.take({
+    rows,
+    needsRowsAlone: () => true,
+    find: findAgain,
+    run: isShared ? () => findAgain().then(run) : run,
+  });
 }
 
 function hasValue({ spellings }: Row): boolean {

@@ -5,8 +5,8 @@ interface Turn {
   readonly key: Buffer | undefined;
   /** Resolves when these writes may look for their rows. undefined: they did not have to wait. */
   readonly opens: Promise<unknown> | undefined;
-  /** Resolves when the latest write has begun. undefined: it has. */
-  begun: Promise<unknown> | undefined;
+  /** Resolves when the next write may begin, with true if it has to find its rows again. undefined: it may. */
+  begun: Promise<boolean> | undefined;
   /** Resolves when the latest write and all before it have ended. */
   readonly ended: Promise<unknown>;
 }
@@ -14,12 +14,13 @@ interface Turn {
 export interface Work<T> {
   /** As they were found before the turn. */
   readonly rows: readonly Row[];
-  /** The work writes to more than the bytes of its rows. */
-  readonly isAlone: boolean;
+  /** Whether the work on these rows needs more than one record under their bytes, so that no other may overlap with it. */
+  needsRowsAlone(rows: readonly Row[]): boolean;
   /** An earlier write may have changed the rows since they were found. */
   readonly mayBeOld?: boolean | undefined;
   find(): Promise<readonly Row[]>;
-  run(rows: readonly Row[]): Promise<T>;
+  /** `isAlone`: no later write to the rows begins before the end of this one. */
+  run(rows: readonly Row[], isAlone: boolean): Promise<T>;
 }
 
 /**
@@ -29,10 +30,11 @@ export interface Work<T> {
 export class RowTurns {
   readonly #turns = new Map<string, Turn>();
 
-  take<T>({ rows, isAlone, mayBeOld = false, find, run }: Work<T>): Promise<T> {
+  take<T>({ rows, needsRowsAlone, mayBeOld = false, find, run }: Work<T>): Promise<T> {
     const named = rows.filter(({ value }) => value !== undefined);
-    if (named.length === 0) return run(rows);
-    const [waits, begins, ends]: [Promise<unknown>[], Promise<unknown>[], Promise<unknown>[]] = [[], [], []];
+    if (named.length === 0) return run(rows, false);
+    const isAlone = needsRowsAlone(rows);
+    const [waits, begins, ends]: [Promise<unknown>[], Promise<boolean>[], Promise<unknown>[]] = [[], [], []];
     let mustFind = false;
     for (const { value, key } of named) {
       const earlier = this.#turns.get(value!);
@@ -49,19 +51,27 @@ export class RowTurns {
     // The object keeps the promise of the result from being awaited here.
     const started = opens?.then(async () => {
       const finding = find();
-      await Promise.allSettled([finding, ...begins]);
-      return { result: run(await finding) };
+      const [isOld] = await Promise.all([
+        Promise.all(begins).then((all) => all.includes(true)),
+        finding.catch(() => {}),
+      ]);
+      const found = await (isOld ? find() : finding);
+      const hasBecomeAlone = isAlone || needsRowsAlone(found);
+      return { result: run(found, hasBecomeAlone), isOld, hasBecomeAlone };
     });
-    const result = started === undefined ? run(rows) : started.then((each) => each.result);
+    const result = started === undefined ? run(rows, isAlone) : started.then((each) => each.result);
     const turns: Turn[] = [];
-    const begin = (): void => {
+    const begin = (isOld: boolean): boolean => {
       for (const turn of turns) turn.begun = undefined;
+      return isOld;
     };
     const end = (): void => {
       for (const [i, { value }] of named.entries())
         if (this.#turns.get(value!) === turns[i]) this.#turns.delete(value!);
     };
-    const begun = started?.then(begin, begin);
+    const begun = started
+      ?.then(({ result, isOld, hasBecomeAlone }) => (hasBecomeAlone ? result.then(() => true) : isOld))
+      .then(begin, () => begin(true));
     const ended = (ends.length === 0 ? result : Promise.allSettled([result, ...ends])).then(end, end);
     for (const { value, key } of named) {
       // An atomic batch may write one row under two spellings.

@@ -128,7 +128,8 @@ function rowChanges(
     .map((each, i, all): Change => {
       const isLast = !isShown && i === all.length - 1;
       // A live query that is in step can have had only the value that this spelling still has.
-      const isKnown = each !== own && !isWalked && change.transition !== undefined;
+      const isInStep = !isWalked && position.walk?.since === undefined;
+      const isKnown = each !== own && isInStep && change.transition !== undefined;
       const former = isKnown ? new Decoded(store.state(each.key, Number.NEGATIVE_INFINITY)!.record) : undefined;
       return {
         key: each.key,

@@ -93,7 +93,7 @@ export class RowWrites {
     const { finder } = this.#options;
     const keys = changes.map(({ key }) => key);
     const areBytes = keys.every((key) => Buffer.isBuffer(key));
-    // Writes by bytes wait for each other, so none waits for the registry. They go by the spellings that are known.
+    // Writes by bytes wait for each other, so none waits for a registry that is down. They go by the spellings that are known.
     const soFar = (): Row[] => keys.map((key) => finder.rowSoFar(key as Buffer, scope));
     if (areBytes && finder.gather === undefined && consistency === local) {
       const known = keys.map((key) => finder.rowAtOnce(key, scope));
@@ -116,11 +116,15 @@ export class RowWrites {
     const { changes, scope } = request;
     const { clock, writeTimeoutMs } = this.#options;
     const deadlineMs = clock.monotonicMs() + writeTimeoutMs;
-    const isAlone = rows.some((row, i) => {
-      if (row.spellings.length === 0) return false;
-      const { before, after } = planWrite(row, changes[i]!);
-      return before.length > 0 || (after.length > 0 && changes[i]!.effect === 'delete');
-    });
+    const needsRowsAlone = (found: readonly Row[]): boolean =>
+      found.some((row, i) => {
+        if (row.spellings.length === 0) return false;
+        const change = changes[i]!;
+        const { before, after, onlyIf, refusal } = planWrite(row, change);
+        // An earlier write that is under way may change what the condition has to be.
+        const dependsOnRow = refusal !== undefined || onlyIf !== change.onlyIf;
+        return dependsOnRow || before.length > 0 || (after.length > 0 && change.effect === 'delete');
+      });
     const find = async (): Promise<readonly Row[]> => {
       if (clock.monotonicMs() < deadlineMs) return this.find(changes, scope);
       throw new BitacoraError(
@@ -130,10 +134,10 @@ export class RowWrites {
     };
     const made = this.#turns.take({
       rows,
-      isAlone,
+      needsRowsAlone,
       mayBeOld,
       find,
-      run: (found) => this.#make(request, found, isAlone),
+      run: (found, isAlone) => this.#make(request, found, isAlone),
     });
     return made.then((each) => (each.deleted.length === 0 ? each.result : this.#sweep(each, request.wait)));
   }
@@ -194,9 +198,12 @@ export class RowWrites {
   ): Promise<{ plans: readonly WritePlan[]; hasChanged: boolean }> {
     this.#options.writes.checkWritable();
     for (const { refusal } of planned) if (refusal !== undefined) throw refusal;
+    // The write's own bytes may have a later value, which this node has not read yet.
+    const buriesOwn = planned.some(({ key, before }) => before.some((each) => each.key.equals(key)));
     const tombstones = await this.#buryAll(
       planned.flatMap(({ before }) => before),
       wait,
+      buriesOwn,
     ).catch((error: unknown) => {
       if (!hasCode(error, 'write_outcome_unknown')) throw error;
       const detail = 'An older spelling of the key could not be deleted. Nothing was written. Try again.';
@@ -213,17 +220,16 @@ export class RowWrites {
   async #sweep<T>({ result, deleted, buried }: Made<T>, wait: Wait): Promise<T> {
     const changes = deleted.map(({ key }): RowChange => ({ key, effect: 'delete' }));
     const findHere = (): Promise<readonly Row[]> => this.find(changes, undefined);
-    // In other partitions than the tombstone's, the node may lack what was written just before. If Kafka cannot say, memory has to do.
-    const find =
-      this.#options.replica.partitions === 1
-        ? findHere
-        : () => this.find(changes, undefined, linearizable).catch(findHere);
+    // A later write may be acknowledged, and not applied yet. A tombstone after it would hide it.
+    const find = (): Promise<readonly Row[]> => this.find(changes, undefined, linearizable);
     const leftIn = (rows: readonly Row[]): Spelled[] =>
       rows.flatMap(leftoversOf).filter(({ copy }) => !buried.has(versionOf(copy)));
     try {
-      const rows = await find();
+      // In other partitions than the tombstone's, the node may lack what was written just before. If Kafka cannot say, memory has to do.
+      const rows = await (this.#options.replica.partitions === 1 ? findHere() : find().catch(findHere));
       const run = (found: readonly Row[]) => this.#buryAll(leftIn(found), wait);
-      if (leftIn(rows).length > 0) await this.#turns.take({ rows, isAlone: true, mayBeOld: true, find, run });
+      if (leftIn(rows).length > 0)
+        await this.#turns.take({ rows, needsRowsAlone: () => true, mayBeOld: true, find, run });
     } catch (error) {
       // A node that is still reading the topic cannot tell.
       if (!hasCode(error, 'not_caught_up')) notAllDeleted(error);
@@ -232,9 +238,9 @@ export class RowWrites {
   }
 
   /** Where conditions are in use, a spelling gets no tombstone if another node was faster. */
-  #buryAll(spellings: readonly Spelled[], wait: Wait): Promise<(Written | undefined)[]> {
+  #buryAll(spellings: readonly Spelled[], wait: Wait, ifUnchanged = false): Promise<(Written | undefined)[]> {
     const { finder, writes } = this.#options;
-    return buryAll(this.#options, spellings, wait, finder.isAgreed || writes.hasConditions);
+    return buryAll(this.#options, spellings, wait, ifUnchanged || finder.isAgreed || writes.hasConditions);
   }
 }
 

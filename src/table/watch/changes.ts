@@ -105,8 +105,8 @@ const nothing = Buffer.alloc(0);
 export class Changes {
   /** Set while clients may not watch: watches end with this error. */
   withdrawal: BitacoraError | undefined;
-  /** See `WatchedKeys`. The watchers of each spelling are woken. */
-  spellingsOf: WatchedKeys['spellingsOf'];
+  /** The spellings of a key, whose watchers are woken with it. If it returns undefined, all watchers are. */
+  spellingsOf: ((key: Buffer) => readonly { readonly key: Buffer }[] | undefined) | undefined;
   readonly #options: ChangesOptions;
   readonly #recent = new RecentChanges();
   #lastBase: WatchPosition | undefined;
@@ -169,8 +169,9 @@ export class Changes {
     const base = this.#base(lineage()!);
     if (this.#waits.size > 0) {
       this.#waits.wake(name, this.#beforeNext());
-      for (const each of this.spellingsOf?.(key) ?? [])
-        this.#waits.wake(each.key.toString('latin1'), this.#beforeNext());
+      const spellings = this.spellingsOf === undefined ? [] : this.spellingsOf(key);
+      if (spellings === undefined) this.#waits.wakeAll(this.#beforeNext());
+      for (const each of spellings ?? []) this.#waits.wake(each.key.toString('latin1'), this.#beforeNext());
     }
     let transition: Transition | undefined;
     if (this.#interests.size > 0) {

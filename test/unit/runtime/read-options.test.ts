@@ -85,6 +85,12 @@ describe('flags of a command', () => {
     expect(() => parse(['--user', '\n'])).to.throw(UsageError, '--user is (hidden): expected text');
   });
 
+  it('hide a value into which the line of a secret has run', () => {
+    for (const line of ['password=x', 'ssl.keystore.key=x', 'API_KEY=x', 'AWS_SECRET_ACCESS_KEY=x', 'OTLP_HEADERS=x']) {
+      expect(() => parse(['--partitions', `1 ${line}`]), line).to.throw('--partitions is (hidden)');
+    }
+  });
+
   const mistakes: ReadonlyArray<[argv: readonly string[], complaint: RegExp]> = [
     [['--partitions', '10'], /^--partitions is "10": expected integer 1\.\.9$/],
     [['--partitions='], /^--partitions is "": expected integer/],
