@@ -8,7 +8,9 @@ import { startReadyNode, type TestNode, until } from '../support/http-node.ts';
 import { orSkip } from '../support/kafka/kafka.ts';
 import { batchOf, products } from '../support/products.ts';
 
-describe('rows in the console', () => {
+describe('rows in the console', function () {
+  // Each action in the browser has its own deadline, and a test has many.
+  this.timeout(240_000);
   const catalog = products(1_000);
   const cheapBikes = catalog.filter(({ value }) => value.category === 'bikes' && value.price < 2_000);
   let browser: Browser;

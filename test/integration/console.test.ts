@@ -8,7 +8,9 @@ import { kafkaName, orSkip, ownKafka, sharedKafka } from '../support/kafka/kafka
 import { createTopic, freshTopicName } from '../support/kafka/topics.ts';
 import { NodeProcess } from '../support/node-process.ts';
 
-describe(`the console in Chromium, on ${kafkaName}`, () => {
+describe(`the console in Chromium, on ${kafkaName}`, function () {
+  // Each action in the browser has its own deadline, and a test has many.
+  this.timeout(240_000);
   const users = freshTopicName('console-users');
   const many = freshTopicName('console-many');
   const manyKeys = 20_000;

@@ -77,6 +77,8 @@ async function torture({ reads, bug, stopAfter = [] }: Torture): Promise<Seen> {
   let isOver = false;
   const results: Promise<Seen>[] = [];
   const random = randomNumbers(12345);
+  // A planted bug shows sooner if the whole store is replaced more often.
+  const phaseSteps = bug === undefined ? 500 : 25;
   for (let step = 1; !isOver; step += 1) {
     // The second one comes while the first one reads.
     if (results.length < readers && step % 100 === 1) {
@@ -94,9 +96,9 @@ async function torture({ reads, bug, stopAfter = [] }: Torture): Promise<Seen> {
     }
     Atomics.store(shared, pairsAt, pairs);
     store.sweep(100, 500);
-    if (step % 500 === 0) {
+    if (step % phaseSteps === 0) {
       Atomics.add(shared, phaseAt, 1);
-      if (step % 1_000 === 0) {
+      if (step % (2 * phaseSteps) === 0) {
         store.clear();
         for (let number = 0; number < pairs; number += 1) write(number);
       } else {
