@@ -67,9 +67,16 @@ export class Forwarding {
       for (const [i, { settle }] of sent.entries()) {
         settle(outcomes === 'unsent' ? outcomes : (outcomes[i] ?? outcomeUnknown()));
       }
+      // Some calls are going to be tried again, and those that wait must not overtake them.
+      const changed = outcomes === 'unsent' ? undefined : outcomes.find(isOwnerChanged);
+      if (changed !== undefined) for (const { settle } of waiting.splice(0)) settle(changed);
     }
     this.#routes.delete(route);
   }
+}
+
+function isOwnerChanged(outcome: CallOutcome): boolean {
+  return outcome instanceof BitacoraError && outcome.code === 'owner_changed';
 }
 
 function takeRequest(waiting: Waiting[]): Waiting[] {

@@ -1,5 +1,5 @@
 import { blameQuota } from '../../kafka/log.ts';
-import { Backoff, pause, withDeadline } from '../../runtime/clock.ts';
+import { pause, withDeadline } from '../../runtime/clock.ts';
 import { BitacoraError, type ErrorCode, ownerChanged } from '../../runtime/errors.ts';
 import type { Homes } from '../homes.ts';
 import { type Peer, type Peers, topicName } from '../peers.ts';
@@ -7,6 +7,7 @@ import { notCaughtUp } from '../read/lookup.ts';
 import type { Holders } from '../shard/holders.ts';
 import type { Call, Job } from './call.ts';
 import { Forwarding, tooLate } from './forwarding.ts';
+import { Lane, type Try } from './lane.ts';
 import { type OldOwner, runForOldOwner, suitsOldOwner } from './old-owners.ts';
 import type { Outcome } from './operation.ts';
 import type { OperationBatchOptions } from './operation-batch.ts';
@@ -34,12 +35,16 @@ const notHere: ReadonlySet<ErrorCode> = new Set([
   'message_unknown',
 ]);
 
+/** Ends the try of a call that the possible owners are too old to run. */
+const onlyOldOwners = Symbol('only old owners');
+
 /** Brings each call to the node that owns the partition of its keys. See docs/adr/0018-conditional-writes.md. */
 export class Router {
   /** The node is about to stop, so it leaves its partitions to others. */
   isRetiring = false;
   readonly #options: RouterOptions;
   readonly #partitions = new Map<number, OwnedPartition>();
+  readonly #lanes = new Map<number, Lane>();
   readonly #forwarding: Forwarding;
   /** By partition, with SHARD: resolves when the calls so far know the copies of their keys at other nodes. */
   readonly #asking = new Map<number, Promise<unknown>>();
@@ -54,17 +59,25 @@ export class Router {
     });
   }
 
-  /** Rejects as `Log.append`, with what the operation throws, or with `condition_unconfirmed` or `partitions_differ`. */
+  /**
+   * Calls for the same key take effect in their order. Throws or rejects as `Log.append`, with what the operation throws, or with
+   * `condition_unconfirmed` or `partitions_differ`.
+   */
   run(call: Call): Promise<Outcome> {
-    const { log, agreement, holders, replica } = this.#options;
-    const { terms } = agreement;
-    const isPlain = terms !== undefined && holders === undefined && !this.isRetiring && replica.hasCaughtUp;
-    const owned = isPlain ? this.#partitions.get(this.#homeOf(call)) : undefined;
-    if (!owned?.isOwned || call.operation.prepare !== undefined) return this.#route(call, false);
-    return owned.run(call, { terms, elsewhere: undefined }).catch((error: unknown) => {
-      if (hasCode(error, 'owner_changed')) return this.#route(call, true);
-      throw blameQuota(log, error);
-    });
+    const { homes, replica, clock } = this.#options;
+    const partition = homes.of(call.keys[0]!, replica.partitions ?? 1);
+    let lane = this.#lanes.get(partition);
+    if (lane === undefined) {
+      lane = new Lane({
+        plan: (each) => this.#plan(each),
+        mayRetry: (...failed) => this.#mayRetry(...failed),
+        recover: (...held) => this.#recover(...held),
+        fail: (...failed) => this.#fail(...failed),
+        clock,
+      });
+      this.#lanes.set(partition, lane);
+    }
+    return lane.run(call);
   }
 
   /** Runs a call that another node has forwarded to this one as the owner of the partition. */
@@ -107,44 +120,57 @@ export class Router {
     return owner !== undefined && Math.abs(clock.nowMs() - owner.timestampMs) < ownerMsMax ? owner.node : undefined;
   }
 
-  /** `hasFailed`: an attempt has ended with `owner_changed`. */
-  async #route(call: Call, hasFailed: boolean): Promise<Outcome> {
-    const { log, peers, clock } = this.#options;
-    const backoff = new Backoff(2, 100);
-    let holderDeadlineMs: number | undefined;
-    for (let hasNewOwner = hasFailed; ; ) {
-      try {
-        if (hasNewOwner) await this.#within(call, this.#learnOwner(call));
-        await this.#agree(call);
-        return await this.#attempt(call, this.#homeOf(call));
-      } catch (error) {
-        const nowMs = clock.monotonicMs();
-        hasNewOwner = hasCode(error, 'owner_changed');
-        if (peers?.recheck !== undefined && hasCode(error, 'partition_unavailable')) {
-          // A holder that is found needs time for the write.
-          holderDeadlineMs ??= Math.min(nowMs + holderWaitMs, call.deadlineMs - holderWaitMs);
-          if (nowMs >= holderDeadlineMs) throw error;
-          peers.recheck();
-        } else if (!hasNewOwner || nowMs >= call.deadlineMs) throw blameQuota(log, error);
-      }
-      await pause(clock, backoff.nextMs());
-    }
+  #plan(call: Call): Try | undefined {
+    const { agreement, holders, replica } = this.#options;
+    const { terms } = agreement;
+    if (terms === undefined) return undefined;
+    const partition = this.#homeOf(call);
+    const isPlain = holders === undefined && !this.isRetiring && replica.hasCaughtUp;
+    const owned = isPlain && call.operation.prepare === undefined ? this.#partitions.get(partition) : undefined;
+    if (owned?.isOwned) return { node: 'self', run: () => owned.run(call, { terms, elsewhere: undefined }) };
+    const candidates = this.candidates(partition);
+    return { node: candidates[0], run: () => this.#attempt(call, partition, candidates) };
+  }
+
+  #mayRetry({ deadlineMs }: Call, error: unknown, failingSinceMs: number): boolean {
+    const { peers, clock } = this.#options;
+    const nowMs = clock.monotonicMs();
+    if (hasCode(error, 'owner_changed')) return nowMs < deadlineMs;
+    if (peers?.recheck === undefined || !hasCode(error, 'partition_unavailable')) return false;
+    // A holder that is found needs time for the write.
+    return nowMs < Math.min(failingSinceMs + holderWaitMs, deadlineMs - holderWaitMs);
+  }
+
+  async #recover(call: Call, errors: readonly unknown[]): Promise<void> {
+    if (errors.some((error) => hasCode(error, 'partition_unavailable'))) this.#options.peers?.recheck?.();
+    if (errors.some((error) => hasCode(error, 'owner_changed'))) await this.#within(call, this.#learnOwner(call));
+    await this.#agree(call);
+  }
+
+  async #fail(call: Call, error: unknown): Promise<Outcome> {
+    const { log, read, clock } = this.#options;
+    if (error !== onlyOldOwners) throw blameQuota(log, error);
+    const isLate = (): boolean => clock.monotonicMs() >= call.deadlineMs;
+    return runForOldOwner(call, { read, write: async (each) => this.run(each), isLate });
   }
 
   async #agree(call: Call): Promise<void> {
     const { agreement, clock } = this.#options;
     for (let attempts = 0; agreement.terms === undefined; attempts += 1) {
       if (attempts > 0) await pause(clock, Math.min(100, 5 * attempts));
-      await this.#within(call, agreement.settle());
+      await this.#within(call, agreement.settle()).catch((error: unknown) => {
+        // Other nodes may be settling it at the same moment.
+        if (!this.#mayRetry(call, error, 0)) throw error;
+      });
     }
   }
 
   /** Reads what the new owner has announced. */
   async #learnOwner(call: Call): Promise<void> {
-    const { log, replica, holders, agreement, clock } = this.#options;
+    const { log, replica, homes, holders, agreement, clock } = this.#options;
     await agreement.refresh();
     if (agreement.whyOldRecords === undefined) return;
-    const partition = this.#homeOf(call);
+    const partition = homes.of(call.keys[0]!, replica.partitions ?? 1);
     const leftMs = call.deadlineMs - clock.monotonicMs();
     if (!this.#keeps(partition)) return holders!.findOwner(partition, leftMs);
     await replica.reaches(partition, (await log.latestEnds(partition))[partition]!, leftMs);
@@ -164,14 +190,12 @@ export class Router {
     throw new BitacoraError('log_unavailable', detail);
   }
 
-  async #attempt(call: Call, partition: number): Promise<Outcome> {
-    const { holders, read, clock } = this.#options;
-    const isLate = (): boolean => clock.monotonicMs() >= call.deadlineMs;
-    const all = this.candidates(partition);
+  async #attempt(call: Call, partition: number, all: readonly (Peer | 'self')[]): Promise<Outcome> {
+    const { holders, clock } = this.#options;
     const able = all.filter((node) => node === 'self' || !node.isOld || suitsOldOwner(call));
     let outdated: Peer | undefined;
     for (const node of able) {
-      if (isLate()) throw tooLate();
+      if (clock.monotonicMs() >= call.deadlineMs) throw tooLate();
       if (node === 'self') return this.#runHere(call, partition);
       const outcome = await this.#forwarding.send(node, partition, call);
       if (hasCode(outcome, 'message_unknown')) outdated = node;
@@ -179,7 +203,7 @@ export class Router {
       if (outcome instanceof BitacoraError) throw outcome;
       return outcome;
     }
-    if (able.length < all.length) return runForOldOwner(call, { read, write: (each) => this.run(each), isLate });
+    if (able.length < all.length) throw onlyOldOwners;
     if (outdated !== undefined && !this.#keeps(partition)) throw needsUpgrade(outdated, partition, call);
     throw this.#keeps(partition) ? notCaughtUp('No other node can make the write.') : holders!.unavailable(partition);
   }

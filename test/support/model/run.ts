@@ -133,7 +133,11 @@ class Run {
       const scans = cluster.numbers.map(async (number) => collected((await cluster.doors(number).avro()).scan()));
       const inLibrary = library === undefined ? [] : (await collected(library.entries())).map(([, entry]) => entry);
       const entries = [...(await Promise.all(scans)).flat(), ...inLibrary];
-      return entries.every(({ partition, offset }) => offset >= starts[partition]!);
+      // With SHARD, no scan shows a value that a later one at another node hides, but its node counts it until it has dropped it.
+      let wrongCounts = 0;
+      const compare = new Comparison(world, () => wrongCounts++);
+      for (const keptBy of cluster.numbers) compare.count((await tableAt(cluster.doors(keptBy))).keys, { keptBy });
+      return wrongCounts === 0 && entries.every(({ partition, offset }) => offset >= starts[partition]!);
     };
     await waitFor('old records to go', isGone, sweptWithinMs).catch(ignoreTimeout);
     await this.check('after retention');
@@ -154,6 +158,7 @@ class Run {
   async compact(): Promise<void> {
     const { cluster, topic, scenario } = this.#world;
     await Promise.all([this.#stopNodes([0, 1]), topic.compact()]);
+    this.#world.isCompacted = true;
     cluster.set({ DATA_DIR: join(cluster.folder, 'new') });
     await this.#startNodes(scenario.shard ? [0, 1] : [0]);
     await this.#openLibrary();

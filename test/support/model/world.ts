@@ -52,6 +52,8 @@ export class World {
   library: Library | undefined;
   /** Whether writes may have `shortTtlMs`. */
   hasShortTtls = false;
+  /** Whether Kafka has removed the tombstones. */
+  isCompacted = false;
   readonly #name: string;
   readonly #topics: Topic[] = [];
   readonly #rowNames = new WeakMap<ReadRecord, string>();

@@ -1,4 +1,5 @@
 import { expect } from 'chai';
+import { pause } from '../../../src/runtime/clock.ts';
 import type { BitacoraError } from '../../../src/runtime/errors.ts';
 import { TableApi } from '../../../src/table/api/table-api.ts';
 import type { Condition, Written } from '../../../src/table/table.ts';
@@ -119,6 +120,28 @@ describe('conditional writes', () => {
     first.log.releaseReader();
     return answer;
   };
+
+  it('keep their order for a key while nodes take its partition from each other', async () => {
+    await start(2);
+    const [first, second] = nodes as [OwnerNode, OwnerNode];
+    await put(second, 'a', '', 'absent');
+    for (let round = 0; round < 4; round += 1) {
+      // The first node ranks itself first, and the second one owns the partition while it cannot reach that.
+      first.reach = 'away';
+      await put(second, 'other', 'v');
+      first.reach = 'well';
+      second.reach = 'away';
+      await put(first, 'other', 'v');
+      first.reach = 'away';
+      const writes: Promise<Written>[] = [];
+      for (let i = 0; i < 30; i += 1) {
+        writes.push(put(second, 'a', String(i)));
+        if (i % 10 === 9) await pause(clock, 20);
+      }
+      const offsets = (await Promise.all(writes)).map(({ offset }) => offset);
+      expect(offsets).to.deep.equal(offsets.toSorted((a, b) => a - b));
+    }
+  });
 
   it('are not refused by a former owner before it has read all that Kafka has', async () => {
     const asked = formerOwner((log) => {

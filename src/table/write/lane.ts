@@ -1,0 +1,136 @@
+import { Backoff, type Clock, pause } from '../../runtime/clock.ts';
+import { BitacoraError, ownerChanged } from '../../runtime/errors.ts';
+import type { Call } from './call.ts';
+import type { Outcome } from './operation.ts';
+
+/** One try to run a call. Tries at the same node keep their order. */
+export interface Try {
+  readonly node: unknown;
+  run(): Promise<Outcome>;
+}
+
+export interface LaneOptions {
+  /** undefined: it cannot be tried before `recover` has run. */
+  plan(call: Call): Try | undefined;
+  /** Whether a call is tried again after this error. `failingSinceMs` is the time of its first one. */
+  mayRetry(call: Call, error: unknown, failingSinceMs: number): boolean;
+  /** Prepares for more tries, until the deadline of the call. `errors` are those of the failed ones. */
+  recover(call: Call, errors: readonly unknown[]): Promise<void>;
+  /** Gives the outcome of a call that has left the lane with an error. */
+  fail(call: Call, error: unknown): Promise<Outcome>;
+  readonly clock: Clock;
+}
+
+interface Turn {
+  readonly call: Call;
+  readonly number: number;
+  error?: unknown;
+  failingSinceMs?: number;
+  /** A later call for one of its keys may have been written. */
+  isOvertaken?: boolean;
+  resume?(outcome: Promise<Outcome>): void;
+}
+
+/**
+ * Keeps this node's calls for one partition in their order while its owner changes. Calls do not wait for each other as long as they go
+ * to the same node. When one has to be tried again, or the node changes, later ones wait until none is under way, and all go on together.
+ */
+export class Lane {
+  readonly #options: LaneOptions;
+  readonly #backoff = new Backoff(2, 100);
+  #count = 0;
+  #underWay = 0;
+  /** Where the calls that are under way have gone. */
+  #node: unknown;
+  #held: Turn[] = [];
+  /** The held calls that have been tried, by their keys. */
+  readonly #failed = new Map<string, Turn[]>();
+  #isResuming = false;
+
+  constructor(options: LaneOptions) {
+    this.#options = options;
+  }
+
+  /** Throws or rejects. */
+  run(call: Call): Promise<Outcome> {
+    this.#count += 1;
+    return this.#try({ call, number: this.#count });
+  }
+
+  #try(turn: Turn): Promise<Outcome> {
+    const planned = this.#held.length === 0 ? this.#options.plan(turn.call) : undefined;
+    if (planned === undefined || (this.#underWay > 0 && planned.node !== this.#node)) return this.#hold(turn);
+    const running = planned.run();
+    this.#node = planned.node;
+    this.#underWay += 1;
+    return running.then(
+      (outcome) => {
+        if (this.#held.length === 0) this.#backoff.reset();
+        this.#end(turn, true);
+        return outcome;
+      },
+      (error: unknown) => this.#afterError(turn, error),
+    );
+  }
+
+  #afterError(turn: Turn, error: unknown): Promise<Outcome> {
+    const { mayRetry, fail, clock } = this.#options;
+    turn.failingSinceMs ??= clock.monotonicMs();
+    if (!mayRetry(turn.call, error, turn.failingSinceMs)) {
+      this.#end(turn, error instanceof BitacoraError && error.code === 'write_outcome_unknown');
+      return fail(turn.call, error);
+    }
+    turn.error = error;
+    for (const key of turn.call.keys) {
+      const name = key.toString('latin1');
+      if (this.#failed.get(name)?.push(turn) === undefined) this.#failed.set(name, [turn]);
+    }
+    const outcome = this.#hold(turn);
+    this.#end(turn, false);
+    return outcome;
+  }
+
+  #end({ call, number }: Turn, mayBeWritten: boolean): void {
+    this.#underWay -= 1;
+    if (this.#held.length === 0) return;
+    for (const key of mayBeWritten ? call.declared.writes : []) {
+      for (const failed of this.#failed.get(key.toString('latin1')) ?? [])
+        failed.isOvertaken ||= failed.number < number;
+    }
+    void this.#resume();
+  }
+
+  #hold(turn: Turn): Promise<Outcome> {
+    return new Promise((resolve) => {
+      turn.resume = resolve;
+      this.#held.push(turn);
+      void this.#resume();
+    });
+  }
+
+  async #resume(): Promise<void> {
+    if (this.#underWay > 0 || this.#isResuming) return;
+    const { recover, fail, clock } = this.#options;
+    this.#isResuming = true;
+    const waiting = new Set(this.#held.sort((a, b) => a.number - b.number));
+    const errors = this.#held.flatMap(({ error }) => error ?? []);
+    let failure: unknown;
+    try {
+      if (errors.length > 0) await pause(clock, this.#backoff.nextMs());
+      await recover(this.#held[0]!.call, errors);
+    } catch (error) {
+      failure = error;
+    }
+    const held = this.#held;
+    [this.#held, this.#isResuming] = [[], false];
+    this.#failed.clear();
+    const next = async (turn: Turn): Promise<Outcome> => {
+      if (failure !== undefined && waiting.has(turn)) return fail(turn.call, failure);
+      // Another try would undo the later write.
+      if (turn.isOvertaken) return fail(turn.call, ownerChanged());
+      turn.error = undefined;
+      return this.#try(turn);
+    };
+    for (const turn of held) turn.resume!(next(turn));
+  }
+}
