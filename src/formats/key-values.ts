@@ -180,6 +180,15 @@ export class KeyValues {
     return undefined;
   }
 
+  /** Like `spell`, with the latest schema among those of the stored keys that the text fits. */
+  spellLikeAny(text: Buffer): Buffer | undefined {
+    for (const { example } of [...this.#seen.values()].reverse()) {
+      const key = this.spell(text, example, false);
+      if (key !== undefined) return key;
+    }
+    return undefined;
+  }
+
   /** Bytes for the text that begin with the prefix, without regard to stored keys. `prepare` has to come first. undefined: there are none. */
   spellWith(text: Buffer, prefix: Buffer): Buffer | undefined {
     for (const ending of prefix[0] === 0x7b ? jsonEndings : ['']) {

@@ -45,7 +45,7 @@ export class NewKeys {
   }
 
   /**
-   * As the example is written, or else as the format does it, or else as a prefix of the client begins. undefined: none of these is
+   * As the example is written, or else as the format does it, or else like any key or as a prefix of the client begins. undefined: none of these is
    * within the scope. Rejects with `parameter_invalid` or `schema_unavailable`.
    */
   async spell(text: Buffer, scope: Scope | undefined): Promise<Buffer | undefined> {
@@ -55,7 +55,10 @@ export class NewKeys {
     // These bytes name their schema themselves.
     const isFramed = encoded === text && text[0]! < 2;
     const like = example && !isFramed ? values.spell(text, example, false) : undefined;
-    if (scope === undefined) return like ?? this.orThrow(encoded);
+    if (scope === undefined) {
+      const isUnfit = encoded instanceof BitacoraError && encoded.code === 'parameter_invalid' && !isFramed;
+      return like ?? (isUnfit ? values.spellLikeAny(text) : undefined) ?? this.orThrow(encoded);
+    }
     const own = [like, encoded].find((key) => Buffer.isBuffer(key) && beginsWithAny(key, scope.prefixes));
     if (own !== undefined) return own as Buffer;
     for (const prefix of isFramed ? [] : scope.prefixes) {
