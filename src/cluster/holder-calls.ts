@@ -13,7 +13,7 @@ const rangeBounds = ['prefix', 'from', 'to', 'after'] as const;
 const pageEntriesMax = 500;
 
 export function encodeQuestion(question: HolderQuestion): Buffer {
-  const { topic, partitions, consistency, keys, withValues, range, meant, query, orders } = question;
+  const { topic, partitions, consistency, keys, withValues, range, meant, query, orders, example } = question;
   const { level } = consistency;
   const positions = level === 'session' ? [...consistency.positions] : undefined;
   const bounds = range && Object.fromEntries(rangeBounds.map((name) => [name, range[name]?.toString('base64')]));
@@ -24,13 +24,14 @@ export function encodeQuestion(question: HolderQuestion): Buffer {
     meant: meant && { texts: meant.texts.map(base64Of), keys: meant.keys.map(base64Of) },
     query: query && { ...query, prefixes: query.prefixes.map(base64Of) },
     orders,
+    example: example && base64Of(example),
   });
   return Buffer.from(text);
 }
 
 /** Returns undefined if no node would send this. */
 export function parseQuestion(body: Fields): HolderQuestion | undefined {
-  const { topic, partitions, level, positions = [], keys, withValues, range, meant, query, orders } = body;
+  const { topic, partitions, level, positions = [], keys, withValues, range, meant, query, orders, example } = body;
   if (typeof topic !== 'string' || !isList(partitions, isCount) || partitions.length > partitionsMax) return undefined;
   if (!isList(keys, isText) || typeof withValues !== 'boolean' || !isList(positions, isPair)) return undefined;
   if (level !== 'local' && level !== 'session' && level !== 'linearizable') return undefined;
@@ -58,6 +59,7 @@ export function parseQuestion(body: Fields): HolderQuestion | undefined {
   return {
     ...question,
     ...(isList(orders, isNames) && { orders }),
+    ...(isText(example) && { example: bytesOf(example) }),
     range: {
       limit,
       ...(byValue === true && { byValue }),

@@ -55,6 +55,8 @@ export interface HolderQuestion {
   readonly query?: HolderQuery | undefined;
   /** With a range by value: the orders of fields that the sender has seen. */
   readonly orders?: FieldNames | undefined;
+  /** With a range by value: a key with a schema, since a node that keeps none would take its own keys for mere bytes. */
+  readonly example?: Buffer | undefined;
   /** How long the sender waits. */
   readonly timeoutMs: number;
 }

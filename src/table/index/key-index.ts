@@ -175,7 +175,8 @@ export class KeyIndex implements KeyObserver {
   /** Takes the orders of fields that another node has seen. */
   learn(orders: readonly (readonly string[])[]): void {
     for (const names of orders) this.#options.values.orders.learn(names);
-    if (this.#next !== undefined && this.#isOutdated) this.#restart();
+    const lacksKeys = this.#hasSkipped && this.#options.values.hasAny;
+    if (this.#next !== undefined && (this.#isOutdated || lacksKeys)) this.#restart();
   }
 
   /** The sort text of a key whose schema is here, also if it is only bytes. */

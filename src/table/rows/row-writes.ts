@@ -164,6 +164,8 @@ export class RowWrites {
         }
         result = await request.make(plans);
       } catch (error) {
+        const isConditionOurs = changes.every(({ effect, onlyIf }) => onlyIf === undefined && effect !== 'unknown' && effect !== 'change');
+        if (isConditionOurs && hasCode(error, 'condition_unconfirmed')) throw writtenAtOnce(error);
         const isDoubtful = hasCode(error, 'condition_failed') || hasCode(error, 'key_not_found');
         const isByText = (i: number): boolean => !Buffer.isBuffer(changes[i]!.key);
         if (!isDoubtful || !rows.some(({ spellings }, i) => isByText(i) && spellings.length > 0)) throw error;
@@ -275,6 +277,11 @@ function lastDeletions(records: ReturnType<RowRequest<unknown>['recordsOf']>, ro
     if (value !== undefined) last.set(value, isDeletion ? place : undefined);
   }
   return [...last.values()].filter((place) => place !== undefined);
+}
+
+function writtenAtOnce(cause: unknown): BitacoraError {
+  const detail = 'The write was made, but another producer wrote the row at the same moment. Read it to see which counts.';
+  return new BitacoraError('write_outcome_unknown', detail, { cause });
 }
 
 function notAllDeleted(cause: unknown): never {

@@ -69,7 +69,7 @@ export class ShardedScan extends Scan {
     for (const text of [range.from, range.to]) if (text !== undefined) finder?.values.bound(text);
     const { version, all: orders } = finder?.values.orders ?? {};
     const shares = await holders.ask(firstPartitions(replica.partitions ?? 0), this.#options, (send) =>
-      send({ range, orders }),
+      send({ range, orders, example: finder?.values.example }),
     );
     const [all, ends]: [Buffer[], Buffer[]] = [[], []];
     for (const { partitions, answer } of shares) {

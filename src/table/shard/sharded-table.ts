@@ -149,7 +149,7 @@ export class ShardedTable extends Table {
 
   /** Answers another node from memory. It never asks others in turn. */
   override async hold(question: HolderQuestion): Promise<HolderAnswer> {
-    const { partitions, consistency, keys, withValues, range, meant, orders = [] } = question;
+    const { partitions, consistency, keys, withValues, range, meant, orders = [], example } = question;
     const { store, replica, shard, clock } = this.#own;
     const topic = replica.topic === undefined ? undefined : topicName(replica.topic);
     if (topic !== undefined && topic !== question.topic) {
@@ -167,6 +167,7 @@ export class ShardedTable extends Table {
     if (finder === undefined && range?.byValue) {
       throw new BitacoraError('topic_unusable', 'The nodes of this table have different values of KEY_FORMAT.');
     }
+    if (example !== undefined && finder?.values.hasAny === false) await finder.valueOf(example, true);
     finder?.index.learn(orders);
     const scan = range?.byValue ? new RowScan(this.#own, finder!) : new Scan(this.#own);
     const only = partitions.length === 1 ? partitions[0] : undefined;

@@ -47,7 +47,11 @@ const race: Step = {
     // ADR 16 lets a deletion miss a record that another producer writes at the same moment.
     const mayDelete = !racers.some(({ bypassesNodes }) => bypassesNodes);
     const writes = racers.map(() => (mayDelete ? anyWrite(world, row) : { row, value: world.newValue() }));
-    const keys = await Promise.all(racers.map((writer, i) => writer.send(world, writes[i]!)));
+    const unlessUnknown = (error: Error): string => {
+      if (mayDelete || !error.message.includes('wrote the row at the same moment')) throw error;
+      return '(unknown)';
+    };
+    const keys = await Promise.all(racers.map((writer, i) => writer.send(world, writes[i]!).catch(unlessUnknown)));
     await raced(world, `race of ${racers.map(({ name }, i) => `${name} ${keys[i]}`).join(' | ')}`, writes);
   },
 };
