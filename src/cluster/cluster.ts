@@ -71,6 +71,8 @@ const askedMax = 8;
 
 const noticeMarginMs = 500;
 
+const [listedWithinMs, listedLookEveryMs] = [3_000, 10];
+
 const clocksDifferMsMax = 60_000;
 
 const registries = { topic: 'a topic of heartbeats', zookeeper: 'ZooKeeper', list: 'the list in PEERS' } as const;
@@ -247,6 +249,23 @@ export class Cluster implements Service, Peers {
       }
     }
     return standings;
+  }
+
+  /** Asks all other nodes how they are now. Resolves with false if the registry has neither listed them nor refused to. */
+  async askAll(): Promise<boolean> {
+    const { membership, clock } = this.#options;
+    const isListed = (): boolean => membership.members.isListed || membership.refusal !== undefined;
+    for (let leftMs = listedWithinMs; leftMs > 0 && !isListed(); leftMs -= listedLookEveryMs)
+      await pause(clock, listedLookEveryMs);
+    const wasListed = isListed();
+    await Promise.all([...this.#peers.values()].map((peer) => peer.checkAnew()));
+    return wasListed;
+  }
+
+  /** The nodes that have announced themselves, and have never responded to this one. */
+  get unheard(): readonly string[] {
+    if (this.#options.membership.registry === 'list') return [];
+    return [...this.#peers.values()].filter(({ health }) => health === undefined).map(({ id }) => id);
   }
 
   recheck(): void {

@@ -77,6 +77,7 @@ export class Peer implements AskedPeer, Holder {
   #cancelCheck: () => void = () => {};
   /** When the last check ended; undefined while one is in progress, and before the first. */
   #checkedAtMs: number | undefined;
+  #checking: Promise<void> | undefined;
   #isClosed = false;
   #readOnlyTopics: ReadonlySet<string> = new Set();
 
@@ -223,8 +224,14 @@ export class Peer implements AskedPeer, Holder {
   checkEarly(): void {
     if (this.#isClosed || this.#checkedAtMs === undefined) return;
     if (this.#options.clock.monotonicMs() - this.#checkedAtMs < healthPauseMsMin) return;
-    this.#cancelCheck();
     void this.#check();
+  }
+
+  /** Resolves when `health` and `reach` are from a question that was sent after the call. */
+  async checkAnew(): Promise<void> {
+    await this.#checking;
+    if (this.#isClosed) return;
+    await (this.#checkedAtMs === undefined && this.#checking !== undefined ? this.#checking : this.#check());
   }
 
   /** Resolves when the forwarded requests in progress are over. A peer that leaves in good order still answers them. */
@@ -239,7 +246,13 @@ export class Peer implements AskedPeer, Holder {
     await this.#http.close();
   }
 
-  async #check(): Promise<void> {
+  #check(): Promise<void> {
+    this.#cancelCheck();
+    this.#checking = this.#askHealth();
+    return this.#checking;
+  }
+
+  async #askHealth(): Promise<void> {
     const { clock } = this.#options;
     this.#checkedAtMs = undefined;
     try {

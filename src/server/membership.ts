@@ -15,18 +15,21 @@ import type { Config } from './config.ts';
 const zookeeperSessionTimeoutMs = 10_000;
 const defaultClusterName = 'bitacora';
 
-/** How this node finds the others. */
+/** How this node finds the others. `onNamed` is called once it knows the name of its cluster, or that there is none. */
 export function membershipOf(
   config: Config,
   kafka: KafkaClient,
   logger: Logger,
   onFatal: (error: FatalError) => void,
+  onNamed: (name: string | undefined) => void,
 ): Membership {
   const clock = systemClock;
   const { peers, clusterSecret: secret } = config;
   if (peers?.length === 0) {
     logger.info('CLUSTER_SECRET is not set, so this node looks for no others: set it on all nodes of a cluster');
   }
+  if (peers !== undefined || config.zookeeperHost !== undefined)
+    onNamed(peers?.length === 0 ? undefined : config.clusterName);
   if (peers !== undefined) return new StaticMembership(peers);
   if (config.zookeeperHost !== undefined) {
     const connect = config.zookeeperHost;
@@ -34,6 +37,7 @@ export function membershipOf(
     return new ZookeeperMembership({ connect, sessionTimeoutMs, secret, clock, logger, onFatal });
   }
   const named = (name: string, members?: MemberSet): Membership => {
+    onNamed(name);
     const topic = `${name}${membersSuffix}`;
     const log = kafka.topic(topic, { readsFromLeaders: true });
     return new LogMembership({ log, secret, members, clock, logger: logger.child({ topic }), onFatal });

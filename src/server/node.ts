@@ -27,6 +27,7 @@ import { membershipOf } from './membership.ts';
 import { RedisServer } from './redis/redis-server.ts';
 import { TableKeeper } from './tables/keeper.ts';
 import { tableOpener } from './tables/opener.ts';
+import { Register } from './tables/register.ts';
 import type { Tables } from './tables.ts';
 import { ReaderThreads } from './threads/reader-threads.ts';
 import { ServerTls } from './tls.ts';
@@ -65,7 +66,11 @@ export function createNode(config: Config, logger: Logger, onFatal: (error: Fata
   const broker = config.mayHostBroker ? localBroker(config, logger, metrics) : undefined;
   const kafka = kafkaClient(config, broker, logger);
   kafka.register(metrics);
-  const membership = membershipOf(config, kafka, logger, onFatal);
+  let onNamed!: (name: string | undefined) => void;
+  const clusterName = new Promise<string | undefined>((resolve) => {
+    onNamed = resolve;
+  });
+  const membership = membershipOf(config, kafka, logger, onFatal, onNamed);
   const timeoutMs = config.peerTimeoutMs;
   const { clusterSecret } = config;
   const cluster = new Cluster({
@@ -81,6 +86,9 @@ export function createNode(config: Config, logger: Logger, onFatal: (error: Fata
     list: config.tables,
     source: config.tableSource,
     open: tableOpener({ config, kafka, broker, registry, cluster, memory, clock, logger, metrics }),
+    register: config.hasTablesFromFile
+      ? new Register({ kafka, clusterName, secret: clusterSecret, timeoutMs: config.writeTimeoutMs, clock, logger })
+      : undefined,
     isReadOnly: config.readOnly,
     readTimeoutMs: config.readTimeoutMs,
     ...{ cluster, memory, clock, logger, onFatal },

@@ -54,7 +54,7 @@ export const options = {
     env: 'CLUSTER_NAME',
     type: topicName,
     defaultNote: 'the first topic of KAFKA_TOPIC; with tables in CONFIG_FILE, see docs/CLUSTER.md',
-    help: 'Unless PEERS or ZOOKEEPER_HOST is set, nodes find each other through the topic CLUSTER_NAME-members.',
+    help: 'Unless PEERS or ZOOKEEPER_HOST is set, nodes find each other through the topic CLUSTER_NAME-members. With tables in CONFIG_FILE, they also record swaps there; with PEERS or ZOOKEEPER_HOST, only if this is set.',
   },
   createTopic: {
     env: 'CREATE_TOPIC',

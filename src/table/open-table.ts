@@ -38,9 +38,12 @@ export interface OpenTableOptions extends TableLimits {
   readonly whyNotCreate?: () => Promise<string | undefined>;
   /** See `ReplicaOptions`. */
   readonly retention?: ReplicaOptions['retention'];
+  readonly whyWait?: ReplicaOptions['whyWait'];
+  readonly onMemoryFull?: ReplicaOptions['onMemoryFull'];
   readonly partitioner: PartitionerChoice;
   readonly readOnly?: boolean;
   readonly refuseWrites?: WritesOptions['refuseWrites'];
+  readonly holdWrites?: WritesOptions['holdWrites'];
   /** Whether there may be scans, which take memory for the order of the keys. */
   readonly ordered: boolean;
   /** Needs `ordered`. */
@@ -113,6 +116,8 @@ export function openTable(options: OpenTableOptions): Table {
     homes,
     settings: { partitions, maxMessageBytes: maxMessageBytesFor(valueBytesMax) },
     whyNotCreate,
+    whyWait: options.whyWait,
+    onMemoryFull: options.onMemoryFull,
     retention: options.retention,
     waitsForTopic,
     readyLagMaxMs,

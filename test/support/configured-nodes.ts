@@ -15,7 +15,9 @@ export type TablesInFile = Record<string, Record<string, unknown>>;
 export class ConfiguredNodes<N extends RunningNode = RunningNode> {
   readonly all: N[] = [];
   readonly folder = mkdtempSync(join(tmpdir(), 'bitacora-configured-'));
-  readonly #clusterName = freshTopicName('cluster');
+  readonly clusterName = freshTopicName('cluster');
+  /** Whether the files have the name. */
+  isNamed = true;
   readonly #kafka: Kafka;
   readonly #kind: NodeKind<N>;
 
@@ -48,7 +50,10 @@ export class ConfiguredNodes<N extends RunningNode = RunningNode> {
   configure(tables: TablesInFile, ...numbers: number[]): void {
     for (const number of numbers.length > 0 ? numbers : this.all.keys()) {
       const file = this.#fileOf(number);
-      writeFileSync(`${file}.new`, `${JSON.stringify({ clusterName: this.#clusterName, tables })}\n`);
+      writeFileSync(
+        `${file}.new`,
+        `${JSON.stringify({ ...(this.isNamed && { clusterName: this.clusterName }), tables })}\n`,
+      );
       renameSync(`${file}.new`, file);
     }
   }

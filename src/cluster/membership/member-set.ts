@@ -8,6 +8,8 @@ export type MembershipEvent = { readonly kind: 'joined' | 'left'; readonly id: s
 
 /** The other nodes as a registry names them: checks its entries, and tells listeners what has changed. */
 export class MemberSet {
+  /** Whether the registry has named the members at least once. */
+  isListed = false;
   #ids: ReadonlySet<string> = new Set();
   #ignored = 0;
   readonly #listeners: ((event: MembershipEvent) => void)[] = [];
@@ -32,6 +34,7 @@ export class MemberSet {
    */
   replace(entries: Iterable<string>, ownId: string, senseless = 0): void {
     const before = this.#ids;
+    this.isListed = true;
     let ignored = senseless;
     const sound = new Set<string>();
     for (const entry of entries) {

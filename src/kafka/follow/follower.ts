@@ -27,6 +27,11 @@ export interface FollowerOptions {
   readonly settings: TopicSettings;
   /** Why a missing topic is not created, for a person; undefined: it is. Absent: it always is. */
   readonly whyNotCreate?: (() => Promise<string | undefined>) | undefined;
+  /**
+   * Why the topic is neither opened nor created for the first time yet; undefined: it may be. It is asked whenever Kafka has said whether
+   * the topic exists, and may reject with `log_unavailable`.
+   */
+  readonly whyWait?: ((exists: boolean) => Promise<string | undefined>) | undefined;
   /** Which partitions to read. The others are taken for empty. Absent: all. */
   readonly reads?: ((partition: number) => boolean) | undefined;
   /** Create the topic again if somebody deletes it: nothing in it is missed. */
@@ -71,6 +76,7 @@ export interface FollowerStatus {
 }
 
 const lookEveryMs = 2_000;
+const waitMs = 200;
 const reportEveryMs = 5_000;
 const inspectEveryMs = 60_000;
 const retryRefusedMs = 30_000;
@@ -231,7 +237,7 @@ export class Follower implements Service {
   async #open(mayCreate: boolean, mayResume: boolean): Promise<Lineage | undefined> {
     const { settings, memory, clock, logger } = this.#options;
     const { signal } = this.#stopping;
-    const opening = await this.#find(mayCreate);
+    const opening = await this.#find(mayCreate, mayResume ? this.#options.whyWait : undefined);
     if (opening === undefined) return undefined;
     const reason = unfit(opening.topic, this.#needs);
     if (reason !== undefined) throw new FatalError(reason);
@@ -262,7 +268,7 @@ export class Follower implements Service {
   }
 
   /** Asks until Kafka answers, with growing pauses. undefined once stopped. */
-  async #find(mayCreate: boolean): Promise<Opening | undefined> {
+  async #find(mayCreate: boolean, whyWait: FollowerOptions['whyWait']): Promise<Opening | undefined> {
     const { log, memory, settings, whyNotCreate, clock, logger } = this.#options;
     const { signal } = this.#stopping;
     const backoff = new Backoff(500, 30_000);
@@ -270,9 +276,18 @@ export class Follower implements Service {
     while (!signal.aborted) {
       try {
         const at = momentNow(clock);
+        const exists = whyWait && (await unlessAborted(log.describe(), signal)) !== undefined;
+        const why = signal.aborted ? undefined : whyWait && (await unlessAborted(whyWait(exists!), signal));
+        if (why !== undefined) {
+          this.#logAnswers = true;
+          await pause(clock, waitMs, signal);
+          continue;
+        }
+        // The ends come after that question, since they must include all that was waited for.
         const found = await unlessAborted(this.#describeWithEnds(), signal);
         if (signal.aborted) break;
         this.#logAnswers = true;
+        if (exists === (found === undefined)) continue;
         if (found !== undefined) {
           this.#available();
           return { ...found, at };

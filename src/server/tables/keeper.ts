@@ -1,4 +1,3 @@
-import type { Cluster } from '../../cluster/cluster.ts';
 import type { Clock } from '../../runtime/clock.ts';
 import { BitacoraError, FatalError } from '../../runtime/errors.ts';
 import type { Service } from '../../runtime/lifecycle.ts';
@@ -7,15 +6,20 @@ import type { MemoryBudget } from '../../table/replica/memory-budget.ts';
 import type { Table } from '../../table/table.ts';
 import type { TableList, TableSettings, TableSource } from '../table-settings.ts';
 import { Tables } from '../tables.ts';
+import { CatchUp } from './catch-up.ts';
+import type { HandoverOptions } from './handover.ts';
 import type { Opener } from './opener.ts';
 import { Reading } from './reading.ts';
+import type { Register } from './register.ts';
 import { type Occasion, Slot, type SlotHost } from './slot.ts';
 
 export interface TableKeeperOptions {
   readonly list: TableList;
   readonly source: TableSource | undefined;
   readonly open: Opener;
-  readonly cluster: Pick<Cluster, 'ownId' | 'standings'>;
+  readonly cluster: HandoverOptions['cluster'];
+  /** undefined: the tables are not from a file. The keeper stops it. */
+  readonly register: Register | undefined;
   readonly memory: Pick<MemoryBudget, 'setGuest'>;
   /** Whether READ_ONLY is set for the whole node. */
   readonly isReadOnly: boolean;
@@ -33,6 +37,10 @@ const notServed = new BitacoraError(
   'This node does not serve that topic as a table now. Nothing was written.',
 );
 const readOnly = new BitacoraError('read_only', 'This table takes no writes (readOnly in CONFIG_FILE).');
+const unlisted = new BitacoraError(
+  'not_caught_up',
+  'The node has not found the other nodes yet, so it cannot tell whether they have changed the topic of this table. Nothing was written. With CLUSTER_NAME set, it would learn that from Kafka.',
+);
 
 /** Opens, closes and swaps the tables of a node, so that they are as its configuration says. */
 export class TableKeeper implements Service {
@@ -41,6 +49,7 @@ export class TableKeeper implements Service {
   #list: TableList;
   readonly #options: TableKeeperOptions;
   readonly #host: SlotHost;
+  readonly #catchUp: CatchUp | undefined;
   #slots: ReadonlyMap<string, Slot>;
   /** Opened while the node runs, and not ready so far. They must not make it unready: all nodes open them at the same time. */
   readonly #late = new Set<Table>();
@@ -48,12 +57,18 @@ export class TableKeeper implements Service {
   readonly #closing = new Map<string, Promise<void>>();
   #cancel: () => void = () => {};
   #isStopped = false;
+  /** Whether the tables of the start are still being read side by side. */
+  #isStarting = true;
 
   constructor(options: TableKeeperOptions) {
-    const { list, cluster, readTimeoutMs: graceMs, clock, logger } = options;
+    const { list, cluster, register, readTimeoutMs: graceMs, clock, logger } = options;
     this.#options = options;
     this.#list = list;
+    const catchUp = register && new CatchUp(() => this.#learn(register), clock);
+    this.#catchUp = catchUp;
     this.#host = {
+      handover: register && catchUp && { register, catchUp, cluster, clock },
+      isLoading: () => this.#isLoading,
       ...{ ownId: cluster.ownId, graceMs, clock, logger },
       open: (...request) => this.#open(...request),
       close: (...request) => this.#close(...request),
@@ -90,6 +105,7 @@ export class TableKeeper implements Service {
     this.#options.source?.stop();
     this.#cancel();
     await Promise.all([...this.#readings.map((reading) => reading.stop()), ...this.#closing.values()]);
+    await this.#options.register?.stop();
   }
 
   /** Throws a `FatalError` if the change cannot be made, and then changes nothing. */
@@ -126,6 +142,18 @@ export class TableKeeper implements Service {
     return [...this.#slots.values()].flatMap(({ serving, beside }) => [serving, ...beside]);
   }
 
+  get #isLoading(): boolean {
+    return [...this.#slots.values()].some(({ isLoading }) => isLoading);
+  }
+
+  /** Learns which topics the other nodes have. Rejects with a `BitacoraError`. */
+  async #learn(register: Register): Promise<void> {
+    await register.refresh();
+    const isRecorded = [...this.#slots.values()].every(({ wasServed }) => wasServed);
+    if (!isRecorded && !(await this.#options.cluster.askAll())) throw unlisted;
+    for (const slot of this.#slots.values()) slot.judge();
+  }
+
   #publish(): void {
     const beside = [...this.#slots.values()].flatMap((slot) => slot.beside.map(({ table }) => table));
     this.tables.replace(this.#served, beside);
@@ -142,32 +170,54 @@ export class TableKeeper implements Service {
       if (!this.#late.delete(table)) continue;
       logger.info(`ready: table "${table.name}" (${table.rowCount.toLocaleString('en-US')} keys)`);
     }
+    this.#isStarting &&= [...this.#slots.values()].some(
+      ({ serving }) => !['serving', 'refused'].includes(serving.table.status().state),
+    );
     this.#cancel = clock.after(advanceEveryMs, () => this.#advance());
   }
 
   #open(slot: Slot, settings: TableSettings, occasion: Occasion): Reading {
-    const { list, open, memory, isReadOnly, clock, logger } = this.#options;
+    const { list, open, memory, isReadOnly, logger } = this.#options;
     const isSwap = occasion === 'swap';
     const opened = open({
       settings,
       waitsForTopic: occasion !== 'start' || list.length > 1,
-      mayCreate: !isSwap,
+      whyWait:
+        this.#catchUp === undefined && occasion === 'start'
+          ? undefined
+          : (exists) => reading.delayed(slot.whyWait(reading, exists)),
+      holdWrites: this.#catchUp && (() => this.#catchUp!.pending()),
       refuseWrites: () => {
         if (reading.settings.readOnly) return isReadOnly ? undefined : readOnly;
         return slot.refusal ?? (slot.serving === reading ? undefined : notServed);
       },
+      // The table is in the middle of applying records.
+      onMemoryFull: () => queueMicrotask(() => this.#readInTurns(reading)),
       onFatal: (error) => this.#fail(reading, error),
     });
-    // A node that restarts during a swap must not serve half of a load either.
-    const waitsFor = { topic: isSwap, load: isSwap || settings.topic !== settings.name };
     const vacated = this.#closing.get(settings.topic);
-    const reading: Reading = new Reading({ settings, opened, vacated, waitsFor, clock, logger });
+    const reading: Reading = new Reading({ settings, opened, vacated, logger });
     if (occasion === 'start') return reading;
     reading.hasMetrics = !isSwap;
-    memory.setGuest(reading.table.store, occasion !== 'again');
-    this.#late.add(reading.table);
+    memory.setGuest(reading.table.store, occasion === 'added' || isSwap);
+    if (occasion !== 'retry') this.#late.add(reading.table);
     reading.start();
     return reading;
+  }
+
+  /**
+   * When the tables of a start do not fit together, chance decides which one runs out of memory. So they are read again one by one, first
+   * those that the cluster has served before, and otherwise in the order of the configuration.
+   */
+  #readInTurns(failed: Reading): void {
+    const ranked = [...this.#slots.values()].sort((a, b) => Number(b.wasServed) - Number(a.wasServed));
+    const first = ranked.findIndex(({ serving }) => serving === failed);
+    if (!this.#isStarting || this.#isStopped || first < 0 || first === ranked.length - 1) return;
+    this.#isStarting = false;
+    const names = ranked.map(({ name }) => `"${name}"`).join(', ');
+    this.#options.logger.warn(`the tables do not fit into memory together, so they are read one by one: ${names}`);
+    for (const [i, slot] of ranked.entries()) if (i >= first) slot.retryAfter(ranked.slice(0, i));
+    this.#publish();
   }
 
   #close(reading: Reading, snapshot: 'keep' | 'remove'): void {

@@ -12,7 +12,7 @@ import type { Metrics } from '../../runtime/metrics.ts';
 import { suggestion } from '../../runtime/options/read-options.ts';
 import { Share } from '../../store/share.ts';
 import { snapshotPath } from '../../store/snapshot/snapshot-file.ts';
-import { openTable } from '../../table/open-table.ts';
+import { type OpenTableOptions, openTable } from '../../table/open-table.ts';
 import type { MemoryBudget } from '../../table/replica/memory-budget.ts';
 import type { Table } from '../../table/table.ts';
 import type { Config } from '../config.ts';
@@ -36,9 +36,10 @@ export interface OpenRequest {
   readonly settings: TableSettings;
   /** A topic that is missing or unfit is waited for. Otherwise that is fatal. */
   readonly waitsForTopic: boolean;
-  /** false: a missing topic is never created. */
-  readonly mayCreate: boolean;
+  readonly whyWait: OpenTableOptions['whyWait'];
+  readonly holdWrites: OpenTableOptions['holdWrites'];
   refuseWrites(): BitacoraError | undefined;
+  onMemoryFull(): void;
   onFatal(error: FatalError): void;
 }
 
@@ -46,8 +47,6 @@ export interface OpenRequest {
 export interface OpenTable {
   readonly table: Table;
   readonly metrics: Pick<Metrics, 'isHidden'>;
-  /** Rejects with a `BitacoraError` if Kafka does not say. */
-  hasTopic(): Promise<boolean>;
   /** Stops the table, and frees all that it holds. */
   close(snapshot: 'keep' | 'remove'): Promise<void>;
 }
@@ -62,7 +61,7 @@ export function tableOpener(parts: OpenerParts): Opener {
   const { config, kafka, registry, cluster, memory, clock } = parts;
   const { nodename, apiPort, snapshotIntervalMs: intervalMs } = config;
   const mayBeSeveral = config.tables.length > 1 || config.tableSource !== undefined;
-  return ({ settings, waitsForTopic, mayCreate, refuseWrites, onFatal }) => {
+  return ({ settings, ...request }) => {
     const { name, topic, keyFormat: key, valueFormat: value } = settings;
     const metrics = parts.metrics.labelled({ table: name });
     const log = kafka.topic(topic, { metrics });
@@ -73,10 +72,9 @@ export function tableOpener(parts: OpenerParts): Opener {
       format: tableFormat({ topic, key, value, registry }),
       log,
       partitions: settings.kafkaPartitions,
-      whyNotCreate: async () => (mayCreate ? whyNotCreate(parts, settings) : `topic "${topic}" does not exist`),
+      whyNotCreate: () => whyNotCreate(parts, settings),
       retention: { isAllowed: settings.allowRetention, option: 'ALLOW_RETENTION=true' },
       readOnly: settings.readOnly,
-      refuseWrites,
       partitioner: settings.partitioner,
       ordered: settings.orderedIndex === 'on',
       indexes: settings.indexes,
@@ -94,14 +92,12 @@ export function tableOpener(parts: OpenerParts): Opener {
       clock,
       logger: mayBeSeveral ? parts.logger.child({ table: name }) : parts.logger,
       metrics,
-      waitsForTopic,
       share: config.readThreads > 0 ? new Share() : undefined,
-      onFatal,
+      ...request,
     });
     return {
       table,
       metrics,
-      hasTopic: async () => (await log.describe()) !== undefined,
       async close(snapshot) {
         metrics.remove();
         await table.close(snapshot === 'keep');

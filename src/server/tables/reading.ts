@@ -1,5 +1,5 @@
 import { isDeepStrictEqual } from 'node:util';
-import { type Clock, pause, unlessAborted } from '../../runtime/clock.ts';
+import { unlessAborted } from '../../runtime/clock.ts';
 import { BitacoraError } from '../../runtime/errors.ts';
 import type { Logger } from '../../runtime/logger.ts';
 import type { Table } from '../../table/table.ts';
@@ -11,13 +11,8 @@ export interface ReadingOptions {
   readonly opened: OpenTable;
   /** Resolves when no other reading of the same topic is left. They would share a snapshot. */
   readonly vacated: Promise<unknown> | undefined;
-  /** What has to be true before the topic is read. */
-  readonly waitsFor: { readonly topic: boolean; readonly load: boolean };
-  readonly clock: Clock;
   readonly logger: Logger;
 }
-
-const lookEveryMs = 500;
 
 /** One topic that is read for a table, from before its first record until its memory is freed. */
 export class Reading {
@@ -55,6 +50,30 @@ export class Reading {
     this.#starting = this.#start();
   }
 
+  /** Whether the topic is being read into memory, or is about to be. */
+  get isLoading(): boolean {
+    const { state } = this.table.status();
+    return state === 'catching-up' || (state === 'connecting' && this.table.delay === undefined);
+  }
+
+  /** Rejects with `log_unavailable`. */
+  async whyNotLoaded(): Promise<string | undefined> {
+    return (await this.table.lastLoad())?.isFinished === false ? this.#unfinished : undefined;
+  }
+
+  /** Shows users why the topic is not read yet. If Kafka does not say, the table itself reports that. */
+  async delayed(asked: Promise<string | undefined>): Promise<string | undefined> {
+    const { table } = this;
+    const delay = await asked.catch((error: unknown) => {
+      table.delay = undefined;
+      throw error;
+    });
+    if (delay !== undefined && delay !== table.delay)
+      this.#options.logger.info(`table "${table.name}" waits: ${delay}`);
+    table.delay = delay;
+    return delay;
+  }
+
   /** Whether memory has all that the topic has now, and no load is under way or broken off. */
   async isWhole(): Promise<boolean> {
     const { table } = this;
@@ -90,30 +109,9 @@ export class Reading {
   }
 
   async #start(): Promise<void> {
-    const { vacated, clock, logger } = this.#options;
+    const { vacated } = this.#options;
     const { signal } = this.#ending;
-    const { table } = this;
     if (vacated !== undefined) await unlessAborted(vacated, signal);
-    while (!signal.aborted) {
-      const delay = await unlessAborted(this.#whyWait(), signal);
-      if (delay !== undefined && delay !== table.delay) logger.info(`table "${table.name}" waits: ${delay}`);
-      table.delay = delay;
-      if (delay === undefined) break;
-      await pause(clock, lookEveryMs, signal);
-    }
-    if (!signal.aborted) await table.run();
-  }
-
-  async #whyWait(): Promise<string | undefined> {
-    const { opened, waitsFor } = this.#options;
-    try {
-      // In this order, because a load announces itself before it creates its topic.
-      if (waitsFor.topic && !(await opened.hasTopic())) return `topic "${this.table.topic}" does not exist`;
-      return waitsFor.load && (await this.table.lastLoad())?.isFinished === false ? this.#unfinished : undefined;
-    } catch (error) {
-      // The table itself reports what is wrong with Kafka, and may serve its snapshot meanwhile.
-      if (error instanceof BitacoraError) return undefined;
-      throw error;
-    }
+    if (!signal.aborted) await this.table.run();
   }
 }

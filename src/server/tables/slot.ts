@@ -4,22 +4,27 @@ import { BitacoraError } from '../../runtime/errors.ts';
 import type { Logger } from '../../runtime/logger.ts';
 import type { TableSettings } from '../table-settings.ts';
 import type { SwapStatus } from '../tables.ts';
+import { abandonedAfterMs, Handover, type HandoverOptions, missingTopic } from './handover.ts';
 import type { Reading } from './reading.ts';
 
-/** `start`: with the node. `added`: while it runs. `again`: with other settings. `swap`: beside another topic. */
-export type Occasion = 'start' | 'added' | 'again' | 'swap';
+/** `start`: with the node. `added`: while it runs. `again`: with other settings. `retry`: after memory was short at the start. `swap`: beside another topic. */
+export type Occasion = 'start' | 'added' | 'again' | 'retry' | 'swap';
 
 /** What a slot needs of the node. */
 export interface SlotHost {
   readonly ownId: string;
   /** How long reads that are under way may take. */
   readonly graceMs: number;
+  /** undefined: the tables are not from a file, so this node never changes a topic. */
+  readonly handover: HandoverOptions | undefined;
   readonly clock: Clock;
   readonly logger: Logger;
   open(slot: Slot, settings: TableSettings, occasion: Occasion): Reading;
   close(reading: Reading, snapshot: 'keep' | 'remove'): void;
   /** The other nodes that have a table of this name. */
   standings(name: string): readonly Standing[];
+  /** Whether any table is being read into memory. */
+  isLoading(): boolean;
   /** Requests go to the present readings from now on. */
   publish(): void;
 }
@@ -31,6 +36,9 @@ export class Slot {
   /** Why writes are refused; undefined: there is no swap. */
   refusal: BitacoraError | undefined;
   readonly #host: SlotHost;
+  readonly #handover: Handover | undefined;
+  /** The topic is read only after theirs, because memory is short. */
+  #ahead: readonly Slot[] = [];
   #incoming: Reading | undefined;
   /** Topics that were served before, each with the time at which some node last served it. */
   readonly #outgoing = new Map<Reading, number>();
@@ -41,7 +49,46 @@ export class Slot {
   constructor(host: SlotHost, settings: TableSettings, occasion: 'start' | 'added') {
     this.name = settings.name;
     this.#host = host;
+    const situation = {
+      isAgreed: () => {
+        this.judge();
+        return this.next === undefined && this.#dissenter === undefined;
+      },
+      isLoaded: () => this.serving.table.status().ready && !host.isLoading(),
+    };
+    this.#handover = host.handover && new Handover(settings.name, settings.topic, host.handover, situation);
     this.serving = host.open(this, settings, occasion);
+  }
+
+  /** Whether some node of the cluster has served the table before. */
+  get wasServed(): boolean {
+    return this.#handover?.choice !== undefined;
+  }
+
+  get isLoading(): boolean {
+    return this.serving.isLoading || this.#ahead.length > 0;
+  }
+
+  /** Why one of the slot's readings must not open or create its topic yet; undefined: it may. Rejects with `log_unavailable`. */
+  async whyWait(reading: Reading, exists: boolean): Promise<string | undefined> {
+    const { topic } = reading.table;
+    if (reading !== this.serving) return exists ? reading.whyNotLoaded() : missingTopic(topic);
+    const ahead = this.#ahead.find(({ isLoading }) => isLoading);
+    if (ahead !== undefined) return `table "${ahead.name}" is read first, because memory is short`;
+    this.#ahead = [];
+    if (this.next !== undefined && !this.#handover!.hasServed(topic)) return `it is going to have topic "${this.next}"`;
+    const why = this.next === undefined ? await this.#handover?.whyNotOpen(exists) : undefined;
+    // A node that restarts during a swap must not serve half of a load either.
+    const mayBeLoaded = topic !== this.name || this.#handover?.isSwap;
+    const delay = why ?? (mayBeLoaded ? await reading.whyNotLoaded() : undefined);
+    if (delay !== undefined || !exists || this.#handover?.hasServed(topic) !== false) return delay;
+    return this.#handover.open(topic) ? undefined : 'the swap has changed its course';
+  }
+
+  /** Frees the memory, and reads the topic again after those of the other slots. The caller publishes. */
+  retryAfter(ahead: readonly Slot[]): void {
+    this.#ahead = ahead;
+    this.#reopen(this.serving.settings, 'retry', 'The table is read again, because memory is short.');
   }
 
   /** The readings that only other nodes may use. */
@@ -69,11 +116,10 @@ export class Slot {
     } else if (serving.fits(settings)) serving.adopt(settings);
     else {
       host.logger.info(`table "${name}" has other settings now, and is opened again`);
-      serving.table.withdraw(new BitacoraError('not_caught_up', 'The table is opened again with other settings.'));
-      host.close(serving, 'keep');
-      this.serving = host.open(this, settings, 'again');
+      this.#reopen(settings, 'again', 'The table is opened again with other settings.');
     }
-    this.#judge();
+    this.#handover?.want(settings.topic);
+    this.judge();
   }
 
   /** The caller publishes. */
@@ -95,7 +141,8 @@ export class Slot {
   /** Takes the next step of a swap, if one is due. */
   advance(): void {
     const { clock, graceMs, logger } = this.#host;
-    this.#judge();
+    this.judge();
+    this.#handover?.advance();
     for (const [reading, usedMs] of this.#outgoing) {
       const nowMs = clock.monotonicMs();
       // With SHARD, nodes that have not switched need this one's part.
@@ -123,12 +170,13 @@ export class Slot {
     const other = this.#dissenter;
     const hasLeft = [...this.#outgoing.keys()].some(({ table }) => table.topic === other?.topic);
     const isAhead = other?.topic !== own.topic && (other?.next === own.topic || hasLeft);
-    const topic = this.next ?? (isAhead ? own.topic : (other?.next ?? other?.topic));
+    const recorded = this.#handover?.objection(own.topic);
+    const topic = this.next ?? (isAhead ? own.topic : (other?.next ?? other?.topic ?? recorded?.topic));
     if (topic === undefined) return undefined;
     const nodes = [own, ...this.#others].map(({ id, topic: its }) => ({ id, topic: its, switched: its === topic }));
     if (this.#incoming !== undefined) return { topic, ...this.#progressOf(this.#incoming), nodes };
-    if (isAhead) return { topic, state: 'switched', nodes };
-    const reason = `node ${other!.id} has topic "${topic}" for this table, and this node's CONFIG_FILE does not`;
+    if (isAhead || (other === undefined && topic === own.topic)) return { topic, state: 'switched', nodes };
+    const reason = `node ${other?.id ?? recorded!.node} has topic "${topic}" for this table, and this node's CONFIG_FILE does not`;
     return { topic, state: 'waiting', reason, nodes };
   }
 
@@ -147,22 +195,44 @@ export class Slot {
     return this.#host.open(this, settings, 'swap');
   }
 
-  #judge(): void {
-    const { name, next } = this;
+  #reopen(settings: TableSettings, occasion: Occasion, detail: string): void {
+    this.serving.table.withdraw(new BitacoraError('not_caught_up', detail));
+    this.#host.close(this.serving, 'keep');
+    this.serving = this.#host.open(this, settings, occasion);
+  }
+
+  /** Brings `refusal` up to date. */
+  judge(): void {
+    const { name } = this;
     this.#others = this.#host.standings(name);
-    const other = this.#dissenter;
-    const wasRefusing = this.refusal !== undefined;
-    if (next === undefined && other === undefined) {
-      if (wasRefusing) this.#host.logger.info(`all nodes serve topic "${this.serving.table.topic}" as table "${name}"`);
+    const why = this.#whyNoWrites();
+    if (why === undefined) {
+      if (this.refusal !== undefined)
+        this.#host.logger.info(`all nodes serve topic "${this.serving.table.topic}" as table "${name}"`);
       this.refusal = undefined;
       return;
     }
-    const what =
-      next !== undefined
-        ? `This node is going to switch table "${name}" to topic "${next}"`
-        : `Node ${other!.id} ${other!.next === undefined ? 'serves' : 'is going to serve'} topic "${other!.next ?? other!.topic}" as table "${name}"`;
-    const detail = `${what}. Writes are taken again when all nodes serve the same topic. Nothing was written.`;
+    const detail = `${why}. Nothing was written.`;
     if (detail !== this.refusal?.detail) this.refusal = new BitacoraError('swap_in_progress', detail);
+  }
+
+  #whyNoWrites(): string | undefined {
+    const { name, next } = this;
+    const { topic } = this.serving.table;
+    const until = 'Writes are taken again when all nodes serve the same topic';
+    if (next !== undefined) return `This node is going to switch table "${name}" to topic "${next}". ${until}`;
+    const other = this.#dissenter;
+    if (other !== undefined) {
+      const verb = other.next === undefined ? 'serves' : 'is going to serve';
+      return `Node ${other.id} ${verb} topic "${other.next ?? other.topic}" as table "${name}". ${until}`;
+    }
+    const recorded = this.#handover?.objection(topic);
+    if (recorded === undefined) return undefined;
+    const orGone =
+      recorded.topic === topic
+        ? ''
+        : `, or ${abandonedAfterMs / 60_000} minutes after the last node with that topic has gone`;
+    return `Node ${recorded.node} has changed table "${name}" to topic "${recorded.topic}". ${until}${orGone}`;
   }
 
   #progressOf(incoming: Reading): Pick<SwapStatus, 'state' | 'reason' | 'progress'> {
@@ -171,16 +241,16 @@ export class Slot {
     if (table.delay !== undefined) return { state: 'waiting', reason: table.delay };
     if (state === 'refused') return { state: 'failed', reason };
     if (!table.isReadyHere) return { state: 'reading', reason: reason ?? 'the node is sorting the keys', progress };
+    if (isBuildingIndexes(incoming)) return { state: 'reading', reason: 'the node is building the indexes' };
     return { state: 'waiting', reason: this.#whyNotSwitch(incoming) ?? 'the node is reading the last records' };
   }
 
-  #whyNotSwitch({ table }: Reading): string | undefined {
-    if (!table.isReadyHere) return 'the node is reading the topic';
+  #whyNotSwitch(incoming: Reading): string | undefined {
+    const { table } = incoming;
+    if (!table.isReadyHere || isBuildingIndexes(incoming)) return 'the node is reading the topic';
     const { orphan } = table;
     if (orphan !== undefined) return `no node has read partition ${orphan} yet`;
-    // It would acknowledge writes to the old topic while readers see the new one here.
-    const unaware = this.#others.find(({ topic, takesWrites }) => takesWrites && topic !== table.topic);
-    return unaware && `node ${unaware.id} has not learned of the swap yet`;
+    return this.#handover!.whyNotServe();
   }
 
   async #switchIfWhole(incoming: Reading): Promise<void> {
@@ -197,10 +267,16 @@ export class Slot {
     serving.hasMetrics = false;
     this.#outgoing.set(serving, clock.monotonicMs());
     [this.serving, this.#incoming] = [incoming, undefined];
+    this.#handover!.begin();
     incoming.table.offer();
     incoming.hasMetrics = true;
     this.#host.publish();
     logger.info(`table "${name}" has switched to topic "${topic}" (${rowCount.toLocaleString('en-US')} keys)`);
-    this.#judge();
+    this.judge();
   }
+}
+
+/** Queries that an index answers now might run out of time without it. */
+function isBuildingIndexes({ table }: Reading): boolean {
+  return table.indexes?.status.some(({ state }) => state === 'building') ?? false;
 }

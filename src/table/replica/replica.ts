@@ -1,6 +1,6 @@
 import { setImmediate as yieldToEventLoop } from 'node:timers/promises';
 import type { Deletions } from '../../formats/format.ts';
-import { Follower, type FollowerStatus } from '../../kafka/follow/follower.ts';
+import { Follower, type FollowerOptions, type FollowerStatus } from '../../kafka/follow/follower.ts';
 import type { Lineage, Opening, ResumePoint } from '../../kafka/follow/lineage.ts';
 import type { RetentionRule } from '../../kafka/follow/retention.ts';
 import type { TopicMemory } from '../../kafka/follow/topic-memory.ts';
@@ -34,6 +34,7 @@ export interface ReplicaOptions {
   /** How the topic is created if it does not exist. */
   readonly settings: TopicSettings;
   readonly whyNotCreate?: (() => Promise<string | undefined>) | undefined;
+  readonly whyWait?: FollowerOptions['whyWait'];
   /** By default, a topic whose values would vanish is refused. */
   readonly retention?: RetentionRule | undefined;
   /** A topic that cannot be used as it is, or does not exist, is waited for. Else that is fatal at the start. */
@@ -43,6 +44,8 @@ export interface ReplicaOptions {
   /** Whether a node is ready that has nothing but its snapshot, because Kafka has not answered since the start. */
   readonly readyFromSnapshot?: boolean;
   readonly memory?: MemoryBudget | undefined;
+  /** The table has been given up, because the node's tables take more than `memory` allows. */
+  readonly onMemoryFull?: (() => void) | undefined;
   /** The partitions to keep in memory. undefined: all. */
   readonly shard?: Shard | undefined;
   readonly deletions?: Deletions | undefined;
@@ -110,7 +113,7 @@ export class Replica implements Service {
 
   constructor(options: ReplicaOptions) {
     this.#options = options;
-    const { log, store, homes, settings, whyNotCreate, snapshots, clock, logger, metrics, onFatal } = options;
+    const { log, store, homes, settings, whyNotCreate, whyWait, snapshots, clock, logger, metrics, onFatal } = options;
     const { recentBytesMax, shard, share, retention = { isAllowed: false } } = options;
     const coverage = shard?.coverage;
     this.#waits = new OffsetWaits(clock);
@@ -173,7 +176,18 @@ export class Replica implements Service {
     };
     const ending = options.waitsForTopic ? {} : { onFatal };
     const reads = shard && ((partition: number) => shard.reads(partition));
-    this.#follower = new Follower({ log, settings, whyNotCreate, reads, retention, memory, clock, logger, ...ending });
+    this.#follower = new Follower({
+      log,
+      settings,
+      whyNotCreate,
+      whyWait,
+      reads,
+      retention,
+      memory,
+      clock,
+      logger,
+      ...ending,
+    });
     registerReplicaMetrics(metrics, {
       status: () => this.status(),
       counters: this.#counters,
@@ -468,6 +482,7 @@ export class Replica implements Service {
     const excess = memory.excess(store, lineage.hasCaughtUp ? 1 : offsetsDone / offsetsTotal);
     this.#options.logger.error(`${excess}; raise MEMORY_MAX or make the topic smaller, then restart the node`);
     this.#giveUp(excess);
+    this.#options.onMemoryFull?.();
   }
 
   #giveUp(reason: string): void {

@@ -164,7 +164,9 @@ export class RowWrites {
         }
         result = await request.make(plans);
       } catch (error) {
-        const isConditionOurs = changes.every(({ effect, onlyIf }) => onlyIf === undefined && effect !== 'unknown' && effect !== 'change');
+        const isConditionOurs = changes.every(
+          ({ effect, onlyIf }) => onlyIf === undefined && effect !== 'unknown' && effect !== 'change',
+        );
         if (isConditionOurs && hasCode(error, 'condition_unconfirmed')) throw writtenAtOnce(error);
         const isDoubtful = hasCode(error, 'condition_failed') || hasCode(error, 'key_not_found');
         const isByText = (i: number): boolean => !Buffer.isBuffer(changes[i]!.key);
@@ -280,7 +282,8 @@ function lastDeletions(records: ReturnType<RowRequest<unknown>['recordsOf']>, ro
 }
 
 function writtenAtOnce(cause: unknown): BitacoraError {
-  const detail = 'The write was made, but another producer wrote the row at the same moment. Read it to see which counts.';
+  const detail =
+    'The write was made, but another producer wrote the row at the same moment. Read it to see which counts.';
   return new BitacoraError('write_outcome_unknown', detail, { cause });
 }
 

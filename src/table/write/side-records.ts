@@ -7,6 +7,8 @@ import { type AgreedHomes, type Fence, isCount, parseFence, parseHomes, parseObj
 const formatVersion = 1;
 /** A topic that is recreated again and again leaves records under each of its ids. */
 const topicIdsMax = 100;
+const tablesMax = 10_000;
+const tablePrefix = `${sideKeyPrefix}table/`;
 
 /** One version of the agreement on the homes of keys. */
 export interface Generation extends AgreedHomes {
@@ -37,6 +39,15 @@ export interface LoadMark {
   readonly offset: number;
 }
 
+/** Which topic a table of a cluster has. */
+export interface TopicChoice {
+  readonly topic: string;
+  /** Set during a swap: the last topic that all nodes had. No node takes writes then. */
+  readonly from: string | undefined;
+  /** The node that wrote the record. */
+  readonly node: string;
+}
+
 /** The state of a side topic. It ignores records that no node would write. */
 export class SideRecords {
   /** Whether the topic has records that are neither these nor heartbeats, and so is a user's. */
@@ -44,6 +55,8 @@ export class SideRecords {
   /** Whether a later release has written records that this one cannot read. */
   hasNewer = false;
   load: LoadMark | undefined;
+  /** Only the topic of a cluster has these. */
+  readonly tables = new Map<string, TopicChoice>();
   readonly #byTopicId = new Map<string, TableSide>();
 
   get isEmpty(): boolean {
@@ -62,6 +75,10 @@ export class SideRecords {
     }
     this.hasNewer ||= isCount(fields.version) && fields.version > formatVersion;
     if (key === loadKey) this.load = { isFinished: fields.state === 'finished', offset: place.offset };
+    if (key.startsWith(tablePrefix)) {
+      this.#chosen(key.slice(tablePrefix.length), fields);
+      return;
+    }
     const [kind, topicId = '', number] = key.slice(sideKeyPrefix.length).split('/');
     if (fields.version !== formatVersion || !/^\d{1,9}$/.test(number ?? '')) return;
     const side = this.#sideOf(topicId);
@@ -71,12 +88,25 @@ export class SideRecords {
     if (owner !== undefined) side.owners.set(Number(number), laterOwner(side.owners.get(Number(number)), owner));
   }
 
+  #chosen(table: string, { version, topic, from, node }: Readonly<Record<string, unknown>>): void {
+    const before = this.tables.get(table);
+    if (version !== formatVersion || !isName(topic) || !isName(node) || !(from === undefined || isName(from))) return;
+    if (before === undefined && this.tables.size >= tablesMax) return;
+    // A record that changes the topic begins a swap, even if its node had not read the one before.
+    const former = before?.topic === topic ? undefined : (before?.from ?? before?.topic);
+    this.tables.set(table, { topic, from: from ?? former, node });
+  }
+
   #sideOf(topicId: string): TableSide {
     const side = this.#byTopicId.get(topicId) ?? new TableSide();
     this.#byTopicId.set(topicId, side);
     if (this.#byTopicId.size > topicIdsMax) this.#byTopicId.delete(this.#byTopicId.keys().next().value!);
     return side;
   }
+}
+
+function isName(value: unknown): value is string {
+  return typeof value === 'string' && /^[!-~]{1,300}$/.test(value);
 }
 
 function agreed(side: TableSide, generation: number, fields: Readonly<Record<string, unknown>>): void {
@@ -117,6 +147,10 @@ export function ownerRecord(
   { producerId, producerEpoch, node }: Pick<Fence, 'producerId' | 'producerEpoch' | 'node'>,
 ): SideRecord {
   return recordOf(`owner/${topicId ?? '-'}/${partition}`, { producerId, producerEpoch, node });
+}
+
+export function tableRecord(table: string, { topic, from, node }: TopicChoice): SideRecord {
+  return recordOf(`table/${table}`, { topic, from, node });
 }
 
 function recordOf(key: string, fields: object): SideRecord {

@@ -45,6 +45,8 @@ export interface WritesOptions {
   readonly readOnly?: boolean;
   /** Why writes are refused for now; undefined: they are not. */
   readonly refuseWrites?: (() => BitacoraError | undefined) | undefined;
+  /** What writes have to wait for until `refuseWrites` can tell; undefined: nothing. They fail if it rejects. */
+  readonly holdWrites?: (() => Promise<void> | undefined) | undefined;
   /** false: this process never owns a partition, because no node can reach it. It writes like any other producer. */
   readonly isOwner?: boolean;
   /** What other nodes may forward, besides writes, patches and changes of the expiry. */
@@ -224,7 +226,8 @@ export class Writes {
     const { log, store, replica, homes, holders, isOwner = true, valueBytesMax, clock } = this.#options;
     const deadlineMs = this.#begin();
     checkWrite(write, valueBytesMax);
-    if (!this.#side.isKnown) return this.#side.refresh().then(() => this.write(write, wait));
+    const held = this.#options.holdWrites?.() ?? (this.#side.isKnown ? undefined : this.#side.refresh());
+    if (held !== undefined) return held.then(() => this.write(write, wait));
     const partitions = replica.partitions!;
     const home = homes.of(write.key, partitions);
     this.#checkHere(write, home);
@@ -256,7 +259,9 @@ export class Writes {
   execute<Args, Result>(operation: Operation<Args, Result>, args: Args, wait: Wait): Promise<Executed<Result>> {
     const call = new Call(operation, args, this.#begin());
     for (const key of call.keys) checkWrittenKey(key);
-    const { homes, replica } = this.#options;
+    const { homes, replica, holdWrites } = this.#options;
+    const held = holdWrites?.();
+    if (held !== undefined) return held.then(() => this.execute(operation, args, wait));
     const start = this.#startAt(homes.of(call.keys[0]!, replica.partitions!), call.deadlineMs);
     return this.#route(call).then(({ result, records }) => {
       const seen = this.#afterAppend(records, wait, start);
@@ -269,6 +274,8 @@ export class Writes {
   runForwarded(request: OwnerCall, guard?: (keys: OperationKeys) => void): Promise<readonly CallOutcome[]> {
     const { replica, valueBytesMax, clock } = this.#options;
     const deadlineMs = Math.min(this.#begin(), clock.monotonicMs() + request.timeoutMs);
+    const held = this.#options.holdWrites?.();
+    if (held !== undefined) return held.then(() => this.runForwarded(request, guard));
     const topic = topicName(replica.topic!);
     if (topic !== request.topic) {
       throw new BitacoraError('topic_unusable', `This node serves ${topic}, not ${request.topic}.`);
@@ -290,6 +297,8 @@ export class Writes {
   }
 
   async rehome(request: RehomeRequest): Promise<Rehomed> {
+    this.#begin();
+    await this.#options.holdWrites?.();
     this.#begin();
     return rehome({ ...this.#options, agreement: this.#agreement }, request);
   }

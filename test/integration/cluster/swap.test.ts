@@ -9,7 +9,8 @@ import { EventStream } from '../../support/event-stream.ts';
 import { InProcessNode } from '../../support/in-process-node.ts';
 import { type Kafka, kafkaName, sharedKafka } from '../../support/kafka/kafka.ts';
 import { freePort } from '../../support/kafka/ports.ts';
-import { createTopic, freshTopicName, produceRaw, withAdmin } from '../../support/kafka/topics.ts';
+import { createTopic, freshTopicName, produceRaw, rawRecords, withAdmin } from '../../support/kafka/topics.ts';
+import { waitFor } from '../../support/model/wait.ts';
 import { RedisClient } from '../../support/redis/redis-rig.ts';
 import type { RunningNode } from '../../support/running-node.ts';
 
@@ -123,6 +124,54 @@ describe(`tables of a CONFIG_FILE that changes, on ${kafkaName}`, function () {
     await starting.ready();
     await settledOn(nodes.all, 'products', topic);
     for (const each of nodes.all) expect(await get(each)).to.include({ value: 'whole' });
+  });
+
+  it('do not create at a start the topic that a swap waits for', async () => {
+    const node = await startOne();
+    const topic = freshTopicName('missing');
+    const starting = await nodes.start({ products: { topic } });
+    await starting.until(async () => (await starting.status()).reason!.includes('does not exist'));
+    await until(async () => (await put(node)).code === 'swap_in_progress');
+    // Now only Kafka knows of the swap.
+    await Promise.all(nodes.all.splice(0).map((each) => each.stop()));
+    const last = await nodes.start({ products: { topic } });
+    await last.until(async () => (await last.status()).reason!.includes('does not exist'));
+    expect(await withAdmin(kafka, (admin) => admin.listTopics())).not.to.include(topic);
+  });
+
+  it('are swapped by a restart, in a cluster without a name, only when the others take no more writes', async () => {
+    const ports = [await freePort(), await freePort()];
+    const PEERS = ports.map((port) => `127.0.0.1:${port}`).join();
+    nodes.isNamed = false;
+    const node = await startOne({ PEERS, API_PORT: String(ports[0]) });
+    const restarted = await nodes.start({ products: { topic: fresh } }, { PEERS, API_PORT: String(ports[1]) });
+    await restarted.until(async () => (await get(restarted)).value === 'new');
+    for (const each of [node, restarted]) expect(await put(each)).to.include({ code: 'swap_in_progress' });
+  });
+
+  it('switch only when the new topic has its indexes', async () => {
+    const large = await filledTopic(kafka, '{"n":1}', 40_000);
+    const node = await (await nodes.start({ products: { topic: old, indexes: ['n'] } })).ready();
+    nodes.configure({ products: { topic: large, indexes: ['n'] } });
+    const switched = async () => ((await tableAt(node, 'products'))?.topic === large ? node.tables() : undefined);
+    expect(await waitFor('the swap', switched)).to.have.nested.property('[0].indexes[0].state', 'ready');
+  });
+
+  it('give up at a start the table that was added last, wherever it stands in the file', async () => {
+    const [served, added] = [
+      await filledTopic(kafka, 'x'.repeat(1_000), 3_000),
+      await filledTopic(kafka, 'x'.repeat(1_000), 1_500),
+    ];
+    const environment = { MEMORY_MAX: String(4 * 2 ** 20) };
+    const before = await (await nodes.start({ products: { topic: served } }, environment)).ready();
+    await until(async () =>
+      (await rawRecords(kafka, `${nodes.clusterName}-members`)).some(({ key }) => String(key).includes('table/')),
+    );
+    await before.stop();
+    const node = await nodes.start({ added: { topic: added }, products: { topic: served } }, environment);
+    const states = async () => (await node.tables()).map(({ state }) => state).join();
+    await node.until(async () => /^(serving|refused),(serving|refused)$/.test(await states()));
+    expect(await states()).to.equal('refused,serving');
   });
 
   it('keep the old topic if both do not fit into memory, and take writes again after the rollback', async () => {

@@ -60,7 +60,8 @@ async function listed(doors: Doors, path: string, query: Query): Promise<[string
 }
 
 function compareEntry(compare: Comparison, row: Row, entry: EntryJson): void {
-  if (entry.code !== undefined && entry.code !== 'key_not_found') throw new Error(`${row.name}: ${JSON.stringify(entry)}`);
+  if (entry.code !== undefined && entry.code !== 'key_not_found')
+    throw new Error(`${row.name}: ${JSON.stringify(entry)}`);
   compare.byText(row, entry.value, { ms: entry.expiresAt });
 }
 

@@ -49,7 +49,7 @@ const doors: Readonly<Record<string, readonly string[]>> = {
   table: [
     ...['table.ts', 'open-table.ts', 'homes.ts', 'peers.ts', 'slices.ts', 'shard/shard.ts', 'api/table-api.ts'],
     ...['replica/apply.ts', 'replica/key-arrivals.ts', 'replica/memory-budget.ts', 'write/operation.ts'],
-    ...['write/side-topic.ts', 'write/write-checks.ts'],
+    ...['write/side-topic.ts', 'write/side-records.ts', 'write/write-checks.ts'],
   ],
   cluster: [
     'cluster.ts',

@@ -91,6 +91,10 @@ export class LogMembership implements Membership {
       recreates: true,
       memory: {
         apply: (records, lineage) => this.#apply(records, lineage),
+        // A node that starts waits for this.
+        caughtUp: () => {
+          if (!this.members.isListed) this.members.replace(this.#roster.alive(), this.#self!.id, this.#ignored.size);
+        },
         clear: () => {
           this.#own = undefined;
           this.#ignored.clear();
