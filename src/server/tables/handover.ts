@@ -53,6 +53,7 @@ export class Handover {
   #served: string | undefined;
   #move: Move | undefined;
   #hasAsked = false;
+  #missingSinceMs: number | undefined;
   #isBusy = false;
   /** Since when the register names a topic that no running node has. */
   #orphanedSinceMs: number | undefined;
@@ -103,10 +104,7 @@ export class Handover {
     const isBehind = choice?.from === topic && choice.topic !== topic && choice.node !== cluster.ownId;
     if (isBehind && this.#move === undefined) return exists ? undefined : missingTopic(topic);
     if (!this.isSwap && choice === undefined) return undefined;
-    if (!this.isSwap && !exists) {
-      const [silent] = cluster.unheard;
-      return silent && `${missingTopic(topic)}, and node ${silent} may still serve "${choice!.topic}"`;
-    }
+    if (!this.isSwap && !exists) return this.#whyNotCreate(choice!);
     this.#move ??= {};
     return exists ? this.whyNotServe() : missingTopic(topic);
   }
@@ -143,6 +141,16 @@ export class Handover {
       .finally(() => {
         this.#isBusy = false;
       });
+  }
+
+  /** The table had another topic. A node that still serves that may have started too recently to be listed. */
+  async #whyNotCreate({ topic: former }: TopicChoice): Promise<string | undefined> {
+    const { cluster, clock } = this.#options;
+    this.#missingSinceMs ??= clock.monotonicMs();
+    const hasWaited = clock.monotonicMs() - this.#missingSinceMs > noticeMs;
+    if (hasWaited) await cluster.askAll();
+    const isAlone = hasWaited && cluster.unheard.length === 0 && this.#others.every(({ topic }) => topic === this.#topic);
+    return isAlone ? undefined : `${missingTopic(this.#topic)}, and another node may still serve "${former}"`;
   }
 
   #nextStep(isAgreed: boolean): Promise<void> | undefined {

@@ -273,6 +273,7 @@ export class Slot {
     this.#host.publish();
     logger.info(`table "${name}" has switched to topic "${topic}" (${rowCount.toLocaleString('en-US')} keys)`);
     this.judge();
+    this.#handover!.advance();
   }
 }
 

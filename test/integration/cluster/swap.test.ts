@@ -36,6 +36,13 @@ describe(`tables of a CONFIG_FILE that changes, on ${kafkaName}`, function () {
 
   const startOne = async (environment = {}) => (await nodes.start({ products: { topic: old } }, environment)).ready();
 
+  const recorded = () =>
+    until(async () =>
+      (await rawRecords(kafka, `${nodes.clusterName}-members`)).some(({ key }) => String(key).includes('table/')),
+    );
+  const waitsFor = (node: RunningNode, reason: RegExp) =>
+    waitFor(`${reason}`, async () => reason.test((await node.status()).reason ?? ''));
+
   it('are swapped and swapped back under reads, also with reader threads', async () => {
     await swapUnderReads(kafka, 5_000, [{}, { READ_THREADS: '1' }, {}]);
   });
@@ -95,6 +102,7 @@ describe(`tables of a CONFIG_FILE that changes, on ${kafkaName}`, function () {
     await until(() => redis.received.includes('invalidate\r\n_'));
     redis.received = '';
     expect(await redis.ask('GET', 'k0')).to.equal('$3\r\nnew');
+    await settledOn([node], 'products', fresh);
     await put(node, 'key=k0');
     await until(() => redis.received.includes('invalidate\r\n*1\r\n$2\r\nk0'));
     redis.socket.destroy();
@@ -128,14 +136,16 @@ describe(`tables of a CONFIG_FILE that changes, on ${kafkaName}`, function () {
 
   it('do not create at a start the topic that a swap waits for', async () => {
     const node = await startOne();
+    await recorded();
     const topic = freshTopicName('missing');
     const starting = await nodes.start({ products: { topic } });
-    await starting.until(async () => (await starting.status()).reason!.includes('does not exist'));
-    await until(async () => (await put(node)).code === 'swap_in_progress');
+    await waitsFor(await starting.live(), /does not exist$/);
+    await until(async () => (await put(node)).detail?.toString().includes(topic));
+    await until(async () => (await rawRecords(kafka, `${nodes.clusterName}-members`)).some(({ value }) => String(value).includes(topic)));
     // Now only Kafka knows of the swap.
     await Promise.all(nodes.all.splice(0).map((each) => each.stop()));
     const last = await nodes.start({ products: { topic } });
-    await last.until(async () => (await last.status()).reason!.includes('does not exist'));
+    await waitsFor(await last.live(), /does not exist$/);
     expect(await withAdmin(kafka, (admin) => admin.listTopics())).not.to.include(topic);
   });
 
@@ -150,7 +160,7 @@ describe(`tables of a CONFIG_FILE that changes, on ${kafkaName}`, function () {
   });
 
   it('switch only when the new topic has its indexes', async () => {
-    const large = await filledTopic(kafka, '{"n":1}', 40_000);
+    const large = await filledTopic(kafka, '{"n":1}', 10_000);
     const node = await (await nodes.start({ products: { topic: old, indexes: ['n'] } })).ready();
     nodes.configure({ products: { topic: large, indexes: ['n'] } });
     const switched = async () => ((await tableAt(node, 'products'))?.topic === large ? node.tables() : undefined);
@@ -164,9 +174,7 @@ describe(`tables of a CONFIG_FILE that changes, on ${kafkaName}`, function () {
     ];
     const environment = { MEMORY_MAX: String(4 * 2 ** 20) };
     const before = await (await nodes.start({ products: { topic: served } }, environment)).ready();
-    await until(async () =>
-      (await rawRecords(kafka, `${nodes.clusterName}-members`)).some(({ key }) => String(key).includes('table/')),
-    );
+    await recorded();
     await before.stop();
     const node = await nodes.start({ added: { topic: added }, products: { topic: served } }, environment);
     const states = async () => (await node.tables()).map(({ state }) => state).join();

@@ -48,7 +48,7 @@ export async function runSwap({ broker }: Stage, { peers }: SwapScenario, seed: 
     await run.start(old, peers);
     await run.change(old, fresh, [beginLoad, endLoad]);
     await run.change(fresh, old, []);
-    for (const [topic, keys] of history.written) {
+    for (const [topic, keys] of structuredClone(history.written)) {
       const stored = new Set((await rawRecords(broker, topic)).map(({ key }) => String(key)));
       for (const key of keys) if (!stored.has(key)) history.faults.add(`${topic} lacks an acknowledged write`);
     }
