@@ -32,6 +32,8 @@ export interface KafkaOptions {
   readonly rack?: string | undefined;
   /** Compresses the batches that are written. The default is `none`. */
   readonly compression?: Compression | undefined;
+  /** Records share a request only up to this size. The default is 1,000,000. */
+  readonly requestBytesMax?: number | undefined;
   /** The longest time that a write waits for Kafka. */
   readonly writeTimeoutMs?: number;
   /** By default, nothing is logged. */
@@ -55,10 +57,22 @@ export class Kafka {
     if (compression !== undefined && !compressions.includes(compression)) {
       throw new TypeError(`compression is ${JSON.stringify(compression)}: use one of ${compressions.join(', ')}`);
     }
+    const { requestBytesMax } = options;
+    if (requestBytesMax !== undefined && !(requestBytesMax >= 1)) {
+      throw new TypeError('requestBytesMax must be a number of at least 1');
+    }
     if (sasl !== undefined) checkLogin(sasl);
     this.logger = loggerTo(options.logger);
     this.writeTimeoutMs = writeTimeoutMs;
-    this.connection = { brokers, clientId, tls: tls === true ? {} : tls || undefined, sasl, rack, compression };
+    this.connection = {
+      brokers,
+      clientId,
+      tls: tls === true ? {} : tls || undefined,
+      sasl,
+      rack,
+      compression,
+      requestBytesMax,
+    };
     const { connection } = this;
     this.client = new KafkaClient({ connection, writeTimeoutMs, clock: systemClock, logger: this.logger });
   }

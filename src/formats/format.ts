@@ -5,6 +5,7 @@ import { plainText } from './codec.ts';
 import type { IdHeaders } from './id-headers.ts';
 import type { KeyValues } from './key-values.ts';
 import type { Spellings } from './spelling.ts';
+import type { UsedSchemas } from './used-schemas.ts';
 
 /** What is text in a request: a key, or a value without a content type; or a value as JSON. */
 export type Form = 'text' | 'json';
@@ -22,6 +23,10 @@ export interface Format {
   jsonOf?(latin1: string, contentType: string | undefined): string | undefined;
   /** Whether `members` may know more later, because a schema is missing that the registry did not return. */
   lacksSchema?(latin1: string, contentType?: string): boolean;
+  /** Equal as long as bytes that begin like these are read by the same schema. undefined: there is no registry. */
+  schemaOf?(latin1: string, contentType?: string): string | undefined;
+  /** The schemas by which it has read bytes. Absent: there is no registry. */
+  readonly schemas?: UsedSchemas | undefined;
   /** Throws or rejects with a `BitacoraError` if there are no bytes for `text`. */
   bytesOf(text: Buffer, form: Form, likeness?: Likeness): Encoded | Promise<Encoded>;
   /**

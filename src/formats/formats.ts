@@ -193,6 +193,7 @@ function shownBy(values: KeyValues, format: Format): Format {
   return {
     members: (latin1) => values.members(latin1),
     bytesOf: format.bytesOf.bind(format),
+    schemas: format.schemas,
     ...(format.keyHeaders && { keyHeaders: format.keyHeaders.bind(format) }),
     ...(format.prepare && { prepare: format.prepare.bind(format) }),
     ...(format.lacksSchema && { lacksSchema: format.lacksSchema.bind(format) }),

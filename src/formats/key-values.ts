@@ -59,7 +59,11 @@ export class KeyValues {
   constructor(format: KeyDisplay, spellings: Spellings) {
     this.#format = format;
     this.#spellings = spellings;
-    spellings.onChange = () => this.onChange?.();
+    spellings.onChange = () => {
+      // A schema that was seen may be gone.
+      this.clear();
+      this.onChange?.();
+    };
   }
 
   /** Whether each value has one spelling, so that bytes find it. */

@@ -22,6 +22,7 @@ import { type Answer, isAbsent, type Schema, type SchemaRegistry } from './regis
 import { RegistrySpellings } from './registry-spellings.ts';
 import { type Choice, type Target, written, writtenAsOne } from './registry-writer.ts';
 import { confluentHeaderIn, framed, framingOf, type SchemaName, schemaIdIn } from './schema-id.ts';
+import { fingerprintOf, UsedSchemas } from './used-schemas.ts';
 
 /** Larger values would hold up other requests while they are decoded. */
 export const decodedBytesMax = 1024 * 1024;
@@ -62,6 +63,7 @@ interface Decoded {
 /** Bytes that were written with schemas of a registry. */
 export class RegistryFormat implements Format {
   readonly spellings: RegistrySpellings | undefined;
+  readonly schemas: UsedSchemas;
   readonly followsStored = true;
   readonly documents: Documents = {
     isAsStored: (firstByte, contentType) => this.#beginsPlain(firstByte, contentType),
@@ -76,7 +78,8 @@ export class RegistryFormat implements Format {
 
   constructor(options: RegistryFormatOptions) {
     this.#options = options;
-    this.spellings = options.part === 'key' ? new RegistrySpellings(options) : undefined;
+    this.schemas = new UsedSchemas(options.registry);
+    this.spellings = options.part === 'key' ? new RegistrySpellings(options, this.schemas) : undefined;
     this.#latest = latestOf(options.subject);
   }
 
@@ -89,6 +92,11 @@ export class RegistryFormat implements Format {
   lacksSchema(latin1: string, contentType?: string): boolean {
     const answers = this.#candidates(latin1, contentType).map(({ path }) => this.#options.registry.known(path));
     return answers.some((answer) => 'problem' in answer && !answer.isFinal);
+  }
+
+  schemaOf(latin1: string, contentType?: string): string | undefined {
+    const found = this.#candidates(latin1, contentType).find(({ path }) => !isAbsent(this.schemas.known(path)));
+    return (found && fingerprintOf(this.schemas.known(found.path))) ?? '';
   }
 
   members(latin1: string, contentType?: string): string {
@@ -284,11 +292,11 @@ export class RegistryFormat implements Format {
     contentType: string | undefined,
     view: 'shown' | 'queried' = 'shown',
   ): Decoded | string | undefined {
-    const { registry, dialect } = this.#options;
+    const { dialect } = this.#options;
     if (latin1.length > decodedBytesMax) return `It has more than ${decodedBytesMax} bytes.`;
     let problem: string | undefined;
     for (const candidate of this.#candidates(latin1, contentType)) {
-      const schema = registry.known(candidate.path);
+      const schema = this.schemas.known(candidate.path);
       if ('problem' in schema) {
         problem ??= schema.problem;
         if (isAbsent(schema)) continue;

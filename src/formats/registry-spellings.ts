@@ -5,6 +5,7 @@ import { latestOf, pathOf } from './registry/paths.ts';
 import { isAbsent, type SchemaRegistry } from './registry.ts';
 import { framed } from './schema-id.ts';
 import type { Spelling, Spellings } from './spelling.ts';
+import type { UsedSchemas } from './used-schemas.ts';
 
 export interface RegistrySpellingsOptions {
   readonly subject: string;
@@ -21,13 +22,20 @@ export class RegistrySpellings implements Spellings {
   onChange: (() => void) | undefined;
   readonly takesText: boolean;
   readonly #options: RegistrySpellingsOptions;
+  readonly #schemas: UsedSchemas;
   /** By framing. Keys without one have the empty text. */
   readonly #found = new Map<string, Spelling>();
   readonly #absent = new Set<string>();
 
-  constructor(options: RegistrySpellingsOptions) {
+  constructor(options: RegistrySpellingsOptions, schemas: UsedSchemas) {
     this.#options = options;
+    this.#schemas = schemas;
     this.takesText = options.isAuto;
+    schemas.onChange(() => {
+      this.#found.clear();
+      this.#absent.clear();
+      this.onChange?.();
+    });
   }
 
   /** Whether a key without framing was read with the subject's schema. */
@@ -41,15 +49,15 @@ export class RegistrySpellings implements Spellings {
     const framing = framingOf(key, registry.apicurioId !== undefined);
     const spelling = this.#withFraming(framing);
     // A key without framing may begin as one does, for example with the number 0.
-    const isUnframed = spelling === undefined && !isAuto && isAbsent(registry.known(this.#pathOf(framing)));
+    const isUnframed = spelling === undefined && !isAuto && isAbsent(this.#schemas.known(this.#pathOf(framing)));
     return isUnframed ? this.#withFraming('') : spelling;
   }
 
   #withFraming(framing: string): Spelling | 'unknown' | undefined {
-    const { isAuto, registry } = this.#options;
+    const { isAuto } = this.#options;
     const found = this.#found.get(framing);
     if (found !== undefined || (isAuto && framing === '')) return found;
-    const answer = registry.known(this.#pathOf(framing));
+    const answer = this.#schemas.known(this.#pathOf(framing));
     if ('codec' in answer) {
       const codec = (this.#options.dialect !== undefined && answer.codec.forConnect?.()) || answer.codec;
       const own = framing.length === apicurioFramingBytes ? apicurioCodec(codec, answer.type, {}) : codec;

@@ -28,6 +28,8 @@ export interface Schema {
   readonly codec: Codec;
   /** Equal for equal schemas. */
   readonly digest: string;
+  /** Equal for schemas that read bytes alike, by whichever path they were fetched. */
+  readonly fingerprint: string;
   /** As it was registered, without its references. */
   readonly text: string;
 }
@@ -51,9 +53,9 @@ interface Known {
 /** While the registry fails, this often one request finds out whether it still does. */
 const probeEveryMs = 5_000;
 /** A missing schema may still be registered. Until then, one that a producer made up costs no more than this. */
-const missingMs = 10 * 60_000;
+export const missingMs = 10 * 60_000;
 /** Somebody may register a newer schema, or grant a right, at any time. */
-const latestMs = 30_000;
+export const latestMs = 30_000;
 const foreverMs = Number.POSITIVE_INFINITY;
 /** Schemas, and missing ones. */
 const knownMax = 10_000;
@@ -61,13 +63,15 @@ const knownMax = 10_000;
 const unasked: NoSchema = { problem: 'The node has not fetched the schema yet.', isFinal: false };
 
 /**
- * The schemas of a registry with Confluent's API, by their paths (`registry/paths.ts`). Each is fetched once. A copy on disk counts only
- * if the registry does not return the schema, because a registry that was set up again gives the same ids to other schemas.
+ * The schemas of a registry with Confluent's API, by their paths (`registry/paths.ts`). Each is fetched once, and again by `refresh`. A copy on disk
+ * counts only if the registry does not return the schema, because a registry that was set up again gives the same ids to other schemas.
  */
 export class SchemaRegistry {
   /** What an id of 8 bytes is. undefined: the registry is not Apicurio. */
   readonly apicurioId: ApicurioId | undefined;
+  readonly clock: Clock;
   readonly #options: RegistryOptions;
+  readonly #listeners = new Set<(path: string) => void>();
   readonly #servers: RegistryServers;
   readonly #folder: SchemaFolder | undefined;
   readonly #known = new Map<string, Known>();
@@ -84,6 +88,7 @@ export class SchemaRegistry {
   constructor(connection: RegistryConnection, options: RegistryOptions) {
     const { folder, clock, logger } = options;
     this.#options = options;
+    this.clock = clock;
     this.apicurioId = isApicurio(connection) ? (connection.apicurioId ?? 'globalId') : undefined;
     this.#servers = new RegistryServers(connection, clock, logger);
     this.#folder = folder === undefined ? undefined : new SchemaFolder(folder, urlsOf(connection), logger);
@@ -96,11 +101,7 @@ export class SchemaRegistry {
     const isUnconfirmed = isUp && this.#unconfirmed.has(path);
     const isFresh = known !== undefined && this.#options.clock.monotonicMs() < known.askAgainAtMs;
     if (isFresh && !isUnconfirmed) return known.answer;
-    let pending = this.#pending.get(path);
-    if (pending === undefined) {
-      pending = this.#load(path).finally(() => this.#pending.delete(path));
-      this.#pending.set(path, pending);
-    }
+    const pending = this.#loadOnce(path);
     if (known === undefined || isUnconfirmed) return pending;
     // An old schema is good enough while the node asks again. But a subject that did not exist may have been registered long ago.
     return isUp && isAbsent(known.answer) && subjectOfLatest(path) !== undefined ? pending : known.answer;
@@ -111,10 +112,27 @@ export class SchemaRegistry {
     return this.#known.get(path)?.answer ?? unasked;
   }
 
+  /** Asks for a schema again, unless the registry is down. Never rejects. */
+  async refresh(path: string): Promise<void> {
+    if (this.#down === undefined && !this.#isStopped) await this.#loadOnce(path);
+  }
+
+  /** Calls the listener whenever a path gets an answer, before anybody uses that, until `signal` is aborted. */
+  listen(listener: (path: string) => void, signal: AbortSignal): void {
+    this.#listeners.add(listener);
+    signal.addEventListener('abort', () => this.#listeners.delete(listener));
+  }
+
   stop(): void {
     this.#isStopped = true;
     this.#cancelProbe();
     this.#servers.stop();
+  }
+
+  #loadOnce(path: string): Promise<Answer> {
+    const pending = this.#pending.get(path) ?? this.#load(path).finally(() => this.#pending.delete(path));
+    this.#pending.set(path, pending);
+    return pending;
   }
 
   async #load(path: string): Promise<Answer> {
@@ -169,10 +187,10 @@ export class SchemaRegistry {
   /** The registry's last word on a path, from memory or from disk. */
   async #lastKnown(path: string, { byIdAlone = true } = {}): Promise<Answer | undefined> {
     const before = this.known(path);
-    if (subjectOfLatest(path) !== undefined && ('codec' in before || before.isFinal)) return before;
+    if ('codec' in before || (before.isFinal && subjectOfLatest(path) !== undefined)) return before;
     const saved = await this.#folder?.read(path, { byIdAlone });
-    if (saved === undefined) return undefined;
-    return 'codec' in before && before.digest === digestOf(saved) ? before : compile(saved);
+    if (saved !== undefined) return compile(saved);
+    return before.isFinal ? before : undefined;
   }
 
   #remember(path: string, answer: Answer, forMs: number): Answer {
@@ -183,6 +201,7 @@ export class SchemaRegistry {
     }
     this.#known.set(path, { answer, askAgainAtMs: this.#options.clock.monotonicMs() + forMs });
     this.#unconfirmed.delete(path);
+    for (const listener of this.#listeners) listener(path);
     return answer;
   }
 
@@ -236,6 +255,7 @@ async function compile(bundle: Bundle): Promise<Answer> {
       type: bundle.type,
       codec: await codecOf(bundle),
       digest: digestOf(bundle),
+      fingerprint: digestOf([bundle.type, bundle.schema, bundle.references]),
       text: bundle.schema,
     };
   } catch (error) {
@@ -243,6 +263,6 @@ async function compile(bundle: Bundle): Promise<Answer> {
   }
 }
 
-function digestOf(bundle: Bundle): string {
-  return createHash('sha256').update(JSON.stringify(bundle)).digest('base64');
+function digestOf(content: object): string {
+  return createHash('sha256').update(JSON.stringify(content)).digest('base64');
 }

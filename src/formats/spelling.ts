@@ -4,7 +4,7 @@ export interface Spellings {
   of(key: Buffer): Spelling | 'unknown' | undefined;
   /** Gets the schema of the key. Rejects with `schema_unavailable` unless `of` knows more afterwards. */
   prepare?(key: Buffer): Promise<void>;
-  /** Called when keys that were only bytes turn out to have values. */
+  /** Called when keys that were only bytes turn out to have values, or a schema has changed. */
   onChange?: (() => void) | undefined;
   /** Each value has one spelling. */
   readonly areUnique?: boolean;

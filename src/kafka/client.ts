@@ -31,8 +31,10 @@ import { OwnBatches } from './read/own-batches.ts';
 import { ReaderStats, TopicReader, type TopicReaderOptions } from './read/reader.ts';
 import { registerReaderMetrics } from './read/reader-metrics.ts';
 import { GroupCommit } from './write/group-commit.ts';
+import { Lease, successorWaitMs } from './write/lease.ts';
 import type { QueueBudget } from './write/pending-writes.ts';
-import { checkTakeOver, type TakeOverOptions, takeOver } from './write/take-over.ts';
+import { batchRoomBytes } from './write/produce-lanes.ts';
+import { checkEpoch, checkTakeOver, type TakeOverOptions, takeOver } from './write/take-over.ts';
 import { TransactionalWriter } from './write/transactional-writer.ts';
 import { PartitionWriter, type PartitionWriterOptions } from './write/writer.ts';
 
@@ -63,10 +65,7 @@ export interface CompactedTopic {
 
 /** Of a topic's writes that wait for Kafka. */
 const queueBytesMax = 64 * 1024 * 1024;
-const batchBytesMax = 1024 * 1024;
 const batchRecordsMax = 10_000;
-/** Room below max.message.bytes for the batch's header and the lengths of its records. */
-const batchHeaderBytes = 1024;
 
 /** The process's client of Kafka. Topics share its connections, except where one request would hold up others: see `Purpose`. */
 export class KafkaClient implements Service {
@@ -223,11 +222,30 @@ class KafkaTopic implements Log {
     this.#writer(partition).submit(write);
   }
 
-  async takeOver(partition: number): Promise<Epoch> {
+  async takeOver(partition: number, lastProducerId?: number): Promise<Epoch> {
+    const { clock, logger } = this.#options;
     const options = this.#takeOverOptions(partition);
     const producer = await takeOver(options);
-    const writer = new PartitionWriter({ ...this.#writerOptions(partition), producer });
-    return { ...producer, send: (batch) => writer.send(batch), forget: () => writer.forget() };
+    if (lastProducerId !== undefined && lastProducerId !== producer.producerId) {
+      logger.warn(
+        `the last owner of partition ${partition} of ${this.name} had another producer id, so writes wait ${successorWaitMs} ms for it to stop; ` +
+          'if this happens often, raise transactional.id.expiration.ms on the brokers to 3 hours or more',
+      );
+      await pause(clock, successorWaitMs);
+    }
+    const lease = new Lease({
+      sender: new PartitionWriter({ ...this.#writerOptions(partition), producer }),
+      end: producer.end,
+      highWatermark: options.highWatermark,
+      checkEpoch: () => checkEpoch(options, producer),
+      clock,
+    });
+    return {
+      ...producer,
+      renew: () => lease.renew(),
+      send: (batch) => lease.send(batch),
+      forget: () => lease.forget(),
+    };
   }
 
   checkTakeOver(): Promise<void> {
@@ -287,7 +305,7 @@ class KafkaTopic implements Log {
     const writer = new GroupCommit(new PartitionWriter(this.#writerOptions(partition)), {
       clock,
       writeTimeoutMs,
-      batchBytesMax: Math.min(batchBytesMax, Math.max(1, this.#maxMessageBytes - batchHeaderBytes)),
+      batchBytesMax: batchRoomBytes(this.#brokers, this.#maxMessageBytes),
       batchRecordsMax,
       budget: this.#budget,
       quotaError: () => this.quotaError(),

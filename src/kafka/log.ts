@@ -80,8 +80,9 @@ export interface Log extends Service {
   /**
    * Makes this process the only owner of the partition: from then on, Kafka refuses the batches of all earlier ones. Consumers see nothing of
    * it. Also rejects with `owner_changed` if another process does the same at that moment. See docs/adr/0018-conditional-writes.md.
+   * If the last known owner had another producer id, Kafka does not refuse its batches, and this waits until its lease is over.
    */
-  takeOver(partition: number): Promise<Epoch>;
+  takeOver(partition: number, lastProducerId?: number): Promise<Epoch>;
 
   /** Rejects if Kafka lets this process take no partition over. It changes nothing. */
   checkTakeOver(): Promise<void>;
@@ -115,6 +116,8 @@ export function blameQuota(log: Pick<Log, 'quotaError'>, error: unknown): unknow
 export interface Epoch extends ProducerEpoch, BatchSender {
   /** The offset after its marker. All records of earlier owners lie before it. */
   readonly end: number;
+  /** Does ahead of `send` what that would have to wait for. Rejects with `owner_changed` if the epoch has ended. */
+  renew?(): Promise<void> | undefined;
 }
 
 export interface ReadFrom {

@@ -13,7 +13,12 @@ export interface KafkaConnection {
   readonly rack?: string | undefined;
   /** Compresses the batches that are written. Absent: none. */
   readonly compression?: Compression | undefined;
+  /** Records share a request only up to this size. Absent: `defaultRequestBytesMax`. */
+  readonly requestBytesMax?: number | undefined;
 }
+
+/** Event Hubs closes the connection if a request has more than 1,046,528 bytes. */
+export const defaultRequestBytesMax = 1_000_000;
 
 /** Without zstd, since no package that installs without a compiler on Node.js 20 can compress it. */
 export const compressions = ['none', 'gzip', 'snappy', 'lz4'] as const;

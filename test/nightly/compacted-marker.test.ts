@@ -17,7 +17,7 @@ describe('an old owner whose successor’s marker was compacted away before the 
 
   afterEach(() => node?.kill());
 
-  it('gives no wrong reply, although Kafka accepts its epoch again', async function () {
+  it('gives no wrong reply, although Kafka would accept its epoch again', async function () {
     onKafkaOnly(this);
     const kafka = await ownKafka(this);
     await createTopic(kafka, topic, { config: compactsAtOnce });
@@ -31,7 +31,6 @@ describe('an old owner whose successor’s marker was compacted away before the 
     };
     const { outcome, etag } = await put('changed', 'old', { 'If-None-Match': '*' });
     expect(outcome).to.equal('written');
-    const oldEpoch = (await batchEpochs(kafka, topic)).at(-1)!;
 
     // The successor tells nobody and writes no data, so only its marker fences the old owner.
     old.pause();
@@ -65,10 +64,8 @@ describe('an old owner whose successor’s marker was compacted away before the 
     const [changed, taken, free] = await replies;
 
     const values = new Map((await rawRecords(kafka, topic)).map(({ key, value }) => [`${key}`, `${value}`]));
-    const truthFor = (key: string) => (values.get(key) === 'stale' ? 'condition_unconfirmed' : 'condition_failed');
-    expect(changed.outcome).to.equal(truthFor('changed'));
-    expect(taken.outcome).to.equal(truthFor('taken'));
+    expect([changed.outcome, taken.outcome]).to.deep.equal(['condition_failed', 'condition_failed']);
     expect([free.outcome, values.get('free')]).to.deep.equal(['written', 'new']);
-    expect((await batchEpochs(kafka, topic)).at(-1), 'the last batch').to.deep.equal(oldEpoch);
+    expect((await batchEpochs(kafka, topic)).at(-1)!.producerEpoch).to.be.above(producerEpoch);
   });
 });

@@ -103,6 +103,7 @@ export interface NodeOptions {
   format?: TableFormat;
   indexes?: readonly (readonly string[])[];
   memory?: MemoryBudget;
+  snapshots?: { readonly path: string; readonly intervalMs: number };
   host?: string;
   /** true by default. */
   anyHost?: boolean;
@@ -146,6 +147,7 @@ export async function startNode(options: NodeOptions = {}): Promise<TestNode> {
     partitions,
     partitioner: 'murmur2',
     indexes: options.indexes,
+    snapshots: options.snapshots,
     ordered: orderedIndex !== 'off',
     peers: cluster,
     missLookup: options.missLookup ?? 'always',

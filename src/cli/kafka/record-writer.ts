@@ -6,6 +6,7 @@ import type { KafkaConnection } from '../../kafka/options.ts';
 import { type PartitionerName, partitioners } from '../../kafka/partitioner.ts';
 import { type EncodableRecord, type HeaderList, recordBytesMax } from '../../kafka/protocol/batch-encoder.ts';
 import { isRetriable, KafkaError } from '../../kafka/protocol/errors.ts';
+import { batchRoomBytes } from '../../kafka/write/produce-lanes.ts';
 import { PartitionWriter } from '../../kafka/write/writer.ts';
 import { systemClock } from '../../runtime/clock.ts';
 import { FatalError } from '../../runtime/errors.ts';
@@ -23,11 +24,8 @@ export interface RecordWriterOptions {
 const retries = 15;
 const firstPauseMs = 100;
 const pauseMsMax = 2_000;
-const batchBytesMax = 1024 * 1024;
 /** When more is waiting, `add` waits too. */
 const queueBytesMax = 8 * 1024 * 1024;
-/** Room for the header of a batch (61 bytes), and for what compression may add. */
-const batchHeaderBytes = 1024;
 /** The encoder is exact for timestamps that are closer than this. */
 const timestampSpanMs = 2 ** 52;
 
@@ -70,7 +68,7 @@ export class RecordWriter {
       { length: partitions },
       (_, partition) => new PartitionWriter({ brokers, topic, partition, requestTimeoutMs, compression }),
     );
-    this.#batchBytesMax = Math.max(1, Math.min(batchBytesMax, bytesMax - batchHeaderBytes));
+    this.#batchBytesMax = batchRoomBytes(brokers, bytesMax);
     this.#keylessPartition = Math.floor(Math.random() * partitions);
   }
 

@@ -18,6 +18,7 @@ import { compact, oneInteger } from '../json-text.ts';
 import { decodedBytesMax, type RegistryFormat } from '../registry-format.ts';
 import { schemaIdIn } from '../schema-id.ts';
 import type { Spellings } from '../spelling.ts';
+import type { UsedSchemas } from '../used-schemas.ts';
 import { endsLikeRow, rowOf } from './change-events.ts';
 import { type Envelope, Envelopes } from './envelopes.ts';
 
@@ -72,6 +73,14 @@ export class ConnectFormat implements Format {
 
   lacksSchema(latin1: string, contentType?: string): boolean {
     return this.#options.framed?.lacksSchema(latin1, contentType) ?? false;
+  }
+
+  get schemas(): UsedSchemas | undefined {
+    return this.#options.framed?.schemas;
+  }
+
+  schemaOf(latin1: string, contentType?: string): string | undefined {
+    return this.#options.framed?.schemaOf(latin1, contentType);
   }
 
   members(latin1: string, contentType?: string): string {

@@ -1,7 +1,7 @@
 import type { Clock } from '../../runtime/clock.ts';
 import type { Logger } from '../../runtime/logger.ts';
 import { mechanismOf } from '../login/mechanisms.ts';
-import type { KafkaConnection } from '../options.ts';
+import { defaultRequestBytesMax, type KafkaConnection } from '../options.ts';
 import { KafkaError, kafkaErrorOf, kafkaErrors } from '../protocol/errors.ts';
 import type { Api, Message, MessageInput, MessageValue } from '../protocol/schema.ts';
 import { apis } from './apis.ts';
@@ -53,6 +53,8 @@ const addressPattern = /^(?:\[([^\]]+)\]|([^:]+)):(\d{1,5})$/;
 export class Brokers {
   readonly clock: Clock;
   readonly throttles: Throttles;
+  /** See `KafkaConnection`. */
+  readonly requestBytesMax: number;
   readonly #bootstrap: readonly BrokerAddress[];
   readonly #connectionOptions: ConnectionOptions;
   readonly #logger: Logger;
@@ -73,6 +75,7 @@ export class Brokers {
     const { brokers, clientId, tls, sasl, login } = connection;
     this.#bootstrap = brokers.map(asAddress);
     this.clock = clock;
+    this.requestBytesMax = connection.requestBytesMax ?? defaultRequestBytesMax;
     this.#logger = logger;
     this.throttles = new Throttles(clock, logger);
     const onThrottle = (api: Api, throttleTimeMs: number): number => this.throttles.note(api, throttleTimeMs);

@@ -15,6 +15,11 @@ export function momentNow(clock: Clock): Moment {
   return { wallMs: clock.nowMs(), monotonicMs: clock.monotonicMs() };
 }
 
+/** By the clock that shows more time: the machine may have slept, or its wall clock was set. */
+export function ageMsOf({ wallMs, monotonicMs }: Moment, clock: Clock): number {
+  return Math.max(clock.monotonicMs() - monotonicMs, Math.abs(clock.nowMs() - wallMs));
+}
+
 /** Where to continue reading, with what was read before still in memory. */
 export interface ResumePoint {
   readonly from: readonly Required<ReadFrom>[];

@@ -85,7 +85,7 @@ export class BatchEncoder {
   }
 }
 
-function recordsBytesMax(records: readonly EncodableRecord[]): number {
+export function recordsBytesMax(records: readonly EncodableRecord[]): number {
   let bytes = 0;
   for (let index = 0; index < records.length; index += 1) bytes += recordBytesMax(records[index]!);
   return bytes;

@@ -5,6 +5,7 @@ import { FatalError } from '../../runtime/errors.ts';
 import { optionText, readOptionBytes } from '../../runtime/options/option-files.ts';
 import type { FileSetting, SettingsFile } from '../../runtime/options/option-types.ts';
 import { encodingOf } from '../../runtime/text-file.ts';
+import { compressions } from '../options.ts';
 import { parseJaas } from './jaas.ts';
 import { type Property, parseProperties } from './properties.ts';
 import { type Password, TlsFile } from './stores/tls-file.ts';
@@ -25,8 +26,9 @@ const general: Names = {
   BROKER_LIST: ['bootstrap.servers', 'metadata.broker.list'],
   KAFKA_CLIENT_ID: ['client.id'],
   KAFKA_RACK: ['client.rack'],
-  KAFKA_COMPRESSION: ['compression.type', 'compression.codec'],
+  KAFKA_REQUEST_BYTES_MAX: ['max.request.size', 'message.max.bytes'],
 };
+const compressionNames = ['compression.type', 'compression.codec'];
 const tls: Names = {
   KAFKA_SSL_CA_FILE: ['ssl.truststore.location', 'ssl.truststore.certificates', 'ssl.ca.location', 'ssl.ca.pem'],
   KAFKA_SSL_TRUSTSTORE_PASSWORD: ['ssl.truststore.password'],
@@ -84,10 +86,12 @@ const refused: Readonly<Record<string, string>> = {
   [`${jaas}awsRoleArn`]: awsIdentity,
   [`${jaas}tokenauth`]: 'log in with a user and a password in place of a delegation token',
 };
+const codecRemark = `bitacora writes only ${compressions.join(', ')}; it reads all codecs`;
 /** Why a setting is ignored, if that may surprise. */
 const remarks: Readonly<Record<string, string>> = {
   'ssl.endpoint.identification.algorithm': 'host names are always checked',
   'enable.ssl.certificate.verification': 'certificates are always checked',
+  ...Object.fromEntries(compressionNames.map((name) => [name, codecRemark])),
   acks: 'writes always wait for all in-sync replicas',
 };
 const mechanismByModule: Readonly<Record<string, string>> = {
@@ -106,6 +110,10 @@ const onlyJava = /^(sasl\.jaas\.config|ssl\.truststore\..*)$/;
 export function readClientProperties(path: string): SettingsFile {
   const file = new ClientProperties(path);
   file.map(general);
+  // A codec only concerns writes, which are right without it, and the file may be shared with other clients.
+  const isWritten = (name: string): boolean =>
+    compressions.some((each) => each === file.peek(name)?.text.toLowerCase());
+  file.map({ KAFKA_COMPRESSION: compressionNames.filter(isWritten) });
   const protocol = protocolOf(file);
   if (protocol.endsWith('SSL')) {
     // librdkafka then looks for the system's authorities, which is the default here.

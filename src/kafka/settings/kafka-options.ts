@@ -1,7 +1,8 @@
 import { boolean, brokerList, filePath, oneOf, password, text } from '../../runtime/options/option-types.ts';
+import { byteSize } from '../../runtime/options/quantities.ts';
 import type { Options } from '../../runtime/options/read-options.ts';
 import { awsRegion, extensionList, mechanismName, tokenUrl } from '../login/settings.ts';
-import { compressions } from '../options.ts';
+import { compressions, defaultRequestBytesMax } from '../options.ts';
 import { readClientProperties } from './client-properties.ts';
 
 /** How to connect to Kafka: options of a node, of the command-line tools, and of the library's `kafkaSettings`. */
@@ -134,5 +135,11 @@ export const kafkaOptions = {
     },
     defaultNote: 'none',
     help: 'Compression of the record batches that are written to Kafka. All codecs are read, zstd too.',
+  },
+  kafkaRequestBytesMax: {
+    env: 'KAFKA_REQUEST_BYTES_MAX',
+    type: byteSize(1),
+    defaultNote: String(defaultRequestBytesMax),
+    help: 'Records share a request to Kafka only up to this size. A larger record or atomic batch goes alone.',
   },
 } as const satisfies Options;

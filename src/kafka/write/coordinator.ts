@@ -1,4 +1,5 @@
 import { Backoff, type Clock, pause } from '../../runtime/clock.ts';
+import { BitacoraError } from '../../runtime/errors.ts';
 import { apis } from '../connection/apis.ts';
 import type { Brokers, Purpose } from '../connection/brokers.ts';
 import type { BrokerConnection } from '../connection/connection.ts';
@@ -21,8 +22,8 @@ export interface Retries {
   readonly isPassing: (error: unknown) => boolean;
 }
 
-/** Kafka aborts a transaction that takes longer. */
-const transactionTimeoutMs = 60_000;
+/** Kafka aborts a transaction that takes longer. The first one counts that the broker's transaction.max.timeout.ms allows. */
+const transactionTimeoutsMs = [60_000, 30_000, 15_000, 10_000, 5_000, 2_000, 1_000];
 
 /** The broker that coordinates a consumer group or a transactional id. */
 export class Coordinator {
@@ -63,9 +64,14 @@ export class Coordinator {
   nextEpoch(signal?: AbortSignal): Promise<Transactional> {
     const transactionalId = this.#id;
     return this.ask(async (connection) => {
-      const answer = await connection.request(apis.initProducerId, { transactionalId, transactionTimeoutMs });
-      check(answer.errorCode, transactionalId);
-      return { transactionalId, producerId: answer.producerId, producerEpoch: answer.producerEpoch };
+      for (const transactionTimeoutMs of transactionTimeoutsMs) {
+        const answer = await connection.request(apis.initProducerId, { transactionalId, transactionTimeoutMs });
+        if (answer.errorCode === kafkaErrors.INVALID_TRANSACTION_TIMEOUT.code) continue;
+        check(answer.errorCode, transactionalId);
+        return { transactionalId, producerId: answer.producerId, producerEpoch: answer.producerEpoch };
+      }
+      const detail = `Kafka refused a transaction of ${transactionTimeoutsMs.at(-1)} ms. Nothing was written. Raise transaction.max.timeout.ms on the brokers.`;
+      throw new BitacoraError('log_rejected', detail);
     }, signal);
   }
 

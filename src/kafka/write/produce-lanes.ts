@@ -18,6 +18,8 @@ export interface Parcel {
   readonly timeoutMs: number;
   /** The partition's last batch waited for the replicas in vain. */
   readonly isStuck: boolean;
+  /** The most that its records take when they are encoded. */
+  readonly bytesMax: number;
   encode(encoder: BatchEncoder): Buffer;
   /** `bytes` is the encoded batch, valid during the call. */
   answered(answer: PartitionAnswer, bytes: Buffer): void;
@@ -45,14 +47,27 @@ const stuckLanesMax = 3;
 const promptLanesMax = 2;
 /** Batches do not wait for a request that has taken this long. */
 const overdueMs = 50;
-/** A request takes no further batch once it has this size. */
-const requestBytes = 1024 * 1024;
+/** Larger batches and requests would be no faster, whatever Kafka allows. */
+const batchBytesMax = 1024 * 1024;
+const requestBytesMax = 2 * batchBytesMax;
+/** Room for the header of a request, with its client id and transactional id. */
+const requestHeaderBytes = 2048;
+/** Room for the header of a batch, the name of its topic, and what compression may add. */
+const batchHeaderBytes = 1024;
+/** What a request needs to name a topic and a partition, without the topic's name. */
+const partitionHeaderBytes = 16;
 /** All in-sync replicas. */
 const acks = -1;
 /** A leader that stops waiting for its replicas says so. This leaves time for that answer. */
 const answerGraceMs = 1_000;
 
 const lanesByCluster = new WeakMap<Brokers, Map<number, ProduceLanes>>();
+
+/** How many bytes of records a batch may combine, so that it fits the topic and a request. A larger record or atomic batch goes alone. */
+export function batchRoomBytes(brokers: Brokers, maxMessageBytes = Number.POSITIVE_INFINITY): number {
+  const bytes = Math.min(maxMessageBytes, brokers.requestBytesMax - requestHeaderBytes) - batchHeaderBytes;
+  return Math.max(1, Math.min(batchBytesMax, bytes));
+}
 
 /**
  * The connections on which all topics write to one broker. Batches that are ready at the same time share a Produce request. A broker
@@ -151,20 +166,21 @@ export class ProduceLanes {
   #load(encoder: BatchEncoder, head: Parcel): Load {
     const load: Load = new Map();
     const left: Parcel[] = [];
-    let bytes = 0;
+    let roomBytes = Math.min(this.#brokers.requestBytesMax, requestBytesMax) - requestHeaderBytes;
     let count = 0;
     encoder.clear();
     for (const parcel of this.#waiting) {
       const { topic, partition } = parcel;
       const partitions = load.get(topic);
-      if (bytes >= requestBytes || !canShare(head, parcel) || partitions?.has(partition)) {
+      const fits = count === 0 || parcel.bytesMax + batchHeaderBytes <= roomBytes;
+      if (!fits || !canShare(head, parcel) || partitions?.has(partition)) {
         left.push(parcel);
         continue;
       }
       try {
         const records = parcel.encode(encoder);
         load.set(topic, (partitions ?? new Map()).set(partition, { parcel, records }));
-        bytes += records.length;
+        roomBytes -= records.length + topic.length + partitionHeaderBytes;
         count += 1;
       } catch (error) {
         parcel.failed(error, false);

@@ -45,6 +45,19 @@ export async function takeOver(options: TakeOverOptions): Promise<ProducerEpoch 
   }
 }
 
+/** Rejects with `owner_changed` if the coordinator has given out a newer epoch, or has forgotten the transactional id. It changes nothing. */
+export async function checkEpoch(
+  options: TakeOverOptions,
+  { producerId, producerEpoch }: ProducerEpoch,
+): Promise<void> {
+  try {
+    // Kafka takes this for a repetition of the request that wrote the marker.
+    await coordinatorOf(options).endTransaction({ transactionalId: idOf(options), producerId, producerEpoch }, false);
+  } catch (error) {
+    throw isFenced(error) ? ownerChanged() : failureOf(error, options);
+  }
+}
+
 /** Rejects as `takeOver` would if Kafka has no coordinator or refuses the transactional id. It disturbs no owner. */
 export async function checkTakeOver(options: TakeOverOptions): Promise<void> {
   // Kafka checks the right first, and then finds that there is no such producer.

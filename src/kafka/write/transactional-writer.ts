@@ -9,6 +9,7 @@ import { type EncodableRecord, recordBytesMax } from '../protocol/batch-encoder.
 import { isRetriable, KafkaError, type KafkaErrorName } from '../protocol/errors.ts';
 import type { SendOutcome } from './batch.ts';
 import { Coordinator, check, type ProducerEpoch, type Retries, retried } from './coordinator.ts';
+import { batchRoomBytes } from './produce-lanes.ts';
 import { identityLost, PartitionWriter } from './writer.ts';
 
 export interface TransactionalWriterOptions {
@@ -29,7 +30,6 @@ export interface PartitionRecords {
   readonly records: readonly EncodableRecord[];
 }
 
-const batchBytesMax = 900 * 1024;
 const batchRecordsMax = 10_000;
 
 const fencedBy: ReadonlySet<KafkaErrorName> = new Set([
@@ -136,7 +136,7 @@ export class TransactionalWriter {
       writer = new PartitionWriter({ brokers, topic, partition, requestTimeoutMs, compression, producer });
       this.#writers.set(name, writer);
     }
-    for (const batch of batchesOf(records)) await this.#send(writer, batch);
+    for (const batch of batchesOf(records, batchRoomBytes(brokers))) await this.#send(writer, batch);
   }
 
   async #send(writer: PartitionWriter, batch: readonly EncodableRecord[]): Promise<void> {
@@ -173,11 +173,11 @@ function isPassing(error: unknown): boolean {
   return error.kind !== 'login-refused' && error.kind !== 'unsupported';
 }
 
-function* batchesOf(records: readonly EncodableRecord[]): Generator<readonly EncodableRecord[]> {
+function* batchesOf(records: readonly EncodableRecord[], bytesMax: number): Generator<readonly EncodableRecord[]> {
   let [from, bytes] = [0, 0];
   for (const [at, record] of records.entries()) {
     const more = recordBytesMax(record);
-    if (at > from && (bytes + more > batchBytesMax || at - from >= batchRecordsMax)) {
+    if (at > from && (bytes + more > bytesMax || at - from >= batchRecordsMax)) {
       yield records.slice(from, at);
       [from, bytes] = [at, 0];
     }

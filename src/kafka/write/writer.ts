@@ -4,7 +4,7 @@ import { apis } from '../connection/apis.ts';
 import type { Brokers } from '../connection/brokers.ts';
 import { Throttled } from '../connection/throttles.ts';
 import type { Compression } from '../options.ts';
-import { BatchEncoder, type BatchProducer, type EncodableRecord } from '../protocol/batch-encoder.ts';
+import { BatchEncoder, type BatchProducer, type EncodableRecord, recordsBytesMax } from '../protocol/batch-encoder.ts';
 import { KafkaError, type KafkaErrorName, kafkaErrorOf, kafkaErrors } from '../protocol/errors.ts';
 import { compressedBatch } from '../protocol/record-batch.ts';
 import type { AppendedBatch, SendOutcome } from './batch.ts';
@@ -168,6 +168,7 @@ export class PartitionWriter implements PlainSender {
         transactionalId,
         timeoutMs,
         isStuck: this.#isStuck,
+        bytesMax: packed?.compressed.length ?? recordsBytesMax(batch),
         encode: (encoder) => packed?.compressed ?? encoder.add(batch, producer),
         answered: (answer, bytes) => {
           const outcome = this.#judge(answer);

@@ -64,6 +64,8 @@ export interface SnapshotSummary {
   readonly knownTo: readonly number[];
   /** By partition: the leader epoch of the last record below `knownTo`; -1: there is none. */
   readonly leaderEpochs: readonly number[];
+  /** The text of the schemas by which delete events were told from rows. Absent: the table has no such events, or no registry. */
+  readonly schemas?: string | undefined;
   readonly entries: number;
   readonly tombstones: number;
   /** Entries of keys that have another one, in another partition, that counts. */
@@ -241,6 +243,7 @@ export function decodeTail(
   const summary = {
     knownTo: wholeNumbers(fields, 'knownTo', 0, summaryAt),
     leaderEpochs: wholeNumbers(fields, 'leaderEpochs', -1, summaryAt),
+    ...(fields.schemas !== undefined && { schemas: string(fields, 'schemas', summaryAt) }),
     entries: wholeNumber(fields, 'entries', summaryAt),
     tombstones: wholeNumber(fields, 'tombstones', summaryAt),
     // Snapshots with entry layout 1 have none.

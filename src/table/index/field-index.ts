@@ -42,6 +42,8 @@ export class FieldIndex {
   saved: SavedIndex | undefined;
   /** Why it was given up, as text for users. */
   failure: string | undefined;
+  /** Set if it was given up for lack of memory: it is tried again once so much is free. */
+  retryBytes: number | undefined;
   #values: string[] = [];
 
   constructor(fields: readonly string[]) {
@@ -75,6 +77,7 @@ export class FieldIndex {
     this.builtTo = 0;
     this.saved = undefined;
     this.failure = undefined;
+    this.retryBytes = undefined;
   }
 
   readonly #visit = (document: Document, at: number, isSpread: boolean): boolean =>

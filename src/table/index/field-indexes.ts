@@ -34,11 +34,15 @@ export interface FieldIndexesOptions {
 const none: readonly string[] = [];
 /** A step of the build looks at the clock after so many bytes. */
 const bytesPerLook = 32 * 1024;
+const lookForRoomMs = 2_000;
+/** Each attempt needs this much more room than the last one has filled, so there are few. */
+const retryFactor = 1.1;
+const retryBytesMin = 64 * 1024;
 
 /** Keeps the indexes of a table equal to its store, and tells running queries what changes. See docs/adr/0027-queries.md. */
 export class FieldIndexes implements RowObserver {
   all: readonly FieldIndex[] = [];
-  /** Counts how often the store was cleared. */
+  /** Counts how often the store was cleared, or its values got another meaning. */
   clearings = 0;
   readonly samples: SchemaSamples;
   readonly #options: FieldIndexesOptions;
@@ -49,6 +53,7 @@ export class FieldIndexes implements RowObserver {
   readonly #before: (readonly string[])[] = [];
   #isComplete = false;
   #isBuilding = false;
+  #cancelLook: () => void = () => {};
 
   constructor(options: FieldIndexesOptions) {
     this.#options = options;
@@ -88,6 +93,15 @@ export class FieldIndexes implements RowObserver {
 
   stop(): void {
     this.#isComplete = false;
+    this.#cancelLook();
+  }
+
+  /** The stored values mean something else now, because a schema has changed. */
+  rebuild(): void {
+    this.clearings += 1;
+    this.samples.clear();
+    for (const index of this.all) index.clear();
+    void this.#build();
   }
 
   /** Adds the id of each key that changes to the set, until the returned function is called. */
@@ -132,11 +146,9 @@ export class FieldIndexes implements RowObserver {
   }
 
   cleared(): void {
-    this.clearings += 1;
-    this.#isComplete = false;
+    this.stop();
     this.#reader.release();
-    this.samples.clear();
-    for (const index of this.all) index.clear();
+    this.rebuild();
   }
 
   #documentOf(id: number): Document | NoDocument {
@@ -170,10 +182,24 @@ export class FieldIndexes implements RowObserver {
         const first = open.find(({ saved }) => saved !== undefined);
         await (first === undefined ? this.#buildSome(open) : this.#loadSome(first, first.saved!));
       } catch (error) {
-        for (const index of open) this.#giveUp(index, error);
+        const takenBytes = open.reduce((sum, { texts }) => sum + texts.bytes, 0);
+        for (const index of open) this.#giveUp(index, error, takenBytes);
       }
     }
     this.#isBuilding = false;
+    this.#cancelLook();
+    if (this.#isComplete && this.all.some(({ retryBytes }) => retryBytes !== undefined))
+      this.#cancelLook = this.#options.clock.after(lookForRoomMs, () => this.#retry());
+  }
+
+  #retry(): void {
+    const { memory, logger } = this.#options;
+    for (const index of this.all) {
+      if (index.retryBytes === undefined || !memory?.hasRoom(index.retryBytes)) continue;
+      logger.info(`there is more room now, so the index on ${index.name} is built again`);
+      index.clear();
+    }
+    void this.#build();
   }
 
   /** Takes one turn. An index that cannot be loaded is built from all values. */
@@ -231,9 +257,10 @@ export class FieldIndexes implements RowObserver {
     return undefined;
   }
 
-  #giveUp(index: FieldIndex, error: unknown): void {
+  #giveUp(index: FieldIndex, error: unknown, takenBytes: number): void {
     index.clear();
     const isFull = error instanceof BitacoraError && error.code === 'memory_full';
+    if (isFull) index.retryBytes = takenBytes * retryFactor + retryBytesMin;
     index.failure = isFull ? 'it does not fit into 90% of MEMORY_MAX' : String(error);
     this.#options.logger.error(`the index on ${index.name} was given up, so queries work without it: ${index.failure}`);
   }

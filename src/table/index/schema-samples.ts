@@ -14,6 +14,8 @@ export interface SchemaSample {
   id: number;
   /** The checksum of the JSON that this value means. */
   readonly checksum?: number | undefined;
+  /** See `Format.schemaOf`. One value may mean the same under another schema, while others do not. */
+  readonly schema?: string | undefined;
 }
 
 /** With more, the indexes are not saved. */
@@ -49,16 +51,18 @@ export class SchemaSamples {
       const entry = sample.id < 0 ? undefined : this.#rows.valueOf(sample.id);
       const now = entry && this.#sampleOf(entry);
       if (now === undefined || nameOf(now) !== name) sample.id = -1;
-      return { ...sample, checksum: sample.id < 0 ? undefined : this.#checksumOf(sample.id) };
+      const schema = this.#format.schemaOf?.(sample.framing, sample.contentType);
+      return { ...sample, schema, checksum: sample.id < 0 ? undefined : this.#checksumOf(sample.id) };
     });
   }
 
   /** Gets the schemas. Returns whether all are here, and the values that have not changed mean what they meant. */
   async adopt(samples: readonly SchemaSample[], changed: IdSet): Promise<boolean> {
     const format = this.#format;
-    for (const { framing, contentType, id, checksum } of samples) {
+    for (const { framing, contentType, id, checksum, schema } of samples) {
       await format.prepare?.(framing, contentType);
-      if (format.lacksSchema?.(framing, contentType)) return false;
+      if (format.lacksSchema?.(framing, contentType) || format.schemaOf?.(framing, contentType) !== schema)
+        return false;
       if (id >= 0 && !changed.has(id) && this.#checksumOf(id) !== checksum) return false;
       const sample = { framing, contentType, id };
       if (!this.#samples.has(nameOf(sample))) this.#samples.set(nameOf(sample), sample);

@@ -52,11 +52,15 @@ export class MemoryBudget {
     return bytesOf(this.#stores);
   }
 
+  hasRoom(bytes: number): boolean {
+    return this.usedBytes + bytes <= this.bytesMax * writableShare;
+  }
+
   /** Throws `memory_full` unless there is room for another value. */
   requireRoom(valueBytes: number): void {
+    if (this.hasRoom(valueBytes)) return;
     const { usedBytes } = this;
     const bytesMax = Math.floor(this.bytesMax * writableShare);
-    if (usedBytes + valueBytes <= bytesMax) return;
     const detail = `Keys and values take ${mebibytes(usedBytes)}, and new values are taken up to ${mebibytes(bytesMax)}, which is 90% of MEMORY_MAX. Delete some, or raise MEMORY_MAX.`;
     throw new BitacoraError('memory_full', detail);
   }

@@ -105,6 +105,8 @@ export class Replica implements Service {
   #rebuilds = 0;
   #vanished = 0;
   #hasFailed = false;
+  /** A schema has changed by which delete events were told from rows, since memory was last empty. */
+  #isOutdated = false;
   #sweeping: Promise<void> = Promise.resolve();
   #sorting: Promise<void> = Promise.resolve();
 
@@ -123,6 +125,7 @@ export class Replica implements Service {
         homes,
         source,
         coverage: snapshotCoverage(coverage, options.deletions !== undefined),
+        schemas: options.deletions?.format.schemas,
         clock,
         logger,
         metrics,
@@ -141,7 +144,10 @@ export class Replica implements Service {
         return early;
       },
       whyNotCreate: async () => this.#snapshots?.whyNotCreate(),
-      startOver: (opening) => this.#snapshots?.startOver(opening),
+      startOver: (opening) => {
+        this.#isOutdated = false;
+        this.#snapshots?.startOver(opening);
+      },
       prepare:
         options.prepare ??
         (options.deletions &&
@@ -154,6 +160,8 @@ export class Replica implements Service {
         this.#waits.advance(partition, position);
       },
       caughtUp: () => {
+        // The schema may have changed while the snapshot was read.
+        if (this.#isOutdated) this.#readAgain();
         // A snapshot was written without regard to the present limit.
         this.#checkMemory(this.#follower.lineage!);
         if (homes.objection !== undefined) logger.warn(homes.objection);
@@ -174,6 +182,7 @@ export class Replica implements Service {
     const ending = options.waitsForTopic ? {} : { onFatal };
     const reads = shard && ((partition: number) => shard.reads(partition));
     this.#follower = new Follower({ log, settings, whyNotCreate, reads, retention, memory, clock, logger, ...ending });
+    options.deletions?.format.schemas?.onChange(() => this.#readAgain());
     registerReplicaMetrics(metrics, {
       status: () => this.status(),
       counters: this.#counters,
@@ -333,6 +342,14 @@ export class Replica implements Service {
     } finally {
       share?.end();
     }
+  }
+
+  /** Memory has only a tombstone of what was taken for a delete event, so the records have to come from Kafka again. */
+  #readAgain(): void {
+    this.#isOutdated = true;
+    this.#snapshots?.giveUp();
+    this.#follower.lineage?.lose('the registry has another schema for some change events, which may delete other rows');
+    this.#follower.look();
   }
 
   /** The snapshot may have records that Kafka has deleted since. They go before the node serves it as current. */

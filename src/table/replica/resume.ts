@@ -1,3 +1,4 @@
+import type { Format } from '../../formats/format.ts';
 import { recognize } from '../../kafka/follow/landmarks.ts';
 import type { Log, PartitionEnds, TopicDescription } from '../../kafka/log.ts';
 import { entryLayoutVersion } from '../../store/entry-layout.ts';
@@ -89,6 +90,16 @@ export async function unrecognized(header: SnapshotHeader, log: Log): Promise<Re
 /** With Debezium's format, memory has tombstones where it would otherwise have delete events. */
 export function snapshotCoverage(coverage: string | undefined, hasDeleteEvents: boolean): string | undefined {
   return hasDeleteEvents ? `${coverage ?? whole} and VALUE_FORMAT=debezium` : coverage;
+}
+
+/** Whether delete events were told from rows by other schemas than `now` would use. undefined: they were not. */
+export async function otherSchemas(
+  { schemas: then }: SnapshotSummary,
+  now: Format['schemas'],
+): Promise<Refusal | undefined> {
+  if (then === undefined || now === undefined ? then === now : await now.adopt(then)) return undefined;
+  const reason = 'the snapshot may have been made with other schemas, which decide what a change event deletes';
+  return { code: 'other_settings', reason };
 }
 
 /** A node that keeps other partitions than the one that wrote the snapshot would lack some keys. */

@@ -1,3 +1,4 @@
+import type { Format } from '../../formats/format.ts';
 import type { Lineage, Opening, ResumePoint } from '../../kafka/follow/lineage.ts';
 import type { Log, PartitionEnds } from '../../kafka/log.ts';
 import { type Clock, pause, unlessAborted } from '../../runtime/clock.ts';
@@ -9,7 +10,7 @@ import type { SnapshotFile } from '../../store/snapshot/snapshot-file.ts';
 import { SnapshotFault, type SnapshotHeader } from '../../store/snapshot/snapshot-format.ts';
 import type { SnapshotReader } from '../../store/snapshot/snapshot-reader.ts';
 import type { Homes } from '../homes.ts';
-import { otherCoverage, type Refusal, refusalOf, tooOld, unrecognized } from './resume.ts';
+import { otherCoverage, otherSchemas, type Refusal, refusalOf, tooOld, unrecognized } from './resume.ts';
 
 export interface SnapshotOptions {
   readonly file: SnapshotFile;
@@ -23,6 +24,8 @@ export interface SnapshotKeeperOptions extends SnapshotOptions {
   readonly source: () => Lineage | undefined;
   /** Which partitions the node keeps; undefined: all. */
   readonly coverage?: string | undefined;
+  /** The schemas that decide what is in memory; undefined: none do. */
+  readonly schemas?: Format['schemas'];
   readonly clock: Clock;
   readonly logger: Logger;
   readonly metrics: Metrics;
@@ -77,10 +80,10 @@ export class SnapshotKeeper {
   /** Fills the store from the snapshot if it may be used. undefined: everything has to be read. */
   async resume({ topic, ends }: Opening, signal: AbortSignal): Promise<Resumed | undefined> {
     const { ordered } = this.#options.file;
-    const { log, coverage, clock } = this.#options;
+    const { log, coverage, schemas, clock } = this.#options;
     const now = { topic, ends, ordered, coverage, nowMs: clock.nowMs() };
     const refuse = async ({ header, summary }: Restored) =>
-      refusalOf(header, summary, now) ?? unrecognized(header, log);
+      refusalOf(header, summary, now) ?? (await unrecognized(header, log)) ?? otherSchemas(summary, schemas);
     const early = this.#early;
     this.#early = undefined;
     const found = early === undefined ? await this.#restore(refuse, signal) : ((await refuse(early)) ?? early);
@@ -100,9 +103,11 @@ export class SnapshotKeeper {
    * later. Returns what the topic looked like.
    */
   async resumeEarly(signal: AbortSignal): Promise<(Opening & { readonly resumed: ResumePoint }) | undefined> {
-    const { coverage, clock, logger } = this.#options;
-    const refuse = ({ header }: Restored) =>
-      otherCoverage(header, coverage) ?? tooOld(header, header.deleteRetentionMs, clock.nowMs());
+    const { coverage, schemas, clock, logger } = this.#options;
+    const refuse = ({ header, summary }: Restored) =>
+      otherCoverage(header, coverage) ??
+      tooOld(header, header.deleteRetentionMs, clock.nowMs()) ??
+      otherSchemas(summary, schemas);
     const found = await this.#restore(refuse, signal);
     if (found === undefined || 'code' in found) return undefined;
     this.#early = found;
@@ -266,7 +271,7 @@ export class SnapshotKeeper {
   }
 
   async #writeOne(source: Lineage, signal: AbortSignal): Promise<void> {
-    const { file, homes, coverage, clock, logger } = this.#options;
+    const { file, homes, coverage, schemas, clock, logger } = this.#options;
     const { deleteRetentionMs, logStarts, caughtUpAtMs } = source;
     const { topic, topicId, clusterId } = source.topic;
     // Taken before the first entry: a restart reads again what is applied from now on.
@@ -287,7 +292,11 @@ export class SnapshotKeeper {
       caughtUpAtMs,
       positions,
     };
-    const reach = () => ({ knownTo: [...source.positions], leaderEpochs: [...source.leaderEpochs] });
+    const reach = () => ({
+      knownTo: [...source.positions],
+      leaderEpochs: [...source.leaderEpochs],
+      schemas: schemas?.toText(),
+    });
     try {
       const { bytes, keys } = await file.write({ ...about, createdAtMs: clock.nowMs() }, reach, signal);
       // Given up just after it was in place: it may be removed.

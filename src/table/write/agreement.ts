@@ -188,7 +188,7 @@ export class Agreement {
   /** As release 0.1.0 does it: the owner of partition 0 writes the record, if there is none. */
   async #proposeOld(proposal: AgreedHomes): Promise<void> {
     const { log, homes } = this.#options;
-    const epoch = await log.takeOver(0);
+    const epoch = await log.takeOver(0, this.ownerOf(0)?.producerId);
     await this.#reach(0, await this.announce(0, epoch));
     if (homes.records.homes === undefined)
       await this.#reach(0, await this.#writeOld(epoch, homesKey, homesValue(proposal)));
@@ -231,7 +231,7 @@ export class Agreement {
         await pause(clock, backoff.nextMs())
       ) {
         try {
-          return (await log.takeOver(partition)).end;
+          return (await log.takeOver(partition, this.ownerOf(partition)?.producerId)).end;
         } catch (error) {
           if ((error as BitacoraError).code !== 'owner_changed' || clock.monotonicMs() > deadlineMs) throw error;
         }

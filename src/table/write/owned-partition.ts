@@ -37,7 +37,7 @@ export class OwnedPartition implements Composer<Job> {
   prepare(waiting: readonly QueuedWrite[]): Promise<void> | undefined {
     const tenure = this.#tenure;
     const isReady = tenure?.isUsable && tenure.headers.fetching === undefined && (tenure.isRead || !anyReads(waiting));
-    return isReady ? undefined : this.#prepare(waiting);
+    return isReady ? tenure.renew() : this.#prepare(waiting);
   }
 
   begin(room: BatchRoom): OperationBatch {
@@ -50,6 +50,7 @@ export class OwnedPartition implements Composer<Job> {
     if (anyReads(waiting)) await replica.reaches(partition, tenure.end, readBackMsMax);
     const { fetching } = tenure.headers;
     if (fetching !== undefined) await withDeadline(fetching, readBackMsMax, clock);
+    await tenure.renew();
     if (!tenure.isValid) throw ownerChanged();
   }
 

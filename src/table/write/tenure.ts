@@ -1,7 +1,7 @@
-import { type Moment, momentNow } from '../../kafka/follow/lineage.ts';
+import { ageMsOf, type Moment, momentNow } from '../../kafka/follow/lineage.ts';
 import type { BatchSender, Epoch, KeyedRecord, Log, SendOutcome, TopicDescription } from '../../kafka/log.ts';
 import type { Clock } from '../../runtime/clock.ts';
-import { ownerChanged } from '../../runtime/errors.ts';
+import { BitacoraError, ownerChanged } from '../../runtime/errors.ts';
 import type { Replica } from '../replica/replica.ts';
 import type { Agreement } from './agreement.ts';
 import { RecordHeaders } from './record-headers.ts';
@@ -47,7 +47,7 @@ export class Tenure implements BatchSender {
     const { partition, log, agreement } = options;
     const tenure = new Tenure(options);
     await agreement.reachMarkers();
-    tenure.#epoch = await log.takeOver(partition);
+    tenure.#epoch = await log.takeOver(partition, agreement.ownerOf(partition)?.producerId);
     tenure.end = await agreement.announce(partition, tenure.#epoch);
     await agreement.refresh();
     return tenure;
@@ -78,6 +78,14 @@ export class Tenure implements BatchSender {
     return replica.position(partition) >= this.end && replica.hasCaughtUp;
   }
 
+  /** Makes sure that no other node has taken over, if that was not shown just now. Rejects with `owner_changed`. */
+  renew(): Promise<void> | undefined {
+    return this.#epoch.renew?.()?.catch((error: unknown) => {
+      this.isFenced ||= error instanceof BitacoraError && error.code === 'owner_changed';
+      throw error;
+    });
+  }
+
   async send(batch: readonly KeyedRecord[]): Promise<SendOutcome> {
     if (this.#ageMs > tenureMsMax) return { kind: 'rejected', retry: 'anew', error: ownerChanged() };
     const outcome = await this.#epoch.send(batch);
@@ -91,10 +99,7 @@ export class Tenure implements BatchSender {
     this.#epoch.forget();
   }
 
-  /** By the clock that shows more time: the machine may have slept, or its wall clock was set. */
   get #ageMs(): number {
-    const { clock } = this.#options;
-    const { wallMs, monotonicMs } = this.#since;
-    return Math.max(clock.monotonicMs() - monotonicMs, Math.abs(clock.nowMs() - wallMs));
+    return ageMsOf(this.#since, this.#options.clock);
   }
 }

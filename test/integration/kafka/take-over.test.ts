@@ -1,8 +1,10 @@
 import { expect } from 'chai';
+import { apis } from '../../../src/kafka/connection/apis.ts';
 import type { Log } from '../../../src/kafka/log.ts';
-import { fenced, send } from '../../support/kafka/epochs.ts';
+import { until } from '../../support/conformance/until.ts';
+import { brokersOf, fenced, send } from '../../support/kafka/epochs.ts';
 import { type Kafka, kafkaName, onKafkaOnly, ownKafka, sharedKafka } from '../../support/kafka/kafka.ts';
-import { createTopic, freshTopicName, openTransaction, rawRecords } from '../../support/kafka/topics.ts';
+import { createTopic, freshTopicName, openTransaction, produceRaw, rawRecords } from '../../support/kafka/topics.ts';
 import { makeKafkaLog } from '../../support/kafka-log.ts';
 import { NodeProcess } from '../../support/node-process.ts';
 
@@ -42,6 +44,13 @@ describe(`taking a partition over on ${kafkaName}`, () => {
     expect(await values()).to.deep.equal([]);
   });
 
+  it('keeps the epoch behind the records of another producer', async () => {
+    const owner = await first.takeOver(0);
+    await produceRaw(kafka, topic, [{ key: 'k', value: 'foreign' }]);
+    await owner.renew!();
+    expect(await send(owner, 'after')).to.include({ kind: 'appended' });
+  });
+
   it('does not wait for the open transaction of another producer, and does not end it', async () => {
     const old = await first.takeOver(0);
     const transaction = await openTransaction(kafka, topic, [{ key: 'k', value: 'foreign' }]);
@@ -53,6 +62,36 @@ describe(`taking a partition over on ${kafkaName}`, () => {
     expect(await values()).to.deep.equal(['foreign', 'after']);
   });
 });
+
+describe('an owner whose transactional id Kafka has forgotten', () => {
+  it('writes nothing after its successor, which has another producer id', async function () {
+    onKafkaOnly(this);
+    const settings = {
+      'transactional.id.expiration.ms': '3000',
+      'transaction.remove.expired.transaction.cleanup.interval.ms': '200',
+    };
+    const kafka = await ownKafka(this, { settings });
+    await createTopic(kafka, 'forgotten');
+    const [first, second] = [makeKafkaLog(kafka, 'forgotten'), makeKafkaLog(kafka, 'forgotten')];
+    try {
+      const old = await until(() => first.takeOver(0).catch(() => undefined));
+      await until(async () => (await knownIds(kafka)).length === 0);
+      expect(await send(old, 'before')).to.include({ kind: 'appended' });
+      const current = await second.takeOver(0, old.producerId);
+      expect(current.producerId).not.to.equal(old.producerId);
+      expect(await send(old, 'too late')).to.include(fenced);
+      expect(await send(current, 'after')).to.include({ kind: 'appended' });
+    } finally {
+      await Promise.all([first.stop(), second.stop()]);
+      await kafka.stop();
+    }
+  });
+});
+
+async function knownIds(kafka: Kafka): Promise<readonly unknown[]> {
+  const brokers = brokersOf(kafka);
+  return (await brokers.ask(apis.listTransactions, {}).finally(() => brokers.close())).transactionStates;
+}
 
 describe('the first conditional write on a new Kafka', () => {
   it('waits until Kafka has created the topic of its transaction coordinator', async function () {

@@ -26,6 +26,7 @@ const samples: Readonly<Record<OptionName, { text: string; value: unknown; bad: 
   acceptDataLoss: { text: 'true', value: true, bad: ['yes please'] },
   allowRetention: { text: 'true', value: true, bad: ['7d'] },
   kafkaRack: { text: 'use1-az2', value: 'use1-az2', bad: ['r'.repeat(256)] },
+  kafkaRequestBytesMax: { text: '500000', value: 500_000, bad: ['0'] },
   kafkaCompression: { text: 'LZ4', value: 'lz4', bad: ['zip'] },
   kafkaTopic: {
     text: 'Prices.v2_eu-1, profiles',

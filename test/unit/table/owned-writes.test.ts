@@ -1,5 +1,5 @@
 import { expect } from 'chai';
-import type { BitacoraError } from '../../../src/runtime/errors.ts';
+import { type BitacoraError, ownerChanged } from '../../../src/runtime/errors.ts';
 import { TableApi } from '../../../src/table/api/table-api.ts';
 import type { Condition, Written } from '../../../src/table/table.ts';
 import { KeyWatch } from '../../../src/table/write/first-records.ts';
@@ -152,6 +152,25 @@ describe('conditional writes', () => {
     };
     expect(await outcome(put(node, 'b', 'mine', 'absent'))).to.equal('condition_unconfirmed');
     expect(await outcome(put(node, 'c', 'mine', 'absent'))).to.equal('written');
+  });
+
+  it('tell a take-over the producer id of the last owner, and take over again when the lease is lost', async () => {
+    await start(1);
+    const [node] = nodes as [OwnerNode];
+    const lastIds: (number | undefined)[] = [];
+    let isLost = false;
+    node.log.takeOver = async (partition, lastProducerId?: number) => {
+      lastIds.push(lastProducerId);
+      isLost = false;
+      return {
+        ...(await topic.takeOver(partition)),
+        renew: () => (isLost ? Promise.reject(ownerChanged()) : undefined),
+      };
+    };
+    const version = await put(node, 'a', '1', 'absent');
+    isLost = true;
+    expect(await outcome(put(node, 'a', '2', version))).to.equal('written');
+    expect(lastIds).to.deep.equal([undefined, 1_000]);
   });
 
   it('are unconfirmed if the topic is another one by now', async () => {

@@ -40,6 +40,17 @@ describe('KAFKA_CONFIG_FILE', () => {
   const loginOf = (lines: readonly string[]) => ({ ...configOf(withFile(lines)).kafka.sasl });
   const warningsOf = (environment: NodeJS.ProcessEnv) => readOptions(options, [], environment).warnings;
 
+  it('gives the size of requests in both spellings', () => {
+    for (const name of ['max.request.size', 'message.max.bytes'])
+      expect(configOf(withFile([`${name}=500000`])).kafka).to.include({ requestBytesMax: 500_000 });
+  });
+
+  it('may name a codec that bitacora does not write, which a warning says', () => {
+    const environment = withFile(['bootstrap.servers=127.0.0.1:1', 'compression.type=zstd']);
+    expect(configOf(environment).kafka.compression).to.equal(undefined);
+    expect(warningsOf(environment).join()).to.contain('compression.type (bitacora writes only');
+  });
+
   it('gives brokers, TLS, the login, the client id, the rack, the compression and the registry', () => {
     const environment = withFile([
       ...[

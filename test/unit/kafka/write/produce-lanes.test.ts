@@ -70,6 +70,16 @@ describe('the connections that writers share', () => {
     expect(produced()).to.have.length(2);
   });
 
+  it('combines batches only up to the size of a request, and sends a larger one alone', async () => {
+    const sizes = [1, 400_000, 400_000, 400_000, 1_200_000, 150_000];
+    const outcomes = await Promise.all(sizes.map((bytes, partition) => writerOf(partition).send(record(bytes))));
+    expect(outcomes.map(({ kind }) => kind)).to.deep.equal(sizes.map(() => 'appended'));
+    const requests = broker
+      .asked(apis.produce)
+      .map(({ topicData }) => topicData[0]!.partitionData.map(({ index }) => index));
+    expect(requests).to.have.deep.members([[0], [1, 2, 5], [3], [4]]);
+  });
+
   it('keeps the outcomes of one request apart', async () => {
     faults.set(2, kafkaErrors.NOT_ENOUGH_REPLICAS.code).set(3, kafkaErrors.NOT_LEADER_OR_FOLLOWER.code);
     const outcomes = await Promise.all([0, 1, 2, 3, 1].map((partition) => writerOf(partition).send(record())));

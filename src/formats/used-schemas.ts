@@ -1,0 +1,116 @@
+import { pause } from '../runtime/clock.ts';
+import { subjectOfLatest } from './registry/paths.ts';
+import { type Answer, latestMs, missingMs, type SchemaRegistry } from './registry.ts';
+
+/** What the registry said about a path when bytes were read by it. */
+interface Use {
+  fingerprint: string;
+  /** How long to wait before the registry is asked again. */
+  waitMs: number;
+  askedAtMs: number;
+}
+
+/** The fingerprint of a schema that does not exist or cannot be used. */
+const none = 'none';
+const formatVersion = 1;
+/** A replica of the registry may lag, so a missing schema is asked for again after this time, and then after twice as long each time. */
+const retryMs = 5_000;
+/** Bytes may only seem to name a schema, and each value another one. */
+const missingMax = 1_000;
+
+/**
+ * The schemas by which the keys, or the values, of one table were read. Whatever was derived from them, such as an index, is out of date
+ * once the registry gives another answer for one of them.
+ */
+export class UsedSchemas {
+  readonly #registry: SchemaRegistry;
+  /** By path. */
+  readonly #uses = new Map<string, Use>();
+  readonly #listeners = new Set<() => void>();
+
+  constructor(registry: SchemaRegistry) {
+    this.#registry = registry;
+  }
+
+  /** Like `SchemaRegistry.known`, and notes the answer. */
+  known(path: string): Answer {
+    const answer = this.#registry.known(path);
+    if (!this.#uses.has(path)) this.#note(path, fingerprintOf(answer));
+    return answer;
+  }
+
+  /** Calls the listener as soon as a schema that was used has another answer, while `follow` runs. */
+  onChange(listener: () => void): void {
+    this.#listeners.add(listener);
+  }
+
+  /** Asks the registry for the used schemas from time to time, until `signal` is aborted. */
+  async follow(signal: AbortSignal): Promise<void> {
+    const registry = this.#registry;
+    const { clock } = registry;
+    registry.listen((path) => this.#compare(path), signal);
+    for (await pause(clock, retryMs, signal); !signal.aborted; await pause(clock, retryMs, signal)) {
+      for (const [path, use] of this.#uses) {
+        if (signal.aborted || clock.monotonicMs() < use.askedAtMs + use.waitMs) continue;
+        use.askedAtMs = clock.monotonicMs();
+        use.waitMs = Math.min(2 * use.waitMs, waitMsMax(path));
+        await registry.refresh(path);
+        // Answers that came before `follow` began were not compared.
+        this.#compare(path);
+      }
+    }
+  }
+
+  /** For a snapshot. docs/SNAPSHOT.md has the format. */
+  toText(): string {
+    const fingerprints = Object.fromEntries([...this.#uses].map(([path, { fingerprint }]) => [path, fingerprint]));
+    return JSON.stringify({ version: formatVersion, apicurioId: this.#registry.apicurioId, fingerprints });
+  }
+
+  /**
+   * Whether the registry still says what it said for `toText`. If so, these schemas count as used. While the registry is down, they are
+   * taken for unchanged, and `follow` finds out.
+   */
+  async adopt(text: string): Promise<boolean> {
+    const registry = this.#registry;
+    const { version, apicurioId, fingerprints = {} } = JSON.parse(text) as Saved;
+    if (version !== formatVersion || apicurioId !== registry.apicurioId) return false;
+    const saved = Object.entries(fingerprints);
+    for (const [path] of saved) await registry.find(path);
+    if (saved.some(([path, then]) => (fingerprintOf(registry.known(path)) ?? then) !== then)) return false;
+    for (const [path, then] of saved) this.#note(path, then);
+    return true;
+  }
+
+  #note(path: string, fingerprint: string | undefined): void {
+    if (fingerprint === undefined || (fingerprint === none && this.#uses.size >= missingMax)) return;
+    const isSure = fingerprint !== none && 'codec' in this.#registry.known(path);
+    const askedAtMs = this.#registry.clock.monotonicMs();
+    this.#uses.set(path, { fingerprint, waitMs: isSure ? waitMsMax(path) : retryMs, askedAtMs });
+  }
+
+  #compare(path: string): void {
+    const use = this.#uses.get(path);
+    const fingerprint = fingerprintOf(this.#registry.known(path));
+    if (use === undefined || fingerprint === undefined || fingerprint === use.fingerprint) return;
+    use.fingerprint = fingerprint;
+    for (const listener of this.#listeners) listener();
+  }
+}
+
+interface Saved {
+  readonly version?: number;
+  readonly apicurioId?: string;
+  readonly fingerprints?: Readonly<Record<string, string>>;
+}
+
+/** Equal for answers by which bytes mean the same. undefined: the registry has not answered. */
+export function fingerprintOf(answer: Answer): string | undefined {
+  if ('codec' in answer) return answer.fingerprint;
+  return answer.isFinal ? none : undefined;
+}
+
+/** An id gets another schema only if the registry is set up again. */
+function waitMsMax(path: string): number {
+  return subjectOfLatest(path) === undefined ? missingMs : latestMs;
+}
