@@ -184,6 +184,11 @@ export class KeyValues {
     return undefined;
   }
 
+  /** The bytes for the text in any schema that keys have; undefined: it fits none. */
+  spellAnyhow(text: Buffer): Buffer | undefined {
+    return [...this.#seen.values()].map(({ example }) => this.spell(text, example, false)).find(Boolean);
+  }
+
   /** Bytes for the text that begin with the prefix, without regard to stored keys. `prepare` has to come first. undefined: there are none. */
   spellWith(text: Buffer, prefix: Buffer): Buffer | undefined {
     for (const ending of prefix[0] === 0x7b ? jsonEndings : ['']) {

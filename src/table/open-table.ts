@@ -121,6 +121,7 @@ export function openTable(options: OpenTableOptions): Table {
     arrivals: options.arrivals,
     prepare: options.prepare,
     deletions: options.format?.deletions,
+    schemas: [options.format?.key.schemas, options.format?.value.schemas],
     share,
     shard,
     clock,

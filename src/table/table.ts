@@ -108,7 +108,6 @@ export class Table implements Service {
   protected readonly reads: ConsistentReads;
   readonly #nowMs = () => this.#parts.clock.nowMs();
   protected readonly writes: Writes;
-  readonly #stopping = new AbortController();
   #sampled: { readonly values: readonly Bytes[]; readonly untilMs: number } = { values: [], untilMs: 0 };
 
   constructor(parts: TableParts) {
@@ -134,7 +133,6 @@ export class Table implements Service {
     replica.changes.spellingsOf = this.keys?.index.fewSpellings.bind(this.keys.index);
     this.indexes = store.rows && new FieldIndexes({ ...parts, rows: store.rows, format: format.value });
     this.indexes?.set(parts.indexes ?? []);
-    format.value.schemas?.onChange(() => this.indexes?.rebuild());
     replica.onComplete = () => {
       this.keys?.begin();
       this.indexes?.begin();
@@ -149,7 +147,6 @@ export class Table implements Service {
 
   /** Starts to read the topic. `status` says when the table is ready. */
   async run(): Promise<void> {
-    for (const { schemas } of [this.format.key, this.format.value]) void schemas?.follow(this.#stopping.signal);
     await this.#parts.log.run();
     await this.#parts.replica.run();
     this.writes.run();
@@ -171,7 +168,6 @@ export class Table implements Service {
 
   async #end(replicaEnded: Promise<void>): Promise<void> {
     const { log } = this.#parts;
-    this.#stopping.abort();
     this.keys?.index.stop();
     this.indexes?.stop();
     // Side by side, so that a write that hangs does not cost the last snapshot.

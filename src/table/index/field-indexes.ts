@@ -60,6 +60,7 @@ export class FieldIndexes implements RowObserver {
     this.#reader = new DocumentReader(options.format);
     this.samples = new SchemaSamples(options.rows, options.format);
     options.rows.observer = this;
+    options.format.schemas?.onChange(() => this.#rebuild());
   }
 
   get bytes(): number {
@@ -94,14 +95,6 @@ export class FieldIndexes implements RowObserver {
   stop(): void {
     this.#isComplete = false;
     this.#cancelLook();
-  }
-
-  /** The stored values mean something else now, because a schema has changed. */
-  rebuild(): void {
-    this.clearings += 1;
-    this.samples.clear();
-    for (const index of this.all) index.clear();
-    void this.#build();
   }
 
   /** Adds the id of each key that changes to the set, until the returned function is called. */
@@ -148,7 +141,15 @@ export class FieldIndexes implements RowObserver {
   cleared(): void {
     this.stop();
     this.#reader.release();
-    this.rebuild();
+    this.#rebuild();
+  }
+
+  /** The values are gone, or mean something else because a schema has changed. */
+  #rebuild(): void {
+    this.clearings += 1;
+    this.samples.clear();
+    for (const index of this.all) index.clear();
+    void this.#build();
   }
 
   #documentOf(id: number): Document | NoDocument {

@@ -1,5 +1,5 @@
 import { setImmediate as yieldToEventLoop } from 'node:timers/promises';
-import type { Deletions } from '../../formats/format.ts';
+import type { Deletions, Format } from '../../formats/format.ts';
 import { Follower, type FollowerStatus } from '../../kafka/follow/follower.ts';
 import type { Lineage, Opening, ResumePoint } from '../../kafka/follow/lineage.ts';
 import type { RetentionRule } from '../../kafka/follow/retention.ts';
@@ -46,6 +46,8 @@ export interface ReplicaOptions {
   /** The partitions to keep in memory. undefined: all. */
   readonly shard?: Shard | undefined;
   readonly deletions?: Deletions | undefined;
+  /** The schemas of keys and values, which are kept equal to the registry's while the replica runs. */
+  readonly schemas?: readonly Format['schemas'][];
   /** See `ChangesOptions`. */
   readonly recentBytesMax?: number;
   /** In place of look-ups at peers. */
@@ -193,6 +195,7 @@ export class Replica implements Service {
   }
 
   async run(): Promise<void> {
+    for (const schemas of this.#options.schemas ?? []) void schemas?.follow(this.#stopping.signal);
     this.#snapshots?.run();
     this.#sweeping = this.#sweep();
     await this.#follower.run();

@@ -306,7 +306,7 @@ export class KeyFinder implements Lookup {
     }
     // A value that has expired is about to get a tombstone, whose condition protects only these bytes.
     const isExpired = stored !== undefined && !stored.spellings[0]!.copy.isTombstone;
-    let key = home ?? (isExpired ? stored.key : await this.#newKey(text, scope, stored));
+    let key = home ?? (isExpired ? stored.key : await this.#newKey(text, { purpose, scope }, stored));
     if (key === undefined) return { ...rowOfBytes(text), isRefused: true };
     let value = await this.valueOf(key);
     if (stored !== undefined && value !== stored.value) ({ key, value } = stored);
@@ -318,9 +318,15 @@ export class KeyFinder implements Lookup {
   }
 
   /** A row that was deleted can be written again, even if no new key could be spelled like its text. */
-  async #newKey(text: Buffer, scope: Scope | undefined, deleted: Row | undefined): Promise<Buffer | undefined> {
-    if (deleted === undefined) return this.#newKeys.spell(text, scope);
-    return (await this.#newKeys.spell(text, scope).catch(() => undefined)) ?? deleted.key;
+  async #newKey(text: Buffer, { purpose, scope }: Pick<Search, 'purpose' | 'scope'>, deleted: Row | undefined): Promise<Buffer | undefined> {
+    const spelled = this.#newKeys.spell(text, scope);
+    if (deleted !== undefined) return (await spelled.catch(() => undefined)) ?? deleted.key;
+    if (purpose !== 'read' || scope !== undefined) return spelled;
+    // Nodes may take different keys for the newest, and must still agree on whether a text is absent or is no key.
+    return spelled.catch((error: BitacoraError) => {
+      const key = error.code === 'parameter_invalid' ? this.values.spellAnyhow(text) : undefined;
+      return key ?? Promise.reject(error);
+    });
   }
 
   async #agree(text: Buffer, found: Row | undefined, scope: Scope | undefined): Promise<void> {
