@@ -318,7 +318,11 @@ export class KeyFinder implements Lookup {
   }
 
   /** A row that was deleted can be written again, even if no new key could be spelled like its text. */
-  async #newKey(text: Buffer, { purpose, scope }: Pick<Search, 'purpose' | 'scope'>, deleted: Row | undefined): Promise<Buffer | undefined> {
+  async #newKey(
+    text: Buffer,
+    { purpose, scope }: Pick<Search, 'purpose' | 'scope'>,
+    deleted: Row | undefined,
+  ): Promise<Buffer | undefined> {
     const spelled = this.#newKeys.spell(text, scope);
     if (deleted !== undefined) return (await spelled.catch(() => undefined)) ?? deleted.key;
     if (purpose !== 'read' || scope !== undefined) return spelled;
