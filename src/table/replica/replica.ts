@@ -1,5 +1,5 @@
 import { setImmediate as yieldToEventLoop } from 'node:timers/promises';
-import type { Deletions } from '../../formats/format.ts';
+import type { Deletions, Format } from '../../formats/format.ts';
 import { Follower, type FollowerOptions, type FollowerStatus } from '../../kafka/follow/follower.ts';
 import type { Lineage, Opening, ResumePoint } from '../../kafka/follow/lineage.ts';
 import type { RetentionRule } from '../../kafka/follow/retention.ts';
@@ -49,6 +49,8 @@ export interface ReplicaOptions {
   /** The partitions to keep in memory. undefined: all. */
   readonly shard?: Shard | undefined;
   readonly deletions?: Deletions | undefined;
+  /** The schemas of keys and values, which are kept equal to the registry's while the replica runs. */
+  readonly schemas?: readonly Format['schemas'][];
   /** See `ChangesOptions`. */
   readonly recentBytesMax?: number;
   /** In place of look-ups at peers. */
@@ -108,6 +110,8 @@ export class Replica implements Service {
   #rebuilds = 0;
   #vanished = 0;
   #hasFailed = false;
+  /** A schema has changed by which delete events were told from rows, since memory was last empty. */
+  #isOutdated = false;
   #sweeping: Promise<void> = Promise.resolve();
   #sorting: Promise<void> = Promise.resolve();
 
@@ -126,6 +130,7 @@ export class Replica implements Service {
         homes,
         source,
         coverage: snapshotCoverage(coverage, options.deletions !== undefined),
+        schemas: options.deletions?.format.schemas,
         clock,
         logger,
         metrics,
@@ -144,7 +149,10 @@ export class Replica implements Service {
         return early;
       },
       whyNotCreate: async () => this.#snapshots?.whyNotCreate(),
-      startOver: (opening) => this.#snapshots?.startOver(opening),
+      startOver: (opening) => {
+        this.#isOutdated = false;
+        this.#snapshots?.startOver(opening);
+      },
       prepare:
         options.prepare ??
         (options.deletions &&
@@ -157,6 +165,8 @@ export class Replica implements Service {
         this.#waits.advance(partition, position);
       },
       caughtUp: () => {
+        // The schema may have changed while the snapshot was read.
+        if (this.#isOutdated) this.#readAgain();
         // A snapshot was written without regard to the present limit.
         this.#checkMemory(this.#follower.lineage!);
         if (homes.objection !== undefined) logger.warn(homes.objection);
@@ -188,6 +198,7 @@ export class Replica implements Service {
       logger,
       ...ending,
     });
+    options.deletions?.format.schemas?.onChange(() => this.#readAgain());
     registerReplicaMetrics(metrics, {
       status: () => this.status(),
       counters: this.#counters,
@@ -198,6 +209,7 @@ export class Replica implements Service {
   }
 
   async run(): Promise<void> {
+    for (const schemas of this.#options.schemas ?? []) void schemas?.follow(this.#stopping.signal);
     this.#snapshots?.run();
     this.#sweeping = this.#sweep();
     await this.#follower.run();
@@ -347,6 +359,14 @@ export class Replica implements Service {
     } finally {
       share?.end();
     }
+  }
+
+  /** Memory has only a tombstone of what was taken for a delete event, so the records have to come from Kafka again. */
+  #readAgain(): void {
+    this.#isOutdated = true;
+    this.#snapshots?.giveUp();
+    this.#follower.lineage?.lose('the registry has another schema for some change events, which may delete other rows');
+    this.#follower.look();
   }
 
   /** The snapshot may have records that Kafka has deleted since. They go before the node serves it as current. */
