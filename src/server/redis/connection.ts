@@ -50,6 +50,7 @@ const lingerMs = 1_000;
 const messagesAtOnceBytes = 64 * 1024;
 /** Commands in a row before other connections get their turn. */
 const commandsAtOnceMax = 200;
+const commandsAtOnceMsMax = 20;
 
 /** Limits the changes of one connection that run side by side. */
 const changesMax = 1_000;
@@ -104,6 +105,8 @@ export class Connection implements Session {
   #activeMs: number;
   #requestBeganMs: number | undefined;
   #heldBytes = 0;
+  /** By `performance.now()`. It goes on through replies that are promises, because those may resolve within the same turn. */
+  #turnEndMs = 0;
 
   constructor(options: ConnectionOptions) {
     const { socket, id, limits, clock } = options;
@@ -199,6 +202,7 @@ export class Connection implements Session {
   #take(chunk: Buffer): void {
     if (this.#isEnding) return;
     this.#activeMs = this.#options.clock.monotonicMs();
+    this.#turnEndMs = performance.now() + commandsAtOnceMsMax;
     this.#reader.feed(chunk);
     this.#pump();
   }
@@ -216,11 +220,7 @@ export class Connection implements Session {
           if (isFull) break;
         }
         if (left === 0) {
-          this.#isBusy = true;
-          void nextTurn().then(() => {
-            this.#isBusy = false;
-            this.#pump();
-          });
+          this.#awaitTurn();
           break;
         }
         const request = this.#next ?? this.#reader.next();
@@ -231,6 +231,12 @@ export class Connection implements Session {
         const key = found?.changesOne && request.length > 0 ? keyHashOf(request[0]!) : undefined;
         if (this.#changes.length > 0 && !(key !== undefined && this.#fits(key))) {
           this.#next = request;
+          break;
+        }
+        // A look at the clock would be a noticeable part of a GET.
+        if (found?.command.name !== 'get' && performance.now() > this.#turnEndMs) {
+          this.#next = request;
+          this.#awaitTurn();
           break;
         }
         const reply = this.#begin(found, request);
@@ -262,6 +268,15 @@ export class Connection implements Session {
       if (this.#reader.isWithinRequest) this.#requestBeganMs ??= this.#options.clock.monotonicMs();
       else if (this.#isPlain) this.#tunnel?.settled(this.#credentials);
     }
+  }
+
+  #awaitTurn(): void {
+    this.#isBusy = true;
+    void nextTurn().then(() => {
+      this.#isBusy = false;
+      this.#turnEndMs = performance.now() + commandsAtOnceMsMax;
+      this.#pump();
+    });
   }
 
   /** Whether the request may run beside the present changes. Messages for the client come after their replies, and must not wait forever. */

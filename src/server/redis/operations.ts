@@ -5,8 +5,9 @@ import { checkGroup } from '../../table/write/write-checks.ts';
 import { fits, keysOf, type Request } from './command.ts';
 import { applyRequest, dataCommands } from './data/data-commands.ts';
 import { wrongType } from './data/hash-record.ts';
+import type { Item } from './data/item.ts';
 import { type ExpiryChange, expiryConditions, setExpiry } from './data/keys.ts';
-import { distinct, Keyspace, Refusal } from './data/keyspace.ts';
+import { distinct, Keyspace, Refusal, transactionMsMax, valuesBytesMax } from './data/keyspace.ts';
 import { overflow } from './data/numbers.ts';
 import { add, type Swap, type Swapped, swap } from './data/strings.ts';
 import { evalCommands } from './lua/eval.ts';
@@ -52,8 +53,17 @@ export const runOperation: Operation<Run, readonly Buffer[] | null> = {
   },
   run(transaction, run) {
     if (run.watched.some((watched) => hasChanged(transaction, watched))) return null;
-    const replies = within(transaction, allOf(declaredBy(run)), (keys) => applyAll(keys, requestsOf(run)));
-    return replies.map((reply) => Buffer.from(encodeReply(reply, run.version), 'latin1'));
+    return within(transaction, allOf(declaredBy(run)), (keys) => {
+      const apply = applier(keys, run.commands.length);
+      keys.endMs = performance.now() + transactionMsMax;
+      return requestsOf(run).map((request, i) => {
+        if (i > 0 && performance.now() > keys.endMs!) {
+          throw new Refusal(`The transaction ran for more than ${transactionMsMax} ms. Send fewer commands in each.`);
+        }
+        // A reply is copied at once, because a short part of a string keeps all of it in memory.
+        return Buffer.from(encodeReply(apply(request), run.version), 'latin1');
+      });
+    });
   },
 };
 
@@ -113,17 +123,17 @@ export const expiryOperation: Operation<ExpiryChange, boolean> = {
 
 export const redisOperations: readonly Operation[] = [runOperation, addOperation, swapOperation, expiryOperation];
 
-/** Throws a `Refusal`. */
-export function applyAll(keys: Keyspace, requests: readonly Request[]): Reply[] {
+/** Returns a function that runs each of `count` commands. It throws a `Refusal` once their replies are too large. */
+export function applier(keys: Keyspace, count: number): (request: Request) => Reply {
   let bytes = 0;
-  return requests.map((request) => {
+  return (request) => {
     const reply = applyRequest(keys, request);
     bytes += bytesIn(reply);
     // One value may be as large as VALUE_BYTES_MAX allows.
-    const isOneValue = requests.length === 1 && !(reply instanceof Map) && !(Array.isArray(reply) && reply.length > 1);
+    const isOneValue = count === 1 && !(reply instanceof Map) && !(Array.isArray(reply) && reply.length > 1);
     if (bytes <= resultBytesMax || isOneValue) return reply;
     throw new Refusal(`The reply has more than ${resultBytesMax} bytes: ask for less.`);
-  });
+  };
 }
 
 export function refused({ message }: Refusal): BitacoraError {
@@ -137,7 +147,7 @@ function within<Result>(
   work: (keys: Keyspace) => Result,
 ): Result {
   try {
-    const keys = new Keyspace(declared, (key) => transaction.get(key), transaction.nowMs);
+    const keys = new Keyspace(declared, readerOf(transaction, declared), transaction.nowMs);
     const result = work(keys);
     const { writes } = keys;
     if (writes.length > 1) checkGroup(writes, Number.POSITIVE_INFINITY);
@@ -146,6 +156,31 @@ function within<Result>(
   } catch (error) {
     throw error instanceof Refusal ? refused(error) : error;
   }
+}
+
+/** Many values may not fit into memory together, and commands such as DEL need none. So each is copied when a command needs its bytes. */
+function readerOf(transaction: Transaction, declared: readonly Buffer[]): (key: Buffer) => Item | undefined {
+  if (declared.length <= 2) return (key) => transaction.get(key);
+  let bytes = 0;
+  const read = (key: Buffer): string => {
+    const { latin1 } = transaction.get(key)!;
+    bytes += latin1.length;
+    if (bytes <= valuesBytesMax) return latin1;
+    throw new Refusal(`The values that are read have more than ${valuesBytesMax} bytes. Use fewer keys at once.`);
+  };
+  return (key) => {
+    const found = transaction.get(key, false);
+    if (found === undefined) return undefined;
+    let latin1: string | undefined;
+    return {
+      expiresAtMs: found.expiresAtMs,
+      contentType: found.contentType,
+      get latin1(): string {
+        latin1 ??= read(key);
+        return latin1;
+      },
+    };
+  };
 }
 
 function requestsOf({ commands }: Run): Request[] {

@@ -62,7 +62,7 @@ export function encodeReply(reply: Reply, version: Version): string {
   const encode = (each: Reply): string => encodeReply(each, version);
   if (reply instanceof Map) {
     const head = version === 2 ? `*${2 * reply.size}` : `%${reply.size}`;
-    return `${head}\r\n${[...reply].flat().map(encode).join('')}`;
+    return `${head}\r\n${flat(reply).map(encode).join('')}`;
   }
   if (reply instanceof Pairs && version === 3) {
     const pairs = Array.from({ length: reply.length / 2 }, (_, i) => [reply[2 * i]!, reply[2 * i + 1]!]);
@@ -72,11 +72,18 @@ export function encodeReply(reply: Reply, version: Version): string {
   return `${type}${items.length}\r\n${items.map(encode).join('')}`;
 }
 
+/** Names and values in turn. `Array.flat` takes ten times as long. */
+export function flat(map: ReadonlyMap<string, Reply>): Reply[] {
+  const items: Reply[] = [];
+  for (const [name, value] of map) items.push(name, value);
+  return items;
+}
+
 /** About how many bytes a reply has. */
 export function bytesIn(reply: Reply): number {
   if (typeof reply === 'string') return reply.length;
   if (reply instanceof Encoded) return reply.encoded.length;
   if (reply instanceof ErrorReply) return reply.text.length;
-  const items: readonly Reply[] = reply instanceof Map ? [...reply].flat() : Array.isArray(reply) ? reply : [];
+  const items: readonly Reply[] = reply instanceof Map ? flat(reply) : Array.isArray(reply) ? reply : [];
   return items.reduce<number>((sum, item) => sum + bytesIn(item), 0);
 }

@@ -1,12 +1,15 @@
 import { BitacoraError } from '../../runtime/errors.ts';
+import { whenRested } from '../../runtime/long-work.ts';
+import { paced } from '../../runtime/turns.ts';
 import type { Consistency, Reading, StoredValue } from '../../table/table.ts';
 import { resultBytesMax } from '../../table/write/operation.ts';
 import { togetherMax } from '../../table/write/write-checks.ts';
 import { type Call, type Command, keysOf, linearizable, local, nameOf, type Request } from './command.ts';
 import { isHash } from './data/hash-record.ts';
-import { distinct, type Item, Keyspace, Refusal } from './data/keyspace.ts';
-import { applyAll, runOperation, type Watched } from './operations.ts';
-import { Encoded, ErrorReply, type Reply } from './resp.ts';
+import type { Item } from './data/item.ts';
+import { distinct, Keyspace, Refusal, transactionMsMax, valuesBytesMax } from './data/keyspace.ts';
+import { applier, runOperation, type Watched } from './operations.ts';
+import { Encoded, ErrorReply, encodeReply, type Reply } from './resp.ts';
 
 const nothingWatched: readonly Watched[] = [];
 
@@ -14,14 +17,15 @@ const nothingWatched: readonly Watched[] = [];
 export function runAlone(call: Call, command: Command): Reply | Promise<Reply> {
   const request = call.shared.scripts.resolve({ command, args: call.args });
   if (request instanceof ErrorReply) return request;
-  const requests = [request];
   const keys = keysOf(request);
   if (keys.length > 1 || (keys.length > 0 && command.needs === 'write')) {
-    return runTogether(call, requests, nothingWatched).then((replies) => replies![0]!);
+    return runTogether(call, [request], nothingWatched).then((replies) => replies![0]!);
   }
   // Most reads need no promise, which would take longer than the read.
-  const reply = (item: Item | undefined): Reply =>
-    applyAll(new Keyspace(keys, () => item, call.shared.clock.nowMs()), requests)[0]!;
+  const reply = (item: Item | undefined): Reply | Promise<Reply> => {
+    const apply = (): Reply => applier(new Keyspace(keys, () => item, call.shared.clock.nowMs()), 1)(request);
+    return isScript(request) ? whenRested(apply) : apply();
+  };
   if (keys.length === 0) return reply(undefined);
   const reading = call.table.read(keys[0]!, levelOf(call));
   const itemOf = ({ found }: Reading) => (command.readsFields ? asRow(call, keys[0]!, found) : found);
@@ -43,6 +47,10 @@ export async function runTogether(
   if (Math.max(reads.length, writes.length) > togetherMax) {
     throw new Refusal(`A transaction or script may use up to ${togetherMax} keys.`);
   }
+  // EVALSHA is short, but the owner gets the source with each call.
+  if (requests.reduce((sum, each) => sum + (isScript(each) ? each.args[0]!.length : 0), 0) > valuesBytesMax) {
+    throw new Refusal(`The scripts of a transaction may have up to ${valuesBytesMax} bytes, counted for each call.`);
+  }
   const { result } = await table.execute(runOperation, run, table.hasKeysByValue ? replacedBy(requests) : undefined);
   return result?.map((bytes) => new Encoded(bytes.toString('latin1')));
 }
@@ -54,6 +62,10 @@ function replacedBy(requests: readonly Request[]): Buffer[] {
     (name === 'set' && !args.slice(2).some((each) => /^(nx|xx|get|keepttl)$/.test(nameOf(each))));
   const used = new Set(requests.flatMap((request) => (replaces(request) ? [] : keysOf(request).map(String))));
   return requests.flatMap(keysOf).filter((key) => !used.has(String(key)));
+}
+
+function isScript({ command }: Request): boolean {
+  return command.keys === 'counted';
 }
 
 export function isWrite(request: Request): boolean {
@@ -83,7 +95,27 @@ async function readTogether(call: Call, requests: readonly Request[]): Promise<r
     const isRow = rows.size > 0 && rows.has(key.toString('latin1'));
     items.set(key, isRow ? await asRow(call, key, reading.found) : reading.found);
   }
-  return applyAll(new Keyspace(keys, (key) => items.get(key), call.shared.clock.nowMs()), requests);
+  return applyInSteps(new Keyspace(keys, (key) => items.get(key), call.shared.clock.nowMs()), requests, call);
+}
+
+/** The values are copies of one moment, so other requests may run between the commands. */
+async function applyInSteps(keys: Keyspace, requests: readonly Request[], { session }: Call): Promise<Reply[]> {
+  const apply = applier(keys, requests.length);
+  let scriptsLeftMs = transactionMsMax;
+  const applyScript = (request: Request): Reply => {
+    keys.endMs = performance.now() + scriptsLeftMs;
+    const reply = apply(request);
+    scriptsLeftMs = keys.endMs - performance.now();
+    return reply;
+  };
+  const pace = paced();
+  const replies: Reply[] = [];
+  for (const request of requests) {
+    if (replies.length > 0) await pace();
+    const reply = isScript(request) ? await whenRested(() => applyScript(request)) : apply(request);
+    replies.push(new Encoded(encodeReply(reply, session.version)));
+  }
+  return replies;
 }
 
 /** The value as the table's formats show it, so that `HGETALL 42` returns row 42 of a topic of Debezium's. */

@@ -88,6 +88,8 @@ async function flush({ table, args, shared }: Call): Promise<Reply> {
         page.map((key) => Buffer.from(key)),
       );
     }
+    // DBSIZE counts expired values until this node has read their tombstones.
+    if (await table.removeExpired()) await table.scanBytes({ keysOnly: true, limit: 1 }, linearizable);
   } catch (error) {
     if (count === 0 || !(error instanceof BitacoraError)) throw error;
     throw new BitacoraError(error.code, `${count} keys are deleted. Of the next ones: ${error.detail}`);

@@ -1,3 +1,4 @@
+import { whenRested } from '../../runtime/long-work.ts';
 import { type Call, type Command, nameOf, ok, type Request, unknownSubcommand, wrongCount } from './command.ts';
 import { evalCommands, flagsOf } from './lua/eval.ts';
 import { runScript, sha1Of } from './lua/interpreter.ts';
@@ -67,7 +68,7 @@ function hashOf(text: Buffer): string {
   return text.toString('latin1', 0, 41).toLowerCase();
 }
 
-function script({ args: [subcommand, ...args], shared: { scripts }, table }: Call): Reply {
+function script({ args: [subcommand, ...args], shared: { scripts }, table }: Call): Reply | Promise<Reply> {
   const name = nameOf(subcommand!);
   // All clients share the scripts, and enough new ones push the others out.
   if (name === 'flush') table.checkRight('admin');
@@ -76,8 +77,10 @@ function script({ args: [subcommand, ...args], shared: { scripts }, table }: Cal
     if (args.length !== 1) return wrongCount('script|load');
     const flags = flagsOf(args[0]!);
     if (flags instanceof ErrorReply) return flags;
-    const problem = runScript({ source: args[0]!, limit: { scriptsEndMs: undefined }, call: () => null });
-    return problem ?? scripts.add(args[0]!);
+    const source = args[0]!;
+    return whenRested(
+      () => runScript({ source, limit: { endMs: undefined }, call: () => null }) ?? scripts.add(source),
+    );
   }
   if (name === 'exists') {
     if (args.length === 0) return wrongCount('script|exists');

@@ -1,4 +1,5 @@
 import { BitacoraError } from '../../runtime/errors.ts';
+import { paced } from '../../runtime/turns.ts';
 import { resultBytesMax } from '../../table/write/operation.ts';
 import { togetherMax } from '../../table/write/write-checks.ts';
 import { allKeys, type Call, type Command, keysOf, keysReadBy, linearizable, ok, type Request } from './command.ts';
@@ -81,7 +82,10 @@ async function watch({ args, table, session: { pending } }: Call): Promise<Reply
   if (pending.watched.size + keys.length > togetherMax || pending.bytes + bytes > resultBytesMax) {
     return new ErrorReply(`ERR A client may watch up to ${togetherMax} keys, of ${resultBytesMax / 2} bytes together`);
   }
-  for (const [i, reading] of (await table.readMany(keys, linearizable, 0)).entries()) {
+  let readings = await table.readMany(keys, linearizable, 0);
+  // The node would soon write the tombstone of an expired value, and EXEC would take that for a change.
+  if (await table.removeExpired(keys)) readings = await table.readMany(keys, linearizable, 0);
+  for (const [i, reading] of readings.entries()) {
     if (reading instanceof BitacoraError) throw reading;
     const { partition, position, found } = reading;
     const key = Buffer.from(keys[i]!);
@@ -111,7 +115,9 @@ async function exec(call: Call): Promise<Reply> {
   if (replies === undefined) return aborted[session.version];
   const next = replies.values();
   const all: Reply[] = [];
+  const pace = paced();
   for (const each of resolved) {
+    await pace();
     if (each instanceof ErrorReply) all.push(each);
     else all.push(each.command.apply === undefined ? await session.runNow(each) : next.next().value!);
   }
@@ -134,8 +140,10 @@ async function runByPartition(call: Call, requests: readonly Request[]): Promise
     await Promise.all([...groups.values()].map(runGroup));
     groups.clear();
   };
+  const pace = paced();
   for (const [i, [home, other]] of homes.entries()) {
     if (other !== undefined) {
+      await pace();
       await runGroups();
       replies[i] = await session.runNow(requests[i]!);
     } else if (groups.has(home)) groups.get(home)!.push(i);

@@ -344,6 +344,11 @@ export class TableApi {
     }
   }
 
+  /** Does now what the node does by itself within seconds, so it needs no right. See `Expiry.remove`. */
+  removeExpired(keys?: readonly Buffer[]): Promise<boolean> {
+    return this.#use.table.writes.removeExpired(keys);
+  }
+
   #recallKey(text: Buffer): Buffer | undefined {
     const { table, rights } = this.#use;
     return table.keys!.recall(text, rights?.scope('read'))?.key;

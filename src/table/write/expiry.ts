@@ -1,13 +1,17 @@
 import type { Log } from '../../kafka/log.ts';
 import type { Clock } from '../../runtime/clock.ts';
-import type { ExpiredValues } from '../../store/store.ts';
+import { paced } from '../../runtime/turns.ts';
+import { hasExpired } from '../../store/expiry.ts';
+import type { ExpiredValues, Store } from '../../store/store.ts';
 import type { Peers } from '../peers.ts';
+import { inSlices } from '../slices.ts';
 import type { ForeignValue } from './first-records.ts';
 import type { OwnedWrite } from './operation.ts';
 import { keptHeaders } from './records.ts';
 
 export interface ExpiryOptions {
   readonly log: Pick<Log, 'headersAt'>;
+  readonly store: Pick<Store, 'view' | 'hashesFrom' | 'keysWithHash'>;
   readonly peers: Pick<Peers, 'isClockOff'> | undefined;
   /** Whether this node is the one to delete the key, whose value is in this partition. */
   readonly isInCharge: (key: Buffer, partition: number) => boolean;
@@ -47,6 +51,37 @@ export class Expiry implements Pick<ExpiredValues, 'found'> {
       .catch(() => {})
       .finally(() => this.#deleting.delete(name));
   };
+
+  /** Writes the tombstones now, for those of the keys whose values have expired, or for all. Returns whether there were any. Never rejects. */
+  async remove(keys?: readonly Buffer[]): Promise<boolean> {
+    const { store, peers, clock } = this.#options;
+    if (peers?.isClockOff) return false;
+    if (keys !== undefined) return this.#remove(keys);
+    const pace = paced();
+    let hasFound = false;
+    for (let start = 0; start < 2 ** 32; await pace()) {
+      const { hashes, end } = store.hashesFrom(start);
+      const nowMs = clock.nowMs();
+      const all = hashes.flatMap((hash) => store.keysWithHash(hash, nowMs));
+      const expired = all.filter(({ copy }) => !copy.isLive && !copy.isTombstone);
+      if (await this.#remove(expired.map(({ key }) => key))) hasFound = true;
+      start = end;
+    }
+    return hasFound;
+  }
+
+  async #remove(keys: readonly Buffer[]): Promise<boolean> {
+    const { store, expire, clock } = this.#options;
+    const tombstones = keys.flatMap((key): OwnedWrite[] => {
+      const found = store.view(key, () => Number.NEGATIVE_INFINITY)?.copy(false);
+      if (found === undefined || !hasExpired(found.expiresAtMs, clock.nowMs())) return [];
+      const { partition, offset, expiresAtMs } = found;
+      return [{ key, value: null, expiresAtMs, onlyIf: { partition, offset } }];
+    });
+    // If a value is still there, the sweep finds it again.
+    await inSlices(tombstones, (tombstone) => expire(tombstone).catch(() => {}));
+    return tombstones.length > 0;
+  }
 
   /** Writes a value again that another producer wrote just before the tombstone of the expired one. */
   restore(key: Buffer, partition: number, { value, offset, expiresAtMs, contentType }: ForeignValue): void {

@@ -9,6 +9,7 @@ import {
 } from '../../kafka/log.ts';
 import type { Clock } from '../../runtime/clock.ts';
 import { BitacoraError, ownerChanged } from '../../runtime/errors.ts';
+import { asLongWork, isResting } from '../../runtime/long-work.ts';
 import type { Store } from '../../store/store.ts';
 import type { Replica } from '../replica/replica.ts';
 import type { Agreement } from './agreement.ts';
@@ -19,6 +20,7 @@ import { isExpiry } from './operations.ts';
 import { PendingState } from './pending-state.ts';
 import type { HomeRecord } from './records.ts';
 import type { Tenure } from './tenure.ts';
+import { bytesOfHeaders } from './write-checks.ts';
 
 export interface OperationBatchOptions {
   readonly partition: number;
@@ -81,7 +83,10 @@ export class OperationBatch implements Batch<Job> {
       for (const name of job.names) this.#blocked.add(name);
       return 'later';
     }
-    state.run(job);
+    if (job.isBlind) state.run(job);
+    // The first operation that reads has waited for its turn, in `OwnedPartition.prepare`.
+    else if (this.#watch !== undefined && isResting()) return 'full';
+    else asLongWork(() => state.run(job));
     if (!this.#fits(job)) {
       state.undo(job);
       return 'full';
@@ -125,9 +130,8 @@ export class OperationBatch implements Batch<Job> {
     const { writes } = this.#state;
     for (let i = first; i < writes.length; i += 1) {
       const { record } = writes[i]!;
-      const bytes = recordBytesMax(record);
-      this.#bytes += bytes;
-      if (record.headers !== undefined) this.#headerBytes += bytes - record.key.length - (record.value?.length ?? 0);
+      this.#bytes += recordBytesMax(record);
+      this.#headerBytes += bytesOfHeaders(record.headers);
     }
     const isOver =
       this.#bytes > this.#room.bytesMax ||

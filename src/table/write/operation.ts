@@ -40,7 +40,8 @@ export interface OperationKeys {
 export interface Transaction {
   /** By the owner's clock. */
   readonly nowMs: number;
-  get(key: Buffer): StoredValue | undefined;
+  /** `withValue` false: the bytes of the value may be missing, which saves copying them. */
+  get(key: Buffer, withValue?: boolean): StoredValue | undefined;
   /** The record that counts for the key, even if it is a tombstone or has expired. */
   last(key: Buffer): KeyCopy | undefined;
   write(write: KeyWrite): void;

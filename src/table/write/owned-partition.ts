@@ -1,6 +1,7 @@
 import type { BatchRoom, Composer, QueuedWrite } from '../../kafka/log.ts';
 import { withDeadline } from '../../runtime/clock.ts';
 import { BitacoraError, ownerChanged } from '../../runtime/errors.ts';
+import { afterRest, isResting } from '../../runtime/long-work.ts';
 import { type Call, Job } from './call.ts';
 import type { Outcome } from './operation.ts';
 import { OperationBatch, type OperationBatchOptions, readBackMsMax } from './operation-batch.ts';
@@ -36,7 +37,8 @@ export class OwnedPartition implements Composer<Job> {
 
   prepare(waiting: readonly QueuedWrite[]): Promise<void> | undefined {
     const tenure = this.#tenure;
-    const isReady = tenure?.isUsable && tenure.headers.fetching === undefined && (tenure.isRead || !anyReads(waiting));
+    const mayRead = tenure?.isRead && !isResting();
+    const isReady = tenure?.isUsable && tenure.headers.fetching === undefined && (mayRead || !anyReads(waiting));
     return isReady ? undefined : this.#prepare(waiting);
   }
 
@@ -50,6 +52,7 @@ export class OwnedPartition implements Composer<Job> {
     if (anyReads(waiting)) await replica.reaches(partition, tenure.end, readBackMsMax);
     const { fetching } = tenure.headers;
     if (fetching !== undefined) await withDeadline(fetching, readBackMsMax, clock);
+    if (isResting() && anyReads(waiting)) await afterRest();
     if (!tenure.isValid) throw ownerChanged();
   }
 

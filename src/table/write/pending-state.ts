@@ -14,7 +14,7 @@ export interface PendingStateOptions {
   readonly partitions: number;
   /** The offset that the first record gets, unless another producer comes first. */
   readonly from: number;
-  readonly store: Pick<Store, 'get' | 'copies'>;
+  readonly store: Pick<Store, 'view' | 'copies'>;
   readonly headers: RecordHeaders;
   /** Throws if the table does not take the value. */
   readonly checkValue: (write: KeyWrite) => void;
@@ -68,6 +68,7 @@ export class PendingState implements Transaction {
   readonly #byName = new Map<string, PendingValue>();
   #indexed = 0;
   #job!: Job;
+  readonly #now = (): number => this.nowMs;
 
   constructor(options: PendingStateOptions) {
     this.#options = options;
@@ -110,11 +111,11 @@ export class PendingState implements Transaction {
     this.#indexed = 0;
   }
 
-  get(key: Buffer): StoredValue | undefined {
+  get(key: Buffer, withValue = true): StoredValue | undefined {
     const at = this.#indexOf(key);
     const pending = this.#pending(at);
     if (pending !== undefined) return pending.isLiveAt(this.nowMs) ? pending : undefined;
-    if (this.#job.elsewhere === undefined) return this.#options.store.get(key, this.nowMs);
+    if (this.#job.elsewhere === undefined) return this.#options.store.view(key, this.#now)?.copy(withValue);
     return this.#copies(at, true)[0]?.found;
   }
 
@@ -146,7 +147,7 @@ export class PendingState implements Transaction {
   }
 
   #headersOf(key: Buffer): HeaderList | BitacoraError | undefined {
-    const found = this.get(key);
+    const found = this.get(key, false);
     if (found instanceof PendingValue) return found.write.headers ?? [];
     return found === undefined || found.hasHeaders === false ? [] : this.#options.headers.of(found);
   }

@@ -4,7 +4,7 @@ import { BitacoraError } from '../../runtime/errors.ts';
 import { checkKey } from '../keys.ts';
 import { isReserved } from './old-records.ts';
 import type { KeyWrite, WriteGroup } from './operation.ts';
-import { ownHeaders } from './records.ts';
+import { headersOf, ownHeaders } from './records.ts';
 
 /** The content type of a value that Redis clients see as a hash. */
 export const hashType = 'application/vnd.bitacora.hash.v1+json';
@@ -12,8 +12,6 @@ export const ttlMsMax = 9_999_999_999_999;
 export const togetherMax = 1_000;
 export const headersMax = 100;
 export const headerBytesMax = 2_048;
-/** Room for the two timestamps that a record may have. */
-const timeHeadersBytes = 100;
 
 export function checkWrittenKey(key: Buffer): void {
   checkKey(key);
@@ -38,8 +36,8 @@ export function checkHash({ value, contentType }: KeyWrite): void {
 
 /** Throws if no client may make these writes together. */
 export function checkGroup(group: WriteGroup, valueBytesMax: number): void {
-  const bytesOf = ({ contentType = '', headers }: KeyWrite): number =>
-    contentType.length + timeHeadersBytes + (headers === undefined ? 0 : bytesOfHeaders(headers));
+  // Only the owner knows whether a record needs the time that counts between partitions.
+  const bytesOf = (write: KeyWrite): number => bytesOfHeaders(headersOf(write, ttlMsMax));
   const isTooLarge =
     group.length > togetherMax ||
     (group.length > 1 && group.reduce((sum, write) => sum + bytesOf(write), 0) > wholeBatch.headerBytesMax);
@@ -65,6 +63,7 @@ export function checkWrite(write: KeyWrite, valueBytesMax: number): void {
   throw new BitacoraError('parameter_invalid', detail);
 }
 
-function bytesOfHeaders(headers: HeaderList): number {
+/** The 4 bytes for the two lengths of a header also leave room for the number of headers. */
+export function bytesOfHeaders(headers: HeaderList = []): number {
   return headers.reduce((sum, [name, value]) => sum + Buffer.byteLength(name) + (value?.length ?? 0) + 4, 0);
 }

@@ -127,7 +127,7 @@ export class Writes {
   #isRunning = false;
 
   constructor(options: WritesOptions, { read, expire }: TableCalls) {
-    const { log, replica, homes, peers, holders, readOnly = false, operations = [], clock, logger } = options;
+    const { log, store, replica, homes, peers, holders, readOnly = false, operations = [], clock, logger } = options;
     this.#options = options;
     const own = [writeOperation, expireOperation, patchOperation(options.format ?? plain)];
     this.#operations = new Map([...own, ...operations].map((each) => [each.name, each]));
@@ -136,7 +136,7 @@ export class Writes {
     this.#side = new SideTopic({ log: log.beside(membersSuffix), recreates, timeoutMs, clock, logger });
     this.#agreement = new Agreement({ ...options, side: this.#side });
     const expiry = new Expiry({
-      ...{ log, peers, expire, clock },
+      ...{ log, store, peers, expire, clock },
       write: async (write) => this.write(write, 'logged'),
       isInCharge: (key, partition) => {
         // A node that keeps the key's home may not keep the partition that has the value.
@@ -190,6 +190,11 @@ export class Writes {
   async lastLoad(): Promise<LoadMark | undefined> {
     await this.#side.refresh();
     return this.#side.records.load;
+  }
+
+  /** See `Expiry.remove`. */
+  async removeExpired(keys?: readonly Buffer[]): Promise<boolean> {
+    return this.#mayOwn && this.#expiry.remove(keys);
   }
 
   retire(): void {

@@ -3,12 +3,14 @@ import { closingQuote, itemsOf } from '../../../formats/json-text.ts';
 import type { ValueView } from '../../../table/table.ts';
 import { hashType } from '../../../table/write/write-checks.ts';
 import { ErrorReply } from '../resp.ts';
-import type { Item } from './keyspace.ts';
+import type { Item } from './item.ts';
 
 // A hash is one record with a JSON object. docs/REDIS.md describes the format.
 
 export { hashType };
 export const wrongType = new ErrorReply('WRONGTYPE Operation against a key holding the wrong kind of value');
+/** What a parsed field takes besides its bytes. */
+const fieldBytes = 64;
 const binaryMark = 'base64:';
 const notAscii = /[^\0-\x7f]/;
 const plainText = String.raw`"[^"\\\0-\x1f]*"`;
@@ -45,6 +47,7 @@ export class Fields {
   /** By name, the member as it is stored, so that a change leaves the other fields as they are. */
   readonly #members = new Map<string, string>();
   readonly #isHash: boolean;
+  #jsonBytes = 0;
 
   /** Throws unless the value is a JSON object. */
   constructor(item: Item | undefined) {
@@ -52,6 +55,7 @@ export class Fields {
     if (item === undefined) return;
     const json = item.json === undefined ? item.latin1 : toUtf8(item.json);
     if (!isPlain(json) && !isObject(json)) throw wrongType;
+    this.#jsonBytes = json.length;
     for (const member of itemsOf(json)) {
       if (member.endsWith('null')) continue;
       this.#members.set(bytesOf(member.slice(1, closingQuote(member, 0)), this.#isHash), member);
@@ -60,6 +64,11 @@ export class Fields {
 
   get size(): number {
     return this.#members.size;
+  }
+
+  /** About the memory that the fields take. */
+  get bytes(): number {
+    return this.#jsonBytes + this.size * fieldBytes;
   }
 
   get names(): string[] {
@@ -79,10 +88,13 @@ export class Fields {
   }
 
   set(name: string, value: string): void {
-    this.#members.set(name, `${jsonOf(name)}:${jsonOf(value)}`);
+    const member = `${jsonOf(name)}:${jsonOf(value)}`;
+    this.#jsonBytes += member.length - (this.#members.get(name)?.length ?? 0);
+    this.#members.set(name, member);
   }
 
   delete(name: string): boolean {
+    this.#jsonBytes -= this.#members.get(name)?.length ?? 0;
     return this.#members.delete(name);
   }
 

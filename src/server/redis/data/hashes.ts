@@ -1,6 +1,6 @@
 import { always, type Command, nameOf, ok, oneKey, syntaxError, wrongCount } from '../command.ts';
 import { ErrorReply, Pairs, type Reply } from '../resp.ts';
-import { Fields, fieldOf, hashType, isHash, wrongType } from './hash-record.ts';
+import { type Fields, isHash, wrongType } from './hash-record.ts';
 import type { Keyspace } from './keyspace.ts';
 import { decimalOf, decimalText, integerOf, sumOf } from './numbers.ts';
 import { scanOptionsOf } from './scan-options.ts';
@@ -33,12 +33,12 @@ export const hashCommands: readonly Command[] = [
 ];
 
 function reader(name: string, arity: number, reply: (fields: Fields, names: readonly string[]) => Reply): Command {
-  const apply = (keys: Keyspace, args: Args): Reply => reply(new Fields(keys.get(args[0]!)), textsOf(args));
+  const apply = (keys: Keyspace, args: Args): Reply => reply(keys.fields(args[0]!), textsOf(args));
   return { name, arity, needs: 'read', keys: oneKey, readsFields: true, apply };
 }
 
 function fieldReader(name: string, reply: (value: string | undefined) => Reply): Command {
-  const apply = (keys: Keyspace, args: Args): Reply => reply(fieldOf(keys.get(args[0]!), args[1]!.toString('latin1')));
+  const apply = (keys: Keyspace, args: Args): Reply => reply(keys.field(args[0]!, args[1]!.toString('latin1')));
   return { name, arity: 3, needs: 'read', keys: oneKey, readsFields: true, apply };
 }
 
@@ -56,10 +56,12 @@ function textsOf(args: Args): string[] {
 /** Returns all fields at once, as Redis does for a small hash. */
 function hscan(keys: Keyspace, [key, cursor, ...options]: Args): Reply {
   if (!/^[+-]?\d*$/.test(cursor!.toString('latin1'))) return new ErrorReply('ERR invalid cursor');
-  const fields = new Fields(keys.get(key!));
+  const fields = keys.fields(key!);
   if (fields.size === 0) return ['0', []];
   const { glob } = scanOptionsOf(options, false);
-  return ['0', fields.names.flatMap((name) => ((glob?.matches(name) ?? true) ? [name, fields.get(name)!] : []))];
+  const found: string[] = [];
+  for (const name of fields.names) if (glob?.matches(name) ?? true) found.push(name, fields.get(name)!);
+  return ['0', found];
 }
 
 /** With a negative count, a field may come several times. */
@@ -68,8 +70,8 @@ function hrandfield(keys: Keyspace, [key, countText, ...options]: Args): Reply {
   if (options.length > 1 || options.some((option) => nameOf(option) !== 'withvalues')) return syntaxError;
   if (count < -drawsMax)
     return new ErrorReply(`ERR value is out of range: a negative count may go down to -${drawsMax}`);
-  const fields = new Fields(keys.get(key!));
-  const left = [...fields.names];
+  const fields = keys.fields(key!);
+  const left = fields.names;
   const drawn: string[] = [];
   while (drawn.length < Math.abs(count) && left.length > 0) {
     const at = Math.floor(Math.random() * left.length);
@@ -88,12 +90,7 @@ function hrandfield(keys: Keyspace, [key, countText, ...options]: Args): Reply {
 function fieldsToChange(keys: Keyspace, key: Buffer): Fields {
   const item = keys.get(key);
   if (item !== undefined && !isHash(item)) throw wrongType;
-  return new Fields(item);
-}
-
-function store(keys: Keyspace, key: Buffer, fields: Fields): void {
-  if (fields.size === 0) keys.put(key, undefined);
-  else keys.change(key, { latin1: fields.latin1, contentType: hashType });
+  return keys.fields(key);
 }
 
 function hset(keys: Keyspace, args: Args, name: string): number {
@@ -102,7 +99,7 @@ function hset(keys: Keyspace, args: Args, name: string): number {
   const { size } = fields;
   const texts = textsOf(args);
   for (let i = 0; i < texts.length; i += 2) fields.set(texts[i]!, texts[i + 1]!);
-  store(keys, args[0]!, fields);
+  keys.keepFields(args[0]!);
   return fields.size - size;
 }
 
@@ -118,7 +115,7 @@ function hsetnx(keys: Keyspace, args: Args): Reply {
 function hdel(keys: Keyspace, args: Args): Reply {
   const fields = fieldsToChange(keys, args[0]!);
   const count = textsOf(args).filter((name) => fields.delete(name)).length;
-  if (count > 0) store(keys, args[0]!, fields);
+  if (count > 0) keys.keepFields(args[0]!);
   return count;
 }
 
@@ -136,6 +133,6 @@ function update(keys: Keyspace, [key, field]: Args, next: (value: string) => str
   const [fields, name] = [fieldsToChange(keys, key!), field!.toString('latin1')];
   const value = next(fields.get(name) ?? '0');
   fields.set(name, String(value));
-  store(keys, key!, fields);
+  keys.keepFields(key!);
   return value;
 }

@@ -1,7 +1,8 @@
 import { allKeys, always, type Command, nameOf, ok, oneKey, syntaxError } from '../command.ts';
 import { ErrorReply, type Reply, Status } from '../resp.ts';
 import { isHash } from './hash-record.ts';
-import type { Item, Keyspace } from './keyspace.ts';
+import type { Item } from './item.ts';
+import type { Keyspace } from './keyspace.ts';
 import { integerOf, isInt64 } from './numbers.ts';
 
 type Args = readonly Buffer[];
@@ -87,7 +88,7 @@ function rename(keys: Keyspace, [from, to]: Args, replaces: boolean): Reply {
   const [item, there] = [keys.get(from!), keys.get(to!)];
   if (item === undefined) throw new ErrorReply('ERR no such key');
   if (from!.equals(to!) || (there !== undefined && !replaces)) return replaces ? ok : 0;
-  keys.put(to!, item);
+  keys.put(to!, keys.whole(from!));
   keys.put(from!, undefined);
   return replaces ? ok : 1;
 }
@@ -103,7 +104,7 @@ function copy(keys: Keyspace, [from, to, ...options]: Args): Reply {
   if (from!.equals(to!)) return new ErrorReply('ERR source and destination objects are the same');
   const item = keys.get(from!);
   if (item === undefined || (keys.get(to!) !== undefined && !replaces)) return 0;
-  keys.put(to!, item);
+  keys.put(to!, keys.whole(from!));
   return 1;
 }
 

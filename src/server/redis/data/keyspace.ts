@@ -1,12 +1,7 @@
-import type { StoredValue } from '../../../table/table.ts';
 import { type KeyWrite, resultBytesMax } from '../../../table/write/operation.ts';
 import { ErrorReply } from '../resp.ts';
-
-/** The value of a key. */
-export interface Item extends Pick<StoredValue, 'latin1' | 'expiresAtMs' | 'contentType'> {
-  /** What the table's format makes of the bytes; undefined: nothing else. */
-  readonly json?: string | undefined;
-}
+import { Fields, fieldOf, hashType, isHash } from './hash-record.ts';
+import type { Item } from './item.ts';
 
 /** Ends a whole transaction or script, which then writes nothing. Scripts cannot catch it. */
 export class Refusal extends Error {}
@@ -15,20 +10,33 @@ interface Slot {
   readonly key: Buffer;
   isRead: boolean;
   stored: Item | undefined;
+  /** While `isEdited`, its bytes are out of date. */
   item: Item | undefined;
+  /** The item as a hash, so that many commands parse it once; undefined: it is not parsed. */
+  fields: Fields | undefined;
+  /** The fields have changed, and are turned into JSON when that is needed. */
+  isEdited: boolean;
+  /** A command has looked for one field without parsing the others. */
+  isSearched: boolean;
+  writtenBytes: number;
   isChanged: boolean;
   /** The value has been deleted or replaced as a whole, so its record loses the headers of other producers. */
   isReplaced: boolean;
 }
 
-const writtenBytesMax = 4 * resultBytesMax;
+/** For a transaction that writes, and for the scripts of one that reads. Nothing else runs on the node meanwhile. */
+export const transactionMsMax = 1_000;
+/** Limits the values that a transaction reads, and those that it writes. */
+export const valuesBytesMax = 4 * resultBytesMax;
+/** Parsed JSON can take twenty times the memory of its text. */
+const parsedBytesMax = 4 * 1024 * 1024;
 const undeclared = new ErrorReply('ERR The script uses a key that is not in KEYS. Pass all of its keys as KEYS');
 
 /** Some keys as commands see them. It collects their changes, so that each key gets one record however often it changes. */
 export class Keyspace {
   readonly nowMs: number;
-  /** When scripts have used up their time; undefined: none has run. */
-  scriptsEndMs: number | undefined;
+  /** When the commands have used up their time, by `performance.now()`; undefined: it has not begun. */
+  endMs: number | undefined;
   readonly #slots: readonly Slot[];
   /** Made when it is needed. Most commands have one key, and need no map. */
   #byName: Map<string, Slot> | undefined;
@@ -36,28 +44,78 @@ export class Keyspace {
   /** The keys that the running script has declared. */
   #allowed: ReadonlySet<Slot> | undefined;
   #writtenBytes = 0;
+  #parsedBytes = 0;
 
   constructor(keys: readonly Buffer[], read: (key: Buffer) => Item | undefined, nowMs: number) {
     this.nowMs = nowMs;
     this.#read = read;
-    this.#slots = distinct(keys).map((key) => {
-      return { key, stored: undefined, item: undefined, isRead: false, isChanged: false, isReplaced: false };
-    });
+    this.#slots = distinct(keys).map((key) => ({
+      key,
+      isRead: false,
+      stored: undefined,
+      item: undefined,
+      fields: undefined,
+      isEdited: false,
+      isSearched: false,
+      writtenBytes: 0,
+      isChanged: false,
+      isReplaced: false,
+    }));
   }
 
+  /** The bytes of a hash may be out of date: use `fields` or `whole` for them. */
   get(key: Buffer): Item | undefined {
     return this.#slot(key).item;
   }
 
-  /** Replaces the value. One that has expired, or undefined, deletes the key. */
-  put(key: Buffer, item: Item | undefined): void {
-    this.#set(key, item).isReplaced = true;
+  whole(key: Buffer): Item | undefined {
+    return wholeOf(this.#slot(key));
   }
 
-  /** Changes the bytes or the expiry, and keeps the rest of the record. */
+  /** Throws unless the value is a JSON object. Whoever changes the result must call `keepFields`. */
+  fields(key: Buffer): Fields {
+    const slot = this.#slot(key);
+    if (slot.fields !== undefined) return slot.fields;
+    const bytes = slot.item?.latin1.length ?? 0;
+    // A script can make a string far larger than any value of the table.
+    if (bytes > parsedBytesMax && slot.isChanged && !isHash(slot.item)) {
+      throw new Refusal(`A new string of more than ${parsedBytesMax} bytes cannot be read as a hash. Write it first.`);
+    }
+    if (this.#parsedBytes > parsedBytesMax) {
+      for (const other of this.#slots) if (!other.isEdited) other.fields = undefined;
+      this.#parsedBytes = 0;
+    }
+    this.#parsedBytes += bytes;
+    slot.fields = new Fields(slot.item);
+    return slot.fields;
+  }
+
+  field(key: Buffer, name: string): string | undefined {
+    const slot = this.#slot(key);
+    if (slot.isSearched || slot.isChanged) return this.fields(key).get(name);
+    slot.isSearched = true;
+    return fieldOf(slot.item, name);
+  }
+
+  /** Makes the result of `fields` the value. A hash without fields is deleted. */
+  keepFields(key: Buffer): void {
+    const slot = this.#slot(key);
+    if (slot.fields!.size === 0) this.put(key, undefined);
+    else this.#set(slot, { latin1: '', expiresAtMs: slot.item?.expiresAtMs, contentType: hashType }, slot.fields);
+  }
+
+  /** Replaces the value. One that has expired, or undefined, deletes the key. */
+  put(key: Buffer, item: Item | undefined): void {
+    const slot = this.#slot(key);
+    this.#set(slot, item);
+    slot.isReplaced = true;
+  }
+
+  /** Changes the bytes of a string or the expiry of any value, and keeps the rest of the record. */
   change(key: Buffer, change: Partial<Item>): void {
-    const { latin1 = '', expiresAtMs, contentType } = this.get(key) ?? {};
-    const slot = this.#set(key, { latin1, expiresAtMs, contentType, ...change });
+    const slot = this.#slot(key);
+    const { latin1 = '', expiresAtMs, contentType } = slot.item ?? {};
+    this.#set(slot, { latin1, expiresAtMs, contentType, ...change }, slot.isEdited ? slot.fields : undefined);
     slot.isReplaced ||= slot.item === undefined;
   }
 
@@ -73,8 +131,10 @@ export class Keyspace {
 
   get writes(): KeyWrite[] {
     const writes: KeyWrite[] = [];
-    for (const { key, stored, item, isChanged, isReplaced } of this.#slots) {
+    for (const slot of this.#slots) {
+      const { key, stored, isChanged, isReplaced } = slot;
       if (!isChanged) continue;
+      const item = wholeOf(slot);
       if (item !== undefined) {
         const { latin1, expiresAtMs, contentType } = item;
         writes.push({ key, value: Buffer.from(latin1, 'latin1'), expiresAtMs, contentType, keepsHeaders: !isReplaced });
@@ -83,14 +143,17 @@ export class Keyspace {
     return writes;
   }
 
-  #set(key: Buffer, given: Item | undefined): Slot {
-    const slot = this.#slot(key);
+  /** `edited` stands for the bytes of the item. */
+  #set(slot: Slot, given: Item | undefined, edited?: Fields): void {
     const item = given?.expiresAtMs !== undefined && given.expiresAtMs <= this.nowMs ? undefined : given;
-    this.#writtenBytes += (item?.latin1.length ?? 0) - (slot.isChanged ? (slot.item?.latin1.length ?? 0) : 0);
-    if (this.#writtenBytes > writtenBytesMax) throw new Refusal(`The values have more than ${writtenBytesMax} bytes.`);
+    const bytes = item === undefined ? 0 : (edited?.bytes ?? item.latin1.length);
+    this.#writtenBytes += bytes - slot.writtenBytes;
+    if (this.#writtenBytes > valuesBytesMax) throw new Refusal(`The values take more than ${valuesBytesMax} bytes.`);
+    slot.writtenBytes = bytes;
     slot.item = item;
+    slot.fields = item && edited;
+    slot.isEdited = slot.fields !== undefined;
     slot.isChanged = true;
-    return slot;
   }
 
   #slot(key: Buffer): Slot {
@@ -109,6 +172,10 @@ export class Keyspace {
     this.#byName ??= new Map(this.#slots.map((slot) => [slot.key.toString('latin1'), slot]));
     return this.#byName.get(key.toString('latin1'));
   }
+}
+
+function wholeOf({ item, fields, isEdited }: Slot): Item | undefined {
+  return isEdited ? { ...item!, latin1: fields!.latin1 } : item;
 }
 
 /** The first of equal keys. */

@@ -2,8 +2,9 @@ import { resultBytesMax } from '../../../table/write/operation.ts';
 import { allKeys, always, type Command, nameOf, ok, oneKey, syntaxError, wrongCount } from '../command.ts';
 import { ErrorReply, type Reply } from '../resp.ts';
 import { isHash, stringOf } from './hash-record.ts';
+import type { Item } from './item.ts';
 import { invalidTime, type TimeForm, timeOf } from './keys.ts';
-import type { Item, Keyspace } from './keyspace.ts';
+import type { Keyspace } from './keyspace.ts';
 import { decimalOf, decimalText, integerOf, isInt64, sumOf } from './numbers.ts';
 
 type Args = readonly Buffer[];

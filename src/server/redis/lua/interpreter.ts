@@ -1,9 +1,12 @@
 import { createHash } from 'node:crypto';
 import { resultBytesMax } from '../../../table/write/operation.ts';
 import { fromUtf8, toUtf8 } from '../data/hash-record.ts';
-import { Refusal } from '../data/keyspace.ts';
-import { ErrorReply, type Reply, Status } from '../resp.ts';
-import { Machine, memoryBytesMax, scriptMsMax } from './machine.ts';
+import { Refusal, transactionMsMax } from '../data/keyspace.ts';
+import { ErrorReply, flat, type Reply, Status } from '../resp.ts';
+import { cjsonDecode } from './cjson-decode.ts';
+import { longOf, wrappers } from './long-integers.ts';
+import { Machine, memoryBytesMax, types } from './machine.ts';
+import { Random } from './random.ts';
 import { bitOperations, sandbox } from './sandbox.ts';
 
 export interface ScriptRun {
@@ -11,15 +14,18 @@ export interface ScriptRun {
   /** undefined: only compile the script. */
   readonly input?: { readonly keys: readonly Buffer[]; readonly args: readonly Buffer[] };
   /** Its time may have begun with an earlier script. */
-  readonly limit: { scriptsEndMs: number | undefined };
+  readonly limit: { endMs: number | undefined };
   /** Runs `redis.call`. */
   call(args: readonly Buffer[]): Reply;
 }
 
+type LuaFunction = (state: number) => number;
+
 const depthMax = 100;
 /** What an item of a reply takes besides its bytes. */
 const itemBytes = 16;
-const types = { nil: 0, boolean: 1, number: 3, string: 4, table: 5 } as const;
+/** The place of the global variables in Lua's C interface. */
+const globalsIndex = -10_002;
 /** In Redis, a table with one of these members stands for a type of RESP3. */
 const typedForms = ['double', 'map', 'set', 'big_number', 'verbatim_string'];
 const badArgument = new ErrorReply('ERR Lua redis lib command arguments must be strings or integers');
@@ -33,12 +39,18 @@ class Interpreter {
   readonly #machine = new Machine();
   readonly #api = this.#machine.api;
   readonly #state = this.#api.luaL_newstate();
+  readonly #random = new Random(this.#machine);
   #call: ScriptRun['call'] | undefined;
   #replyBytes = 0;
 
   constructor() {
     const [machine, api, main] = [this.#machine, this.#api, this.#state];
     api.luaL_openlibs(main);
+    for (const [library, name, wrapper] of wrappers) {
+      this.#replace(library, name, (original) => (state) => wrapper(machine, state, () => original(state)));
+    }
+    this.#replace('math', 'random', () => (state) => this.#random.draw(state));
+    this.#replace('math', 'randomseed', () => (state) => this.#random.seed(state));
     machine.withText(sandbox, (text) =>
       machine.withText('=sandbox', (name) => api.luaL_loadbuffer(main, text, sandbox.length, name)),
     );
@@ -47,7 +59,7 @@ class Interpreter {
       machine.pushText(state, sha1Of(machine.bytesAt(state, 1)));
       return 1;
     });
-    machine.pushFunction(main, (state) => this.#decode(state));
+    machine.pushFunction(main, (state) => cjsonDecode(machine, state));
     const operations = Object.values(bitOperations);
     machine.pushFunction(main, (state) => {
       const [code, a, b] = [1, 2, 3].map((index) => int32Of(api.lua_tonumber(state, index)));
@@ -65,8 +77,9 @@ class Interpreter {
 
   run({ source, input, limit, call }: ScriptRun): Reply {
     const [api, state] = [this.#api, this.#state];
-    limit.scriptsEndMs ??= performance.now() + scriptMsMax;
-    this.#machine.endMs = limit.scriptsEndMs;
+    limit.endMs ??= performance.now() + transactionMsMax;
+    this.#machine.endMs = limit.endMs;
+    this.#random.forgetSeed();
     this.#call = call;
     api.lua_pushvalue(state, 1);
     this.#machine.pushText(state, source.toString('latin1'));
@@ -83,14 +96,32 @@ class Interpreter {
     return this.#pop(state, 0);
   }
 
+  #replace(library: string, name: string, make: (original: LuaFunction) => LuaFunction): void {
+    const [machine, api, state] = [this.#machine, this.#api, this.#state];
+    machine.pushText(state, library);
+    api.lua_rawget(state, globalsIndex);
+    machine.pushText(state, name);
+    api.lua_pushvalue(state, -1);
+    api.lua_rawget(state, -3);
+    const original = machine.functionAtTop(state);
+    api.lua_settop(state, -2);
+    machine.pushFunction(state, make(original));
+    api.lua_rawset(state, -3);
+    api.lua_settop(state, -2);
+  }
+
   #command(state: number): number {
     const api = this.#api;
     const args: Buffer[] = [];
     const count = api.lua_gettop(state);
+    let bytes = 0;
     for (let i = 1; i <= count; i += 1) {
       const type = api.lua_type(state, i);
+      // Lua holds a string once, however often it is passed, but each argument here is a copy.
+      if (type === types.string) bytes += this.#machine.lengthAt(state, i);
+      if (bytes > resultBytesMax) throw new Refusal(`A command of the script has more than ${resultBytesMax} bytes.`);
       if (type === types.string) args.push(this.#machine.bytesAt(state, i));
-      else if (type === types.number) args.push(Buffer.from(String(api.lua_tonumber(state, i))));
+      else if (type === types.number) args.push(Buffer.from(argumentOf(api.lua_tonumber(state, i))));
     }
     this.#push(state, args.length < count ? badArgument : this.#call!(args));
     return 1;
@@ -101,10 +132,10 @@ class Interpreter {
     if (typeof reply === 'string') this.#machine.pushText(state, reply);
     else if (reply === null) api.lua_pushboolean(state, 0);
     else if (typeof reply !== 'object') api.lua_pushnumber(state, Number(reply));
-    else if (reply instanceof ErrorReply) this.#pushJson(state, { err: reply.text }, 0);
-    else if (reply instanceof Status) this.#pushJson(state, { ok: reply.text }, 0);
+    else if (reply instanceof ErrorReply) this.#pushMember(state, 'err', reply.text);
+    else if (reply instanceof Status) this.#pushMember(state, 'ok', reply.text);
     else {
-      const items = reply instanceof Map ? ([...reply].flat() as Reply[]) : (reply as readonly Reply[]);
+      const items = reply instanceof Map ? flat(reply) : (reply as readonly Reply[]);
       api.lua_createtable(state, items.length, 0);
       for (const [i, item] of items.entries()) {
         this.#push(state, item);
@@ -113,34 +144,12 @@ class Interpreter {
     }
   }
 
-  /** Returns nothing to Lua if the text is not JSON. */
-  #decode(state: number): number {
-    const text = fromUtf8(this.#machine.textAt(state, 1));
-    let json: unknown;
-    try {
-      json = JSON.parse(text);
-    } catch {
-      return 0;
-    }
-    this.#pushJson(state, json, 0);
-    return 1;
-  }
-
-  #pushJson(state: number, json: unknown, depth: number): void {
-    const api = this.#api;
-    this.#makeRoom(state, depth);
-    if (typeof json === 'string') this.#machine.pushText(state, toUtf8(json));
-    else if (typeof json === 'number') api.lua_pushnumber(state, json);
-    else if (typeof json === 'boolean') api.lua_pushboolean(state, Number(json));
-    else if (json === null) api.lua_pushlightuserdata(state, 0);
-    else {
-      api.lua_createtable(state, 0, 0);
-      for (const [name, member] of Object.entries(json as object)) {
-        this.#pushJson(state, Array.isArray(json) ? Number(name) + 1 : name, depth);
-        this.#pushJson(state, member, depth + 1);
-        api.lua_rawset(state, -3);
-      }
-    }
+  /** Pushes a table with one member. */
+  #pushMember(state: number, name: string, text: string): void {
+    this.#api.lua_createtable(state, 0, 1);
+    this.#machine.pushText(state, name);
+    this.#machine.pushText(state, toUtf8(text));
+    this.#api.lua_rawset(state, -3);
   }
 
   /** Takes the top value from the stack. */
@@ -149,7 +158,7 @@ class Interpreter {
     const type = api.lua_type(state, -1);
     let reply: Reply = null;
     if (type === types.string) reply = this.#machine.textAt(state, -1);
-    else if (type === types.number) reply = wholePartOf(api.lua_tonumber(state, -1));
+    else if (type === types.number) reply = longOf(api.lua_tonumber(state, -1));
     else if (type === types.boolean) reply = api.lua_toboolean(state, -1) === 0 ? null : 1;
     else if (type === types.table) reply = this.#table(state, depth);
     this.#count(typeof reply === 'string' ? reply.length : 0);
@@ -206,9 +215,10 @@ class Interpreter {
   }
 }
 
-/** As C converts on the processors that Redis mostly runs on. */
-function wholePartOf(number: number): bigint {
-  return Math.abs(number) < 2 ** 63 ? BigInt(Math.trunc(number)) : -(2n ** 63n);
+/** A whole number of 64 bits keeps all its digits, so that commands such as INCRBY take it. */
+function argumentOf(number: number): string {
+  if (!Number.isFinite(number)) return String(number).replace('Infinity', 'inf').toLowerCase();
+  return String(Number.isInteger(number) && Math.abs(number) < 2 ** 63 ? BigInt(number) : number);
 }
 
 const sum = new DataView(new ArrayBuffer(8));
@@ -221,9 +231,17 @@ function int32Of(number: number): number {
 
 let idle: Interpreter | undefined;
 
+/** The time that Lua takes to load is not the script's. */
+function load(limit: ScriptRun['limit']): Interpreter {
+  const beganMs = performance.now();
+  const interpreter = new Interpreter();
+  if (limit.endMs !== undefined) limit.endMs += performance.now() - beganMs;
+  return interpreter;
+}
+
 /** Throws a `Refusal` if the script exceeds a limit. Lua is loaded at first use. */
 export function runScript(run: ScriptRun): Reply {
-  const interpreter = idle ?? new Interpreter();
+  const interpreter = idle ?? load(run.limit);
   idle = undefined;
   try {
     const reply = interpreter.run(run);

@@ -1,11 +1,10 @@
 import { readFileSync } from 'node:fs';
 import { createRequire } from 'node:module';
-import { Refusal } from '../data/keyspace.ts';
+import { Refusal, transactionMsMax } from '../data/keyspace.ts';
 import { metered } from './metering.ts';
 
 export const memoryBytesMax = 64 * 1024 * 1024;
-/** For all scripts of one transaction. Nothing else runs on the node meanwhile. */
-export const scriptMsMax = 1_000;
+export const types = { nil: 0, boolean: 1, number: 3, string: 4, table: 5 } as const;
 const pageBytes = 65_536;
 /** Calls and turns of loops between two looks at the clock. */
 const stepsAtOnce = 20_000;
@@ -19,8 +18,8 @@ const shortText = 24;
 type Api = Record<
   | `lua_${'gettop' | 'settop' | 'checkstack' | 'type' | 'tonumber' | 'toboolean' | 'tolstring' | 'pcall' | 'pushvalue'}`
   | `lua_${'pushnumber' | 'pushboolean' | 'pushlstring' | 'pushlightuserdata' | 'pushcclosure' | 'pushnil'}`
-  | `lua_${'createtable' | 'rawget' | 'rawset' | 'rawgeti' | 'rawseti'}`
-  | `luaL_${'newstate' | 'openlibs' | 'loadbuffer'}`
+  | `lua_${'createtable' | 'rawget' | 'rawset' | 'rawgeti' | 'rawseti' | 'replace' | 'tocfunction' | 'concat' | 'error'}`
+  | `luaL_${'newstate' | 'openlibs' | 'loadbuffer' | 'checklstring' | 'checknumber' | 'argerror' | 'where'}`
   | ('malloc' | 'free' | 'setThrew' | 'stackSave' | 'stackRestore' | 'emscripten_stack_init' | '__wasm_call_ctors'),
   (...args: number[]) => number
 > & { readonly memory: Memory; readonly __indirect_function_table: Table };
@@ -72,11 +71,11 @@ export class Machine {
         throw jump;
       },
       [refillName]: () => {
-        this.#checkTime();
+        this.checkTime();
         return stepsAtOnce;
       },
       emscripten_memcpy_js: (to, from, length) => {
-        this.#checkTime();
+        this.checkTime();
         this.bytes.copyWithin(to, from, from + length);
       },
       emscripten_resize_heap: (wanted) => this.#grow(wanted >>> 0),
@@ -124,6 +123,11 @@ export class Machine {
     this.api.lua_pushlstring(state, at, length);
   }
 
+  lengthAt(state: number, index: number): number {
+    this.api.lua_tolstring(state, index, this.#scratch);
+    return this.bytes.readUInt32LE(this.#scratch);
+  }
+
   /** A copy of the bytes of a text. */
   bytesAt(state: number, index: number): Buffer {
     const pointer = this.api.lua_tolstring(state, index, this.#scratch);
@@ -144,15 +148,35 @@ export class Machine {
     const table = this.api.__indirect_function_table;
     const index = table.grow(1);
     const f = (state: number): number => {
-      this.#checkTime();
+      this.checkTime();
       return run(state);
     };
     table.set(index, (new wasm.Instance(new wasm.Module(adapter), { e: { f } }).exports as { f: unknown }).f);
     this.api.lua_pushcclosure(state, index, 0);
   }
 
-  #checkTime(): void {
-    if (performance.now() > this.endMs) throw new Refusal(`The script ran for more than ${scriptMsMax} ms.`);
+  /** The C function on top of the stack. It takes its arguments from the stack of whoever calls it. */
+  functionAtTop(state: number): (state: number) => number {
+    return this.api.__indirect_function_table.get(this.api.lua_tocfunction(state, -1));
+  }
+
+  /** Throws an error that the script can catch, as `luaL_error` does. */
+  raise(state: number, message: string): void {
+    this.api.luaL_where(state, 1);
+    this.pushText(state, message);
+    this.api.lua_concat(state, 2);
+    this.api.lua_error(state);
+  }
+
+  /** Like `raise`, for an argument of the running function. */
+  raiseAbout(state: number, index: number, message: string): void {
+    this.bytes.write(`${message}\0`, this.#scratch, 'latin1');
+    this.api.luaL_argerror(state, index, this.#scratch);
+  }
+
+  /** A loop that does not call Lua must call this. */
+  checkTime(): void {
+    if (performance.now() > this.endMs) throw new Refusal(`The script ran for more than ${transactionMsMax} ms.`);
   }
 
   #protected(index: number, a: number, b: number): void {

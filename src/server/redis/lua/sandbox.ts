@@ -42,7 +42,9 @@ local function encode(value, depth)
   if value == nil or value == null then return 'null' end
   if kind == 'string' then return '"' .. value:gsub('[%c"\\/]', escape) .. '"' end
   if kind == 'boolean' or (kind == 'number' and value - value == 0) then return tostring(value) end
-  if kind ~= 'table' or depth > 1000 then error('Cannot serialise ' .. kind, 0) end
+  if kind == 'number' then error('Cannot serialise number: must not be NaN or Inf', 0) end
+  if kind ~= 'table' then error('Cannot serialise ' .. kind .. ': type not supported', 0) end
+  if depth >= 1000 then error('Cannot serialise, excessive nesting (1001)', 0) end
   local parts, count, last = {}, 0, 0
   for name in pairs(value) do
     count = count + 1
@@ -54,7 +56,9 @@ local function encode(value, depth)
     return '[' .. table.concat(parts, ',') .. ']'
   end
   for name, member in pairs(value) do
-    if type(name) ~= 'string' and type(name) ~= 'number' then error('Cannot serialise a key that is a ' .. type(name), 0) end
+    if type(name) ~= 'string' and type(name) ~= 'number' then
+      error('Cannot serialise ' .. type(name) .. ': table key must be a number or string', 0)
+    end
     parts[#parts + 1] = encode(tostring(name), 0) .. ':' .. encode(member, depth + 1)
   end
   return '{' .. table.concat(parts, ',') .. '}'
@@ -88,7 +92,10 @@ local globals = {
   redis = {
     call = call,
     pcall = command,
-    sha1hex = function(text) return sha1hex(tostring(text)) end,
+    sha1hex = function(...)
+      if select('#', ...) ~= 1 then error({ err = 'ERR wrong number of arguments' }) end
+      return sha1hex(...)
+    end,
     status_reply = function(text) return { ok = text } end,
     error_reply = function(text) return { err = text:find(' ', 1, true) and text:gsub('^%-', '') or 'ERR ' .. text } end,
     replicate_commands = function() return true end,
@@ -98,11 +105,7 @@ local globals = {
   cjson = {
     null = null,
     encode = function(value) return encode(value, 0) end,
-    decode = function(text)
-      local value = decode(tostring(text))
-      if value == nil then error('The text is not JSON', 2) end
-      return value
-    end,
+    decode = decode,
   },
 }
 for name in ([[assert error getmetatable ipairs next pairs rawequal rawget rawset select setmetatable tonumber tostring type unpack xpcall

@@ -1,4 +1,5 @@
 import { expect } from 'chai';
+import { until } from '../../../support/http-node.ts';
 import { type RedisClient, RedisRig, type RedisRigOptions } from '../../../support/redis/redis-rig.ts';
 
 type Words = readonly (string | number | Buffer)[];
@@ -62,6 +63,56 @@ describe('Redis transactions, scripts and hashes', () => {
     expect(await ask('EXISTS', 'a')).to.equal(':0');
   });
 
+  it('run after WATCH of a value that had expired, but not if one has come and expired since', async () => {
+    await start();
+    const { clock } = rig.replica;
+    const sweep = async () => {
+      await until(async () => {
+        await clock.pass(2_000);
+        return stored('k') === undefined;
+      });
+    };
+    await ask('SET', 'k', 1, 'PX', 50);
+    await clock.pass(60);
+    await ask('WATCH', 'k');
+    await sweep();
+    expect(await multi(['SET', 'a', 1])).to.equal('*1 +OK');
+    await ask('WATCH', 'k');
+    await ask('SET', 'k', 1, 'PX', 50);
+    await sweep();
+    expect(await multi(['SET', 'a', 1])).to.equal('*-1');
+  });
+
+  it('count no expired value after a flush', async () => {
+    await start({ allowsFlush: true });
+    await ask('SET', 'k', 1, 'PX', 50);
+    await rig.replica.clock.pass(60);
+    await ask('FLUSHDB');
+    expect(await ask('DBSIZE')).to.equal(':0');
+  });
+
+  it('write as many hashes with an expiry as a transaction may have keys', async () => {
+    await start();
+    const keys = Array.from({ length: 1_000 }, (_, i) => `h${i}`);
+    const commands = keys.flatMap((key) => [
+      ['HSET', key, 'a', 'b'],
+      ['PEXPIREAT', key, 999_999_999_999_999],
+    ]);
+    expect(await multi(...commands)).to.equal(`*2000${' :1'.repeat(2_000)}`);
+  });
+
+  it('keep a copy of a hash apart from later changes', async () => {
+    await start();
+    await multi(
+      ['HSET', 'a', 'f', 1],
+      ['COPY', 'a', 'b'],
+      ['HSET', 'b', 'g', 2],
+      ['RENAME', 'b', 'c'],
+      ['HSET', 'a', 'h', 3],
+    );
+    expect([stored('a')?.latin1, stored('c')?.latin1]).to.deep.equal(['{"f":"1","h":"3"}', '{"f":"1","g":"2"}']);
+  });
+
   it('do not run after a WATCH that failed', async () => {
     await start();
     expect(await ask('WATCH', '')).to.match(/^-ERR key_empty/);
@@ -92,6 +143,9 @@ describe('Redis transactions, scripts and hashes', () => {
     'while true do string.rep("", 2 ^ 31 - 1) end': /ran for more than/,
     'local s = ("x"):rep(1e3):rep(5e3) while true do local _ = s .. s end': /bytes of memory|ran for more than/,
     'coroutine.wrap(function() while true do redis.pcall("get", KEYS[1]) end end)()': /ran for more than/,
+    'local s, t = ("x"):rep(1e3):rep(1e3), {} for i = 1, 20 do t[i] = s end redis.pcall("ping", unpack(t))':
+      /command of the script has more than/,
+    'redis.call("set", KEYS[1], ("x"):rep(1e3):rep(5e3)) redis.pcall("hlen", KEYS[1])': /cannot be read as a hash/,
     'local t = {} t[1] = t return t': /nested more than/,
     'return {1, {double = 1.5}}': /cannot return \{double=/,
   };
@@ -116,6 +170,10 @@ describe('Redis transactions, scripts and hashes', () => {
     );
     await ask('EVAL', 'string.len = nil redis.call = nil rawset(_G, "x", 1) getmetatable("").__index = nil', 0);
     expect(await ask('EVAL', 'return string.len(redis.call("echo", ("ab"):upper()))', 0)).to.equal(':2');
+    const draw = 'local drawn = tostring(math.random()) math.randomseed(1) return drawn';
+    expect(new Set([await ask('EVAL', draw, 0), await ask('EVAL', draw, 0), await ask('EVAL', draw, 0)]).size).to.equal(
+      3,
+    );
     expect(await ask('EVAL', 'return x', 0)).to.include('nonexistent global');
   });
 

@@ -1,0 +1,130 @@
+import { expect } from 'chai';
+import { afterRest } from '../../../../src/runtime/long-work.ts';
+import { Fields } from '../../../../src/server/redis/data/hash-record.ts';
+import { runOperation } from '../../../../src/server/redis/operations.ts';
+import type { Transaction } from '../../../../src/table/table.ts';
+import { commandOf, RedisRig } from '../../../support/redis/redis-rig.ts';
+
+type Words = readonly (string | number)[];
+
+const undo: (() => unknown)[] = [];
+
+function replace<Owner extends object>(owner: Owner, name: keyof Owner, descriptor: PropertyDescriptor): void {
+  const before = Object.getOwnPropertyDescriptor(owner, name);
+  Object.defineProperty(owner, name, { ...descriptor, configurable: true });
+  undo.push(() => (before ? Object.defineProperty(owner, name, before) : Reflect.deleteProperty(owner, name)));
+}
+
+/** Each look at the clock finds that much time has passed. */
+function slowDown(): void {
+  let nowMs = performance.now();
+  replace(performance, 'now', { value: () => (nowMs += 41) });
+}
+
+describe('long work on the Redis port', () => {
+  afterEach(async () => {
+    for (const step of undo.splice(0).reverse()) await step();
+    await afterRest();
+  });
+
+  async function start(): Promise<RedisRig> {
+    const rig = await RedisRig.start();
+    undo.push(() => rig.stop());
+    return rig;
+  }
+
+  /** From now on, TIME gives the number of the event loop's turn as its seconds. */
+  function countTurns({ replica: { clock } }: RedisRig): void {
+    let next = setImmediate(function count() {
+      clock.setWall(clock.nowMs() + 1_000);
+      next = setImmediate(count);
+    });
+    undo.push(() => clearImmediate(next));
+  }
+
+  const time = 'return redis.call("time")';
+  const cases: readonly (readonly [title: string, connections: number, command: Words])[] = [
+    ['slow commands of one connection', 1, ['TIME']],
+    ['scripts of one connection', 1, ['EVAL_RO', time, 2, 'a', 'b']],
+    ['scripts of several connections', 4, ['EVAL_RO', time, 0]],
+    ['scripts that wait for the owner of their keys', 4, ['EVAL', time, 1, 'a']],
+  ];
+  for (const [title, connections, command] of cases) {
+    it(`gives others a turn between ${title}`, async () => {
+      const rig = await start();
+      const clients = await Promise.all(Array.from({ length: connections }, () => rig.client()));
+      await clients[0]!.ask(...command);
+      countTurns(rig);
+      slowDown();
+      const pipeline = Buffer.concat(Array.from({ length: 4 / connections }, () => commandOf(...command)));
+      for (const { socket } of clients) socket.write(pipeline);
+      const replies = await Promise.all(clients.map((client) => client.ask('PING')));
+      expect(new Set(replies.join().match(/\d{10}/g)).size).to.equal(4);
+    });
+  }
+
+  it('gives others a turn between the commands of a transaction that reads', async () => {
+    const rig = await start();
+    const client = await rig.client();
+    await client.ask('HSET', 'h', 'f', 1);
+    const turns = new Set<number>();
+    replace(Fields.prototype, 'size', { get: () => turns.add(rig.replica.clock.nowMs()).size });
+    countTurns(rig);
+    slowDown();
+    for (const words of [['MULTI'], ['HLEN', 'h'], ['HLEN', 'h'], ['HLEN', 'h']]) client.send(...words);
+    await client.ask('EXEC');
+    expect(turns.size).to.equal(3);
+  });
+
+  it('decodes JSON without building it outside of Lua', async () => {
+    const client = await (await start()).client();
+    const { parse } = JSON;
+    const parsed: string[] = [];
+    replace(JSON, 'parse', { value: (text: string) => parsed.push(text) && parse(text) });
+    expect(await client.ask('EVAL_RO', 'return #cjson.decode(ARGV[1])', 0, '[{},{}]')).to.equal(':2');
+    expect(parsed).not.to.include('[{},{}]');
+  });
+
+  describe('in a transaction that writes', () => {
+    /** Every key has the value. Returns how often that was copied. */
+    function run(commands: readonly Words[], latin1?: string): number {
+      let copies = 0;
+      const get = (_: Buffer, withValue = true) => {
+        if (withValue) copies += 1;
+        return latin1 === undefined ? undefined : { latin1 };
+      };
+      runOperation.run({ nowMs: 0, get, write: () => {} } as unknown as Transaction, {
+        commands: commands.map(([name, ...args]) => [String(name), args.map((arg) => Buffer.from(String(arg)))]),
+        watched: [],
+        version: 2,
+      });
+      return copies;
+    }
+    const keys = Array.from({ length: 100 }, (_, i) => `k${i}`);
+
+    it('turns a hash into JSON once, however often it changes', () => {
+      let count = 0;
+      replace(Fields.prototype, 'latin1', { get: () => `{"count":"${++count}"}` });
+      run(
+        keys.flatMap((field) => [
+          ['hset', 'h', field, 1],
+          ['expire', 'h', 9],
+          ['hget', 'h', field],
+        ]),
+      );
+      expect(count).to.equal(1);
+    });
+
+    it('copies only the values that it needs, and no more than fit into memory', () => {
+      const value = 'x'.repeat(1024 * 1024);
+      expect(run([['del', ...keys]], value)).to.equal(0);
+      const lengths = keys.map((key) => ['strlen', key]);
+      expect(() => run(lengths, value)).to.throw(/values that are read have more than/);
+    });
+
+    it('stops after the time of a script', () => {
+      slowDown();
+      expect(() => run(keys.map((key) => ['set', key, 1]))).to.throw(/transaction ran for more than 1000 ms/);
+    });
+  });
+});
