@@ -106,7 +106,7 @@ export class Connection implements Session {
   #requestBeganMs: number | undefined;
   #heldBytes = 0;
   /** By `performance.now()`. It goes on through replies that are promises, because those may resolve within the same turn. */
-  #turnEndMs = 0;
+  #turnEndMs: number | undefined;
 
   constructor(options: ConnectionOptions) {
     const { socket, id, limits, clock } = options;
@@ -202,7 +202,7 @@ export class Connection implements Session {
   #take(chunk: Buffer): void {
     if (this.#isEnding) return;
     this.#activeMs = this.#options.clock.monotonicMs();
-    this.#turnEndMs = performance.now() + commandsAtOnceMsMax;
+    this.#turnEndMs = undefined;
     this.#reader.feed(chunk);
     this.#pump();
   }
@@ -234,7 +234,7 @@ export class Connection implements Session {
           break;
         }
         // A look at the clock would be a noticeable part of a GET.
-        if (found?.command.name !== 'get' && performance.now() > this.#turnEndMs) {
+        if (found?.command.name !== 'get' && this.#isTurnOver()) {
           this.#next = request;
           this.#awaitTurn();
           break;
@@ -270,11 +270,18 @@ export class Connection implements Session {
     }
   }
 
+  /** The turn begins with the first call, so one command always runs. */
+  #isTurnOver(): boolean {
+    const nowMs = performance.now();
+    this.#turnEndMs ??= nowMs + commandsAtOnceMsMax;
+    return nowMs > this.#turnEndMs;
+  }
+
   #awaitTurn(): void {
     this.#isBusy = true;
     void nextTurn().then(() => {
       this.#isBusy = false;
-      this.#turnEndMs = performance.now() + commandsAtOnceMsMax;
+      this.#turnEndMs = undefined;
       this.#pump();
     });
   }

@@ -1,5 +1,4 @@
 import { expect } from 'chai';
-import { until } from '../../../support/http-node.ts';
 import { type RedisClient, RedisRig, type RedisRigOptions } from '../../../support/redis/redis-rig.ts';
 
 type Words = readonly (string | number | Buffer)[];
@@ -67,10 +66,8 @@ describe('Redis transactions, scripts and hashes', () => {
     await start();
     const { clock } = rig.replica;
     const sweep = async () => {
-      await until(async () => {
-        await clock.pass(2_000);
-        return stored('k') === undefined;
-      });
+      for (let i = 0; i < 20 && stored('k') !== undefined; i += 1) await clock.pass(2_000);
+      expect(stored('k')).to.equal(undefined);
     };
     await ask('SET', 'k', 1, 'PX', 50);
     await clock.pass(60);
