@@ -232,6 +232,11 @@ export class Table implements Service {
     return this.count() === undefined ? undefined : this.store.rows?.randomKey(this.#parts.clock.nowMs());
   }
 
+  /** See `Expiry.remove`. */
+  removeExpired(keys?: readonly Buffer[]): Promise<boolean> {
+    return this.writes.removeExpired(keys);
+  }
+
   get expiring(): Readonly<TableParts['replica']['expiring']> {
     return this.#parts.replica.expiring;
   }

@@ -346,7 +346,7 @@ export class TableApi {
 
   /** Does now what the node does by itself within seconds, so it needs no right. See `Expiry.remove`. */
   removeExpired(keys?: readonly Buffer[]): Promise<boolean> {
-    return this.#use.table.writes.removeExpired(keys);
+    return this.#use.table.removeExpired(keys);
   }
 
   #recallKey(text: Buffer): Buffer | undefined {
