@@ -66,6 +66,7 @@ export function checkWrite(write: KeyWrite, valueBytesMax: number): void {
 /** The 4 bytes for the two lengths of a header also leave room for the number of headers. */
 export function bytesOfHeaders(headers: Iterable<HeaderList[number]> | undefined): number {
   let bytes = 0;
-  if (headers !== undefined) for (const [name, value] of headers) bytes += Buffer.byteLength(name) + (value?.length ?? 0) + 4;
+  if (headers !== undefined)
+    for (const [name, value] of headers) bytes += Buffer.byteLength(name) + (value?.length ?? 0) + 4;
   return bytes;
 }
