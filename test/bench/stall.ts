@@ -1,7 +1,8 @@
-import type { Bench, Measure } from './bench.ts';
+import type { Bench, BenchContext, Measure } from './bench.ts';
 import { askOnce } from './contender.ts';
 import type { Phase, StallFigures, StallTask } from './stall-contender.ts';
 import type { ReferenceFigures, ReferenceTask } from './stall-reference-contender.ts';
+import { measureRequests } from './stall-requests/measure.ts';
 
 const keys = 10_000_000;
 const writesPerSecond = 50_000;
@@ -13,8 +14,16 @@ const aimOf = (phase: Phase) => (phase === 'filling' ? {} : { aim: { atMost: 10 
 
 export const stall: Bench = {
   name: 'stall',
-  about: `the longest turns of the event loop at ${keys / 1_000_000} M keys under ${writesPerSecond / 1_000} k writes a second: half overwrites, a quarter new keys, a quarter deletes`,
-  async run({ profileFolder, quick }) {
+  about: `the longest turns of the event loop at ${keys / 1_000_000} M keys under ${writesPerSecond / 1_000} k writes a second, and for the largest request of each kind`,
+  async run(context) {
+    const names = process.env.STALL_INPUTS;
+    const ofWrites = names === undefined ? await measureWrites(context) : [];
+    return [...ofWrites, ...(await measureRequests(new RegExp(names ?? '', 'i'), context.profileFolder))];
+  },
+};
+
+/** Half of the writes are overwrites, a quarter new keys, and a quarter deletes. */
+async function measureWrites({ profileFolder, quick }: BenchContext): Promise<Measure[]> {
     const task: StallTask = { keys, writesPerSecond, durationMs: quick ? 15_000 : 40_000 };
     const figures: StallFigures[] = [];
     const reference: ReferenceFigures[] = [];
@@ -45,5 +54,4 @@ export const stall: Bench = {
       row('as monitorEventLoopDelay has it', 'ms', ({ histogramMostMs }) => histogramMostMs),
       row('longest garbage collection', 'ms', ({ longestCollectionMs }) => longestCollectionMs),
     ];
-  },
-};
+}
