@@ -1,8 +1,10 @@
 import { BitacoraError } from '../runtime/errors.ts';
-import { nextTurn } from '../runtime/turns.ts';
+import { nextTurn, paced } from '../runtime/turns.ts';
 
-/** A slice takes some milliseconds at most, whatever is done with each item. */
+/** A slice takes some milliseconds if its items are small. */
 const sliceItems = 128;
+/** A format takes tens of milliseconds for this much JSON of the worst shape. */
+const sliceBytes = 64 * 1024;
 
 /** Returns the results of `work` in the order of the items. Each slice waits for the one before, and gives other requests a turn. */
 export async function inSlices<In, Out>(items: readonly In[], work: (item: In) => Promise<Out>): Promise<Out[]> {
@@ -12,6 +14,35 @@ export async function inSlices<In, Out>(items: readonly In[], work: (item: In) =
     for (const result of await Promise.all(items.slice(from, from + sliceItems).map(work))) results.push(result);
   }
   return results;
+}
+
+/** Whether `inSlicesOfBytes` would take all items at once. */
+export function fitOneSlice<In>(items: readonly In[], bytesOf: (item: In) => number): boolean {
+  return items.length < 2 || sliceEnd(items, bytesOf, 0) === items.length;
+}
+
+/** For work that grows with the size of the items. `work` returns one result for each item of a slice. Other requests get a turn in between. */
+export async function inSlicesOfBytes<In, Out>(
+  items: readonly In[],
+  bytesOf: (item: In) => number,
+  work: (slice: readonly In[]) => readonly Out[] | Promise<readonly Out[]>,
+): Promise<Out[]> {
+  const results: Out[] = [];
+  for (let from = 0; from < items.length; from = results.length) {
+    if (from > 0) await nextTurn();
+    for (const result of await work(items.slice(from, sliceEnd(items, bytesOf, from)))) results.push(result);
+  }
+  return results;
+}
+
+/** A slice has at least one item. */
+function sliceEnd<In>(items: readonly In[], bytesOf: (item: In) => number, from: number): number {
+  let bytes = 0;
+  for (let at = from; at < items.length; at += 1) {
+    bytes += bytesOf(items[at]!);
+    if (bytes > sliceBytes && at > from) return at;
+  }
+  return items.length;
 }
 
 export interface Batch<Out> {
@@ -25,14 +56,14 @@ export interface Batch<Out> {
 export function beginInSlices<In, Out>(items: readonly In[], work: (item: In) => Promise<Out>): Batch<Out> {
   const all: Promise<Out>[] = [];
   const beginAll = async () => {
-    for (let from = 0; from < items.length; from += sliceItems) {
-      if (from > 0) await nextTurn();
-      for (const item of items.slice(from, from + sliceItems)) {
-        const result = work(item);
-        // The caller gets the rejection from `results`. Until then it must not count as unhandled, which would end the process.
-        result.catch(() => {});
-        all.push(result);
-      }
+    const pace = paced();
+    for (const item of items) {
+      const turn = all.length === 0 ? undefined : all.length % sliceItems === 0 ? nextTurn() : pace();
+      if (turn !== undefined) await turn;
+      const result = work(item);
+      // The caller gets the rejection from `results`. Until then it must not count as unhandled, which would end the process.
+      result.catch(() => {});
+      all.push(result);
     }
   };
   const begun = beginAll();

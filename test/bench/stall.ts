@@ -24,34 +24,34 @@ export const stall: Bench = {
 
 /** Half of the writes are overwrites, a quarter new keys, and a quarter deletes. */
 async function measureWrites({ profileFolder, quick }: BenchContext): Promise<Measure[]> {
-    const task: StallTask = { keys, writesPerSecond, durationMs: quick ? 15_000 : 40_000 };
-    const figures: StallFigures[] = [];
-    const reference: ReferenceFigures[] = [];
-    for (let round = 0; round < (quick ? 1 : 2); round += 1) {
-      const referenceTask: ReferenceTask = { memoryBytes: referenceBytes, durationMs: task.durationMs };
-      reference.push(await askOnce<ReferenceFigures>('stall-reference-contender.ts', referenceTask, withinMs));
-      figures.push(await askOnce<StallFigures>('stall-contender.ts', task, withinMs, profileFolder));
-    }
-    const row = (what: string, unit: Measure['unit'], pick: (figures: StallFigures) => number): Measure => {
-      return { what, unit, rounds: figures.map(pick) };
-    };
-    return [
+  const task: StallTask = { keys, writesPerSecond, durationMs: quick ? 15_000 : 40_000 };
+  const figures: StallFigures[] = [];
+  const reference: ReferenceFigures[] = [];
+  for (let round = 0; round < (quick ? 1 : 2); round += 1) {
+    const referenceTask: ReferenceTask = { memoryBytes: referenceBytes, durationMs: task.durationMs };
+    reference.push(await askOnce<ReferenceFigures>('stall-reference-contender.ts', referenceTask, withinMs));
+    figures.push(await askOnce<StallFigures>('stall-contender.ts', task, withinMs, profileFolder));
+  }
+  const row = (what: string, unit: Measure['unit'], pick: (figures: StallFigures) => number): Measure => {
+    return { what, unit, rounds: figures.map(pick) };
+  };
+  return [
+    {
+      what: 'a process that only reads memory: longest pause',
+      unit: 'ms',
+      rounds: reference.map(({ longestMs }) => longestMs),
+    },
+    row('writes applied', 'per second', ({ writesPerSecond }) => writesPerSecond),
+    row('snapshots written', 'count', ({ snapshots }) => snapshots),
+    row('the watcher caught up in a minute (1: yes)', 'count', ({ hasCaughtUp }) => Number(hasCaughtUp)),
+    ...(Object.keys(figures[0]!.stalls) as Phase[]).flatMap((phase) => [
+      { ...row(`${phase}: longest turn`, 'ms', ({ stalls }) => stalls[phase].longestMs), ...aimOf(phase) },
       {
-        what: 'a process that only reads memory: longest pause',
-        unit: 'ms',
-        rounds: reference.map(({ longestMs }) => longestMs),
+        ...row(`${phase}: of its own processor time`, 'ms', ({ stalls }) => stalls[phase].longestOwnMs),
+        ...aimOf(phase),
       },
-      row('writes applied', 'per second', ({ writesPerSecond }) => writesPerSecond),
-      row('snapshots written', 'count', ({ snapshots }) => snapshots),
-      row('the watcher caught up in a minute (1: yes)', 'count', ({ hasCaughtUp }) => Number(hasCaughtUp)),
-      ...(Object.keys(figures[0]!.stalls) as Phase[]).flatMap((phase) => [
-        { ...row(`${phase}: longest turn`, 'ms', ({ stalls }) => stalls[phase].longestMs), ...aimOf(phase) },
-        {
-          ...row(`${phase}: of its own processor time`, 'ms', ({ stalls }) => stalls[phase].longestOwnMs),
-          ...aimOf(phase),
-        },
-      ]),
-      row('as monitorEventLoopDelay has it', 'ms', ({ histogramMostMs }) => histogramMostMs),
-      row('longest garbage collection', 'ms', ({ longestCollectionMs }) => longestCollectionMs),
-    ];
+    ]),
+    row('as monitorEventLoopDelay has it', 'ms', ({ histogramMostMs }) => histogramMostMs),
+    row('longest garbage collection', 'ms', ({ longestCollectionMs }) => longestCollectionMs),
+  ];
 }

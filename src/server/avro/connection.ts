@@ -71,8 +71,11 @@ const refusingMs = 3_000;
 const bytesOfValue = 512;
 /** Memory for a page of changes until it is sent. */
 const pageBytes = 256 * 1024;
-/** Failed calls in a row before other connections get their turn: an error costs ten times as much as a response. */
-const failuresAtOnceMax = 200;
+/** Other connections get their turn after this much work. A failed call counts as 1: it costs ten times as much as a response. */
+const turnWorkMax = 200;
+const costlyCallWork = 12;
+/** This many bytes of a costly call count as 1 more, because its filter has to be parsed. */
+const bytesOfWork = 256;
 /** A client that does not know the node's protocol needs one more handshake. */
 const unknownProtocolsMax = 8;
 const systemErrors = avsc.Type.forSchema(['string']);
@@ -105,8 +108,8 @@ export class Connection {
   #isTurnDue = false;
   /** A call is still starting its work, and others would overtake it. */
   #isStarting = false;
-  /** Calls that have failed since other connections had their turn. */
-  #failures = 0;
+  /** The work since this connection last waited for a turn. */
+  #work = 0;
   #unknownProtocols = 0;
   /** Set when no more calls are taken: the connection closes after the last response. */
   #ending: CloseReason | undefined;
@@ -203,7 +206,6 @@ export class Connection {
     const { socket } = this.#options;
     if (socket.destroyed || this.#isLingering) return;
     this.#outbox.open();
-    this.#failures = 0;
     let isBlocked = false;
     try {
       for (;;) {
@@ -221,7 +223,7 @@ export class Connection {
         if (this.#ending !== undefined || this.#isBusy()) break;
         // Compiling a protocol takes long: one in each turn of the event loop.
         const isOthersTurn = this.#methods === undefined && this.#options.handshakes.isBusy;
-        if (isOthersTurn || this.#failures >= failuresAtOnceMax) {
+        if (isOthersTurn || this.#work >= turnWorkMax) {
           isBlocked = true;
           this.#pumpInNextTurn();
           break;
@@ -255,6 +257,7 @@ export class Connection {
     this.#isTurnDue = true;
     setImmediate(() => {
       this.#isTurnDue = false;
+      this.#work = 0;
       this.#pump();
     });
   }
@@ -293,6 +296,7 @@ export class Connection {
       }
       method = methods.named(name);
       const { handler } = method;
+      if (handler.isCostly) this.#work += costlyCallWork + body.length / bytesOfWork;
       const tables = this.#enter(handler.needs);
       const parameters = method.parametersAt(walk) as { readonly table?: string | null };
       if (this.#drainingSinceMs !== undefined) {
@@ -433,7 +437,7 @@ export class Connection {
       known = new BitacoraError('internal', 'See the log of the node.');
     }
     metrics.count(method?.name ?? '', known.code);
-    this.#failures += 1;
+    this.#work += 1;
     const [type, value] = method ? [method.errorType, method.failureOf(known, topic)] : [systemErrors, known.message];
     this.#outbox.put(serial, headOf(handshake, failed), type, value);
   }

@@ -38,6 +38,7 @@ const positionsMax = 4096;
 /** What an HTTP header can carry, because HTTP reads return it in one. */
 const contentTypes = /^[\x20-\x7e]{1,256}$/;
 const waits = { APPLIED: 'applied', LOGGED: 'logged' } as const;
+const ignore = (): void => {};
 
 interface Wait {
   readonly wait: WaitSymbol;
@@ -51,7 +52,12 @@ export function databaseMessages(clock: Clock, responseBytesMax: number): Served
     return explained(table.write(asked, waits[wait]), asked.onlyIf, table);
   };
   const watches = new Watches(clock);
-  const watch: Handler = { needs: 'read', mayWait: true, run: (parameters, table) => watches.next(parameters, table) };
+  const watch: Handler = {
+    needs: 'read',
+    isCostly: true,
+    mayWait: true,
+    run: (parameters, table) => watches.next(parameters, table),
+  };
   return {
     protocol: ownProtocol('database.avpr'),
     failureOf: failureData,
@@ -112,7 +118,8 @@ export function databaseMessages(clock: Clock, responseBytesMax: number): Served
           if (atomic && writes.length > 0) {
             const group = writes.map((each) => writeOf(each, table));
             const foreign = group.find(({ onlyIf }) => onlyIf === foreignVersion)?.onlyIf;
-            return explained(table.writeAll(group, waits[wait]), foreign, table).then(dataOf);
+            const response = explained(table.writeAll(group, waits[wait]), foreign, table).then(dataOf);
+            return table.beginsAtOnce(group) ? response : new StartedCall(response.then(ignore, ignore), response);
           }
           const { begun, results } = beginInSlices(writes, (each) => errorAsAnswer(() => write(table, each, wait)));
           return new StartedCall(begun, results.then(dataOf));
@@ -120,6 +127,7 @@ export function databaseMessages(clock: Clock, responseBytesMax: number): Served
       },
       scan: {
         needs: 'read',
+        isCostly: true,
         run: async ({ prefix, fromKey, toKey, after, limit, keysOnly, ...read }: ScanParameters, table) => {
           const [from, to, behind] = [fromKey, toKey, after].map((bound) => bound ?? undefined);
           const range = { prefix, from, to, after: behind, limit, keysOnly };
@@ -131,12 +139,14 @@ export function databaseMessages(clock: Clock, responseBytesMax: number): Served
       watchMatches: watch,
       query: {
         needs: 'read',
+        isCostly: true,
         keepsPage: true,
         run: (parameters: QueryParameters, table) =>
           inSession(parameters, table, (consistency) => queryPage(parameters, table, consistency)),
       },
       count: {
         needs: 'read',
+        isCostly: true,
         keepsPage: true,
         run: (parameters: CountParameters, table) =>
           inSession(parameters, table, (consistency) => counted(parameters, table, consistency)),

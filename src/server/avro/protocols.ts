@@ -18,6 +18,8 @@ import type { TableApi } from '../../table/api/table-api.ts';
 export interface Handler {
   /** What a client must have if there is an ACCESS_FILE. */
   readonly needs: Right;
+  /** Even a short call may take milliseconds, so a connection starts only a few in one turn. */
+  readonly isCostly?: boolean;
   readonly mayWait?: boolean;
   /** The call keeps a page of entries, or a mark for each key, which counts as memory of its request. */
   readonly keepsPage?: boolean;

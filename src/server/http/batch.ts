@@ -1,12 +1,12 @@
 import { bytesMember, type TableFormat } from '../../formats/format.ts';
 import { BitacoraError, errorTable } from '../../runtime/errors.ts';
 import { nextTurn } from '../../runtime/turns.ts';
-import type { Failed, Key, TableApi, Write } from '../../table/api/table-api.ts';
+import type { EachFound, Failed, Key, TableApi, Write } from '../../table/api/table-api.ts';
 import type { Consistency, Reading, Wait, Written } from '../../table/table.ts';
 import { explainVersion, foreignVersion, namedTopic } from '../other-topic.ts';
 import { parseBatch } from './batch-body.ts';
 import { refuseCondition } from './conditions.ts';
-import { isJson, JsonArray, jsonEntry, prepareEntries } from './json.ts';
+import { isJson, jsonEntry, LongList, prepareEntries } from './json.ts';
 import type { Call } from './operation.ts';
 import { consistencyOf } from './read.ts';
 import { formatPositions, positionField, staleField } from './session-position.ts';
@@ -14,11 +14,15 @@ import { writtenJson } from './write.ts';
 
 /** This many keys become JSON in one turn at most. */
 const stepKeys = 128;
-/** After this many bytes of keys and values have become JSON, which takes 1 to 2 ms, other requests have their turn. */
-const turnBytes = 64 * 1024;
 /** Values in one response. */
 export const batchValueBytesMax = 4 * 1024 * 1024;
+/** Values without a schema stay below this, even if each byte needs an escape. */
+const responseLengthMax = 32 * 1024 * 1024;
 
+const tooLong = new BitacoraError(
+  'answer_too_large',
+  `One response holds about ${responseLengthMax} characters of JSON; request the remaining keys again.`,
+);
 const notFound = new BitacoraError('key_not_found', 'No value is stored under this key.');
 
 interface BatchValues {
@@ -55,41 +59,28 @@ export async function runBatch(call: Call<BatchValues>): Promise<void> {
     saw(positions, each.partition, each.offset + 1);
     return writtenJson(table, each);
   });
-  const json = new JsonArray(`{${written.length === 0 ? '' : `"written":[${outcomes.join()}],`}"values":[`);
+  const json = new LongList(`{${written.length === 0 ? '' : `"written":[${outcomes.join()}],`}"values":[`, ',');
   let tooLarge: BitacoraError | undefined;
+  const resultJson = ({ key, reading }: EachFound, given: Key): string => {
+    // The client continues from the first key that does not fit.
+    if (reading instanceof BitacoraError && reading.code === 'answer_too_large') tooLarge = reading;
+    else if (json.length >= responseLengthMax) tooLarge ??= tooLong;
+    const result = tooLarge ?? reading;
+    if (result instanceof BitacoraError) return jsonProblem(format, key, given, result);
+    saw(positions, result.partition, result.position);
+    if (result.found === undefined) return jsonProblem(format, key, given, notFound);
+    return jsonEntry(format, key!, result.found, { source: result.source, topic });
+  };
   for (let from = 0; from < keys.length; from += stepKeys) {
     if (from > 0) await nextTurn();
     const step = found.slice(from, from + stepKeys);
-    const results = step.map(({ reading: result }) => {
-      // The client continues from the first key that does not fit.
-      if (result instanceof BitacoraError && result.code === 'answer_too_large') tooLarge = result;
-      if (tooLarge === undefined && !(result instanceof BitacoraError))
-        saw(positions, result.partition, result.position);
-      return tooLarge ?? result;
-    });
     await prepareEntries(
       format,
-      step.flatMap(({ key }, i) => (key === undefined ? [] : [[key, (results[i] as Partial<Reading>).found] as const])),
+      step.flatMap(({ key, reading }) =>
+        key === undefined ? [] : [[key, (reading as Partial<Reading>).found] as const],
+      ),
     );
-    let texts: string[] = [];
-    let bytesOfTurn = 0;
-    for (const [i, result] of results.entries()) {
-      if (bytesOfTurn >= turnBytes) {
-        json.push(texts);
-        texts = [];
-        bytesOfTurn = 0;
-        await nextTurn();
-      }
-      const { key } = step[i]!;
-      const stored = result instanceof BitacoraError ? undefined : result.found;
-      texts.push(
-        stored === undefined
-          ? jsonProblem(format, key, keys[from + i]!, result instanceof BitacoraError ? result : notFound)
-          : jsonEntry(format, key!, stored, { source: (result as Reading).source, topic }),
-      );
-      bytesOfTurn += (key?.length ?? 0) + (stored?.latin1.length ?? 0);
-    }
-    json.push(texts);
+    await json.add(step, (each, i) => resultJson(each, keys[from + i]!));
   }
   const position = formatPositions(positions, topic);
   const fields = `Content-Type: application/json; charset=utf-8\r\n${positionField(position)}${staleField(table)}`;

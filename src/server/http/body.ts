@@ -1,5 +1,9 @@
 import type { IncomingMessage } from 'node:http';
 import { BitacoraError, type ErrorCode } from '../../runtime/errors.ts';
+import { nextTurn } from '../../runtime/turns.ts';
+
+/** A client may send each byte as a chunk. After this many, the node joins them to save memory, and gives others a turn. */
+const chunksPerTurn = 1_024;
 
 /** The rest of the body is still on the connection, which therefore has to be closed. */
 export class BodyTooLargeError extends BitacoraError {
@@ -50,14 +54,17 @@ export function readBody(request: IncomingMessage, limit: BodyLimit): Promise<Bu
   if (announcesTooMuch(request, limit)) throw new BodyTooLargeError(limit);
   return new Promise((resolve, reject) => {
     const chunks: Buffer[] = [];
+    let joined = 0;
     let bytes = 0;
     request.on('data', (chunk: Buffer) => {
       bytes += chunk.length;
       if (bytes > limit.bytesMax) {
         request.pause();
         reject(new BodyTooLargeError(limit));
-      } else {
-        chunks.push(chunk);
+      } else if (chunks.push(chunk) - joined === chunksPerTurn) {
+        joined = chunks.push(Buffer.concat(chunks.splice(joined)));
+        request.pause();
+        void nextTurn().then(() => request.resume());
       }
     });
     request.on('end', () => resolve(chunks.length === 1 ? chunks[0] : Buffer.concat(chunks)));

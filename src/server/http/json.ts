@@ -1,5 +1,6 @@
 import { isUtf8 } from 'node:buffer';
 import type { TableFormat } from '../../formats/format.ts';
+import { paced } from '../../runtime/turns.ts';
 import type { HeaderList, StoredValue } from '../../table/table.ts';
 import { headersJson } from './record-headers.ts';
 
@@ -66,34 +67,52 @@ export function prepareEntries(
   return pending.length === 0 ? undefined : Promise.all(pending);
 }
 
-/** A long JSON array in the making, as bytes, so that the text of its parts can be freed early. */
-export class JsonArray {
+/** Text becomes bytes in pieces of this many characters, so that it can be freed early. */
+const pieceLength = 64 * 1024;
+
+/** A long list in the making. One item may take long to decode, and be far larger than what is stored. */
+export class LongList {
+  readonly #separator: string;
   readonly #pieces: Buffer[] = [];
-  #opening: string;
-  #bytes = 0;
+  #text: string;
+  #length = 0;
+  #isEmpty = true;
 
-  /** `opening` ends with the bracket of the array. */
-  constructor(opening: string) {
-    this.#opening = opening;
+  constructor(opening: string, separator: string) {
+    this.#text = opening;
+    this.#separator = separator;
   }
 
-  push(items: readonly string[]): void {
-    if (items.length === 0) return;
-    const piece = Buffer.from(this.#opening + items.join());
-    this.#pieces.push(piece);
-    this.#bytes += piece.length;
-    this.#opening = ',';
+  /** The characters of the items so far. */
+  get length(): number {
+    return this.#length;
   }
 
-  get bytes(): number {
-    return this.#bytes;
+  /** Adds the texts of the items until `length` has reached `lengthMax`, and gives other requests turns. Returns how many it has added. */
+  async add<Item>(
+    items: readonly Item[],
+    textOf: (item: Item, i: number) => string,
+    lengthMax = Number.POSITIVE_INFINITY,
+  ): Promise<number> {
+    const pace = paced();
+    let added = 0;
+    for (; added < items.length && this.#length < lengthMax; added += 1) {
+      const turn = pace();
+      if (turn !== undefined) await turn;
+      const text = textOf(items[added]!, added);
+      this.#text += this.#isEmpty ? text : this.#separator + text;
+      this.#isEmpty = false;
+      this.#length += text.length;
+      if (this.#text.length < pieceLength) continue;
+      this.#pieces.push(Buffer.from(this.#text));
+      this.#text = '';
+    }
+    return added;
   }
 
-  /** Everything; `closing` begins with the bracket of the array. */
   end(closing: string): Buffer {
-    if (this.#pieces.length === 0) this.#pieces.push(Buffer.from(this.#opening));
-    this.#pieces.push(Buffer.from(closing));
-    return Buffer.concat(this.#pieces);
+    const last = Buffer.from(this.#text + closing);
+    return this.#pieces.length === 0 ? last : Buffer.concat([...this.#pieces, last]);
   }
 }
 

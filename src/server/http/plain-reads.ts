@@ -62,7 +62,7 @@ const requestBytesMax = 8 * 1024;
 const requestLine = /^GET (\/rpc\?[!$-~]+) HTTP\/1\.1\r\n/;
 const queryLine = /^(GET|POST) (\/rpc\/query(?:\?[!$-~]+)?) HTTP\/1\.1\r\n/;
 const lengthLine = /\r\ncontent-length: ([1-9]\d{0,3})(?=\r\n)/i;
-const fieldLine = /^([\w-]+):[ \t]*([ -~]*?)[ \t]*$/;
+const fieldLine = /^([\w-]+):([\t -~]*)$/;
 /** They change nothing about the response. A request with any other field but those that `#parse` names is not plain. */
 const ignoredFields =
   /^(x-[\w-]+|user-agent|content-type|accept-(encoding|language)|cache-control|pragma|sec-fetch-mode)$/;
@@ -160,7 +160,8 @@ export class PlainReads {
     if (text.indexOf('\r\n\r\n') !== text.length - 4) return undefined;
     const headers: IncomingHttpHeaders = {};
     for (const line of text.slice(0, -4).split('\r\n')) {
-      const [, name = '', value = ''] = fieldLine.exec(line) ?? [];
+      const [, name = '', spaced = ''] = fieldLine.exec(line) ?? [];
+      const value = spaced.trim();
       const field = name.toLowerCase();
       if (ignoredFields.test(field)) continue;
       const isKnown = /^(host|accept|authorization)$/.test(field) && headers[field] === undefined;

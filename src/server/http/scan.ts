@@ -1,13 +1,13 @@
 import { bytesMember } from '../../formats/format.ts';
 import type { Consistency } from '../../table/table.ts';
 import { namedTopic } from '../other-topic.ts';
-import { JsonArray, jsonEntry, prepareEntries } from './json.ts';
+import { jsonEntry, LongList, prepareEntries } from './json.ts';
 import type { Call } from './operation.ts';
 import { consistencyOf } from './read.ts';
 import { formatPositions, positionField, staleField } from './session-position.ts';
 
-/** Decoded values may be much larger than the stored ones, whose size ends a response too. The client continues after the last page. */
-const responseBytesMax = 16 * 1024 * 1024;
+/** Decoded values may be much larger than the stored ones, whose size ends a response too. */
+const responseLengthMax = 16 * 1024 * 1024;
 
 interface ScanValues {
   readonly prefix: Buffer | undefined;
@@ -25,14 +25,19 @@ export async function scanKeys({ api, table, values, request, response }: Call<S
   const { format } = table;
   const topic = namedTopic(table);
   const scan = await table.scanRows(values, consistencyOf(values.consistency, request, table));
-  const json = new JsonArray('{"entries":[');
+  const json = new LongList('{"entries":[', ',');
   const { keysOnly } = values;
   let after: Buffer | undefined;
   for await (const page of scan.pages()) {
-    after = page.after;
-    await prepareEntries(format, page.entries);
-    json.push(page.entries.map(([key, stored]) => jsonEntry(format, key, stored, { keysOnly, topic })));
-    if (json.bytes > responseBytesMax) break;
+    const { entries } = page;
+    await prepareEntries(format, entries);
+    const added = await json.add(
+      entries,
+      ([key, stored]) => jsonEntry(format, key, stored, { keysOnly, topic }),
+      responseLengthMax,
+    );
+    after = added < entries.length ? entries[added - 1]![0] : page.after;
+    if (json.length >= responseLengthMax) break;
   }
   const position = formatPositions(scan.positions.entries(), topic);
   // The client sends it back as it is, so it is bytes in every format.

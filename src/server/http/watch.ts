@@ -13,7 +13,7 @@ import {
   type WatchRequest,
 } from '../../table/table.ts';
 import { namedTopic } from '../other-topic.ts';
-import { jsonEntry, prepareEntries, topicMember } from './json.ts';
+import { jsonEntry, LongList, prepareEntries, topicMember } from './json.ts';
 import type { Call } from './operation.ts';
 
 interface WatchValues {
@@ -39,7 +39,7 @@ interface EventFormat {
   /** Ends a stream whose position is gone. A client that continues after `id` is told so again, and must then start over. */
   lost(id: string): string;
   /** Pages written so far: watchers of the same keys get the same page. */
-  readonly written: WeakMap<ChangePage, Buffer>;
+  readonly written: WeakMap<ChangePage, Promise<Buffer>>;
 }
 
 const lines: EventFormat = {
@@ -142,9 +142,12 @@ async function sendChanges(
   for (let page = first; !signal.aborted; page = await next(page.position, isSynced ? bookmarkEveryMs : 0)) {
     const { changes, position, isCurrent } = page;
     if (changes.length > 0) {
-      if (!format.written.has(page)) await prepareEntries(table.format, changes.map(storedEntry));
+      const events = format.written.get(page) ?? eventsOf(page, format, table, fields);
+      // The pages of a live query are its own.
+      if (changes[0]!.match === undefined) format.written.set(page, events);
+      const bytes = await events;
       if (signal.aborted) return;
-      output.write(writtenPage(page, format, table, fields));
+      output.write(bytes);
     }
     if (isCurrent && (!isSynced || changes.length === 0)) {
       const [name, json] = isSynced ? ['bookmark', '{}'] : ['synced', coverage];
@@ -160,20 +163,21 @@ function storedEntry({ key, record, gone }: Change) {
   return [key, gone === undefined ? record : undefined] as const;
 }
 
-function writtenPage(page: ChangePage, format: EventFormat, table: TableApi, fields: Projection | undefined): Buffer {
-  let written = format.written.get(page);
-  if (written === undefined) {
-    const events = page.changes.map((change) => {
-      const name = change.gone === undefined ? 'put' : 'delete';
-      // Stored JSON may have line breaks between its parts.
-      const json = jsonChange(change, table, fields).replace(/[\r\n]+/g, ' ');
-      return format.write(name, formatWatchPosition(change.position), json);
-    });
-    written = Buffer.from(events.join(''));
-    // The pages of a live query are its own.
-    if (page.changes[0]!.match === undefined) format.written.set(page, written);
-  }
-  return written;
+async function eventsOf(
+  { changes }: ChangePage,
+  format: EventFormat,
+  table: TableApi,
+  fields: Projection | undefined,
+): Promise<Buffer> {
+  await prepareEntries(table.format, changes.map(storedEntry));
+  const events = new LongList('', '');
+  await events.add(changes, (change) => {
+    const name = change.gone === undefined ? 'put' : 'delete';
+    // Stored JSON may have line breaks between its parts.
+    const json = jsonChange(change, table, fields).replace(/[\r\n]+/g, ' ');
+    return format.write(name, formatWatchPosition(change.position), json);
+  });
+  return events.end('');
 }
 
 function jsonChange(

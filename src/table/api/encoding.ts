@@ -2,7 +2,7 @@ import type { Encoded, Form, Likeness } from '../../formats/format.ts';
 import type { HeaderList } from '../../kafka/log.ts';
 import { BitacoraError } from '../../runtime/errors.ts';
 import type { Key } from '../rows/row.ts';
-import { errorAsAnswer } from '../slices.ts';
+import { errorAsAnswer, fitOneSlice, inSlicesOfBytes } from '../slices.ts';
 import type { Condition, OwnedWrite } from '../write/operation.ts';
 import { ttlMsMax } from '../write/write-checks.ts';
 import { isAllowed, local, rowsToRead, type Use } from './rows-for.ts';
@@ -48,6 +48,33 @@ export function encode(use: Use, write: Write): EncodedWrite | Promise<EncodedWr
   const mayNeedHeaders = !Buffer.isBuffer(key) && format.key.keyHeaders !== undefined;
   if (mayNeedHeaders || (text !== undefined && format.value.followsStored)) return encodeLikeStored(use, write, text);
   return encoded(use, write, text ? (format.value.bytesOf(text.text, text.form) as Buffer) : (value as Buffer | null));
+}
+
+/** Like `encode`. It also returns a promise if there is too much text for one turn. */
+export function encodeAll(
+  use: Use,
+  writes: readonly Write[],
+): readonly EncodedWrite[] | Promise<readonly EncodedWrite[]> {
+  if (use.table.format.isPlain || fitOneSlice(writes, textBytesOf)) return encodeSlice(use, writes);
+  return inSlicesOfBytes(writes, textBytesOf, (slice) => encodeSlice(use, slice));
+}
+
+function encodeSlice(use: Use, writes: readonly Write[]): readonly EncodedWrite[] | Promise<readonly EncodedWrite[]> {
+  const all: ReturnType<typeof encode>[] = [];
+  try {
+    for (const write of writes) all.push(encode(use, write));
+  } catch (error) {
+    // The rejections of the earlier ones must not count as unhandled.
+    all.push(Promise.reject(error));
+  }
+  return all.some((each) => each instanceof Promise) ? Promise.all(all) : (all as EncodedWrite[]);
+}
+
+/** The key counts too, because a format may look up the value that it has. */
+function textBytesOf({ key, value }: Write): number {
+  return (
+    (Buffer.isBuffer(key) ? 0 : key.text.length) + (value === null || Buffer.isBuffer(value) ? 0 : value.text.length)
+  );
 }
 
 /** When a value expires that is written now. Throws `parameter_invalid`. */

@@ -2,6 +2,7 @@ import { BitacoraError } from '../../runtime/errors.ts';
 import type { Consistency, Reading } from '../peers.ts';
 import { type Key, type Row, rowOfBytes } from '../rows/row.ts';
 import { sees } from '../rows/scope.ts';
+import { inSlicesOfBytes } from '../slices.ts';
 import type { Table } from '../table.ts';
 import type { Rights } from './rights.ts';
 
@@ -25,6 +26,10 @@ export function bytesOf({ format }: Table, key: Key): Buffer {
   return Buffer.isBuffer(key) ? key : (format.key.bytesOf(key.text, 'text') as Buffer);
 }
 
+export function lengthOf(key: Key): number {
+  return (Buffer.isBuffer(key) ? key : key.text).length;
+}
+
 /** Finds the rows among those that exist for a request with this right. Bytes are read as they are. */
 export async function rowsToRead(
   { table, rights }: Use,
@@ -36,7 +41,8 @@ export async function rowsToRead(
   if (table.keys === undefined || texts.length === 0) {
     return { rows: keys.map((key) => rowOfBytes(bytesOf(table, key))), consistency };
   }
-  const found = (await table.keys.find(texts, { purpose: 'read', consistency, scope: rights?.scope(right) })).values();
+  const search = { purpose: 'read', consistency, scope: rights?.scope(right) } as const;
+  const found = (await inSlicesOfBytes(texts, lengthOf, (slice) => table.keys!.find(slice, search))).values();
   const rows = keys.map((key) => (Buffer.isBuffer(key) ? rowOfBytes(key) : found.next().value!));
   if (consistency.level !== 'linearizable' || rows.some(({ spellings }) => spellings.length === 0)) {
     return { rows, consistency };

@@ -16,13 +16,23 @@ import { LiveQuery } from '../watch/live-query.ts';
 import type { Operation, WrittenRecord } from '../write/operation.ts';
 import { checkValueSize, checkWrittenKey } from '../write/write-checks.ts';
 import type { Executed, Wait, Written } from '../write/writes.ts';
-import { type EncodedWrite, encode, type Write } from './encoding.ts';
+import { encode, encodeAll, type Write } from './encoding.ts';
 import { PeerApi } from './peer-api.ts';
 import { type PageOptions, pageAtOnce, pageOf, type QueryPage } from './query-page.ts';
 import { type Client, Rights } from './rights.ts';
 import { bytesOf, countingKey, isAllowed, local, rowsToRead, type Use, withoutValue } from './rows-for.ts';
 import { checkLimit, countRows, type Range, type RangeScan, type RowRange, scanBytes, scanRows } from './scanning.ts';
-import { type Amendment, amend, execute, type Failed, rowsToWrite, writeAll, writeEach, writeOne } from './writing.ts';
+import {
+  type Amendment,
+  amend,
+  execute,
+  type Failed,
+  findsRowsAtOnce,
+  rowsToWrite,
+  writeAll,
+  writeEach,
+  writeOne,
+} from './writing.ts';
 
 export type { Key } from '../rows/row.ts';
 export type { LiveQuery } from '../watch/live-query.ts';
@@ -303,25 +313,29 @@ export class TableApi {
 
   /** Makes all writes or none; no reader sees only some of them. Rejects with `partitions_differ` unless the keys belong to one partition. */
   async writeAll(writes: readonly Write[], wait: Wait): Promise<readonly Written[]> {
-    const encoded = this.#encodeAll(writes);
-    // Writes by bytes begin at once, and so keep their place among those of the connection.
+    const encoded = encodeAll(this.#use, writes);
     const written = await writeAll(this.#use, encoded instanceof Promise ? await encoded : encoded, wait);
     return this.#told(written, written);
   }
 
+  /** Whether `writeAll` begins these writes by bytes at once, so that later writes cannot overtake them. */
+  beginsAtOnce(writes: readonly Write[]): boolean {
+    return findsRowsAtOnce(this.#use, writes);
+  }
+
   /** Each write succeeds or fails by itself. If a key or value does not fit the table's format, it rejects and writes nothing. */
   async writeEach(writes: readonly Write[], wait: Wait): Promise<(Written | Failed)[]> {
-    return writeEach(this.#use, await this.#encodeAll(writes), wait);
+    return writeEach(this.#use, await encodeAll(this.#use, writes), wait);
   }
 
   /** Rejects if a value does not fit the table's format. */
   async checkValues(writes: readonly Write[]): Promise<void> {
-    await this.#encodeAll(writes);
+    await encodeAll(this.#use, writes);
   }
 
   /** Returns the bytes of the keys that the writes would go to, and writes nothing. Rejects if one of them is beyond a limit. */
   async plan(writes: readonly Write[]): Promise<Buffer[]> {
-    const encoded = await this.#encodeAll(writes);
+    const encoded = await encodeAll(this.#use, writes);
     return (await rowsToWrite(this.#use, encoded)).map(({ key }, i) => {
       checkWrittenKey(key);
       checkValueSize({ key, value: encoded[i]!.value }, this.#use.table.valueBytesMax);
@@ -347,17 +361,6 @@ export class TableApi {
   #recallKey(text: Buffer): Buffer | undefined {
     const { table, rights } = this.#use;
     return table.keys!.recall(text, rights?.scope('read'))?.key;
-  }
-
-  #encodeAll(writes: readonly Write[]): readonly EncodedWrite[] | Promise<readonly EncodedWrite[]> {
-    const all: ReturnType<typeof encode>[] = [];
-    try {
-      for (const write of writes) all.push(encode(this.#use, write));
-    } catch (error) {
-      // The rejections of the earlier ones must not count as unhandled.
-      all.push(Promise.reject(error));
-    }
-    return all.some((each) => each instanceof Promise) ? Promise.all(all) : (all as EncodedWrite[]);
   }
 
   /** Checks the rights before and after each wait, so that a client gets nothing after it has lost them. */

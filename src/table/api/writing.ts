@@ -3,14 +3,14 @@ import type { BitacoraError } from '../../runtime/errors.ts';
 import { type Key, type Row, rowOfBytes } from '../rows/row.ts';
 import type { FoundRows, RowChange, RowRequest } from '../rows/row-writes.ts';
 import { ambiguous, planWrite, type WritePlan } from '../rows/write-plan.ts';
-import { beginInSlices, errorAsAnswer } from '../slices.ts';
+import { beginInSlices, errorAsAnswer, fitOneSlice, inSlicesOfBytes } from '../slices.ts';
 import type { Condition, Operation, OwnedWrite } from '../write/operation.ts';
 import { expireOperation } from '../write/operations.ts';
 import { patchOperation } from '../write/patch.ts';
 import { checkHash } from '../write/write-checks.ts';
 import { type Executed, type Wait, type Written, writtenOf } from '../write/writes.ts';
 import { type EncodedWrite, expiryOf } from './encoding.ts';
-import { bytesOf, isAllowed, type Use } from './rows-for.ts';
+import { bytesOf, isAllowed, lengthOf, type Use } from './rows-for.ts';
 
 // The writes of `TableApi`. Each function throws or rejects.
 
@@ -54,7 +54,7 @@ export function writeOne(use: Use, write: EncodedWrite, wait: Wait, found?: Foun
 /** Makes all writes or none. */
 export function writeAll(use: Use, writes: readonly EncodedWrite[], wait: Wait): Promise<readonly Written[]> {
   if (writes.some(({ isRefused }) => isRefused)) throw use.rights!.refusal('write');
-  return submit(use, {
+  const request: Request<readonly Written[]> = {
     changes: writes.map(changeOf),
     wait,
     make: (plans) =>
@@ -63,7 +63,14 @@ export function writeAll(use: Use, writes: readonly EncodedWrite[], wait: Wait):
         { wait: waitFor(use, writes, wait) },
       ),
     recordsOf: (written) => written.map(({ key }, i) => ({ key, isDeletion: writes[i]!.value === null })),
-  });
+  };
+  if (findsRowsAtOnce(use, writes)) return submit(use, request);
+  return rowsToWrite(use, writes).then((rows) => submit(use, request, { rows, mayBeOld: false }));
+}
+
+/** false: the keys are so long that the search for their rows takes several turns. */
+export function findsRowsAtOnce({ table }: Use, writes: readonly { readonly key: Key }[]): boolean {
+  return table.rowWrites === undefined || fitOneSlice(writes, keyLengthOf);
 }
 
 /** Each write succeeds or fails by itself, and those of one row keep their order. It rejects before the first if a key does not fit. */
@@ -89,9 +96,13 @@ export async function writeEach(use: Use, writes: readonly EncodedWrite[], wait:
 
 /** The rows that the writes would go to. */
 export async function rowsToWrite({ table, rights }: Use, writes: readonly EncodedWrite[]): Promise<readonly Row[]> {
-  if (table.rowWrites === undefined || writes.length === 0)
-    return writes.map(({ key }) => rowOfBytes(bytesOf(table, key)));
-  return table.rowWrites.find(writes.map(changeOf), rights?.scope('write'));
+  const { rowWrites } = table;
+  if (rowWrites === undefined) return writes.map(({ key }) => rowOfBytes(bytesOf(table, key)));
+  return inSlicesOfBytes(writes, keyLengthOf, (slice) => rowWrites.find(slice.map(changeOf), rights?.scope('write')));
+}
+
+function keyLengthOf({ key }: { readonly key: Key }): number {
+  return lengthOf(key);
 }
 
 export function amend(use: Use, { key, patch, ttlMs, onlyIf }: Amendment, wait: Wait): Promise<Written> {

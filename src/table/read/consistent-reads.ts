@@ -98,7 +98,8 @@ export class ConsistentReads {
     const lost = [...positions].filter(([partition, seen]) => seen > (ends[partition] ?? 0));
     // If this node has applied more than there is, it has not noticed the change itself yet.
     const isLost = ([partition]: Target): boolean => (ends[partition] ?? 0) >= replica.position(partition);
-    const [first] = lost.filter((each) => isLost(each) && late.some(([partition]) => partition === each[0]));
+    const latePartitions = new Set(late.map(([partition]) => partition));
+    const first = lost.find((each) => isLost(each) && latePartitions.has(each[0]));
     if (first === undefined) return;
     const detail =
       `Partition ${first[0]} ends at offset ${ends[first[0]] ?? 0}, but the session has seen ${first[1]}: the topic was recreated or has ` +

@@ -13,7 +13,7 @@ import type { LiveQuery } from './live-query.ts';
 import { pageBytesMax, RecentChanges, Recorded, type RecordVersion, type Selection } from './recent-changes.ts';
 import { Removals } from './removals.ts';
 import { namesOf, WaitingWatchers, type WatchedKeys } from './waiting-watchers.ts';
-import type { WatchPosition } from './watch-position.ts';
+import { type WatchPosition, withinPartitions } from './watch-position.ts';
 
 export type { WatchedKeys };
 
@@ -387,10 +387,10 @@ export class Changes {
     if (after === 'start')
       return this.#walk({ ...now, walk: { after: nothing, since: undefined } }, now, keys, selection);
     this.#check(after, now);
-    if (after.walk !== undefined) return this.#walk(after, now, keys, selection);
-    if (this.#recent.hasAllSince(after.seen)) return this.#sharedPage(after, now, keys, selection);
-    const { timeMs, seen } = after;
-    return this.#walk({ ...now, timeMs, walk: { after: nothing, since: seen } }, now, keys, selection);
+    const { timeMs, seen, walk } = after;
+    if (walk === undefined && this.#recent.hasAllSince(seen)) return this.#sharedPage(after, now, keys, selection);
+    const from = walk === undefined ? { ...now, timeMs, walk: { after: nothing, since: seen } } : after;
+    return this.#walk(withinPartitions(from, now.seen.length), now, keys, selection);
   }
 
   /** A page of recent changes. Empty ones are not shared, because they are soon outdated. */

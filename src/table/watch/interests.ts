@@ -5,6 +5,11 @@ import { textAt } from '../../formats/query/value-text.ts';
 import type { Decoded, Transition } from './decoded.ts';
 import type { LiveQuery } from './live-query.ts';
 
+/** The search for each field may pass over the whole value. A change waits for searches through this many bytes at most. */
+const searchedBytesMax = 2 * 1024 * 1024;
+/** With more lists, it is cheaper to merge them once than to look into each for every change. */
+const listsMax = 16;
+
 /** A field and the sort text of a constant that a filter compares it with. */
 type Point = readonly [path: Path, text: string];
 
@@ -93,8 +98,23 @@ export class Interests {
   /** Returns false if the value's schema is not here. */
   #post(value: Decoded | undefined): boolean {
     const document = value?.peek(this.#reader!);
-    if (typeof document === 'object') for (const { path, visit } of this.#fields.values()) path.some(document, visit);
-    return document !== 'lacking';
+    if (typeof document !== 'object') return document !== 'lacking';
+    let searchesLeft = Math.max(1, Math.floor(searchedBytesMax / (document.end - document.start)));
+    const all = this.#fields.values();
+    const fields = this.#fields.size <= searchesLeft ? all : [...all].sort((a, b) => b.postings.size - a.postings.size);
+    for (const { path, visit, postings } of fields) {
+      // The watchers of the remaining fields try their filters themselves, each in a turn of its own.
+      if (searchesLeft > 0) path.some(document, visit);
+      else for (const posting of postings.values()) this.#note(posting);
+      searchesLeft -= 1;
+    }
+    return true;
+  }
+
+  #note({ name, numbers }: Posting): void {
+    if (numbers.at(-1) === this.#number) return;
+    numbers.push(this.#number);
+    this.#wake(name);
   }
 
   /** A match has one of these points. Of several such lists, it takes the one that the fewest queries share, which is likely the most selective. */
@@ -134,16 +154,23 @@ export class Interests {
     const postings = new Map<string, Posting>();
     const visit: Visitor = (document, at, isSpread) => {
       const posting = isSpread ? undefined : postings.get(textAt(document, at));
-      if (posting !== undefined && posting.numbers.at(-1) !== this.#number) {
-        posting.numbers.push(this.#number);
-        this.#wake(posting.name);
-      }
+      if (posting !== undefined) this.#note(posting);
       return false;
     };
     const field = { path, postings, visit };
     this.#fields.set(path.name, field);
     return field;
   }
+}
+
+/** The same interest for the changes from `from` on that exist now, with few lists. */
+export function merged(interest: Interest, from: number): Interest {
+  if (interest.lists.length <= listsMax) return interest;
+  const all = new Set<number>();
+  for (const numbers of interest.lists) {
+    for (let i = firstFrom(numbers, from); i < numbers.length; i += 1) all.add(numbers[i]!);
+  }
+  return { ...interest, lists: [[...all].sort((a, b) => a - b)] };
 }
 
 /** The number of the first change from `from` on that may concern the query; infinite: there is none yet. */

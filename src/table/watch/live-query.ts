@@ -3,8 +3,12 @@ import { DocumentReader } from '../../formats/query/documents.ts';
 import type { Filter } from '../../formats/query/filter.ts';
 import type { Clock } from '../../runtime/clock.ts';
 import { BitacoraError } from '../../runtime/errors.ts';
+import { nextTurn, paced } from '../../runtime/turns.ts';
 import type { Change, ChangePage, WatchRequest } from './changes.ts';
 import { Decoded } from './decoded.ts';
+
+/** One change may wake hundreds of watchers at once. With values of this size, each waits for a turn of its own. */
+const largeValueBytes = 64 * 1024;
 
 /** The filter of one watcher, for all of its requests. */
 export class LiveQuery {
@@ -35,8 +39,12 @@ export async function watchMatches(
     const page = await watch(next);
     if (page.changes.length === 0) return page;
     const changes: Change[] = [];
+    const pace = paced();
     for (const change of page.changes) {
       const { key, record, gone, position, transition } = change;
+      const bytes = record.latin1.length + (transition?.former?.stored.latin1.length ?? 0);
+      const turn = bytes >= largeValueBytes ? nextTurn() : pace();
+      if (turn !== undefined) await turn;
       const value = gone === undefined ? (transition?.value ?? new Decoded(record)) : undefined;
       if (value !== undefined && (matches(query, value) ?? (await matchesLater(query, value)))) {
         changes.push({ key, record, gone, position, match: value });

@@ -1,7 +1,7 @@
 import type { KeyState, StoredValue } from '../../store/store.ts';
 import type { Change, ChangePage } from './changes.ts';
 import type { Transition } from './decoded.ts';
-import { type Interest, nextOfInterest } from './interests.ts';
+import { type Interest, merged, nextOfInterest } from './interests.ts';
 import type { WatchPosition } from './watch-position.ts';
 
 export type RecordVersion = Pick<StoredValue, 'partition' | 'offset'>;
@@ -149,10 +149,11 @@ export class RecentChanges {
     const inStep = first >= meeting ? first : meeting + 1;
     const mixed = first < meeting ? mixedChanges(recent, first, inStep, isNew) : undefined;
     const changes: Change[] = [];
+    const wanted = interest && merged(interest, this.first + inStep);
     const known = [...seen];
     let bytes = 0;
     for (let i = first; i < recent.length; i += 1) {
-      if (interest !== undefined && i >= inStep) i = nextOfInterest(interest, this.first + i) - this.first;
+      if (wanted !== undefined && i >= inStep) i = nextOfInterest(wanted, this.first + i) - this.first;
       if (i >= recent.length) break;
       const change = recent[i]!;
       if (!isNew(change)) continue;

@@ -7,6 +7,9 @@ import type { TableParts } from '../table.ts';
 import { type ChangePage, gone, type WatchRequest } from './changes.ts';
 import { watchMatches } from './live-query.ts';
 
+/** A client can send a position with any number of partitions, and the wait for each takes a timer. */
+const waitsAtOnceMax = 1_000;
+
 export interface WatchedTable {
   readonly parts: TableParts;
   readonly finder: KeyFinder | undefined;
@@ -39,9 +42,10 @@ async function watchBytes(table: WatchedTable, request: WatchRequest): Promise<C
   if ('key' in keys) table.check(keys.key);
   if (typeof after === 'object') {
     const reached = after.walk?.reached ?? after.seen;
-    if (reached.some((position, partition) => replica.position(partition) < position)) {
+    const behind = [...reached.keys()].filter((partition) => replica.position(partition) < reached[partition]!);
+    for (let from = 0; from < behind.length; from += waitsAtOnceMax) {
       changes.recognize(after);
-      const positions = new Map(reached.entries());
+      const positions = new Map(behind.slice(from, from + waitsAtOnceMax).map((each) => [each, reached[each]!]));
       await table.reads.reach({ level: 'session', positions }).catch((error: unknown) => {
         const isLost = error instanceof BitacoraError && error.code === 'position_unknown';
         throw isLost ? gone('the topic has lost records') : error;

@@ -52,6 +52,17 @@ export function parseWatchPosition(text: string): WatchPosition {
   return { ...position, walk };
 }
 
+/** Each change of a walk repeats the walk's position, so that must not have more partitions than the topic. */
+export function withinPartitions(position: WatchPosition, partitions: number): WatchPosition {
+  const { seen, walk } = position;
+  const cut = walk && {
+    after: walk.after,
+    since: walk.since?.slice(0, partitions),
+    reached: walk.reached?.slice(0, partitions),
+  };
+  return { ...position, seen: seen.slice(0, partitions), walk: cut };
+}
+
 function vectorText(positions: readonly number[]): string {
   let text = '';
   for (let i = 0; i < positions.length; i += 1) text += `${i === 0 ? '' : '.'}${positions[i]!.toString(36)}`;

@@ -24,11 +24,17 @@ export class Clients {
   }
 
   /** Returns the first bytes of the response. */
-  async http(method: string, path: string, body?: string | Buffer, headers: Record<string, string> = {}): Promise<string> {
+  async http(
+    method: string,
+    path: string,
+    body?: string | Buffer,
+    headers: Record<string, string> = {},
+  ): Promise<string> {
     const response = await this.#open(method, path, body, headers);
     let start = '';
     for await (const chunk of response) start ||= (chunk as Buffer).toString('utf8', 0, 1_000);
-    if (response.statusCode !== 200) throw new Error(/"code":"(\w+)"/.exec(start)?.[1] ?? String(response.statusCode));
+    if (response.statusCode !== 200)
+      throw new Error(/"code":"(\w+)"/.exec(start)?.[1] ?? String(response.statusCode), { cause: start });
     return start;
   }
 

@@ -1,4 +1,6 @@
 import { createHash } from 'node:crypto';
+import { once } from 'node:events';
+import { connect } from 'node:net';
 import type { Clients } from './clients.ts';
 import {
   filters,
@@ -37,13 +39,20 @@ function fromPeer(clients: Clients, path: string, fields: object): Promise<strin
   return clients.http('POST', `${path}?sha256=${createHash('sha256').update(body).digest('hex')}`, body);
 }
 
+/** Nodes name a topic with its cluster. The refusal of another name tells that. */
 async function topicOf(clients: Clients): Promise<string> {
-  return /"topic":"(.+?)"/.exec(await clients.http('GET', '/tables'))![1]!;
+  const call = { topic: 'other', partition: 0, timeoutMs: 1_000, groups: [] };
+  const refusal = await fromPeer(clients, '/rpc/cluster', call).catch(({ cause }: Error) => String(cause));
+  return /serves (\S+), not/.exec(refusal)![1]!;
 }
 
 /** The id of the first event of a watch, in its parts. */
 export async function watchPosition(clients: Clients): Promise<string[]> {
-  const events = await clients.exchange(clients.ports.http, 'GET /rpc/watch?key=none HTTP/1.1\r\nHost: localhost\r\n\r\n', '}\n');
+  const events = await clients.exchange(
+    clients.ports.http,
+    'GET /rpc/watch?key=none HTTP/1.1\r\nHost: localhost\r\n\r\n',
+    '}\n',
+  );
   return /"id":"(.+?)"/.exec(events)![1]!.split('~');
 }
 
@@ -52,25 +61,45 @@ function raw(name: string, text: () => string, end = 'HTTP/1.1 '): Input {
 }
 
 const heads: Input[] = [
-  raw('a header of 8 KiB of spaces', () => `GET /rpc?key=k HTTP/1.1\r\nHost: localhost\r\nX-A:${' '.repeat(8_000)}\xe9\r\n\r\n`),
-  raw('1,000 headers', () => `GET /rpc?key=k HTTP/1.1\r\nHost: localhost\r\n${`X-A: ${'a'.repeat(200)}\r\n`.repeat(999)}\r\n`),
-  raw('a target of 208 KiB', () => `GET /rpc?key=${'%6b'.repeat(keyBytesMax)}${'&'.repeat(16_000)} HTTP/1.1\r\nHost: localhost\r\n\r\n`),
+  {
+    name: 'a header of 8 KiB of spaces',
+    setup: 'plain',
+    send: async ({ ports }) => {
+      const socket = connect({ host: '127.0.0.1', port: ports.http }).on('error', () => {});
+      // The first request of a connection is never a plain read.
+      for (const value of ['a', `${' '.repeat(8_000)}\xe9`]) {
+        socket.write(`GET /rpc?key=k HTTP/1.1\r\nHost: localhost\r\nX-A:${value}\r\n\r\n`, 'latin1');
+        await once(socket, 'data');
+      }
+      socket.destroy();
+    },
+  },
+  raw(
+    '1,000 headers',
+    () => `GET /rpc?key=k HTTP/1.1\r\nHost: localhost\r\n${`X-A: ${'a'.repeat(200)}\r\n`.repeat(999)}\r\n`,
+  ),
+  raw(
+    'a target of 208 KiB',
+    () => `GET /rpc?key=${'%6b'.repeat(keyBytesMax)}${'&'.repeat(16_000)} HTTP/1.1\r\nHost: localhost\r\n\r\n`,
+  ),
   raw(
     'a value in chunks of one byte',
-    () => `PUT /rpc?key=k HTTP/1.1\r\nHost: localhost\r\nTransfer-Encoding: chunked\r\n\r\n${'1\r\nv\r\n'.repeat(valueBytes)}0\r\n\r\n`,
+    () =>
+      `PUT /rpc?key=k HTTP/1.1\r\nHost: localhost\r\nTransfer-Encoding: chunked\r\n\r\n${'1\r\nv\r\n'.repeat(valueBytes)}0\r\n\r\n`,
   ),
   raw(
     '5,000 pipelined requests',
-    () => `${'GET /rpc?key=none HTTP/1.1\r\nHost: localhost\r\n\r\n'.repeat(5_000)}GET /health/live HTTP/1.1\r\nHost: localhost\r\n\r\n`,
+    () =>
+      `${'GET /rpc?key=none HTTP/1.1\r\nHost: localhost\r\n\r\n'.repeat(5_000)}GET /health/live HTTP/1.1\r\nHost: localhost\r\n\r\n`,
     'HTTP/1.1 200',
   ),
   {
     name: 'a session with 4,096 positions',
     setup: 'plain',
     send: (clients) =>
-        clients.http('POST', '/rpc/batch?consistency=session', JSON.stringify({ keys: times(1_000, String) }), {
-          'Bitacora-Position': times(4_096, (i) => `${i}:0`).join(),
-        }),
+      clients.http('POST', '/rpc/batch?consistency=session', JSON.stringify({ keys: times(1_000, String) }), {
+        'Bitacora-Position': times(4_096, (i) => `${i}:0`).join(),
+      }),
   },
 ];
 
@@ -83,7 +112,12 @@ function put(setup: Setup, shape: Shape, bytes = valueBytes): Input {
 }
 
 function get(setup: Setup, what: string, value: () => string | Buffer): Input {
-  return { name: `get of ${what}`, setup, prepare: stored(value), send: (clients, key) => clients.http('GET', `/rpc?key=${key}`) };
+  return {
+    name: `get of ${what}`,
+    setup,
+    prepare: stored(value),
+    send: (clients, key) => clients.http('GET', `/rpc?key=${key}`),
+  };
 }
 
 function patch(setup: Setup, what: string, value: () => string, change: () => string): Input {
@@ -113,8 +147,18 @@ const values: Input[] = [
   get('registry', 'Protobuf', () => protobufValue),
   get('connect', 'an envelope', envelope),
   put('connect', 'objects'),
-  patch('json', 'members', () => large('members'), () => large('members')),
-  patch('json', 'nested objects', () => nested(shapes.numbers(valueBytes - 600)), () => nested(shapes.numbers(valueBytes - 600))),
+  patch(
+    'json',
+    'members',
+    () => large('members'),
+    () => large('members'),
+  ),
+  patch(
+    'json',
+    'nested objects',
+    () => nested(shapes.numbers(valueBytes - 600)),
+    () => nested(shapes.numbers(valueBytes - 600)),
+  ),
   patch('connect', 'an envelope', envelope, () => '{"a":[]}'),
   {
     name: 'put with a key of 64 KiB',
@@ -139,27 +183,38 @@ const batches: Input[] = [
       {
         name: `${name} of 1,000 long keys`,
         setup: 'JSON keys',
-        send: (clients, key) => batch(clients, { writes: jsonKeys(key, 1_000).map((each) => ({ key: each, value: 'v' })) }, atomic),
+        send: (clients, key) =>
+          batch(clients, { writes: jsonKeys(key, 1_000).map((each) => ({ key: each, value: 'v' })) }, atomic),
       },
     ];
   }),
   {
     name: 'batch with one value of escapes',
     setup: 'json',
-    send: (clients, key) => clients.http('POST', '/rpc/batch', `{"writes":[{"key":"${key}","value":${large('escapes')}}]}`),
+    send: (clients, key) =>
+      clients.http('POST', '/rpc/batch', `{"writes":[{"key":"${key}","value":${large('escapes')}}]}`),
   },
-  { name: 'batch that reads 14 long keys', setup: 'JSON keys', send: (clients, key) => batch(clients, { keys: jsonKeys(key, 14) }) },
+  {
+    name: 'batch that reads 14 long keys',
+    setup: 'JSON keys',
+    send: (clients, key) => batch(clients, { keys: jsonKeys(key, 14) }),
+  },
   {
     name: 'forwarded writes, 10,000',
     setup: 'plain',
     send: async (clients, key) => {
       const groups = times(10_000, (i) => [{ key: btoa(key + i), value: btoa('v'.repeat(250)) }]);
-      return fromPeer(clients, '/rpc/cluster', { topic: await topicOf(clients), partition: 0, timeoutMs: 10_000, groups });
+      return fromPeer(clients, '/rpc/cluster', {
+        topic: await topicOf(clients),
+        partition: 0,
+        timeoutMs: 10_000,
+        groups,
+      });
     },
   },
   {
     name: 'keys for a peer, 99,000',
-    setup: 'plain',
+    setup: 'shard',
     send: async (clients, key) => {
       const keys = times(99_000, (i) => btoa(key + i));
       const question = { topic: await topicOf(clients), partitions: [0], level: 'local', keys, withValues: true };
@@ -212,7 +267,8 @@ const queries: Input[] = [
   {
     name: 'scan of 500 long keys',
     setup: 'JSON keys',
-    prepare: (clients, key) => batch(clients, { writes: jsonKeys(key, 500).map((each) => ({ key: each, value: 'v' })) }),
+    prepare: (clients, key) =>
+      batch(clients, { writes: jsonKeys(key, 500).map((each) => ({ key: each, value: 'v' })) }),
     send: (clients) => clients.http('GET', '/rpc/scan?order=key&limit=10000'),
   },
 ];

@@ -1,3 +1,4 @@
+import { long } from '../../support/avro/avro-bytes.ts';
 import { registered } from '../../support/scripted-registry.ts';
 import type { Clients } from './clients.ts';
 
@@ -8,6 +9,7 @@ export const setups = {
   indexes: { VALUE_FORMAT: 'json', INDEXES: ['a', 'a.b', 'a+z', ...times(13, (i) => `f${i}`)].join() },
   'JSON keys': { KEY_FORMAT: 'json' },
   registry: { VALUE_FORMAT: 'registry', KEY_FORMAT: 'string' },
+  shard: { SHARD: '0/1' },
   connect: { VALUE_FORMAT: 'connect' },
 } as const satisfies Record<string, Record<string, string>>;
 
@@ -54,12 +56,13 @@ export const filters = {
 };
 
 const item = { type: 'record', name: 'Item', fields: [{ name: 'b', type: 'int' }] };
+const flag = { type: 'record', name: 'Flag', fields: [{ name: 'f'.repeat(200), type: 'boolean' }] };
 const schema = {
   type: 'record',
   name: 'Value',
   fields: [
     { name: 'a', type: { type: 'array', items: item }, default: [] },
-    { name: 'nulls', type: { type: 'array', items: 'null' }, default: [] },
+    { name: 'flags', type: { type: 'array', items: flag }, default: [] },
   ],
 };
 const proto = 'syntax = "proto3"; message Value { repeated Item a = 1; } message Item { int32 b = 1; }';
@@ -73,8 +76,8 @@ export function schemasOf(topic: string): Record<string, object> {
   };
 }
 
-/** Ten bytes of Avro that mean 90,000 nulls, which are 450 kB of JSON. */
-export const swellingValue = Buffer.from([0, 0, 0, 0, 1, 0, 0xa0, 0xfe, 0x0a, 0]);
+/** 2,000 flags take 2 kB in Avro, and 420 kB in JSON. */
+export const swellingValue = Buffer.concat([Buffer.from([0, 0, 0, 0, 1, 0]), long(2_000), Buffer.alloc(2_001)]);
 
 /** A message with as many empty items as fit. */
 export const protobufValue = Buffer.concat([

@@ -85,7 +85,11 @@ class MeasuredNode {
     this.#isProfiled = isProfiled;
   }
 
-  static async start(setup: Setup, topic: string, { brokerList, folder, registry, profileFolder }: Surroundings): Promise<MeasuredNode> {
+  static async start(
+    setup: Setup,
+    topic: string,
+    { brokerList, folder, registry, profileFolder }: Surroundings,
+  ): Promise<MeasuredNode> {
     Object.assign(registry.answers, schemasOf(topic));
     const redisPort = await freePort();
     const environment = {

@@ -1,6 +1,7 @@
 import { expect } from 'chai';
 import { BitacoraError } from '../../../src/runtime/errors.ts';
 import { beginInSlices, errorAsAnswer, inSlices } from '../../../src/table/slices.ts';
+import { TurnCounter } from '../../support/turn-counter.ts';
 
 const numbers = Array.from({ length: 1_000 }, (_, i) => i);
 
@@ -50,6 +51,13 @@ describe('work on many items', () => {
     expect(begun).to.deep.equal(numbers);
     release();
     expect(await batch.results).to.deep.equal(numbers.map((item) => -item));
+  });
+
+  it('begins fewer in a turn if they take long', async () => {
+    const turns = new TurnCounter();
+    await beginInSlices(numbers.slice(0, 50), async () => turns.step()).results.finally(() => turns.stop());
+    expect(turns.steps).to.equal(50);
+    expect(turns.most).to.be.within(1, 3);
   });
 
   it('fails as a whole by a fault of ours, however early, and not by errors that are answers', async () => {

@@ -1,12 +1,13 @@
 import { expect } from 'chai';
 import { batchMax } from '../../../../src/server/avro/messages.ts';
 import { AvroRig } from '../../../support/avro/avro-rig.ts';
+import { TurnCounter } from '../../../support/turn-counter.ts';
 
 describe('calls for thousands of keys', () => {
   let rig: AvroRig;
 
   beforeEach(async () => {
-    rig = await AvroRig.start();
+    rig = await AvroRig.start({ ordered: true });
   });
 
   afterEach(() => rig.stop());
@@ -31,6 +32,26 @@ describe('calls for thousands of keys', () => {
     }
     expect(serials.map((serial) => offsets.get(serial))).to.deep.equal([0, writes.map((_, i) => 1 + i), 1 + batchMax]);
   });
+
+  for (const [message, method] of [
+    ['scan', 'scan'],
+    ['count', 'query'],
+    ['watch', 'watch'],
+  ] as const) {
+    it(`start in several turns if they are many of ${message}`, async () => {
+      const client = await rig.client();
+      const turns = new TurnCounter();
+      try {
+        turns.count(rig.table, method);
+        const serials = Array.from({ length: 100 }, () => client.send(message, {}));
+        for (const _ of serials) await client.next();
+      } finally {
+        turns.stop();
+      }
+      expect(turns.steps).to.equal(100);
+      expect(turns.most).to.be.at.most(40);
+    });
+  }
 
   it('do not block other connections', async () => {
     const [busy, other] = [await rig.client(), await rig.client()];

@@ -43,6 +43,8 @@ const others: Readonly<Record<string, string>> = {
   'a space before the colon': get('/rpc?key=k', 'Accept : text/plain\r\n'),
   'a null in a field': get('/rpc?key=k', 'Accept: a\0b\r\n'),
   'a line end without a carriage return': get('/rpc?key=k', 'Accept: text/plain\nX-A: b\r\n'),
+  // A pattern that tries each way to trim these spaces takes minutes.
+  'a field of many spaces that is not ASCII': get('/rpc?key=k', `X-A:${' '.repeat(8_000)}é\r\n`),
   'a folded field': get('/rpc?key=k', 'X-A: b\r\n c\r\n'),
   'no host': 'GET /rpc?key=k HTTP/1.1\r\nAccept: */*\r\n\r\n',
   'two hosts': get('/rpc?key=k', 'Host: y\r\n'),
