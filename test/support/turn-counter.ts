@@ -1,14 +1,16 @@
 import { turnMs } from '../../src/runtime/turns.ts';
 
-/** Counts steps of work by the turn of the event loop. Until `stop`, each step moves `performance.now` on as if it had taken a whole turn. */
+/** Counts steps of work by the turn of the event loop. Until `stop`, each step moves `performance.now` on by `stepMs`. */
 export class TurnCounter {
   /** The most steps in one turn. */
   most = 0;
   steps = 0;
   #stepsOfTurn = 0;
   #skippedMs = 0;
+  readonly #stepMs: number;
 
-  constructor() {
+  constructor(stepMs = turnMs) {
+    this.#stepMs = stepMs;
     const now = performance.now.bind(performance);
     performance.now = () => now() + this.#skippedMs;
   }
@@ -21,7 +23,7 @@ export class TurnCounter {
     }
     this.#stepsOfTurn += 1;
     this.steps += 1;
-    this.#skippedMs += turnMs;
+    this.#skippedMs += this.#stepMs;
     this.most = Math.max(this.most, this.#stepsOfTurn);
   }
 

@@ -183,11 +183,19 @@ const batches: Input[] = [
       {
         name: `${name} of 1,000 long keys`,
         setup: 'JSON keys',
+        // New keys are spelled like the newest one, which must not be that of another input.
+        prepare: (clients, key) => clients.store(`%22${key}%22`, 'v'),
         send: (clients, key) =>
           batch(clients, { writes: jsonKeys(key, 1_000).map((each) => ({ key: each, value: 'v' })) }, atomic),
       },
     ];
   }),
+  {
+    name: 'batch of 20 short keys after a key of 64 KiB',
+    setup: 'JSON keys',
+    prepare: (clients) => clients.store(everyByte(shapes.numbers(keyBytesMax - 2)), 'v'),
+    send: (clients, key) => batch(clients, { writes: times(20, (i) => ({ key: `"${key}${i}"`, value: 'v' })) }),
+  },
   {
     name: 'batch with one value of escapes',
     setup: 'json',

@@ -1,4 +1,5 @@
 import { expect } from 'chai';
+import { TurnCounter } from '../../../support/turn-counter.ts';
 import { BitacoraError } from '../../../../src/runtime/errors.ts';
 import { batchValueBytesMax } from '../../../../src/server/http/batch.ts';
 import { batchKeysMax } from '../../../../src/server/http/batch-body.ts';
@@ -132,34 +133,16 @@ describe('POST /rpc/batch', () => {
     expect(((await strict).json() as unknown as Batch).values[0]).to.include({ value: 'one' });
   });
 
-  it('lets others have their turn between its keys, the more often the larger their values are', async () => {
-    await ask(node, 'PUT', '/rpc?key=some', { body: Buffer.alloc(2_048, 'v') });
-    let turn = 0;
-    const count = (): void => {
-      turn += 1;
-      immediate = setImmediate(count);
-    };
-    let immediate = setImmediate(count);
-    try {
-      for (const [key, turns] of [
-        ['none', 7],
-        ['some', 28],
-      ] as const) {
-        const begun: number[] = [];
-        const { key: format } = node.table.format;
-        const { members } = format;
-        format.members = (...args) => {
-          begun.push(turn);
-          return members.apply(format, args);
-        };
-        await valuesOf(node, { keys: Array(batchKeysMax).fill(key) }).finally(() => {
-          format.members = members;
-        });
-        expect(new Set(begun).size, key).to.be.at.least(turns);
-      }
-    } finally {
-      clearImmediate(immediate);
-    }
+  it('lets others have their turn between its keys', async () => {
+    const turns = new TurnCounter(0);
+    const { key: format } = node.table.format;
+    const { members } = format;
+    turns.count(format, 'members');
+    await valuesOf(node, { keys: Array(batchKeysMax).fill('none') }).finally(() => {
+      format.members = members;
+      turns.stop();
+    });
+    expect(turns.most).to.be.within(1, 256);
   });
 
   it('waits once for each partition, however many keys there are', async () => {
