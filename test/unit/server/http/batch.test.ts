@@ -1,11 +1,11 @@
 import { expect } from 'chai';
-import { TurnCounter } from '../../../support/turn-counter.ts';
 import { BitacoraError } from '../../../../src/runtime/errors.ts';
 import { batchValueBytesMax } from '../../../../src/server/http/batch.ts';
 import { batchKeysMax } from '../../../../src/server/http/batch-body.ts';
 import { type Answer, ask } from '../../../support/http-client.ts';
 import { HeldLog, startNode, startReadyNode, type TestNode, until } from '../../../support/http-node.ts';
 import { HttpSocket } from '../../../support/http-socket.ts';
+import { TurnCounter } from '../../../support/turn-counter.ts';
 
 interface Batch {
   readonly values: readonly Record<string, unknown>[];
