@@ -20,7 +20,7 @@ export interface Input {
   readonly name: string;
   readonly setup: Setup;
   /** Stores what the request needs. It is not measured. */
-  prepare?(clients: Clients, key: string): Promise<unknown>;
+  readonly prepare?: Input['send'] | undefined;
   send(clients: Clients, key: string): Promise<unknown>;
 }
 
@@ -90,6 +90,6 @@ export function writeOf(key: string | Buffer, value: string | Buffer | null): ob
 }
 
 /** Stores up to 5,000 values under the prefix and their numbers. */
-export function storeMany(count: number, value: (i: number) => string | Buffer): NonNullable<Input['prepare']> {
+export function storeMany(count: number, value: (i: number) => string | Buffer): Input['send'] {
   return (clients, key) => clients.avro('multiPut', { writes: times(count, (i) => writeOf(key + i, value(i))) });
 }

@@ -6,6 +6,7 @@ import { Filter } from '../../../../src/formats/query/filter.ts';
 import { BitacoraError } from '../../../../src/runtime/errors.ts';
 import { readBody, valueLimit } from '../../../../src/server/http/body.ts';
 import { TableApi } from '../../../../src/table/api/table-api.ts';
+import type { ConsistentReads } from '../../../../src/table/read/consistent-reads.ts';
 import { EventStream } from '../../../support/event-stream.ts';
 import { startReadyNode, type TestNode, until } from '../../../support/http-node.ts';
 import { TurnCounter } from '../../../support/turn-counter.ts';
@@ -143,7 +144,8 @@ describe('a large request', () => {
     await start();
     const { id } = await (await watch('key=none')).next();
     let waits = 0;
-    node.table.reads.reach = async (consistency) => {
+    const { reads } = node.table as unknown as { reads: ConsistentReads };
+    reads.reach = async (consistency) => {
       waits += consistency.level === 'session' ? consistency.positions.size : 0;
       throw new BitacoraError('position_unknown', 'The topic has no such partition.');
     };
