@@ -1,6 +1,6 @@
 import { buffer } from 'node:stream/consumers';
 import type { ReadStream } from 'node:tty';
-import { itemsOf } from '../formats/json-text.ts';
+import { itemsOf } from '../formats/json/text.ts';
 import { oneOf, text } from '../runtime/options/option-types.ts';
 import { UsageError } from '../runtime/options/read-options.ts';
 import { type Command, command } from './command.ts';

@@ -1,4 +1,4 @@
-import { compact, itemsOf, membersOf } from '../formats/json-text.ts';
+import { compact, itemsOf, membersOf } from '../formats/json/text.ts';
 import { FatalError } from '../runtime/errors.ts';
 import { oneOf } from '../runtime/options/option-types.ts';
 import type { ValuesOf } from '../runtime/options/read-options.ts';

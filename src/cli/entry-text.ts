@@ -1,4 +1,4 @@
-import { membersOf } from '../formats/json-text.ts';
+import { membersOf } from '../formats/json/text.ts';
 import { type Destination, escaped } from './escapes.ts';
 
 /** An entry as the HTTP API describes it. */

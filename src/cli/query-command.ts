@@ -1,4 +1,4 @@
-import { itemsOf } from '../formats/json-text.ts';
+import { itemsOf } from '../formats/json/text.ts';
 import { integer, type OptionType, text } from '../runtime/options/option-types.ts';
 import { UsageError, type ValuesOf } from '../runtime/options/read-options.ts';
 import { type CliContext, command } from './command.ts';

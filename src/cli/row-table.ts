@@ -1,4 +1,4 @@
-import { compact, itemsOf, membersOf } from '../formats/json-text.ts';
+import { compact, itemsOf, membersOf } from '../formats/json/text.ts';
 import { printable } from '../runtime/terminal-text.ts';
 import { type EntryJson, memberOf } from './entry-text.ts';
 import { escaped } from './escapes.ts';

@@ -1,8 +1,6 @@
 import { isDate } from 'node:util/types';
 import { withNanoseconds } from '../formats/avro/logical.ts';
-
-/** As for stored JSON. It also ends the walk through a value that contains itself. */
-const depthMax = 100;
+import { depthMax } from '../formats/json/depth.ts';
 
 /**
  * What a user's format has decoded, as the JSON that queries compare. It is that of `JSON.stringify`, but a `bigint` is a number, a `Date` has

@@ -1,6 +1,7 @@
 import { isUtf8 } from 'node:buffer';
 import { MalformedError } from './avro/bounds.ts';
-import { parseNumbersAsText } from './json-text.ts';
+import { depthMax } from './json/depth.ts';
+import { nestsTooDeep, parseNumbersAsText } from './json/text.ts';
 import { fitsFloat, shortFloat } from './numbers.ts';
 
 /** What a schema makes of bytes and of JSON. */
@@ -52,13 +53,11 @@ export class MismatchError extends Error {
 
 /** ASCII that JSON takes as it is: no control character, quote or backslash. */
 export const plainText = /^[ !#-[\]-~]*$/;
-/** Programs in other languages give up on JSON that is nested a thousand levels deep, and with it on the whole response. */
-const jsonDepthMax = 100;
 
-/** JSON text as it is in `bytes`. Throws a `MalformedError`. */
-export function jsonText(bytes: Buffer): string {
+/** JSON text as it is in `bytes`. `levelsAbove`: it is a part of other JSON. Throws a `MalformedError`. */
+export function jsonText(bytes: Buffer, levelsAbove = 0): string {
   const text = isUtf8(bytes) ? bytes.toString('utf8') : '';
-  if (nestsTooDeep(text)) throw new MalformedError(`it is nested deeper than ${jsonDepthMax} levels`);
+  if (nestsTooDeep(text, levelsAbove)) throw new MalformedError(`it is nested deeper than ${depthMax} levels`);
   try {
     JSON.parse(text);
   } catch {
@@ -71,7 +70,7 @@ export function jsonText(bytes: Buffer): string {
  * Like `JSON.parse`, but an integer beyond 2^53 becomes text. Throws a `MismatchError`, also for any other number that would be rounded.
  */
 export function parseJson(json: string): unknown {
-  if (nestsTooDeep(json)) throw new MismatchError(`it is nested deeper than ${jsonDepthMax} levels`);
+  if (nestsTooDeep(json)) throw new MismatchError(`it is nested deeper than ${depthMax} levels`);
   try {
     return parseNumbersAsText(json, (number) => {
       if (isUnsafeInteger(number)) return true;
@@ -95,21 +94,6 @@ export function roundingError(number: string, bits: 32 | 64, field?: string): Mi
 export function utf8Of(text: string): Buffer {
   if (/\p{Surrogate}/u.test(text)) throw new MismatchError('a text has half of a surrogate pair');
   return Buffer.from(text);
-}
-
-/** Much faster than to parse it first. */
-function nestsTooDeep(json: string): boolean {
-  let depth = 0;
-  for (let at = 0; at < json.length && depth <= jsonDepthMax; at += 1) {
-    const character = json.charCodeAt(at);
-    if (character === 0x22) {
-      // Past the text, at the next quote without a backslash.
-      for (at += 1; at < json.length && json.charCodeAt(at) !== 0x22; at += 1)
-        if (json.charCodeAt(at) === 0x5c) at += 1;
-    } else if (character === 0x5b || character === 0x7b) depth += 1;
-    else if (character === 0x5d || character === 0x7d) depth -= 1;
-  }
-  return depth > jsonDepthMax;
 }
 
 /** Whether the value is the text of an integer beyond 2^53. */

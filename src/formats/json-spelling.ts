@@ -1,5 +1,5 @@
 import { jsonText } from './codec.ts';
-import { itemsOf, membersOf, oneInteger } from './json-text.ts';
+import { itemsOf, membersOf, oneInteger, replaceTokens } from './json/text.ts';
 import { plainNumber } from './numbers.ts';
 import type { Spelling } from './spelling.ts';
 
@@ -8,8 +8,6 @@ interface Style {
   readonly colon: string;
   readonly comma: string;
 }
-
-const strings = /"(?:[^"\\]+|\\.)*"/g;
 
 /** JSON without a schema. */
 export const jsonSpelling: Spelling = {
@@ -31,7 +29,7 @@ export const jsonSpelling: Spelling = {
  * and keeps its numbers and escapes.
  */
 function respelled(json: string, like: string, isStrict: boolean): string {
-  const bare = like.replace(strings, '""');
+  const bare = replaceTokens(like, (token) => (token.startsWith('"') ? '""' : token));
   const colon = / ?: ?/.exec(bare)?.[0] ?? ':';
   const style = { colon, comma: /, ?/.exec(bare)?.[0] ?? (colon === ': ' ? ', ' : ',') };
   return inStyle(json.trim(), like.trim(), style, isStrict);

@@ -1,8 +1,8 @@
 import { isUtf8 } from 'node:buffer';
 import { BitacoraError } from '../runtime/errors.ts';
 import { attempt, isJson } from './codec.ts';
+import { compact, nestsTooDeep, replaceTokens } from './json/text.ts';
 import { jsonSpelling } from './json-spelling.ts';
-import { compact } from './json-text.ts';
 import { FieldOrders, isStringText, keySortText, type SortedValue, sortedValue } from './sort-text.ts';
 import type { Spelling, Spellings } from './spelling.ts';
 
@@ -289,7 +289,7 @@ function learnField(fields: Seen['onlyFields'], name: string, isString: boolean)
 
 /** Whether a node shows a key that is no string as exactly this text. `1.1` and `1.10` in plain text must stay two keys. */
 function isShownJson(text: string): boolean {
-  if (text.startsWith('"') || !isJson(text) || compact(text) !== text) return false;
+  if (text.startsWith('"') || nestsTooDeep(text) || !isJson(text) || compact(text) !== text) return false;
   return attempt(() => jsonSpelling.write(text, Buffer.from(text), true).toString()) === text;
 }
 
@@ -305,6 +305,8 @@ function startsRecord(json: string): boolean {
 function blurred(text: string): string {
   const blur = (part: string): string => part.replace(/\d/g, '1').replace(/\p{L}/gu, 'a');
   if (!startsRecord(text)) return blur(text).slice(0, 200);
-  const parts = /("(?:[^"\\]|\\.)*")(\s*:)?|-?\d[\d.]*/g;
-  return text.replace(parts, (part, _, colon) => (colon === undefined ? blur(part) : part)).slice(0, 200);
+  return replaceTokens(text, (token, end) => {
+    if (!token.startsWith('"')) return token.replace(/\d/g, '1');
+    return /^\s*:/.test(text.slice(end)) ? token : blur(token);
+  }).slice(0, 200);
 }

@@ -1,4 +1,4 @@
-import { membersOf } from './json-text.ts';
+import { membersOf } from './json/text.ts';
 
 /**
  * Applies a JSON merge patch (RFC 7396). Both texts must be valid JSON of a limited depth. The members that the patch does not name keep

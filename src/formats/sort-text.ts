@@ -1,6 +1,7 @@
 import { createHash } from 'node:crypto';
 import { utf8Of } from './codec.ts';
-import { oneInteger } from './json-text.ts';
+import { depthMax } from './json/depth.ts';
+import { JsonReader, oneInteger } from './json/text.ts';
 import { partsOf } from './numbers.ts';
 
 // A *sort text* stands for a JSON value, with one byte for each character. Equal values have the same one, however they are written, and
@@ -19,7 +20,6 @@ const words: Readonly<Record<string, string>> = { null: tags.null, false: '\x08'
 const end = '\x00';
 const exponentMax = 0x7fff;
 const plainNumberBytesMax = 64;
-const token = /[\s,:]*("(?:[^"\\]+|\\.)*"|[[\]{}]|[^\s,:\]}]+)/y;
 const asciiWithoutEscapes = /^[ -[\]-~]*$/;
 /** Keys may be maps, each with names of its own. */
 const ordersMax = 64;
@@ -103,8 +103,8 @@ export function keySortText({ parts, shape }: SortedValue): string {
 }
 
 /**
- * Reads valid JSON. `learns`: the value is a stored key. Throws if a name comes twice, a string has half of a surrogate pair, or a number
- * has an exponent of more than four digits.
+ * Reads valid JSON. `learns`: the value is a stored key. Throws if a name comes twice, a string has half of a surrogate pair, a number
+ * has an exponent of more than four digits, or the value is nested too deep.
  */
 export function sortedValue(json: string, orders: FieldOrders, learns: boolean): SortedValue {
   const only = oneInteger.exec(json);
@@ -114,35 +114,30 @@ export function sortedValue(json: string, orders: FieldOrders, learns: boolean):
 }
 
 function anyValue(json: string, orders: FieldOrders, learns: boolean): SortedValue {
-  let at = 0;
-  const next = (): string => {
-    token.lastIndex = at;
-    const found = token.exec(json)![1]!;
-    at = token.lastIndex;
-    return found;
-  };
-  const fields = (): SortedValue => {
-    const [names, parts]: [string[], string[]] = [[], []];
-    for (let name = next(); name !== '}'; name = next()) {
-      names.push(name.includes('\\') ? (JSON.parse(name) as string) : name.slice(1, -1));
-      parts.push(value(next()));
-    }
+  const reader = new JsonReader(json);
+  const fields = (depth: number): SortedValue => {
+    const names: string[] = [];
+    const parts = reader.map(() => {
+      names.push(reader.name());
+      return value(depth + 1);
+    });
     const byName = names.length < 2 ? undefined : new Map(names.map((name, i) => [name, parts[i]!]));
     if (byName !== undefined && byName.size < names.length) throw new RangeError('a name comes twice');
     if (learns) orders.learn(names);
     const shape = orders.shapeOf(names);
     return { parts: byName === undefined ? parts : shape.names.map((name) => byName.get(name)!), shape };
   };
-  const value = (first: string): string => {
-    if (first === '{') return tags.object + keySortText(fields());
-    if (first[0] === '"') return stringText(first);
-    if (first !== '[') return words[first] ?? numberText(first);
-    let text = tags.array;
-    for (let item = next(); item !== ']'; item = next()) text += value(item);
-    return text + end;
+  const value = (depth: number): string => {
+    const { first } = reader;
+    if (first !== '{' && first !== '[') {
+      const token = reader.value();
+      return first === '"' ? stringText(token) : (words[token] ?? numberText(token));
+    }
+    if (depth >= depthMax) throw new RangeError('it is nested too deep');
+    if (first === '{') return tags.object + keySortText(fields(depth));
+    return tags.array + reader.map(() => value(depth + 1)).join('') + end;
   };
-  const first = next();
-  return first === '{' ? fields() : { parts: [value(first)], shape: undefined };
+  return reader.first === '{' ? fields(0) : { parts: [value(0)], shape: undefined };
 }
 
 /** The sort text of a positive integer without leading zeros. */
@@ -170,9 +165,12 @@ export function closed(bytes: string): string {
   return `${bytes.replaceAll(end, `${end}\xff`)}${end}\x01`;
 }
 
-export function numberText(number: string): string {
+/** `clamps`: a number whose exponent is too large counts as 1e32000 or 1e-32000, which is beyond all that a filter may have. Otherwise it throws. */
+export function numberText(number: string, clamps = false): string {
   const { isNegative, digits, exponent } = partsOf(number);
-  return digits === '' ? tags.zero : digitsText(digits, exponent, isNegative ? 0xff : 0);
+  const mask = isNegative ? 0xff : 0;
+  if (clamps && Math.abs(exponent) > exponentMax) return digitsText('1', Math.sign(exponent) * 32_000 + 1, mask);
+  return digits === '' ? tags.zero : digitsText(digits, exponent, mask);
 }
 
 /** Like `numberText`, but faster. undefined: the bytes are not just digits with a sign and a point, or are many. */

@@ -1,6 +1,6 @@
 import { comparableTime } from './avro/logical.ts';
 import { isTimeText } from './connect/types.ts';
-import { itemsOf, membersOf } from './json-text.ts';
+import { itemsOf, membersOf } from './json/text.ts';
 
 type Schema = Readonly<Record<string, unknown>>;
 

@@ -305,7 +305,7 @@ export class Table implements Service {
 
   status(): ReplicaStatus {
     const status = this.#parts.replica.status();
-    const reason = status.ready ? this.keys?.delay : undefined;
+    const reason = status.ready ? this.keys?.whyNotReady : undefined;
     return reason === undefined ? status : { ...status, ready: false, reason };
   }
 

@@ -1,4 +1,4 @@
-import { membersOf } from '../../formats/json-text.ts';
+import { membersOf } from '../../formats/json/text.ts';
 import { FatalError } from '../../runtime/errors.ts';
 import { openBytes } from './byte-source.ts';
 import { ColumnEvidence } from './cell-types.ts';

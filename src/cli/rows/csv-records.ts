@@ -24,9 +24,12 @@ export interface Header {
 /** Returns the complete records of a text, or only the first `preview`. */
 type Parse = (text: string, delimiter: string, preview?: number) => ParseResult<string[]>;
 
+let library: Promise<{ readonly default: typeof import('papaparse') }> | undefined;
+
 /** Every start of the program loads this module, and few need the library. */
 async function loadParser(): Promise<Parse> {
-  const { Parser } = (await import('papaparse')).default;
+  library ??= import('papaparse');
+  const { Parser } = (await library).default;
   return (text, delimiter, preview = 0) =>
     new Parser({ delimiter, newline: '\n', preview, fastMode: false }).parse(text, 0, true);
 }
@@ -105,9 +108,9 @@ export async function* csvRecords(text: FileText, header: Header): AsyncIterable
   let toSkip = header.offset;
   let rest = '';
   let { line } = header;
-  for await (const piece of text.pieces()) {
-    const block = rest + piece.slice(toSkip);
-    toSkip = Math.max(0, toSkip - piece.length);
+  for await (const whole of text.blocks(() => rest)) {
+    const block = whole.slice(toSkip);
+    toSkip = Math.max(0, toSkip - whole.length);
     // The parser would take a quote at the end of an incomplete line for a fault.
     const { data, errors, meta } = parse(block.slice(0, block.lastIndexOf('\n') + 1), header.delimiter);
     const [fault] = errors;

@@ -1,4 +1,4 @@
-import { compact } from '../../formats/json-text.ts';
+import { compact } from '../../formats/json/text.ts';
 import { booleanOf, ColumnEvidence, type Decimal, decimalOf, numberOf } from './cell-types.ts';
 import type { CheckedRows } from './checked-rows.ts';
 import {

@@ -1,7 +1,7 @@
 import { isAscii, isUtf8 } from 'node:buffer';
 import { encodingOf } from '../../runtime/text-file.ts';
 import type { ByteSource } from './byte-source.ts';
-import { lineFeedsIn, RowError } from './row.ts';
+import { lineFeedsIn, RowError, rowCharactersMax } from './row.ts';
 
 const startCharacters = 256 * 1024;
 /** The bytes 0x80 to 0x9f. Some releases of Node.js decode Windows-1252 as Latin-1, which has control characters there. */
@@ -78,6 +78,22 @@ export class FileText {
     };
     for await (const chunk of this.#bytes.chunks()) yield textOf(chunk, false);
     yield `${textOf(Buffer.alloc(0), true)}\n`;
+  }
+
+  /**
+   * Like `pieces`, but each block begins with what `unread` returns: the incomplete row at the end of the previous one. Blocks grow with that
+   * row, or a reader would go through a long one again for each piece.
+   */
+  async *blocks(unread: () => string): AsyncIterable<string> {
+    let fresh = '';
+    for await (const piece of this.pieces()) {
+      fresh += piece;
+      const { length } = unread();
+      if (fresh.length < length / 4 && length + fresh.length <= rowCharactersMax) continue;
+      yield unread() + fresh;
+      fresh = '';
+    }
+    if (fresh !== '') yield unread() + fresh;
   }
 
   #decoderFor(start: Buffer): Decode {

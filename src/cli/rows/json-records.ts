@@ -1,5 +1,6 @@
+import { tokenEnd } from '../../formats/json/text.ts';
 import type { FileText } from './file-text.ts';
-import { RowError, rowCharactersMax, shown, tooLong } from './row.ts';
+import { lineFeedsIn, RowError, rowCharactersMax, shown, tooLong } from './row.ts';
 
 /** The text of one row. It may be invalid JSON. */
 export interface JsonRecord {
@@ -38,44 +39,48 @@ export async function* jsonObjects(file: FileText): AsyncIterable<JsonRecord[]> 
   let state = 'outside';
   let line = 1;
   let firstLine = 1;
-  let depth = 0;
-  let isInString = false;
-  let isEscaped = false;
-  let held = '';
-  const split = (piece: string): JsonRecord[] => {
+  let rest = '';
+  for await (const block of file.blocks(() => rest)) {
     const records: JsonRecord[] = [];
-    let start = 0;
-    for (let at = 0; at < piece.length; at += 1) {
-      const unit = piece.charCodeAt(at);
-      if (unit === 0x0a) {
-        if (isInString) throw new RowError(`line ${line} ends inside a string: close its quote, or write \\n`);
-        line += 1;
-      } else if (isInString) {
-        isInString = isEscaped || unit !== 0x22;
-        isEscaped = !isEscaped && unit === 0x5c;
-      } else if (depth > 0) {
-        if (unit === 0x22) isInString = true;
-        else if (unit === 0x7b) depth += 1;
-        else if (unit === 0x7d && --depth === 0) {
-          records.push({ line: firstLine, text: held + piece.slice(start, at + 1) });
-          held = '';
-        }
-      } else if (unit !== 0x20 && unit !== 0x09 && unit !== 0xfeff) {
-        const next = grammar[state]![piece[at]!];
-        if (next === undefined) {
-          const [found = ''] = piece.slice(at, at + 20).split('\n');
-          throw new RowError(`line ${line} has ${shown(found)}: the file must be an array of objects, or JSON lines`);
-        }
-        state = next;
-        if (unit === 0x7b) [depth, start, firstLine] = [1, at, line];
+    let at = 0;
+    for (; at < block.length; at += 1) {
+      const character = block[at]!;
+      if (character === '\n') line += 1;
+      if ('\n \t\ufeff'.includes(character)) continue;
+      const next = grammar[state]![character];
+      if (next === undefined) {
+        const [found = ''] = block.slice(at, at + 20).split('\n');
+        throw new RowError(`line ${line} has ${shown(found)}: the file must be an array of objects, or JSON lines`);
       }
+      if (character === '{') {
+        firstLine = line;
+        const text = objectAt(block, at, line);
+        if (text === undefined) break;
+        records.push({ line, text });
+        line += lineFeedsIn(text);
+        at += text.length - 1;
+      }
+      state = next;
     }
-    if (depth > 0) held += piece.slice(start);
-    if (held.length > rowCharactersMax) throw tooLong(firstLine);
-    return records;
-  };
-  for await (const piece of file.pieces()) yield split(piece);
-  if (depth > 0 || state !== 'outside') {
+    rest = block.slice(at);
+    if (rest.length > rowCharactersMax) throw tooLong(line);
+    yield records;
+  }
+  if (rest !== '' || state !== 'outside') {
     throw new RowError(`the JSON is not closed after line ${firstLine}: the file may be cut off`);
   }
+}
+
+/** The object that begins at `start`, on this line. undefined: the block ends first. */
+function objectAt(block: string, start: number, line: number): string | undefined {
+  for (let at = start, end = start, depth = 0; at < block.length; at = end) {
+    end = tokenEnd(block, at);
+    if (block[at] === '{') depth += 1;
+    else if (block[at] === '}' && --depth === 0) return block.slice(start, end);
+    else if (block[at] === '"' && block.slice(at, end).includes('\n')) {
+      const inner = line + lineFeedsIn(block.slice(start, at));
+      throw new RowError(`line ${inner} ends inside a string: close its quote, or write \\n`);
+    }
+  }
+  return undefined;
 }

@@ -1,4 +1,4 @@
-import { compact } from '../../formats/json-text.ts';
+import { compact } from '../../formats/json/text.ts';
 import { plainNumber } from '../../formats/numbers.ts';
 import { memberOf } from '../entry-text.ts';
 import type { CheckedRows } from './checked-rows.ts';

@@ -1,4 +1,4 @@
-import { membersOf } from '../../formats/json-text.ts';
+import { membersOf } from '../../formats/json/text.ts';
 import { plainNumber } from '../../formats/numbers.ts';
 import { RowError, shown } from './row.ts';
 

@@ -1,5 +1,5 @@
 import { attempt, type Codec, isUnsafeInteger, parseJson } from '../codec.ts';
-import { parseNumbersAsText } from '../json-text.ts';
+import { parseNumbersAsText } from '../json/text.ts';
 import { MalformedError, Walk } from './bounds.ts';
 import {
   base64Json,

@@ -1,4 +1,4 @@
-import { membersOf } from '../json-text.ts';
+import { membersOf } from '../json/text.ts';
 
 /** How Debezium ends a change event. */
 const eventEnd = /"op":"([a-z])"(?:,"ts_[mun]s":(?:\d+|null)|,"transaction":null)*\}\}?$/;

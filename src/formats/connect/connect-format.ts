@@ -13,8 +13,8 @@ import {
   type Part,
   refusal,
 } from '../format.ts';
+import { compact, oneInteger } from '../json/text.ts';
 import { jsonSpelling } from '../json-spelling.ts';
-import { compact, oneInteger } from '../json-text.ts';
 import { decodedBytesMax, type RegistryFormat } from '../registry-format.ts';
 import { schemaIdIn } from '../schema-id.ts';
 import type { Spellings } from '../spelling.ts';

@@ -1,5 +1,5 @@
 import { jsonText } from '../codec.ts';
-import { membersOf } from '../json-text.ts';
+import { membersOf } from '../json/text.ts';
 import type { Spelling } from '../spelling.ts';
 import { type ConnectType, connectType } from './types.ts';
 
@@ -88,7 +88,7 @@ export class Envelopes {
     const known = this.recognize(bytes);
     try {
       if (known !== undefined)
-        return { envelope: known, payload: jsonText(bytes.subarray(known.opening.length, -1)).trim() };
+        return { envelope: known, payload: jsonText(bytes.subarray(known.opening.length, -1), 1).trim() };
     } catch {
       // Other members may follow the payload.
     }

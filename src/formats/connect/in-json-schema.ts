@@ -1,4 +1,5 @@
-import { itemsOf, membersOf } from '../json-text.ts';
+import { depthMax } from '../json/depth.ts';
+import { itemsOf, membersOf } from '../json/text.ts';
 import { type ConnectType, connectTimes, connectType, decimalName, variableDecimalName } from './types.ts';
 
 // Confluent's `JsonSchemaConverter` gives the name of a logical type as the `title` of its schema.
@@ -9,9 +10,6 @@ type Schema = Readonly<Record<string, unknown>>;
 export type Convert = (type: ConnectType, json: string, path: string) => string;
 /** Converts each value of a logical type in valid JSON, and leaves the rest as it is. */
 export type Converter = (json: string, convert: Convert, path: string) => string;
-
-/** JSON is not nested deeper. */
-const depthMax = 100;
 
 /** undefined: the schema has no logical types. It does not follow `$ref`. */
 export function converterOf(given: unknown, depth = 0): Converter | undefined {

@@ -8,7 +8,7 @@ import {
   withNanoseconds,
 } from '../avro/logical.ts';
 import { integerJson, integerOf, MismatchError, parseJson, type View } from '../codec.ts';
-import { itemsOf, membersOf } from '../json-text.ts';
+import { itemsOf, membersOf } from '../json/text.ts';
 import { fitsFloat } from '../numbers.ts';
 
 /** One type of a schema of Kafka Connect. All values are valid JSON, as text, so that numbers keep their digits. */

@@ -3,6 +3,7 @@ import descriptor from 'protobufjs/ext/descriptor.js';
 import protojson from 'protobufjs/ext/protojson.js';
 import { MalformedError, SchemaRefusedError, valuesMax, Walk } from '../avro/bounds.ts';
 import { attempt, type Codec, isUnsafeInteger, jsonText, MismatchError, parseJson, roundingError } from '../codec.ts';
+import { replaceTokens } from '../json/text.ts';
 import { fitsFloat, isSameNumber, shortFloat } from '../numbers.ts';
 import { comparableJson } from './comparable.ts';
 import { comparableConnectType, showConnectType, storeConnectType, useDeclaredNames } from './connect-types.ts';
@@ -140,7 +141,7 @@ function withinFloats(json: string): string {
 
 /** Gives large integers a fraction. `parseJson` would make text of them, which a `Struct` would store as text. */
 function withDoubles(json: string): string {
-  return json.replace(/"(?:[^"\\]+|\\.)*"|-?\d[\d.eE+-]*/g, (token) => (isUnsafeInteger(token) ? `${token}.0` : token));
+  return replaceTokens(json, (token) => (isUnsafeInteger(token) ? `${token}.0` : token));
 }
 
 /** Sets the floats that ProtoJSON has left out of the message because it takes -0 for their default. */

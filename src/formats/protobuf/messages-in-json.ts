@@ -1,5 +1,5 @@
 import protobuf from 'protobufjs';
-import { itemsOf, membersOf } from '../json-text.ts';
+import { itemsOf, membersOf } from '../json/text.ts';
 
 /** The JSON to put in place of a value's, by the name of its type: `float`, `.google.type.Date`. undefined: go on with its fields. */
 export type Rewrite = (typeName: string, json: string) => string | undefined;

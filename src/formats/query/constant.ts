@@ -1,5 +1,5 @@
 import { withNanoseconds } from '../avro/logical.ts';
-import { backslash, type Document, documentOf, quote, skipString } from './scanner.ts';
+import { backslash, type Document, documentOf, quote, skipString } from '../json/bytes.ts';
 import { type Kind, kindAt, kinds, textAt } from './value-text.ts';
 
 const likeNumber = /^"-?(0|[1-9]\d*)(\.\d+)?"$/;
@@ -18,7 +18,7 @@ export class Constant {
   /** What a text means where a schema has a number or a time. undefined: it looks like neither. */
   readonly typed: Constant | undefined;
   /** The nearest double to a number. */
-  readonly #nearest: number;
+  readonly nearest: number;
   readonly #isShort: boolean;
   /** The UTF-8 of a string. */
   readonly #bytes: Buffer | undefined;
@@ -28,7 +28,7 @@ export class Constant {
     const document = documentOf(json);
     this.kind = kindAt(document, 0);
     this.text = textAt(document, 0);
-    this.#nearest = this.kind === kinds.number ? Number(json) : Number.NaN;
+    this.nearest = this.kind === kinds.number ? Number(json) : Number.NaN;
     this.#isShort = !Number.isNaN(shortNumberAt(document, 0));
     this.#bytes = this.kind === kinds.string ? Buffer.from(JSON.parse(json) as string) : undefined;
     const typed =
@@ -44,12 +44,12 @@ export class Constant {
     if (kind === kinds.number) {
       const number = shortNumberAt(document, at);
       // Rounding keeps the order of numbers, but may make them equal.
-      if (number === this.#nearest ? this.#isShort : !Number.isNaN(number)) return number - this.#nearest;
+      if (number === this.nearest ? this.#isShort : !Number.isNaN(number)) return number - this.nearest;
     } else if (kind === kinds.string) {
       const order = compareString(document.bytes, at + 1, this.#bytes!);
       if (!Number.isNaN(order)) return order;
     }
-    const text = textAt(document, at);
+    const text = textAt(document, at, this.text.length + 1);
     return text === this.text ? 0 : text < this.text ? -1 : 1;
   }
 }
@@ -77,7 +77,7 @@ function timeOf(json: string): string | undefined {
 }
 
 /** NaN: the number has an exponent, or too many digits. */
-function shortNumberAt({ bytes, end }: Document, start: number): number {
+export function shortNumberAt({ bytes, end }: Document, start: number): number {
   const isNegative = bytes[start] === 0x2d;
   let whole = 0;
   let digits = 0;

@@ -1,6 +1,6 @@
 import type { Bytes, Format } from '../format.ts';
+import { closeBrace, type Document, documentOf, isValid, openBrace, skipSpace } from '../json/bytes.ts';
 import type { Projection } from './projection.ts';
-import { closeBrace, type Document, documentOf, isValid, openBrace, skipSpace } from './scanner.ts';
 
 /** `lacking`: the value names a schema that is not here. `prepare` of the format gets it. */
 export type NoDocument = 'not JSON' | 'lacking';

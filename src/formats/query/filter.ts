@@ -1,7 +1,8 @@
-import { itemsOf, membersOf } from '../json-text.ts';
-import { Constant, isTypedAt } from './constant.ts';
+import { nextTurn } from '../../runtime/turns.ts';
+import { type Document, documentOf, isValid, missing } from '../json/bytes.ts';
+import { itemsOf, membersOf } from '../json/text.ts';
+import { Constant, isTypedAt, shortNumberAt } from './constant.ts';
 import { invalid, Path, shown, type Visitor } from './path.ts';
-import { type Document, documentOf, isValid, missing } from './scanner.ts';
 import { kindAt, kinds, successor, textAt } from './value-text.ts';
 
 /** Sort texts from `from` on, and before `to`. */
@@ -19,6 +20,8 @@ export interface Condition {
 export interface Clause {
   /** The document need not be valid JSON, but then the result means nothing. */
   matches(document: Document): boolean;
+  /** Like `matches`, but it awaits `pause` before each condition. The document must not change meanwhile. */
+  matchesInSteps(document: Document, pause: () => Promise<void>): Promise<boolean>;
   /** What indexes can use. */
   readonly conditions: readonly Condition[];
   /** Of each list, one clause holds. */
@@ -27,6 +30,9 @@ export interface Clause {
 
 export const filterLimits = { bytes: 65_536, depth: 16, operators: 200, inValues: 1_000 } as const;
 
+/** Conditions may search so many bytes together before other requests get a turn. That takes a few milliseconds, or tens for tiny items. */
+export const searchBytesPerTurn = 512 * 1024;
+
 const known = '$eq, $ne, $gt, $gte, $lt, $lte, $in, $nin, $exists, $prefix and $not for a field, and $and and $or';
 
 /** A subset of MongoDB's filters. docs/QUERIES.md describes it. */
@@ -34,9 +40,11 @@ export class Filter implements Clause {
   /** As the client has written it. */
   readonly json: string;
   readonly matches: Clause['matches'];
+  readonly matchesInSteps: Clause['matchesInSteps'];
   readonly conditions: Clause['conditions'];
   readonly alternatives: Clause['alternatives'];
   #operators = 0;
+  #searchedBytes = 0;
 
   /** Throws `parameter_invalid`. */
   static parse(json: string): Filter {
@@ -49,8 +57,22 @@ export class Filter implements Clause {
     if (!isValid(documentOf(json)))
       throw invalid('The filter is not JSON, or is nested too deeply. Write one like {"price":{"$lt":5}}.');
     this.json = json;
-    const { matches, conditions, alternatives } = this.#filter(json.trim(), 1);
-    [this.matches, this.conditions, this.alternatives] = [matches, conditions, alternatives];
+    const clause = this.#filter(json.trim(), 1);
+    [this.matches, this.matchesInSteps] = [clause.matches, clause.matchesInSteps];
+    [this.conditions, this.alternatives] = [clause.conditions, clause.alternatives];
+  }
+
+  /** How often `matches` may search a document. */
+  get passes(): number {
+    return Math.max(1, this.#operators);
+  }
+
+  /** Like `matches`, for a loop over documents that do not change. After much work, it gives other requests turns. */
+  matchesInTurns(document: Document): boolean | Promise<boolean> {
+    this.#searchedBytes += this.passes * (document.end - document.start);
+    if (this.#searchedBytes <= searchBytesPerTurn) return this.matches(document);
+    this.#searchedBytes = 0;
+    return this.matchesInSteps(document, nextTurn);
   }
 
   #filter(json: string, depth: number): Clause {
@@ -158,7 +180,12 @@ function constantsOf(operator: string, json: string): Constant[] {
 
 function clauseOf(path: Path, visit: Visitor, condition?: Omit<Condition, 'path'>): Clause {
   const conditions = condition === undefined ? [] : [{ path, ranges: condition.ranges, points: condition.points }];
-  return { matches: (document) => path.some(document, visit), conditions, alternatives: [] };
+  return {
+    matches: (document) => path.some(document, visit),
+    matchesInSteps: (document, pause) => pause().then(() => path.some(document, visit)),
+    conditions,
+    alternatives: [],
+  };
 }
 
 function all(clauses: readonly Clause[]): Clause {
@@ -168,6 +195,7 @@ function all(clauses: readonly Clause[]): Clause {
       for (const clause of clauses) if (!clause.matches(document)) return false;
       return true;
     },
+    matchesInSteps: untilFirst(false, clauses),
     conditions: clauses.flatMap(({ conditions }) => conditions),
     alternatives: clauses.flatMap(({ alternatives }) => alternatives),
   };
@@ -177,13 +205,27 @@ function any(clauses: readonly Clause[]): Clause {
   if (clauses.length === 1) return clauses[0]!;
   return {
     matches: (document) => clauses.some((each) => each.matches(document)),
+    matchesInSteps: untilFirst(true, clauses),
     conditions: [],
     alternatives: [clauses],
   };
 }
 
+/** The first clause with this verdict decides. */
+function untilFirst(verdict: boolean, clauses: readonly Clause[]): Clause['matchesInSteps'] {
+  return async (document, pause) => {
+    for (const clause of clauses) if ((await clause.matchesInSteps(document, pause)) === verdict) return verdict;
+    return !verdict;
+  };
+}
+
 function not(clause: Clause): Clause {
-  return { matches: (document) => !clause.matches(document), conditions: [], alternatives: [] };
+  return {
+    matches: (document) => !clause.matches(document),
+    matchesInSteps: async (document, pause) => !(await clause.matchesInSteps(document, pause)),
+    conditions: [],
+    alternatives: [],
+  };
 }
 
 function meaningsOf(constant: Constant): Constant[] {
@@ -199,8 +241,14 @@ function oneOf(path: Path, constants: readonly Constant[]): Clause {
   if (constants.length === 1) return clauseOf(path, (document, at) => only!.compare(document, at) === 0, condition);
   const [texts, typedTexts] = [new Set(constants.map(({ text }) => text)), new Set(points)];
   const present = new Set(meanings.map(({ kind }) => kind));
-  const isListed: Visitor = (document, at) =>
-    present.has(kindAt(document, at)) && (isTypedAt(document, at) ? typedTexts : texts).has(textAt(document, at));
+  // NaN stands for the long numbers, which only their sort text tells apart.
+  const numbers = new Set([Number.NaN, ...meanings.map(({ nearest }) => nearest)]);
+  const lengthMax = Math.max(0, ...points.map(({ length }) => length)) + 1;
+  const isListed: Visitor = (document, at) => {
+    const kind = kindAt(document, at);
+    if (!present.has(kind) || (kind === kinds.number && !numbers.has(shortNumberAt(document, at)))) return false;
+    return (isTypedAt(document, at) ? typedTexts : texts).has(textAt(document, at, lengthMax));
+  };
   return clauseOf(path, isListed, condition);
 }
 

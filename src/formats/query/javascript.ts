@@ -1,5 +1,6 @@
 import { isDate } from 'node:util/types';
-import { parseNumbersAsText } from '../json-text.ts';
+import { depthMax } from '../json/depth.ts';
+import { parseNumbersAsText } from '../json/text.ts';
 import { fitsFloat, isSameNumber } from '../numbers.ts';
 
 // Filters and values as JavaScript programs have them, for the client and the library.
@@ -13,9 +14,6 @@ export interface Where {
 }
 
 export type WhereValue = Constant | Where | readonly WhereValue[];
-
-/** More than any filter may have. It ends the walk through an object that contains itself. */
-const depthMax = 100;
 
 /** Throws a `TypeError` for all that `JSON.stringify` would drop or change, since the filter would then match other entries. */
 export function whereJson(where: Where | undefined): string {

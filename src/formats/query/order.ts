@@ -1,5 +1,5 @@
+import { type Document, missing } from '../json/bytes.ts';
 import { invalid, Path, shown } from './path.ts';
-import { type Document, missing } from './scanner.ts';
 import { sortTextAt, sortTexts } from './sort-values.ts';
 
 const fieldsMax = 8;

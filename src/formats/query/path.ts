@@ -1,5 +1,5 @@
 import { BitacoraError } from '../../runtime/errors.ts';
-import { type Document, findMember, firstItem, missing, nextItem, openBrace, openBracket } from './scanner.ts';
+import { type Document, findMember, firstItem, missing, nextItem, openBrace, openBracket } from '../json/bytes.ts';
 
 /** Gets a value, or `missing`, and returns true to end the search. `isSpread`: it is an array whose items came before. */
 export type Visitor = (document: Document, at: number, isSpread: boolean) => boolean;
@@ -26,6 +26,8 @@ export class Path {
   readonly names: readonly Buffer[];
   /** For each part, the item of an array that it may mean; -1: none. */
   readonly indexes: readonly number[];
+  /** The arrays that this search has met since a number meant both an item and a field. Each such number would double the work. */
+  #searched: Set<number> | undefined;
 
   /** Throws `parameter_invalid`. */
   constructor(name: string) {
@@ -46,6 +48,7 @@ export class Path {
   /** Whether the visitor returns true for one of the values. A document that is no object has no fields. */
   some(document: Document, visit: Visitor): boolean {
     this.hasMetArray = false;
+    this.#searched = undefined;
     if (document.bytes[document.start] !== openBrace) return visit(document, missing, false);
     return this.#from(document, document.start, 0, visit);
   }
@@ -62,6 +65,9 @@ export class Path {
     const isLast = depth === names.length;
     if (bytes[at] !== openBracket) return visit(document, isLast ? at : missing, false);
     this.hasMetArray = true;
+    const place = at * (partsMax + 1) + depth;
+    if (this.#searched?.has(place)) return false;
+    this.#searched?.add(place);
     for (let item = firstItem(bytes, at, end), i = 0; item !== missing; item = nextItem(bytes, item, end), i += 1) {
       if (isLast ? visit(document, item, false) : this.#inItem(document, item, i, depth, visit)) return true;
     }
@@ -73,6 +79,7 @@ export class Path {
     if (first === openBrace && this.#from(document, item, depth, visit)) return true;
     if (index !== this.indexes[depth]) return false;
     if (depth + 1 === this.names.length) return visit(document, item, false);
+    if (first === openBrace) this.#searched ??= new Set();
     return (first === openBrace || first === openBracket) && this.#from(document, item, depth + 1, visit);
   }
 }

@@ -1,4 +1,4 @@
-import { itemsOf, membersOf } from '../json-text.ts';
+import { JsonReader } from '../json/text.ts';
 import { invalid, Path } from './path.ts';
 
 const fieldsMax = 200;
@@ -20,8 +20,8 @@ export class Projection {
 
   /** `json` must be valid. The result is an object with the members in their order. */
   of(json: string): string {
-    const value = json.trim();
-    return value.startsWith('{') ? cut(value, this.#kept)! : '{}';
+    const reader = new JsonReader(json);
+    return reader.first === '{' ? cut(reader, this.#kept)! : '{}';
   }
 }
 
@@ -31,14 +31,18 @@ function keep(kept: Kept, [name, ...rest]: readonly string[]): void {
   if (inner !== true) keep(inner, rest);
 }
 
-/** undefined: the value has no fields. */
-function cut(json: string, kept: Kept): string | undefined {
-  if (json.startsWith('[')) return `[${itemsOf(json).flatMap((item) => cut(item, kept) ?? [])}]`;
-  if (!json.startsWith('{')) return undefined;
-  const members = membersOf(json).flatMap(([name, value]) => {
-    const inner = kept.get(name);
-    const left = inner === true ? value : inner && cut(value, inner);
-    return left === undefined ? [] : `${JSON.stringify(name)}:${left}`;
+/** Reads the next value. undefined: nothing of it is left. */
+function cut(reader: JsonReader, kept: Kept | true | undefined): string | undefined {
+  const { first } = reader;
+  if (typeof kept !== 'object' || (first !== '[' && first !== '{')) {
+    const value = reader.value();
+    return kept === true ? value : undefined;
+  }
+  const parts = reader.map(() => {
+    if (first === '[') return cut(reader, kept);
+    const name = reader.name();
+    const left = cut(reader, kept.get(name));
+    return left && `${JSON.stringify(name)}:${left}`;
   });
-  return `{${members}}`;
+  return `${first}${parts.filter((part) => part !== undefined)}${first === '[' ? ']' : '}'}`;
 }

@@ -1,5 +1,5 @@
+import { type Document, findMember, firstItem, missing, nextItem, openBrace, openBracket } from '../json/bytes.ts';
 import type { Path } from './path.ts';
-import { type Document, findMember, firstItem, missing, nextItem, openBrace, openBracket } from './scanner.ts';
 import { nullText, textAt } from './value-text.ts';
 
 /*
@@ -29,7 +29,7 @@ const emptyArrayText = '\x00';
 
 /** The sort text of one value. */
 export function sortTextAt(document: Document, at: number): string {
-  const text = textAt(document, at);
+  const text = textAt(document, at, textBytesMax);
   return text.length > textBytesMax ? text.slice(0, textBytesMax) : text;
 }
 

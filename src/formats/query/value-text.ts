@@ -1,19 +1,21 @@
-import { closed, numberText, plainNumberText, tags } from '../sort-text.ts';
 import {
   backslash,
+  closeBrace,
   type Document,
-  depthMax,
   firstItem,
+  itemAfter,
   missing,
-  nextItem,
   openBrace,
   openBracket,
   quote,
+  skipSpace,
   skipString,
   skipValue,
   unescaped,
   valueAfter,
-} from './scanner.ts';
+} from '../json/bytes.ts';
+import { depthMax } from '../json/depth.ts';
+import { closed, numberText, plainNumberText, tags } from '../sort-text.ts';
 
 // The sort texts of queries. They differ from those of keys in objects, whose fields compare in their written order, as in MongoDB.
 
@@ -44,27 +46,46 @@ export function kindAt({ bytes }: Document, at: number): Kind {
   return first === 0x6e ? kinds.null : kinds.boolean;
 }
 
-export function textAt(document: Document, at: number, depth = 0): string {
+/** The position after the value that `textAt` has read last. It saves a second pass over each level of a nested value. */
+let valueEnd = 0;
+
+/** The sort text of a value. Only its first `lengthMax` characters are sure to be there, so a caller need not pay for a large array. */
+export function textAt(document: Document, at: number, lengthMax = Number.POSITIVE_INFINITY, depth = 0): string {
   const { bytes, end } = document;
-  const kind = depth > depthMax ? kinds.null : kindAt(document, at);
-  if (kind === kinds.string) return tags.string + stringText(bytes, at, skipString(bytes, at, end));
-  if (kind === kinds.number) {
-    const after = skipValue(bytes, at, end);
-    return plainNumberText(bytes, at, after) ?? anyNumberText(bytes.toString('latin1', at, after));
+  if (at === missing) return nullText;
+  const kind = kindAt(document, at);
+  if ((kind === kinds.object || kind === kinds.array) && depth < depthMax) {
+    return nestedText(document, at, kind, lengthMax, depth);
   }
-  if (kind === kinds.null) return nullText;
+  const after = skipValue(bytes, at, end);
+  valueEnd = after;
+  if (kind === kinds.string) return tags.string + stringText(bytes, at, after);
+  if (kind === kinds.number) {
+    return plainNumberText(bytes, at, after) ?? numberText(bytes.toString('latin1', at, after), true);
+  }
   if (kind === kinds.boolean) return bytes[at] === 0x66 ? '\x08' : '\x09';
+  return nullText;
+}
+
+function nestedText(document: Document, at: number, kind: Kind, lengthMax: number, depth: number): string {
+  const { bytes, end } = document;
   let text = kind.from;
-  for (let item = firstItem(bytes, at, end); item !== missing; item = nextItem(bytes, item, end)) {
+  valueEnd = at + 1;
+  for (let item = firstItem(bytes, at, end); item !== missing; item = itemAfter(bytes, valueEnd, end)) {
+    if (text.length >= lengthMax) break;
     if (kind === kinds.object) {
+      if (bytes[item] !== quote) break;
       const [name, nameEnd] = [item, skipString(bytes, item, end)];
       item = valueAfter(bytes, nameEnd, end);
       if (item === missing) break;
       // The kind of the value counts before the name.
       text += kindAt(document, item).from + stringText(bytes, name, nameEnd);
     }
-    text += textAt(document, item, depth + 1);
+    text += textAt(document, item, lengthMax - text.length, depth + 1);
   }
+  const closing = skipSpace(bytes, valueEnd, end);
+  // If the loop has ended early, the outer levels end too.
+  valueEnd = (bytes[closing]! | 0x20) === closeBrace ? closing + 1 : end;
   return `${text}\x00`;
 }
 
@@ -73,15 +94,6 @@ function stringText(bytes: Buffer, start: number, end: number): string {
     if (bytes[at] === backslash) return closed(unescaped(bytes, start, end).toString('latin1'));
   }
   return `${bytes.toString('latin1', start + 1, end - 1)}\x00\x01`;
-}
-
-/** Numbers whose exponent has more than four digits are beyond all that a filter may have, and equal among themselves. */
-function anyNumberText(number: string): string {
-  try {
-    return numberText(number);
-  } catch {
-    return numberText(`${number.startsWith('-') ? '-' : ''}1e${/e-/i.test(number) ? '-' : ''}32000`);
-  }
 }
 
 /** The lowest text after all that begin with this one. */

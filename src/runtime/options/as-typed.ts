@@ -27,7 +27,9 @@ export function existingPath(path: string): string {
  * in place of its path, or the next line of a file, which has run into this one.
  */
 export function mayHaveSecret(text: string): boolean {
-  const isInAddress = /:\/.*[@?]/s.test(text) || (text.includes(':') && text.lastIndexOf('@') > text.indexOf(':'));
+  const follows = (first: string, then: string): boolean =>
+    text.includes(first) && text.lastIndexOf(then) > text.indexOf(first);
+  const isInAddress = follows(':/', '?') || follows(':', '@');
   const namesSecret =
     /(password|passwd|secret|token|jaas.?config|user.?info|(ssl|api|access|keystore).?key|_headers|\.pem)["']?[\s:=]+\S/i.test(
       text,

@@ -6,6 +6,7 @@ import { mayHaveSecret } from './as-typed.ts';
 const require = createRequire(import.meta.url);
 
 const fileCharactersMax = 1_048_576;
+const repeatedCharactersMax = 4 * fileCharactersMax;
 
 const quoteIt = 'put the value in single quotes';
 
@@ -23,7 +24,10 @@ const faults: Partial<Record<Yaml.ErrorCode, string>> = {
 
 interface Parsed {
   readonly yaml: typeof Yaml;
-  readonly document: Yaml.Document;
+  /** The node that each alias stands for. */
+  readonly targets: ReadonlyMap<Yaml.Alias, Yaml.Node | undefined>;
+  /** The size of all that has been read through aliases. */
+  repeatedCharacters: number;
   placeOf(offset: number): string;
 }
 
@@ -43,7 +47,21 @@ export function parseYaml(path: string, text: string): YamlValue {
   const placeOf = (offset: number): string => `${path}, line ${lineCounter.linePos(offset).line}`;
   const [fault] = [...document.errors, ...document.warnings];
   if (fault !== undefined) throw new FatalError(`${placeOf(fault.pos[0])}: ${faults[fault.code] ?? fault.message}`);
-  return new YamlValue({ yaml, document, placeOf }, 'the file', document.contents, document.contents?.range[0] ?? 0);
+  const parsed = { yaml, targets: aliasTargets(yaml, document), repeatedCharacters: 0, placeOf };
+  return new YamlValue(parsed, 'the file', document.contents, document.contents?.range[0] ?? 0);
+}
+
+/** Takes one pass. The library's `resolve` takes one for each alias. */
+function aliasTargets(yaml: typeof Yaml, document: Yaml.Document): Parsed['targets'] {
+  const anchors = new Map<string, Yaml.Node>();
+  const targets = new Map<Yaml.Alias, Yaml.Node | undefined>();
+  yaml.visit(document, {
+    Node: (_, node) => {
+      if (yaml.isAlias(node)) targets.set(node, anchors.get(node.source));
+      else if (node.anchor !== undefined) anchors.set(node.anchor, node);
+    },
+  });
+  return targets;
 }
 
 /** A value in a file. Its methods throw a `FatalError` that names the line if the value is of another kind. */
@@ -58,8 +76,7 @@ export class YamlValue {
     this.name = name;
     this.place = parsed.placeOf(offset);
     this.#parsed = parsed;
-    this.#node = parsed.yaml.isAlias(node) ? node.resolve(parsed.document) : node;
-    if (this.#node === undefined) throw this.fault(`a value that begins with * refers to an anchor: ${quoteIt}`);
+    this.#node = parsed.yaml.isAlias(node) ? this.#targetOf(node) : node;
   }
 
   get kind(): 'nothing' | 'text' | 'list' | 'map' {
@@ -101,6 +118,15 @@ export class YamlValue {
       entries.set(entry.name, entry);
     }
     return [...entries.values()];
+  }
+
+  #targetOf(alias: Yaml.Alias): Yaml.Node {
+    const parsed = this.#parsed;
+    const target = parsed.targets.get(alias);
+    if (target === undefined) throw this.fault(`a value that begins with * refers to an anchor: ${quoteIt}`);
+    parsed.repeatedCharacters += target.range![1] - target.range![0];
+    if (parsed.repeatedCharacters <= repeatedCharactersMax) return target;
+    throw this.fault('the aliases up to here repeat more than 4 MiB: use fewer, or make their anchors smaller');
   }
 
   #expect(kind: YamlValue['kind'], expected: string): void {

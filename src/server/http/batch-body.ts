@@ -1,11 +1,12 @@
-import { compact, itemsOf } from '../../formats/json-text.ts';
+import { countValues } from '../../formats/json/bytes.ts';
+import { compact, itemsOf } from '../../formats/json/text.ts';
 import { BitacoraError } from '../../runtime/errors.ts';
 import { TextError, toUtf8 } from '../../runtime/text-file.ts';
 import type { Key, Write } from '../../table/api/table-api.ts';
 import type { TableNames } from '../other-topic.ts';
 import type { BodyLimit } from './body.ts';
 import { conditionFrom } from './conditions.ts';
-import { countValues, parseObject } from './json.ts';
+import { parseObject } from './json.ts';
 import { base64, invalid, memberTexts, text } from './json-members.ts';
 import { ttlMs } from './parameters.ts';
 import { parseHeaders } from './record-headers.ts';

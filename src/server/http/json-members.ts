@@ -1,4 +1,4 @@
-import { membersOf } from '../../formats/json-text.ts';
+import { membersOf } from '../../formats/json/text.ts';
 import { BitacoraError } from '../../runtime/errors.ts';
 
 // Checks the members of the JSON in a request. `place` names the member in errors.

@@ -1,5 +1,6 @@
 import { isUtf8 } from 'node:buffer';
 import type { TableFormat } from '../../formats/format.ts';
+import { countValues } from '../../formats/json/bytes.ts';
 import type { HeaderList, StoredValue } from '../../table/table.ts';
 import { headersJson } from './record-headers.ts';
 
@@ -103,7 +104,7 @@ export function parseObject(
   valuesMax: number,
   values = countValues(body, valuesMax),
 ): Readonly<Record<string, unknown>> | undefined {
-  // Decoding would silently change bytes that are not UTF-8.
+  // Decoding would silently change bytes that are not UTF-8. Half a million values fit into 1 MiB, and take 100 ms to parse.
   if (!isUtf8(body) || values > valuesMax) return undefined;
   try {
     const value: unknown = JSON.parse(body.toString('utf8'));
@@ -112,17 +113,4 @@ export function parseObject(
   } catch {
     return undefined;
   }
-}
-
-/** Counts values without parsing them. Parsing half a million, which fit into 1 MiB, would block the event loop for 100 ms. */
-export function countValues(body: Buffer, valuesMax: number): number {
-  let values = 0;
-  let isText = false;
-  for (let at = 0; at < body.length && values <= valuesMax; at += 1) {
-    const character = body[at];
-    if (character === 0x5c) at += 1;
-    else if (character === 0x22) isText = !isText;
-    else if (!isText && (character === 0x2c || character === 0x5b || character === 0x7b)) values += 1;
-  }
-  return values;
 }

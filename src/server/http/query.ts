@@ -1,5 +1,5 @@
+import { documentOf, isValid } from '../../formats/json/bytes.ts';
 import { parseQuery, type QueryTexts } from '../../formats/query/query.ts';
-import { documentOf, isValid } from '../../formats/query/scanner.ts';
 import { BitacoraError } from '../../runtime/errors.ts';
 import type { QueryPage, TableApi } from '../../table/api/table-api.ts';
 import type { Consistency } from '../../table/table.ts';

@@ -1,6 +1,6 @@
 import { isUtf8 } from 'node:buffer';
 import { bytesMember } from '../../formats/format.ts';
-import { itemsOf } from '../../formats/json-text.ts';
+import { itemsOf } from '../../formats/json/text.ts';
 import type { HeaderList } from '../../table/table.ts';
 import { base64, invalid, memberTexts, text } from './json-members.ts';
 

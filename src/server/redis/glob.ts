@@ -1,6 +1,6 @@
 import { ErrorReply } from './resp.ts';
 
-/** The time of a match grows with the length of the pattern times that of the key. */
+/** Each byte of a key takes one step for every 32 bytes of the pattern. */
 const patternBytesMax = 1_024;
 /** `*`, `?`, a class such as `[^a-z]`, or a character, perhaps after a backslash. As in Redis, the end of the pattern ends a class too. */
 const parts = /(\*)|(\?)|\[(\^?)((?:\\.|[^\]\\])*)\]?|\\?(.)/gs;
@@ -11,48 +11,70 @@ export interface Glob {
   matches(text: string): boolean;
 }
 
-type Token = '*' | ((byte: string) => boolean);
-
-/** A pattern as Redis has them, with one character for each byte. */
+/**
+ * A pattern as Redis has them, with one character for each byte. A match follows all ways through the pattern at once, and so never goes
+ * back in the text (the Shift-And algorithm). Bit n of a state says that the text so far matches the first n parts that are not `*`.
+ */
 export function parseGlob(pattern: string): Glob | ErrorReply {
   if (pattern.length > patternBytesMax) return new ErrorReply(`ERR a pattern has at most ${patternBytesMax} bytes`);
-  const tokens: Token[] = [];
+  const words = (pattern.length >> 5) + 1;
+  /** For each byte, the bits of the parts that take it. */
+  const takers = new Int32Array(256 * words);
+  /** The bits of the parts that a `*` follows. */
+  const stars = new Int32Array(words);
+  let count = 0;
   let prefix = '';
-  for (const [, star, any, negation, members, literal] of pattern.matchAll(parts)) {
-    if (star !== undefined) tokens.push('*');
-    else if (any !== undefined) tokens.push(() => true);
-    else if (members !== undefined) tokens.push(classOf(members, negation === '^'));
-    else {
-      if (tokens.length === prefix.length) prefix += literal;
-      tokens.push((byte) => byte === literal);
+  let isLiteral = true;
+  for (const [, star, , negation, members = '', literal] of pattern.matchAll(parts)) {
+    isLiteral &&= literal !== undefined;
+    if (isLiteral) prefix += literal;
+    if (star !== undefined) {
+      stars[count >> 5]! |= 1 << count;
+      continue;
+    }
+    count += 1;
+    // `?` is a class that excludes nothing.
+    for (const byte of literal === undefined ? bytesOfClass(members, negation !== '') : [literal.charCodeAt(0)]) {
+      takers[byte * words + (count >> 5)]! |= 1 << count;
     }
   }
-  return { prefix: Buffer.from(prefix, 'latin1'), matches: (text) => matches(tokens, text) };
-}
-
-function classOf(members: string, isNegated: boolean): Token {
-  const ranges = [...members.matchAll(/\\?(.)(?:-\\?(.))?/gs)].map(([, from, to = from]) => [from!, to!].sort());
-  return (byte) => ranges.some(([from, to]) => from! <= byte && byte <= to!) !== isNegated;
-}
-
-/** Goes back to the last `*` only, so that no pattern takes exponential time. */
-function matches(tokens: readonly Token[], text: string): boolean {
-  let [at, token] = [0, 0];
-  let star: { readonly token: number; at: number } | undefined;
-  while (at < text.length) {
-    const current = tokens[token];
-    if (current === '*') {
-      star = { token, at };
-      token += 1;
-    } else if (current?.(text[at]!)) {
-      at += 1;
-      token += 1;
-    } else if (star === undefined) return false;
-    else {
-      star.at += 1;
-      at = star.at;
-      token = star.token + 1;
+  const state = new Int32Array((count >> 5) + 1);
+  const endsWithStar = hasBit(stars, count);
+  const matches = (text: string): boolean => {
+    if (text.length < count) return false;
+    state.fill(0)[0] = 1;
+    for (let at = 0; at < text.length && !(endsWithStar && hasBit(state, count)); at += 1) {
+      if (!advance(state, takers, text.charCodeAt(at) * words, stars)) return false;
     }
+    return hasBit(state, count);
+  };
+  return { prefix: Buffer.from(prefix, 'latin1'), matches };
+}
+
+/** Takes the byte whose bits begin at `row`. Returns whether any way through the pattern is left. */
+function advance(state: Int32Array, takers: Int32Array, row: number, stars: Int32Array): boolean {
+  let left = 0;
+  for (let word = 0, carry = 0; word < state.length; word += 1) {
+    const bits = state[word]!;
+    const next = (((bits << 1) | carry) & takers[row + word]!) | (bits & stars[word]!);
+    state[word] = next;
+    carry = bits >>> 31;
+    left |= next;
   }
-  return tokens.slice(token).every((each) => each === '*');
+  return left !== 0;
+}
+
+function hasBit(bits: Int32Array, index: number): boolean {
+  return (bits[index >> 5]! & (1 << index)) !== 0;
+}
+
+function bytesOfClass(members: string, isNegated: boolean): number[] {
+  const isMember = new Uint8Array(256);
+  for (const [, from, to = from] of members.matchAll(/\\?(.)(?:-\\?(.))?/gs)) {
+    const codes = [from!.charCodeAt(0), to!.charCodeAt(0)];
+    isMember.fill(1, Math.min(...codes), Math.max(...codes) + 1);
+  }
+  const bytes: number[] = [];
+  for (let byte = 0; byte < 256; byte += 1) if (isMember[byte] !== Number(isNegated)) bytes.push(byte);
+  return bytes;
 }

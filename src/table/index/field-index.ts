@@ -1,5 +1,5 @@
+import type { Document } from '../../formats/json/bytes.ts';
 import { Path } from '../../formats/query/path.ts';
-import type { Document } from '../../formats/query/scanner.ts';
 import { nullText, textAt } from '../../formats/query/value-text.ts';
 import type { IdSet } from '../../store/sorted-texts.ts';
 import { SortedTexts } from '../../store/sorted-texts.ts';
@@ -78,7 +78,7 @@ export class FieldIndex {
   }
 
   readonly #visit = (document: Document, at: number, isSpread: boolean): boolean =>
-    !isSpread && this.#values.push(cut(textAt(document, at))) > entriesMax;
+    !isSpread && this.#values.push(cut(textAt(document, at, textBytesMax))) > entriesMax;
 }
 
 export function cut(text: string): string {

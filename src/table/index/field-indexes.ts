@@ -1,6 +1,6 @@
 import type { Format } from '../../formats/format.ts';
+import type { Document } from '../../formats/json/bytes.ts';
 import { DocumentReader, type NoDocument } from '../../formats/query/documents.ts';
-import type { Document } from '../../formats/query/scanner.ts';
 import type { Clock } from '../../runtime/clock.ts';
 import { BitacoraError, rootMessage } from '../../runtime/errors.ts';
 import type { Logger } from '../../runtime/logger.ts';

@@ -32,6 +32,8 @@ const waitingMax = 100_000;
 export class KeyIndex implements KeyObserver {
   /** Whether it has all keys, except those that have come since and wait for their schema. */
   isBuilt = false;
+  /** Whether it has been built since the store was last cleared. */
+  wasBuilt = false;
   /** Why it waits, as text for users; undefined: it does not. */
   problem: string | undefined;
   /** The newest key, if it has a value: producers write theirs like this. */
@@ -155,6 +157,7 @@ export class KeyIndex implements KeyObserver {
   }
 
   cleared(): void {
+    this.wasBuilt = false;
     this.#forget();
     this.stop();
     this.#options.values.clear();
@@ -373,7 +376,7 @@ export class KeyIndex implements KeyObserver {
       }
     }
     this.isBuilt = this.#next !== undefined;
-    if (this.isBuilt) this.#exampleMs = 0;
+    if (this.isBuilt) [this.#exampleMs, this.wasBuilt] = [0, true];
     this.#working = undefined;
     this.#endTrying();
   }

@@ -1,5 +1,7 @@
 import type { Format } from '../../formats/format.ts';
+import type { Document } from '../../formats/json/bytes.ts';
 import { DocumentReader, isJson } from '../../formats/query/documents.ts';
+import { searchBytesPerTurn } from '../../formats/query/filter.ts';
 import type { Place } from '../../formats/query/order.ts';
 import type { Query } from '../../formats/query/query.ts';
 import { Sieve } from '../../formats/query/sieve.ts';
@@ -48,7 +50,7 @@ export interface QueryResult {
 
 /** A query keeps the event loop for this long at a time. */
 const sliceMs = 2;
-/** It looks at the clock after so many bytes. */
+/** It looks at the clock after its conditions have searched so many bytes. */
 const bytesPerLook = 32 * 1024;
 /** Keys and values of one page, unless it has only one entry. */
 const pageBytesMax = 1024 * 1024;
@@ -58,6 +60,7 @@ export class QueryRun {
   readonly #parts: QueryParts;
   readonly #query: Query;
   readonly #reader: DocumentReader;
+  readonly #passes: number;
   readonly #best: Best;
   readonly #counted: Counted | undefined;
   /** undefined: all keys. */
@@ -67,6 +70,8 @@ export class QueryRun {
   /** Only without an index, whose keys mostly match. */
   #sieve: Sieve | undefined;
   #lacking: StoredValue | undefined;
+  /** A copy of a value on which the filter would take longer than a slice. */
+  #large: { readonly id: number; readonly key: string; readonly document: Document } | undefined;
   #nowMs = 0;
   #sliceEndMs = 0;
   #bytes = 0;
@@ -77,6 +82,7 @@ export class QueryRun {
     this.#parts = parts;
     this.#query = query;
     this.#reader = new DocumentReader(parts.format);
+    this.#passes = query.filter.passes;
     this.#best = new Best(query.limit);
     this.#counted = query.isCount ? new Counted() : undefined;
     this.#prefixes = query.prefixes[0]?.length === 0 ? undefined : query.prefixes;
@@ -91,11 +97,14 @@ export class QueryRun {
     let walks = walksOf(this.#query, plan, rows, this.#best);
     if (plan === undefined) this.#sieve = Sieve.of(this.#query.filter);
     let stopTracking: (() => void) | undefined;
+    const pause = async (): Promise<void> => {
+      if (clock.monotonicMs() > deadlineMs) throw this.#tooSlow(plan);
+      await (this.#lacking === undefined ? nextTurn() : this.#getSchema());
+    };
     try {
       for (let done = this.#slice(walks, 0); done <= walks.length; done = this.#slice(walks, done)) {
-        if (clock.monotonicMs() > deadlineMs) throw this.#tooSlow(plan);
         stopTracking ??= indexes.track(this.#again);
-        await (this.#lacking === undefined ? nextTurn() : this.#getSchema());
+        await (this.#large === undefined ? pause() : this.#considerLarge(pause));
         if (indexes.clearings !== clearings) throw notCaughtUp('The query would leave keys out.');
         if (plan === undefined || plan.every(({ index }) => index.isBuilt)) continue;
         // The index was removed.
@@ -142,11 +151,11 @@ export class QueryRun {
   readonly #examine = (id: number): boolean => {
     const { rows, partitions } = this.#parts;
     const entry = rows.valueOf(id);
-    this.#bytes += entry === undefined ? 64 : entry.bytes;
+    this.#bytes += entry === undefined ? 64 : entry.bytes * this.#passes;
     const isWanted = entry !== undefined && (partitions?.has(entry.partition) ?? true);
     if (isWanted && entry.isLive(this.#nowMs) && (this.#prefixes?.some((prefix) => hasPrefix(entry, prefix)) ?? true)) {
       if (!this.#isOlderSpelling(entry)) this.#consider(id, entry);
-      if (this.#lacking !== undefined) return false;
+      if (this.#lacking !== undefined || this.#large !== undefined) return false;
     }
     if (this.#bytes < bytesPerLook) return true;
     this.#bytes = 0;
@@ -166,7 +175,31 @@ export class QueryRun {
       this.#lacking = entry.copy();
       this.#again.add(id);
     } else if (document === 'not JSON') this.#notJson += 1;
-    if (typeof document === 'string' || this.#sieve?.mayMatch(document) === false || !filter.matches(document)) return;
+    if (typeof document === 'string' || this.#sieve?.mayMatch(document) === false) return;
+    const { bytes, start, end } = document;
+    if ((end - start) * this.#passes > searchBytesPerTurn && this.#passes > 1) {
+      const copy = {
+        bytes: Buffer.from(bytes.subarray(start, end)),
+        start: 0,
+        end: end - start,
+        isTyped: document.isTyped,
+      };
+      this.#large = { id, key: entry.keyText, document: copy };
+    } else if (filter.matches(document)) this.#keep(id, document, entry);
+  }
+
+  /** If the value changes meanwhile, it is examined again like any other. */
+  async #considerLarge(pause: () => Promise<void>): Promise<void> {
+    const { id, key, document } = this.#large!;
+    this.#large = undefined;
+    if (await this.#query.filter.matchesInSteps(document, pause)) this.#keep(id, document, { keyText: key });
+  }
+
+  /** Counts a match, or gives it its place on the page. */
+  #keep(id: number, document: Document, entry: Pick<EntryCursor, 'keyText'>): void {
+    const { order, after } = this.#query;
+    const { bound } = this.#best;
+    const [field] = order.fields;
     let place: Place | undefined;
     if (this.#counted === undefined) {
       const first = field?.textOf(document) ?? '';

@@ -100,6 +100,11 @@ export class KeyFinder implements Lookup {
       : `the node cannot read its keys yet: ${this.index.problem}`;
   }
 
+  /** Like `delay`, but a node stays ready while it indexes its keys again: one record makes all nodes do that at the same moment. */
+  get whyNotReady(): string | undefined {
+    return this.index.wasBuilt && this.index.problem === undefined ? undefined : this.delay;
+  }
+
   /** Memory has the whole topic. Keys with one spelling need the index only for ranges. */
   begin(): void {
     if (!this.values.areUnique) this.index.build();

@@ -62,7 +62,7 @@ export class ShardedQuery {
       await (format.prepare?.(value.latin1, value.contentType) ?? pace());
       const document = reader.of(value);
       if (document === 'lacking') throw missingSchema();
-      if (document === 'not JSON' || !filter.matches(document)) continue;
+      if (document === 'not JSON' || !(await filter.matchesInTurns(document))) continue;
       const place = order.placeOf(document, key.toString('latin1'));
       const isOnPage =
         (after === undefined || place.text > after.text) && (end === undefined || place.text <= end.text);

@@ -1,6 +1,6 @@
 import type { Format } from '../../formats/format.ts';
+import type { Document } from '../../formats/json/bytes.ts';
 import { type DocumentReader, type NoDocument, shownJson } from '../../formats/query/documents.ts';
-import type { Document } from '../../formats/query/scanner.ts';
 import type { StoredValue } from '../../store/store.ts';
 
 const scratch = Buffer.allocUnsafeSlow(16 * 1024);

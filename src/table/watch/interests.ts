@@ -1,9 +1,14 @@
 import type { DocumentReader } from '../../formats/query/documents.ts';
-import type { Clause } from '../../formats/query/filter.ts';
+import { type Clause, filterLimits, searchBytesPerTurn } from '../../formats/query/filter.ts';
 import type { Path, Visitor } from '../../formats/query/path.ts';
 import { textAt } from '../../formats/query/value-text.ts';
 import type { Decoded, Transition } from './decoded.ts';
 import type { LiveQuery } from './live-query.ts';
+
+/** So many fields are looked for in a value of any size, or each large value would wake all watchers. */
+const fewFields = 4;
+/** No constant of a filter has a longer sort text. */
+const textLengthMax = 4 * filterLimits.bytes;
 
 /** A field and the sort text of a constant that a filter compares it with. */
 type Point = readonly [path: Path, text: string];
@@ -36,7 +41,7 @@ export class Interests {
   /** undefined: the filter needs no constant, so any change may concern it. */
   readonly #queries = new Map<LiveQuery, Interest | undefined>();
   readonly #fields = new Map<string, Field>();
-  /** Changes that could not be decoded when they came. */
+  /** Changes that could not be decoded or searched when they came. */
   readonly #unsorted: number[] = [];
   readonly #wake: (name: string | undefined) => void;
   #reader: DocumentReader | undefined;
@@ -90,8 +95,10 @@ export class Interests {
     for (const { postings } of this.#fields.values()) for (const { numbers } of postings.values()) drop(numbers);
   }
 
-  /** Returns false if the value's schema is not here. */
+  /** Returns false if the value's schema is not here, or the search would delay other requests. */
   #post(value: Decoded | undefined): boolean {
+    const { size } = this.#fields;
+    if (size > fewFields && size * (value?.stored.latin1.length ?? 0) > searchBytesPerTurn) return false;
     const document = value?.peek(this.#reader!);
     if (typeof document === 'object') for (const { path, visit } of this.#fields.values()) path.some(document, visit);
     return document !== 'lacking';
@@ -133,7 +140,7 @@ export class Interests {
   #newField(path: Path): Field {
     const postings = new Map<string, Posting>();
     const visit: Visitor = (document, at, isSpread) => {
-      const posting = isSpread ? undefined : postings.get(textAt(document, at));
+      const posting = isSpread ? undefined : postings.get(textAt(document, at, textLengthMax));
       if (posting !== undefined && posting.numbers.at(-1) !== this.#number) {
         posting.numbers.push(this.#number);
         this.#wake(posting.name);

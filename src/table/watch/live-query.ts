@@ -38,13 +38,15 @@ export async function watchMatches(
     for (const change of page.changes) {
       const { key, record, gone, position, transition } = change;
       const value = gone === undefined ? (transition?.value ?? new Decoded(record)) : undefined;
-      if (value !== undefined && (matches(query, value) ?? (await matchesLater(query, value)))) {
+      const isMatch = value !== undefined && matches(query, value);
+      if (isMatch === true || (isMatch !== false && (await isMatch))) {
         changes.push({ key, record, gone, position, match: value });
         continue;
       }
       if (transition !== undefined) {
         const { former } = transition;
-        if (former === undefined || !(matches(query, former) ?? (await matchesLater(query, former)))) continue;
+        const wasMatch = former !== undefined && matches(query, former);
+        if (wasMatch === false || (wasMatch !== true && !(await wasMatch))) continue;
       }
       changes.push({ key, record, gone: gone ?? 'deleted', position, isUnmatched: gone === undefined });
     }
@@ -55,15 +57,15 @@ export async function watchMatches(
   }
 }
 
-/** undefined: the value's schema is not here. */
-function matches({ filter, reader }: LiveQuery, value: Decoded): boolean | undefined {
-  const document = value.document(reader);
-  return document === 'lacking' ? undefined : document !== 'not JSON' && filter.matches(document);
+/** Most values need no promise. */
+function matches(query: LiveQuery, value: Decoded): boolean | Promise<boolean> {
+  const document = value.document(query.reader);
+  if (document === 'lacking') return matchesWithSchema(query, value);
+  return document !== 'not JSON' && query.filter.matchesInTurns(document);
 }
 
-async function matchesLater(query: LiveQuery, value: Decoded): Promise<boolean> {
+async function matchesWithSchema(query: LiveQuery, value: Decoded): Promise<boolean> {
   await query.format.prepare?.(value.stored.latin1, value.stored.contentType);
-  const isMatch = matches(query, value);
-  if (isMatch !== undefined) return isMatch;
+  if (value.document(query.reader) !== 'lacking') return matches(query, value);
   throw new BitacoraError('schema_unavailable', 'The registry has not returned the schema of a value that may match.');
 }

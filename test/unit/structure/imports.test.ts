@@ -25,7 +25,7 @@ const doors: Readonly<Record<string, readonly string[]>> = {
     'registry.ts',
     'schema-id.ts',
     'edit.ts',
-    'json-text.ts',
+    'json/',
     'numbers.ts',
     'avro/',
     'codec.ts',

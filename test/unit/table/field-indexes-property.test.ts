@@ -1,6 +1,6 @@
 import { expect } from 'chai';
 import { plain } from '../../../src/formats/format.ts';
-import { documentOf } from '../../../src/formats/query/scanner.ts';
+import { documentOf } from '../../../src/formats/json/bytes.ts';
 import { systemClock } from '../../../src/runtime/clock.ts';
 import { nextTurn } from '../../../src/runtime/turns.ts';
 import { ArenaStore } from '../../../src/store/arena-store.ts';

@@ -1,5 +1,5 @@
 import { isUtf8 } from 'node:buffer';
-import { closingQuote, itemsOf } from '../../../formats/json-text.ts';
+import { closingQuote, itemsOf } from '../../../formats/json/text.ts';
 import type { ValueView } from '../../../table/table.ts';
 import { hashType } from '../../../table/write/write-checks.ts';
 import { ErrorReply } from '../resp.ts';

@@ -5,7 +5,7 @@ import fc from 'fast-check';
 import Papa from 'papaparse';
 import { csvDump, type DumpEntry } from '../../../../src/cli/rows/csv-dump.ts';
 import { checkRowFile } from '../../../../src/cli/rows/row-file.ts';
-import { membersOf } from '../../../../src/formats/json-text.ts';
+import { membersOf } from '../../../../src/formats/json/text.ts';
 import { testCount } from '../../../support/counts.ts';
 
 function dump(entries: readonly DumpEntry[]): Promise<string> {

@@ -1,7 +1,7 @@
 import { expect } from 'chai';
 import fc from 'fast-check';
+import { documentOf, isValid } from '../../../../src/formats/json/bytes.ts';
 import { parseQuery } from '../../../../src/formats/query/query.ts';
-import { documentOf, isValid } from '../../../../src/formats/query/scanner.ts';
 import { MemoryBudget } from '../../../../src/table/replica/memory-budget.ts';
 import { AccessFile, tokenOf } from '../../../support/access-file.ts';
 import { testCount } from '../../../support/counts.ts';

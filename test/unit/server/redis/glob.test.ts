@@ -1,5 +1,24 @@
+import { ok, strictEqual } from 'node:assert';
 import { expect } from 'chai';
 import { type Glob, parseGlob } from '../../../../src/server/redis/glob.ts';
+import { eachSeed, fuzzCount } from '../../../support/fuzz.ts';
+import { metered } from '../../../support/metered.ts';
+import { damaged } from '../../../support/random-json.ts';
+
+/** Parts of a pattern, each with a regular expression that means the same and a text that it matches. */
+const parts: readonly (readonly [pattern: string, source: string, text: string])[] = [
+  ['a', 'a', 'a'],
+  ['b', 'b', 'b'],
+  ['\xff', '\xff', '\xff'],
+  ['\\*', '\\*', '*'],
+  ['?', '.', '\n'],
+  ['*', '.*', ''],
+  ['*', '.*', 'ab'],
+  ['[c-a]', '[a-c]', 'b'],
+  ['[^a\\]]', '[^a\\]]', '\0'],
+  // Longer than a word of 32 bits.
+  ['a'.repeat(31), 'a{31}', 'a'.repeat(31)],
+];
 
 describe('patterns of Redis', () => {
   const cases: readonly (readonly [pattern: string, prefix: string, matches: string[], others: string[]])[] = [
@@ -24,4 +43,22 @@ describe('patterns of Redis', () => {
       expect([...matching, ...others].filter((text) => glob.matches(text))).to.deep.equal(matching);
     });
   }
+
+  it('match what a regular expression matches', () =>
+    eachSeed(fuzzCount(10_000), (random) => {
+      const chosen = Array.from({ length: random.below(7) }, () => random.pick(parts));
+      const [pattern, source, fitting] = [0, 1, 2].map((i) => chosen.map((part) => part[i]).join(''));
+      const text = damaged(fitting!, random, [...'ab*]']);
+      const isMatch = new RegExp(`^${source!.replace(/(\.\*)+/g, '.*')}$`, 's').test(text);
+      strictEqual((parseGlob(pattern!) as Glob).matches(text), isMatch, `${pattern} ${text}`);
+      // A scan looks only at keys with the prefix, also for a pattern that is malformed.
+      const other = parseGlob(damaged(pattern!, random, [...'[]^-\\*'])) as Glob;
+      ok(!other.matches(text) || text.startsWith(other.prefix.toString('latin1')), `${pattern} ${text}`);
+    }));
+
+  it('read each byte of a key once', () => {
+    const glob = parseGlob(`*${'a?'.repeat(500)}b*`) as Glob;
+    const keys = ['a'.repeat(5_000), `${'a'.repeat(5_000)}b`];
+    expect(keys.map((key) => glob.matches(metered(key, key.length)))).to.deep.equal([false, true]);
+  });
 });

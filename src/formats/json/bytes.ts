@@ -1,8 +1,12 @@
 import { isUtf8 } from 'node:buffer';
+import { depthMax } from './depth.ts';
 
 /*
  * Finds values in the bytes of JSON without making objects of them. Only `isValid` checks the syntax. The others end at `end` whatever the
  * bytes are, so most values that a query rejects are never checked.
+ *
+ * Even in bytes that are not JSON, all functions must agree on where strings and brackets are. Then a walk through the items of a value
+ * ends within that value. Otherwise it would go on into the next one, and the work could double with each.
  */
 
 /** A JSON value in `bytes[start, end)`. */
@@ -25,8 +29,8 @@ export const openBracket = 0x5b;
 const closeBracket = 0x5d;
 const comma = 0x2c;
 const colon = 0x3a;
-/** As for values of the format `json`. */
-export const depthMax = 100;
+/** 1 for each byte that ends a number, `true`, `false` or `null`. */
+const endsWord = Uint8Array.from({ length: 256 }, (_, byte) => Number(/[\0- ",[\]{}]/.test(String.fromCharCode(byte))));
 
 export function documentOf(json: string, isTyped = false): Document {
   const bytes = Buffer.from(json);
@@ -53,20 +57,17 @@ export function skipString(bytes: Buffer, start: number, end: number): number {
   return end;
 }
 
-/** The position after the value that begins at `start`. */
+/** The position after the value that begins at `start`; `start` if a comma or a closing bracket is there. */
 export function skipValue(bytes: Buffer, start: number, end: number): number {
   const first = bytes[start]!;
   if (first === quote) return skipString(bytes, start, end);
-  let at = start + 1;
   if (first !== openBrace && first !== openBracket) {
-    for (; at < end; at += 1) {
-      const byte = bytes[at]!;
-      if (byte === comma || byte <= 0x20 || (byte | 0x20) === closeBrace) break;
-    }
+    let at = start;
+    while (at < end && endsWord[bytes[at]!] === 0) at += 1;
     return at;
   }
   // Brackets differ from braces in one bit.
-  for (let depth = 1; at < end; at += 1) {
+  for (let at = start + 1, depth = 1; at < end; at += 1) {
     const byte = bytes[at]!;
     if (byte === quote) at = skipString(bytes, at, end) - 1;
     else if ((byte | 0x20) === openBrace) depth += 1;
@@ -86,7 +87,8 @@ export function nextItem(bytes: Buffer, start: number, end: number): number {
   return itemAfter(bytes, skipValue(bytes, start, end), end);
 }
 
-function itemAfter(bytes: Buffer, valueEnd: number, end: number): number {
+/** Like `nextItem`, if the end of the value is known. */
+export function itemAfter(bytes: Buffer, valueEnd: number, end: number): number {
   const after = skipSpace(bytes, valueEnd, end);
   const at = bytes[after] === comma ? skipSpace(bytes, after + 1, end) : end;
   return at >= end ? missing : at;
@@ -94,14 +96,15 @@ function itemAfter(bytes: Buffer, valueEnd: number, end: number): number {
 
 /** The value of the member whose name ends at `nameEnd`. */
 export function valueAfter(bytes: Buffer, nameEnd: number, end: number): number {
-  const at = skipSpace(bytes, skipSpace(bytes, nameEnd, end) + 1, end);
+  const after = skipSpace(bytes, nameEnd, end);
+  const at = bytes[after] === colon ? skipSpace(bytes, after + 1, end) : end;
   return at >= end ? missing : at;
 }
 
 /** The value of the first member with this name, in the object at `start`. */
 export function findMember(bytes: Buffer, start: number, end: number, name: Buffer): number {
   const { length } = name;
-  for (let at = firstItem(bytes, start, end); at !== missing; ) {
+  for (let at = firstItem(bytes, start, end); at !== missing && bytes[at] === quote; ) {
     let same = 0;
     let next = bytes[at + 1];
     while (same < length && next === name[same] && next !== backslash && next !== quote) {
@@ -123,11 +126,20 @@ export function findMember(bytes: Buffer, start: number, end: number, name: Buff
 
 /** The UTF-8 of the string in `bytes[start, end)`. */
 export function unescaped(bytes: Buffer, start: number, end: number): Buffer {
-  try {
-    return Buffer.from(String(JSON.parse(bytes.toString('utf8', start, end))));
-  } catch {
-    return bytes.subarray(start, end);
+  // A check takes much less time than an exception.
+  if (checkString(bytes, start, end) !== end) return bytes.subarray(start, end);
+  return Buffer.from(JSON.parse(bytes.toString('utf8', start, end)) as string);
+}
+
+/** Counts values without parsing them, up to one more than `valuesMax`. */
+export function countValues(bytes: Buffer, valuesMax: number): number {
+  let values = 0;
+  for (let at = 0; at < bytes.length && values <= valuesMax; at += 1) {
+    const byte = bytes[at]!;
+    if (byte === quote) at = skipString(bytes, at, bytes.length) - 1;
+    else if (byte === comma || (byte | 0x20) === openBrace) values += 1;
   }
+  return values;
 }
 
 /** Whether a string that `isValid` has passed over has bytes beyond ASCII. */

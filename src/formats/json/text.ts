@@ -1,0 +1,146 @@
+import { depthMax } from './depth.ts';
+
+/*
+ * Finds the parts of JSON in text. Unlike `JSON.parse`, this keeps all digits of a number. Nothing here checks the syntax: other text
+ * takes linear time too, but the result means nothing.
+ */
+
+/** An object whose only field is a positive integer, as most keys are. It is valid JSON. */
+export const oneInteger = /^\{"(\w+)":([1-9]\d*)\}$/;
+
+const quote = 0x22;
+
+/** Brackets differ from braces in one bit. */
+const opens = (code: number): boolean => (code | 0x20) === 0x7b;
+const closes = (code: number): boolean => (code | 0x20) === 0x7d;
+const separates = (code: number): boolean => code <= 0x20 || code === 0x2c || code === 0x3a;
+
+/** Reads values one after the other, so that a walk into nested ones passes each character once. */
+export class JsonReader {
+  readonly #json: string;
+  #at = 0;
+
+  constructor(json: string) {
+    this.#json = json;
+    this.#moveTo(0);
+  }
+
+  /** The first character of the next value. */
+  get first(): string {
+    return this.#json.charAt(this.#at);
+  }
+
+  /** Enters the array or object that comes next, and returns what `read` makes of each item or member. Other values have none. */
+  map<T>(read: () => T): T[] {
+    const json = this.#json;
+    const results: T[] = [];
+    if (!opens(json.charCodeAt(this.#at))) return results;
+    this.#moveTo(this.#at + 1);
+    while (this.#at < json.length && !closes(json.charCodeAt(this.#at))) results.push(read());
+    this.#moveTo(this.#at + 1);
+    return results;
+  }
+
+  name(): string {
+    const quoted = this.value();
+    return quoted.includes('\\') ? (JSON.parse(quoted) as string) : quoted.slice(1, -1);
+  }
+
+  /** The text of the next value. `withName`: of the next member. */
+  value(withName = false): string {
+    const start = this.#at;
+    if (withName) this.#moveTo(tokenEnd(this.#json, start));
+    const end = valueEnd(this.#json, this.#at, Number.POSITIVE_INFINITY);
+    this.#moveTo(end);
+    return this.#json.slice(start, end);
+  }
+
+  #moveTo(start: number): void {
+    let at = start;
+    while (at < this.#json.length && separates(this.#json.charCodeAt(at))) at += 1;
+    this.#at = at;
+  }
+}
+
+/** The items of an array, or the members of an object. */
+export function itemsOf(json: string): string[] {
+  const reader = new JsonReader(json);
+  const isObject = reader.first === '{';
+  return reader.map(() => reader.value(isObject));
+}
+
+/** The members of an object, in their order. A name may come twice. */
+export function membersOf(json: string): [name: string, json: string][] {
+  const reader = new JsonReader(json);
+  return reader.map(() => [reader.name(), reader.value()]);
+}
+
+/** `levelsAbove`: the text is a part of other JSON. This is much faster than to parse it first. */
+export function nestsTooDeep(json: string, levelsAbove = 0): boolean {
+  return valueEnd(json, Math.max(0, json.search(/\S/)), depthMax - levelsAbove) < 0;
+}
+
+/** The position after the value that begins at `start`, or -1 if it has too many levels. */
+function valueEnd(json: string, start: number, levelsMax: number): number {
+  if (!opens(json.charCodeAt(start))) return tokenEnd(json, start);
+  for (let at = start + 1, depth = 1; at < json.length; at += 1) {
+    const code = json.charCodeAt(at);
+    if (code === quote) at = closingQuote(json, at);
+    else if (opens(code) && ++depth > levelsMax) return -1;
+    else if (closes(code) && --depth === 0) return at + 1;
+  }
+  return json.length;
+}
+
+/** The position after the string, number, word or single other character that begins at `start`. */
+export function tokenEnd(json: string, start: number): number {
+  if (json.charCodeAt(start) === quote) return closingQuote(json, start) + 1;
+  let at = start;
+  for (; at < json.length; at += 1) {
+    const code = json.charCodeAt(at);
+    if (separates(code) || opens(code) || closes(code) || code === quote) break;
+  }
+  return Math.max(at, start + 1);
+}
+
+/** The length of the text if there is none. */
+export function closingQuote(json: string, opening: number): number {
+  for (let at = json.indexOf('"', opening + 1); at >= 0; at = json.indexOf('"', at + 1)) {
+    let before = at - 1;
+    while (before > opening && json.charCodeAt(before) === 0x5c) before -= 1;
+    if ((at - before) % 2 === 1) return at;
+  }
+  return json.length;
+}
+
+/** Replaces each token with what `change` returns for it. `end` is the position after the token. */
+export function replaceTokens(json: string, change: (token: string, end: number) => string): string {
+  let result = '';
+  let copied = 0;
+  for (let at = 0, end = 0; at < json.length; at = end) {
+    end = tokenEnd(json, at);
+    const token = json.slice(at, end);
+    const changed = change(token, end);
+    if (changed === token) continue;
+    result += json.slice(copied, at) + changed;
+    copied = end;
+  }
+  return result + json.slice(copied);
+}
+
+/** Without space, and with strings as `JSON.stringify` writes them. */
+export function compact(json: string): string {
+  return replaceTokens(json, (token) => {
+    if (token.charCodeAt(0) !== quote) return token.charCodeAt(0) <= 0x20 ? '' : token;
+    return token.includes('\\') ? JSON.stringify(JSON.parse(token)) : token;
+  });
+}
+
+/** Like `JSON.parse`, but the numbers for which `isText` returns true become strings. */
+export function parseNumbersAsText(json: string, isText: (number: string) => boolean): unknown {
+  const value: unknown = JSON.parse(json);
+  // A double holds every number of up to 15 digits without an exponent.
+  if (!/\d[\d.]{15}|\d[eE][-+\d]/.test(json)) return value;
+  const quoted = replaceTokens(json, (token) => (/^[-\d]/.test(token) && isText(token) ? `"${token}"` : token));
+  return quoted.length === json.length ? value : JSON.parse(quoted);
+}

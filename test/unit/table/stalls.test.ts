@@ -1,0 +1,91 @@
+import { expect } from 'chai';
+import { tableFormat } from '../../../src/formats/formats.ts';
+import { Filter } from '../../../src/formats/query/filter.ts';
+import { Path } from '../../../src/formats/query/path.ts';
+import { parseQuery } from '../../../src/formats/query/query.ts';
+import { TableApi } from '../../../src/table/api/table-api.ts';
+import { LiveQuery } from '../../../src/table/watch/live-query.ts';
+import { until } from '../../support/conformance/until.ts';
+import { startReadyNode, type TestNode } from '../../support/http-node.ts';
+
+const linearizable = { level: 'linearizable' } as const;
+const padding = 'x'.repeat(100_000);
+/** Only the last of its 100 conditions can hold. */
+const where = JSON.stringify({ $or: Array.from({ length: 100 }, (_, i) => ({ [`f${99 - i}`]: 1 })) });
+
+describe('a node with unusual records', () => {
+  const { some } = Path.prototype;
+  let node: TestNode;
+  /** How often a field was looked for since the event loop last had a turn, and the most of all turns. */
+  let searches: { now: number; most: number };
+  let onSearch: (() => void) | undefined;
+
+  const produce = (key: string, value: string): unknown =>
+    node.log.appendForeign(0, Buffer.from(key), Buffer.from(value), node.clock.wallMs);
+
+  beforeEach(async () => {
+    const format = tableFormat({ topic: 'test', key: 'json', value: 'json', registry: undefined });
+    node = await startReadyNode({ format, partitions: 1 });
+    searches = { now: 0, most: 0 };
+    Path.prototype.some = function (...args) {
+      if (searches.now === 0) setImmediate(() => Object.assign(searches, { now: 0 }));
+      searches.now += 1;
+      searches.most = Math.max(searches.most, searches.now);
+      onSearch?.();
+      return some.apply(this, args);
+    };
+  });
+
+  afterEach(() => {
+    Path.prototype.some = some;
+    onSearch = undefined;
+    return node.stop();
+  });
+
+  it('serves others between the conditions of a query on a large value', async () => {
+    for (const id of [1, 2, 3]) produce(String(id), JSON.stringify({ padding, f0: id % 2 }));
+    produce('7', `{"f0":1,"padding":"${padding}",}`);
+    const { count, notJson } = await node.table.query(parseQuery({ where, count: true }), linearizable);
+    expect({ count, notJson }).to.deep.equal({ count: 2, notJson: 1 });
+    expect(searches.most).to.be.below(10);
+  });
+
+  it('examines a large value again if it changes between two conditions', async () => {
+    produce('1', JSON.stringify({ padding, f0: 1 }));
+    produce('2', JSON.stringify({ padding, f0: 1 }));
+    onSearch = () => {
+      onSearch = undefined;
+      produce('1', '{"f0":2}');
+    };
+    const { entries } = await node.table.query(parseQuery({ where, sort: ['f0'] }), linearizable);
+    expect(entries.map(([key]) => key.toString())).to.deep.equal(['2']);
+  });
+
+  it('serves others between the conditions of a live query on a large value', async () => {
+    const stop = new AbortController();
+    const query = new LiveQuery(Filter.parse(where), node.table.format.value, stop.signal);
+    const request = { keys: { prefix: Buffer.alloc(0) }, query, limit: 10, waitMs: 0 };
+    let page = await node.table.watch({ ...request, after: 'now' });
+    for (const f0 of [2, 1]) produce(String(f0), JSON.stringify({ padding, f0 }));
+    await node.table.reachEnd();
+    const keys: string[] = [];
+    do {
+      page = await node.table.watch({ ...request, after: page.position });
+      keys.push(...page.changes.map(({ key }) => key.toString()));
+    } while (!page.isCurrent);
+    stop.abort();
+    expect(keys).to.deep.equal(['1']);
+    expect(searches.most).to.be.below(10);
+  });
+
+  it('stays ready while it indexes its keys again for another order of fields', async () => {
+    const { index } = node.table.keys!;
+    produce('{"shop":"a","item":1}', '1');
+    await node.table.reachEnd();
+    await until(() => index.isBuilt);
+    index.learn([['item', 'shop']]);
+    expect({ isBuilt: index.isBuilt, ready: node.table.status().ready }).to.deep.equal({ isBuilt: false, ready: true });
+    const { reading } = await new TableApi(node.table).get(Buffer.from('{"item":1,"shop":"a"}'), { level: 'local' });
+    expect(reading.found?.latin1).to.equal('1');
+  });
+});
