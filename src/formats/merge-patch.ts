@@ -1,20 +1,34 @@
-import { membersOf } from './json/text.ts';
+import { JsonReader } from './json/text.ts';
+
+/** An object by its members, or the text of any value. If a name comes twice, the last one counts, as in `JSON.parse`. */
+type Tree = Map<string, Tree> | string;
 
 /**
  * Applies a JSON merge patch (RFC 7396). Both texts must be valid JSON of a limited depth. The members that the patch does not name keep
  * their text and their order, and new ones come last.
  */
 export function mergePatch(target: string, patch: string): string {
-  return merged(target.trim(), patch.trim());
+  const changes = treeOf(new JsonReader(patch), true);
+  return merged(treeOf(new JsonReader(target), changes), changes);
 }
 
-function merged(target: string, patch: string): string {
-  if (!patch.startsWith('{')) return patch;
-  const members = new Map(target.startsWith('{') ? membersOf(target) : []);
-  // If a name comes twice, the last one counts, as in `JSON.parse`.
-  for (const [name, change] of new Map(membersOf(patch))) {
+/** Opens the objects that `guide` has too, or all. */
+function treeOf(reader: JsonReader, guide: Tree | true | undefined): Tree {
+  if (reader.first !== '{' || guide === undefined || typeof guide === 'string') return reader.value();
+  return new Map(
+    reader.map(() => {
+      const name = reader.name();
+      return [name, treeOf(reader, guide === true || guide.get(name))];
+    }),
+  );
+}
+
+function merged(target: Tree | undefined, patch: Tree): string {
+  if (typeof patch === 'string') return patch;
+  const members = typeof target === 'object' ? target : new Map<string, Tree>();
+  for (const [name, change] of patch) {
     if (change === 'null') members.delete(name);
-    else members.set(name, merged(members.get(name) ?? '', change));
+    else members.set(name, merged(members.get(name), change));
   }
   return `{${[...members].map(([name, json]) => `${JSON.stringify(name)}:${json}`).join()}}`;
 }

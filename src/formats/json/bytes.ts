@@ -29,8 +29,6 @@ export const openBracket = 0x5b;
 const closeBracket = 0x5d;
 const comma = 0x2c;
 const colon = 0x3a;
-/** 1 for each byte that ends a number, `true`, `false` or `null`. */
-const endsWord = Uint8Array.from({ length: 256 }, (_, byte) => Number(/[\0- ",[\]{}]/.test(String.fromCharCode(byte))));
 
 export function documentOf(json: string, isTyped = false): Document {
   const bytes = Buffer.from(json);
@@ -63,7 +61,8 @@ export function skipValue(bytes: Buffer, start: number, end: number): number {
   if (first === quote) return skipString(bytes, start, end);
   if (first !== openBrace && first !== openBracket) {
     let at = start;
-    while (at < end && endsWord[bytes[at]!] === 0) at += 1;
+    // A number or word has only `+` and bytes from `-` to `z`, and none of the brackets between the capitals and the small letters.
+    for (let byte = first; at < end && (byte > 0x2c ? (byte | 0x20) < 0x7b : byte === 0x2b); byte = bytes[at]!) at += 1;
     return at;
   }
   // Brackets differ from braces in one bit.
@@ -104,7 +103,7 @@ export function valueAfter(bytes: Buffer, nameEnd: number, end: number): number 
 /** The value of the first member with this name, in the object at `start`. */
 export function findMember(bytes: Buffer, start: number, end: number, name: Buffer): number {
   const { length } = name;
-  for (let at = firstItem(bytes, start, end); at !== missing && bytes[at] === quote; ) {
+  for (let at = nameAt(bytes, firstItem(bytes, start, end)); at !== missing; ) {
     let same = 0;
     let next = bytes[at + 1];
     while (same < length && next === name[same] && next !== backslash && next !== quote) {
@@ -119,9 +118,13 @@ export function findMember(bytes: Buffer, start: number, end: number, name: Buff
     if (next === backslash && unescaped(bytes, at, nameEnd).equals(name)) return value;
     const after = skipValue(bytes, value, end);
     const isFollowed = after + 1 < end && bytes[after] === comma && bytes[after + 1] === quote;
-    at = isFollowed ? after + 1 : itemAfter(bytes, after, end);
+    at = isFollowed ? after + 1 : nameAt(bytes, itemAfter(bytes, after, end));
   }
   return missing;
+}
+
+function nameAt(bytes: Buffer, at: number): number {
+  return at !== missing && bytes[at] === quote ? at : missing;
 }
 
 /** The UTF-8 of the string in `bytes[start, end)`. */

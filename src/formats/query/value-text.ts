@@ -57,7 +57,7 @@ export function textAt(document: Document, at: number, lengthMax = Number.POSITI
   if ((kind === kinds.object || kind === kinds.array) && depth < depthMax) {
     return nestedText(document, at, kind, lengthMax, depth);
   }
-  const after = skipValue(bytes, at, end);
+  const after = kind === kinds.string ? skipString(bytes, at, end) : skipValue(bytes, at, end);
   valueEnd = after;
   if (kind === kinds.string) return tags.string + stringText(bytes, at, after);
   if (kind === kinds.number) {

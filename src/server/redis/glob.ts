@@ -1,7 +1,10 @@
+import { nextTurn } from '../../runtime/turns.ts';
 import { ErrorReply } from './resp.ts';
 
 /** Each byte of a key takes one step for every 32 bytes of the pattern. */
 const patternBytesMax = 1_024;
+/** A few milliseconds. */
+const stepsPerTurn = 1_000_000;
 /** `*`, `?`, a class such as `[^a-z]`, or a character, perhaps after a backslash. As in Redis, the end of the pattern ends a class too. */
 const parts = /(\*)|(\?)|\[(\^?)((?:\\.|[^\]\\])*)\]?|\\?(.)/gs;
 
@@ -9,6 +12,8 @@ export interface Glob {
   /** What each match begins with. */
   readonly prefix: Buffer;
   matches(text: string): boolean;
+  /** The texts that match. Other requests get turns meanwhile. */
+  select(texts: readonly string[]): Promise<string[]>;
 }
 
 /**
@@ -48,7 +53,19 @@ export function parseGlob(pattern: string): Glob | ErrorReply {
     }
     return hasBit(state, count);
   };
-  return { prefix: Buffer.from(prefix, 'latin1'), matches };
+  const select = async (texts: readonly string[]): Promise<string[]> => {
+    const found: string[] = [];
+    let steps = 0;
+    for (const text of texts) {
+      if (matches(text)) found.push(text);
+      steps += text.length * state.length;
+      if (steps < stepsPerTurn) continue;
+      steps = 0;
+      await nextTurn();
+    }
+    return found;
+  };
+  return { prefix: Buffer.from(prefix, 'latin1'), matches, select };
 }
 
 /** Takes the byte whose bits begin at `row`. Returns whether any way through the pattern is left. */

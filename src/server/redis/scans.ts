@@ -34,9 +34,10 @@ async function scan({ table, args, shared: { cursors } }: Call): Promise<Reply> 
   // With SHARD, keys come without their content types unless their values come too.
   const range = { prefix: glob?.prefix, after, limit: Math.min(limit, scanLimitMax), keysOnly: type === undefined };
   const page = (await (await table.scanBytes(range, local)).first())();
-  const found = page.entries
-    .flatMap(([key, value]) => (type === undefined || typeOf(value) === type ? [key.toString('latin1')] : []))
-    .filter((key) => glob?.matches(key) ?? true);
+  const typed = page.entries.flatMap(([key, value]) =>
+    type === undefined || typeOf(value) === type ? [key.toString('latin1')] : [],
+  );
+  const found = glob === undefined ? typed : await glob.select(typed);
   return [page.after === undefined ? '0' : cursors.keep(page.after, cursor), found];
 }
 
@@ -45,8 +46,7 @@ async function keys({ table, args }: Call): Promise<Reply> {
   let bytes = 0;
   const found: string[] = [];
   for await (const page of keyPages(table, local, glob.prefix)) {
-    for (const key of page.map((each) => each.toString('latin1'))) {
-      if (!glob.matches(key)) continue;
+    for (const key of await glob.select(page.map((each) => each.toString('latin1')))) {
       bytes += key.length + bytesOfKey;
       if (bytes > resultBytesMax) {
         return new ErrorReply(`ERR the reply would have more than ${resultBytesMax} bytes: use SCAN`);

@@ -1,5 +1,6 @@
 import { expect } from 'chai';
 import { mergePatch } from '../../../src/formats/merge-patch.ts';
+import { metered } from '../../support/metered.ts';
 
 describe('a JSON merge patch', () => {
   /** RFC 7396, appendix A. */
@@ -37,6 +38,13 @@ describe('a JSON merge patch', () => {
 
   it('takes the last of a repeated name', () => {
     expect(mergePatch('{"a":1,"a":{"b":1}}', '{"a":null,"a":{"c":2}}')).to.equal('{"a":{"b":1,"c":2}}');
+  });
+
+  it('reads a deep value once', () => {
+    const nested = (inner: string): string => `${'{"a":'.repeat(98)}{${inner}}${'}'.repeat(98)}`;
+    const [b, c] = ['b', 'c'].map((name) => `"${name}":[${Array(2_000).fill(1)}]`);
+    const [target, patch] = [nested(b!), nested(c!)].map((json) => metered(json, 5 * json.length));
+    expect(mergePatch(target!, patch!)).to.equal(nested(`${b},${c}`));
   });
 
   it('treats __proto__ like any other name', () => {

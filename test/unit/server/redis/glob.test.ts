@@ -56,6 +56,16 @@ describe('patterns of Redis', () => {
       ok(!other.matches(text) || text.startsWith(other.prefix.toString('latin1')), `${pattern} ${text}`);
     }));
 
+  it('give other requests a turn between long keys', async () => {
+    const keys = ['a'.repeat(40_000), `${'a'.repeat(40_000)}b`];
+    let hasHadTurn = false;
+    setImmediate(() => {
+      hasHadTurn = true;
+    });
+    const found = await (parseGlob(`*${'a'.repeat(1_000)}b`) as Glob).select(keys);
+    expect({ found, hasHadTurn }).to.deep.equal({ found: [keys[1]], hasHadTurn: true });
+  });
+
   it('read each byte of a key once', () => {
     const glob = parseGlob(`*${'a?'.repeat(500)}b*`) as Glob;
     const keys = ['a'.repeat(5_000), `${'a'.repeat(5_000)}b`];
