@@ -1,5 +1,5 @@
 import type { DocumentReader } from '../../formats/query/documents.ts';
-import type { Clause } from '../../formats/query/filter.ts';
+import { type Clause, filterLimits } from '../../formats/query/filter.ts';
 import type { Path, Visitor } from '../../formats/query/path.ts';
 import { textAt } from '../../formats/query/value-text.ts';
 import type { Decoded, Transition } from './decoded.ts';
@@ -9,6 +9,8 @@ import type { LiveQuery } from './live-query.ts';
 const searchedBytesMax = 2 * 1024 * 1024;
 /** With more lists, it is cheaper to merge them once than to look into each for every change. */
 const listsMax = 16;
+/** No constant of a filter has a longer sort text. */
+const textLengthMax = 4 * filterLimits.bytes;
 
 /** A field and the sort text of a constant that a filter compares it with. */
 type Point = readonly [path: Path, text: string];
@@ -41,7 +43,7 @@ export class Interests {
   /** undefined: the filter needs no constant, so any change may concern it. */
   readonly #queries = new Map<LiveQuery, Interest | undefined>();
   readonly #fields = new Map<string, Field>();
-  /** Changes that could not be decoded when they came. */
+  /** Changes that could not be decoded or searched when they came. */
   readonly #unsorted: number[] = [];
   readonly #wake: (name: string | undefined) => void;
   #reader: DocumentReader | undefined;
@@ -153,7 +155,7 @@ export class Interests {
   #newField(path: Path): Field {
     const postings = new Map<string, Posting>();
     const visit: Visitor = (document, at, isSpread) => {
-      const posting = isSpread ? undefined : postings.get(textAt(document, at));
+      const posting = isSpread ? undefined : postings.get(textAt(document, at, textLengthMax));
       if (posting !== undefined) this.#note(posting);
       return false;
     };
