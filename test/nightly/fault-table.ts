@@ -87,6 +87,10 @@ export const faultTable: readonly FaultRow[] = [
     },
   },
   {
+    fault: 'A node is restarted, killed or frozen during a swap',
+    shownBy: { 'test/model/swaps.test.ts': ['no write is acknowledged on a topic'] },
+  },
+  {
     fault: 'The topic outgrows the memory',
     shownBy: { [attacks]: ['MEMORY_MAX'], 'test/unit/server/http/memory-full.test.ts': ['MEMORY_MAX'] },
   },

@@ -149,7 +149,8 @@ export class Handover {
     this.#missingSinceMs ??= clock.monotonicMs();
     const hasWaited = clock.monotonicMs() - this.#missingSinceMs > noticeMs;
     if (hasWaited) await cluster.askAll();
-    const isAlone = hasWaited && cluster.unheard.length === 0 && this.#others.every(({ topic }) => topic === this.#topic);
+    const isAlone =
+      hasWaited && cluster.unheard.length === 0 && this.#others.every(({ topic }) => topic === this.#topic);
     return isAlone ? undefined : `${missingTopic(this.#topic)}, and another node may still serve "${former}"`;
   }
 

@@ -141,7 +141,9 @@ describe(`tables of a CONFIG_FILE that changes, on ${kafkaName}`, function () {
     const starting = await nodes.start({ products: { topic } });
     await waitsFor(await starting.live(), /does not exist$/);
     await until(async () => (await put(node)).detail?.toString().includes(topic));
-    await until(async () => (await rawRecords(kafka, `${nodes.clusterName}-members`)).some(({ value }) => String(value).includes(topic)));
+    await until(async () =>
+      (await rawRecords(kafka, `${nodes.clusterName}-members`)).some(({ value }) => String(value).includes(topic)),
+    );
     // Now only Kafka knows of the swap.
     await Promise.all(nodes.all.splice(0).map((each) => each.stop()));
     const last = await nodes.start({ products: { topic } });
