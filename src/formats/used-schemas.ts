@@ -17,6 +17,8 @@ const formatVersion = 1;
 const retryMs = 5_000;
 /** Bytes may only seem to name a schema, and each value another one. */
 const missingMax = 1_000;
+/** A registry may limit the rate of requests. */
+const askedAtOnceMax = 20;
 
 /**
  * The schemas by which the keys, or the values, of one table were read. Whatever was derived from them, such as an index, is out of date
@@ -50,8 +52,10 @@ export class UsedSchemas {
     const { clock } = registry;
     registry.listen((path) => this.#compare(path), signal);
     for (await pause(clock, retryMs, signal); !signal.aborted; await pause(clock, retryMs, signal)) {
-      for (const [path, use] of this.#uses) {
-        if (signal.aborted || clock.monotonicMs() < use.askedAtMs + use.waitMs) continue;
+      const dueMs = ({ askedAtMs, waitMs }: Use): number => askedAtMs + waitMs;
+      const due = [...this.#uses].filter(([, use]) => dueMs(use) <= clock.monotonicMs());
+      for (const [path, use] of due.sort(([, a], [, b]) => dueMs(a) - dueMs(b)).slice(0, askedAtOnceMax)) {
+        if (signal.aborted) return;
         use.askedAtMs = clock.monotonicMs();
         use.waitMs = Math.min(2 * use.waitMs, waitMsMax(path));
         await registry.refresh(path);

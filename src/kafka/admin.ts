@@ -152,6 +152,20 @@ export class TopicAdmin {
     return (await this.#fresh(partition, readUncommitted))[partition]!;
   }
 
+  /** Like `highWatermark`, but only the leader is asked, which is all that a write needs if the other replicas are away. */
+  leaderHighWatermark(partition: number): Promise<number> {
+    const { brokers, topic } = this.#options;
+    let known = brokers.known(topic)?.partitions;
+    return this.#retry(`find the end of partition ${partition} of`, async () => {
+      const partitions = known?.[partition] === undefined ? await this.#partitions() : known;
+      // If that fails, another broker may lead.
+      known = undefined;
+      const asked = partitions.filter((each) => each.partition === partition);
+      if (asked.length === 0) throw new BitacoraError('log_unavailable', `there is no partition ${partition}`);
+      return (await this.#offsets(asked, latest, readUncommitted)).get(partition)!;
+    });
+  }
+
   headersAt(partition: number, offset: number, key?: Buffer): Promise<HeaderList | undefined> {
     const { brokers, topic } = this.#options;
     return this.#retry('read a record of', () => headersAt(brokers, { topic, partition, offset }, key));

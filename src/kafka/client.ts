@@ -236,7 +236,7 @@ class KafkaTopic implements Log {
     const lease = new Lease({
       sender: new PartitionWriter({ ...this.#writerOptions(partition), producer }),
       end: producer.end,
-      highWatermark: options.highWatermark,
+      highWatermark: () => this.#admin.leaderHighWatermark(partition),
       checkEpoch: () => checkEpoch(options, producer),
       clock,
     });

@@ -28,6 +28,8 @@ export class Lease implements BatchSender {
   #end: number;
   /** The owner had no successor at this moment. undefined: that has not been shown yet. */
   #since: Moment | undefined;
+  /** When `renew` last ended. A slow Kafka has used up the lease by then, and asking again would not help. */
+  #renewedAt: Moment | undefined;
 
   constructor(options: LeaseOptions) {
     this.#options = options;
@@ -36,13 +38,14 @@ export class Lease implements BatchSender {
 
   /** Renews the lease if half of it is over. Rejects with `owner_changed`, or as `Log.highWatermark`. */
   renew(): Promise<void> | undefined {
-    return this.#ageMs < leaseMs / 2 ? undefined : this.#renew();
+    return this.#ageMs < leaseMs / 2 ? undefined : this.#renewAhead();
   }
 
   async send(batch: readonly KeyedRecord[]): Promise<SendOutcome> {
     const { sender, clock } = this.#options;
     try {
-      if (this.#ageMs >= leaseMs) await this.#renew();
+      const isJustRenewed = this.#renewedAt !== undefined && ageMsOf(this.#renewedAt, clock) < leaseMs / 2;
+      if (this.#ageMs >= leaseMs && !isJustRenewed) await this.#renew();
     } catch (error) {
       const isOver = error instanceof BitacoraError && error.code === 'owner_changed';
       return isOver ? { kind: 'rejected', retry: 'anew', error } : { kind: 'not-sent', error };
@@ -58,6 +61,14 @@ export class Lease implements BatchSender {
 
   forget(): void {
     this.#options.sender.forget();
+  }
+
+  /** Waits here and not in `send`, where a write that runs out of time counts as unknown. */
+  async #renewAhead(): Promise<void> {
+    await this.#renew();
+    // The process may have been frozen with the answer on its way.
+    if (this.#ageMs >= leaseMs / 2) await this.#renew();
+    this.#renewedAt = momentNow(this.#options.clock);
   }
 
   /** Asks the coordinator only if others have written to the partition, so that most owners need no broker but the leader. */

@@ -44,10 +44,13 @@ export class Tenure implements BatchSender {
 
   /** Takes the partition over. See docs/adr/0018-conditional-writes.md for why each step is needed. */
   static async begin(options: TenureOptions): Promise<Tenure> {
-    const { partition, log, agreement } = options;
+    const { partition, log, agreement, clock } = options;
     const tenure = new Tenure(options);
     await agreement.reachMarkers();
-    tenure.#epoch = await log.takeOver(partition, agreement.ownerOf(partition)?.producerId);
+    const former = agreement.ownerOf(partition);
+    // No owner writes after the end of its tenure. The rest of the time allows for clocks that differ.
+    const mayWrite = former !== undefined && clock.nowMs() - former.timestampMs < tenureMsMax + renewAfterMs;
+    tenure.#epoch = await log.takeOver(partition, mayWrite ? former.producerId : undefined);
     tenure.end = await agreement.announce(partition, tenure.#epoch);
     await agreement.refresh();
     return tenure;

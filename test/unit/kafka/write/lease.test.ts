@@ -9,12 +9,14 @@ describe('the lease of an owner that Kafka does not fence', () => {
   let lease: Lease;
   let end: number;
   let asked: string[];
+  let leaderMs: number;
   let coordinatorError: BitacoraError | undefined;
 
   const send = (): Promise<SendOutcome> => lease.send([{ key: Buffer.from('k'), value: null, timestampMs: 1 }]);
 
   beforeEach(async () => {
     [clock, end, asked, coordinatorError] = [new FakeClock(), 1, [], undefined];
+    leaderMs = 0;
     lease = new Lease({
       sender: {
         send: async () => ({ kind: 'appended', baseOffset: end++, logAppendTimeMs: undefined }),
@@ -23,6 +25,7 @@ describe('the lease of an owner that Kafka does not fence', () => {
       end,
       highWatermark: async () => {
         asked.push('leader');
+        if (leaderMs > 0) await clock.pass(leaderMs);
         return end;
       },
       checkEpoch: async () => {
@@ -51,6 +54,15 @@ describe('the lease of an owner that Kafka does not fence', () => {
     const before = end;
     expect(await send()).to.include({ kind: 'rejected', retry: 'anew' });
     expect(end).to.equal(before);
+  });
+
+  it('is renewed before a batch is formed, however slow the leader is', async () => {
+    await clock.pass(60_000);
+    leaderMs = 1_200;
+    await lease.renew();
+    asked = [];
+    expect(await send()).to.include({ kind: 'appended' });
+    expect(asked).to.deep.equal([]);
   });
 
   it('ends while the machine sleeps', async () => {
