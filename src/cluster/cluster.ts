@@ -262,10 +262,17 @@ export class Cluster implements Service, Peers {
     return wasListed;
   }
 
-  /** The nodes that have announced themselves, and have never responded to this one. */
+  /** Whether the registry refuses this node, so that others do not find it. */
+  get isUnlisted(): boolean {
+    return this.#options.membership.refusal !== undefined;
+  }
+
+  /** The nodes that have announced themselves, but have no `standings`: they have never responded, or this node ignores them. */
   get unheard(): readonly string[] {
     if (this.#options.membership.registry === 'list') return [];
-    return [...this.#peers.values()].filter(({ health }) => health === undefined).map(({ id }) => id);
+    return [...this.#peers.values()]
+      .filter((peer) => peer.health === undefined || !this.#fits(peer))
+      .map(({ id }) => id);
   }
 
   recheck(): void {

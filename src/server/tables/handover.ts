@@ -8,7 +8,7 @@ import type { Register } from './register.ts';
 export interface HandoverOptions {
   readonly register: Pick<Register, 'isKept' | 'of' | 'refresh' | 'write'>;
   readonly catchUp: Pick<CatchUp, 'pending' | 'attempted'>;
-  readonly cluster: Pick<Cluster, 'ownId' | 'standings' | 'askAll' | 'unheard'>;
+  readonly cluster: Pick<Cluster, 'ownId' | 'standings' | 'askAll' | 'unheard' | 'isUnlisted'>;
   readonly clock: Clock;
 }
 
@@ -113,6 +113,8 @@ export class Handover {
   whyNotServe(): string | undefined {
     const isKnown = this.#move?.isHeard === true && !this.#isWrittenElsewhere;
     if (!isKnown || this.#options.catchUp.pending() !== undefined) return 'the other nodes are learning of the swap';
+    // Others could never learn of it, and it has no other topic to serve.
+    if (this.#served === undefined && this.#options.cluster.isUnlisted) return undefined;
     // It would acknowledge writes to the old topic while readers see the new one here.
     const unaware = this.#others.find(({ topic, takesWrites }) => takesWrites && topic !== this.#topic);
     return unaware && `node ${unaware.id} has not learned of the swap yet`;
@@ -125,10 +127,11 @@ export class Handover {
 
   /** Takes the next step, if one is due. */
   advance(): void {
-    const { catchUp, clock } = this.#options;
+    const { catchUp, cluster, clock } = this.#options;
     const isCurrent = catchUp.pending() === undefined;
     const isAgreed = isCurrent && this.#served === this.#topic && this.#situation.isAgreed();
-    const isOrphaned = isAgreed && (this.choice?.topic ?? this.#topic) !== this.#topic;
+    // A node that runs but does not respond may have the recorded topic.
+    const isOrphaned = isAgreed && (this.choice?.topic ?? this.#topic) !== this.#topic && cluster.unheard.length === 0;
     this.#orphanedSinceMs = isOrphaned ? (this.#orphanedSinceMs ?? clock.monotonicMs()) : undefined;
     const step = isCurrent && !this.#isBusy ? this.#nextStep(isAgreed) : undefined;
     if (step === undefined) return;

@@ -150,7 +150,7 @@ export class TableKeeper implements Service {
   async #learn(register: Register): Promise<void> {
     await register.refresh();
     const isRecorded = [...this.#slots.values()].every(({ wasServed }) => wasServed);
-    if (!isRecorded && !(await this.#options.cluster.askAll())) throw unlisted;
+    if (!isRecorded && !(await this.#options.cluster.askAll()) && !register.isKept) throw unlisted;
     for (const slot of this.#slots.values()) slot.judge();
   }
 

@@ -31,6 +31,9 @@ interface Turn {
   resume?(outcome: Promise<Outcome>): void;
 }
 
+/** Calls whose time ends this soon fail together. */
+const lateWithinMs = 100;
+
 /**
  * Keeps this node's calls for one partition in their order while its owner changes. Calls do not wait for each other as long as they go
  * to the same node. When one has to be tried again, or the node changes, later ones wait until none is under way, and all go on together.
@@ -110,27 +113,39 @@ export class Lane {
 
   async #resume(): Promise<void> {
     if (this.#underWay > 0 || this.#isResuming) return;
-    const { recover, fail, clock } = this.#options;
+    const { fail, clock } = this.#options;
     this.#isResuming = true;
-    const waiting = new Set(this.#held.sort((a, b) => a.number - b.number));
     const errors = this.#held.flatMap(({ error }) => error ?? []);
-    let failure: unknown;
-    try {
-      if (errors.length > 0) await pause(clock, this.#backoff.nextMs());
-      await recover(this.#held[0]!.call, errors);
-    } catch (error) {
-      failure = error;
-    }
+    // Without an error too, so that the calls that are held in this turn of the event loop recover together.
+    await (errors.length > 0 ? pause(clock, this.#backoff.nextMs()) : undefined);
+    this.#held.sort((a, b) => a.number - b.number);
+    for (let isRecovered = false; !isRecovered && this.#held.length > 0; ) isRecovered = await this.#recover(errors);
     const held = this.#held;
     [this.#held, this.#isResuming] = [[], false];
     this.#failed.clear();
     const next = async (turn: Turn): Promise<Outcome> => {
-      if (failure !== undefined && waiting.has(turn)) return fail(turn.call, failure);
       // Another try would undo the later write.
       if (turn.isOvertaken) return fail(turn.call, ownerChanged());
       turn.error = undefined;
       return this.#try(turn);
     };
     for (const turn of held) turn.resume!(next(turn));
+  }
+
+  /** If it fails, so do the held calls; but if only the time of the oldest is over, those that have time left stay. */
+  async #recover(errors: readonly unknown[]): Promise<boolean> {
+    const { recover, fail, clock } = this.#options;
+    const { call: oldest } = this.#held[0]!;
+    try {
+      await recover(oldest, errors);
+      return true;
+    } catch (error) {
+      const soonMs = clock.monotonicMs() + lateWithinMs;
+      const stays = ({ call }: Turn): boolean => oldest.deadlineMs <= soonMs && call.deadlineMs > soonMs;
+      const failed = this.#held.filter((turn) => !stays(turn));
+      this.#held = this.#held.filter(stays);
+      for (const turn of failed) turn.resume!(fail(turn.call, error));
+      return false;
+    }
   }
 }

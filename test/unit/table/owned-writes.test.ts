@@ -1,6 +1,6 @@
 import { expect } from 'chai';
 import { pause } from '../../../src/runtime/clock.ts';
-import { type BitacoraError, ownerChanged } from '../../../src/runtime/errors.ts';
+import { BitacoraError, ownerChanged } from '../../../src/runtime/errors.ts';
 import { TableApi } from '../../../src/table/api/table-api.ts';
 import type { Condition, Written } from '../../../src/table/table.ts';
 import { KeyWatch } from '../../../src/table/write/first-records.ts';
@@ -141,6 +141,21 @@ describe('conditional writes', () => {
       const offsets = (await Promise.all(writes)).map(({ offset }) => offset);
       expect(offsets).to.deep.equal(offsets.toSorted((a, b) => a - b));
     }
+  });
+
+  it('fail together if the node may own no partition', async () => {
+    await start(1);
+    const [node] = nodes as [OwnerNode];
+    await put(node, 'a', 'plain');
+    let checks = 0;
+    node.log.checkTakeOver = async () => {
+      checks += 1;
+      throw new BitacoraError('log_rejected', 'This user may not use the transactional id.');
+    };
+    const outcomes = await Promise.all(
+      Array.from({ length: 200 }, (_, i) => outcome(put(node, `k${i}`, 'v', 'absent'))),
+    );
+    expect([new Set(outcomes), checks]).to.deep.equal([new Set(['log_rejected']), 1]);
   });
 
   it('are not refused by a former owner before it has read all that Kafka has', async () => {
