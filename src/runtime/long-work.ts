@@ -7,6 +7,8 @@ import { nextTurn } from './turns.ts';
 const busyMsMax = 40;
 /** The length of a rest, as a part of the work before it. */
 const restPart = 0.1;
+/** Work seems to take very long if the process was frozen meanwhile. */
+const restMsMax = 100;
 
 /** The work in this turn of the event loop; undefined: there was none. */
 let busyMs: number | undefined;
@@ -48,7 +50,7 @@ function count(workMs: number): void {
   }
   busyMs = (busyMs ?? 0) + workMs;
   if (busyMs <= busyMsMax) return;
-  const latest: Promise<void> = sleep(busyMs * restPart)
+  const latest: Promise<void> = sleep(Math.min(restMsMax, busyMs * restPart))
     .then(nextTurn)
     .then(() => {
       if (rest === latest) rest = undefined;

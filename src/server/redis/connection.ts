@@ -107,6 +107,8 @@ export class Connection implements Session {
   #heldBytes = 0;
   /** By `performance.now()`. It goes on through replies that are promises, because those may resolve within the same turn. */
   #turnEndMs: number | undefined;
+  /** Resolves after the connection's next turn; undefined: it waits for none. */
+  #turn: Promise<void> | undefined;
 
   constructor(options: ConnectionOptions) {
     const { socket, id, limits, clock } = options;
@@ -123,7 +125,7 @@ export class Connection implements Session {
       this.notify();
       this.#pump();
     });
-    socket.on('end', () => this.drain());
+    socket.on('end', () => void this.#endInput());
     socket.on('error', () => socket.destroy());
     socket.on('close', () => {
       this.tracking?.end();
@@ -207,6 +209,12 @@ export class Connection implements Session {
     this.#pump();
   }
 
+  /** The client sends no more. Commands that only wait for a turn still run, or a busy machine would drop them. */
+  async #endInput(): Promise<void> {
+    while (this.#turn !== undefined) await this.#turn;
+    this.drain();
+  }
+
   /** Takes commands as long as there is room for their replies. */
   #pump(): void {
     const { socket } = this.#options;
@@ -279,7 +287,8 @@ export class Connection implements Session {
 
   #awaitTurn(): void {
     this.#isBusy = true;
-    void nextTurn().then(() => {
+    this.#turn = nextTurn().then(() => {
+      this.#turn = undefined;
       this.#isBusy = false;
       this.#turnEndMs = undefined;
       this.#pump();

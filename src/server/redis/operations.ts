@@ -55,9 +55,9 @@ export const runOperation: Operation<Run, readonly Buffer[] | null> = {
     if (run.watched.some((watched) => hasChanged(transaction, watched))) return null;
     return within(transaction, allOf(declaredBy(run)), (keys) => {
       const apply = applier(keys, run.commands.length);
-      keys.endMs = performance.now() + transactionMsMax;
+      const isLate = run.commands.length > 1 ? timeLimit(keys) : undefined;
       return requestsOf(run).map((request, i) => {
-        if (i > 0 && performance.now() > keys.endMs!) {
+        if (i > 0 && isLate!()) {
           throw new Refusal(`The transaction ran for more than ${transactionMsMax} ms. Send fewer commands in each.`);
         }
         // A reply is copied at once, because a short part of a string keeps all of it in memory.
@@ -138,6 +138,18 @@ export function applier(keys: Keyspace, count: number): (request: Request) => Re
 
 export function refused({ message }: Refusal): BitacoraError {
   return new BitacoraError('parameter_invalid', `${message} Nothing was written.`);
+}
+
+/** Returns whether a transaction has used up its time. On a busy machine, the clock alone would end ordinary ones. */
+function timeLimit(keys: Keyspace): () => boolean {
+  const endMs = performance.now() + transactionMsMax;
+  const before = process.cpuUsage();
+  return () => {
+    // The first script sets a later end.
+    if (performance.now() <= (keys.endMs ?? endMs)) return false;
+    const { user, system } = process.cpuUsage(before);
+    return (user + system) / 1_000 > transactionMsMax;
+  };
 }
 
 /** Does the work on the keys, and then makes its writes. */

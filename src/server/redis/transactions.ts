@@ -83,6 +83,8 @@ async function watch({ args, table, session: { pending } }: Call): Promise<Reply
     return new ErrorReply(`ERR A client may watch up to ${togetherMax} keys, of ${resultBytesMax / 2} bytes together`);
   }
   let readings = await table.readMany(keys, linearizable, 0);
+  // Refusals come first: the time that tombstones take would tell a client about keys that it may not read.
+  for (const reading of readings) if (reading instanceof BitacoraError) throw reading;
   // The node would soon write the tombstone of an expired value, and EXEC would take that for a change.
   if (await table.removeExpired(keys)) readings = await table.readMany(keys, linearizable, 0);
   for (const [i, reading] of readings.entries()) {

@@ -62,6 +62,7 @@ function format(machine: Machine, state: number, original: () => number): number
   const template = machine.textAt(state, 1);
   let [changed, copied, index] = ['', 0, 1];
   for (const match of template.matchAll(conversion)) {
+    machine.checkTime();
     const [whole, flags = '', width = '', precision, letter] = match;
     // Lua's function reports a conversion that it cannot read, or that has no argument.
     if (whole === '%' || index >= api.lua_gettop(state)) break;

@@ -1,5 +1,5 @@
 import { expect } from 'chai';
-import { afterRest } from '../../../../src/runtime/long-work.ts';
+import { afterRest, asLongWork } from '../../../../src/runtime/long-work.ts';
 import { Fields } from '../../../../src/server/redis/data/hash-record.ts';
 import { runOperation } from '../../../../src/server/redis/operations.ts';
 import type { Transaction } from '../../../../src/table/table.ts';
@@ -76,6 +76,30 @@ describe('long work on the Redis port', () => {
     expect(turns.size).to.equal(3);
   });
 
+  it('runs the commands that wait for a turn when the client stops sending', async () => {
+    const client = await (await start()).client();
+    slowDown();
+    client.socket.end(Buffer.concat([...'abcdefgh'].map((key) => commandOf('SET', key, 1))));
+    expect(await client.rest()).to.equal('+OK\r\n'.repeat(8));
+  });
+
+  it('rests only briefly after the process was frozen', async () => {
+    let nowMs = performance.now();
+    replace(performance, 'now', { value: () => nowMs });
+    asLongWork(() => (nowMs += 15_000));
+    const beganMs = Date.now();
+    await afterRest();
+    expect(Date.now() - beganMs).to.be.below(1_400);
+  });
+
+  it('stops a script within string.format', async () => {
+    const client = await (await start()).client();
+    await client.ask('EVAL', 'return 1', 0);
+    let nowMs = performance.now();
+    replace(performance, 'now', { value: () => (nowMs += 5) });
+    expect(await client.ask('EVAL', 'return #ARGV[1]:format(1)', 0, '%%'.repeat(400))).to.include('ran for more than');
+  });
+
   it('decodes JSON without building it outside of Lua', async () => {
     const client = await (await start()).client();
     const { parse } = JSON;
@@ -124,7 +148,14 @@ describe('long work on the Redis port', () => {
 
     it('stops after the time of a script', () => {
       slowDown();
+      replace(process, 'cpuUsage', { value: () => ({ user: 1_000_000, system: 1 }) });
       expect(() => run(keys.map((key) => ['set', key, 1]))).to.throw(/transaction ran for more than 1000 ms/);
+    });
+
+    it('does not count the time in which a busy machine ran other programs', () => {
+      slowDown();
+      replace(process, 'cpuUsage', { value: () => ({ user: 1_000, system: 0 }) });
+      expect(() => run([...keys.map((key) => ['set', key, 1]), ['eval', 'return tonumber(1)', 0]])).not.to.throw();
     });
   });
 });

@@ -1,4 +1,5 @@
 import { expect } from 'chai';
+import { AccessFile, tokenOf } from '../../../support/access-file.ts';
 import { type RedisClient, RedisRig, type RedisRigOptions } from '../../../support/redis/redis-rig.ts';
 
 type Words = readonly (string | number | Buffer)[];
@@ -78,6 +79,21 @@ describe('Redis transactions, scripts and hashes', () => {
     await ask('SET', 'k', 1, 'PX', 50);
     await sweep();
     expect(await multi(['SET', 'a', 1])).to.equal('*-1');
+  });
+
+  it('write no tombstone for a WATCH of a key that the token may not read', async () => {
+    const file = new AccessFile({ shop: ['read:test/shop:'], all: ['read:test', 'write:test'] });
+    try {
+      await start({ accessFile: file.path });
+      await ask('AUTH', tokenOf('all'));
+      expect(await ask('SET', 'k', 1, 'PX', 50)).to.equal('+OK');
+      await rig.replica.clock.pass(60);
+      await ask('AUTH', tokenOf('shop'));
+      expect(await ask('WATCH', 'k')).to.match(/^-NOPERM/);
+      expect(stored('k')?.latin1).to.equal('1');
+    } finally {
+      file.remove();
+    }
   });
 
   it('count no expired value after a flush', async () => {
