@@ -65,7 +65,9 @@ export function writeAll(use: Use, writes: readonly EncodedWrite[], wait: Wait):
     recordsOf: (written) => written.map(({ key }, i) => ({ key, isDeletion: writes[i]!.value === null })),
   };
   if (findsRowsAtOnce(use, writes)) return submit(use, request);
-  return rowsToWrite(use, writes).then((rows) => submit(use, request, { rows, mayBeOld: false }));
+  return Promise.resolve(use.table.rowWrites!.earlierBegun)
+    .then(() => rowsToWrite(use, writes))
+    .then((rows) => submit(use, request, { rows, mayBeOld: false }));
 }
 
 /** false: the keys are so long that the search for their rows takes several turns. */

@@ -68,6 +68,11 @@ export class RowWrites {
     this.#options = options;
   }
 
+  /** Resolves when the earlier writes by bytes have begun. A write that brings its own rows has to wait for this to keep its place. */
+  get earlierBegun(): Promise<unknown> | undefined {
+    return this.#finding;
+  }
+
   write<T>(request: RowRequest<T>, found?: FoundRows): Promise<T> {
     const { changes, scope } = request;
     if (found !== undefined) return this.#begin(request, found.rows, found.mayBeOld);

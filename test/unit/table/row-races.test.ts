@@ -72,6 +72,23 @@ describe('writes to a row that overlap with others', () => {
     expect(await read()).to.equal('last');
   });
 
+  it('stay ahead of a later atomic batch of long keys while they wait for the row of another write', async () => {
+    await start();
+    await read();
+    // The first key is not found at once, as when its schema is on its way.
+    const finder = node.table.keys!;
+    const [rowAtOnce, find] = [finder.rowAtOnce.bind(finder), finder.find.bind(finder)];
+    finder.rowAtOnce = (key, scope) => (String(key) === '0' ? undefined : rowAtOnce(key, scope));
+    finder.find = (keys, search) => sleep(50).then(() => find(keys, search));
+    const long = ['x', 'y'].map((letter) => write(`"${letter.repeat(40_000)}"`, 'other'));
+    await Promise.all([
+      api.write(write('0', 'other'), 'applied'),
+      api.write(write(a, 'first'), 'applied'),
+      api.writeAll([write(a, 'last'), ...long], 'applied'),
+    ]);
+    expect(await read()).to.equal('last');
+  });
+
   it('count on from a value that the node has acknowledged but not read', async () => {
     await start();
     produce(a, '41');
