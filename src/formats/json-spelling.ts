@@ -1,4 +1,5 @@
 import { jsonText } from './codec.ts';
+import { ExampleCache } from './example-cache.ts';
 import { itemsOf, membersOf, oneInteger, replaceTokens } from './json/text.ts';
 import { plainNumber } from './numbers.ts';
 import type { Spelling } from './spelling.ts';
@@ -8,6 +9,38 @@ interface Style {
   readonly colon: string;
   readonly comma: string;
 }
+
+/** A value in an example key. Its parts are parsed once, when they are first needed. */
+class Example {
+  readonly json: string;
+  /** Its place among the members of its object. */
+  readonly place: number;
+  #members: ReadonlyMap<string, Example> | undefined;
+  #items: readonly Example[] | undefined;
+
+  constructor(json: string, place = 0) {
+    this.json = json;
+    this.place = place;
+  }
+
+  get members(): ReadonlyMap<string, Example> {
+    this.#members ??= new Map(
+      [...new Map(this.json.startsWith('{') ? membersOf(this.json) : [])].map(([name, json], place) => [
+        name,
+        new Example(json, place),
+      ]),
+    );
+    return this.#members;
+  }
+
+  get items(): readonly Example[] {
+    this.#items ??= this.json.startsWith('[') ? itemsOf(this.json).map((json) => new Example(json)) : [];
+    return this.#items;
+  }
+}
+
+const noExample = new Example('');
+const examples = new ExampleCache<readonly [Example, Style]>();
 
 /** JSON without a schema. */
 export const jsonSpelling: Spelling = {
@@ -19,7 +52,7 @@ export const jsonSpelling: Spelling = {
     return oneInteger.test(text) ? text : jsonText(key);
   },
   write: (json, like, isStrict) => {
-    const text = isStrict === undefined ? json : respelled(json, like.toString('utf8'), isStrict);
+    const text = isStrict === undefined ? json : respelled(json, like, isStrict);
     return Buffer.from(text);
   },
 };
@@ -28,29 +61,36 @@ export const jsonSpelling: Spelling = {
  * Valid JSON with the order of fields and the space that `like` has. Unless `isStrict`, it stays as it is where `like` has other fields,
  * and keeps its numbers and escapes.
  */
-function respelled(json: string, like: string, isStrict: boolean): string {
-  const bare = replaceTokens(like, (token) => (token.startsWith('"') ? '""' : token));
-  const colon = / ?: ?/.exec(bare)?.[0] ?? ':';
-  const style = { colon, comma: /, ?/.exec(bare)?.[0] ?? (colon === ': ' ? ', ' : ',') };
-  return inStyle(json.trim(), like.trim(), style, isStrict);
+function respelled(json: string, like: Buffer, isStrict: boolean): string {
+  const [example, style] = examples.get(like, () => {
+    const text = like.toString('utf8');
+    return [new Example(text.trim()), styleOf(text)];
+  });
+  return inStyle(json.trim(), example, style, isStrict);
 }
 
-function inStyle(json: string, like: string, style: Style, isStrict: boolean): string {
+function styleOf(like: string): Style {
+  const bare = replaceTokens(like, (token) => (token.startsWith('"') ? '""' : token));
+  const colon = / ?: ?/.exec(bare)?.[0] ?? ':';
+  return { colon, comma: /, ?/.exec(bare)?.[0] ?? (colon === ': ' ? ', ' : ',') };
+}
+
+function inStyle(json: string, like: Example, style: Style, isStrict: boolean): string {
   if (json.startsWith('{')) {
-    const [members, others] = [membersOf(json), new Map(like.startsWith('{') ? membersOf(like) : [])];
+    const [members, others] = [membersOf(json), like.members];
     if (!isStrict && (members.length !== others.size || !members.every(([name]) => others.has(name)))) return json;
-    const places = new Map([...others.keys()].map((name, i) => [name, i]));
-    const place = (name: string): number => places.get(name) ?? places.size;
+    const place = (name: string): number => others.get(name)?.place ?? others.size;
     members.sort(([a], [b]) => place(a) - place(b) || (a < b ? -1 : 1));
     const texts = members.map(
-      ([name, value]) => JSON.stringify(name) + style.colon + inStyle(value, others.get(name) ?? '', style, isStrict),
+      ([name, value]) =>
+        JSON.stringify(name) + style.colon + inStyle(value, others.get(name) ?? noExample, style, isStrict),
     );
     return `{${texts.join(style.comma)}}`;
   }
   if (json.startsWith('[')) {
-    if (!isStrict && !like.startsWith('[')) return json;
-    const others = like.startsWith('[') ? itemsOf(like) : [];
-    const items = itemsOf(json).map((item, i) => inStyle(item, others[i] ?? others[0] ?? '', style, isStrict));
+    if (!isStrict && !like.json.startsWith('[')) return json;
+    const others = like.items;
+    const items = itemsOf(json).map((item, i) => inStyle(item, others[i] ?? others[0] ?? noExample, style, isStrict));
     return `[${items.join(style.comma)}]`;
   }
   if (!isStrict || /^[tfn]/.test(json)) return json;

@@ -1,6 +1,7 @@
 import { isUtf8 } from 'node:buffer';
 import { BitacoraError } from '../runtime/errors.ts';
 import { attempt, isJson } from './codec.ts';
+import { ExampleCache } from './example-cache.ts';
 import { compact, nestsTooDeep, replaceTokens } from './json/text.ts';
 import { jsonSpelling } from './json-spelling.ts';
 import { FieldOrders, isStringText, keySortText, type SortedValue, sortedValue } from './sort-text.ts';
@@ -53,6 +54,8 @@ export class KeyValues {
   readonly #format: KeyDisplay;
   readonly #spellings: Spellings;
   readonly #seen = new Map<Spelling, Seen>();
+  /** `spell` looks only at records of one field, so a new order of fields does not make these stale. */
+  readonly #examples = new ExampleCache<SortedValue | undefined>();
   #hasStrings = false;
   #hasOthers = false;
 
@@ -172,7 +175,8 @@ export class KeyValues {
   spell(text: Buffer, like: Buffer, isStrict: boolean): Buffer | undefined {
     const spelling = this.#spellings.of(like);
     if (typeof spelling !== 'object') return undefined;
-    const { parts = [], shape } = attempt(() => sortedValue(spelling.read(like), this.orders, false)) ?? {};
+    const { parts = [], shape } =
+      this.#examples.get(like, () => attempt(() => sortedValue(spelling.read(like), this.orders, false))) ?? {};
     const isShort = shape?.names.length === 1 && !startsRecord(text.toString('latin1', 0, 64));
     const jsons = isShort
       ? this.#readings(text, 'field', isStringText(parts[0]!)).map((json) => recordOf(shape.names[0]!, json))
@@ -212,6 +216,7 @@ export class KeyValues {
 
   clear(): void {
     this.#seen.clear();
+    this.#examples.clear();
     this.orders.clear();
     [this.#hasStrings, this.#hasOthers] = [false, false];
   }

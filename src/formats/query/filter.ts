@@ -69,10 +69,15 @@ export class Filter implements Clause {
 
   /** Like `matches`, for a loop over documents that do not change. After much work, it gives other requests turns. */
   matchesInTurns(document: Document): boolean | Promise<boolean> {
-    this.#searchedBytes += this.passes * (document.end - document.start);
+    const bytes = document.end - document.start;
+    this.#searchedBytes += this.passes * bytes;
     if (this.#searchedBytes <= searchBytesPerTurn) return this.matches(document);
     this.#searchedBytes = 0;
-    return this.matchesInSteps(document, nextTurn);
+    const conditionsPerTurn = Math.max(1, Math.floor(searchBytesPerTurn / bytes));
+    let conditions = 0;
+    return this.matchesInSteps(document, async () => {
+      if (conditions++ % conditionsPerTurn === 0) await nextTurn();
+    });
   }
 
   #filter(json: string, depth: number): Clause {

@@ -74,6 +74,8 @@ export class QueryRun {
   #large: { readonly id: number; readonly key: string; readonly document: Document } | undefined;
   #nowMs = 0;
   #sliceEndMs = 0;
+  /** The bytes of large values that conditions have searched in this slice. */
+  #largeBytes = 0;
   #bytes = 0;
   #examined = 0;
   #notJson = 0;
@@ -100,7 +102,9 @@ export class QueryRun {
     const pause = async (): Promise<void> => {
       if (clock.monotonicMs() > deadlineMs) throw this.#tooSlow(plan);
       await (this.#lacking === undefined ? nextTurn() : this.#getSchema());
+      this.#beginSlice();
     };
+    this.#beginSlice();
     try {
       for (let done = this.#slice(walks, 0); done <= walks.length; done = this.#slice(walks, done)) {
         stopTracking ??= indexes.track(this.#again);
@@ -123,6 +127,7 @@ export class QueryRun {
     const plan = this.#plan();
     if (plan === undefined) return undefined;
     const walks = walksOf(this.#query, plan, rows, this.#best);
+    this.#beginSlice();
     return this.#slice(walks, 0) > walks.length ? this.#page(plan) : undefined;
   }
 
@@ -132,12 +137,16 @@ export class QueryRun {
     return query.isPrivate ? privatePlanOf(query, indexes.all, rows, this.#reader) : planOf(query, indexes.all);
   }
 
-  /** Works for one slice. Returns how many walks are done, and one more once nothing is left to examine again. */
+  #beginSlice(): void {
+    this.#sliceEndMs = this.#parts.clock.monotonicMs() + sliceMs;
+    this.#largeBytes = 0;
+  }
+
+  /** Works until the slice ends or a value needs a wait. Returns how many walks are done, and one more once nothing is left to examine again. */
   #slice(walks: readonly Walk[], first: number): number {
     const { clock } = this.#parts;
     this.#sieve?.forget();
     this.#nowMs = clock.nowMs();
-    this.#sliceEndMs = clock.monotonicMs() + sliceMs;
     for (let done = first; done < walks.length; done += 1) if (!walks[done]!(this.#examine)) return done;
     for (const id of this.#again) {
       this.#again.delete(id);
@@ -192,7 +201,14 @@ export class QueryRun {
   async #considerLarge(pause: () => Promise<void>): Promise<void> {
     const { id, key, document } = this.#large!;
     this.#large = undefined;
-    if (await this.#query.filter.matchesInSteps(document, pause)) this.#keep(id, document, { keyText: key });
+    // On a busy node each turn is a wait, so a query that took one for each condition would time out.
+    const step = async (): Promise<void> => {
+      this.#largeBytes += document.end;
+      if (this.#largeBytes > searchBytesPerTurn || this.#parts.clock.monotonicMs() >= this.#sliceEndMs) await pause();
+    };
+    if (await this.#query.filter.matchesInSteps(document, step)) this.#keep(id, document, { keyText: key });
+    // The filter may have needed no condition.
+    await step();
   }
 
   /** Counts a match, or gives it its place on the page. */

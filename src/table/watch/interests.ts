@@ -43,7 +43,7 @@ export class Interests {
   /** undefined: the filter needs no constant, so any change may concern it. */
   readonly #queries = new Map<LiveQuery, Interest | undefined>();
   readonly #fields = new Map<string, Field>();
-  /** Changes that could not be decoded or searched when they came. */
+  /** Changes that could not be decoded when they came. */
   readonly #unsorted: number[] = [];
   readonly #wake: (name: string | undefined) => void;
   #reader: DocumentReader | undefined;

@@ -1,14 +1,18 @@
 import { expect } from 'chai';
 import { tableFormat } from '../../../src/formats/formats.ts';
+import { documentOf } from '../../../src/formats/json/bytes.ts';
+import { JsonReader } from '../../../src/formats/json/text.ts';
 import { Filter } from '../../../src/formats/query/filter.ts';
 import { Path } from '../../../src/formats/query/path.ts';
 import { parseQuery } from '../../../src/formats/query/query.ts';
+import { nextTurn } from '../../../src/runtime/turns.ts';
 import { TableApi } from '../../../src/table/api/table-api.ts';
 import { LiveQuery } from '../../../src/table/watch/live-query.ts';
 import { until } from '../../support/conformance/until.ts';
 import { startReadyNode, type TestNode } from '../../support/http-node.ts';
 
 const linearizable = { level: 'linearizable' } as const;
+const local = { level: 'local' } as const;
 const padding = 'x'.repeat(100_000);
 /** Only the last of its 100 conditions can hold. */
 const where = JSON.stringify({ $or: Array.from({ length: 100 }, (_, i) => ({ [`f${99 - i}`]: 1 })) });
@@ -68,6 +72,9 @@ describe('a node with unusual records', () => {
     let page = await node.table.watch({ ...request, after: 'now' });
     for (const f0 of [2, 1]) produce(String(f0), JSON.stringify({ padding, f0 }));
     await node.table.reachEnd();
+    // The search for the watchers of a change has its own limit, which interests.test.ts checks.
+    await nextTurn();
+    searches.most = 0;
     const keys: string[] = [];
     do {
       page = await node.table.watch({ ...request, after: page.position });
@@ -76,6 +83,67 @@ describe('a node with unusual records', () => {
     stop.abort();
     expect(keys).to.deep.equal(['1']);
     expect(searches.most).to.be.below(10);
+  });
+
+  describe('and a long filter on values of 6 KB', () => {
+    const rows = 200;
+    const fill = (): Promise<unknown> => {
+      for (let id = 0; id < rows; id += 1) produce(String(id), JSON.stringify({ padding: 'x'.repeat(6_000), f0: 1 }));
+      return node.table.reachEnd();
+    };
+
+    /** On a busy node, each turn is a wait for all other work. */
+    async function turnsOf(work: () => Promise<unknown>): Promise<number> {
+      let turns = 0;
+      let timer = setImmediate(function count() {
+        turns += 1;
+        timer = setImmediate(count);
+      });
+      await work().finally(() => clearImmediate(timer));
+      return turns;
+    }
+
+    it('does not wait for a turn before each condition of a query', async () => {
+      await fill();
+      const query = parseQuery({ where, count: true });
+      const turns = await turnsOf(async () => expect((await node.table.query(query, local)).count).to.equal(rows));
+      expect(turns).to.be.within(rows / 2, 3 * rows);
+    });
+
+    it('does not wait for a turn before each condition of a live query', async () => {
+      const document = documentOf(JSON.stringify({ padding: 'x'.repeat(6_000), f0: 1 }));
+      const turns = await turnsOf(async () =>
+        expect(await Filter.parse(where).matchesInTurns(document)).to.equal(true),
+      );
+      expect(turns).to.be.within(1, 3);
+    });
+
+    it('serves others during a query that needs none of its conditions', async () => {
+      await fill();
+      const query = parseQuery({ where: where.replace('[', '[{},'), count: true });
+      const turns = await turnsOf(async () => expect((await node.table.query(query, local)).count).to.equal(rows));
+      expect(turns).to.be.at.least(2);
+    });
+  });
+
+  it('parses a long key once to spell new keys like it', () => {
+    const values = node.table.format.keyValues!;
+    const items = 10_000;
+    const long = `{"b": [${Array(items).fill(1).join(', ')}], "a": 1}`;
+    const spell = (id: number) => values.spell(Buffer.from(`{"a":${id},"b":[2,3]}`), Buffer.from(long), id % 2 === 0);
+    spell(0);
+    const { value } = JsonReader.prototype;
+    let reads = 0;
+    JsonReader.prototype.value = function (...args) {
+      reads += 1;
+      return value.apply(this, args);
+    };
+    try {
+      for (const id of [1, 2]) expect(String(spell(id))).to.equal(`{"b": [2, 3], "a": ${id}}`);
+    } finally {
+      JsonReader.prototype.value = value;
+    }
+    expect(reads).to.be.below(100);
   });
 
   it('stays ready while it indexes its keys again for another order of fields', async () => {
