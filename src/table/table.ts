@@ -1,5 +1,4 @@
 import { type Bytes, plain, type TableFormat } from '../formats/format.ts';
-import { betterFormats } from '../formats/formats.ts';
 import type { Query } from '../formats/query/query.ts';
 import type { HeaderList } from '../kafka/log.ts';
 import type { Clock } from '../runtime/clock.ts';
@@ -30,6 +29,7 @@ import { KeyFinder } from './rows/key-finder.ts';
 import { RowScan } from './rows/row-scan.ts';
 import type { WatchedRows } from './rows/row-watch.ts';
 import { RowWrites } from './rows/row-writes.ts';
+import { Samples } from './samples.ts';
 import type { Shard } from './shard/shard.ts';
 import { errorAsAnswer, inSlices } from './slices.ts';
 import type { ChangeListener, ChangePage, WatchRequest } from './watch/changes.ts';
@@ -81,9 +81,6 @@ export interface WriteOptions extends Omit<OwnedWrite, 'key' | 'value'> {
 export type Readings = readonly (Reading | BitacoraError)[];
 
 const local: Consistency = { level: 'local' };
-const sharedSampleValuesMin = 1_000;
-const sharedSampleMs = 100;
-const [sampledValues, sampledBytesMax] = [16, 64 * 1024];
 
 /**
  * One topic as a map: keys and values in bytes, with versions. Every method throws or rejects with a `BitacoraError`; writes as
@@ -108,7 +105,7 @@ export class Table implements Service {
   protected readonly reads: ConsistentReads;
   readonly #nowMs = () => this.#parts.clock.nowMs();
   protected readonly writes: Writes;
-  #sampled: { readonly values: readonly Bytes[]; readonly untilMs: number } = { values: [], untilMs: 0 };
+  readonly #samples: Samples;
 
   constructor(parts: TableParts) {
     const { log, store, replica, peers, missLookup: policy, clock, metrics } = parts;
@@ -120,6 +117,7 @@ export class Table implements Service {
     this.#parts = parts;
     this.reads = new ConsistentReads(parts);
     this.clock = clock;
+    this.#samples = new Samples({ store, format: this.format, clock });
     const latest = async (key: Buffer) => (await this.read(key, { level: 'linearizable' })).found;
     this.writes = new Writes(parts, {
       read: latest,
@@ -246,17 +244,14 @@ export class Table implements Service {
     return homes.partitioning(replica.partitions ?? 1);
   }
 
-  /** Settings that would show the records of Kafka Connect or Debezium as rows; undefined: the table has none, or has the settings. */
+  /** See `Samples`. */
   get betterFormats(): string | undefined {
-    return betterFormats(this.format, this.#samples());
+    return this.#samples.betterFormats;
   }
 
-  /** Some values of the table. A few writes hardly change what a large table looks like, so they share one sample. */
+  /** Some values of the table. */
   get samples(): readonly Bytes[] {
-    const nowMs = this.clock.monotonicMs();
-    if (this.store.size.values < sharedSampleValuesMin || nowMs >= this.#sampled.untilMs)
-      this.#sampled = { values: this.#samples(), untilMs: nowMs + sharedSampleMs };
-    return this.#sampled.values;
+    return this.#samples.values;
   }
 
   get ownership(): Ownership {
@@ -550,23 +545,10 @@ export class Table implements Service {
     return this.writes.runForwarded(request, guard);
   }
 
-  #samples(): (Bytes & { readonly key: Buffer })[] {
-    return this.store.sample(sampledValues).flatMap(({ key }) => {
-      const view = this.store.view(key, this.#nowMs);
-      const found = view !== undefined && view.valueBytes <= sampledBytesMax ? view.copy() : undefined;
-      return found === undefined ? [] : [{ key, latin1: found.latin1, contentType: found.contentType }];
-    });
-  }
-
   async #advise(): Promise<void> {
-    const { value } = this.format;
     // Only a node has a log that people read, and these settings.
     if (this.#parts.isOwner === false) return;
-    await Promise.all(
-      this.#samples()
-        .slice(0, 1)
-        .map(({ latin1, contentType }) => value.prepare?.(latin1, contentType)),
-    );
+    await this.#samples.prepare();
     const settings = this.betterFormats;
     if (settings === undefined) return;
     this.#parts.logger.warn(

@@ -1,0 +1,54 @@
+import type { Bytes, TableFormat } from '../formats/format.ts';
+import { betterFormats } from '../formats/formats.ts';
+import type { Clock } from '../runtime/clock.ts';
+import type { Store } from '../store/store.ts';
+
+export interface SamplesOptions {
+  readonly store: Store;
+  readonly format: TableFormat;
+  readonly clock: Clock;
+}
+
+const sharedValuesMin = 1_000;
+const sharedMs = 100;
+const sampledValues = 16;
+const sampledBytesMax = 64 * 1024;
+
+/** Tells from a few values what the records of a table look like. */
+export class Samples {
+  readonly #options: SamplesOptions;
+  #shared: { readonly values: readonly Bytes[]; readonly untilMs: number } = { values: [], untilMs: 0 };
+
+  constructor(options: SamplesOptions) {
+    this.#options = options;
+  }
+
+  /** A few writes hardly change what a large table looks like, so they share one sample. */
+  get values(): readonly Bytes[] {
+    const { store, clock } = this.#options;
+    const nowMs = clock.monotonicMs();
+    if (store.size.values < sharedValuesMin || nowMs >= this.#shared.untilMs)
+      this.#shared = { values: this.#take(), untilMs: nowMs + sharedMs };
+    return this.#shared.values;
+  }
+
+  /** Settings that would show the records of Kafka Connect or Debezium as rows; undefined: the table has none, or has the settings. */
+  get betterFormats(): string | undefined {
+    return betterFormats(this.#options.format, this.#take());
+  }
+
+  /** Gets the schema of a value, which `betterFormats` may need. */
+  async prepare(): Promise<void> {
+    const [first] = this.#take();
+    if (first !== undefined) await this.#options.format.value.prepare?.(first.latin1, first.contentType);
+  }
+
+  #take(): (Bytes & { readonly key: Buffer })[] {
+    const { store, clock } = this.#options;
+    return store.sample(sampledValues).flatMap(({ key }) => {
+      const view = store.view(key, () => clock.nowMs());
+      const found = view !== undefined && view.valueBytes <= sampledBytesMax ? view.copy() : undefined;
+      return found === undefined ? [] : [{ key, latin1: found.latin1, contentType: found.contentType }];
+    });
+  }
+}
