@@ -267,11 +267,11 @@ export class Cluster implements Service, Peers {
     return this.#options.membership.refusal !== undefined;
   }
 
-  /** The nodes that have announced themselves, but have no `standings`: they have never responded, or this node ignores them. */
+  /** The nodes that have announced themselves, but whose `standings` are missing or old: they do not respond, or this node ignores them. */
   get unheard(): readonly string[] {
     if (this.#options.membership.registry === 'list') return [];
     return [...this.#peers.values()]
-      .filter((peer) => peer.health === undefined || !this.#fits(peer))
+      .filter((peer) => peer.reach !== 'reachable' || !this.#fits(peer))
       .map(({ id }) => id);
   }
 

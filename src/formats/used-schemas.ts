@@ -53,8 +53,10 @@ export class UsedSchemas {
     registry.listen((path) => this.#compare(path), signal);
     for (await pause(clock, retryMs, signal); !signal.aborted; await pause(clock, retryMs, signal)) {
       const dueMs = ({ askedAtMs, waitMs }: Use): number => askedAtMs + waitMs;
+      // Missing ids may be many, and must not hold up the latest schema of a subject.
+      const rank = ([path, use]: [string, Use]): number => (subjectOfLatest(path) === undefined ? dueMs(use) : -1);
       const due = [...this.#uses].filter(([, use]) => dueMs(use) <= clock.monotonicMs());
-      for (const [path, use] of due.sort(([, a], [, b]) => dueMs(a) - dueMs(b)).slice(0, askedAtOnceMax)) {
+      for (const [path, use] of due.sort((a, b) => rank(a) - rank(b)).slice(0, askedAtOnceMax)) {
         if (signal.aborted) return;
         use.askedAtMs = clock.monotonicMs();
         use.waitMs = Math.min(2 * use.waitMs, waitMsMax(path));

@@ -166,6 +166,8 @@ export class Slot {
 
   /** undefined: all nodes serve the same topic, and none is about to change that. */
   get status(): SwapStatus | undefined {
+    // Whoever sees that the swap is over expects the next write to be taken.
+    this.judge();
     const own = { id: this.#host.ownId, topic: this.serving.table.topic };
     const other = this.#dissenter;
     const hasLeft = [...this.#outgoing.keys()].some(({ table }) => table.topic === other?.topic);

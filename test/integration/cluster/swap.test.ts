@@ -103,7 +103,7 @@ describe(`tables of a CONFIG_FILE that changes, on ${kafkaName}`, function () {
     redis.received = '';
     expect(await redis.ask('GET', 'k0')).to.equal('$3\r\nnew');
     await settledOn([node], 'products', fresh);
-    await put(node, 'key=k0');
+    expect(await put(node, 'key=k0')).to.include({ topic: fresh });
     await until(() => redis.received.includes('invalidate\r\n*1\r\n$2\r\nk0'));
     redis.socket.destroy();
     await until(() => !snapshots().includes(old));
@@ -159,14 +159,6 @@ describe(`tables of a CONFIG_FILE that changes, on ${kafkaName}`, function () {
     const restarted = await nodes.start({ products: { topic: fresh } }, { PEERS, API_PORT: String(ports[1]) });
     await restarted.until(async () => (await get(restarted)).value === 'new');
     for (const each of [node, restarted]) expect(await put(each)).to.include({ code: 'swap_in_progress' });
-  });
-
-  it('switch only when the new topic has its indexes', async () => {
-    const large = await filledTopic(kafka, '{"n":1}', 10_000);
-    const node = await (await nodes.start({ products: { topic: old, indexes: ['n'] } })).ready();
-    nodes.configure({ products: { topic: large, indexes: ['n'] } });
-    const switched = async () => ((await tableAt(node, 'products'))?.topic === large ? node.tables() : undefined);
-    expect(await waitFor('the swap', switched)).to.have.nested.property('[0].indexes[0].state', 'ready');
   });
 
   it('give up at a start the table that was added last, wherever it stands in the file', async () => {

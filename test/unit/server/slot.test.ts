@@ -1,0 +1,38 @@
+import { expect } from 'chai';
+import type { TableSettings } from '../../../src/server/table-settings.ts';
+import type { Reading } from '../../../src/server/tables/reading.ts';
+import { Slot } from '../../../src/server/tables/slot.ts';
+import { FakeClock } from '../../support/fake-clock.ts';
+import { silentLogger } from '../../support/kafka-log.ts';
+
+describe('a table whose new topic has been read', () => {
+  it('switches only when no index is being built', async () => {
+    const clock = new FakeClock();
+    const index = { state: 'building' };
+    const nothing = (): void => {};
+    const open = (_: Slot, settings: TableSettings): Reading => {
+      const { topic } = settings;
+      const calls = { status: () => ({ state: 'serving', ready: true }), withdraw: nothing, offer: nothing };
+      const table = { topic, isReadyHere: true, rowCount: 0, indexes: { status: [index] }, ...calls };
+      return { table, fits: () => true, adopt: nothing, isWhole: async () => true } as unknown as Reading;
+    };
+    const handover = {
+      register: { isKept: false, of: () => undefined, refresh: async () => {}, write: async () => {} },
+      cluster: { ownId: 'own:1', standings: () => [], askAll: async () => true, unheard: [], isUnlisted: false },
+      catchUp: { pending: () => undefined, attempted: async () => {} },
+      clock,
+    };
+    const alone = { ownId: 'own:1', graceMs: 0, standings: () => [], isLoading: () => false };
+    const host = { ...alone, handover, open, close: nothing, publish: nothing, clock, logger: silentLogger };
+    const slot = new Slot(host, { name: 'rows', topic: 'old' } as TableSettings, 'start');
+    const topicAfterAWhile = async (): Promise<string> => {
+      for (let step = 0; step < 10; step += 1) await Promise.all([slot.advance(), clock.pass(1_000)]);
+      return slot.serving.table.topic;
+    };
+    slot.want({ name: 'rows', topic: 'new' } as TableSettings);
+    expect(await topicAfterAWhile()).to.equal('old');
+    expect(slot.status).to.include({ state: 'reading', reason: 'the node is building the indexes' });
+    index.state = 'ready';
+    expect(await topicAfterAWhile()).to.equal('new');
+  });
+});
