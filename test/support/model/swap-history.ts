@@ -34,9 +34,9 @@ export class SwapHistory {
 
   async #read(number: number, node: NodeProcess): Promise<void> {
     const command = this.#command?.nodes.has(number) ? this.#command : undefined;
-    const { status, topic, value } = await ask(node, '/rpc?key=load');
-    if (status === 404 || (status === 200 && value !== 'whole'))
-      this.faults.add(`node ${number} has served ${topic} before its load had finished`);
+    // A node that is still reading a topic does not know whether the key exists, and says so.
+    const { status, topic } = await ask(node, '/rpc?key=last');
+    if (status === 404) this.faults.add(`node ${number} has served ${topic} before its load had finished`);
     if (status === 200 && command?.topic === topic) command!.leftAtMs ??= performance.now();
   }
 
@@ -58,7 +58,7 @@ export class SwapHistory {
 async function ask(node: NodeProcess, path: string, init?: RequestInit) {
   try {
     const response = await node.fetch(path, init);
-    return { ...((await response.json()) as { topic?: string; value?: string }), status: response.status };
+    return { ...((await response.json()) as { topic?: string }), status: response.status };
   } catch {
     return { status: 0 };
   }

@@ -36,15 +36,15 @@ export async function runSwap({ broker }: Stage, { peers }: SwapScenario, seed: 
     await createTopic(broker, `${fresh}-members`, compacted);
     await mark('started');
     await createTopic(broker, fresh, compacted);
-    await produceRaw(broker, fresh, [{ key: 'load', value: 'half' }]);
+    await produceRaw(broker, fresh, [{ key: 'first', value: 'row' }]);
   };
   const endLoad = async (): Promise<void> => {
-    await produceRaw(broker, fresh, [{ key: 'load', value: 'whole' }]);
+    await produceRaw(broker, fresh, [{ key: 'last', value: 'row' }]);
     await mark('finished');
   };
   try {
     await createTopic(broker, old, compacted);
-    await produceRaw(broker, old, [{ key: 'load', value: 'whole' }]);
+    await produceRaw(broker, old, [{ key: 'last', value: 'row' }]);
     await run.start(old, peers);
     await run.change(old, fresh, [beginLoad, endLoad]);
     await run.change(fresh, old, []);
