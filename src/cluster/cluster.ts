@@ -71,7 +71,9 @@ const askedMax = 8;
 
 const noticeMarginMs = 500;
 
-const [listedWithinMs, listedLookEveryMs] = [3_000, 10];
+/** How long a node waits for the registry to list the others, before it goes on without them. */
+const listedWithinMs = 3_000;
+const listedLookEveryMs = 10;
 
 const clocksDifferMsMax = 60_000;
 

@@ -287,7 +287,8 @@ export class Follower implements Service {
         const found = await unlessAborted(this.#describeWithEnds(), signal);
         if (signal.aborted) break;
         this.#logAnswers = true;
-        if (exists === (found === undefined)) continue;
+        // The topic was created or deleted since `whyWait` answered, so that has to answer again.
+        if (whyWait !== undefined && exists !== (found !== undefined)) continue;
         if (found !== undefined) {
           this.#available();
           return { ...found, at };

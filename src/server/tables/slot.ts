@@ -82,7 +82,9 @@ export class Slot {
     const mayBeLoaded = topic !== this.name || this.#handover?.isSwap;
     const delay = why ?? (mayBeLoaded ? await reading.whyNotLoaded() : undefined);
     if (delay !== undefined || !exists || this.#handover?.hasServed(topic) !== false) return delay;
-    return this.#handover.open(topic) ? undefined : 'the swap has changed its course';
+    return this.#handover.open(topic)
+      ? undefined
+      : 'the table has just been given another topic, here or at another node';
   }
 
   /** Frees the memory, and reads the topic again after those of the other slots. The caller publishes. */
