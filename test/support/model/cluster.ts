@@ -1,4 +1,4 @@
-import { mkdtempSync, renameSync, rmSync, writeFileSync } from 'node:fs';
+import { mkdtempSync, readdirSync, readFileSync, renameSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { systemClock } from '../../../src/runtime/clock.ts';
@@ -39,7 +39,10 @@ function backdated<T>(make: () => T): T {
   }
 }
 
-/** Nodes in this process that serve one table. They have the numbers 0, 1 and so on. */
+/**
+ * Nodes in this process that serve the same topics. They have the numbers 0, 1 and so on. Those from `size` on form a second cluster, which
+ * does not know of the first.
+ */
 export class Cluster {
   readonly folder = mkdtempSync(join(tmpdir(), 'bitacora-model-'));
   /** The reasons for which nodes have given up. */
@@ -48,6 +51,7 @@ export class Cluster {
   readonly #ports: Ports[] = [];
   readonly #running = new Map<number, { readonly node: Node; readonly doors: Map<string, Doors> }>();
   #environment: Environment;
+  #secondEnvironment: Environment = {};
 
   constructor(options: ClusterOptions) {
     this.#options = options;
@@ -67,6 +71,18 @@ export class Cluster {
     this.#environment = { ...this.#environment, ...environment };
   }
 
+  /** Replaces the settings in which the second cluster differs, for the nodes that start from now on. */
+  setSecond(environment: Environment): void {
+    this.#secondEnvironment = environment;
+  }
+
+  /** The content of the snapshot files that a node has written of a topic. */
+  snapshotsOf(number: number, topic: string): Buffer {
+    const folder = join(this.#environment.DATA_DIR!, 'snapshots');
+    const names = readdirSync(folder).filter((name) => name.startsWith(topic) && name.includes(`-${this.httpPort(number)}.`));
+    return Buffer.concat(names.map((name) => readFileSync(join(folder, name))));
+  }
+
   /** Replaces a file in one step, and returns its path. */
   write(name: string, text: string): string {
     const path = join(this.folder, name);
@@ -76,7 +92,8 @@ export class Cluster {
   }
 
   keeps(number: number, partition: number): boolean {
-    return !this.#options.shard || partition % this.#options.size === number;
+    const { shard, size } = this.#options;
+    return !shard || partition % size === number % size;
   }
 
   httpPort(number: number): number {
@@ -91,7 +108,8 @@ export class Cluster {
   }
 
   async start(numbers: readonly number[]): Promise<void> {
-    while (this.#ports.length < this.#options.size) {
+    const { size } = this.#options;
+    while (this.#ports.length < (numbers.some((number) => number >= size) ? 2 * size : size)) {
       this.#ports.push({ http: await freePort(), avro: await freePort(), redis: await freePort() });
     }
     await Promise.all(numbers.map((number) => this.#start(number)));
@@ -122,10 +140,12 @@ export class Cluster {
   async #start(number: number): Promise<void> {
     const { size, shard } = this.#options;
     const { http, avro, redis } = this.#ports[number]!;
+    const peers = number < size ? this.#ports.slice(0, size) : this.#ports.slice(size);
     const { values, file } = readWithFile(options, [], {
       ...this.#environment,
-      ...(shard && { SHARD: `${number}/${size}`, REPLICAS: '1' }),
-      PEERS: this.#ports.map((ports) => `127.0.0.1:${ports.http}`).join(','),
+      ...(number >= size && this.#secondEnvironment),
+      ...(shard && { SHARD: `${number % size}/${size}`, REPLICAS: '1' }),
+      PEERS: peers.map((ports) => `127.0.0.1:${ports.http}`).join(','),
       API_PORT: String(http),
       AVRO_PORT: String(avro),
       REDIS_PORT: String(redis),

@@ -20,15 +20,18 @@ type Listing<K> = Iterable<readonly [key: K, value: Value]>;
 export class Comparison {
   readonly #world: World;
   readonly #complain: (subject: string, complaint: string) => void;
+  readonly #node: number | undefined;
 
-  constructor(world: World, complain: (subject: string, complaint: string) => void) {
+  /** `node` is the number of the node that was read. */
+  constructor(world: World, complain: (subject: string, complaint: string) => void, node?: number) {
+    this.#node = node;
     this.#world = world;
     this.#complain = complain;
   }
 
   /** Returns a comparison whose complaints become faults of the run. */
-  static of(world: World, reader: string): Comparison {
-    return new Comparison(world, (subject, complaint) => world.model.disagree(subject, reader, complaint));
+  static of(world: World, reader: string, node?: number): Comparison {
+    return new Comparison(world, (subject, complaint) => world.model.disagree(subject, reader, complaint), node);
   }
 
   /** The texts by which a reader can ask for the row now. */
@@ -67,8 +70,8 @@ export class Comparison {
   }
 
   /** Compares the result of a read by one of `spellingsOf`. */
-  byBytes(row: Row, bytes: Buffer | null | undefined): void {
-    this.#compare(row, bytes ? this.#world.values.decode(bytes) : undefined, this.#world.model.get(row).value);
+  byBytes(row: Row, value: Value | undefined): void {
+    this.#compare(row, value, this.#world.model.get(row).value);
   }
 
   /** Compares a list that must have each selected row once. */
@@ -104,14 +107,23 @@ export class Comparison {
 
   /** Compares groups by color, which must be in the order of `colorGroups`. */
   groups(groups: readonly object[], selection: Selection = {}): void {
-    const values = this.#world.keys.rows.flatMap((row) => this.#selected(row, selection) ?? []);
-    const expected = groupsOf(values);
-    if (isDeepStrictEqual(groups, expected)) return;
-    this.#complain('the groups', `${JSON.stringify(groups)} instead of ${JSON.stringify(expected)}`);
+    this.equal('the groups', groups, groupsOf(this.valuesOf(selection)));
+  }
+
+  /** The model's values of the selected rows. */
+  valuesOf(selection: Selection, rows = this.#world.keys.rows): Value[] {
+    return rows.flatMap((row) => this.#selected(row, selection) ?? []);
+  }
+
+  equal(subject: string, found: unknown, expected: unknown): void {
+    if (isDeepStrictEqual(found, expected)) return;
+    this.#complain(subject, `${JSON.stringify(found)} instead of ${JSON.stringify(expected)}`);
   }
 
   #compare(row: Row, value: Value | undefined, expected: Value | undefined): void {
     if (shown(value) !== shown(expected)) this.#complain(row.name, `${shown(value)} instead of ${shown(expected)}`);
+    const stray = this.#world.strayFieldsAt(this.#node, value);
+    if (stray.length > 0) this.#complain(row.name, `it has ${stray}, which is not in keepFields`);
   }
 
   #selected(row: Row, { prefix, where, part = '', keptBy }: Selection): Value | undefined {

@@ -24,7 +24,8 @@ export async function historyAt(
 }
 
 /** The history of each row that has a value must be its records in the log, and begin with that value. */
-export async function compareHistories(world: World, doors: Doors): Promise<void> {
+export async function compareHistories(world: World, number: number): Promise<void> {
+  const doors = world.cluster.doors(number);
   // The broker may still be removing records.
   if (world.isCompacted) return;
   const placesOf = (records: readonly Pick<VersionJson, 'partition' | 'offset'>[]): string =>
@@ -37,6 +38,8 @@ export async function compareHistories(world: World, doors: Doors): Promise<void
     const { versions } = await historyAt(doors, { key: row.texts[0], limit: 5 });
     const [found, expected] = [placesOf(versions), placesOf(world.recordsOf(row).toReversed())];
     if (found !== expected) world.model.disagree(row.name, 'history', `${found} instead of ${expected}`);
+    const stray = versions.flatMap((version) => world.strayFieldsAt(number, version.value as object | undefined));
+    if (stray.length > 0) world.model.disagree(row.name, 'history', `it has ${stray}, which is not in keepFields`);
     if (!versions[0]?.current || (versions[0].value as typeof value | undefined)?.n !== value.n)
       world.model.disagree(row.name, 'history', `it begins with ${JSON.stringify(versions[0])}`);
   }

@@ -1,6 +1,7 @@
 import { isDeepStrictEqual } from 'node:util';
 import { contentOf, type LiveResult, LiveStream } from '../live-stream.ts';
 import type { Doors } from './doors.ts';
+import { includingQueries } from './links.ts';
 import { collected } from './readers.ts';
 import { ignoreTimeout, waitFor } from './wait.ts';
 import type { Library, World } from './world.ts';
@@ -26,8 +27,10 @@ export class HttpLiveClient implements LiveClient {
   stream!: LiveStream;
   readonly #doors: Doors;
   readonly #queries: Readonly<Record<string, object>>;
+  readonly #table: string | undefined;
 
-  constructor(name: string, doors: Doors, queries: Readonly<Record<string, object>>) {
+  constructor(name: string, doors: Doors, queries: Readonly<Record<string, object>>, table?: string) {
+    this.#table = table;
     this.name = name;
     this.#doors = doors;
     this.#queries = queries;
@@ -37,7 +40,8 @@ export class HttpLiveClient implements LiveClient {
   async open(): Promise<this> {
     const { ports, token } = this.#doors;
     const headers = token === undefined ? {} : { Authorization: `Bearer ${token}` };
-    this.stream = await LiveStream.open(ports.http, this.#queries, { headers });
+    const parameters = this.#table === undefined ? '' : `table=${this.#table}`;
+    this.stream = await LiveStream.open(ports.http, this.#queries, { headers, parameters });
     for (const name of Object.keys(this.#queries)) await this.stream.until(name);
     return this;
   }
@@ -46,7 +50,7 @@ export class HttpLiveClient implements LiveClient {
     if (this.stream.hasEnded) await this.open();
     const all: string[] = [];
     for (const [name, body] of Object.entries(this.#queries)) {
-      const fresh = await this.#doors.ok<LiveResult>('POST', '/rpc/query', { body });
+      const fresh = await this.#doors.ok<LiveResult>('POST', '/rpc/query', { query: { table: this.#table }, body });
       const live = this.stream.latest(name);
       all.push(...differenceOf(name, live && contentOf(live), contentOf(fresh)));
       const sent = this.stream.eventsOf(name).map(({ result }) => result && contentOf(result));
@@ -69,15 +73,17 @@ const queries = {
   groups: { group },
 };
 
-export function liveAtNode({ cluster, scenario }: World, number: number): Promise<LiveClient[]> {
+export function liveAtNode({ cluster, scenario, keys }: World, number: number): Promise<LiveClient[]> {
   const tokens = [undefined, ...(scenario.tokens ? (['part'] as const) : [])];
-  const open = (token: 'part' | undefined) =>
-    new HttpLiveClient(
-      `live results at ${number}${token ? ' with a token' : ''}`,
-      cluster.doors(number, token),
-      queries,
-    ).open();
-  return Promise.all(tokens.map(open));
+  const including = scenario.include && !scenario.shard ? includingQueries(keys, scenario.indexes) : undefined;
+  const clientsOf = (token: 'part' | undefined): HttpLiveClient[] => {
+    const [name, doors] = [`live results at ${number}${token ? ' with a token' : ''}`, cluster.doors(number, token)];
+    if (including === undefined) return [new HttpLiveClient(name, doors, queries)];
+    const { ofRows, ...ofLinks } = including;
+    // The links never change, so only the included table can cause their results.
+    return [new HttpLiveClient(name, doors, { ...queries, ofRows }), new HttpLiveClient(name, doors, ofLinks, 'links')];
+  };
+  return Promise.all(tokens.flatMap(clientsOf).map((client) => client.open()));
 }
 
 export function liveInLibrary(library: Library | undefined): LiveClient[] {

@@ -3,7 +3,9 @@ import { Comparison, type Selection } from './comparison.ts';
 import type { Doors, Query } from './doors.ts';
 import { colorGroups, searches } from './groups.ts';
 import { compareHistories } from './histories.ts';
+import { includeReaders } from './includes.ts';
 import type { Row } from './key-kinds.ts';
+import { rowNodeReaders } from './row-nodes.ts';
 import type { Value } from './value-kinds.ts';
 import { colors, type Library, type World } from './world.ts';
 
@@ -13,7 +15,7 @@ interface Reading {
 }
 
 /** One way to read the table at a node. */
-type NodeReader = (reading: Reading & { readonly doors: Doors; readonly number: number }) => Promise<void>;
+export type NodeReader = (reading: Reading & { readonly doors: Doors; readonly number: number }) => Promise<void>;
 type LibraryReader = (reading: Reading & { readonly library: Library }) => Promise<void>;
 
 interface EntryJson {
@@ -26,6 +28,7 @@ interface EntryJson {
 export interface TableJson {
   readonly topic?: string;
   readonly keys: number;
+  readonly ready: boolean;
   readonly swap?: object;
   readonly startedFrom?: { readonly place: string };
   readonly indexes?: readonly { readonly state: string }[];
@@ -36,6 +39,12 @@ const pagesMax = 100;
 
 export async function tableAt(doors: Doors): Promise<TableJson> {
   return (await doors.ok<{ tables: TableJson[] }>('GET', '/tables')).tables[0]!;
+}
+
+/** Whether all tables are ready, with their indexes. */
+export async function hasIndexes(doors: Doors): Promise<boolean> {
+  const { tables } = await doors.ok<{ tables: TableJson[] }>('GET', '/tables');
+  return tables.every(({ ready, indexes = [] }) => ready && indexes.every(({ state }) => state === 'ready'));
 }
 
 export async function collected<T>(items: AsyncIterable<T>): Promise<T[]> {
@@ -86,11 +95,12 @@ export async function getInBatch(compare: Comparison, doors: Doors, rows: readon
 }
 
 function byBytes(read: (doors: Doors, keys: Buffer[]) => Promise<(Buffer | null | undefined)[]>): NodeReader {
-  return async ({ world, compare, doors }) => {
+  return async ({ world, compare, doors, number }) => {
     const asked = world.keys.rows.flatMap((row) => compare.spellingsOf(row).map((key) => ({ row, key })));
     const keys = asked.map(({ key }) => key);
     const values = await read(doors, keys);
-    for (const [i, { row }] of asked.entries()) compare.byBytes(row, values[i]);
+    for (const [i, { row }] of asked.entries())
+      compare.byBytes(row, values[i] ? world.decodeAt(number, values[i]) : undefined);
   };
 }
 
@@ -143,7 +153,7 @@ const anyColor = ({ random }: World) => ({ color: random.pick(colors) });
 const nodeReaders: Readonly<Record<string, NodeReader>> = {
   GET: ({ world, compare, doors }) => getEach(compare, doors, world.keys.rows),
   batch: ({ world, compare, doors }) => getInBatch(compare, doors, world.keys.rows),
-  history: ({ world, doors }) => compareHistories(world, doors),
+  history: ({ world, number }) => compareHistories(world, number),
   scan: scan('bytes', false),
   'scan with prefix': scan('bytes', true),
   'scan by key': scan('key', false),
@@ -164,9 +174,9 @@ const nodeReaders: Readonly<Record<string, NodeReader>> = {
     const client = await doors.avro();
     return Promise.all(keys.map(async (key) => (await client.get(key))?.value));
   }),
-  'Avro scan': async ({ world, compare, doors }) => {
+  'Avro scan': async ({ world, compare, doors, number }) => {
     const entries = await collected((await doors.avro()).scan());
-    compare.spellings(entries.map(({ key, value }) => [key, world.values.decode(value)]));
+    compare.spellings(entries.map(({ key, value }) => [key, world.decodeAt(number, value)]));
   },
   'Avro query': async ({ world, compare, doors }) => {
     const where = anyColor(world);
@@ -180,8 +190,8 @@ const nodeReaders: Readonly<Record<string, NodeReader>> = {
   },
   'Redis GET': byBytes((doors, keys) => Promise.all(keys.map((key) => doors.redis.getBuffer(key)))),
   'Redis MGET': byBytes((doors, keys) => doors.redis.mgetBuffer(keys)),
-  'Redis KEYS': async ({ world, compare, doors: { redis } }) => {
-    const entryOf = async (key: Buffer) => [key, world.values.decode((await redis.getBuffer(key))!)] as const;
+  'Redis KEYS': async ({ world, compare, doors: { redis }, number }) => {
+    const entryOf = async (key: Buffer) => [key, world.decodeAt(number, (await redis.getBuffer(key))!)] as const;
     compare.spellings(await Promise.all((await redis.keysBuffer('*')).map(entryOf)));
   },
 };
@@ -217,11 +227,17 @@ const libraryReaders: Readonly<Record<string, LibraryReader>> = {
 /** Reads the table in every way, at the nodes with these numbers and in the library. A reader that fails does not stop the others. */
 export async function readEverything(world: World, numbers: readonly number[]): Promise<void> {
   const { cluster, library, model } = world;
-  const attempt = (name: string, read: (reading: Reading) => Promise<void>): Promise<void> =>
-    read({ world, compare: Comparison.of(world, name) }).catch((error) => model.disagree('a read', name, `${error}`));
+  const attempt = (name: string, read: (reading: Reading) => Promise<void>, number?: number): Promise<void> =>
+    read({ world, compare: Comparison.of(world, name, number) }).catch((error) => model.disagree('a read', name, `${error}`));
   for (const number of numbers) {
-    for (const [name, read] of Object.entries(nodeReaders)) {
-      await attempt(`${name} at ${number}`, (reading) => read({ ...reading, doors: cluster.doors(number), number }));
+    const doors = cluster.doors(number);
+    const readers = {
+      ...nodeReaders,
+      ...(world.scenario.include && includeReaders),
+      ...(world.rowNodes.includes(number) && rowNodeReaders),
+    };
+    for (const [name, read] of Object.entries(readers)) {
+      await attempt(`${name} at ${number}`, (reading) => read({ ...reading, doors, number }), number);
     }
   }
   if (library === undefined) return;

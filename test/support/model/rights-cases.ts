@@ -75,6 +75,8 @@ export interface RightsCase {
   readonly shard: boolean;
   /** Further foreign keys. A scan passes over at most 64,000 keys for one page. */
   readonly crowd: number;
+  /** Whether the table has `keep: rows` and `keepFields`, and so is read-only. */
+  readonly keep?: boolean;
 }
 
 export const rightsCases: readonly RightsCase[] = [
@@ -82,4 +84,6 @@ export const rightsCases: readonly RightsCase[] = [
     (['plain', 'json', 'connect', 'registry'] as const).map((keys) => ({ keys, shard, crowd: 0 })),
   ),
   { keys: 'json', shard: false, crowd: 64_100 },
+  { keys: 'connect', shard: false, crowd: 0, keep: true },
+  { keys: 'json', shard: true, crowd: 0, keep: true },
 ];

@@ -1,7 +1,9 @@
 import { contentOf } from '../live-stream.ts';
 import { HttpLiveClient, lastingDifferences } from './live-results.ts';
+import type { RightsCase } from './rights-cases.ts';
+import { includesOfLinks, includesOfPeople } from './rights-includes.ts';
 import { comparable, difference } from './rights-responses.ts';
-import { cities, type Twin } from './rights-tables.ts';
+import { cities, type Twin, unkept } from './rights-tables.ts';
 
 const queries = {
   rows: { sort: ['email'], limit: 3 },
@@ -16,31 +18,45 @@ const queries = {
 export class TwinLiveResults {
   readonly #twins: readonly Twin[];
   readonly #own: HttpLiveClient[] = [];
+  readonly #table: string;
+  readonly #queries: Readonly<Record<string, object>>;
 
-  constructor(twins: readonly Twin[]) {
+  private constructor(twins: readonly Twin[], table: string, bodies: Readonly<Record<string, object>>) {
     this.#twins = twins;
+    this.#table = table;
+    this.#queries = bodies;
+  }
+
+  /** Returns the results of each table that a case can follow. */
+  static of(twins: readonly Twin[], { shard }: RightsCase): TwinLiveResults[] {
+    if (shard) return [new TwinLiveResults(twins, 'people', queries)];
+    return [
+      new TwinLiveResults(twins, 'people', { ...queries, including: { include: includesOfPeople(true) } }),
+      new TwinLiveResults(twins, 'links', { including: { include: includesOfLinks(true) } }),
+    ];
   }
 
   /** Returns the faults of the first results, in which also hints, the index and `examined` must be equal. */
   async open(): Promise<string[]> {
     for (const { cluster } of this.#twins) {
-      await new HttpLiveClient('the application', cluster.doors(0), queries).open();
-      this.#own.push(await new HttpLiveClient('the token', cluster.doors(0, 'part'), queries).open());
+      await new HttpLiveClient('the application', cluster.doors(0), this.#queries, this.#table).open();
+      this.#own.push(await new HttpLiveClient('the token', cluster.doors(0, 'part'), this.#queries, this.#table).open());
     }
     return this.#compare((client, name) => client.stream.eventsOf(name).find(({ result }) => result)!.result);
   }
 
   /** Returns the faults of the last results. A result that came twice would tell of a write to foreign rows. */
-  async finish(): Promise<string[]> {
+  async finish(keep = false): Promise<string[]> {
     const differences = (await Promise.all(this.#own.map(lastingDifferences))).flat();
-    if (this.#own.some(({ stream }) => stream.lines.some((line) => line.includes('secret'))))
-      differences.push('it has a secret');
+    const lines = this.#own.flatMap(({ stream }) => stream.lines).join();
+    if (lines.includes('secret')) differences.push('it has a secret');
+    if (keep && lines.includes(unkept)) differences.push('it has a field that is not in keepFields');
     const faults = this.#compare((client, name) => contentOf(client.stream.latest(name)!));
     return [...faults, ...differences.map((each) => `FAULT a live result of the token: ${each}`)];
   }
 
   #compare(resultOf: (client: HttpLiveClient, name: string) => unknown): string[] {
-    return Object.keys(queries).flatMap((name) => {
+    return Object.keys(this.#queries).flatMap((name) => {
       const [one, other] = this.#own.map((client, i) => comparable(resultOf(client, name), this.#twins[i]!.topic.name));
       return one === other ? [] : [`FAULT the live results "${name}" differ\n${difference(one!, other!)}`];
     });

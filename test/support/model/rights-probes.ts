@@ -21,7 +21,7 @@ type Argument = string | Buffer;
 const label = (value: unknown): string =>
   JSON.stringify(value, (_, each) => (each?.type === 'Buffer' ? shownKey(Buffer.from(each.data)) : each));
 
-function http(method: string, path: string, request: Request = {}, status?: number): Probe {
+export function http(method: string, path: string, request: Request = {}, status?: number): Probe {
   const holds = (response: Response): boolean => response.status === status;
   return {
     name: `${method} ${path} ${label(request)}`,
@@ -30,7 +30,7 @@ function http(method: string, path: string, request: Request = {}, status?: numb
   };
 }
 
-function paged(path: string, query: NonNullable<Request['query']>, rows?: number): Probe {
+export function paged(path: string, query: NonNullable<Request['query']>, rows?: number): Probe {
   const holds = (all: Response[]): boolean => all.flatMap(({ body }) => body.entries ?? []).length === rows;
   return {
     name: `GET ${path} ${label(query)}`,
@@ -47,7 +47,7 @@ function redis(command: string, ...args: Argument[]): Probe {
   return { name: `Redis ${command} ${label(args)}`, send: (doors) => doors.redis.callBuffer(command, ...args) };
 }
 
-function expecting<T>(probe: Probe, what: string, holds: (response: T) => boolean): Probe {
+export function expecting<T>(probe: Probe, what: string, holds: (response: T) => boolean): Probe {
   return { ...probe, expected: { what, holds } };
 }
 
@@ -115,8 +115,8 @@ export function batchReads(keys: KeySpace): Probe[] {
   ];
 }
 
-/** Scans and queries. `rows` is how many rows the token has under its first prefix, if that is known. */
-export function listings(random: Random, keys: KeySpace, rows?: number): Probe[] {
+/** Scans and queries. `rows` is how many rows the token has under its first prefix, if that is known. `keepFields` refuses what others hint at. */
+export function listings(random: Random, keys: KeySpace, rows?: number, keep = false): Probe[] {
   const prefix = keys.prefixes[0]!;
   const [from, to] = [keys.own(2).text, keys.own(5).text];
   const queries = Array.from({ length: 6 }, () => ({ where: JSON.stringify(anyFilter(random)) }));
@@ -136,7 +136,7 @@ export function listings(random: Random, keys: KeySpace, rows?: number): Probe[]
     ...['email', '-city'].map((sort) => paged('/rpc/query', { sort, limit: 2 })),
     paged('/rpc/query', { prefix, count: true }),
     paged('/rpc/query', {}),
-    ...mistakes.map((where) => hinted(where, rows !== undefined && 'emial' in where)),
+    ...mistakes.map((where) => hinted(where, rows !== undefined && !keep && 'emial' in where)),
     avro('scan', (client) => collected(client.scan({ prefix }))),
     avro('scan of all keys', (client) => collected(client.scan())),
     avro(`query ${label(where)}`, (client) => collected(client.query({ where }))),

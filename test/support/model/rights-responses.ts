@@ -24,6 +24,7 @@ export function comparable(result: unknown, topic: string): string {
   const json = JSON.stringify(result ?? null, (name, value) => {
     if (value?.type === 'Buffer') return Buffer.from(value.data).toString('latin1');
     if (value instanceof Error) return `${(value as { code?: string }).code ?? ''} ${value.message}`;
+    if (name === 'positions') return Object.keys(value ?? {});
     return outsideTheLaw.has(name) ? '*' : value;
   });
   return json

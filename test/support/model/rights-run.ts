@@ -2,12 +2,14 @@ import { Random } from '../protocol/mutations.ts';
 import type { Query, WatchEvent } from './doors.ts';
 import { collected } from './readers.ts';
 import { type KeySpace, keySpaces, type RightsCase } from './rights-cases.ts';
+import { includes, refusedIncludes } from './rights-includes.ts';
 import { TwinLiveResults } from './rights-live.ts';
 import {
   batchReads,
   conditionalWrites,
   groupings,
   groupsByTags,
+  http,
   keyReads,
   listings,
   type Probe,
@@ -15,7 +17,7 @@ import {
   writes,
 } from './rights-probes.ts';
 import { comparable, difference, pages } from './rights-responses.ts';
-import { cities, foreignItems, items, recordsOfTwins, Twin } from './rights-tables.ts';
+import { cities, foreignItems, items, linksOfTwins, recordsOfTwins, Twin, unkept } from './rights-tables.ts';
 import { shuffled } from './seeds.ts';
 import type { Stage } from './stage.ts';
 import { ignoreTimeout, waitFor } from './wait.ts';
@@ -33,31 +35,37 @@ const settleWithinMs = 5_000;
 export async function runRightsCase(stage: Stage, rightsCase: RightsCase, seed: number): Promise<readonly string[]> {
   const random = new Random(seed);
   const keys: KeySpace = keySpaces[rightsCase.keys];
-  const { shard, crowd } = rightsCase;
+  const { shard, crowd, keep = false } = rightsCase;
   const records = recordsOfTwins(random, keys, crowd);
+  const links = linksOfTwins(keys, crowd);
   const twins = await Promise.all(
     ['a', 'b'].map((name) => Twin.create(stage, `rights-${seed}-${name}`, keys, rightsCase)),
   );
-  const run = new RightsRun(random, keys, twins);
+  const run = new RightsRun(random, keys, twins, keep);
   try {
-    await Promise.all(twins.map((twin, i) => twin.start(records[i]!, shard)));
+    await Promise.all(twins.map((twin, i) => twin.start(records[i]!, links[i]!, shard)));
     const rows = items.stored.length;
     const reads = [
       ...keyReads(keys),
       ...batchReads(keys),
-      ...listings(random, keys, rows),
+      ...listings(random, keys, rows, keep),
       ...groupings(random, rows - 1),
+      ...includes(keys, rightsCase, true),
     ];
     await run.groupForeignRows();
     // With SHARD, /tables counts what the node keeps.
     await run.send('part', [...reads, ...statusPages(shard ? undefined : rows)]);
+    if (!shard) await run.send('links', refusedIncludes());
+    if (keep) await run.readAsAdministrator(reads);
     if (crowd === 0) {
       // A token without rights is for monitoring, so the status pages tell it of the whole table.
       await run.send('none', [...shuffled(random, reads).slice(0, 8), ...batchReads(keys)]);
       await run.startWatches();
-      const live = new TwinLiveResults(twins);
-      run.faults.push(...(await live.open()));
-      await run.keepingForeignRows([...writes(random, keys), ...conditionalWrites(keys)]);
+      const live = TwinLiveResults.of(twins, rightsCase);
+      for (const each of live) run.faults.push(...(await each.open()));
+      const changes = [...writes(random, keys), ...conditionalWrites(keys)];
+      // A read-only table refuses them, and must do that in the same way for all rows.
+      await run.keepingForeignRows(keep ? changes.map(({ name, send }) => ({ name, send })) : changes);
       await run.send('part', [
         ...batchReads(keys),
         ...shuffled(random, listings(random, keys)).slice(0, 8),
@@ -67,8 +75,10 @@ export async function runRightsCase(stage: Stage, rightsCase: RightsCase, seed: 
       await run.flushScripts();
       await run.writeAsOthers();
       await run.compareWatches();
-      run.faults.push(...(await live.finish()));
+      await run.send('part', includes(keys, rightsCase, false));
+      for (const each of live) run.faults.push(...(await each.finish(keep)));
     }
+    if (keep) await run.searchSnapshots();
   } catch (error) {
     run.faults.push(`FAULT the run has stopped: ${(error as Error).stack}`);
   } finally {
@@ -85,22 +95,24 @@ class RightsRun {
   readonly #keys: KeySpace;
   readonly #twins: readonly Twin[];
   readonly #watches: Watch[] = [];
+  readonly #keep: boolean;
 
-  constructor(random: Random, keys: KeySpace, twins: readonly Twin[]) {
+  constructor(random: Random, keys: KeySpace, twins: readonly Twin[], keep: boolean) {
+    this.#keep = keep;
     this.#random = random;
     this.#keys = keys;
     this.#twins = twins;
   }
 
   /** Sends each request to both tables, and compares the responses. */
-  async send(token: 'part' | 'none', probes: readonly Probe[], { changes = false } = {}): Promise<void> {
+  async send(token: 'part' | 'links' | 'none', probes: readonly Probe[], { changes = false } = {}): Promise<void> {
     for (const { name, send, expected } of probes) {
       const number = this.#random.pick(this.#twins[0]!.cluster.numbers);
       const ask = ({ cluster }: Twin) => send(cluster.doors(number, token)).catch((error: unknown) => error);
       const responses = await Promise.all(this.#twins.map(ask));
       const texts = this.#compare(`token "${token}" at node ${number}: ${name}`, responses);
       const wrong = responses.findIndex((each) => each instanceof Error || !expected?.holds(each as never));
-      if (token === 'part' && expected !== undefined && wrong >= 0 && texts[0] === texts[1]) {
+      if (token !== 'none' && expected !== undefined && wrong >= 0 && texts[0] === texts[1]) {
         this.faults.push(`FAULT neither table gives ${expected.what}: ${name}\n  ${texts[wrong]!.slice(0, 500)}`);
       }
       // A node reads its own writes, so one node needs no wait.
@@ -115,6 +127,28 @@ class RightsRun {
     if (!text.includes('too_many_groups'))
       this.faults.push(`FAULT the groups by tags are not too many: ${text.slice(0, 500)}`);
     await doors.ok('GET', '/rpc/query', { query: { where: '{"bonus":{"$gt":0}}', count: true } });
+  }
+
+  /** No right shows a field that is not kept. The history also has records that do not count, and some that are no JSON. */
+  async readAsAdministrator(probes: readonly Probe[]): Promise<void> {
+    const keys = this.#keys;
+    const { cluster } = this.#twins[1]!;
+    const all = [...[...items.stored, ...items.taken].map(keys.own), ...foreignItems.map((item) => keys.foreign(item)[0]!)];
+    const histories = all.map(({ text }) => http('GET', '/rpc/history', { query: { key: text } }));
+    for (const { name, send } of [...probes, ...histories, http('GET', '/queries/slow')]) {
+      const response = await send(cluster.doors(this.#random.pick(cluster.numbers))).catch((error: unknown) => error);
+      this.#search(`the administrator's ${name}`, comparable(response, this.#twins[1]!.topic.name));
+    }
+  }
+
+  /** Stops the nodes, so that they write their snapshots. */
+  async searchSnapshots(): Promise<void> {
+    const { cluster, topic } = this.#twins[1]!;
+    const { numbers } = cluster;
+    await cluster.stop();
+    const files = Buffer.concat(numbers.map((number) => cluster.snapshotsOf(number, topic.name))).toString('latin1');
+    if (!files.includes('north.org')) this.faults.push('FAULT the snapshots lack the fields that are kept');
+    this.#search('a snapshot', files);
   }
 
   async startWatches(): Promise<void> {
@@ -186,6 +220,7 @@ class RightsRun {
     const foreign = [keys.foreign(1)[0]!, ...keys.collisions].map((key) => ({ key: key.bytes, value: secret }));
     await few.topic.produce([tombstone]);
     await many.topic.produce([...foreign, respelled ? { key: respelled, value: secret, partition } : tombstone]);
+    await many.links.produce([{ key: 'a/0', value: null }, { key: 'a/late', value: secret }]);
     await this.#catchUp();
     const prefix = keys.prefixes[0]!;
     await this.send('part', [
@@ -228,7 +263,16 @@ class RightsRun {
   #compare(request: string, responses: readonly unknown[]): string[] {
     const [one, other] = this.#comparable(responses) as [string, string];
     if (one !== other) this.faults.push(`FAULT the responses differ: ${request}\n${difference(one, other)}`);
+    this.#search(request, other);
     return [one, other];
+  }
+
+  /** Searches for the text that `keepFields` drops, also in base64. */
+  #search(place: string, text: string): void {
+    if (!this.#keep) return;
+    const decoded = (text.match(/[A-Za-z0-9+/]{8,}/g) ?? []).map((word) => Buffer.from(word, 'base64').toString());
+    if ([text, ...decoded].some((each) => each.includes(unkept)))
+      this.faults.push(`FAULT ${place} has a field that is not in keepFields`);
   }
 
   async #catchUp(): Promise<void> {

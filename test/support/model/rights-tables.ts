@@ -2,7 +2,7 @@ import type { Message } from 'kafkajs';
 import { encodeBytes } from '../http-client.ts';
 import type { Random } from '../protocol/mutations.ts';
 import { Cluster } from './cluster.ts';
-import { tableAt } from './readers.ts';
+import { hasIndexes } from './readers.ts';
 import type { KeySpace, RightsCase } from './rights-cases.ts';
 import { shuffled } from './seeds.ts';
 import type { Stage } from './stage.ts';
@@ -23,10 +23,19 @@ export const items = {
 export const foreignItems = [1, 2, 3, 4, 5, 6, 7, 8];
 export const cities = ['Cadiz', 'Jerez', 'Sevilla'];
 
+/** Each value has this text in a field that `keepFields` drops, or in place of JSON. */
+export const unkept = 'unkept';
+const keptFields = ['email', 'city', 'age', 'salary', 'bonus', 'tags'];
+
+/** The token's prefix in the table `links`. */
+const ownLinks = 'own/';
+/** More rows than the includes of one entry may have. */
+const crowdedLinks = 10_100;
 const crowdPerBatch = 2_000;
 
-export function person(random: Random, domain: string): { email: string; city: string; age: number } {
-  return { email: `${random.pick([...'abcd'])}@${domain}`, city: random.pick(cities), age: random.below(5) };
+export function person(random: Random, domain: string): { email: string; city: string; age: number; pin: string } {
+  const email = `${random.pick([...'abcd'])}@${domain}`;
+  return { email, city: random.pick(cities), age: random.below(5), pin: unkept };
 }
 
 /** It has a field and a kind of value that the token's rows lack, so a hint that rests on it would differ. */
@@ -43,11 +52,11 @@ export function recordsOfTwins(random: Random, keys: KeySpace, crowd: number): [
   // The last row is no JSON, so that `notJson` has something to count.
   const own = items.stored.map((item) => ({
     key: keys.own(item).bytes,
-    value: item === items.stored.at(-1) ? 'no JSON' : JSON.stringify(person(random, 'north.org')),
+    value: item === items.stored.at(-1) ? `${unkept}, and no JSON` : JSON.stringify(person(random, 'north.org')),
   }));
   const foreignRecord = (key: Buffer): Message => ({
     key,
-    value: random.below(4) === 0 ? 'a secret, and no JSON' : JSON.stringify(foreignPerson(random)),
+    value: random.below(4) === 0 ? `a secret, ${unkept}, and no JSON` : JSON.stringify(foreignPerson(random)),
   });
   const foreign = (count: number): Buffer[] =>
     shuffled(random, foreignItems)
@@ -71,48 +80,80 @@ export function recordsOfTwins(random: Random, keys: KeySpace, crowd: number): [
   ];
 }
 
-/** One of the two tables, with its nodes. */
+/** The foreign keys of the token's links: its own rows first, and then rows that at most one table has, outside the prefixes. */
+export function linkedKeys(keys: KeySpace): (string | number)[] {
+  return [
+    ...[...items.stored, ...items.taken, items.unused[0]].map((item) => keys.own(item).text),
+    ...foreignItems.map((item) => keys.foreign(item)[0]!.text),
+    ...keys.collisions.flatMap(({ short, bytes }) => [Number(short), bytes.toString()]),
+  ];
+}
+
+/** The records of the table `links` beside each of the two tables. Only the second has foreign links, and these sort before the token's. */
+export function linksOfTwins(keys: KeySpace, crowd: number): [Message[], Message[]] {
+  const own = linkedKeys(keys).map((ref, i) => {
+    const parts = String(ref).startsWith('{') ? JSON.parse(String(ref)) : {};
+    const value = { ref, ...parts, city: cities[i % cities.length], next: `a/${i}` };
+    return { key: `${ownLinks}${String(i).padStart(2, '0')}`, value: JSON.stringify(value) };
+  });
+  const foreign = Array.from({ length: crowd === 0 ? 12 : crowdedLinks }, (_, i) => ({
+    key: `a/${i}`,
+    value: i === 1 ? 'a secret' : JSON.stringify({ ref: keys.own(1).text, city: cities[i < 9 ? i % 3 : 0], secret: i }),
+  }));
+  return [own, [...foreign, ...own]];
+}
+
+/** One of the two tables, with its nodes and their table `links`. */
 export class Twin {
   readonly topic: Topic;
+  readonly links: Topic;
   readonly cluster: Cluster;
 
-  private constructor(topic: Topic, cluster: Cluster) {
+  private constructor(topic: Topic, links: Topic, cluster: Cluster) {
     this.topic = topic;
+    this.links = links;
     this.cluster = cluster;
   }
 
-  /** The token `part` has the prefixes, and `none` has no rights. */
-  static async create(stage: Stage, name: string, keys: KeySpace, { shard, crowd }: RightsCase): Promise<Twin> {
+  /** The token `part` has the prefixes, `links` may read only some links, and `none` has no rights. */
+  static async create(stage: Stage, name: string, keys: KeySpace, { shard, crowd, keep }: RightsCase): Promise<Twin> {
     stage.register(`${name}-key`, keys.subject);
     const part = keys.prefixes.flatMap((prefix) =>
       ['read', 'write', 'history'].map((may) => `${may}:*/${encodeBytes(prefix)}`),
     );
     const topic = await Topic.create(stage, name, shard ? 4 : 1);
+    const links = await Topic.create(stage, `${name}-links`, shard ? 2 : 1);
     const environment = {
       BROKER_LIST: stage.broker.brokerList,
-      KAFKA_TOPIC: name,
-      KEY_FORMAT: keys.format,
-      ...(crowd === 0 && { INDEXES: 'email,city,city+age' }),
-      SNAPSHOT_INTERVAL_MS: '0',
+      ...(!keep && { SNAPSHOT_INTERVAL_MS: '0' }),
       ...(keys.subject && { SCHEMA_REGISTRY_URL: stage.registry.url }),
     };
-    const rights = { app: ['admin'], part, none: [] };
-    return new Twin(topic, new Cluster({ size: shard ? 2 : 1, shard, environment, rights }));
+    const toLinks = `read:links/${ownLinks}`;
+    const rights = { app: ['admin'], part: [...part, toLinks], links: [toLinks], none: [] };
+    const cluster = new Cluster({ size: shard ? 2 : 1, shard, environment, rights });
+    const people = {
+      topic: name,
+      keyFormat: keys.format,
+      ...(crowd === 0 && { indexes: ['email', 'city', ['city', 'age']] }),
+      ...(keep && { keep: 'rows', keepFields: keptFields }),
+    };
+    const tables = { people, links: { topic: links.name, indexes: ['city'] } };
+    cluster.set({ CONFIG_FILE: cluster.write('config.json', JSON.stringify({ tables })) });
+    return new Twin(topic, links, cluster);
   }
 
-  async start(records: readonly Message[], shard: boolean): Promise<void> {
+  async start(records: readonly Message[], links: Message[], shard: boolean): Promise<void> {
     const { topic, cluster } = this;
     for (let i = 0; i < records.length; i += crowdPerBatch) await topic.produce(records.slice(i, i + crowdPerBatch));
+    await this.links.produce(links);
     await cluster.start(shard ? [0, 1] : [0]);
     for (const number of cluster.numbers) {
-      await waitFor('the indexes', async () =>
-        ((await tableAt(cluster.doors(number))).indexes ?? []).every(({ state }) => state === 'ready'),
-      );
+      await waitFor('the indexes', () => hasIndexes(cluster.doors(number)));
     }
   }
 
   async remove(): Promise<void> {
     await this.cluster.remove();
-    await this.topic.remove();
+    await Promise.all([this.topic.remove(), this.links.remove()]);
   }
 }

@@ -1,16 +1,17 @@
 import { join } from 'node:path';
 import { Comparison } from './comparison.ts';
 import { foreignPut, foreignSteps } from './foreign-steps.ts';
+import { compareIncludedKeys } from './includes.ts';
 import type { Row } from './key-kinds.ts';
 import { compareLiveResults, type LiveClient, liveAtNode, liveInLibrary } from './live-results.ts';
 import { load, loadSteps } from './load-steps.ts';
 import { expiringPut, nodeSteps, plainSteps } from './node-steps.ts';
-import { collected, getInBatch, groupsAt, readEverything, tableAt } from './readers.ts';
+import { collected, getInBatch, groupsAt, hasIndexes, readEverything, tableAt } from './readers.ts';
 import type { Scenario } from './scenarios.ts';
 import { shuffled } from './seeds.ts';
 import type { Stage } from './stage.ts';
 import type { Step } from './step.ts';
-import { shown, type Value } from './value-kinds.ts';
+import { note, shown, type Value } from './value-kinds.ts';
 import { ignoreTimeout, waitFor } from './wait.ts';
 import { compareWatchers, type Watcher, watchLibrary, watchNode } from './watchers.ts';
 import { World } from './world.ts';
@@ -32,9 +33,10 @@ export async function runScenario(stage: Stage, scenario: Scenario, seed: number
     world.hasShortTtls = scenario.expiry;
     await run.write(steps);
     await run.finishWrites();
-    await run.check('at running nodes', [0, 1]);
+    await run.check('at running nodes', [0, world.rowNodes[0] ?? 1]);
     if (scenario.retention) await run.deleteOldRecords();
     await run.restart();
+    if (scenario.keep) await run.changeKeepFields();
     await run.compact();
   } catch (error) {
     failures.push(`FAULT the run has stopped: ${(error as Error).stack}`);
@@ -58,8 +60,10 @@ class Run {
 
   async start(): Promise<void> {
     await this.#fillNewTopic();
+    if (this.#world.scenario.include) await this.#world.addLinks();
     this.#world.serveTopic();
     await this.#startNodes([0, 1]);
+    await this.#startNodes(this.#world.rowNodes);
     await this.#openLibrary();
   }
 
@@ -91,12 +95,11 @@ class Run {
   /** Compares all watchers with the model, and all reads at the nodes with these numbers. */
   async check(moment: string, numbers = [this.#world.random.pick(this.#world.cluster.numbers)]): Promise<void> {
     const world = this.#world;
-    const hasIndexes = async (number: number): Promise<boolean> =>
-      ((await tableAt(world.cluster.doors(number))).indexes ?? []).every(({ state }) => state === 'ready');
     await world.catchUp();
-    for (const number of numbers) await waitFor('the indexes', () => hasIndexes(number));
+    for (const number of numbers) await waitFor('the indexes', () => hasIndexes(world.cluster.doors(number)));
     await readEverything(world, numbers);
-    await compareWatchers(world, [...this.#watchers.values()].flat());
+    const watched = [...this.#watchers].map(([at, all]) => compareWatchers(world, all, at === 'library' ? undefined : at));
+    await Promise.all(watched);
     await compareLiveResults(world, [...this.#live.values()].flat());
     world.report(moment);
   }
@@ -147,26 +150,57 @@ class Run {
     await this.check('after retention');
   }
 
-  /** Restarts a node from its snapshot, which lacks some writes. */
+  /** Restarts a node of each cluster from its snapshot, which lacks some writes. */
   async restart(): Promise<void> {
     const world = this.#world;
-    await this.#stopNodes([1]);
+    const numbers = [1, ...world.rowNodes.slice(-1)];
+    await this.#stopNodes(numbers);
     for (const row of shuffled(world.random, world.rows).slice(0, 2)) await foreignPut(world, row);
-    await this.#startNodes([1]);
-    const { startedFrom } = await tableAt(world.cluster.doors(1));
-    if (startedFrom?.place !== 'snapshot') world.model.disagree('the start', '/tables', JSON.stringify(startedFrom));
-    await this.check('after a restart', [1]);
+    for (const number of numbers) {
+      await this.#startNodes([number]);
+      await this.#checkStart(number, true);
+    }
+    await this.check('after a restart', numbers);
+  }
+
+  /** Restarts the nodes that keep rows with the other choice of fields, which their snapshots do not fit. */
+  async changeKeepFields(): Promise<void> {
+    const world = this.#world;
+    await this.#stopNodes(world.rowNodes);
+    this.#checkSnapshots();
+    world.dropsFields = !world.dropsFields;
+    world.serveTopic();
+    await this.#startNodes(world.rowNodes);
+    for (const number of world.rowNodes) await this.#checkStart(number, false);
+    await this.check('after a change of keepFields', world.rowNodes.slice(0, 1));
+    await this.#stopNodes(world.rowNodes);
+    this.#checkSnapshots();
   }
 
   /** Replaces the nodes and the library with new ones, which read the topic after Kafka has removed its tombstones. */
   async compact(): Promise<void> {
-    const { cluster, topic, scenario } = this.#world;
+    const { cluster, topic, scenario, rowNodes } = this.#world;
     await Promise.all([this.#stopNodes([0, 1]), topic.compact()]);
     this.#world.isCompacted = true;
     cluster.set({ DATA_DIR: join(cluster.folder, 'new') });
     await this.#startNodes(scenario.shard ? [0, 1] : [0]);
+    await this.#startNodes(rowNodes);
     await this.#openLibrary();
     await this.check('after compaction');
+  }
+
+  async #checkStart(number: number, fromSnapshot: boolean): Promise<void> {
+    const { startedFrom } = await tableAt(this.#world.cluster.doors(number));
+    if ((startedFrom?.place === 'snapshot') === fromSnapshot) return;
+    this.#world.model.disagree('the start', `/tables at ${number}`, JSON.stringify(startedFrom));
+  }
+
+  #checkSnapshots(): void {
+    const { cluster, model, rowNodes, dropsFields, topic } = this.#world;
+    const files = Buffer.concat(rowNodes.map((number) => cluster.snapshotsOf(number, topic.name)));
+    // The anchor has a color, so this shows that the search can find a value.
+    if (!files.includes(model.get(this.#world.anchor).value!.color)) model.disagree('a snapshot', 'file', 'no rows');
+    if (dropsFields && files.includes(note)) model.disagree('a snapshot', 'file', 'a field that is not in keepFields');
   }
 
   async #fillNewTopic(): Promise<void> {
@@ -178,6 +212,7 @@ class Run {
   }
 
   async #startNodes(numbers: readonly number[]): Promise<void> {
+    if (numbers.length === 0) return;
     await this.#world.cluster.start(numbers);
     // One node tells of all changes, unless it keeps only a part.
     const watched = this.#world.scenario.shard ? numbers : numbers.slice(0, 1);
@@ -210,17 +245,24 @@ class Run {
     await this.#recallForgottenRows();
     if (step.usesLibrary) await world.catchUp();
     const changed = await step.run(world, row).catch((error) => model.disagree(row.name, step.name, `${error}`));
+    const number = cluster.numbers[this.#steps++ % cluster.numbers.length]!;
+    // This read comes first, because it must wait for the included table by itself.
+    if (world.scenario.include && !world.scenario.shard) {
+      const reader = `include at ${number}`;
+      await compareIncludedKeys(world, Comparison.of(world, reader, number), cluster.doors(number), [row]).catch(
+        (error) => model.disagree(row.name, reader, `${error}`),
+      );
+    }
     await world.topic.read();
     // These reads are linearizable, so each node has also caught up for the next step.
     const readAt = (number: number): Promise<void> => {
       const reader = `batch at ${number}`;
-      return getInBatch(Comparison.of(world, reader), cluster.doors(number), changed ?? [row]).catch((error) =>
+      return getInBatch(Comparison.of(world, reader, number), cluster.doors(number), changed ?? [row]).catch((error) =>
         model.disagree(row.name, reader, `${error}`),
       );
     };
     await Promise.all(cluster.numbers.map(readAt));
     // So columns exist before each kind of write, and must follow it.
-    const number = cluster.numbers[this.#steps++ % cluster.numbers.length]!;
     Comparison.of(world, `groups at ${number}`).groups(await groupsAt(cluster.doors(number), {}));
     world.report(`after ${step.name}`);
     if (model.faults.length > faults) await this.#adoptTable();

@@ -14,6 +14,10 @@ export const dimensions = {
   expiry: [false, true],
   retention: [false, true],
   swap: [false, true],
+  /** Whether further nodes read the topic with `keep: rows`. They have `keepFields` in one part of the run. */
+  keep: [false, true],
+  /** Whether the nodes have a second table, whose rows name those of the first. */
+  include: [false, true],
 } as const;
 
 /** A node does not start with these pairs. */

@@ -18,6 +18,12 @@ export interface ValueKind {
   libraryFormat(registryUrl: string): Format<Value> | FormatOf<Value>;
 }
 
+/** The fields of `keepFields`. */
+export const keptFields = ['n', 'color'];
+
+/** The text of the field `note`, which `keepFields` drops. */
+export const note = 'a later note';
+
 /** With two versions, every second value has the later schema. */
 function hasNote(versions: number, { n }: Value): boolean {
   return versions > 1 && n % 2 === 0;
@@ -26,20 +32,20 @@ function hasNote(versions: number, { n }: Value): boolean {
 export const valueKinds: Readonly<Record<Scenario['values'], (versions: number) => ValueKind>> = {
   json: (versions) => ({
     format: 'json',
-    encode: (value) => Buffer.from(JSON.stringify(hasNote(versions, value) ? { note: 'new', ...value } : value)),
+    encode: (value) => Buffer.from(JSON.stringify(hasNote(versions, value) ? { note, ...value } : value)),
     decode: (bytes) => JSON.parse(bytes.toString()),
     libraryFormat: () => json(),
   }),
   connect: (versions) => {
     const encode = (value: Value): Buffer =>
-      Buffer.from(enveloped('Value', hasNote(versions, value) ? { ...value, note: null } : value));
+      Buffer.from(enveloped('Value', hasNote(versions, value) ? { ...value, note: value.n % 4 === 0 ? note : null } : value));
     const decode = (bytes: Buffer): Value => unenveloped(bytes) as Value;
     return { format: 'connect', encode, decode, libraryFormat: () => ({ encode, decode }) };
   },
   registry: (versions) => ({
     format: 'registry',
     subject: versions === 1 ? 'value' : 'valueWithNote',
-    encode: (value) => framed(hasNote(versions, value) ? 'valueWithNote' : 'value', { ...value, note: 'new' }),
+    encode: (value) => framed(hasNote(versions, value) ? 'valueWithNote' : 'value', { ...value, note }),
     decode: (bytes) => unframed(bytes) as Value,
     libraryFormat: (url) => registry({ url }),
   }),

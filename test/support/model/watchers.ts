@@ -84,7 +84,7 @@ async function avroWatcher(world: World, number: number, selection: Selection): 
     if (!Buffer.isBuffer(value)) return value;
     return value.subarray(0, 2).toString() === '{"' && world.values.subject
       ? JSON.parse(`${value}`)
-      : world.values.decode(value);
+      : world.decodeAt(number, value);
   };
   const client = await world.cluster.doors(number).avro();
   return watcher.follow(client.watch({ ...(selection as object), initial: true }), (change) =>
@@ -125,7 +125,7 @@ export function watchLibrary(world: World): Watcher[] {
 }
 
 /** Gives the watchers time to hear of all changes, and then compares what they have with the model. */
-export async function compareWatchers(world: World, watchers: readonly Watcher[]): Promise<void> {
+export async function compareWatchers(world: World, watchers: readonly Watcher[], node?: number): Promise<void> {
   const isSettled = (watcher: Watcher): boolean => {
     let complaints = 0;
     watcher.compareWith(new Comparison(world, () => complaints++), watcher.kept);
@@ -134,7 +134,7 @@ export async function compareWatchers(world: World, watchers: readonly Watcher[]
   await waitFor('the watchers', () => watchers.every(isSettled), settleWithinMs).catch(ignoreTimeout);
   for (const watcher of watchers) {
     const failure = watcher.failure ?? (watcher.isSynced ? undefined : 'it has not got "synced"');
-    if (failure === undefined) watcher.compareWith(Comparison.of(world, watcher.name), watcher.kept);
+    if (failure === undefined) watcher.compareWith(Comparison.of(world, watcher.name, node), watcher.kept);
     else world.model.disagree('a watch', watcher.name, failure);
   }
 }

@@ -5,11 +5,12 @@ import type { ReadRecord } from '../read-log.ts';
 import { Cluster, type Environment } from './cluster.ts';
 import type { Doors } from './doors.ts';
 import { type KeyKind, keyKinds, type Row } from './key-kinds.ts';
+import { linkTable, recordsOfLinks, relations } from './links.ts';
 import { Model } from './model.ts';
 import type { Scenario } from './scenarios.ts';
 import type { Stage } from './stage.ts';
 import { Topic } from './topic.ts';
-import { shown, type Value, type ValueKind, valueKinds } from './value-kinds.ts';
+import { keptFields, shown, type Value, type ValueKind, valueKinds } from './value-kinds.ts';
 
 export type Library = TopicTable<Value, unknown>;
 
@@ -34,7 +35,7 @@ export function timeOf({ headers, timestampMs }: ReadRecord): number {
   return Number(headers['bitacora-as-of'] ?? timestampMs);
 }
 
-/** Everything that one run has: a topic, two nodes, the library and the model. */
+/** Everything that one run has: a topic, its nodes, the library and the model. */
 export class World {
   readonly model = new Model();
   readonly stage: Stage;
@@ -49,6 +50,10 @@ export class World {
   readonly anchor: Row;
   /** All other rows. */
   readonly rows: readonly Row[];
+  /** The nodes with `keep: rows`. They are read-only, so the nodes 0 and 1 take all writes. */
+  readonly rowNodes: readonly number[];
+  /** Whether `rowNodes` have `keepFields`. */
+  dropsFields: boolean;
   library: Library | undefined;
   /** Whether writes may have `shortTtlMs`. */
   hasShortTtls = false;
@@ -57,6 +62,7 @@ export class World {
   readonly #name: string;
   readonly #topics: Topic[] = [];
   readonly #rowNames = new WeakMap<ReadRecord, string>();
+  #links: Topic | undefined;
   #writes = 0;
 
   constructor(stage: Stage, scenario: Scenario, seed: number) {
@@ -65,7 +71,10 @@ export class World {
     this.random = new Random(seed);
     this.#name = `model-${seed}`;
     this.keys = keyKinds[scenario.keys](scenario.versions);
-    this.values = valueKinds[scenario.values](scenario.versions);
+    // `keepFields` drops the field that the second version adds.
+    this.values = valueKinds[scenario.values](scenario.keep ? 2 : scenario.versions);
+    this.rowNodes = scenario.keep ? [2, ...(scenario.shard ? [3] : [])] : [];
+    this.dropsFields = this.random.below(2) === 0;
     this.anchor = this.keys.rows[0]!;
     this.rows = this.keys.rows.slice(1);
     this.environment = {
@@ -76,7 +85,8 @@ export class World {
       ...((this.keys.subject ?? this.values.subject) && { SCHEMA_REGISTRY_URL: stage.registry.url }),
     };
     const indexes = scenario.indexes && { INDEXES: 'color,n' };
-    const rights = { app: ['read', 'write', 'history'], part: [`read:*/${encodeBytes(this.keys.prefix)}`] };
+    const part = [`read:*/${encodeBytes(this.keys.prefix)}`, 'read:links'];
+    const rights = { app: ['read', 'write', 'history'], part };
     this.cluster = new Cluster({
       size: 2,
       shard: scenario.shard,
@@ -100,12 +110,39 @@ export class World {
     for (const row of this.keys.rows) this.model.set(row, { value: undefined }, `new topic ${name}`);
   }
 
+  /** Makes the topic of the table `links`, which does not change during the run. */
+  async addLinks(): Promise<void> {
+    this.#links = await Topic.create(this.stage, `${this.#name}-links`, 1);
+    await this.#links.produce(recordsOfLinks(this.keys));
+  }
+
   /** Tells the nodes to serve the newest topic. */
   serveTopic(): void {
+    const { cluster, scenario, dropsFields } = this;
     const { name: topic } = this.topic;
-    const file = JSON.stringify({ tables: { rows: { topic } } });
-    const { cluster } = this;
-    cluster.set(this.scenario.swap ? { CONFIG_FILE: cluster.write('config.json', file) } : { KAFKA_TOPIC: topic });
+    if (!scenario.swap && !scenario.include) {
+      cluster.set({ KAFKA_TOPIC: topic });
+      cluster.setSecond({ KEEP: 'rows', ...(dropsFields && { KEEP_FIELDS: keptFields.join() }) });
+      return;
+    }
+    const fileWith = (name: string, settings: object): Environment => {
+      const rows = { topic, ...(scenario.include && !scenario.shard && { relations }), ...settings };
+      const links = this.#links && { topic: this.#links.name, ...linkTable };
+      return { CONFIG_FILE: cluster.write(name, JSON.stringify({ tables: { rows, links } })) };
+    };
+    cluster.set(fileWith('config.json', {}));
+    cluster.setSecond(fileWith('second.json', { keep: 'rows', ...(dropsFields && { keepFields: keptFields }) }));
+  }
+
+  /** Decodes the bytes that a node gives for a value. */
+  decodeAt(number: number, bytes: Buffer): Value {
+    return this.rowNodes.includes(number) ? JSON.parse(bytes.toString()) : this.values.decode(bytes);
+  }
+
+  /** The fields of a value that the node should have dropped. */
+  strayFieldsAt(number: number | undefined, value: object | undefined): string[] {
+    const drops = this.dropsFields && this.rowNodes.some((each) => each === number);
+    return drops ? Object.keys(value ?? {}).filter((field) => !keptFields.includes(field)) : [];
   }
 
   /** Opens the newest topic in the library, if that has the format of the keys. */
@@ -131,8 +168,10 @@ export class World {
     await Promise.all([this.cluster.catchUp(), this.topic.read(), ...reached]);
   }
 
+  /** Returns a node that takes writes. */
   anyNode(): Doors {
-    return this.cluster.doors(this.random.pick(this.cluster.numbers));
+    const { cluster, rowNodes } = this;
+    return cluster.doors(this.random.pick(cluster.numbers.filter((number) => !rowNodes.includes(number))));
   }
 
   newValue(): Value {
@@ -188,5 +227,6 @@ export class World {
   async close(): Promise<void> {
     await Promise.all([this.library?.close(), this.cluster.remove()]);
     for (const topic of this.#topics) await topic.remove();
+    await this.#links?.remove();
   }
 }
