@@ -54,7 +54,7 @@ export function parse(json: string): unknown {
 
 /**
  * Like `JSON.stringify`, but throws a `TypeError` for what that would change. `path` names the value in the error. Members that are
- * undefined are left out, except within `query.where`: a filter without them would match more.
+ * undefined are left out, except within a query's `where` and `on`: a filter without them would match more.
  */
 export function stringify(value: unknown, path: string): string {
   if (typeof value === 'bigint' || value instanceof ExactNumber) return `${value}`;
@@ -70,7 +70,7 @@ export function stringify(value: unknown, path: string): string {
   if (json !== undefined && json !== null) return stringify(json, path);
   if (!isObject(value)) throw new TypeError(`${path} is ${String(value)}, which JSON cannot hold.`);
   const members = Object.entries(value)
-    .filter(([, member]) => member !== undefined || path.startsWith('query.where'))
+    .filter(([, member]) => member !== undefined || /^query(\.include\.[^.]+)*\.(where|on)/.test(path))
     .map(([name, member]) => `${JSON.stringify(name)}:${stringify(member, `${path}.${name}`)}`);
   return `{${members}}`;
 }

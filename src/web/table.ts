@@ -2,7 +2,20 @@ import { backOff, type Connection, type HttpRequest, isTransient, unlessAborted,
 import { DatabaseError } from './error.ts';
 import { isObject, parse, stringify } from './json.ts';
 import type { LiveErrorListener, LiveQueries } from './live.ts';
-import type { Checked, Entry, Patch, Query, Result, Version, Writable } from './types.ts';
+import type {
+  AnyRelated,
+  Checked,
+  Entry,
+  Include,
+  Including,
+  Patch,
+  Positions,
+  Query,
+  Result,
+  Strict,
+  Version,
+  Writable,
+} from './types.ts';
 
 /** Text is the key as the node shows it, and bytes are sent as they are. Anything else is sent as JSON, such as `{ shop: 'north', item: 2 }`. */
 export type Key = string | Uint8Array | number | bigint | object;
@@ -33,10 +46,12 @@ export interface TableParts {
   readonly connection: Connection;
   readonly liveQueries: LiveQueries;
   readonly timeoutMs: number;
+  /** The client's tables, by name. */
+  readonly tables: ReadonlyMap<string | undefined, unknown>;
 }
 
-/** The rows of one table, which are JSON objects of the type `T`. Nothing checks that type at run time. */
-export class Table<T> {
+/** The rows of one table, which are JSON objects of the type `T`. `R` has the types of included rows. Nothing checks them at run time. */
+export class Table<T, R = AnyRelated> {
   readonly #name: string | undefined;
   readonly #parts: TableParts;
   /** The entry of `Bitacora-Position` after this client's last write, by partition. */
@@ -50,9 +65,17 @@ export class Table<T> {
   }
 
   /** Resolves with undefined if the key has no value. */
-  async get(key: Key, options: ReadOptions = {}): Promise<Entry<T> | undefined> {
+  get<const I extends Include<T, R>>(
+    key: Key,
+    options: ReadOptions & { readonly include: I & Strict<I, Include<T, R>> },
+  ): Promise<(Entry<T> & Including<R, I> & Positions) | undefined>;
+  get(key: Key, options?: ReadOptions): Promise<Entry<T> | undefined>;
+  async get(key: Key, options: ReadOptions & { readonly include?: unknown } = {}): Promise<unknown> {
+    checkOptions(options, ['consistency', 'signal', 'include']);
+    let { include } = options;
+    if (include !== undefined && !Array.isArray(include)) include = stringify(include, 'query.include');
     try {
-      return entryOf(await this.#read('', { key: keyParameter(key) }, options)) as Entry<T>;
+      return entryOf(await this.#read('', { key: keyParameter(key), include }, options));
     } catch (error) {
       if ((error as DatabaseError).code === 'key_not_found') return undefined;
       throw error;
@@ -74,14 +97,18 @@ export class Table<T> {
   }
 
   /** Resolves with a page of `entries`, a page of `groups`, or a `count`. */
-  async query<const Q extends Query<T>>(query: Q & Checked<T, Q>, options: ReadOptions = {}): Promise<Result<T, Q>> {
-    return (await this.#read('/query', {}, options, stringify(query, 'query'))) as Result<T, Q>;
+  async query<const Q extends Query<T, R>>(
+    query: Q & Checked<T, Q, R>,
+    options: ReadOptions = {},
+  ): Promise<Result<T, Q, R>> {
+    checkOptions(options, ['consistency', 'signal']);
+    return (await this.#read('/query', {}, options, stringify(query, 'query'))) as Result<T, Q, R>;
   }
 
   /** Calls `onResult` with the query's result, and again whenever it differs. Returns a function that stops this. */
-  live<const Q extends Query<T>>(
-    query: Q & Checked<T, Q>,
-    onResult: (result: Result<T, Q>) => void,
+  live<const Q extends Query<T, R>>(
+    query: Q & Checked<T, Q, R>,
+    onResult: (result: Result<T, Q, R>) => void,
     onError: LiveErrorListener = (error) => console.error(error),
   ): () => void {
     const json = stringify({ ...query, table: this.#name }, 'query');
@@ -89,11 +116,10 @@ export class Table<T> {
   }
 
   async #read(path: string, parameters: object, options: ReadOptions, body?: string): Promise<unknown> {
-    checkOptions(options, ['consistency', 'signal']);
-    const { signal } = options;
+    let { signal, consistency: wanted } = options;
     const request = (): HttpRequest => {
       const positions = [...this.#positions.values()].join();
-      const consistency = options.consistency ?? (positions ? 'session' : undefined);
+      const consistency = wanted ?? (positions ? 'session' : undefined);
       return {
         method: body ? 'POST' : 'GET',
         path: path + this.#search({ ...parameters, consistency }),
@@ -102,10 +128,26 @@ export class Table<T> {
       };
     };
     try {
-      return await withTimeout(this.#parts.timeoutMs, signal, (limited) => this.#call(request, limited));
+      return await withTimeout(this.#parts.timeoutMs, signal, async (limited) => {
+        const result = await this.#call(request, limited);
+        if (wanted || !this.#missesWrites(result as Partial<Positions>)) return result;
+        wanted = 'linearizable';
+        return this.#call(request, limited);
+      });
     } catch (error) {
       throw signal?.aborted ? signal.reason : error;
     }
+  }
+
+  /** `session` covers only this table. The positions of included tables show whether the node had this client's writes to them. */
+  #missesWrites({ positions = {} }: Partial<Positions>): boolean {
+    return Object.entries(positions).some(([name, position]) => {
+      const table = this.#parts.tables.get(name) as this | undefined;
+      const read = new Map(position.split(',').map((entry) => [Number.parseInt(entry, 10), entry]));
+      return (
+        table && table !== this && [...table.#positions].some(([partition, own]) => isAhead(own, read.get(partition)))
+      );
+    });
   }
 
   async #write(method: string, key: Key, options: WriteOptions, body?: string): Promise<Written> {
@@ -153,9 +195,8 @@ export class Table<T> {
   }
 
   #advance(position: string): void {
-    const [partition, offset, topic] = position.split(/[:@]/);
-    const [, knownOffset = 0, knownTopic] = this.#positions.get(+partition!)?.split(/[:@]/) ?? [];
-    if (+offset! > +knownOffset || topic !== knownTopic) this.#positions.set(+partition!, position);
+    const partition = Number.parseInt(position, 10);
+    if (isAhead(position, this.#positions.get(partition))) this.#positions.set(partition, position);
   }
 
   /** The topic was swapped, recreated or truncated. The response says where its partitions end now. */
@@ -176,6 +217,13 @@ export class Table<T> {
 export function checkOptions(options: object, known: readonly string[]): void {
   const unknown = Object.keys(options).find((name) => !known.includes(name));
   if (unknown) throw new TypeError(`There is no option "${unknown}". Use ${known.join(', ')}.`);
+}
+
+/** Compares two entries of `Bitacora-Position` for one partition. One of another topic counts as ahead. */
+function isAhead(position: string, known = ''): boolean {
+  const [, offset, topic] = position.split(/[:@]/);
+  const [, knownOffset = 0, knownTopic] = known.split(/[:@]/);
+  return +offset! > +knownOffset || topic !== knownTopic;
 }
 
 function topicSuffix({ topic }: Version): string {

@@ -134,12 +134,71 @@ interface Grouping<T> {
 
 type Sort<Name> = Name | `-${Name & string}`;
 
+/**
+ * A table's second type says what its includes find: `{ customer: Customer; lines: Line[] }`. A row type may say the same for the next
+ * level in `$included`. This is the default, which allows any name.
+ */
+export type AnyRelated = Record<string, unknown>;
+
+type RowOf<Declared> = unknown extends Declared ? Record<string, unknown> : Bare<NonNullable<Item<Declared>>>;
+type Bare<Row> = Row extends unknown
+  ? '$included' extends keyof Row
+    ? { [K in keyof Row as Exclude<K, '$included'>]: Row[K] }
+    : Row
+  : never;
+type RelatedOf<Declared, Row = NonNullable<Item<Declared>>> = '$included' extends keyof Row
+  ? unknown extends Row['$included']
+    ? AnyRelated
+    : NonNullable<Row['$included']>
+  : AnyRelated;
+
+/** One row of another table, whose key is in a field of the parent `T`. */
+interface ByKey<T> {
+  readonly table: string;
+  readonly key: Field<T> | { readonly [partOfKey: string]: Field<T> };
+  readonly on?: undefined;
+  readonly sort?: undefined;
+  readonly limit?: undefined;
+}
+
+/** The rows of another table whose fields equal those of the parent `T`. */
+interface ByFields<T, Row> {
+  readonly table: string;
+  readonly on: { readonly [F in Field<Row>]?: Field<T> };
+  readonly key?: undefined;
+}
+
+/** A relation in the settings of the parent's table. */
+interface ByName {
+  readonly table?: undefined;
+  readonly key?: undefined;
+  readonly on?: undefined;
+}
+
+type Join<T, Row, Nested> = (ByKey<T> | ByFields<T, Row> | ByName) & {
+  readonly where?: Where<Row> | undefined;
+  readonly fields?: readonly Field<Row>[] | undefined;
+  readonly sort?: readonly Sort<Field<Row>>[] | undefined;
+  readonly limit?: number | undefined;
+  readonly include?: Nested | undefined;
+};
+
+type NestedInclude<T, R> =
+  | readonly (keyof R & string)[]
+  | { readonly [N in keyof R]?: Join<T, RowOf<R[N]>, undefined> | undefined };
+
+/** The names of relations, such as `lines.product`, or an object of docs/INCLUDES.md. */
+export type Include<T, R = AnyRelated> =
+  | readonly { [N in keyof R & string]: N | `${N}.${keyof RelatedOf<R[N]> & string}` }[keyof R & string][]
+  | { readonly [N in keyof R]?: Join<T, RowOf<R[N]>, NestedInclude<RowOf<R[N]>, RelatedOf<R[N]>>> | undefined };
+
 /** The body of a query. docs/QUERIES.md describes its members. */
-export interface Query<T> {
+export interface Query<T, R = AnyRelated> {
   readonly where?: Where<T> | undefined;
   /** With `group`, these are members of the groups. `Checked` decides; the fields here are for editors to suggest. */
   readonly sort?: readonly (Sort<Field<T>> | (string & {}))[] | undefined;
   readonly fields?: readonly Field<T>[] | undefined;
+  readonly include?: Include<T, R> | undefined;
   readonly group?: Grouping<T> | undefined;
   readonly count?: boolean | undefined;
   readonly limit?: number | undefined;
@@ -156,7 +215,7 @@ type Objects<A> = Exclude<A, Scalar | readonly unknown[]>;
 type Member<A, K> = A extends unknown ? (K extends keyof A ? A[K] : never) : never;
 
 /** Refuses the names in `Given` that `Allowed` lacks, at any depth. The compiler would do so only for a literal of a fixed type. */
-type Strict<Given, Allowed> = unknown extends Allowed
+export type Strict<Given, Allowed> = unknown extends Allowed
   ? unknown
   : Given extends Scalar
     ? Given
@@ -172,10 +231,13 @@ type By<G> = G extends { readonly by: readonly (infer F extends string)[] } ? F 
 type Values<G> = G extends { readonly values: infer V } ? V : Record<never, never>;
 
 /** The rules that depend on the query itself. */
-export type Checked<T, Q> =
-  Query<T> extends Q
+export type Checked<T, Q, R = AnyRelated> =
+  Query<T, R> extends Q
     ? unknown
-    : Strict<Q, Query<T>> &
+    : Strict<Q, Query<T, R>> &
+        (Q extends { readonly include: object }
+          ? { readonly group?: undefined; readonly count?: false | undefined }
+          : unknown) &
         (Q extends { readonly group: infer G extends object }
           ? {
               readonly sort?: readonly Sort<By<G> | keyof Values<G>>[] | undefined;
@@ -215,6 +277,50 @@ type Group<T, G> = {
     : Grouped<Item<At<T, K>>>;
 } & {};
 
+/** A row with the `fields` that `Q` asks for. */
+type Selected<T, Q> = Q extends { readonly fields: readonly (infer F)[] } ? Picked<T, F> : T;
+
+type IncludedRow<Declared, J> = J extends { readonly include: infer I extends object }
+  ? Selected<RowOf<Declared>, J> & { readonly $included: Included<RelatedOf<Declared>, I> }
+  : Selected<RowOf<Declared>, J>;
+
+/** `key` and `on` decide between a row and a list. For a named relation, only its declared type tells. */
+type Found<Declared, J, Row = IncludedRow<Declared, J>> = J extends undefined
+  ? undefined
+  : J extends { readonly key: string | object }
+    ? Row | null
+    : J extends { readonly on: object }
+      ? Row[]
+      : unknown extends Declared
+        ? Row | Row[] | null
+        : NonNullable<Declared> extends readonly unknown[]
+          ? Row[]
+          : Row | null;
+
+/** The names `N` as an object of includes. */
+type Joins<N> = {
+  [Name in N extends `${infer Head}.${string}` ? Head : N & string]: [Below<N, Name>] extends [never]
+    ? object
+    : { include: [Below<N, Name>] };
+};
+
+/** What the include `I` finds. An array of unknown length may lack any of its names. */
+type Included<R, I> = I extends readonly (infer N)[]
+  ? Included<R, number extends I['length'] ? Partial<Joins<N>> : Joins<N>>
+  : { -readonly [N in keyof I]: Found<N extends keyof R ? R[N] : unknown, I[N]> };
+
+/** The members that the include `I` adds to an entry. */
+export interface Including<R, I> {
+  readonly included: Included<R, I>;
+  /** The lists that have more rows than their `limit`, such as `lines` or `lines.2.parts`. */
+  readonly cut?: readonly string[];
+}
+
+export interface Positions {
+  /** How far the node had read each table of the response, such as `{ orders: '0:12,1:7' }`. */
+  readonly positions: Readonly<Record<string, string>>;
+}
+
 interface Page {
   /** Pass it as `after` to get the next page. The last page has none. */
   readonly after?: string;
@@ -227,11 +333,11 @@ interface Page {
 }
 
 /** What the query `Q` returns. */
-export type Result<T, Q> = Page &
+export type Result<T, Q, R = AnyRelated> = Page &
   (Q extends { readonly group: infer G extends object }
     ? { readonly groups: Group<T, G>[] }
     : Q extends { readonly count: true }
       ? { readonly count: number }
-      : Q extends { readonly fields: readonly (infer F)[] }
-        ? { readonly entries: Entry<Picked<T, F>>[] }
-        : { readonly entries: Entry<T>[] });
+      : Q extends { readonly include: infer I extends object }
+        ? { readonly entries: (Entry<Selected<T, Q>> & Including<R, I>)[] } & Positions
+        : { readonly entries: Entry<Selected<T, Q>>[] });

@@ -2,17 +2,18 @@
 import { Connection, type ConnectOptions } from './connection.ts';
 import { LiveQueries } from './live.ts';
 import { checkOptions, Table } from './table.ts';
+import type { AnyRelated } from './types.ts';
 
 export type { ConnectOptions } from './connection.ts';
 export { DatabaseError, type ErrorCode } from './error.ts';
 export { ExactNumber } from './json.ts';
 export type { LiveErrorListener } from './live.ts';
 export type { DeleteOptions, Key, ReadOptions, Table, WriteOptions, Written } from './table.ts';
-export type { Decimal, Entry, Field, Hint, Patch, Query, Result, Version, Where } from './types.ts';
+export type { Decimal, Entry, Field, Hint, Include, Patch, Query, Result, Version, Where } from './types.ts';
 
 export interface Database {
-  /** Without a name, this is the node's default table. */
-  table<T extends object = Record<string, unknown>>(name?: string): Table<T>;
+  /** Without a name, this is the node's default table. `R` says what its includes find: `{ customer: Customer; lines: Line[] }`. */
+  table<T extends object = Record<string, unknown>, R extends object = AnyRelated>(name?: string): Table<T, R>;
 }
 
 const timerMsMax = 2 ** 31 - 1;
@@ -25,13 +26,13 @@ export function connect(options: ConnectOptions): Database {
     throw new TypeError(`timeoutMs and silenceMs must be from 1 to ${timerMsMax}.`);
   }
   const connection = new Connection(options);
-  const parts = { connection, liveQueries: new LiveQueries(connection, silenceMs), timeoutMs };
   // One object for each name, because it remembers the client's writes.
   const tables = new Map<string | undefined, unknown>();
+  const parts = { connection, liveQueries: new LiveQueries(connection, silenceMs), timeoutMs, tables };
   return {
-    table<T>(name?: string): Table<T> {
+    table<T, R>(name?: string): Table<T, R> {
       if (!tables.has(name)) tables.set(name, new Table(name, parts));
-      return tables.get(name) as Table<T>;
+      return tables.get(name) as Table<T, R>;
     },
   };
 }

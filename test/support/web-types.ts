@@ -1,4 +1,12 @@
-import { connect, type Decimal, type Entry, ExactNumber, type Query, type Where } from '../../src/web/web.ts';
+import {
+  connect,
+  type Decimal,
+  type Entry,
+  ExactNumber,
+  type Include,
+  type Query,
+  type Where,
+} from '../../src/web/web.ts';
 
 // The compiler checks this file in `npm run typecheck`, and again with the packed types in test/integration/client/package.test.ts.
 // It fails at each `@ts-expect-error` whose line compiles.
@@ -135,4 +143,121 @@ export async function mistakes(movie: Movie) {
   await movies.patch('a', { studio: { nam: 'a' } });
   // @ts-expect-error
   await movies.patch('a', { title: null });
+}
+
+interface Order {
+  id: number;
+  customer_id: number | null;
+}
+interface Customer {
+  name: string;
+  address: { city: string; street: string };
+}
+interface Line {
+  order_id: number;
+  product_id: number;
+  price: Decimal;
+}
+interface Product {
+  title: string;
+  stock: number;
+}
+interface Related {
+  customer: Customer;
+  lines: (Line & { $included: { product: Product } })[];
+}
+type AnyRow = Record<string, unknown>;
+
+const orders = db.table<Order, Related>('orders');
+
+export async function includes(names: ('customer' | 'lines')[], include: Include<Order, Related>, isFull: boolean) {
+  const named = (await orders.get(1, { include: ['customer', 'lines'], consistency: 'local' }))!;
+  isOfType<Order>()(named.value);
+  isOfType<{ customer: Customer | null; lines: Line[] }>()(named.included);
+  isOfType<readonly string[] | undefined>()(named.cut);
+  isOfType<string | undefined>()(named.positions.customers);
+  const nested = await orders.query({ include: ['lines.product'], fields: ['id'] });
+  isOfType<{ id: number }>()(nested.entries[0]!.value);
+  isOfType<{ lines: (Line & { $included: { product: Product | null } })[] }>()(nested.entries[0]!.included);
+  isOfType<string | undefined>()(nested.positions.lines);
+
+  const { entries } = await orders.query({
+    include: {
+      customer: { table: 'customers', key: 'customer_id', fields: ['address.city'] },
+      lines: {
+        table: 'lines',
+        on: { order_id: 'id' },
+        where: { price: { $gt: 1n } },
+        sort: ['-price'],
+        limit: 5,
+        fields: ['price'],
+        include: { product: { table: 'products', key: { id: 'product_id' }, fields: ['title'] } },
+      },
+    },
+  });
+  isOfType<{
+    customer: { address: { city: string } } | null;
+    lines: { price: Decimal; $included: { product: { title: string } | null } }[];
+  }>()(entries[0]!.included);
+  orders.live({ include: { lines: { limit: 1, include: ['product'] } } }, (result) =>
+    isOfType<Product | null>()(result.entries[0]!.included.lines[0]!.$included.product),
+  );
+
+  isOfType<Line[] | undefined>()((await orders.get(1, { include: names }))!.included.lines);
+  const maybe = await orders.get(1, { include: { lines: isFull ? { limit: 1 } : undefined } });
+  isOfType<Line[] | undefined>()(maybe!.included.lines);
+  await orders.get(1, { include });
+  await orders.query({ include, limit: 1 });
+
+  const undeclared = await db.table<Order>().get(1, {
+    include: { a: { table: 'a', key: 'id' }, b: { table: 'b', on: { any: 'id' }, where: { x: 1 } }, c: {} },
+  });
+  isOfType<{ a: AnyRow | null; b: AnyRow[]; c: AnyRow | AnyRow[] | null }>()(undeclared!.included);
+  isOfType<AnyRow | AnyRow[] | null>()((await db.table().query({ include: ['a'] })).entries[0]!.included.a);
+}
+
+/** These compiled before a query could have `include`. */
+export async function withoutIncludes(base: Omit<Query<Movie>, 'sort' | 'fields' | 'count' | 'group'>) {
+  isOfType<number>()((await movies.query({ ...base, count: true })).count);
+  isOfType<{ year: number }[]>()((await movies.query({ ...base, group: { by: ['year'] } })).groups);
+  isOfType<Entry<Movie>[]>()((await movies.query({ ...base, limit: 1 })).entries);
+  isOfType<Entry<Movie> | undefined>()(undefined as Awaited<ReturnType<typeof movies.get>>);
+  return async <T extends object>(): Promise<T | undefined> => (await db.table<T>().get('a'))?.value;
+}
+
+export async function mistakenIncludes() {
+  // @ts-expect-error
+  await orders.get(1, { include: ['costumer'] });
+  // @ts-expect-error
+  await orders.query({ include: ['lines.produce'] });
+  // @ts-expect-error
+  await orders.get(1, { include: { customer: {}, line: {} } });
+  // @ts-expect-error
+  await orders.query({ include: { lines: { limit: 1, wher: {} } } });
+  // @ts-expect-error
+  await orders.get(1, { include: { lines: { where: { order_id: 1, prize: 1 } } } });
+  // @ts-expect-error
+  await orders.query({ include: { lines: { include: { product: { fields: ['titel'] } } } } });
+  // @ts-expect-error
+  await orders.query({ include: { lines: { include: { product: { include: ['maker'] } } } } });
+  // @ts-expect-error
+  await orders.query({ include: { customer: { table: 'customers', key: 'customer' } } });
+  // @ts-expect-error
+  await orders.query({ include: { customer: { table: 'customers', key: 'id', limit: 1 } } });
+  // @ts-expect-error
+  await orders.query({ include: { customer: { table: 'customers' } } });
+  // @ts-expect-error
+  await orders.query({ include: { lines: { table: 'lines', on: { id: 'order_id' } } } });
+  // @ts-expect-error
+  await orders.query({ include: ['lines'], count: true });
+  // @ts-expect-error
+  await orders.query({ include: ['lines'], group: { by: ['id'] } });
+  // @ts-expect-error
+  (await orders.get(1, { include: ['customer'] }))?.included.customer.name;
+  // @ts-expect-error
+  (await orders.get(1, { include: ['customer'] }))?.included.lines;
+  // @ts-expect-error
+  (await orders.get(1, { include: ['lines'] }))?.included.lines[0]?.$included;
+  // @ts-expect-error
+  (await orders.get(1))?.included;
 }
