@@ -4,6 +4,7 @@ import { encodingOf, toUtf8 } from '../runtime/text-file.ts';
 import { plainText } from './codec.ts';
 import type { IdHeaders } from './id-headers.ts';
 import type { Document } from './json/bytes.ts';
+import type { Keep } from './kept/kept-fields.ts';
 import type { KeyValues } from './key-values.ts';
 import type { Spellings } from './spelling.ts';
 import type { UsedSchemas } from './used-schemas.ts';
@@ -104,6 +105,8 @@ export interface TableFormat {
   readonly value: Format;
   /** Set if values are the change events of a database, which nobody else may write. */
   readonly deletions?: Deletions | undefined;
+  /** Set if the table keeps only the rows of its records, and so takes no writes. */
+  readonly keep?: Keep | undefined;
   /** How often a key or value was shown as bytes because it could not be decoded. */
   readonly counts?: { readonly undecodable: number };
   /** undefined: a key is its bytes. */

@@ -19,6 +19,7 @@ import {
   type TableFormat,
 } from './format.ts';
 import { jsonSpelling } from './json-spelling.ts';
+import type { Keep } from './kept/kept-fields.ts';
 import { KeyValues } from './key-values.ts';
 import type { SchemaRegistry } from './registry.ts';
 import { RegistryFormat } from './registry-format.ts';
@@ -152,9 +153,10 @@ export interface TableFormatOptions {
   readonly registry: SchemaRegistry | undefined;
   /** Set if what the format reads as values are the topic's keys, whose schemas have their own subject. */
   readonly valuesAre?: Part;
+  readonly keep?: Keep | undefined;
 }
 
-export function tableFormat({ topic, key, value, registry, valuesAre }: TableFormatOptions): TableFormat {
+export function tableFormat({ topic, key, value, registry, valuesAre, keep }: TableFormatOptions): TableFormat {
   const counts = { undecodable: 0 };
   const misfit: Misfit = (...what) => {
     counts.undecodable += 1;
@@ -188,6 +190,7 @@ export function tableFormat({ topic, key, value, registry, valuesAre }: TableFor
         ? { format: valueFormat, kindOf: (bytes, contentType) => valueFormat.kindOf(bytes, contentType) }
         : undefined,
     value: valueFormat,
+    keep,
     isPlain: keyFormat === plain.key && valueFormat === plain.value,
   };
 }

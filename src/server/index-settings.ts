@@ -1,3 +1,4 @@
+import { keptFieldsMax, keptFieldsProblem } from '../formats/kept/kept-fields.ts';
 import { columnsMax, columnsProblem, indexesMax, indexesProblem, indexFieldsMax } from '../formats/query/index-list.ts';
 import { listOf, type OptionType } from '../runtime/options/option-types.ts';
 import type { YamlValue } from '../runtime/options/yaml-file.ts';
@@ -21,6 +22,15 @@ export const indexEntries: OptionType<readonly IndexEntry[]> = {
     }),
 };
 
+export const keptFieldEntries: OptionType<readonly string[]> = {
+  label: `up to ${keptFieldsMax} different fields, separated by commas`,
+  placeholder: 'FIELD,...',
+  parse: (text) => {
+    const list = listOf(text, (entry) => entry);
+    return list !== undefined && keptFieldsProblem(list) === undefined ? list : undefined;
+  },
+};
+
 const field = { type: 'string', minLength: 1 };
 
 export const indexListSchema: object = {
@@ -31,10 +41,20 @@ export const indexListSchema: object = {
 
 export const columnListSchema: object = { type: 'array', maxItems: columnsMax, items: field };
 
+export const keptFieldListSchema: object = { type: 'array', minItems: 1, maxItems: keptFieldsMax, items: field };
+
+export const readColumnList = (entry: YamlValue): readonly string[] => readFieldList(entry, columnsProblem);
+
+export const readKeptFields = (entry: YamlValue): readonly string[] | undefined =>
+  readFieldList(entry, keptFieldsProblem);
+
 /** Reads `[category, price]`. Throws a `FatalError`. */
-export function readColumnList(entry: YamlValue): readonly string[] {
+function readFieldList(
+  entry: YamlValue,
+  problemOf: (list: readonly string[]) => string | undefined,
+): readonly string[] {
   const list = entry.items().map((item) => item.text());
-  const problem = columnsProblem(list);
+  const problem = problemOf(list);
   if (problem !== undefined) throw entry.fault(`${entry.name}: ${problem}`);
   return list;
 }

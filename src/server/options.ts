@@ -20,7 +20,7 @@ import {
 } from '../runtime/options/option-types.ts';
 import { byteSize, milliseconds } from '../runtime/options/quantities.ts';
 import type { Options } from '../runtime/options/read-options.ts';
-import { indexEntries } from './index-settings.ts';
+import { indexEntries, keptFieldEntries } from './index-settings.ts';
 import { registryOptions } from './registry-options.ts';
 
 /** Created wherever it is missing. */
@@ -79,6 +79,18 @@ export const options = {
     type: milliseconds(1_000, 315_360_000_000),
     defaultNote: 'no limit',
     help: 'How far back a table of records reaches, such as 24h. It also drops its oldest records when memory is short.',
+  },
+  keep: {
+    env: 'KEEP',
+    type: oneOf('all', 'rows'),
+    default: 'all',
+    help: 'What the node keeps of a value. rows: only the JSON of its row, which takes far less memory than a change event. The table is read-only then. See docs/FORMATS.md.',
+  },
+  keepFields: {
+    env: 'KEEP_FIELDS',
+    type: keptFieldEntries,
+    defaultNote: 'all fields',
+    help: 'With KEEP=rows, the only fields to keep, such as id,name,address.city.',
   },
   readOnly: {
     env: 'READ_ONLY',

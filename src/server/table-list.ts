@@ -1,3 +1,4 @@
+import { unkeptField } from '../formats/kept/kept-fields.ts';
 import { indexesProblem } from '../formats/query/index-list.ts';
 import { FatalError } from '../runtime/errors.ts';
 import { nameSuggestion } from '../runtime/options/file-options.ts';
@@ -61,6 +62,10 @@ export function tableList(values: Values, file: ConfigFile | undefined, listed =
     const problem = isUseless ? 'queries need ORDERED_INDEX=on' : indexesProblem(indexes);
     if (problem !== undefined) throw new FatalError(`table "${name}" cannot have its indexes: ${problem}`);
   }
+  if (values.keepFields !== undefined && tables.every(({ keep }) => keep === 'all')) {
+    throw new FatalError('KEEP_FIELDS is only for tables that keep rows: set KEEP=rows too, or unset it');
+  }
+  for (const [at, table] of tables.entries()) checkKeep(table, listed?.[at]);
   const { defaultTable = names[0]! } = values;
   const first = tables.find(({ name }) => name === defaultTable);
   if (first === undefined) {
@@ -68,6 +73,30 @@ export function tableList(values: Values, file: ConfigFile | undefined, listed =
     throw new FatalError(`DEFAULT_TABLE is "${defaultTable}", which ${list} does not name${hint}`);
   }
   return [first, ...tables.filter((table) => table !== first)];
+}
+
+function checkKeep(table: TableSettings, entry: FileTable | undefined): void {
+  const { name, keep, keepFields, rows, valueFormat, indexes, columns } = table;
+  if (keep === 'all') {
+    if (entry?.own.keepFields === undefined) return;
+    throw new FatalError(`${entry.places.keepFields}: keepFields needs "keep: rows": add that, or remove it`);
+  }
+  if (rows === 'records') {
+    throw new FatalError(`table "${name}" has records as rows, and so cannot have "keep: rows": set "keep: all"`);
+  }
+  const refusal = `table "${name}" keeps only rows, and so`;
+  if (['bytes', 'string', 'int', 'long'].includes(valueFormat)) {
+    throw new FatalError(`${refusal} cannot have values of the format ${valueFormat}: set "keep: all"`);
+  }
+  if (entry?.own.readOnly === false) throw new FatalError(`${refusal} takes no writes: remove "readOnly: false"`);
+  for (const [what, fields] of [
+    ['an index', indexes.flat()],
+    ['a column', columns],
+  ] as const) {
+    const field = unkeptField(keepFields, fields);
+    if (field === undefined) continue;
+    throw new FatalError(`table "${name}" has ${what} on "${field}", which it does not keep: add it to keepFields`);
+  }
 }
 
 function defaultsOf(values: Values, name: string): TableSettings {

@@ -6,7 +6,14 @@ import { type OptionType, oneOf, topicName } from '../runtime/options/option-typ
 import type { ValuesOf } from '../runtime/options/read-options.ts';
 import type { YamlValue } from '../runtime/options/yaml-file.ts';
 import type { IndexList } from '../table/table.ts';
-import { columnListSchema, indexListSchema, readColumnList, readIndexList } from './index-settings.ts';
+import {
+  columnListSchema,
+  indexListSchema,
+  keptFieldListSchema,
+  readColumnList,
+  readIndexList,
+  readKeptFields,
+} from './index-settings.ts';
 import { options } from './options.ts';
 
 type Values = ValuesOf<typeof options>;
@@ -44,6 +51,14 @@ export const tableOptions = {
     () => undefined,
     'Memory for a table of records. Default: an equal part of half of MEMORY_MAX.',
   ),
+  keep: likeNode('keep', 'What the node keeps of a value: all of it, or only its row. Rows take no writes.'),
+  keepFields: {
+    type: { label: 'a list of fields', placeholder: 'FIELD', parse: (text) => text },
+    schema: keptFieldListSchema,
+    help: 'With "keep: rows", the only fields to keep, such as [id, name, address.city].',
+    read: readKeptFields,
+    fallback: ({ keepFields }) => keepFields,
+  },
   readOnly: likeNode('readOnly', 'Refuse all writes to the table. A table cannot lift READ_ONLY=true.'),
   createTopic: likeNode('createTopic', 'Create the topic if it does not exist.'),
   allowRetention: likeNode('allowRetention', 'Serve the topic although Kafka deletes old records from it.'),

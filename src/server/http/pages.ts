@@ -228,6 +228,7 @@ async function showTables({ tables, mode }: ApiContext, response: Response, clie
       topic: namedTopic(table),
       format: table.format.names,
       ...(table.format.hasRecords && { rows: 'records', completeSince: table.completeSince }),
+      ...(table.format.keep && { keep: 'rows', keepFields: table.format.keep.fields }),
       readOnly: table.isReadOnly || undefined,
       ...{ state, ready, reason, keys: await own.rowCount() },
       // These tell of all rows.

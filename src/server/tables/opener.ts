@@ -67,13 +67,14 @@ export function tableOpener(parts: OpenerParts): Opener {
   const mayBeSeveral = config.tables.length > 1 || config.tableSource !== undefined;
   return ({ settings, ...request }) => {
     const { name, topic, keyFormat: key, valueFormat: value } = settings;
+    const keep = settings.keep === 'rows' ? { fields: settings.keepFields } : undefined;
     const metrics = parts.metrics.labelled({ table: name });
     const log = kafka.topic(topic, { metrics });
     const path = snapshotPath(config.dataDir, { topic, nodename, apiPort });
     const table = openTable({
       name,
       topic,
-      format: tableFormat({ topic, key, value, registry }),
+      format: tableFormat({ topic, key, value, registry, keep }),
       log,
       partitions: settings.kafkaPartitions,
       whyNotCreate: () => whyNotCreate(parts, settings),

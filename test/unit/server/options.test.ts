@@ -133,6 +133,8 @@ const samples: Readonly<Record<OptionName, { text: string; value: unknown; bad: 
   schemaRegistryKeyFile: { text: '', value: undefined, bad: [] },
   schemaRegistryApicurioId: { text: 'contentId', value: 'contentId', bad: ['content'] },
   schemaRegistryKeyPassword: { text: '', value: undefined, bad: [] },
+  keep: { text: 'rows', value: 'rows', bad: ['row', 'none'] },
+  keepFields: { text: 'id, address.city', value: ['id', 'address.city'], bad: ['id,id', 'id,,name', 'items.0'] },
   orderedIndex: { text: 'off', value: 'off', bad: ['auto', 'of'] },
   indexes: {
     text: 'ean, products:category+price',
