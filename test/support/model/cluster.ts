@@ -79,7 +79,9 @@ export class Cluster {
   /** The content of the snapshot files that a node has written of a topic. */
   snapshotsOf(number: number, topic: string): Buffer {
     const folder = join(this.#environment.DATA_DIR!, 'snapshots');
-    const names = readdirSync(folder).filter((name) => name.startsWith(topic) && name.includes(`-${this.httpPort(number)}.`));
+    const names = readdirSync(folder).filter(
+      (name) => name.startsWith(topic) && name.includes(`-${this.httpPort(number)}.`),
+    );
     return Buffer.concat(names.map((name) => readFileSync(join(folder, name))));
   }
 

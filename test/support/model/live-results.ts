@@ -75,7 +75,7 @@ const queries = {
 
 export function liveAtNode({ cluster, scenario, keys }: World, number: number): Promise<LiveClient[]> {
   const tokens = [undefined, ...(scenario.tokens ? (['part'] as const) : [])];
-  const including = scenario.include && !scenario.shard ? includingQueries(keys, scenario.indexes) : undefined;
+  const including = scenario.include ? includingQueries(keys) : undefined;
   const clientsOf = (token: 'part' | undefined): HttpLiveClient[] => {
     const [name, doors] = [`live results at ${number}${token ? ' with a token' : ''}`, cluster.doors(number, token)];
     if (including === undefined) return [new HttpLiveClient(name, doors, queries)];

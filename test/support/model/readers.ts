@@ -228,12 +228,14 @@ const libraryReaders: Readonly<Record<string, LibraryReader>> = {
 export async function readEverything(world: World, numbers: readonly number[]): Promise<void> {
   const { cluster, library, model } = world;
   const attempt = (name: string, read: (reading: Reading) => Promise<void>, number?: number): Promise<void> =>
-    read({ world, compare: Comparison.of(world, name, number) }).catch((error) => model.disagree('a read', name, `${error}`));
+    read({ world, compare: Comparison.of(world, name, number) }).catch((error) =>
+      model.disagree('a read', name, `${error}`),
+    );
   for (const number of numbers) {
     const doors = cluster.doors(number);
     const readers = {
       ...nodeReaders,
-      ...(world.scenario.include && includeReaders),
+      ...includeReaders,
       ...(world.rowNodes.includes(number) && rowNodeReaders),
     };
     for (const [name, read] of Object.entries(readers)) {

@@ -45,7 +45,12 @@ export function includes(keys: KeySpace, { shard, crowd }: RightsCase, isUnchang
   if (shard) return [expecting(links, 'a refusal', ([first]: Response[]) => /SHARD/.test(JSON.stringify(first)))];
   const findsOwnRows = (pages: Response[]): boolean => {
     const found = entriesOf(pages).map(({ included }) => included.person !== null);
-    return found.join() === linkedKeys(keys).map((_, i) => i < items.stored.length).join();
+    return (
+      found.join() ===
+      linkedKeys(keys)
+        .map((_, i) => i < items.stored.length)
+        .join()
+    );
   };
   const cutsOnlyOwnLinks = (pages: Response[]): boolean =>
     [...new Set(entriesOf(pages).flatMap(({ cut = [] }) => cut))].join() === 'first';

@@ -40,7 +40,9 @@ export class TwinLiveResults {
   async open(): Promise<string[]> {
     for (const { cluster } of this.#twins) {
       await new HttpLiveClient('the application', cluster.doors(0), this.#queries, this.#table).open();
-      this.#own.push(await new HttpLiveClient('the token', cluster.doors(0, 'part'), this.#queries, this.#table).open());
+      this.#own.push(
+        await new HttpLiveClient('the token', cluster.doors(0, 'part'), this.#queries, this.#table).open(),
+      );
     }
     return this.#compare((client, name) => client.stream.eventsOf(name).find(({ result }) => result)!.result);
   }

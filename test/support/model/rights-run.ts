@@ -133,7 +133,10 @@ class RightsRun {
   async readAsAdministrator(probes: readonly Probe[]): Promise<void> {
     const keys = this.#keys;
     const { cluster } = this.#twins[1]!;
-    const all = [...[...items.stored, ...items.taken].map(keys.own), ...foreignItems.map((item) => keys.foreign(item)[0]!)];
+    const all = [
+      ...[...items.stored, ...items.taken].map(keys.own),
+      ...foreignItems.map((item) => keys.foreign(item)[0]!),
+    ];
     const histories = all.map(({ text }) => http('GET', '/rpc/history', { query: { key: text } }));
     for (const { name, send } of [...probes, ...histories, http('GET', '/queries/slow')]) {
       const response = await send(cluster.doors(this.#random.pick(cluster.numbers))).catch((error: unknown) => error);
@@ -220,7 +223,10 @@ class RightsRun {
     const foreign = [keys.foreign(1)[0]!, ...keys.collisions].map((key) => ({ key: key.bytes, value: secret }));
     await few.topic.produce([tombstone]);
     await many.topic.produce([...foreign, respelled ? { key: respelled, value: secret, partition } : tombstone]);
-    await many.links.produce([{ key: 'a/0', value: null }, { key: 'a/late', value: secret }]);
+    await many.links.produce([
+      { key: 'a/0', value: null },
+      { key: 'a/late', value: secret },
+    ]);
     await this.#catchUp();
     const prefix = keys.prefixes[0]!;
     await this.send('part', [

@@ -98,7 +98,9 @@ class Run {
     await world.catchUp();
     for (const number of numbers) await waitFor('the indexes', () => hasIndexes(world.cluster.doors(number)));
     await readEverything(world, numbers);
-    const watched = [...this.#watchers].map(([at, all]) => compareWatchers(world, all, at === 'library' ? undefined : at));
+    const watched = [...this.#watchers].map(([at, all]) =>
+      compareWatchers(world, all, at === 'library' ? undefined : at),
+    );
     await Promise.all(watched);
     await compareLiveResults(world, [...this.#live.values()].flat());
     world.report(moment);
@@ -247,7 +249,7 @@ class Run {
     const changed = await step.run(world, row).catch((error) => model.disagree(row.name, step.name, `${error}`));
     const number = cluster.numbers[this.#steps++ % cluster.numbers.length]!;
     // This read comes first, because it must wait for the included table by itself.
-    if (world.scenario.include && !world.scenario.shard) {
+    if (world.scenario.include) {
       const reader = `include at ${number}`;
       await compareIncludedKeys(world, Comparison.of(world, reader, number), cluster.doors(number), [row]).catch(
         (error) => model.disagree(row.name, reader, `${error}`),

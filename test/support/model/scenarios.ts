@@ -20,8 +20,8 @@ export const dimensions = {
   include: [false, true],
 } as const;
 
-/** A node does not start with these pairs. */
-export const refusedPairs = ['shard=true threads=1'];
+/** A node does not start with the first pair. It refuses the includes of the second, which a reader checks in each scenario with SHARD. */
+export const refusedPairs = ['shard=true threads=1', 'include=true shard=true'];
 
 export type Scenario = Combination<typeof dimensions>;
 

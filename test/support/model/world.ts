@@ -84,7 +84,8 @@ export class World {
       ALLOW_RETENTION: String(scenario.retention),
       ...((this.keys.subject ?? this.values.subject) && { SCHEMA_REGISTRY_URL: stage.registry.url }),
     };
-    const indexes = scenario.indexes && { INDEXES: 'color,n' };
+    // An include with `on` needs an index.
+    const indexes = (scenario.indexes || scenario.include) && { INDEXES: scenario.indexes ? 'color,n' : 'color' };
     const part = [`read:*/${encodeBytes(this.keys.prefix)}`, 'read:links'];
     const rights = { app: ['read', 'write', 'history'], part };
     this.cluster = new Cluster({
@@ -126,7 +127,7 @@ export class World {
       return;
     }
     const fileWith = (name: string, settings: object): Environment => {
-      const rows = { topic, ...(scenario.include && !scenario.shard && { relations }), ...settings };
+      const rows = { topic, ...(scenario.include && { relations }), ...settings };
       const links = this.#links && { topic: this.#links.name, ...linkTable };
       return { CONFIG_FILE: cluster.write(name, JSON.stringify({ tables: { rows, links } })) };
     };
