@@ -14,10 +14,13 @@ interface Including {
 
 type Entry = Including & { readonly key: string; readonly value: Value };
 
+type Asked = { readonly table: string; readonly [member: string]: unknown };
+type Tables = { tables: { table: string }[] };
+
 const pagesMax = 100;
 
 /** Reads all pages of a query. */
-async function entriesOf(compare: Comparison, doors: Doors, table: string, body: object): Promise<Entry[]> {
+async function entriesOf(compare: Comparison, doors: Doors, { table, ...body }: Asked): Promise<Entry[]> {
   const all: Entry[] = [];
   const query = { table, consistency: 'linearizable' };
   for (let pages = 0, next = {}; pages < pagesMax; pages += 1) {
@@ -34,9 +37,12 @@ async function entriesOf(compare: Comparison, doors: Doors, table: string, body:
   throw new Error(`the query has more than ${pagesMax} pages`);
 }
 
+function paintOf(color: string): object | null {
+  return paints.includes(color) ? { color } : null;
+}
+
 /** The model's join. It knows only the rows that `selection` lets the client see. */
-function joinOf({ scenario }: World, compare: Comparison, selection: Selection) {
-  const paintOf = (color: string) => (paints.includes(color) ? { color } : null);
+function joinOf(compare: Comparison, selection: Selection) {
   const listOf = (color: string) => {
     const all = compare.valuesOf({ ...selection, where: { color } }).sort((a, b) => b.n - a.n);
     return { rows: all.slice(0, listLimit), isCut: all.length > listLimit };
@@ -44,7 +50,7 @@ function joinOf({ scenario }: World, compare: Comparison, selection: Selection) 
   return {
     ofRow({ color }: Value): Including {
       const paint = paintOf(color);
-      if (paint === null || !scenario.indexes) return { included: { paint }, cut: undefined };
+      if (paint === null) return { included: { paint }, cut: undefined };
       const { rows, isCut } = listOf(color);
       return { included: { paint: { ...paint, $included: { rows } } }, cut: isCut ? ['paint.rows'] : undefined };
     },
@@ -58,7 +64,7 @@ function joinOf({ scenario }: World, compare: Comparison, selection: Selection) 
 
 /** Includes these rows by each text of their keys, and by the parts of their keys. */
 export async function compareIncludedKeys(world: World, compare: Comparison, doors: Doors, rows: readonly Row[]) {
-  const entries = await entriesOf(compare, doors, 'links', includingQueries(world.keys, false).ofLinks);
+  const entries = await entriesOf(compare, doors, includingQueries(world.keys).ofLinks);
   await world.topic.read();
   for (const { key, row, text, hasParts } of linksOf(world.keys)) {
     if (!rows.includes(row) || !compare.textsOf(row).includes(text)) continue;
@@ -71,49 +77,53 @@ export async function compareIncludedKeys(world: World, compare: Comparison, doo
 }
 
 async function compareJoins(world: World, compare: Comparison, doors: Doors, selection: Selection): Promise<void> {
-  const { ofRows, ofPaints } = includingQueries(world.keys, world.scenario.indexes);
-  const join = joinOf(world, compare, selection);
-  const entries = await entriesOf(compare, doors, 'rows', { ...ofRows, sort: ['n'], limit: 3 });
+  const { ofRows, ofPaints } = includingQueries(world.keys);
+  const join = joinOf(compare, selection);
+  const entries = await entriesOf(compare, doors, { ...ofRows, sort: ['n'], limit: 3 });
   compare.rows(
     entries.map(({ key, value }) => [key, value]),
     selection,
   );
   for (const { key, value, included, cut } of entries) compare.equal(key, { included, cut }, join.ofRow(value));
   for (const { key, value } of entries.slice(0, 2)) {
-    const include = Array.isArray(ofRows.include) ? ofRows.include.join() : JSON.stringify(ofRows.include);
+    const include = JSON.stringify(ofRows.include);
     const { included, cut } = await doors.ok<Entry>('GET', '/rpc', { query: { key, include } });
     compare.equal(`the look-up of ${key}`, { included, cut }, join.ofRow(value));
+    const named = await doors.ok<Entry>('GET', '/rpc', { query: { key, include: 'paint' } });
+    compare.equal(`the relation of ${key}`, named.included, { paint: paintOf(value.color) });
   }
-  if (ofPaints === undefined) return;
-  const lists = (await entriesOf(compare, doors, 'links', ofPaints)).map(({ included, cut }) => ({ included, cut }));
+  const lists = (await entriesOf(compare, doors, ofPaints)).map(({ included, cut }) => ({ included, cut }));
   compare.equal('the rows of each color', lists, paints.map(join.ofPaint));
 }
 
-async function compareRefusal(compare: Comparison, doors: Doors, include: object, reason: RegExp): Promise<void> {
-  const requests = {
-    'GET /rpc': { query: { table: 'links', key: paints[0], include: JSON.stringify(include) } },
-    'POST /rpc/query': { query: { table: 'links' }, body: { include } },
-  };
-  for (const [name, request] of Object.entries(requests)) {
-    const { status, text } = await doors.http(...(name.split(' ') as [string, string]), request);
-    if (status < 400 || status >= 500 || !reason.test(text)) compare.equal(name, text, `a refusal with ${reason}`);
+/** The table includes itself, so this needs no links. */
+async function compareRefusal(world: World, compare: Comparison, doors: Doors, self: object, reason: RegExp) {
+  const include = { self: { table: (await doors.ok<Tables>('GET', '/tables')).tables[0]!.table, ...self } };
+  const answers = [
+    await doors.http('GET', '/rpc', { query: { key: world.anchor.texts[0], include: JSON.stringify(include) } }),
+    await doors.http('POST', '/rpc/query', { body: { include } }),
+  ];
+  for (const { status, text } of answers) {
+    if (status >= 500 || !reason.test(text)) compare.equal('an include', text, `a refusal with ${reason}`);
   }
 }
 
 export const includeReaders: Readonly<Record<string, NodeReader>> = {
-  include: async ({ world, compare, doors }) => {
+  'refused include': async ({ world, compare, doors }) => {
     const { shard, indexes } = world.scenario;
-    if (shard) return compareRefusal(compare, doors, { row: { table: 'rows', key: 'ref' } }, /SHARD/);
-    const list = { rows: { table: 'rows', on: { color: 'color' } } };
-    if (!indexes) await compareRefusal(compare, doors, list, /index_missing/);
+    if (shard) await compareRefusal(world, compare, doors, { key: 'color' }, /SHARD/);
+    else if (!indexes) await compareRefusal(world, compare, doors, { on: { n: 'n' } }, /index_missing/);
+  },
+  include: async ({ world, compare, doors }) => {
+    if (!world.scenario.include) return;
     await compareIncludedKeys(world, compare, doors, world.keys.rows);
     await compareJoins(world, compare, doors, {});
   },
   'include with a token for a prefix': async ({ world, compare, number }) => {
-    if (!world.scenario.tokens || world.scenario.shard) return;
+    if (!world.scenario.include || !world.scenario.tokens) return;
     const [doors, { prefix }] = [world.cluster.doors(number, 'part'), world.keys];
     await compareJoins(world, compare, doors, { prefix });
-    const entries = await entriesOf(compare, doors, 'links', includingQueries(world.keys, false).ofLinks);
+    const entries = await entriesOf(compare, doors, includingQueries(world.keys).ofLinks);
     // The short form of a key, and a key that a schema fills in, may name another row for this token.
     for (const { key, row, text } of linksOf(world.keys)) {
       if (text === row.shortText || row.filledIn !== undefined) continue;

@@ -56,16 +56,14 @@ export function recordsOfLinks(keys: KeyKind): Message[] {
   ].map(({ key, value }) => ({ key, value: JSON.stringify(value) }));
 }
 
-/** The bodies of queries with includes. `ofRows` asks the model's table, and the others ask `links`. `on` needs the indexes. */
-export function includingQueries(keys: KeyKind, hasIndexes: boolean) {
+/** Queries with includes, as live results take them. */
+export function includingQueries(keys: KeyKind) {
   const parts = Object.fromEntries(partsOf(keys).map((part) => [part, part]));
   const byParts = partsOf(keys).length > 0 && { byParts: { table: 'rows', key: parts } };
   const rows = { table: 'rows', on: { color: 'color' }, sort: ['-n'], limit: listLimit, fields: ['n', 'color'] };
   return {
-    ofRows: { include: hasIndexes ? { paint: { include: { rows } } } : ['paint'] },
-    ofLinks: { prefix: 'link/', include: { byText: { table: 'rows', key: 'ref' }, ...byParts } },
-    ...(hasIndexes && {
-      ofPaints: { where: { color: { $in: paints } }, include: { rows: { ...rows, include: { paint: {} } } } },
-    }),
+    ofRows: { table: 'rows', include: { paint: { include: { rows } } } },
+    ofLinks: { table: 'links', prefix: 'link/', include: { byText: { table: 'rows', key: 'ref' }, ...byParts } },
+      ofPaints: { table: 'links', where: { color: { $in: paints } }, include: { rows: { ...rows, include: { paint: {} } } } },
   };
 }

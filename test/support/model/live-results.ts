@@ -27,10 +27,8 @@ export class HttpLiveClient implements LiveClient {
   stream!: LiveStream;
   readonly #doors: Doors;
   readonly #queries: Readonly<Record<string, object>>;
-  readonly #table: string | undefined;
 
-  constructor(name: string, doors: Doors, queries: Readonly<Record<string, object>>, table?: string) {
-    this.#table = table;
+  constructor(name: string, doors: Doors, queries: Readonly<Record<string, object>>) {
     this.name = name;
     this.#doors = doors;
     this.#queries = queries;
@@ -40,8 +38,7 @@ export class HttpLiveClient implements LiveClient {
   async open(): Promise<this> {
     const { ports, token } = this.#doors;
     const headers = token === undefined ? {} : { Authorization: `Bearer ${token}` };
-    const parameters = this.#table === undefined ? '' : `table=${this.#table}`;
-    this.stream = await LiveStream.open(ports.http, this.#queries, { headers, parameters });
+    this.stream = await LiveStream.open(ports.http, this.#queries, { headers });
     for (const name of Object.keys(this.#queries)) await this.stream.until(name);
     return this;
   }
@@ -49,8 +46,9 @@ export class HttpLiveClient implements LiveClient {
   async differences(): Promise<string[]> {
     if (this.stream.hasEnded) await this.open();
     const all: string[] = [];
-    for (const [name, body] of Object.entries(this.#queries)) {
-      const fresh = await this.#doors.ok<LiveResult>('POST', '/rpc/query', { query: { table: this.#table }, body });
+    for (const [name, asked] of Object.entries(this.#queries)) {
+      const { table, ...body } = asked as { table?: string };
+      const fresh = await this.#doors.ok<LiveResult>('POST', '/rpc/query', { query: { table }, body });
       const live = this.stream.latest(name);
       all.push(...differenceOf(name, live && contentOf(live), contentOf(fresh)));
       const sent = this.stream.eventsOf(name).map(({ result }) => result && contentOf(result));
@@ -75,15 +73,14 @@ const queries = {
 
 export function liveAtNode({ cluster, scenario, keys }: World, number: number): Promise<LiveClient[]> {
   const tokens = [undefined, ...(scenario.tokens ? (['part'] as const) : [])];
-  const including = scenario.include ? includingQueries(keys) : undefined;
-  const clientsOf = (token: 'part' | undefined): HttpLiveClient[] => {
-    const [name, doors] = [`live results at ${number}${token ? ' with a token' : ''}`, cluster.doors(number, token)];
-    if (including === undefined) return [new HttpLiveClient(name, doors, queries)];
-    const { ofRows, ...ofLinks } = including;
-    // The links never change, so only the included table can cause their results.
-    return [new HttpLiveClient(name, doors, { ...queries, ofRows }), new HttpLiveClient(name, doors, ofLinks, 'links')];
-  };
-  return Promise.all(tokens.flatMap(clientsOf).map((client) => client.open()));
+  const open = (token: 'part' | undefined) =>
+    new HttpLiveClient(
+      `live results at ${number}${token ? ' with a token' : ''}`,
+      cluster.doors(number, token),
+      // The links never change, so only the included table can cause their results.
+      { ...queries, ...(scenario.include && includingQueries(keys)) },
+    ).open();
+  return Promise.all(tokens.map(open));
 }
 
 export function liveInLibrary(library: Library | undefined): LiveClient[] {

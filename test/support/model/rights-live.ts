@@ -14,45 +14,39 @@ const queries = {
   hinted: { where: { salary: { $gt: 0 } } },
 };
 
+const including = {
+  people: { include: includesOfPeople(true) },
+  links: { table: 'links', include: includesOfLinks(true) },
+};
+
 /** The live results of the token with prefixes, at both tables. A token with all rights has opened the same queries first, so that the nodes might share them. */
 export class TwinLiveResults {
   readonly #twins: readonly Twin[];
   readonly #own: HttpLiveClient[] = [];
-  readonly #table: string;
   readonly #queries: Readonly<Record<string, object>>;
+  readonly #keep: boolean;
 
-  private constructor(twins: readonly Twin[], table: string, bodies: Readonly<Record<string, object>>) {
+  constructor(twins: readonly Twin[], { shard, keep = false }: RightsCase) {
     this.#twins = twins;
-    this.#table = table;
-    this.#queries = bodies;
-  }
-
-  /** Returns the results of each table that a case can follow. */
-  static of(twins: readonly Twin[], { shard }: RightsCase): TwinLiveResults[] {
-    if (shard) return [new TwinLiveResults(twins, 'people', queries)];
-    return [
-      new TwinLiveResults(twins, 'people', { ...queries, including: { include: includesOfPeople(true) } }),
-      new TwinLiveResults(twins, 'links', { including: { include: includesOfLinks(true) } }),
-    ];
+    this.#queries = { ...queries, ...(!shard && including) };
+    this.#keep = keep;
   }
 
   /** Returns the faults of the first results, in which also hints, the index and `examined` must be equal. */
   async open(): Promise<string[]> {
     for (const { cluster } of this.#twins) {
-      await new HttpLiveClient('the application', cluster.doors(0), this.#queries, this.#table).open();
-      this.#own.push(
-        await new HttpLiveClient('the token', cluster.doors(0, 'part'), this.#queries, this.#table).open(),
-      );
+      await new HttpLiveClient('the application', cluster.doors(0), this.#queries).open();
+      this.#own.push(await new HttpLiveClient('the token', cluster.doors(0, 'part'), this.#queries).open());
     }
     return this.#compare((client, name) => client.stream.eventsOf(name).find(({ result }) => result)!.result);
   }
 
   /** Returns the faults of the last results. A result that came twice would tell of a write to foreign rows. */
-  async finish(keep = false): Promise<string[]> {
+  async finish(): Promise<string[]> {
     const differences = (await Promise.all(this.#own.map(lastingDifferences))).flat();
     const lines = this.#own.flatMap(({ stream }) => stream.lines).join();
     if (lines.includes('secret')) differences.push('it has a secret');
-    if (keep && lines.includes(unkept)) differences.push('it has a field that is not in keepFields');
+    if (this.#keep && lines.includes(unkept)) differences.push('it has a field that is not in keepFields');
     const faults = this.#compare((client, name) => contentOf(client.stream.latest(name)!));
     return [...faults, ...differences.map((each) => `FAULT a live result of the token: ${each}`)];
   }

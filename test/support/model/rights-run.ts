@@ -61,8 +61,8 @@ export async function runRightsCase(stage: Stage, rightsCase: RightsCase, seed: 
       // A token without rights is for monitoring, so the status pages tell it of the whole table.
       await run.send('none', [...shuffled(random, reads).slice(0, 8), ...batchReads(keys)]);
       await run.startWatches();
-      const live = TwinLiveResults.of(twins, rightsCase);
-      for (const each of live) run.faults.push(...(await each.open()));
+      const live = new TwinLiveResults(twins, rightsCase);
+      run.faults.push(...(await live.open()));
       const changes = [...writes(random, keys), ...conditionalWrites(keys)];
       // A read-only table refuses them, and must do that in the same way for all rows.
       await run.keepingForeignRows(keep ? changes.map(({ name, send }) => ({ name, send })) : changes);
@@ -76,7 +76,7 @@ export async function runRightsCase(stage: Stage, rightsCase: RightsCase, seed: 
       await run.writeAsOthers();
       await run.compareWatches();
       await run.send('part', includes(keys, rightsCase, false));
-      for (const each of live) run.faults.push(...(await each.finish(keep)));
+      run.faults.push(...(await live.finish()));
     }
     if (keep) await run.searchSnapshots();
   } catch (error) {

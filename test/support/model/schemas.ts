@@ -43,11 +43,11 @@ export function unframed(bytes: Buffer): unknown {
   return types[bytes.readInt32BE(1) - 1]!.fromBuffer(bytes.subarray(frameBytes));
 }
 
-/** Encodes a record as Connect's `JsonConverter` does. A field that is null is an optional string, and `at` is a time. */
+/** Encodes a record as Connect's `JsonConverter` does. `note` and a field that is null are optional strings, and `at` is a time. */
 export function enveloped(name: string, payload: object): string {
   const fields = Object.entries(payload).map(([field, value]) => ({
     type: typeof value === 'number' ? 'int32' : 'string',
-    optional: value === null,
+    optional: value === null || field === 'note',
     ...(field === 'at' && { name: 'io.debezium.time.ZonedTimestamp' }),
     field,
   }));
