@@ -7,6 +7,7 @@ import { documentIn } from '../index/field-indexes.ts';
 import { hasPrefix } from '../query/walks.ts';
 import type { Table } from '../table.ts';
 import { ConstantIndex, type Entered } from '../watch/constant-index.ts';
+import { IncludedReads } from './included-reads.ts';
 import type { Scheduler } from './scheduler.ts';
 
 /** The filters of all queries together search this many bytes for one value. The remaining queries run again without a check. */
@@ -25,10 +26,11 @@ export interface Kept {
   outdate(): void;
 }
 
-/** Tells the live queries of one table of the changes that may concern them. It exists only while the table has such queries. */
+/** Tells live queries of the changes to one table that may concern them. It exists only while some query is on the table, or includes it. */
 export class Concerns {
   /** Grows with each change to the table, whomever it concerns. */
   changes = 0;
+  readonly included: IncludedReads;
   readonly #table: Table;
   readonly #scheduler: Scheduler;
   readonly #reader: DocumentReader;
@@ -44,6 +46,8 @@ export class Concerns {
   /** These keys are looked up a moment later, because nothing may look a key up inside a write or a sweep. */
   readonly #expiredKeys: string[] = [];
   readonly #spelledKeys: string[] = [];
+  /** For `included`. A set, because most changes are heard twice. */
+  readonly #changedKeys = new Set<string>();
   #bytesLeft = 0;
   /** Whether some key had several spellings at the last call of `#hear`. A drop may remove the last such spelling. */
   #wasRespelled = false;
@@ -53,9 +57,11 @@ export class Concerns {
     this.#table = table;
     this.#scheduler = scheduler;
     this.#reader = new DocumentReader(table.format.value);
+    this.included = new IncludedReads(table, () => this.changes);
     const { indexes, keys, shard } = table;
     const expired = (key: Buffer): void => {
       if (shard === undefined) this.#later(this.#expiredKeys, key.toString('latin1'));
+      if (this.included.hasKeys) this.#noteKey(key.toString('latin1'));
     };
     this.#stops.push(table.observe({ expired, withdrawn }));
     // Most changes to a table with SHARD happen at other nodes, so its queries run at an interval.
@@ -94,18 +100,25 @@ export class Concerns {
     return this.#entered.get(kept)?.postings ?? [this.#withoutConstants];
   }
 
+  get #isArmed(): boolean {
+    return this.#armed.size > 0 || this.included.isArmed;
+  }
+
   #outdateAll(): void {
     this.changes += 1;
     for (const kept of this.#armed) kept.outdate();
+    this.included.outdateAll();
   }
 
   /** This is called before and after each change, inside the store's write. */
   #hear(id: number, isNew: boolean): void {
     this.changes += 1;
-    if (this.#armed.size === 0) return;
+    if (!this.#isArmed) return;
     const { keys, store } = this.#table;
+    if (this.included.hasKeys) this.#noteKey(store.rows!.entryOf(id)?.keyText);
     const wasRespelled = this.#wasRespelled;
     this.#wasRespelled = keys !== undefined && keys.index.respelled > 0;
+    if (this.#armed.size === 0 && !this.included.hasChildren) return;
     // A record may hide the value of another spelling, or uncover it. The index of keys hears of a new key only after this call.
     if (keys?.haveSpellings && (isNew || wasRespelled || this.#wasRespelled)) {
       const entry = store.rows!.entryOf(id);
@@ -118,10 +131,21 @@ export class Concerns {
   /** Outdates all queries instead if that is cheaper, because changes come too fast. */
   #sift(look: () => void): void {
     if (!this.#scheduler.maySift) this.#outdateAll();
-    if (this.#armed.size === 0) return;
+    if (!this.#isArmed) return;
     const startMs = performance.now();
     look();
     this.#scheduler.sifted(performance.now() - startMs);
+  }
+
+  #noteKey(key: string | undefined): void {
+    if (key === undefined) return;
+    if (this.#changedKeys.size === 0) queueMicrotask(() => this.#siftChangedKeys());
+    this.#changedKeys.add(key);
+  }
+
+  #siftChangedKeys(): void {
+    for (const key of this.#changedKeys) this.#sift(() => this.included.siftKey(key));
+    this.#changedKeys.clear();
   }
 
   #later(keys: string[], key: string): void {
@@ -162,6 +186,7 @@ export class Concerns {
       for (const queries of this.#found) this.#try(queries, entry, document);
       if (this.#found.size > 0) this.#found.clear();
       this.#try(this.#withoutConstants, entry, document);
+      this.included.siftChild(document);
     }
     this.#reader.release();
   }

@@ -1,0 +1,193 @@
+import type { Document } from '../../formats/json/bytes.ts';
+import { Constant } from '../../formats/query/constant.ts';
+import { kinds } from '../../formats/query/value-text.ts';
+import { cut, FieldIndex, sections } from '../index/field-index.ts';
+import type { Scope } from '../rows/scope.ts';
+import type { Table } from '../table.ts';
+
+/** A name takes about this much beside its characters. */
+const nameBytes = 120;
+/** Children whose values have more meanings than this are noted under `anyChild`. */
+const meaningsMax = 64;
+const anyChild = '';
+
+/** One run of a query, and what it has read of one included table. */
+export class Reader {
+  /** The memory that its names take. */
+  bytes = 0;
+  /** This is called inside a write, so it must not read the store. */
+  readonly outdate: () => void;
+  readonly #names = new Map<Readers, string[]>();
+
+  constructor(outdate: () => void) {
+    this.outdate = outdate;
+  }
+
+  enter(readers: Readers, name: string): void {
+    if (!readers.add(name, this)) return;
+    if (!this.#names.has(readers)) this.#names.set(readers, []);
+    this.#names.get(readers)!.push(name);
+    this.bytes += nameBytes + name.length;
+  }
+
+  leave(): void {
+    for (const [readers, names] of this.#names) for (const name of names) readers.delete(name, this);
+    this.#names.clear();
+    this.bytes = 0;
+  }
+}
+
+/** Readers by the names of what they have read. Most names have one reader, and a set would triple their memory. */
+class Readers {
+  readonly #byName = new Map<string, Reader | Set<Reader>>();
+
+  get isEmpty(): boolean {
+    return this.#byName.size === 0;
+  }
+
+  /** Returns false if the reader has the name already. */
+  add(name: string, reader: Reader): boolean {
+    const known = this.#byName.get(name);
+    if (known instanceof Set) return !known.has(reader) && known.add(reader).has(reader);
+    if (known !== reader) this.#byName.set(name, known === undefined ? reader : new Set([known, reader]));
+    return known !== reader;
+  }
+
+  delete(name: string, reader: Reader): void {
+    const known = this.#byName.get(name);
+    if (known === reader || (known instanceof Set && known.delete(reader) && known.size === 0))
+      this.#byName.delete(name);
+  }
+
+  /** A reader needs to hear only once, so further changes of a row that thousands have read cost nothing. */
+  outdate(name: string): void {
+    const known = this.#byName.get(name);
+    if (known === undefined) return;
+    this.#byName.delete(name);
+    for (const reader of known instanceof Set ? known : [known]) reader.outdate();
+  }
+}
+
+/** The readers that have asked for children by the same fields. */
+interface Children {
+  /** It stays empty, and only tells which values a document has in the fields. */
+  readonly index: FieldIndex;
+  readonly readers: Readers;
+}
+
+/** Leads from a change in a table to the live queries whose includes have read that row, or have looked for it in vain. */
+export class IncludedReads {
+  readonly #table: Table;
+  /** The readers whose queries are not outdated. */
+  readonly #armed = new Set<Reader>();
+  readonly #byBytes = new Readers();
+  /** By the sort text of a key, which all of its spellings share. */
+  readonly #byValue = new Readers();
+  readonly #children = new Map<string, Children>();
+  readonly #changes: () => number;
+
+  /** `changes` grows with each change to the table. */
+  constructor(table: Table, changes: () => number) {
+    this.#table = table;
+    this.#changes = changes;
+  }
+
+  get isArmed(): boolean {
+    return this.#armed.size > 0;
+  }
+
+  get hasKeys(): boolean {
+    return this.isArmed && !(this.#byBytes.isEmpty && this.#byValue.isEmpty);
+  }
+
+  get hasChildren(): boolean {
+    return this.isArmed && this.#children.size > 0;
+  }
+
+  arm(reader: Reader): void {
+    this.#armed.add(reader);
+  }
+
+  disarm(reader: Reader): void {
+    this.#armed.delete(reader);
+  }
+
+  /** Notes each key that the text may name, now or after a write. If a text comes to mean more, the index of keys outdates all queries. */
+  noteRow(reader: Reader, text: Buffer, scope: Scope | undefined): void {
+    if (!this.#armed.has(reader)) return;
+    const { keys, format } = this.#table;
+    reader.enter(this.#byBytes, text.toString('latin1'));
+    if (keys?.haveSpellings) {
+      const { exact, short } = keys.values.meanings(text);
+      for (const value of [...exact, ...short]) reader.enter(this.#byValue, value);
+      if (keys.recall(text, scope) !== undefined) return;
+    }
+    try {
+      const key = format.key.bytesOf(text, 'text');
+      if (Buffer.isBuffer(key) && !keys?.haveSpellings) reader.enter(this.#byBytes, key.toString('latin1'));
+      else this.#noteEncoded(reader, key as Buffer | Promise<Buffer>).catch(() => {});
+    } catch {
+      // The format cannot write the text, so it has no further meaning.
+    }
+  }
+
+  /** The latest schema may fill in fields that a text leaves out. The registry has to be asked for it, so this may end after the read. */
+  async #noteEncoded(reader: Reader, encoded: Buffer | Promise<Buffer>): Promise<void> {
+    const [changes, key] = [this.#changes(), await encoded];
+    const value = await this.#table.keys?.valueOf(key);
+    if (!this.#armed.has(reader)) return;
+    const { bytes } = reader;
+    if (value === undefined) reader.enter(this.#byBytes, key.toString('latin1'));
+    else reader.enter(this.#byValue, value);
+    if (reader.bytes > bytes && this.#changes() !== changes) reader.outdate();
+  }
+
+  /** `values` has the JSON that each field must equal. */
+  noteChildren(reader: Reader, fields: readonly string[], values: readonly string[]): void {
+    if (!this.#armed.has(reader)) return;
+    const name = JSON.stringify(fields);
+    if (!this.#children.has(name)) this.#children.set(name, { index: new FieldIndex(fields), readers: new Readers() });
+    const { readers } = this.#children.get(name)!;
+    for (const entry of entriesOf(values)) reader.enter(readers, entry);
+  }
+
+  /** The key has changed or expired. This must not be called inside a write, after which the index of keys may learn from it. */
+  siftKey(latin1: string): void {
+    this.#byBytes.outdate(latin1);
+    if (this.#byValue.isEmpty) return;
+    const value = this.#table.keys!.values.valueOf(Buffer.from(latin1, 'latin1'), false);
+    if (value === null) this.outdateAll();
+    else if (value !== undefined) this.#byValue.outdate(value);
+  }
+
+  /** The document is the former or the new value of a row. */
+  siftChild(document: Document): void {
+    for (const [name, { index, readers }] of this.#children) {
+      if (readers.isEmpty) {
+        this.#children.delete(name);
+        continue;
+      }
+      readers.outdate(anyChild);
+      for (const entry of index.entriesOf(document)) {
+        if (entry === sections.unindexed) this.outdateAll();
+        else readers.outdate(entry.slice(1));
+      }
+    }
+  }
+
+  outdateAll(): void {
+    for (const reader of this.#armed) reader.outdate();
+  }
+}
+
+/** A child with these values has one of the entries in an index, after the section. */
+function entriesOf(values: readonly string[]): string[] {
+  let entries = [''];
+  for (const json of values) {
+    const { kind, meanings } = new Constant(json);
+    // An index has the items of an array, and not the whole.
+    if (kind === kinds.array || entries.length * meanings.length > meaningsMax) return [anyChild];
+    entries = entries.flatMap((entry) => meanings.map(({ text }) => entry + cut(text)));
+  }
+  return entries;
+}
