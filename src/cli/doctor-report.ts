@@ -79,7 +79,7 @@ function withKeys({ problem, advice }: Problem, keys: readonly string[]): Proble
   };
 }
 
-/** Says which formats suit a topic better, and when values vanish if its nodes allow that. Otherwise that is a problem. */
+/** Says which settings suit a topic better, and when values vanish if its nodes allow that. Otherwise that is a problem. */
 export function notesOf({ facts: all, topics }: Examination): string[] {
   const facts = [...all].flatMap(([id, each]) => (typeof each === 'string' ? [] : [[id, each] as const]));
   return [...topics].flatMap(([topic, description]) => {
@@ -92,7 +92,14 @@ export function notesOf({ facts: all, topics }: Examination): string[] {
     const formats =
       settings[0] &&
       `Topic "${topic}" has records of Kafka Connect or Debezium. To read them as rows, set ${settings[0]}.`;
-    return [retention ?? [], formats ?? []].flat();
+    const [ratio] = nodes.flatMap(([, { envelopeRatios = {} }]) =>
+      Object.hasOwn(envelopeRatios, topic) ? [envelopeRatios[topic]] : [],
+    );
+    const keep =
+      ratio &&
+      `The values of topic "${topic}" are about ${ratio} times as large as their rows. To save memory, set "keep: rows" ` +
+        'for its table, or KEEP=rows for all tables. Such a table is read-only.';
+    return [retention, formats, keep].filter((note) => typeof note === 'string');
   });
 }
 

@@ -20,6 +20,8 @@ export interface NodeFacts {
   readonly ownership?: Readonly<Record<string, Partial<Ownership>>> | undefined;
   /** By topic, the settings that would show its records as rows. */
   readonly betterFormats?: Readonly<Record<string, string>> | undefined;
+  /** By topic, how many times as large as their rows the values are, where `keep: rows` would pay. */
+  readonly envelopeRatios?: Readonly<Record<string, number>> | undefined;
   /** By topic, where some keys with records in several partitions are. */
   readonly splitExamples?: Readonly<Record<string, readonly SplitKey[]>> | undefined;
 }
@@ -52,9 +54,11 @@ export async function askFacts(
 /** undefined for anything that a node does not say. */
 export function parseFacts(text: string): NodeFacts | undefined {
   try {
-    const { version, settings, maxMessageBytes, memory, peers, tables, ownership, betterFormats, splitExamples } =
-      JSON.parse(text) as NodeFacts;
+    const told = JSON.parse(text) as NodeFacts;
+    const { version, settings, maxMessageBytes, memory, peers, tables } = told;
+    const { ownership, betterFormats, envelopeRatios, splitExamples } = told;
     const counts = [maxMessageBytes, memory.usedBytes, memory.maxBytes, peers.known, peers.reachable];
+    counts.push(...Object.values(envelopeRatios ?? {}));
     const texts = [version, ...Object.values(betterFormats ?? {})];
     for (const table of Object.values(tables)) {
       const names = [table.partitioner, ...Object.keys(table.fits)];
@@ -88,6 +92,7 @@ export function parseFacts(text: string): NodeFacts | undefined {
       ...(ownership && { ownership }),
       ...(splitExamples && { splitExamples }),
       ...(betterFormats && { betterFormats }),
+      ...(envelopeRatios && { envelopeRatios }),
     };
   } catch {
     return undefined;

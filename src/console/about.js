@@ -16,6 +16,12 @@ export function completeNote(since) {
     : `Complete since ${since}. Older records are left out.`;
 }
 
+/** @param {import('./api.js').Table | undefined} table */
+export function keepNote(table) {
+  if (!table?.keep) return undefined;
+  return `Read-only: the node keeps only ${table.keepFields ? `the fields ${table.keepFields.join(', ')}` : 'the rows'}.`;
+}
+
 /**
  * A button, and the panel that it opens.
  * @param {import('./api.js').Table} table

@@ -11,6 +11,7 @@
  *   retention?: { ms?: number, bytes?: number, effect: string }, betterFormats?: string, readOnly?: boolean,
  *   rights?: { name: string } & Partial<Record<import('./rights.js').Right, string[]>>, rows?: 'records', completeSince?: string,
  *   indexes?: { fields: string[], state: string, reason?: string, bytes?: number }[], columns?: { field: string, complete: boolean, bytes: number }[],
+ *   keep?: 'rows', keepFields?: string[], relations?: Record<string, import('./related.js').Relation>,
  *   topic?: string, swap?: Swap, skipped?: { summary: string, advice: string } }} Table
  * @typedef {{ topic: string, state: string, reason?: string, progress?: Table['progress'],
  *   nodes: { id: string, topic?: string, switched: boolean }[] }} Swap
@@ -116,7 +117,7 @@ export function encode(text) {
 }
 
 /** @param {Uint8Array} bytes */
-function base64(bytes) {
+export function base64(bytes) {
   return btoa(Array.from(bytes, (byte) => String.fromCharCode(byte)).join(''));
 }
 
@@ -144,7 +145,8 @@ export function keyText(parameter) {
   try {
     return decodeURIComponent(parameter);
   } catch {
-    return parameter.replace(/%([0-9a-f]{2})/gi, (_, digits) => {
+    // The mark of `linkedKey` is no part of the key.
+    return parameter.replace(/^%%/, '%').replace(/%([0-9a-f]{2})/gi, (_, digits) => {
       const code = Number.parseInt(digits, 16);
       return code >= 0x20 && code < 0x7f ? String.fromCharCode(code) : `\\x${digits}`;
     });

@@ -190,7 +190,7 @@ function shownTable() {
 /** When this changes, the keys on the screen are outdated. */
 function shownSource() {
   const table = shownTable();
-  return table && JSON.stringify([table.topic, table.rows, table.format, table.rights]);
+  return table && JSON.stringify([table.topic, table.rows, table.format, table.keep, table.keepFields, table.rights]);
 }
 
 /** What the page with keys shows of the table's status. */

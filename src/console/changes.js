@@ -148,7 +148,7 @@ export function changesPage(tables) {
     problem !== undefined && h('p.problem', { id: 'watch-problem', role: 'alert' }, problem.message),
     wasReset &&
       h('p.hint', { role: 'status' }, 'The list began again: the table was replaced, or changes were missed.'),
-    changes.length > 0 && (isRecords ? recordTable : entryTable)(changes, address),
+    changes.length > 0 && (isRecords ? recordTable(changes, address) : entryTable(changes, address, table)),
     changes.length === 0 &&
       problem === undefined &&
       h('p.empty', noRightNote(table) ?? (isPaused ? 'Paused.' : waiting)),

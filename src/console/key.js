@@ -1,8 +1,11 @@
 // One key: its value, and how to change and delete it.
+import { keepNote } from './about.js';
 import { ApiError, encode, keyText, parseEntries, request, watch } from './api.js';
 import { button, bytes, dateTime, duration, h } from './dom.js';
 import { headersView, readHeaders } from './headers.js';
 import { closeHistory, historyView, openHistory, refreshHistory, showsHistory } from './history.js';
+import { misfitRequest, misfitView, readMisfit } from './misfit-key.js';
+import { closeRelated, followRelated, relatedView } from './related.js';
 import { may } from './rights.js';
 import { curlView } from './terminal.js';
 import { compact, comparison, editable, formNames, formsOf, indent, valueView } from './value.js';
@@ -25,6 +28,8 @@ import { parses } from './where.js';
 let place = { table: '', key: '' };
 /** undefined while it is loading; null: the key has no value. @type {Found | null | undefined} */
 let found;
+/** The entry of a key that does not fit the format. @type {import('./api.js').Entry | undefined} */
+let misfit;
 /** @type {Error | undefined} */
 let problem;
 /** @type {import('./value.js').Form | undefined} */
@@ -37,8 +42,9 @@ let done = { key: '', text: '' };
 /** The value has changed since the task began. */
 let isOutdated = false;
 let leave = new AbortController();
-/** @type {{ render: () => void, onLoaded: (entry: import('./api.js').Entry) => void, onWritten: (key: string) => void }} */
-let page = { render: () => {}, onLoaded: () => {}, onWritten: () => {} };
+/** @type {{ render: () => void, shownTable: () => import('./api.js').Table | undefined,
+ *   onLoaded: (entry: import('./api.js').Entry) => void, onWritten: (key: string) => void }} */
+let page = { render: () => {}, shownTable: () => undefined, onLoaded: () => {}, onWritten: () => {} };
 
 const pathOf = (/** @type {string} */ key) => `/rpc?table=${place.table}&key=${key}`;
 
@@ -62,26 +68,30 @@ export function openKey({ table, key }, of) {
     else await load();
   };
   void load();
+  if (misfitRequest(place)) return;
   void watch(`table=${table}&key=${key}`, { signal: leave.signal, onEvents, onProblem: () => {} });
 }
 
 export function closeKey() {
   leave.abort();
   closeHistory();
-  found = problem = form = task = undefined;
+  closeRelated();
+  found = misfit = problem = form = task = undefined;
 }
 
 async function load() {
   const { signal } = leave;
   try {
-    const next = (await read(place.key)) ?? null;
+    const batch = misfitRequest(place);
+    const entry = batch && (await readMisfit(batch));
+    const next = batch ? undefined : ((await read(place.key)) ?? null);
     if (signal.aborted) return;
-    found = next;
-    problem = undefined;
-    if (next !== null) {
+    [found, misfit, problem] = [next, entry, undefined];
+    if (next) {
       page.onLoaded(next.entry);
       void loadHeaders(next);
-    }
+      void followRelated(pathOf(place.key), page.shownTable, page.render);
+    } else closeRelated();
   } catch (error) {
     if (signal.aborted) return;
     problem = /** @type {Error} */ (error);
@@ -192,9 +202,11 @@ export function keyDetail(table, listAddress) {
   if (task !== undefined && task.kind !== 'delete') return editor(task, table);
   const { key } = place;
   if (key === '') return undefined;
+  const head = [h('a.back', { href: listAddress }, '← Keys'), h('h2.key', keyText(key))];
+  const batch = misfitRequest(place);
+  if (batch) return [...head, ...valueTab(table), ...misfitView(misfit, batch, table, page.render)];
   return [
-    h('a.back', { href: listAddress }, '← Keys'),
-    h('h2.key', keyText(key)),
+    ...head,
     h('p.message', { role: 'status' }, done.key === key && done.text),
     task === undefined && table?.rows !== 'records' && may(table, 'history', key) && tabs(),
     ...(showsHistory() ? historyView(table?.format.value ?? 'auto', oldRecordsWarning(table)) : valueTab(table)),
@@ -255,6 +267,7 @@ function valueDetail({ entry, forms, headers }, table) {
         )
       : confirmation(task),
     task !== undefined && oldRecordsWarning(table),
+    table?.keep && h('p.hint', keepNote(table)),
     h(
       'dl',
       facts.map(([name, value]) => h('div', h('dt', name), h('dd', value))),
@@ -266,6 +279,7 @@ function valueDetail({ entry, forms, headers }, table) {
       names.map((name) => button(name, () => choose(name), { 'aria-pressed': String(name === chosen) })),
     ),
     h('div', valueView(forms, chosen)),
+    relatedView(),
     headersView(headers),
     h('h3', 'In a terminal'),
     curlView(table, { path: pathOf(place.key) }, page.render),

@@ -1,5 +1,5 @@
 // The key browser: a page of keys, and one of them in detail.
-import { aboutTable, completeNote, costNote } from './about.js';
+import { aboutTable, completeNote, costNote, keepNote } from './about.js';
 import { ApiError, keyParameter, keyText, watch } from './api.js';
 import { cardId, cardList, chosenFields, forgetCards, loadCards, outdateCards, toggledColumns } from './cards.js';
 import { closeCellEditor, editCell } from './cell-editor.js';
@@ -12,6 +12,7 @@ import { cancelDownload, download, downloadState } from './download.js';
 import { filterBar } from './filter.js';
 import { beginNew, closeKey, keyDetail, openKey } from './key.js';
 import { entryTable, toolbar } from './list.js';
+import { isMisfit } from './misfit-key.js';
 import { buildingNote, forgetSample, isQuery, readCount, readPage, watchParameters } from './query.js';
 import { may, noRightNote, prefixesOf } from './rights.js';
 import { rowTable } from './rows.js';
@@ -128,6 +129,7 @@ export function openKeys(next, draw, table) {
   });
   openKey(next, {
     render,
+    shownTable,
     onLoaded: (entry) => {
       if (list && !showsRows()) list.rows = list.rows.map((each) => (each.key === entry.key ? entry : each));
     },
@@ -358,15 +360,14 @@ function listView(table) {
       isPart && pages(h('span', `${rowCount(rows.length)} on this page`)),
     ];
   return [
-    entryTable(rows, (key) => address({ key }), place.key),
+    entryTable(rows, (key) => address({ key }), table, place.key),
     pages(h('span', { role: 'status' }, `${count(rows.length)}${all === undefined ? '' : ` of ${count(all)}`} keys`)),
   ];
 }
 
 /** @param {import('./api.js').Table} table @param {import('./fields.js').Row} row @param {string} name */
 function editorOf(table, row, name) {
-  // The node would read the bytes of a key that does not fit the format as the text of another key.
-  if (!isEditing || (row.keyEncoding && !/^(auto|string|bytes)$/.test(table.format.key))) return undefined;
+  if (!isEditing || isMisfit(row, table)) return undefined;
   const path = cellsOf(row).get(name)?.path ?? columns.get(name);
   const key = keyParameter(row.key, row.keyEncoding);
   if (path === undefined || !isPatchable(row, path) || !may(table, 'write', key)) return undefined;
@@ -400,12 +401,14 @@ function rowsView(table, page, all) {
   const notes = [
     isBuilding ? buildingNote : place.search !== '' && searchNote(),
     completeNote(page.completeSince ?? table.completeSince),
+    keepNote(table),
     costNote(page),
     notJson && 'Values that are not JSON are left out.',
     isEditing && mayEdit && 'Click a cell to edit it.',
     saving.text,
   ];
   const view = {
+    table,
     names,
     isRecords: isRecords(),
     editorOf: editorOf.bind(undefined, table),

@@ -1,7 +1,8 @@
 // What the pages with keys and with changes have in common.
-import { keyParameter, keyText } from './api.js';
+import { keyText } from './api.js';
 import { h, shortTime } from './dom.js';
 import { keyFields, keyLabel } from './key-label.js';
+import { linkedKey } from './misfit-key.js';
 import { beginsWith, prefixesOf } from './rights.js';
 import { preview } from './value.js';
 
@@ -57,16 +58,17 @@ export function toolbar(page, tables, { table, prefix, search, filter, sort, col
  * Keys with the beginning of their values. Arrow keys go from key to key.
  * @param {(import('./api.js').Entry & { event?: string, reason?: string, difference?: () => Node[] })[]} entries
  * @param {(key: string) => string} address
+ * @param {import('./api.js').Table | undefined} table
  * @param {string} [current]
  */
-export function entryTable(entries, address, current) {
+export function entryTable(entries, address, table, current) {
   const names = keyFields(entries.map(({ key }) => key));
   const titles = ['Key', 'Value', 'Version', 'Written', 'Expires'].map((title, at) =>
     h('th', { scope: 'col', 'data-type': at === 0 && names !== '' && names }, title),
   );
   const rows = entries.map((entry) => {
     const { partition, offset, timestamp, expiresAt, event, reason, difference } = entry;
-    const key = keyParameter(entry.key, entry.keyEncoding);
+    const key = linkedKey(entry, table);
     const isCurrent = key === current;
     return h(
       'tr',

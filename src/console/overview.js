@@ -60,6 +60,7 @@ export function overview({ tables, members }) {
           progress,
           retention,
           betterFormats,
+          keep,
           skipped,
           ...state
         }) => [
@@ -83,6 +84,7 @@ export function overview({ tables, members }) {
           count(partitionsOf(table, topic).length),
           [
             format.key === format.value ? format.value : `${format.key} → ${format.value}`,
+            keep && h('p.reason', 'Keeps only rows, read-only.'),
             betterFormats && h('p.reason', `To see rows, set ${betterFormats}.`),
           ],
         ],

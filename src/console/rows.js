@@ -3,12 +3,14 @@ import { keyParameter, keyText } from './api.js';
 import { cellsOf, recordKey, recordTime } from './cells.js';
 import { button, h, svg } from './dom.js';
 import { keyFields, keyLabel } from './key-label.js';
+import { linkedKey } from './misfit-key.js';
 import { typeOf } from './types.js';
 import { fieldView, preview } from './value.js';
 
 /**
  * @typedef {import('./fields.js').Row} Row
  * @typedef {object} View
+ * @property {import('./api.js').Table} table
  * @property {string[]} names of the columns
  * @property {boolean} isRecords the time heads each row, and not the key
  * @property {string} sort as in a query: `price`, `-price`, or nothing
@@ -29,7 +31,7 @@ export function rowTable(rows, view) {
   const fieldsOfKeys = keyFields(ownKeys.filter((key) => key !== 'null' || !isRecords));
   const isKey = (/** @type {string} */ name) => isRecords && name === recordKey;
   const body = rows.map((row) => {
-    const key = keyParameter(row.key, row.keyEncoding);
+    const key = linkedKey(row, view.table);
     const href = address({ key });
     const cells = names.map((name, at) => {
       const json = cellsOf(row).get(name)?.json;

@@ -12,10 +12,10 @@ function quoted(text) {
 
 /**
  * @param {import('./api.js').Table | undefined} table
- * @param {{ path: string, method?: string, body?: string | undefined }} sent
+ * @param {{ path: string, method?: string, body?: string | undefined, headers?: Record<string, string> }} sent
  * @param {() => void} render
  */
-export function curlView(table, { path, method, body }, render) {
+export function curlView(table, { path, method, body, headers = {} }, render) {
   const token = login()?.token;
   const name = table?.rights?.name ?? login()?.name;
   const isShown = token !== undefined && revealed === token;
@@ -24,6 +24,7 @@ export function curlView(table, { path, method, body }, render) {
     name !== undefined && `-u ${quoted(isShown ? `${name}:${token}` : name)}`,
     method && `-X ${method}`,
     quoted(location.origin + path),
+    ...Object.entries(headers).map((header) => `-H ${quoted(header.join(': '))}`),
     body && `-d ${quoted(body)}`,
   ];
   const toggle = () => {

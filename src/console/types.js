@@ -1,6 +1,7 @@
 // The type of a column, as far as the rows on the screen tell.
 import { keyParameter, lines, request } from './api.js';
 import { cellsOf } from './cells.js';
+import { isMisfit } from './misfit-key.js';
 
 /** @typedef {import('./fields.js').Row} Row */
 
@@ -44,12 +45,13 @@ function isQuotedNumber(json = '') {
  * @param {import('./api.js').Table} table
  * @param {{ rows: Row[], names: string[], signal: AbortSignal }} shown
  */
-export async function learnTypes({ table, format, rows: kind }, { rows, names, signal }) {
-  const mayHaveSchema = format.value === 'auto' && (kind === 'records' || rows.some(({ schema }) => schema));
+export async function learnTypes(about, { rows, names, signal }) {
+  const { table, format, rows: kind, keep } = about;
+  const mayHaveSchema = format.value === 'auto' && (kind === 'records' || keep || rows.some(({ schema }) => schema));
   if (!mayHaveSchema && !/^(registry|connect|debezium)$/.test(format.value)) return false;
   let hasFound = false;
   for (const name of names) {
-    const row = rows.find((each) => isQuotedNumber(cellsOf(each).get(name)?.json));
+    const row = rows.find((each) => !isMisfit(each, about) && isQuotedNumber(cellsOf(each).get(name)?.json));
     const isText = valuesOf(rows, name).some((json) => json.startsWith('"') && !isQuotedNumber(json));
     if (row === undefined || isText || quotedNumbers.has(name)) continue;
     const where = encodeURIComponent(`{${JSON.stringify(name)}:{"$gte":-1e308}}`);

@@ -108,10 +108,10 @@ function hexLines(bytes) {
 }
 
 /** What a list shows of a value. @param {import('./api.js').Entry} entry */
-export function preview({ value, valueJson, encoding, decodeError }) {
+export function preview({ value, valueJson, encoding, decodeError }, lengthMax = 200) {
   if (encoding === 'base64') return h('span.muted', hex(fromBase64(value.slice(0, 64))).join(' '));
   const text = valueJson === undefined ? value : compact(valueJson);
-  return [decodeError !== undefined && h('span.bad', 'not decoded '), text.slice(0, 200).replace(/\s+/g, ' ')];
+  return [decodeError !== undefined && h('span.bad', 'not decoded '), text.slice(0, lengthMax).replace(/\s+/g, ' ')];
 }
 
 /** What a list shows of a field: text without its quotes, everything else as JSON. @param {string | undefined} json */

@@ -26,7 +26,7 @@ import { RegistryFormat } from './registry-format.ts';
 import { FieldOrders, keySortText, sortedValue } from './sort-text.ts';
 import type { Spelling, Spellings } from './spelling.ts';
 
-export { betterFormats } from './connect/advice.ts';
+export { betterFormats, envelopeRatio } from './connect/advice.ts';
 
 export const formatNames = ['auto', 'bytes', 'string', 'json', 'int', 'long', 'registry', 'connect'] as const;
 export const valueFormatNames = [...formatNames, 'debezium'] as const;

@@ -1,13 +1,14 @@
 import { attempt } from '../codec.ts';
-import type { TableFormat } from '../format.ts';
+import type { Bytes, TableFormat } from '../format.ts';
 import { isChangeEvent } from './change-events.ts';
 import { Envelopes } from './envelopes.ts';
 
-interface Sample {
+interface Sample extends Bytes {
   readonly key: Buffer;
-  readonly latin1: string;
-  readonly contentType: string | undefined;
 }
+
+/** Keys and the store's own bytes stay as they are, so a smaller gain is not worth a read-only table. */
+const envelopeRatioMin = 2;
 
 /** The settings that show these records as rows, if the table leaves them to `auto`. undefined: there are none. */
 export function betterFormats({ names, value }: TableFormat, samples: readonly Sample[]): string | undefined {
@@ -26,4 +27,18 @@ export function betterFormats({ names, value }: TableFormat, samples: readonly S
     if (settings.length > 0) return settings.join(' ');
   }
   return undefined;
+}
+
+/** How many times as large as their rows these values of Connect or Debezium are. undefined: `keep: rows` would not pay. */
+export function envelopeRatio(format: TableFormat, values: readonly Bytes[]): number | undefined {
+  if (format.keep || format.hasRecords || !['connect', 'debezium'].includes(format.names.value)) return undefined;
+  let [valueBytes, rowBytes] = [0, 0];
+  for (const { latin1, contentType } of values) {
+    const row = attempt(() => format.value.documents?.shown(latin1, contentType));
+    if (!row?.startsWith('{')) continue;
+    valueBytes += latin1.length;
+    rowBytes += Buffer.byteLength(row);
+  }
+  const ratio = Math.floor(valueBytes / rowBytes);
+  return ratio >= envelopeRatioMin ? ratio : undefined;
 }

@@ -76,8 +76,8 @@ export class Topics {
   /** The configuration with which `bitacora start` serves the open tables. */
   yaml(): string {
     const { config, open } = this.#options;
-    const tables = open.all.map(({ table, about: { settings, since } }) => ({
-      ...{ name: table.name, topic: table.topic, ...settings, since: since?.ms },
+    const tables = open.all.map(({ table, about: { settings, since, envelopeRatio } }) => ({
+      ...{ name: table.name, topic: table.topic, ...settings, since: since?.ms, envelopeRatio },
     }));
     if (tables.length === 0) throw new BitacoraError('table_unknown', 'No table is open. Open a topic first.');
     return suggestedYaml(config, tables);

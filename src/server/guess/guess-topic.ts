@@ -1,5 +1,5 @@
 import type { Bytes, Part } from '../../formats/format.ts';
-import type { FormatName } from '../../formats/formats.ts';
+import { envelopeRatio, type FormatName, tableFormat } from '../../formats/formats.ts';
 import { chooseFormat } from '../../formats/guess/choose.ts';
 import { type Finding, findKinds } from '../../formats/guess/kinds.ts';
 import type { SchemaRegistry } from '../../formats/registry.ts';
@@ -37,9 +37,13 @@ export interface Guess {
   readonly sampled: number;
   /** Sentences about what is uncertain or cannot be decoded, and what to do. */
   readonly notes: readonly string[];
+  /** How many times as large as their rows the values are, where `keep: rows` would pay. */
+  readonly envelopeRatio?: number | undefined;
   /** The JSON of the newest entries, as a table with `settings` shows them. */
   readonly preview: readonly string[];
 }
+
+const measuredValues = 16;
 
 /** Guesses from a topic's newest records how to serve it. It writes nothing to Kafka. Rejects with a `BitacoraError`. */
 export async function guessTopic({
@@ -78,13 +82,17 @@ export async function guessTopic({
       'This login may not read whether the topic is compacted (DescribeConfigs). For the last value of each key, choose "rows: keys".',
     retention,
   ];
+  const formats = { topic, key: keyFormat, value: valueFormat, registry };
+  const preview = await previewOf(records, formats, rows);
+  const measured = rows === 'keys' ? bytesOf(records, 'value').slice(0, measuredValues) : [];
   return {
     settings: { keyFormat, valueFormat, rows, ...(retention !== undefined && { allowRetention: true }) },
     keyKind: key.kind,
     valueKind: value.kind,
     sampled: records.length,
     notes: notes.filter((note) => typeof note === 'string'),
-    preview: await previewOf(records, { topic, key: keyFormat, value: valueFormat, registry }, rows),
+    envelopeRatio: envelopeRatio(tableFormat(formats), measured),
+    preview,
   };
 }
 

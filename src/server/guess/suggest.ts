@@ -20,7 +20,7 @@ export type SuggestConfig = Partial<ValuesOf<typeof connectionOptions>> & { read
 
 export interface SuggestedTable
   extends Partial<Omit<GuessedSettings, 'allowRetention'>>,
-    Partial<Pick<Guess, 'keyKind' | 'valueKind' | 'notes'>> {
+    Partial<Pick<Guess, 'keyKind' | 'valueKind' | 'notes' | 'envelopeRatio'>> {
   readonly name: string;
   readonly topic: string;
   readonly allowRetention?: boolean | undefined;
@@ -102,6 +102,7 @@ function tableLines(table: SuggestedTable): string[] {
     keyKind,
     valueKind,
     notes = [],
+    envelopeRatio,
     problem,
   } = table;
   if (problem !== undefined) return [comment(`${topic} is left out. ${problem}`)];
@@ -120,6 +121,12 @@ function tableLines(table: SuggestedTable): string[] {
     ...Object.entries(settings).flatMap(([setting, text]) =>
       text === undefined ? [] : `    ${setting}: ${setting === 'topic' ? nameScalar(text) : text}`,
     ),
+    ...(envelopeRatio === undefined
+      ? []
+      : [
+          `    # Values are about ${envelopeRatio} times as large as their rows. The next line saves that memory, and makes the table read-only.`,
+          '    # keep: rows',
+        ]),
   ];
 }
 

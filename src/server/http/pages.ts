@@ -3,6 +3,7 @@ import { readdirSync, readFileSync } from 'node:fs';
 import { gzipSync } from 'node:zlib';
 import express, { type Request, type Response } from 'express';
 import { writeProtocol } from '../../cluster/owner-calls.ts';
+import { envelopeRatio } from '../../formats/formats.ts';
 import { retentionEffect } from '../../kafka/follow/retention.ts';
 import { unlessAborted } from '../../runtime/clock.ts';
 import { packageFile } from '../../runtime/package-file.ts';
@@ -183,6 +184,10 @@ async function showNode({ tables, cluster, facts }: ApiContext, response: Respon
   const better = tables.all.flatMap(({ topic, betterFormats }) =>
     betterFormats === undefined ? [] : [[topic, betterFormats]],
   );
+  const ratios = tables.all.flatMap((table) => {
+    const ratio = envelopeRatio(table.format, table.samples);
+    return ratio === undefined ? [] : [[table.topic, ratio]];
+  });
   const shown: NodeFacts = {
     version,
     settings,
@@ -195,6 +200,7 @@ async function showNode({ tables, cluster, facts }: ApiContext, response: Respon
     ownership: Object.fromEntries(tables.all.map((table) => [table.topic, ownershipOf(table)])),
     ...(split.length > 0 && { splitExamples: Object.fromEntries(split) }),
     ...(better.length > 0 && { betterFormats: Object.fromEntries(better) }),
+    ...(ratios.length > 0 && { envelopeRatios: Object.fromEntries(ratios) }),
   };
   response.json(shown);
 }

@@ -9,6 +9,7 @@ import { freePort } from '../../support/kafka/ports.ts';
 import { createTopic, produceRaw } from '../../support/kafka/topics.ts';
 import { NodeProcess } from '../../support/node-process.ts';
 import type { NodeKind, RunningNode } from '../../support/running-node.ts';
+import { messagesOf } from '../../support/twelve-topics.ts';
 
 interface Problem {
   readonly problem: string;
@@ -158,6 +159,19 @@ describe(`bitacora doctor, on ${kafkaName}`, () => {
       ? /node \S+ is 8\d s ahead\. /
       : /node \S+ is 8\d s ahead, controller 1 is 90 s ahead/;
     await only(clocks, /timedatectl/, [[], environment]);
+  });
+
+  it('recommends "keep: rows" for change events, until it is set', async () => {
+    await createTopic(kafka, 'items', { partitions: 1, config: { 'cleanup.policy': 'compact' } });
+    await produceRaw(kafka, 'items', messagesOf('debezium'));
+    const notesWith = async (KEEP: string): Promise<string[] | undefined> => {
+      await start({ KAFKA_TOPIC: 'items', KEY_FORMAT: 'connect', VALUE_FORMAT: 'debezium', KEEP });
+      const { stdout } = await runCli(kafka, ['doctor', '--json', `127.0.0.1:${nodes[0]!.port}`]);
+      await nodes.pop()!.stop();
+      return JSON.parse(stdout.toString()).notes;
+    };
+    expect((await notesWith('all'))?.join()).to.match(/"items" are about \d+ times .* "keep: rows".* read-only/);
+    expect(await notesWith('rows')).to.equal(undefined);
   });
 
   it('finds nodes that do not know each other, or do not respond', async () => {

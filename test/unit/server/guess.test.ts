@@ -153,6 +153,20 @@ describe('the guess of formats', () => {
     expect((await guess(values('a'), null)).notes.join()).to.include('DescribeConfigs');
   });
 
+  it('recommends "keep: rows" only for a table of keys whose values are mostly envelope', async () => {
+    const events = messagesOf('debezium');
+    expect((await guess(events)).envelopeRatio).to.be.above(5);
+    expect((await guess(events, 'compact', { valueFormat: 'connect' })).envelopeRatio).to.be.at.least(2);
+    const unwrapped = recorded('flat.public.items').map(([key, value]) => ({ key, value }));
+    for (const found of [
+      await guess(events, 'compact', { rows: 'records' }),
+      await guess(unwrapped, 'compact', { valueFormat: 'debezium' }),
+      await guess(values(`{"a":1${' '.repeat(100)}}`)),
+      await guess([], 'compact', { valueFormat: 'debezium' }),
+    ])
+      expect(found.envelopeRatio).to.equal(undefined);
+  });
+
   it('names the format for the deletions that ExtractNewRecordState leaves as the text "null"', async () => {
     const messages = recorded('flat.public.items').map(([key, value]) => ({ key, value }));
     const found = await guess(messages);
@@ -286,6 +300,14 @@ describe('the suggested configuration file', () => {
     expect(tables.map(({ name, topic, readOnly }) => [name, topic, readOnly])).to.deep.equal(
       names.map((name) => [name, name, true]),
     );
+  });
+
+  it('offers "keep: rows" in a line that is off until the user takes it', () => {
+    const yaml = suggestedYaml(configOf({}), [table('a', { valueFormat: 'debezium', envelopeRatio: 19 }), table('b')]);
+    expect(yaml).to.match(/19 times as large.*read-only/);
+    const keeps = (text: string) => started(text).tables.map(({ keep }) => keep);
+    expect(keeps(yaml)).to.deep.equal(['all', 'all']);
+    expect(keeps(yaml.replaceAll('# keep', 'keep'))).to.deep.equal(['rows', 'all']);
   });
 
   it('has the settings of each table, and leaves out those that a node would refuse', () => {

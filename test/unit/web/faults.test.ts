@@ -64,6 +64,29 @@ describe('the web client with a scripted server', () => {
     server.close().closeAllConnections();
   });
 
+  it('reads again, linearizably, if an included table lacks its own writes', async () => {
+    const db = connect({ url });
+    const read = (lines: string) => json({ entries: [], positions: { orders: '0:1', lines, customers: '0:0' } });
+    replies = [written(1, 7), read('0:9,1:8'), read('0:9,1:7'), read('0:9,1:8'), read('0:9,1:7')];
+    await db.table('lines').put('a', {});
+    const positions: unknown[] = [];
+    for (const consistency of [undefined, undefined, 'local'] as const) {
+      positions.push((await db.table('orders').query({ include: ['lines'] }, { consistency })).positions.lines);
+    }
+    expect(positions).to.deep.equal(['0:9,1:8', '0:9,1:8', '0:9,1:7']);
+    const levels = seen.slice(1).map(({ request }) => new URL(request.url!, url).searchParams.get('consistency'));
+    expect(levels).to.deep.equal([null, null, 'linearizable', 'local']);
+  });
+
+  it('sends no include whose filter or fields to match have undefined', async () => {
+    const table = connect({ url, timeoutMs: 200 }).table();
+    const on = { table: 'lines', on: { a: 'a', b: undefined as never } };
+    for (const include of [{ lines: { include: { parts: { where: { a: undefined } } } } }, { lines: on }]) {
+      expect(await failureOf(table.get('a', { include }))).to.be.instanceOf(TypeError);
+      expect(await failureOf(table.query({ include }))).to.be.instanceOf(TypeError);
+    }
+  });
+
   const unclear = {
     'a broken connection': hangUp,
     'a broken response': (response) => response.write('{', () => response.destroy()),

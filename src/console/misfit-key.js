@@ -1,0 +1,47 @@
+// A key whose bytes do not fit the table's format. In a URL, the node would take them for the text of another key.
+import { base64, keyParameter, parseEntries, request } from './api.js';
+import { h } from './dom.js';
+import { curlView } from './terminal.js';
+import { preview } from './value.js';
+
+/** @typedef {import('./api.js').Entry} Entry @typedef {import('./api.js').Table | undefined} Table */
+
+/** @param {Entry} entry @param {Table} table */
+export function isMisfit({ keyEncoding }, table) {
+  return keyEncoding !== undefined && !/^(auto|string|bytes)$/.test(table?.format.key ?? 'auto');
+}
+
+/** An entry's key in an address of the console. A second % marks a misfit: no other key begins so. @param {Entry} entry @param {Table} table */
+export function linkedKey(entry, table) {
+  return (isMisfit(entry, table) ? '%' : '') + keyParameter(entry.key, entry.keyEncoding);
+}
+
+/** The request that reads a marked key; undefined for any other. Only a batch names a key by its bytes. @param {{ table: string, key: string }} place */
+export function misfitRequest({ table, key }) {
+  if (!/^%(%[\da-f]{2})+$/i.test(key)) return undefined;
+  const bytes = Uint8Array.from(key.slice(2).split('%'), (digits) => Number.parseInt(digits, 16));
+  const body = JSON.stringify({ keyEncoding: 'base64', keys: [base64(bytes)] });
+  return { path: `/rpc/batch?table=${table}`, body, headers: { 'Content-Type': 'application/json' } };
+}
+
+/** @typedef {NonNullable<ReturnType<typeof misfitRequest>>} Sent */
+
+/** @param {Sent} sent @returns {Promise<Entry>} */
+export async function readMisfit({ path, ...options }) {
+  const [entry] = parseEntries(await (await request(path, { method: 'POST', ...options })).text()).values;
+  if (entry.code) throw new Error(entry.detail);
+  return entry;
+}
+
+/** @param {Entry | undefined} entry @param {Sent} sent @param {Table} table @param {() => void} render */
+export function misfitView(entry, sent, table, render) {
+  return [
+    h(
+      'p.problem',
+      `The bytes of this key do not fit the format ${table?.format.key}, so the console cannot change it. A batch can.`,
+    ),
+    entry && h('pre.value', { role: 'region', 'aria-label': 'Value' }, preview(entry, 100_000)),
+    h('h3', 'In a terminal'),
+    curlView(table, sent, render),
+  ];
+}

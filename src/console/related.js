@@ -1,0 +1,171 @@
+// The rows that the relations of a table find for the open key.
+import { parseEntries, request } from './api.js';
+import { count, h, rowCount } from './dom.js';
+import { fieldsOf, itemsOf, membersOf } from './fields.js';
+import { compact, fieldView } from './value.js';
+
+/**
+ * @typedef {{ table: string, key?: string | Record<string, string>, on?: Record<string, string>, where?: object, sort?: string[] }} Relation
+ * @typedef {{ name: string, relation: Relation, rows: string[], isCut?: boolean, href?: string | undefined, problem?: string }} Related
+ *   each of the `rows` is JSON
+ */
+
+const rowsMax = 10;
+const columnsMax = 12;
+/** A watch of the key does not tell of changes in other tables. */
+const refreshEveryMs = 3_000;
+
+/** @type {Related[]} */
+let all = [];
+let leave = new AbortController();
+
+export function closeRelated() {
+  leave.abort();
+  all = [];
+}
+
+/**
+ * Reads the related rows now, and again from time to time.
+ * @param {string} path of the key's look-up
+ * @param {() => import('./api.js').Table | undefined} shownTable
+ * @param {() => void} render
+ */
+export async function followRelated(path, shownTable, render) {
+  leave.abort();
+  leave = new AbortController();
+  const { signal } = leave;
+  while (!signal.aborted) {
+    const startMs = performance.now();
+    const table = shownTable();
+    const next = [];
+    // Each relation has a request of its own, so that one that fails does not hide the others.
+    for (const [name, relation] of Object.entries(table?.relations ?? {})) {
+      const found = await read(path, table, name, relation, signal).catch(({ message }) => ({
+        rows: [],
+        problem: message,
+      }));
+      next.push({ name, relation, ...found });
+    }
+    if (signal.aborted) return;
+    if (JSON.stringify(next) !== JSON.stringify(all)) {
+      all = next;
+      render();
+    }
+    const restMs = Math.max(refreshEveryMs, 9 * (performance.now() - startMs));
+    do await new Promise((resolve) => setTimeout(resolve, restMs));
+    while (document.hidden && !signal.aborted);
+  }
+}
+
+/** @param {string} path @param {import('./api.js').Table | undefined} table @param {string} name @param {Relation} relation @param {AbortSignal} signal */
+async function read(path, table, name, relation, signal) {
+  const text = compact(await (await request(`${path}&include=${encodeURIComponent(name)}`, { signal })).text());
+  const entry = parseEntries(text);
+  const found = at(text, 'included', name) ?? 'null';
+  const rows = found.startsWith('[') ? itemsOf(found) : found === 'null' ? [] : [found];
+  const parent = fieldsOf(entry, table?.format.value) ?? new Map();
+  const own = (/** @type {string} */ field) => {
+    const [first = '', ...rest] = field.split('.');
+    return at(parent.get(first), ...rest) ?? parent.get(field);
+  };
+  const where = relation.on && relation.where && (await whereOf(table?.table, name, signal));
+  const search = searchOf(relation, own, where);
+  return { rows, isCut: entry.cut?.includes(name), href: search && `#/keys/${relation.table}?${search}` };
+}
+
+/** The JSON inside of compact JSON. @param {string | undefined} outer @param {...string} path */
+function at(outer, ...path) {
+  return path.reduce(
+    (text, part) =>
+      text?.[0] === '{' ? membersOf(text).get(part) : text?.[0] === '[' ? itemsOf(text)[+part] : undefined,
+    outer,
+  );
+}
+
+/** The filter of a relation as text, in which numbers have all their digits. @param {string | undefined} table @param {string} name @param {AbortSignal} signal */
+async function whereOf(table, name, signal) {
+  const tables = itemsOf(at(compact(await (await request('/tables', { signal })).text()), 'tables') ?? '[]');
+  return at(
+    tables.find((each) => at(each, 'table') === JSON.stringify(table)),
+    'relations',
+    name,
+    'where',
+  );
+}
+
+/**
+ * The parameters of the address that shows the related rows in their table. undefined: the parent lacks a value.
+ * @param {Relation} relation
+ * @param {(field: string) => string | undefined} own the JSON of a field of the parent
+ * @param {string | undefined} where
+ */
+function searchOf({ key, on, sort }, own, where) {
+  const pairs = Object.entries(typeof key === 'string' ? { key } : (key ?? on ?? {}));
+  const values = pairs.map(([, field]) => own(field) ?? 'null');
+  const [first = ''] = values;
+  if (values.includes('null')) return undefined;
+  if (typeof key === 'string') return `key=${encodeURIComponent(first[0] === '"' ? JSON.parse(first) : first)}`;
+  const members = pairs.map(([name], i) => {
+    const value = values[i] ?? '';
+    return `${JSON.stringify(name)}:${on && value[0] === '{' ? `{"$eq":${value}}` : value}`;
+  });
+  if (key) return `key=${encodeURIComponent(`{${members}}`)}`;
+  const filter = where ? `{"$and":[{${members}},${where}]}` : `{${members}}`;
+  return `filter=${encodeURIComponent(filter)}${sort ? `&sort=${encodeURIComponent(sort.join())}` : ''}`;
+}
+
+export function relatedView() {
+  return h('div', { id: 'related' }, all.map(relationView));
+}
+
+/** @param {Related} related */
+function relationView({ name, relation: { table, on }, rows, isCut, href, problem }) {
+  const total = `${isCut ? 'More than ' : ''}${rowCount(rows.length)}`;
+  const shown = rows.slice(0, rowsMax);
+  const none = href ? `No row of ${table} matches.` : 'None, because this row has no value to look for.';
+  return h(
+    'section',
+    { 'aria-label': `Related: ${name}` },
+    h(
+      'h3',
+      name,
+      on && rows.length > 0 && h('span.muted', total),
+      rows.length > 0 && href && h('a', { href }, `Open in ${table} →`),
+    ),
+    problem === undefined ? rows.length === 0 && h('p.hint', none) : h('p.problem', problem),
+    rows.length > 0 && gridOf(shown, name),
+    (isCut || shown.length < rows.length) &&
+      h('p.hint', `Showing the first ${count(shown.length)}.`, isCut && ' The limit of the relation cuts this list.'),
+  );
+}
+
+/** @param {string[]} rows @param {string} label */
+function gridOf(rows, label) {
+  const fields = rows.map((row) => (row.startsWith('{"') ? membersOf(row) : new Map()));
+  const names = [...new Set(fields.flatMap((each) => [...each.keys()]))].filter(
+    (name) => !/^\$(included|decodeError)$/.test(name),
+  );
+  const shown = names.slice(0, columnsMax);
+  const body = fields.map((row, i) =>
+    h(
+      'tr',
+      row.has('$decodeError') || row.size === 0
+        ? h(
+            'td',
+            { colspan: shown.length || 1 },
+            row.size > 0 && h('span.bad', 'not decoded '),
+            fieldView(row.get('$decodeError') ?? rows[i]),
+          )
+        : shown.map((name) => h('td', fieldView(row.get(name)))),
+    ),
+  );
+  const head = shown.map((name) => h('th', { scope: 'col' }, name));
+  return [
+    h(
+      'div.scroll',
+      { tabindex: 0, role: 'group', 'aria-label': label },
+      h('table', h('thead', h('tr', head)), h('tbody', body)),
+    ),
+    names.length > shown.length && h('p.hint', `Showing ${columnsMax} of ${count(names.length)} fields.`),
+  ];
+}
