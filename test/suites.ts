@@ -65,7 +65,7 @@ const embeddedOnly = named(
     'shards',
     'tables',
     'traces',
-    'web-pages',
+    'web-*',
     'catalogue',
   ],
 );
