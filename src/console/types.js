@@ -42,7 +42,7 @@ function isQuotedNumber(json = '') {
 /**
  * A decimal and a postal code look alike in JSON, so the page asks the node whether one row's value compares as a number.
  * It asks by a watch of that key, because a query for a text field would examine the whole table. Returns whether it has found a number.
- * @param {import('./api.js').Table} table
+ * @param {import('./api.js').Table} about
  * @param {{ rows: Row[], names: string[], signal: AbortSignal }} shown
  */
 export async function learnTypes(about, { rows, names, signal }) {
