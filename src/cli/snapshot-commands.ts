@@ -82,6 +82,7 @@ function factsOf({ header, summary, bytes, blocks }: SnapshotReader) {
     partitioner,
     ordered,
     entryLayout,
+    ...(header.coverage !== undefined && { settings: header.coverage }),
     values: valuesAmong(summary),
     tombstones,
     splitKeys,

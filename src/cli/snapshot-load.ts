@@ -1,3 +1,5 @@
+import { FatalError } from '../runtime/errors.ts';
+import { hasOnlyRows } from '../formats/kept/kept-fields.ts';
 import { schemaHeadersIn, withoutSchemaId } from '../formats/schema-id.ts';
 import { ArenaStore } from '../store/arena-store.ts';
 import { timeHeaders } from '../store/expiry.ts';
@@ -28,6 +30,11 @@ export const snapshotLoadCommand = kafkaCommand({
   examples: ['bitacora snapshot load data/snapshots/bitacora-127.0.0.1-8082.snapshot'],
   async run({ flags, positionals: [path = ''], connection }, { note, interrupted }) {
     await withSnapshot(path, async (snapshot) => {
+      if (hasOnlyRows(snapshot.header.coverage)) {
+        throw new FatalError(
+          `${path} is of a table with "keep: rows", so it does not have the records of the topic. Have their producer write them again`,
+        );
+      }
       const signal = interrupted();
       const { seed, ordered, positions } = snapshot.header;
       const topic = flags.topic ?? snapshot.header.topic;

@@ -1,4 +1,9 @@
-import type { Peeked, PeerAnswer, PeerQuestion, Reading, StoredValue } from '../table/peers.ts';
+import { isNote, shownType } from '../formats/kept/row-note.ts';
+import { BitacoraError } from '../runtime/errors.ts';
+import { type Peeked, type PeerAnswer, type PeerQuestion, type Reading, type StoredValue, topicIn } from '../table/peers.ts';
+
+/** A note must leave room for the other headers. */
+const noteLengthMax = 4_096;
 
 /** The headers of a reading, as HTTP writes them: where it was found, and the value's version. */
 export function readingFields({ partition, position, found }: Reading, positions = `${partition}:${position}`): string {
@@ -6,7 +11,8 @@ export function readingFields({ partition, position, found }: Reading, positions
   if (found === undefined) return fields;
   fields += `Bitacora-Offset: ${found.offset}\r\nBitacora-Timestamp: ${found.timestampMs}\r\n`;
   if (found.expiresAtMs !== undefined) fields += `Bitacora-Expires-At: ${found.expiresAtMs}\r\n`;
-  if (found.contentType !== undefined) fields += `Bitacora-Content-Type: ${printable(found.contentType)}\r\n`;
+  const contentType = shownType(found.contentType);
+  if (contentType !== undefined) fields += `Bitacora-Content-Type: ${printable(contentType)}\r\n`;
   return fields;
 }
 
@@ -14,7 +20,14 @@ export function readingFields({ partition, position, found }: Reading, positions
 export function answerFields(peeked: Peeked): string {
   const { positions, caughtUp, topic } = peeked;
   const all = positions.map((position, partition) => `${partition}:${position}`).join();
-  return `${readingFields(peeked, all)}Bitacora-Caught-Up: ${caughtUp}\r\nBitacora-Topic: ${printable(topic)}\r\n`;
+  return `${readingFields(peeked, all)}${noteField(peeked.found?.contentType)}Bitacora-Caught-Up: ${caughtUp}\r\nBitacora-Topic: ${printable(topic)}\r\n`;
+}
+
+/** The note of a kept row. Without all of it, the peer would compare the row wrongly. */
+function noteField(stored: string | undefined): string {
+  if (!isNote(stored)) return '';
+  if (stored.length <= noteLengthMax) return `Bitacora-Row-Note: ${Buffer.from(stored, 'latin1').toString('base64')}\r\n`;
+  throw new BitacoraError('not_caught_up', 'This row is too complex for an answer to a peer, which has to read it from Kafka.');
 }
 
 /** A record's header may have any bytes, an HTTP field may not. */
@@ -35,7 +48,7 @@ export interface RawAnswer {
 
 /** Why an answer cannot be used. */
 export type Refusal =
-  /** A server error, such as 503, or the peer does not serve this table: it does not know. */
+  /** A server error, such as 503, or the peer does not serve this table, or keeps other things of it: it does not know. */
   | 'unavailable'
   /** The peer does not accept this node's signature, or got none. */
   | 'unauthorized'
@@ -53,7 +66,8 @@ export function parseAnswer(raw: RawAnswer, asked: Omit<PeerQuestion, 'key'>): P
   const positions = parsePositions(field(headers, 'bitacora-position'));
   const caughtUp = field(headers, 'bitacora-caught-up');
   if (positions === undefined || !/^(true|false)$/.test(caughtUp)) return 'malformed';
-  if (field(headers, 'bitacora-topic') !== asked.topic) return 'foreign';
+  const topic = field(headers, 'bitacora-topic');
+  if (topic !== asked.topic) return topicIn(topic) === topicIn(asked.topic) ? 'unavailable' : 'foreign';
   const common = { positions, caughtUp: caughtUp === 'true' };
   if (status === 404) {
     return mediaType(headers) === 'application/problem+json' ? { ...common, value: undefined } : 'malformed';
@@ -84,7 +98,8 @@ function parseValue(headers: RawAnswer['headers'], bytes: Buffer): StoredValue |
   const offset = field(headers, 'bitacora-offset');
   const timestamp = field(headers, 'bitacora-timestamp');
   const expiresAt = headers['bitacora-expires-at'];
-  const contentType = headers['bitacora-content-type'];
+  const note = field(headers, 'bitacora-row-note');
+  const contentType = note === '' ? headers['bitacora-content-type'] : Buffer.from(note, 'base64').toString('latin1');
   if (mediaType(headers) !== 'application/octet-stream' || headers['content-encoding'] !== undefined) return undefined;
   if (!isCount(partition) || !isCount(offset) || !isCount(timestamp.replace(/^-/, ''))) return undefined;
   if (expiresAt !== undefined && !isCount(expiresAt)) return undefined;

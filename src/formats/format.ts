@@ -27,6 +27,8 @@ export interface Format {
   lacksSchema?(latin1: string, contentType?: string): boolean;
   /** Equal as long as bytes that begin like these are read by the same schema. undefined: there is no registry. */
   schemaOf?(latin1: string, contentType?: string): string | undefined;
+  /** The columns that hold JSON as text, by the schema of the value. */
+  jsonColumns?(value: Buffer, contentType: string | undefined): ReadonlySet<string> | undefined;
   /** The schemas by which it has read bytes. Absent: there is no registry. */
   readonly schemas?: UsedSchemas | undefined;
   /** Throws or rejects with a `BitacoraError` if there are no bytes for `text`. */
@@ -98,6 +100,24 @@ export interface Deletions {
   kindOf(value: Buffer, contentType: string | undefined): RecordKind;
 }
 
+/** What a table that keeps rows stores for a record. */
+export interface KeptRow {
+  /** The JSON of the row, unless the note says that the record cannot be decoded. */
+  readonly value: string | Buffer;
+  /** It is stored as the content type. See kept/row-note.ts. */
+  readonly note: string | undefined;
+}
+
+/** Turns records into rows, for a table with `keep: rows`. */
+export interface Keeper extends Keep {
+  /** Reads the values of records. `TableFormat.value` reads the stored rows. */
+  readonly source: Format;
+  /** Equal for tables that store the same for each record. People see it too. */
+  readonly settings: string;
+  /** If the value names a schema, `prepare` of the source has to come first. */
+  rowOf(value: Buffer, contentType: string | undefined): KeptRow | Exclude<RecordKind, 'row'>;
+}
+
 export interface TableFormat {
   /** As KEY_FORMAT and VALUE_FORMAT have them. */
   readonly names: { readonly key: string; readonly value: string };
@@ -106,7 +126,7 @@ export interface TableFormat {
   /** Set if values are the change events of a database, which nobody else may write. */
   readonly deletions?: Deletions | undefined;
   /** Set if the table keeps only the rows of its records, and so takes no writes. */
-  readonly keep?: Keep | undefined;
+  readonly keep?: Keeper | undefined;
   /** How often a key or value was shown as bytes because it could not be decoded. */
   readonly counts?: { readonly undecodable: number };
   /** undefined: a key is its bytes. */

@@ -20,6 +20,7 @@ import {
 } from './format.ts';
 import { jsonSpelling } from './json-spelling.ts';
 import type { Keep } from './kept/kept-fields.ts';
+import { keepingRows } from './kept/row-keeper.ts';
 import { KeyValues } from './key-values.ts';
 import type { SchemaRegistry } from './registry.ts';
 import { RegistryFormat } from './registry-format.ts';
@@ -180,7 +181,7 @@ export function tableFormat({ topic, key, value, registry, valuesAre, keep }: Ta
   const [keyFormat, valueFormat] = [formatOf('key', key), formatOf('value', value)];
   const isDebezium = value === 'debezium';
   const keyValues = keyFormat.spellings && new KeyValues(keyFormat, keyFormat.spellings, isDebezium);
-  return {
+  const format: TableFormat = {
     names: { key, value },
     key: keyValues === undefined ? keyFormat : shownBy(keyValues, keyFormat),
     keyValues,
@@ -190,9 +191,9 @@ export function tableFormat({ topic, key, value, registry, valuesAre, keep }: Ta
         ? { format: valueFormat, kindOf: (bytes, contentType) => valueFormat.kindOf(bytes, contentType) }
         : undefined,
     value: valueFormat,
-    keep,
     isPlain: keyFormat === plain.key && valueFormat === plain.value,
   };
+  return keep === undefined ? format : keepingRows(format, keep, misfit);
 }
 
 function shownBy(values: KeyValues, format: Format): Format {

@@ -1,3 +1,4 @@
+import { jsonColumnsOf } from './kept/json-columns.ts';
 import { BitacoraError } from '../runtime/errors.ts';
 import { type ApicurioManner, apicurioCodec, apicurioFramingBytes } from './apicurio.ts';
 import { attempt, type Codec, MismatchError } from './codec.ts';
@@ -21,7 +22,7 @@ import { latestOf, pathOf } from './registry/paths.ts';
 import { type Answer, isAbsent, type Schema, type SchemaRegistry } from './registry.ts';
 import { RegistrySpellings } from './registry-spellings.ts';
 import { type Choice, type Target, written, writtenAsOne } from './registry-writer.ts';
-import { confluentHeaderIn, framed, framingOf, type SchemaName, schemaIdIn } from './schema-id.ts';
+import { confluentHeaderIn, framed, framingBytesMax, framingOf, type SchemaName, schemaIdIn } from './schema-id.ts';
 import { fingerprintOf, UsedSchemas } from './used-schemas.ts';
 
 /** Larger values would hold up other requests while they are decoded. */
@@ -75,6 +76,7 @@ export class RegistryFormat implements Format {
   };
   readonly #options: RegistryFormatOptions;
   readonly #latest: string;
+  readonly #jsonColumns = new WeakMap<Schema, ReadonlySet<string>>();
 
   constructor(options: RegistryFormatOptions) {
     this.#options = options;
@@ -91,7 +93,21 @@ export class RegistryFormat implements Format {
 
   lacksSchema(latin1: string, contentType?: string): boolean {
     const answers = this.#candidates(latin1, contentType).map(({ path }) => this.#options.registry.known(path));
-    return answers.some((answer) => 'problem' in answer && !answer.isFinal);
+    const deciding = answers.find((answer) => !isAbsent(answer));
+    return deciding !== undefined && 'problem' in deciding && !deciding.isFinal;
+  }
+
+  jsonColumns(value: Buffer, contentType: string | undefined): ReadonlySet<string> | undefined {
+    const { registry, dialect } = this.#options;
+    if (dialect === undefined) return undefined;
+    const [candidate] = this.#candidates(value.toString('latin1', 0, framingBytesMax), contentType);
+    const schema = candidate && registry.known(candidate.path);
+    if (schema === undefined || 'problem' in schema || schema.type === 'PROTOBUF') return undefined;
+    if (!this.#jsonColumns.has(schema)) {
+      const [own, ...others] = [schema.text, ...schema.references].map((text): unknown => JSON.parse(text));
+      this.#jsonColumns.set(schema, jsonColumnsOf(own, others, dialect === 'debezium'));
+    }
+    return this.#jsonColumns.get(schema);
   }
 
   schemaOf(latin1: string, contentType?: string): string | undefined {

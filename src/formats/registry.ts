@@ -32,6 +32,8 @@ export interface Schema {
   readonly fingerprint: string;
   /** As it was registered, without its references. */
   readonly text: string;
+  /** The texts of the schemas that it refers to. */
+  readonly references: readonly string[];
 }
 
 /** Why there is no schema. */
@@ -257,6 +259,7 @@ async function compile(bundle: Bundle): Promise<Answer> {
       digest: digestOf(bundle),
       fingerprint: digestOf([bundle.type, bundle.schema, bundle.references]),
       text: bundle.schema,
+      references: bundle.references.map(({ schema }) => schema),
     };
   } catch (error) {
     return { problem: `The schema cannot be used: ${(error as Error).message}.`, isFinal: true };

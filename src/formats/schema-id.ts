@@ -26,6 +26,8 @@ export interface Framed {
 export const schemaHeader = '__value_schema_id';
 /** Room for a GUID and for the indexes of a deeply nested Protobuf message. */
 const headerBytesMax = 96;
+/** A byte and a GUID. */
+export const framingBytesMax = 17;
 const parameter = ';schema-id=';
 
 /** The store keeps one text beside a value, so the schema's name travels in the content type, as a parameter. */

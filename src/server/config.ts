@@ -195,8 +195,13 @@ export function sharedSettings(config: Config, tables: TableList = config.tables
     VALUE_FORMAT: each('valueFormat'),
     ORDERED_INDEX: common('orderedIndex'),
     ...(tables.some(({ rows }) => rows === 'records') && { ROWS: each('rows') }),
+    ...(tables.some(({ keep }) => keep === 'rows') && { KEEP: tables.map(keptText).join() }),
     ...(tables.some((table) => table.allowRetention) && { ALLOW_RETENTION: common('allowRetention') }),
     ...(config.recordAuthor && { RECORD_AUTHOR: 'true' }),
     ...(shard !== undefined && { REPLICAS: String(shard.replicas) }),
   };
+}
+
+function keptText({ name, keep, keepFields }: TableSettings): string {
+  return `${name}:${keep}${keep === 'rows' && keepFields ? JSON.stringify(keepFields.toSorted()) : ''}`;
 }

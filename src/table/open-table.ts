@@ -136,6 +136,7 @@ export function openTable(options: OpenTableOptions): Table {
     arrivals: options.arrivals,
     prepare: options.prepare,
     deletions: options.format?.deletions,
+    keep: options.format?.keep,
     recordsAuthors: options.recordsAuthors,
     schemas: [options.format?.key.schemas, options.format?.value.schemas],
     share,

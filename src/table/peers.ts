@@ -1,3 +1,5 @@
+import { createHash } from 'node:crypto';
+import type { Keeper } from '../formats/format.ts';
 import type { TopicDescription } from '../kafka/log.ts';
 import type { BitacoraError } from '../runtime/errors.ts';
 import type { KeyCopy, KeyRange, StoredValue } from '../store/store.ts';
@@ -41,7 +43,7 @@ export interface Holder {
 
 /** Asks for keys, or for what they have, in partitions that the other node keeps. */
 export interface HolderQuestion {
-  /** From `topicName`. */
+  /** From `memoryName`. */
   readonly topic: string;
   readonly partitions: readonly number[];
   readonly consistency: Consistency;
@@ -141,7 +143,7 @@ export interface OwnerCall {
 
 export interface PeerQuestion {
   readonly key: Buffer;
-  /** Names the topic as `topicName` does: an answer from another topic counts for nothing. */
+  /** Names the topic as `memoryName` does: an answer from another topic counts for nothing. */
   readonly topic: string;
 }
 
@@ -171,11 +173,25 @@ export interface Peeked extends Reading {
   /** By partition. */
   readonly positions: readonly number[];
   readonly caughtUp: boolean;
-  /** As `topicName` writes it. */
+  /** As `memoryName` writes it. */
   readonly topic: string;
 }
 
 /** Two Kafka clusters may have topics of the same name. */
 export function topicName({ clusterId, topic }: Pick<TopicDescription, 'clusterId' | 'topic'>): string {
   return `${encodeURIComponent(clusterId ?? '-')}/${topic}`;
+}
+
+const keptNames = new WeakMap<Keeper, string>();
+
+/** Names what a node has in memory. Nodes that keep other things of a topic's records take no values from each other. */
+export function memoryName(topic: Parameters<typeof topicName>[0], keep: Keeper | undefined): string {
+  if (keep === undefined) return topicName(topic);
+  if (!keptNames.has(keep)) keptNames.set(keep, createHash('sha256').update(keep.settings).digest('hex').slice(0, 12));
+  return `keep=${keptNames.get(keep)};${topicName(topic)}`;
+}
+
+/** The `topicName` in a `memoryName`. */
+export function topicIn(name: string): string {
+  return name.replace(/^keep=\w+;/, '');
 }

@@ -20,7 +20,7 @@ import {
   type OwnerCall,
   type Peeked,
   type Reading,
-  topicName,
+  memoryName,
 } from './peers.ts';
 import { LocalQueries } from './query/local-queries.ts';
 import { QueryLog } from './query/query-log.ts';
@@ -142,7 +142,7 @@ export class Table implements Service {
       read: latest,
       expire: async (tombstone) => this.rowWrites?.expire(tombstone) ?? this.writes.write(tombstone, 'logged'),
     });
-    this.#lookups = peers && new Lookups({ policy, peers, log, store, replica, clock, metrics });
+    this.#lookups = peers && new Lookups({ policy, keep: this.format.keep, peers, log, store, replica, clock, metrics });
     const { format, reads, writes: agreement } = this;
     const [values, read] = [format.keyValues, this.read.bind(this)];
     this.keys = values && new KeyFinder({ ...parts, format, values, reads, agreement, read });
@@ -385,7 +385,7 @@ export class Table implements Service {
       ...readingOf(store.look(key, clock.nowMs()), home, replica),
       positions: replica.positions,
       caughtUp: replica.hasCaughtUp && replica.staleMs === undefined,
-      topic: topicName(replica.topic!),
+      topic: memoryName(replica.topic!, this.format.keep),
     };
   }
 

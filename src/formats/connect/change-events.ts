@@ -58,15 +58,17 @@ export function isChangeEvent(json: string): boolean {
 /** Tells of most rows that they are ones, without a walk through their JSON. */
 export function isSurelyRow(bytes: Buffer): boolean {
   const op = eventEnd.exec(bytes.toString('latin1', Math.max(0, bytes.length - eventEndBytesMax)))?.[1];
-  return op === undefined ? !signsOfNoRow.test(bytes.toString('latin1')) : !'dtm'.includes(op);
+  return op === undefined ? !signsOfNoRow.test(bytes.toString('latin1')) : kindOfOp(op) === 'row';
+}
+
+/** By the letter in the member `op` of a change event. */
+export function kindOfOp(op: string): RecordKind {
+  // A truncation, or a message that a program has put into PostgreSQL's log.
+  return op === 'd' ? 'deletion' : op === 't' || op === 'm' ? 'other' : 'row';
 }
 
 function kindByMembers(members: Members, isOne = isEvent(members)): RecordKind {
-  if (isOne) {
-    const op = members.get('op');
-    // A truncation, or a message that a program has put into PostgreSQL's log.
-    return op === '"d"' ? 'deletion' : op === '"t"' || op === '"m"' ? 'other' : 'row';
-  }
+  if (isOne) return kindOfOp(members.get('op')![1]!);
   // `ExtractNewRecordState` can mark a deleted row.
   if (/^"?true"?$/.test(members.get('__deleted') ?? '')) return 'deletion';
   const isHeartbeat = members.size === 1 && members.has('ts_ms');

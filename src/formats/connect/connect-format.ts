@@ -1,3 +1,4 @@
+import { jsonColumnsOf } from '../kept/json-columns.ts';
 import { isUtf8 } from 'node:buffer';
 import { attempt, isJson, jsonText, MismatchError, type View } from '../codec.ts';
 import { type Change, editJson, editWith } from '../edit.ts';
@@ -46,6 +47,7 @@ export class ConnectFormat implements Format {
   };
   readonly #options: ConnectFormatOptions;
   readonly #envelopes = new Envelopes();
+  readonly #jsonColumns = new WeakMap<Envelope, ReadonlySet<string>>();
   #keysHaveSchemas = false;
 
   constructor(options: ConnectFormatOptions) {
@@ -113,6 +115,15 @@ export class ConnectFormat implements Format {
     return json === undefined ? 'row' : recordKindOf(json);
   }
 
+  jsonColumns(value: Buffer, contentType: string | undefined): ReadonlySet<string> | undefined {
+    const { framed, isDebezium } = this.#options;
+    if (isFramed(value[0], contentType)) return framed?.jsonColumns(value, contentType);
+    const envelope = this.#envelopeOf(value);
+    if (envelope === undefined) return undefined;
+    if (!this.#jsonColumns.has(envelope)) this.#jsonColumns.set(envelope, jsonColumnsOf(envelope.schema, [], isDebezium));
+    return this.#jsonColumns.get(envelope);
+  }
+
   bytesOf(text: Buffer, form: Form, likeness?: Likeness): Buffer | Promise<Buffer> {
     const { part, framed } = this.#options;
     const like = likeness?.stored ?? likeness?.others[0];
@@ -178,6 +189,6 @@ export class ConnectFormat implements Format {
 }
 
 /** JSON does not begin with these bytes. */
-function isFramed(first: number | undefined, contentType: string | undefined): boolean {
+export function isFramed(first: number | undefined, contentType: string | undefined): boolean {
   return first! < 2 || schemaIdIn(contentType) !== undefined;
 }

@@ -11,7 +11,7 @@ import { decimalText, scaledBytes } from '../decimals.ts';
 import { itemsOf, membersOf } from '../json/text.ts';
 import { fitsFloat, queriedFloat } from '../numbers.ts';
 import { connectTimes, isTimeText, type NumberedTime } from '../times/numbered.ts';
-import { debeziumKeyJson, timeTextJson } from '../times/time.ts';
+import { debeziumKeyJson, type TimeForm, timeTextJson } from '../times/time.ts';
 
 export interface StoreAs {
   /** Decimals are numbers, as with `decimal.format=NUMERIC`. */
@@ -21,6 +21,11 @@ export interface StoreAs {
 
 /** One type of a schema of Kafka Connect. All values are valid JSON, as text, so that numbers keep their digits. */
 export interface ConnectType {
+  /**
+   * How `show` treats a value. `given`: all views have it as it is. `number`: the view `shown` may put it in quotes. A form: it is a number
+   * that stands for such a time. Absent: in another way.
+   */
+  readonly shownAs?: 'given' | 'number' | 'timeText' | TimeForm | 'struct' | undefined;
   /** What to show for a value of a payload. One that does not fit the type stays as it is. */
   show(json: string, view: View): string;
   /** The reverse. Throws a `MismatchError`. */
@@ -44,6 +49,7 @@ export function connectType(given: unknown): ConnectType {
   const schema = (typeof given === 'object' && given !== null ? given : {}) as Schema;
   const type = presentType(schema);
   return {
+    shownAs: type.shownAs,
     show: (json, view) => (json === 'null' ? json : type.show(json, view)),
     isNumeric: (json) => (json === 'null' ? undefined : type.isNumeric?.(json)),
     store: (json, path, as) => {
@@ -92,6 +98,7 @@ function presentType(schema: Schema): ConnectType {
 
 function checked(label: string, fits: (json: string) => boolean): ConnectType {
   return {
+    shownAs: 'given',
     show: (json) => json,
     store: (json, path) => {
       if (!fits(json)) return mismatch(path, label, json);
@@ -103,7 +110,7 @@ function checked(label: string, fits: (json: string) => boolean): ConnectType {
 const anyText = checked('text', isString);
 
 function timeText(name: string): ConnectType {
-  return { show: timeTextJson, store: (json, path, as) => debeziumKeyJson(name, anyText.store(json, path), as?.key) };
+  return { shownAs: 'timeText', show: timeTextJson, store: (json, path, as) => debeziumKeyJson(name, anyText.store(json, path), as?.key) };
 }
 
 function float(type: 'float' | 'double'): ConnectType {
@@ -115,6 +122,7 @@ function float(type: 'float' | 'double'): ConnectType {
 
 function integer(bits: number): ConnectType {
   return {
+    shownAs: 'number',
     show: (json, view) => (view !== 'shown' || json.length < 16 || !isInteger(json) ? json : integerJson(BigInt(json))),
     store: (json, path) => {
       const value = isInteger(json) ? BigInt(json) : integerOf(parseJson(json), 64);
@@ -127,6 +135,7 @@ function integer(bits: number): ConnectType {
 function time(bits: number, type: NumberedTime): ConnectType {
   const number = integer(bits);
   return {
+    shownAs: type.form,
     show: (json, view) => (isInteger(json) ? type.jsonOf(BigInt(json), view) : undefined) ?? number.show(json, view),
     store: (json, path, as) => {
       const value = isString(json) ? type.parse(JSON.parse(json) as string, as?.key !== undefined) : undefined;
@@ -138,6 +147,7 @@ function time(bits: number, type: NumberedTime): ConnectType {
 
 function decimal(scale: number): ConnectType {
   return {
+    shownAs: 'number',
     show: (json, view) => {
       // With `decimal.format=NUMERIC`, it is a number.
       const bytes = isString(json) ? bytesIn(json) : /e/i.test(json) ? scaledBytes(json, scale) : undefined;
@@ -164,6 +174,7 @@ function javaDecimal(bytes: Buffer, scale: number): string {
 
 /** Each value has its own scale. */
 export const variableDecimal: ConnectType = {
+  shownAs: 'number',
   show: (json, view) => {
     const { scale, value } = JSON.parse(json) as Schema;
     const text = typeof value === 'string' ? decimalText(Buffer.from(value, 'base64'), Number(scale)) : undefined;
@@ -179,6 +190,7 @@ export const variableDecimal: ConnectType = {
 function struct(fields: readonly Schema[]): ConnectType {
   const types = new Map(fields.map((field) => [String(field?.field), connectType(field)]));
   return {
+    shownAs: 'struct',
     show: (json, view) => {
       if (!json.startsWith('{')) return json;
       const only = oneInteger.exec(json);

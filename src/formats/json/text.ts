@@ -50,7 +50,7 @@ export class JsonReader {
   value(withName = false): string {
     const start = this.#at;
     if (withName) this.#moveTo(tokenEnd(this.#json, start));
-    const end = valueEnd(this.#json, this.#at, Number.POSITIVE_INFINITY);
+    const end = valueEnd(this.#json, this.#at);
     this.#moveTo(end);
     return this.#json.slice(start, end);
   }
@@ -81,7 +81,7 @@ export function nestsTooDeep(json: string, levelsAbove = 0): boolean {
 }
 
 /** The position after the value that begins at `start`, or -1 if it has too many levels. */
-function valueEnd(json: string, start: number, levelsMax: number): number {
+export function valueEnd(json: string, start: number, levelsMax = Number.POSITIVE_INFINITY): number {
   if (!opens(json.charCodeAt(start))) return tokenEnd(json, start);
   for (let at = start + 1, depth = 1; at < json.length; at += 1) {
     const code = json.charCodeAt(at);
@@ -126,6 +126,11 @@ export function replaceTokens(json: string, change: (token: string, end: number)
     copied = end;
   }
   return result + json.slice(copied);
+}
+
+/** Without space between the tokens. */
+export function withoutSpace(json: string): string {
+  return /[ \t\r\n]/.test(json) ? replaceTokens(json, (token) => (token.charCodeAt(0) <= 0x20 ? '' : token)) : json;
 }
 
 /** Without space, and with strings as `JSON.stringify` writes them. */

@@ -1,5 +1,7 @@
 import { BitacoraError } from '../../runtime/errors.ts';
 import { invalid, Path, shown } from '../query/path.ts';
+import { Projection } from '../query/projection.ts';
+import type { Query } from '../query/query.ts';
 
 export const keptFieldsMax = 200;
 
@@ -7,6 +9,42 @@ export const keptFieldsMax = 200;
 export interface Keep {
   /** The setting `keepFields`. undefined: rows are kept whole. */
   readonly fields?: readonly string[] | undefined;
+}
+
+/** Increase this with every change to what a record leaves in memory. Snapshots and peers with another number are not used. */
+const rulesVersion = 1;
+const keepsRows = 'KEEP=rows';
+
+/** See `Keeper.settings`. */
+export function keptSettings(valueFormat: string, { fields }: Keep): string {
+  const some = fields === undefined ? '' : `, KEEP_FIELDS=${JSON.stringify(fields.toSorted())}`;
+  return `${keepsRows} (of ${valueFormat}, rules ${rulesVersion})${some}`;
+}
+
+/** Whether the settings that a snapshot notes have those of `keptSettings`. */
+export function hasOnlyRows(settings: string | undefined): boolean {
+  return settings?.includes(keepsRows) ?? false;
+}
+
+/** Cuts rows down to `keepFields`. */
+export class KeptFields {
+  readonly #projection: Projection | undefined;
+
+  constructor(fields: Keep['fields']) {
+    this.#projection = fields && new Projection(fields);
+  }
+
+  /** What is kept of a member of a row; undefined: nothing. */
+  of(name: string): 'all' | 'part' | undefined {
+    const fields = this.#projection?.names;
+    if (fields === undefined || fields.includes(name)) return 'all';
+    return fields.some((field) => field.startsWith(`${name}.`)) ? 'part' : undefined;
+  }
+
+  /** See `Projection.of`. */
+  cut(json: string, isTyped: boolean): string {
+    return this.#projection?.of(json, isTyped) ?? json;
+  }
 }
 
 /** Why `keepFields` cannot be this list; undefined: it can. */
@@ -39,4 +77,15 @@ export function checkKept(keep: Keep | undefined, names: Iterable<string>): void
   const kept = keep!.fields!.slice(0, 20).map(shown).join(', ');
   const more = keep!.fields!.length > 20 ? ' and others' : '';
   throw invalid(`The table does not keep the field ${shown(name)}, only ${kept}${more}. Add it to keepFields.`);
+}
+
+/** The same for all fields that a query names. */
+export function checkKeptQuery(keep: Keep | undefined, query: Pick<Query, 'filter'> & Partial<Query>): void {
+  const kept = keep?.fields;
+  if (kept === undefined) return;
+  const { filter, grouping, order, fields } = query;
+  const paths = [...filter.fields.map(({ path }) => path), ...(grouping?.paths ?? order?.fields.map(({ path }) => path) ?? [])];
+  // A client may ask to be shown a field of which a part is kept.
+  const shownNames = fields?.names.filter((name) => !kept.some((field) => field.startsWith(`${name}.`))) ?? [];
+  checkKept(keep, [...paths.map(({ name }) => name), ...shownNames]);
 }

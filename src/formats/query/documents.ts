@@ -74,6 +74,6 @@ export function isDecoded({ documents }: Format, { latin1, contentType }: Bytes)
   return !(documents?.isAsStored(latin1.charCodeAt(0), contentType) ?? true);
 }
 
-function utf8Of(latin1: string): string {
+export function utf8Of(latin1: string): string {
   return /[\x80-\xff]/.test(latin1) ? Buffer.from(latin1, 'latin1').toString('utf8') : latin1;
 }

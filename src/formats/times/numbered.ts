@@ -38,7 +38,7 @@ const isoTexts: Readonly<Record<TimeForm, RegExp>> = {
 
 /** A type that stores a time as a number of days, or of parts of a second. */
 export class NumberedTime {
-  readonly #form: TimeForm;
+  readonly form: TimeForm;
   readonly #digits: number;
   readonly #unit: bigint;
   readonly #isDebeziums: boolean;
@@ -46,7 +46,7 @@ export class NumberedTime {
 
   /** `digits`: of the fraction of a second. Debezium's types also have infinity, and clocks beyond a day. */
   constructor(form: TimeForm, digits = 0, isDebeziums = false) {
-    this.#form = form;
+    this.form = form;
     this.#digits = digits;
     this.#unit = form === 'date' ? dayNanos : 10n ** BigInt(9 - digits);
     this.#isDebeziums = isDebeziums;
@@ -57,14 +57,14 @@ export class NumberedTime {
   jsonOf(value: bigint, view: View): string | undefined {
     const ends = this.#ends.find((each) => each.includes(value));
     const nanos = ends === undefined ? value * this.#unit : value === ends[0] ? infinity : -infinity;
-    if (view !== 'shown') return comparableTimeJson({ form: this.#form, nanos }, view);
+    if (view !== 'shown') return comparableTimeJson({ form: this.form, nanos }, view);
     const text = ends === undefined ? this.#textOf(nanos) : `${nanos < 0n ? '-' : ''}infinity`;
     return text && `"${text}"`;
   }
 
   /** undefined: the text is no such time, or is more precise than the type. */
   parse(text: string, isKey = false): bigint | undefined {
-    const form = this.#form;
+    const form = this.form;
     const time = parseTime(text);
     if (time === undefined || isClock(time.form) !== isClock(form)) return undefined;
     const { nanos } = time;
@@ -77,15 +77,15 @@ export class NumberedTime {
   #textOf(nanos: bigint): string | undefined {
     const cut = (text: string): string => text.slice(0, text.length - 9 + this.#digits);
     const size = nanos < 0n ? -nanos : nanos;
-    if (isClock(this.#form)) {
+    if (isClock(this.form)) {
       const hasText = this.#isDebeziums || (nanos >= 0n && nanos < dayNanos);
       return hasText ? (nanos < 0n ? '-' : '') + cut(clockTextOf(size)) : undefined;
     }
     if (size > shownNanosMax) return undefined;
     const fraction = remainder(nanos, secondNanos);
     const iso = new Date(Number((nanos - fraction) / 1_000_000n)).toISOString();
-    if (this.#form === 'date') return iso.slice(0, iso.indexOf('T'));
-    return cut(iso.slice(0, -'000Z'.length) + String(fraction).padStart(9, '0')) + (this.#form === 'zoned' ? 'Z' : '');
+    if (this.form === 'date') return iso.slice(0, iso.indexOf('T'));
+    return cut(iso.slice(0, -'000Z'.length) + String(fraction).padStart(9, '0')) + (this.form === 'zoned' ? 'Z' : '');
   }
 }
 

@@ -1,3 +1,4 @@
+import { shownType } from '../../formats/kept/row-note.ts';
 import type { Encoder } from '../../client/wire/outbox.ts';
 import { BitacoraError, errorTable } from '../../runtime/errors.ts';
 import type { RangeScan } from '../../table/api/table-api.ts';
@@ -193,7 +194,8 @@ function writeTopic(buffer: Buffer, start: number, topic: string | undefined): n
 
 /** The fields that follow the value in `Value` and in `Entry`. */
 function writeVersion(buffer: Buffer, start: number, stored: Omit<StoredValue, 'value' | 'latin1'>): number {
-  const { partition, offset, timestampMs, expiresAtMs, contentType } = stored;
+  const { partition, offset, timestampMs, expiresAtMs } = stored;
+  const contentType = shownType(stored.contentType);
   let at = writeLong(buffer, writeLong(buffer, start, partition), offset);
   at = writeLong(buffer, at, writableTimeMs(timestampMs));
   buffer[at++] = expiresAtMs === undefined ? firstBranch : secondBranch;

@@ -1,3 +1,4 @@
+import { shownType } from '../../formats/kept/row-note.ts';
 import type {
   CountedData,
   CountParameters,
@@ -34,7 +35,8 @@ export async function queryPage(
   });
   const page = await table.queryPage({ ...query, limit: Math.min(limit, pageEntriesMax) }, consistency, pageOptions);
   const entries = page.entries.map(({ key, json, stored }) => {
-    const { partition, offset, expiresAtMs = null, contentType = null } = stored;
+    const { partition, offset, expiresAtMs = null } = stored;
+    const contentType = shownType(stored.contentType) ?? null;
     return { key, json, partition, offset, timestampMs: writableTimeMs(stored.timestampMs), expiresAtMs, contentType };
   });
   return Object.assign(factsOf(page, table), { entries, after: page.after ?? null });

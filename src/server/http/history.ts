@@ -1,3 +1,4 @@
+import { shownType } from '../../formats/kept/row-note.ts';
 import type { TableFormat } from '../../formats/format.ts';
 import type { KeyVersion } from '../../table/api/table-api.ts';
 import { namedTopic } from '../other-topic.ts';
@@ -41,7 +42,7 @@ function versionJson(format: TableFormat, version: KeyVersion, counting: Buffer,
   const place = membersOf({ partition, offset, time: new Date(timestampMs), timestamp: timestampMs });
   const shown = value === undefined ? '"deleted":true' : format.value.members(value.toString('latin1'), contentType);
   const facts = membersOf({
-    ...{ contentType: value && contentType, expiresAt: version.expiresAtMs, author },
+    ...{ contentType: value && shownType(contentType), expiresAt: version.expiresAtMs, author },
     ...{ current: version.isCurrent || undefined, lost },
     spelling: key.equals(counting) ? undefined : key.toString('base64'),
     bytes: withBytes ? value?.toString('base64') : undefined,

@@ -1,3 +1,4 @@
+import { shownType } from '../../formats/kept/row-note.ts';
 import { isUtf8 } from 'node:buffer';
 import type { TableFormat } from '../../formats/format.ts';
 import { countValues } from '../../formats/json/bytes.ts';
@@ -32,6 +33,7 @@ export interface EntryOptions {
 export function jsonEntry(format: TableFormat, key: Buffer, stored: StoredValue, options: EntryOptions): string {
   const { version: [partition, offset, timestamp] = versionText(stored), source, keysOnly = false, headers } = options;
   const { expiresAtMs, contentType } = stored;
+  const type = shownType(contentType);
   const { valueJson } = options;
   return (
     `{${format.key.members(key.toString('latin1'))}` +
@@ -41,7 +43,7 @@ export function jsonEntry(format: TableFormat, key: Buffer, stored: StoredValue,
     `,"partition":${partition},"offset":${offset},"timestamp":${timestamp}` +
     topicMember(options.topic) +
     (expiresAtMs === undefined ? '' : `,"expiresAt":${expiresAtMs}`) +
-    (contentType === undefined ? '' : `,"contentType":${JSON.stringify(contentType)}`) +
+    (type === undefined ? '' : `,"contentType":${JSON.stringify(type)}`) +
     (headers === undefined ? '' : `,"headers":${headersJson(headers)}`) +
     (source === undefined ? '}' : `,"source":"${source}"}`)
   );

@@ -147,7 +147,8 @@ function showValue(
   const tagged = representation === 'json' && source === 'peer' ? `${form}-peer` : form;
   const json = representation === 'json' && !format.isPlain ? entryOf() : undefined;
   // A schema may turn up later, and other nodes may have other formats.
-  const checksum = json === undefined ? '' : `-${crc32(json).toString(36)}`;
+  const varying = json ?? (format.keep && found.latin1);
+  const checksum = varying === undefined ? '' : `-${crc32(varying).toString(36)}`;
   const etag = `"${version.join('-')}-${tagged}${checksum}${topicSuffix(topic)}"`;
   return {
     etag,

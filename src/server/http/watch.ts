@@ -1,3 +1,4 @@
+import { checkKeptQuery } from '../../formats/kept/kept-fields.ts';
 import { once } from 'node:events';
 import type { IncomingMessage } from 'node:http';
 import type { Projection } from '../../formats/query/projection.ts';
@@ -80,6 +81,7 @@ export async function watchKeys(call: Call<WatchValues>): Promise<void> {
   const start = startOf(request, values.initial);
   const { where, fields: names } = values;
   const parsed = where === undefined && names === undefined ? undefined : parseQuery({ where, fields: names });
+  if (parsed !== undefined) checkKeptQuery(table.format.keep, parsed);
   const open = () => {
     openStream(call, format.contentType, table.shard && { 'Bitacora-Shard': String(table.shard) });
     if (request.method !== 'HEAD') sendText(response, format.opening());

@@ -28,7 +28,7 @@ export function runAlone(call: Call, command: Command): Reply | Promise<Reply> {
   };
   if (keys.length === 0) return reply(undefined);
   const reading = call.table.read(keys[0]!, levelOf(call));
-  const itemOf = ({ found }: Reading) => (command.readsFields ? asRow(call, keys[0]!, found) : found);
+  const itemOf = ({ found }: Reading) => (readsRows(call, command) ? asRow(call, keys[0]!, found) : found);
   const item = reading instanceof Promise ? reading.then(itemOf) : itemOf(reading);
   return item instanceof Promise ? item.then(reply) : reply(item);
 }
@@ -80,7 +80,7 @@ export function levelOf({ session }: Call): Consistency {
 async function readTogether(call: Call, requests: readonly Request[]): Promise<readonly Reply[]> {
   const keys = distinct(requests.flatMap(keysOf));
   const rows = new Set(
-    requests.flatMap(({ command, args }) => (command.readsFields ? [args[0]!.toString('latin1')] : [])),
+    requests.flatMap((each) => (readsRows(call, each.command) ? keysOf(each).map((key) => key.toString('latin1')) : [])),
   );
   // With no room for values, they come back empty.
   const needsValues = requests.some(({ command }) => command.name !== 'exists' && command.name !== 'touch');
@@ -116,6 +116,11 @@ async function applyInSteps(keys: Keyspace, requests: readonly Request[], { sess
     replies.push(new Encoded(encodeReply(reply, session.version)));
   }
   return replies;
+}
+
+/** A table that keeps rows has nothing else to give, so `GET 42` finds row 42 there too. */
+function readsRows({ table }: Call, { readsFields }: Request['command']): boolean {
+  return readsFields === true || table.format.keep !== undefined;
 }
 
 /** The value as the table's formats show it, so that `HGETALL 42` returns row 42 of a topic of Debezium's. */

@@ -4,7 +4,7 @@ import { BitacoraError } from '../../runtime/errors.ts';
 import type { Key } from '../rows/row.ts';
 import { errorAsAnswer, fitOneSlice, inSlicesOfBytes } from '../slices.ts';
 import type { Condition, OwnedWrite } from '../write/operation.ts';
-import { refuseRecords, ttlMsMax } from '../write/write-checks.ts';
+import { refuseDerivedRows, ttlMsMax } from '../write/write-checks.ts';
 import { isAllowed, local, rowsToRead, type Use } from './rows-for.ts';
 
 /** A value as text that the table's format encodes. `recordName`: the type that the client has named. */
@@ -41,7 +41,7 @@ export interface EncodedWrite extends Omit<OwnedWrite, 'key' | 'beatsMs' | 'auth
 export function encode(use: Use, write: Write): EncodedWrite | Promise<EncodedWrite> {
   const { key, value } = write;
   const { format } = use.table;
-  refuseRecords(format);
+  refuseDerivedRows(format);
   const text = value === null || Buffer.isBuffer(value) ? undefined : value;
   // The table refuses the write.
   if (format.deletions !== undefined) return encoded(use, write, text?.text ?? (value as Buffer | null));

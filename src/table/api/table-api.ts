@@ -1,3 +1,4 @@
+import { checkKeptQuery } from '../../formats/kept/kept-fields.ts';
 import type { TableFormat } from '../../formats/format.ts';
 import type { Filter } from '../../formats/query/filter.ts';
 import { type Query, withinPrefixes, withoutOverlap } from '../../formats/query/query.ts';
@@ -302,6 +303,7 @@ export class TableApi {
   /** A local query that takes little work and no wait. It logs no refusal. undefined: `queryPage` knows more. */
   queryPageAtOnce(query: Query, options: PageOptions): QueryPage | undefined {
     const { table, rights } = this.#use;
+    checkKeptQuery(table.format.keep, query);
     const startMs = table.clock.monotonicMs();
     const result = (rights?.allow('read') ?? true) && !table.format.hasRecords ? table.queryAtOnce(query) : undefined;
     let bytes = 0;
@@ -325,6 +327,7 @@ export class TableApi {
 
   /** The filter of one watcher, until the signal aborts. */
   liveQuery(filter: Filter, signal: AbortSignal): LiveQuery {
+    checkKeptQuery(this.format.keep, { filter });
     return new LiveQuery(filter, this.format.value, signal);
   }
 
@@ -433,6 +436,7 @@ export class TableApi {
   /** Narrows the query to the rows that the client may read. */
   #readable(query: Query): Query {
     const { rights } = this.#use;
+    checkKeptQuery(this.format.keep, query);
     if (this.format.hasRecords) return readableRecords(this.#use, query);
     const within = rights === undefined ? query : withinPrefixes(query, rights.prefixes('read'));
     if (within.prefixes.length === 0) throw rights!.refusal('read');

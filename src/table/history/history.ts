@@ -116,7 +116,7 @@ export class History {
       versions: await inSlices(records, async (record) => ({
         ...record,
         ...verdictOn(record, contest),
-        isDeletion: await this.#isDeletion(record),
+        ...(await this.#asApplied(record)),
       })),
       after: left() === 0 ? undefined : formatCursor(name, { places, hasHoles }),
       searched: { offsets: leftBefore - left(), offsetsLeft: left() },
@@ -198,10 +198,19 @@ export class History {
     return { places, hasHoles: false };
   }
 
-  async #isDeletion({ value, contentType }: KeyRecord): Promise<boolean> {
-    const { deletions } = this.#parts.format;
-    if (value === null || deletions === undefined) return value === null;
-    await deletions.format.prepare?.(value.toString('latin1'), contentType);
-    return deletions.kindOf(value, contentType) !== 'row';
+  /** The record as the table applies it. */
+  async #asApplied({ value, contentType }: KeyRecord): Promise<Pick<KeyVersion, 'value' | 'contentType' | 'isDeletion'>> {
+    const { deletions, keep } = this.#parts.format;
+    const decoder = keep?.source ?? deletions?.format;
+    if (value === null || decoder === undefined) return { value, contentType, isDeletion: value === null };
+    const latin1 = value.toString('latin1');
+    await decoder.prepare?.(latin1, contentType);
+    if (keep === undefined) return { value, contentType, isDeletion: deletions!.kindOf(value, contentType) !== 'row' };
+    if (decoder.lacksSchema?.(latin1, contentType)) {
+      throw new BitacoraError('schema_unavailable', 'The registry has not returned the schema of a version. Try again later.');
+    }
+    const row = keep.rowOf(value, contentType);
+    if (typeof row === 'string') return { value: null, contentType: undefined, isDeletion: true };
+    return { value: Buffer.from(row.value), contentType: row.note, isDeletion: false };
   }
 }

@@ -1,3 +1,4 @@
+import type { Keeper } from '../../formats/format.ts';
 import type { Log } from '../../kafka/log.ts';
 import type { Clock } from '../../runtime/clock.ts';
 import { BitacoraError } from '../../runtime/errors.ts';
@@ -5,7 +6,7 @@ import type { Metrics } from '../../runtime/metrics.ts';
 import { beats } from '../../store/copies.ts';
 import { hasExpired } from '../../store/expiry.ts';
 import type { Store, StoredValue } from '../../store/store.ts';
-import { type Peer, type PeerAnswer, type Peers, type Reading, topicName } from '../peers.ts';
+import { type Peer, type PeerAnswer, type Peers, type Reading, memoryName } from '../peers.ts';
 import type { Replica } from '../replica/replica.ts';
 
 /** What this node knows of the topic at one moment. */
@@ -264,6 +265,7 @@ export type MissLookupPolicy = 'always' | 'behind' | 'never';
 
 export interface LookupsOptions {
   readonly policy: MissLookupPolicy;
+  readonly keep?: Keeper | undefined;
   readonly peers: Peers;
   readonly store: Store;
   readonly replica: Replica;
@@ -316,7 +318,7 @@ export class Lookups {
 
   async #lookUp(key: Buffer, home: number, asked: readonly Peer[]): Promise<Reading> {
     const { log, peers, replica, clock } = this.#options;
-    const topic = topicName(replica.topic!);
+    const topic = memoryName(replica.topic!, this.#options.keep);
     const view = {
       position: (partition: number) => replica.position(partition),
       end: (partition: number) => replica.end(partition),

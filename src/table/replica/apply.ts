@@ -1,4 +1,5 @@
-import type { Deletions } from '../../formats/format.ts';
+import { isFailure, isNote } from '../../formats/kept/row-note.ts';
+import type { Deletions, Keeper, RecordKind } from '../../formats/format.ts';
 import { withSchemaId } from '../../formats/schema-id.ts';
 import { excessiveHeaders, type RecordHeaders, type RecordSlices } from '../../kafka/log.ts';
 import { readTime } from '../../store/expiry.ts';
@@ -17,7 +18,12 @@ const aheadMsMax = 3_600_000;
 /** How many records to prepare the store for at once. */
 const groupRecords = 256;
 
-/** What became of the records so far. Each is counted once, except for `misdated`. */
+/** Most rows are put together with their keys here. */
+const scratch = Buffer.allocUnsafeSlow(64 * 1024);
+/** For one character of a string. */
+const utf8BytesMax = 3;
+
+/** What became of the records so far. Each is counted once, except for `undecodable` and `misdated`. */
 export interface ApplyCounters {
   applied: number;
   /** Not newer than what the store holds under the key: a record that was read twice. */
@@ -29,12 +35,14 @@ export interface ApplyCounters {
   headersTooLong: number;
   /** Records of Debezium such as heartbeats, which count as tombstones. */
   notRows: number;
+  /** Records whose row a table with `keep: rows` could not decode. */
+  undecodable: number;
   /** Dated more than an hour ahead. */
   misdated: number;
 }
 
 export function zeroCounters(): ApplyCounters {
-  return { applied: 0, superseded: 0, withoutKey: 0, keyTooLong: 0, headersTooLong: 0, notRows: 0, misdated: 0 };
+  return { applied: 0, superseded: 0, withoutKey: 0, keyTooLong: 0, headersTooLong: 0, notRows: 0, undecodable: 0, misdated: 0 };
 }
 
 export interface ApplyContext extends Authorship {
@@ -44,6 +52,7 @@ export interface ApplyContext extends Authorship {
   /** false: only records that nodes write for each other count. */
   readonly isKept?: boolean;
   readonly deletions?: Deletions | undefined;
+  readonly keep?: Keeper | undefined;
   readonly counters: ApplyCounters;
   readonly arrivals: ArrivalListener;
   readonly firstRecords: FirstRecords;
@@ -56,7 +65,7 @@ export interface ApplyContext extends Authorship {
  * tombstones.
  */
 export function applyRecords(context: ApplyContext, slices: RecordSlices, nowMs: number): void {
-  const { store, homes, partitions, isKept = true, deletions, counters, arrivals, firstRecords, changes } = context;
+  const { store, homes, partitions, isKept = true, deletions, keep, counters, arrivals, firstRecords, changes } = context;
   const { partition, count, buffer, offsets, timestampsMs, keyStarts, keyLengths, valueStarts, valueLengths } = slices;
   const record = emptyRecord(buffer, partition);
   const isWatched = homes.watches(partitions);
@@ -64,6 +73,7 @@ export function applyRecords(context: ApplyContext, slices: RecordSlices, nowMs:
   const hashes = new Int32Array(Math.min(groupRecords, count));
   let lastHeaders: RecordHeaders | undefined;
   let asOfMs: number | undefined;
+  let contentType: string | undefined;
   for (let i = 0; i < count; i += 1) {
     if (isKept && i % groupRecords === 0) touchGroup(store, slices, i, hashes);
     const keyLength = keyLengths[i]!;
@@ -97,6 +107,7 @@ export function applyRecords(context: ApplyContext, slices: RecordSlices, nowMs:
     if (isWatched) homes.applied(buffer.subarray(keyStart, keyEnd), partition);
     if (timestampsMs[i]! > nowMs + aheadMsMax) counters.misdated += 1;
     record.hash = hashes[i % groupRecords]!;
+    record.buffer = buffer;
     record.keyStart = keyStart;
     record.keyEnd = keyEnd;
     record.offset = offsets[i]!;
@@ -105,16 +116,17 @@ export function applyRecords(context: ApplyContext, slices: RecordSlices, nowMs:
       lastHeaders = headers;
       asOfMs = headers && readTime(headers, 'asOf');
       record.expiresAtMs = headers && readTime(headers, 'expiresAt');
-      record.contentType = headers && contentTypeOf(headers);
+      contentType = headers && contentTypeOf(headers);
       record.hasHeaders = headers !== undefined && hasForeignHeaders(headers, context);
     }
     record.timestampMs = asOfMs ?? timestampsMs[i]!;
     record.valueStart = valueStarts[i]!;
     record.valueEnd = record.valueStart + valueLengths[i]!;
-    const kind =
-      valueLengths[i]! < 0
-        ? 'deletion'
-        : (deletions?.kindOf(buffer.subarray(record.valueStart, record.valueEnd), record.contentType) ?? 'row');
+    record.contentType = contentType;
+    let kind: RecordKind = valueLengths[i]! < 0 ? 'deletion' : 'row';
+    if (kind === 'row' && keep !== undefined) kind = keepRow(record, keep, counters);
+    else if (kind === 'row' && deletions !== undefined)
+      kind = deletions.kindOf(buffer.subarray(record.valueStart, record.valueEnd), contentType);
     // Compaction keeps such a record in place of earlier ones, so it must replace them here too.
     const isDeletion = kind !== 'row';
     if (isFirstWatched) firstRecords.applied(record, isDeletion);
@@ -127,6 +139,26 @@ export function applyRecords(context: ApplyContext, slices: RecordSlices, nowMs:
     if (changed && key !== undefined) changes!.applied(key, record, before);
     if (arrivals.size > 0) arrivals.arrived(buffer, keyStart, keyEnd);
   }
+}
+
+/** Makes the record one that has only its row, if it has one. */
+function keepRow(record: RecordView, keep: Keeper, counters: ApplyCounters): RecordKind {
+  const { buffer, keyStart, keyEnd } = record;
+  const row = keep.rowOf(buffer.subarray(record.valueStart, record.valueEnd), record.contentType);
+  if (typeof row === 'string') return row;
+  const { value, note } = row;
+  const keyLength = keyEnd - keyStart;
+  const fits = keyLength + utf8BytesMax * value.length <= scratch.length;
+  const to = fits ? scratch : Buffer.allocUnsafe(keyLength + Buffer.byteLength(value));
+  buffer.copy(to, 0, keyStart, keyEnd);
+  record.buffer = to;
+  record.keyStart = 0;
+  record.keyEnd = keyLength;
+  record.valueStart = keyLength;
+  record.valueEnd = keyLength + (typeof value === 'string' ? to.write(value, keyLength) : value.copy(to, keyLength));
+  record.contentType = note;
+  if (isFailure(note)) counters.undecodable += 1;
+  return 'row';
 }
 
 /** Prepares the store for the records from `first` on, and fills in the hashes of their keys. */
@@ -146,7 +178,9 @@ function touchGroup(
 }
 
 export function contentTypeOf(headers: RecordHeaders): string | undefined {
-  return withSchemaId(headers.get(contentTypeHeader)?.toString('latin1'), headers);
+  const given = headers.get(contentTypeHeader)?.toString('latin1');
+  // A producer's header must not pass for the note of a row.
+  return withSchemaId(isNote(given) ? `?${given.slice(1)}` : given, headers);
 }
 
 /** A literal, because V8 is slower to fill an object that was made by spreading another. */

@@ -1,5 +1,5 @@
 import { setImmediate as yieldToEventLoop } from 'node:timers/promises';
-import type { Deletions, Format } from '../../formats/format.ts';
+import type { Deletions, Format, Keeper } from '../../formats/format.ts';
 import { Follower, type FollowerOptions, type FollowerStatus } from '../../kafka/follow/follower.ts';
 import type { Lineage, Opening, ResumePoint } from '../../kafka/follow/lineage.ts';
 import type { RetentionRule } from '../../kafka/follow/retention.ts';
@@ -52,6 +52,7 @@ export interface ReplicaOptions {
   /** The partitions to keep in memory. undefined: all. */
   readonly shard?: Shard | undefined;
   readonly deletions?: Deletions | undefined;
+  readonly keep?: Keeper | undefined;
   /** See `Authorship`. */
   readonly recordsAuthors?: boolean | undefined;
   /** Set for a table of records. */
@@ -83,6 +84,7 @@ export interface ReplicaStatus extends FollowerStatus {
 }
 
 const closed = 'the table was closed';
+const waitsForSchema = 'the node reads no further until the schema registry returns the schema of a record';
 const sweepEveryMs = 2_000;
 /** Entries looked at without a turn of the event loop: one or two milliseconds if all of them are dropped. */
 const sweepEntries = 500;
@@ -119,7 +121,8 @@ export class Replica implements Service {
   #rebuilds = 0;
   #vanished = 0;
   #hasFailed = false;
-  /** A schema has changed by which delete events were told from rows, since memory was last empty. */
+  #schemaDelay: string | undefined;
+  /** A schema has changed by which records were decoded, since memory was last empty. */
   #isOutdated = false;
   #sweeping: Promise<void> = Promise.resolve();
   #sorting: Promise<void> = Promise.resolve();
@@ -130,10 +133,14 @@ export class Replica implements Service {
     this.#options = options;
     const { log, store, homes, settings, whyNotCreate, whyWait, snapshots, clock, logger, metrics, onFatal } = options;
     const { recentBytesMax, shard, share, window, retention = { isAllowed: false } } = options;
+    const { deletions, keep } = options;
+    /** Memory depends on the schemas by which this format has read the records. */
+    const decoder = keep?.source ?? deletions?.format;
     const coverage = shard?.coverage;
     this.#waits = new OffsetWaits(clock);
     const lineage = () => this.#follower.lineage;
-    this.changes = new Changes({ store, lineage, clock, recentBytesMax, coverage, onlyGrows: window !== undefined });
+    const onlyGrows = window !== undefined;
+    this.changes = new Changes({ store, lineage, clock, recentBytesMax, coverage, kept: keep?.settings, onlyGrows });
     if (snapshots !== undefined) {
       const source = () => this.#snapshotSource();
       this.#snapshots = new SnapshotKeeper({
@@ -142,8 +149,8 @@ export class Replica implements Service {
         homes,
         source,
         skipped: this.#skipped,
-        coverage: snapshotCoverage(coverage, options.deletions !== undefined),
-        schemas: options.deletions?.format.schemas,
+        coverage: snapshotCoverage(coverage, deletions !== undefined, keep),
+        schemas: decoder?.schemas,
         clock,
         logger,
         metrics,
@@ -153,6 +160,11 @@ export class Replica implements Service {
     this.caughtUp = new Promise((resolve) => {
       resolveCaughtUp = resolve;
     });
+    const onWait = (isWaiting: boolean): void => {
+      if (isWaiting && this.#schemaDelay === undefined) logger.warn(waitsForSchema);
+      this.#schemaDelay = isWaiting ? waitsForSchema : undefined;
+    };
+    const schemaWait = { clock, signal: this.#stopping.signal, onWait };
     const memory: TopicMemory = {
       resume: (opening, signal) => this.#resume(opening, signal),
       resumeEarly: async (signal) => {
@@ -169,9 +181,7 @@ export class Replica implements Service {
       prepare:
         options.prepare ??
         (window && (() => this.#dropping)) ??
-        (options.deletions &&
-          ((records) =>
-            awaitValueSchemas(options.deletions!.format, records, { clock, signal: this.#stopping.signal }))),
+        (decoder && ((records) => awaitValueSchemas(decoder, records, schemaWait))),
       appliesOwnWrites: options.prepare === undefined,
       apply: (records, lineage) => this.#apply(records, lineage),
       advanced: (partition, position) => {
@@ -216,7 +226,7 @@ export class Replica implements Service {
       logger,
       ...ending,
     });
-    options.deletions?.format.schemas?.onChange(() => this.#readAgain());
+    decoder?.schemas?.onChange(() => this.#readAgain());
     registerReplicaMetrics(metrics, {
       status: () => this.status(),
       counters: this.#counters,
@@ -344,7 +354,7 @@ export class Replica implements Service {
       ...status,
       ...(skipped && { skipped }),
       partitions,
-      reason: this.delay ?? reason,
+      reason: this.delay ?? this.#schemaDelay ?? reason,
       ready: isReady,
       startedFrom: this.#snapshots?.startedFrom,
       splitKeys,
@@ -352,7 +362,7 @@ export class Replica implements Service {
   }
 
   #apply(records: RecordSlices, lineage: Lineage): void {
-    const { store, homes, shard, share, deletions, recordsAuthors, window, clock } = this.#options;
+    const { store, homes, shard, share, deletions, keep, recordsAuthors, window, clock } = this.#options;
     const { firstRecords } = this;
     const arrivals = this.#options.arrivals ?? this.arrivals;
     const changes = this.changes.isWatched ? this.changes : undefined;
@@ -365,6 +375,7 @@ export class Replica implements Service {
       partitions,
       isKept,
       deletions,
+      keep,
       recordsAuthors,
       counters: this.#counters,
       arrivals,
@@ -385,11 +396,12 @@ export class Replica implements Service {
     if (lineage.hasCaughtUp) this.#skipped.log(this.#options.logger, lineage.topic.topic);
   }
 
-  /** Memory has only a tombstone of what was taken for a delete event, so the records have to come from Kafka again. */
+  /** Memory has only a tombstone of a delete event, and maybe only the rows of other records, so the records have to come from Kafka again. */
   #readAgain(): void {
     this.#isOutdated = true;
     this.#snapshots?.giveUp();
-    this.#follower.lineage?.lose('the registry has another schema for some change events, which may delete other rows');
+    const what = this.#options.keep ? 'records, which may be other rows' : 'change events, which may delete other rows';
+    this.#follower.lineage?.lose(`the registry has another schema for some ${what}`);
     this.#follower.look();
   }
 

@@ -1,4 +1,4 @@
-import type { Format } from '../../formats/format.ts';
+import type { Format, Keeper } from '../../formats/format.ts';
 import { recognize } from '../../kafka/follow/landmarks.ts';
 import type { Log, PartitionEnds, TopicDescription } from '../../kafka/log.ts';
 import { entryLayoutVersion } from '../../store/entry-layout.ts';
@@ -88,17 +88,18 @@ export async function unrecognized(header: SnapshotHeader, log: Log): Promise<Re
 }
 
 /** With Debezium's format, memory has tombstones where it would otherwise have delete events. Raise the number when other records count as those. */
-export function snapshotCoverage(coverage: string | undefined, hasDeleteEvents: boolean): string | undefined {
-  return hasDeleteEvents ? `${coverage ?? whole} and VALUE_FORMAT=debezium (rules 2)` : coverage;
+export function snapshotCoverage(coverage: string | undefined, hasDeleteEvents: boolean, keep?: Keeper): string | undefined {
+  const settings = [...(hasDeleteEvents ? ['VALUE_FORMAT=debezium (rules 2)'] : []), ...(keep ? [keep.settings] : [])];
+  return settings.length === 0 ? coverage : [coverage ?? whole, ...settings].join(' and ');
 }
 
-/** Whether delete events were told from rows by other schemas than `now` would use. undefined: they were not. */
+/** Whether records were decoded by other schemas than `now` would use. undefined: they were not. */
 export async function otherSchemas(
   { schemas: then }: SnapshotSummary,
   now: Format['schemas'],
 ): Promise<Refusal | undefined> {
   if (then === undefined || now === undefined ? then === now : await now.adopt(then)) return undefined;
-  const reason = 'the snapshot may have been made with other schemas, which decide what a change event deletes';
+  const reason = 'the snapshot may have been made with other schemas, which decide what a record means';
   return { code: 'other_settings', reason };
 }
 

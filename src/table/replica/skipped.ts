@@ -19,6 +19,10 @@ const reasons = {
     what: 'without a row (such as heartbeats and schema changes)',
     advice: 'If you expect rows, serve the topic to which the connector writes the changes of one table.',
   },
+  undecodable: {
+    what: 'that cannot be decoded',
+    advice: 'Reads of their keys show "decodeError". Check VALUE_FORMAT, and that the registry has their schemas.',
+  },
 } as const satisfies Partial<Record<keyof ApplyCounters, object>>;
 
 type Reason = keyof typeof reasons;

@@ -1,3 +1,4 @@
+import { hasOnlyRows } from '../../formats/kept/kept-fields.ts';
 import type { Format } from '../../formats/format.ts';
 import type { Lineage, Opening, ResumePoint } from '../../kafka/follow/lineage.ts';
 import type { Log, PartitionEnds } from '../../kafka/log.ts';
@@ -128,12 +129,12 @@ export class SnapshotKeeper {
   /** What a person can do if the topic is gone and the snapshot still has its values; undefined: there is nothing to lose. */
   async whyNotCreate(): Promise<string | undefined> {
     const { path } = this.#options.file;
-    const values = await this.#look(async ({ summary }) => valuesAmong(summary));
-    if (!values) return undefined;
-    return (
-      `it does not exist, but the snapshot ${path} has ${values} keys of it. To write them to a new topic, run ` +
-      `"bitacora snapshot load ${path}". To start with an empty topic, delete the file`
-    );
+    return this.#look(async ({ header, summary }) => {
+      const values = valuesAmong(summary);
+      if (values === 0) return undefined;
+      const cure = hasOnlyRows(header.coverage) ? 'It has only their rows, so their producer has to write them again' : `To write them to a new topic, run "bitacora snapshot load ${path}"`;
+      return `it does not exist, but the snapshot ${path} has ${values} keys of it. ${cure}. To start with an empty topic, delete the file`;
+    });
   }
 
   /** The topic is read from its beginning. If the snapshot has records that the topic does not have, it is moved aside. */
@@ -146,7 +147,7 @@ export class SnapshotKeeper {
         // Of partitions that this node no longer keeps, nothing can be said.
         if (otherCoverage(snapshot.header, coverage) === undefined && (await isAhead(snapshot, { topic, ends }, log))) {
           const path = await file.moveAside(snapshot);
-          const advice = `to write them back, run "bitacora snapshot load ${path}"`;
+          const advice = hasOnlyRows(coverage) ? 'it has only their rows, so their producer has to write them again' : `to write them back, run "bitacora snapshot load ${path}"`;
           logger.error(`the snapshot has records that the topic does not have, so it is kept as ${path}; ${advice}`);
         } else if (isDistrusted) await file.discard();
       });

@@ -1,11 +1,10 @@
+import { framingBytesMax } from '../../formats/schema-id.ts';
 import type { Format } from '../../formats/format.ts';
 import type { RecordSlices } from '../../kafka/log.ts';
 import { type Clock, pause, unlessAborted } from '../../runtime/clock.ts';
 import { contentTypeOf } from './apply.ts';
 
 const retryMs = 1_000;
-/** A byte and a GUID. */
-const framingBytesMax = 17;
 
 /** Confluent's id has 4 bytes. Where those are zero, Apicurio's has 4 more. */
 function framingBytes(buffer: Buffer, start: number, length: number): number {
@@ -13,30 +12,45 @@ function framingBytes(buffer: Buffer, start: number, length: number): number {
   return Math.min(length, buffer.readInt32BE(start + 1) === 0 ? 9 : 5);
 }
 
+export interface SchemaWait {
+  readonly clock: Clock;
+  readonly signal: AbortSignal;
+  /** Called with true each time that the registry has not returned a schema, and with false when the wait is over. */
+  readonly onWait?: (isWaiting: boolean) => void;
+}
+
 /**
- * Gets the schemas of the records' values, without which nobody can tell a delete event from a row. It waits for as long as the registry
- * is down, or until `signal` is aborted.
+ * Gets the schemas of the records' values, without which nobody can tell a delete event from a row, or decode that. It waits for as long as
+ * the registry is down, or until `signal` is aborted. It does not wait for a schema that the registry says it does not have.
  */
 export function awaitValueSchemas(
   format: Format,
   { count, buffer, valueStarts, valueLengths, headers }: RecordSlices,
-  { clock, signal }: { readonly clock: Clock; readonly signal: AbortSignal },
+  { clock, signal, onWait }: SchemaWait,
 ): Promise<void> | undefined {
+  if (format.lacksSchema === undefined) return undefined;
   const lacking = new Map<string, readonly [framing: string, contentType: string | undefined]>();
+  let hasUnframed = false;
   for (let i = 0; i < count; i += 1) {
     const [start, own] = [valueStarts[i]!, headers?.get(i)];
     const contentType = own && contentTypeOf(own);
-    if (valueLengths[i]! <= 0 || (buffer[start]! > 1 && contentType === undefined)) continue;
+    const isUnframed = contentType === undefined && (valueLengths[i] === 0 || buffer[start]! > 1);
+    hasUnframed ||= isUnframed && valueLengths[i]! >= 0;
+    if (isUnframed || valueLengths[i]! < 0) continue;
     const framing = buffer.toString('latin1', start, start + framingBytes(buffer, start, valueLengths[i]!));
     lacking.set(`${contentType} ${framing}`, [framing, contentType]);
   }
+  // The format `registry` reads these with the latest schema of the subject.
+  if (hasUnframed) lacking.set('', ['', undefined]);
   const missing = () => [...lacking.values()].filter((each) => format.lacksSchema?.(...each));
   if (missing().length === 0) return undefined;
   return (async () => {
     while (!signal.aborted) {
       await unlessAborted(Promise.all(missing().map((each) => format.prepare?.(...each))), signal);
-      if (missing().length === 0) return;
+      if (missing().length === 0) break;
+      onWait?.(true);
       await pause(clock, retryMs, signal);
     }
+    onWait?.(false);
   })();
 }

@@ -1,3 +1,4 @@
+import type { TableFormat } from '../../formats/format.ts';
 import { type Clock, pause } from '../../runtime/clock.ts';
 import { BitacoraError } from '../../runtime/errors.ts';
 import type { KeyCopy } from '../../store/store.ts';
@@ -8,7 +9,7 @@ import {
   type HolderAnswer,
   type HolderQuestion,
   type Peers,
-  topicName,
+  memoryName,
 } from '../peers.ts';
 import { ValueRoom } from '../read/value-room.ts';
 import type { Replica } from '../replica/replica.ts';
@@ -16,6 +17,7 @@ import type { Shard } from './shard.ts';
 
 export interface HoldersOptions {
   readonly shard: Shard;
+  readonly format?: TableFormat;
   readonly peers: Pick<Peers, 'timeoutMs' | 'holders' | 'recheck'>;
   readonly replica: Replica;
   readonly homes: Homes;
@@ -206,7 +208,7 @@ export class Holders {
     const retryUntilMs = consistency.level === 'local' ? startedMs + 2 * peers.timeoutMs : deadlineMs;
     const leftMs = () => Math.max(1, Math.ceil(deadlineMs - clock.monotonicMs()));
     const askOne: AskHolder<T> = (holder, part) => {
-      const question = { topic: topicName(topic), partitions: part, consistency: this.#narrowed(consistency, part) };
+      const question = { topic: memoryName(topic, this.#options.format?.keep), partitions: part, consistency: this.#narrowed(consistency, part) };
       const send: Send = async (what) => {
         const answer = await holder.hold({ ...question, keys: [], withValues: false, timeoutMs: leftMs(), ...what });
         if (answer !== undefined && !(answer instanceof BitacoraError)) {

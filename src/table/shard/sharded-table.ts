@@ -9,7 +9,7 @@ import {
   type HolderQuestion,
   type Peeked,
   type Reading,
-  topicName,
+  memoryName, topicIn,
 } from '../peers.ts';
 import { notCaughtUp } from '../read/lookup.ts';
 import { Scan } from '../read/scan.ts';
@@ -151,9 +151,10 @@ export class ShardedTable extends Table {
   override async hold(question: HolderQuestion): Promise<HolderAnswer> {
     const { partitions, consistency, keys, withValues, range, meant, orders = [], example } = question;
     const { store, replica, shard, clock } = this.#own;
-    const topic = replica.topic === undefined ? undefined : topicName(replica.topic);
+    const topic = replica.topic === undefined ? undefined : memoryName(replica.topic, this.format.keep);
     if (topic !== undefined && topic !== question.topic) {
-      throw new BitacoraError('topic_unusable', `This node serves ${topic}, not ${question.topic}.`);
+      const detail = topicIn(topic) === topicIn(question.topic) ? 'The nodes of this table differ in KEEP, KEEP_FIELDS or VALUE_FORMAT.' : `This node serves ${topic}, not ${question.topic}.`;
+      throw new BitacoraError('topic_unusable', detail);
     }
     const other = partitions.find((partition) => !shard.holds(partition));
     if (other !== undefined) {

@@ -63,6 +63,8 @@ export interface ChangesOptions {
   readonly recentBytesMax?: number | undefined;
   /** Which partitions are in memory; undefined: all. Only nodes with the same ones can continue a watch. */
   readonly coverage?: string | undefined;
+  /** See `Keeper.settings`. A watcher's rows from a node with other settings have other fields. */
+  readonly kept?: string | undefined;
 }
 
 /** Called while memory changes, so nobody can read the key between the change and the call. */
@@ -283,7 +285,8 @@ export class Changes {
   /** Throws `position_gone` if the position belongs to another topic than the one in memory. */
   recognize({ topic, timeMs }: WatchPosition): void {
     if (topic === this.#nameOf(this.#lineage().topic) && timeMs >= this.#clearedAtMs) return;
-    const other = this.#options.coverage === undefined ? '' : ', or the position is from a node with another SHARD';
+    const setting = this.#options.coverage !== undefined ? 'SHARD' : this.#options.kept && 'KEEP';
+    const other = setting === undefined ? '' : `, or the position is from a node with another ${setting}`;
     throw gone(`the topic was recreated or has lost records${other}`);
   }
 
@@ -352,7 +355,7 @@ export class Changes {
     if (name === undefined) {
       const id = topic.topicId ?? randomBytes(8).toString('hex');
       name = createHash('sha256')
-        .update(`${topicName(topic)} ${id}${this.#options.coverage ?? ''}`)
+        .update(`${topicName(topic)} ${id}${this.#options.coverage ?? ''}${this.#options.kept ?? ''}`)
         .digest('base64url')
         .slice(0, 8);
       this.#topicNames.set(topic, name);

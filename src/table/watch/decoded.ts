@@ -26,7 +26,7 @@ export class Decoded {
     const { latin1, contentType } = this.stored;
     if (latin1.length > scratch.length) return this.document(reader);
     const document = reader.read(scratch, 0, scratch.write(latin1, 'latin1'), contentType);
-    if (typeof document === 'string' || document.isTyped) this.#document = document;
+    if (typeof document === 'string' || (document.isTyped && document.bytes !== scratch)) this.#document = document;
     return document;
   }
 

@@ -18,7 +18,11 @@ export interface WriteRules extends Authorship {
   readonly valueBytesMax: number;
 }
 
-export function refuseRecords(format: TableFormat | undefined): void {
+/** Throws for a table that does not store the values of its records as they are. */
+export function refuseDerivedRows(format: TableFormat | undefined): void {
+  if (format?.keep !== undefined && format.deletions === undefined) {
+    throw new BitacoraError('read_only', 'This table keeps only rows (keep: rows), and so takes no writes. Write to its topic with a Kafka client.');
+  }
   if (!format?.hasRecords) return;
   throw new BitacoraError('read_only', 'A table of records takes no writes. Write to its topic with a Kafka client.');
 }

@@ -36,7 +36,7 @@ import { type Rehomed, type RehomeRequest, rehome } from './rehome.ts';
 import { Router } from './router.ts';
 import type { LoadMark } from './side-records.ts';
 import { SideTopic } from './side-topic.ts';
-import { checkGroup, checkValueSize, checkWrite, checkWrittenKey, refuseRecords } from './write-checks.ts';
+import { checkGroup, checkValueSize, checkWrite, checkWrittenKey, refuseDerivedRows } from './write-checks.ts';
 
 export interface WritesOptions extends Authorship {
   readonly topic: string;
@@ -170,7 +170,7 @@ export class Writes {
 
   set isReadOnly(isReadOnly: boolean) {
     const { format, replica } = this.#options;
-    this.#isReadOnly = isReadOnly || format?.deletions !== undefined || format?.hasRecords === true;
+    this.#isReadOnly = isReadOnly || (format?.deletions ?? format?.keep) !== undefined || format?.hasRecords === true;
     replica.expired = this.#mayOwn ? this.#expiry : undefined;
     if (this.#isRunning) this.run();
   }
@@ -323,7 +323,7 @@ export class Writes {
         'This table follows a database (VALUE_FORMAT=debezium). Change the row there.',
       );
     }
-    refuseRecords(this.#options.format);
+    refuseDerivedRows(this.#options.format);
     const refused = refuseWrites?.();
     if (refused !== undefined) throw refused;
     if (this.#isReadOnly) {

@@ -17,7 +17,7 @@ interface Given {
   readonly offset?: number;
 }
 
-const none = { applied: 0, superseded: 0, withoutKey: 0, keyTooLong: 0, headersTooLong: 0, notRows: 0, misdated: 0 };
+const none = { applied: 0, superseded: 0, withoutKey: 0, keyTooLong: 0, headersTooLong: 0, notRows: 0, undecodable: 0, misdated: 0 };
 
 /** Records as a log hands them out: in one block, with other bytes before, between and after. */
 function slicesOf(records: readonly Given[], partition = 0): RecordSlices {

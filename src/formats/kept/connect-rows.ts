@@ -1,0 +1,174 @@
+import { isUtf8 } from 'node:buffer';
+import { isObject } from '../avro/types.ts';
+import { attempt } from '../codec.ts';
+import { kindOfOp, rowOf } from '../connect/change-events.ts';
+import { type Envelope, Envelopes } from '../connect/envelopes.ts';
+import { type ConnectType, connectType } from '../connect/types.ts';
+import type { KeptRow, RecordKind } from '../format.ts';
+import { JsonReader, withoutSpace } from '../json/text.ts';
+import { decodedBytesMax } from '../registry-format.ts';
+import { jsonColumnsOf, openedColumn } from './json-columns.ts';
+import type { KeptFields } from './kept-fields.ts';
+import { NoteWriter, noteMark, type Rule, ruleOfTime } from './row-note.ts';
+
+const text = String.raw`"[^"\\\0-\x1f]*(?:\\(?:["\\/bfnrt]|u[\da-fA-F]{4})[^"\\\0-\x1f]*)*"`;
+const scalar = String.raw`${text}|-?(?:0|[1-9]\d*)(?:\.\d+)?(?:[eE][+-]?\d+)?|null|true|false`;
+const objectOf = (value: string): string => String.raw`\{(?:${text}:(?:${value})(?:,(?=")|(?=\})))*\}`;
+const arrayOf = (item: string): string => String.raw`\[(?:(?:${item})(?:,(?!\])|(?=\])))*\]`;
+const flat = objectOf(scalar);
+const row = objectOf(`${scalar}|${flat}|${arrayOf(`${scalar}|${flat}`)}`);
+const ending = String.raw`(?:,"ts_[mun]s":(?:[1-9]\d*|null)|,"transaction":(?:null|${flat}))*`;
+/**
+ * A change event as Debezium writes it for an SQL database. Everything that it matches is valid JSON, and `rowOf` takes it for an event.
+ * One pass of a compiled expression takes a fraction of the time of a walk through the members.
+ */
+const usualEvent = new RegExp(
+  String.raw`^\{"before":(?:null|${row}),"after":(null|${row}),"source":${flat}${ending},"op":"([a-z])"${ending}\}$`,
+);
+/** The expression needs memory for each member that it passes. */
+const usualBytesMax = 64 * 1024;
+/** A year of four digits, or a clock with two. */
+const usualTime = /^"(?:\d{4}-|\d\d:)/;
+
+interface Column {
+  /** Its name as JSON, and a colon. */
+  readonly label: string;
+  readonly type: ConnectType;
+  readonly isJson: boolean;
+  readonly kept: ReturnType<KeptFields['of']>;
+}
+
+type Columns = ReadonlyMap<string, Column>;
+
+/** undefined: rows in this place are left to the table's format. */
+interface Plan {
+  readonly after: Columns | undefined;
+  readonly whole: Columns | undefined;
+}
+
+/** Finds the usual rows in the JSON of Connect's converter, and decodes nothing else of a record. */
+export class ConnectRows {
+  readonly #isDebezium: boolean;
+  readonly #fields: KeptFields;
+  readonly #envelopes = new Envelopes();
+  readonly #plans = new WeakMap<Envelope, Plan>();
+
+  constructor(isDebezium: boolean, fields: KeptFields) {
+    this.#isDebezium = isDebezium;
+    this.#fields = fields;
+  }
+
+  /** The bytes must name no schema of the registry. undefined: the record is unusual, and the table's format has to decode it. */
+  read(bytes: Buffer): KeptRow | Exclude<RecordKind, 'row'> | undefined {
+    if (bytes.length > decodedBytesMax) return undefined;
+    return (this.#isDebezium ? this.#readEvent(bytes) : undefined) ?? this.#readWhole(bytes);
+  }
+
+  #readEvent(bytes: Buffer): ReturnType<ConnectRows['read']> {
+    const envelope = this.#envelopes.recognize(bytes);
+    const [start, end] = envelope === undefined ? [0, bytes.length] : [envelope.opening.length, bytes.length - 1];
+    if (end - start > usualBytesMax) return undefined;
+    const payload = bytes.toString('utf8', start, end);
+    const event = usualEvent.exec(payload);
+    if (event === null || (payload.includes('\ufffd') && !isUtf8(bytes))) return undefined;
+    const [kind, after] = [kindOfOp(event[2]!), event[1]!];
+    if (kind !== 'row') return kind;
+    return after === 'null' ? undefined : this.#rowOf(after, envelope, 'after');
+  }
+
+  /** For a record that is the row itself. It also makes the record's schema known. */
+  #readWhole(bytes: Buffer): KeptRow | undefined {
+    const { envelope, payload } = attempt(() => this.#envelopes.open(bytes)) ?? {};
+    if (!payload?.startsWith('{') || (this.#isDebezium && attempt(() => rowOf(payload)) !== payload)) return undefined;
+    return this.#rowOf(withoutSpace(payload), envelope, 'whole');
+  }
+
+  #rowOf(json: string, envelope: Envelope | undefined, place: keyof Plan): KeptRow | undefined {
+    if (envelope === undefined) return { value: this.#fields.cut(json, true), note: noteMark };
+    const columns = this.#planOf(envelope)[place];
+    return columns && this.#converted(json, columns);
+  }
+
+  #converted(json: string, columns: Columns): KeptRow | undefined {
+    const reader = new JsonReader(json);
+    const writer = new NoteWriter();
+    let result = '{';
+    let isKnown = true;
+    reader.map(() => {
+      const [column, given] = [columns.get(reader.name()), reader.value()];
+      isKnown &&= column !== undefined;
+      if (column?.kept === undefined) return;
+      const label = result.length === 1 ? column.label : `,${column.label}`;
+      const value = this.#valueOf(column, given, writer, result.length + label.length);
+      if (value !== undefined) result += label + value;
+    });
+    return isKnown ? { value: `${result}}`, note: writer.note } : undefined;
+  }
+
+  /** Returns the JSON to store at this place, and notes how to compare it. undefined: nothing of it is kept. */
+  #valueOf({ label, type, isJson, kept }: Column, given: string, writer: NoteWriter, at: number): string | undefined {
+    const shown = isJson ? openedColumn(given) : type.show(given, 'shown');
+    const queried = (): string => (isJson ? shown : type.show(given, 'queried'));
+    if (kept === 'part') {
+      const cut = (json: string): string => this.#fields.cut(`{${label}${json}}`, true).slice(1 + label.length, -1);
+      const part = cut(shown);
+      if (part === '') return undefined;
+      writer.compare(at, part, cut(queried()));
+      return part;
+    }
+    const rule = isJson ? 'none' : ruleOf(type, given, shown);
+    if (rule === undefined) writer.compare(at, shown, queried());
+    else if (rule !== 'none') writer.rule(at, shown.length, rule);
+    return shown;
+  }
+
+  #planOf(envelope: Envelope): Plan {
+    let plan = this.#plans.get(envelope);
+    if (plan === undefined) {
+      const { schema } = envelope;
+      const json = jsonColumnsOf(schema, [], this.#isDebezium);
+      const fields = fieldsOf(schema);
+      // A schema could give the members that tell an event from a row another meaning.
+      const isUsual = fields?.get('op')?.type === 'string' && fieldsOf(fields.get('source')) !== undefined;
+      const after = isUsual ? this.#columnsOf(fields!.get('after'), json) : undefined;
+      plan = { after, whole: this.#columnsOf(schema, json) };
+      this.#plans.set(envelope, plan);
+    }
+    return plan;
+  }
+
+  #columnsOf(schema: unknown, json: ReadonlySet<string>): Columns | undefined {
+    const fields = fieldsOf(schema);
+    if (fields === undefined) return undefined;
+    const columnOf = (name: string, field: unknown): Column => ({
+      label: `${JSON.stringify(name)}:`,
+      type: connectType(field),
+      isJson: json.has(name),
+      kept: this.#fields.of(name),
+    });
+    return new Map([...fields].map(([name, field]) => [name, columnOf(name, field)]));
+  }
+}
+
+/** undefined: the schema is no struct, or one that stands for a single value. */
+function fieldsOf(schema: unknown): Map<string, Readonly<Record<string, unknown>>> | undefined {
+  if (!isObject(schema) || !Array.isArray(schema.fields) || connectType(schema).shownAs !== 'struct') return undefined;
+  return new Map(schema.fields.filter(isObject).map((field) => [String(field.field), field]));
+}
+
+/** Tells the rule of most values without making the JSON that queries compare. undefined: that is needed. */
+function ruleOf({ shownAs }: ConnectType, given: string, shown: string): Rule | 'none' | undefined {
+  if (given === 'null' || shownAs === 'given') return 'none';
+  const isText = shown.startsWith('"');
+  switch (shownAs) {
+    case undefined:
+    case 'struct':
+      return undefined;
+    case 'number':
+      return !isText ? 'none' : shown === given ? undefined : 'n';
+    case 'timeText':
+      return isText ? 't' : 'none';
+    default:
+      return shown !== given && usualTime.test(shown) ? ruleOfTime(shownAs) : undefined;
+  }
+}

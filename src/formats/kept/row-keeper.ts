@@ -1,0 +1,108 @@
+import { attempt } from '../codec.ts';
+import { isFramed } from '../connect/connect-format.ts';
+import {
+  type Misfit,
+  type Deletions,
+  type Format,
+  type KeptRow,
+  type Keeper,
+  type RecordKind,
+  type TableFormat,
+} from '../format.ts';
+import { documentOf, isValid } from '../json/bytes.ts';
+import { withoutSpace } from '../json/text.ts';
+import { utf8Of } from '../query/documents.ts';
+import { ConnectRows } from './connect-rows.ts';
+import { withOpenedColumns } from './json-columns.ts';
+import { type Keep, KeptFields, keptSettings } from './kept-fields.ts';
+import { failureIn, failureNote, isFailure, NoteWriter, noteMark, queriedRow } from './row-note.ts';
+
+/** The format of a table that keeps only the rows of the values which `format` reads. */
+export function keepingRows(format: TableFormat, keep: Keep, misfit: Misfit): TableFormat {
+  const keeper = new RowKeeper(format, keep);
+  return { ...format, value: storedRows(keeper.source, misfit), keep: keeper, isPlain: false };
+}
+
+/** Decodes a record into what the table stores of it. */
+export class RowKeeper implements Keeper {
+  readonly fields: Keep['fields'];
+  readonly source: Format;
+  readonly settings: string;
+  readonly #deletions: Deletions | undefined;
+  readonly #kept: KeptFields;
+  readonly #usual: ConnectRows | undefined;
+
+  constructor({ names, value, deletions }: TableFormat, { fields }: Keep) {
+    this.fields = fields;
+    this.source = value;
+    this.settings = keptSettings(names.value, { fields });
+    this.#deletions = deletions;
+    this.#kept = new KeptFields(fields);
+    const isConnect = names.value === 'connect' || names.value === 'debezium';
+    this.#usual = isConnect ? new ConnectRows(deletions !== undefined, this.#kept) : undefined;
+  }
+
+  rowOf(bytes: Buffer, contentType: string | undefined): KeptRow | Exclude<RecordKind, 'row'> {
+    const usual = isFramed(bytes[0], contentType) ? undefined : this.#usual?.read(bytes);
+    return usual ?? this.decode(bytes, contentType);
+  }
+
+  /** Like `rowOf`, but only with the table's format, which reads every record. */
+  decode(bytes: Buffer, contentType: string | undefined): KeptRow | Exclude<RecordKind, 'row'> {
+    const kind = this.#deletions?.kindOf(bytes, contentType) ?? 'row';
+    if (kind !== 'row') return kind;
+    const { documents } = this.source;
+    if (documents === undefined || documents.isAsStored(bytes[0] ?? -1, contentType)) {
+      if (!isValid(documentOf(bytes))) return this.#failure(bytes, contentType);
+      return { value: this.fields === undefined ? bytes : this.#kept.cut(bytes.toString(), false), note: undefined };
+    }
+    const latin1 = bytes.toString('latin1');
+    const [shown, queried] = [documents.shown(latin1, contentType), documents.comparable(latin1, contentType)];
+    if (shown === undefined || queried === undefined) return this.#failure(bytes, contentType);
+    const columns = this.source.jsonColumns?.(bytes, contentType);
+    const keptOf = (json: string): string => {
+      const tight = withoutSpace(json);
+      return withoutSpace(this.#kept.cut(columns === undefined ? tight : withOpenedColumns(tight, columns), true));
+    };
+    const value = keptOf(shown);
+    const writer = new NoteWriter();
+    if (queried !== shown) writer.compare(0, value, keptOf(queried));
+    return { value, note: writer.note };
+  }
+
+  #failure(bytes: Buffer, contentType: string | undefined): KeptRow {
+    const members = this.source.members(bytes.toString('latin1'), contentType);
+    const shown = attempt(() => JSON.parse(`{${members}}`) as { decodeError?: string });
+    const reason = shown?.decodeError ?? 'it is not JSON';
+    if (this.fields === undefined) return { value: bytes, note: failureNote(reason, { contentType }) };
+    // The details of an error may quote the value.
+    return { value: '', note: failureNote(reason.replace(/\s*[:"'].*/s, '.'), undefined) };
+  }
+}
+
+/** Reads what `RowKeeper` has made. The content type is the note of row-note.ts. */
+function storedRows({ schemas }: Format, misfit: Misfit): Format {
+  const comparable = (json: string, note: string | undefined): string | undefined =>
+    isFailure(note) ? undefined : queriedRow(json, note ?? noteMark);
+  return {
+    schemas,
+    members: (latin1, note) => {
+      if (!isFailure(note)) return `"value":${utf8Of(latin1)}`;
+      const { reason, hasBytes } = failureIn(note);
+      const members = misfit('value', latin1, reason);
+      return hasBytes ? members : members.replace('"value":""', '"value":null');
+    },
+    // The table refuses the write.
+    bytesOf: (text) => text,
+    documents: {
+      isAsStored: (_, note) => note === undefined,
+      shown: (latin1, note) => (isFailure(note) ? undefined : utf8Of(latin1)),
+      comparable: (latin1, note) => comparable(utf8Of(latin1), note),
+      comparableAt: (bytes, start, end, note) => {
+        if (note === noteMark) return { bytes, start, end, isTyped: true };
+        const json = comparable(bytes.toString('utf8', start, end), note);
+        return json === undefined ? undefined : documentOf(json, true);
+      },
+    },
+  };
+}

@@ -1,0 +1,183 @@
+import { queriedDocument } from '../connect/mongodb.ts';
+import { itemsOf, membersOf, valueEnd } from '../json/text.ts';
+import { queriedFloat } from '../numbers.ts';
+import { type TimeForm, timeForms, timeTextJson } from '../times/time.ts';
+
+/*
+ * A table that keeps rows stores a note in place of each value's content type. docs/SNAPSHOT.md has the format.
+ *
+ *   none                  JSON without a schema
+ *   NUL steps             a decoded row. The steps turn its JSON into that of `Codec.queried`
+ *   NUL ! reason NUL type the bytes of a record that cannot be decoded, with its content type if it has one
+ *   NUL ? reason          such a record, of which nothing is kept
+ *
+ * A step is the number of characters to pass, and then a rule for the value at that place.
+ */
+
+export const noteMark = '\0';
+
+type Note = `${typeof noteMark}${string}`;
+
+/** A letter for each of `timeForms`. */
+const timeRules = 'dlzcy';
+const pointAndNanos = '.000000000';
+const usualZonedTime = /^"\d{4}-(?:0[1-9]|1[0-2])-(?:0[1-9]|1\d|2[0-8])T(?:[01]\d|2[0-3]):[0-5]\d:[0-5]\d(?:\.\d{1,9})?Z"$/;
+
+/** Each turns the JSON that reads show into the JSON that queries compare. */
+const rules = {
+  /** A decimal or a long. */
+  n: (json) => json.slice(1, -1),
+  f: queriedFloat,
+  d: (json) => markedTime(json, 'date'),
+  l: (json) => markedTime(json, 'local'),
+  z: (json) => markedTime(json, 'zoned'),
+  c: (json) => markedTime(json, 'clock'),
+  y: (json) => markedTime(json, 'zonedClock'),
+  /** A time in any spelling. */
+  t: (json) => (usualZonedTime.test(json) ? markedTime(json, 'zoned') : timeTextJson(json, 'queried')),
+  /** MongoDB's extended JSON. */
+  m: queriedDocument,
+} as const satisfies Record<string, (json: string) => string>;
+
+export type Rule = keyof typeof rules;
+
+const textRules = Object.keys(rules).filter((rule) => rule !== 'm') as Rule[];
+
+/** For a time in ISO 8601, with a year of four digits and in UTC. */
+export function ruleOfTime(form: TimeForm): Rule {
+  return timeRules[timeForms.indexOf(form)] as Rule;
+}
+
+/** Does what `timeTextJson` does for such a time, without parsing it. */
+function markedTime(json: string, form: TimeForm): string {
+  const mark = String.fromCharCode(timeForms.indexOf(form) + 1);
+  if (form === 'date') return `"${mark}${json.slice(1)}`;
+  const end = json.length - (form === 'zoned' || form === 'zonedClock' ? 2 : 1);
+  const point = json.indexOf('.');
+  return `"${mark}${json.slice(1, end)}${pointAndNanos.slice(point < 0 ? 0 : end - point)}${json.slice(end)}`;
+}
+
+/** Makes the note of a decoded row. Places are those in the row's JSON, and must come in their order. */
+export class NoteWriter {
+  #steps = '';
+  #passed = 0;
+  #hasTexts = false;
+
+  /** One character for each byte. */
+  get note(): string {
+    return noteMark + (this.#hasTexts ? Buffer.from(this.#steps).toString('latin1') : this.#steps);
+  }
+
+  /** The value at this place, which is `length` characters long, needs the rule. */
+  rule(at: number, length: number, rule: Rule): void {
+    this.#steps += at - this.#passed + rule;
+    this.#passed = at + length;
+  }
+
+  /** Finds the steps from the value `shown`, which is at this place, to `queried`. Both have no space between their tokens. */
+  compare(at: number, shown: string, queried: string): void {
+    if (shown === queried) return;
+    const first = shown[0];
+    const candidates = first === '"' ? textRules : shown.includes('{"$') ? (['m'] as const) : [];
+    const rule = candidates.find((each) => rules[each](shown) === queried);
+    if (rule !== undefined) return this.rule(at, shown.length, rule);
+    const isAlike = first === queried[0];
+    if (isAlike && first === '[' && this.#compareItems(at, shown, queried)) return;
+    if (isAlike && first === '{' && this.#compareMembers(at, shown, queried)) return;
+    this.#text(at, shown.length, queried);
+  }
+
+  #compareItems(start: number, shown: string, queried: string): boolean {
+    const [items, others] = [itemsOf(shown), itemsOf(queried)];
+    if (items.length !== others.length) return false;
+    let at = start + 1;
+    for (const [i, item] of items.entries()) {
+      this.compare(at, item, others[i]!);
+      at += item.length + 1;
+    }
+    return true;
+  }
+
+  /** Queries also see the fields that Protobuf leaves out. Returns false, and writes nothing, if the members differ in another way. */
+  #compareMembers(start: number, shown: string, queried: string): boolean {
+    const [members, others] = [labelled(shown), labelled(queried)];
+    let found = 0;
+    for (const [label] of others) if (label === members[found]?.[0]) found += 1;
+    if (found < members.length) return false;
+    let [at, next] = [start + 1, 0];
+    for (const [i, [label, other]] of others.entries()) {
+      const member = members[next];
+      if (member === undefined) this.#text(start + shown.length - 1, 0, `${i === 0 ? '' : ','}${label}${other}`);
+      else if (member[0] !== label) this.#text(at, 0, `${label}${other},`);
+      else {
+        this.compare(at + label.length, member[1], other);
+        at += label.length + member[1].length + 1;
+        next += 1;
+      }
+    }
+    return true;
+  }
+
+  /** Where no rule fits, the note has the text itself: `=` replaces a value, and `+` inserts. */
+  #text(at: number, length: number, text: string): void {
+    this.#steps += `${at - this.#passed}${length === 0 ? '+' : '='}${text.length}:${text}`;
+    this.#passed = at + length;
+    this.#hasTexts = true;
+  }
+}
+
+/** The members of an object without space, each with its name and colon as they are written. */
+function labelled(json: string): [label: string, json: string][] {
+  const values = membersOf(json);
+  return itemsOf(json).map((member, i) => [member.slice(0, -values[i]![1].length), values[i]![1]]);
+}
+
+/** The JSON that queries compare, from that of a decoded row and its note. */
+export function queriedRow(json: string, note: string): string {
+  const steps = note.includes(':') ? Buffer.from(note, 'latin1').toString() : note;
+  let result = '';
+  let passed = 0;
+  for (let i = noteMark.length; i < steps.length; ) {
+    let gap = 0;
+    for (let code = steps.charCodeAt(i); code >= 0x30 && code <= 0x39; code = steps.charCodeAt(++i))
+      gap = gap * 10 + code - 0x30;
+    const [at, rule] = [passed + gap, steps[i++]!];
+    result += json.slice(passed, at);
+    passed = rule === '+' ? at : valueEnd(json, at);
+    if (rule === '+' || rule === '=') {
+      const colon = steps.indexOf(':', i);
+      const end = colon + 1 + Number(steps.slice(i, colon));
+      result += steps.slice(colon + 1, end);
+      i = end;
+    } else result += rules[rule as Rule](json.slice(at, passed));
+  }
+  return result + json.slice(passed);
+}
+
+/** `kept`: the record's bytes are kept, and so is its content type. */
+export function failureNote(reason: string, kept: { readonly contentType: string | undefined } | undefined): string {
+  const text = Buffer.from(reason.replaceAll(noteMark, '')).toString('latin1');
+  if (kept === undefined) return `${noteMark}?${text}`;
+  return `${noteMark}!${text}${kept.contentType === undefined ? '' : noteMark + kept.contentType}`;
+}
+
+export function isFailure(note: string | undefined): note is Note {
+  return note !== undefined && (note[1] === '!' || note[1] === '?');
+}
+
+/** For a note of which `isFailure` is true. */
+export function failureIn(note: string): { readonly reason: string; readonly hasBytes: boolean } {
+  const reason = Buffer.from(note.slice(2).split(noteMark, 1)[0]!, 'latin1').toString();
+  return { reason, hasBytes: note[1] === '!' };
+}
+
+export function isNote(contentType: string | undefined): contentType is Note {
+  return contentType !== undefined && contentType.charCodeAt(0) === 0;
+}
+
+/** The content type that clients see for a stored one. */
+export function shownType(stored: string | undefined): string | undefined {
+  if (!isNote(stored)) return stored;
+  const end = stored[1] === '!' ? stored.indexOf(noteMark, 1) : -1;
+  return end < 0 ? undefined : stored.slice(end + 1);
+}
