@@ -275,6 +275,16 @@ export const errorTable = {
     title: 'The groups of the query exceed a limit',
     cure: 'Narrow the filter, or group by other fields; `detail` names the [limit](QUERIES.md#limits).',
   },
+  index_missing: {
+    status: 422,
+    title: 'An include needs an index',
+    cure: 'Add the [index](INCLUDES.md) that `detail` names.',
+  },
+  include_too_large: {
+    status: 422,
+    title: 'The includes of one entry exceed a limit',
+    cure: 'Give the includes a lower `limit`, or fewer `fields`; `detail` names the [limit](INCLUDES.md#limits).',
+  },
   scan_not_ready: {
     status: 503,
     title: 'This node is still sorting its keys and cannot scan yet',

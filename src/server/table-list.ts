@@ -5,6 +5,7 @@ import { nameSuggestion } from '../runtime/options/file-options.ts';
 import type { ValuesOf } from '../runtime/options/read-options.ts';
 import type { ConfigFile, FileTable } from './config-file.ts';
 import { options } from './options.ts';
+import { checkRelations } from './relation-settings.ts';
 import { type TableList, type TableSettings, tableOptions } from './table-settings.ts';
 
 type Values = ValuesOf<typeof options>;
@@ -66,6 +67,7 @@ export function tableList(values: Values, file: ConfigFile | undefined, listed =
     throw new FatalError('KEEP_FIELDS is only for tables that keep rows: set KEEP=rows too, or unset it');
   }
   for (const [at, table] of tables.entries()) checkKeep(table, listed?.[at]);
+  checkRelations(tables, values.shard !== undefined);
   const { defaultTable = names[0]! } = values;
   const first = tables.find(({ name }) => name === defaultTable);
   if (first === undefined) {

@@ -15,6 +15,7 @@ import {
   readKeptFields,
 } from './index-settings.ts';
 import { options } from './options.ts';
+import { readRelations, relationsSchema } from './relation-settings.ts';
 
 type Values = ValuesOf<typeof options>;
 
@@ -79,6 +80,13 @@ export const tableOptions = {
     help: 'Fields whose columns are built before the node is ready, such as [category, price]. Others are built at their first use.',
     read: readColumnList,
     fallback: (): readonly string[] => [],
+  },
+  relations: {
+    type: { label: 'includes by their names', placeholder: 'NAME', parse: (text) => text },
+    schema: relationsSchema,
+    help: 'Includes that requests can name, such as { customer: { table: customers, key: customer_id } }. See docs/INCLUDES.md.',
+    read: readRelations,
+    fallback: (): string | undefined => undefined,
   },
 } as const satisfies Record<string, TableOption>;
 

@@ -76,20 +76,21 @@ export class Tables implements ClientTables {
 
   /** With all rights. */
   named(name: string | null | undefined, _need?: Need, mayBeTopic = false): TableApi {
-    return new TableApi(this.#find(name, mayBeTopic));
+    return new TableApi(this.find(name, mayBeTopic), undefined, this);
   }
 
   /** The tables with the rights of one client. */
   for(client: Client): ClientTables {
     const named: ClientTables['named'] = (name, need, mayBeTopic = false) => {
-      const table = new TableApi(this.#find(name, mayBeTopic), client);
+      const table = new TableApi(this.find(name, mayBeTopic), client, this);
       if (need !== 'login' && need !== 'nothing') table.checkRight(need);
       return table;
     };
     return { named };
   }
 
-  #find(name: string | null | undefined, mayBeTopic: boolean): Table {
+  /** Throws `table_unknown`. */
+  find(name: string | null | undefined, mayBeTopic = false): Table {
     if (name === undefined || name === null) return this.first;
     const table = (mayBeTopic ? this.#byTopic.get(name) : undefined) ?? this.#byName.get(name);
     if (table !== undefined) return table;

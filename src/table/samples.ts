@@ -1,6 +1,7 @@
 import type { Bytes, TableFormat } from '../formats/format.ts';
 import { betterFormats } from '../formats/formats.ts';
 import type { Clock } from '../runtime/clock.ts';
+import type { Logger } from '../runtime/logger.ts';
 import type { Store } from '../store/store.ts';
 
 export interface SamplesOptions {
@@ -34,13 +35,17 @@ export class Samples {
 
   /** Settings that would show the records of Kafka Connect or Debezium as rows; undefined: the table has none, or has the settings. */
   get betterFormats(): string | undefined {
-    return betterFormats(this.#options.format, this.#take());
+    const { format } = this.#options;
+    return format.hasRecords ? undefined : betterFormats(format, this.#take());
   }
 
-  /** Gets the schema of a value, which `betterFormats` may need. */
-  async prepare(): Promise<void> {
+  /** Logs `betterFormats`, if there are any. */
+  async advise(topic: string, logger: Logger): Promise<void> {
     const [first] = this.#take();
     if (first !== undefined) await this.#options.format.value.prepare?.(first.latin1, first.contentType);
+    const settings = this.betterFormats;
+    if (settings === undefined) return;
+    logger.warn(`topic "${topic}" has records of Kafka Connect or Debezium: set ${settings} to read them as rows`);
   }
 
   #take(): (Bytes & { readonly key: Buffer })[] {

@@ -1,4 +1,5 @@
 import { type Bytes, plain, type TableFormat } from '../formats/format.ts';
+import { Relations } from '../formats/query/include-plan.ts';
 import type { Query } from '../formats/query/query.ts';
 import { partitionAt } from '../formats/records/record-row.ts';
 import type { HeaderList } from '../kafka/log.ts';
@@ -117,6 +118,8 @@ export class Table implements Service {
   readonly recordsAuthors: boolean;
   readonly splitKeys: SplitKeys;
   readonly queryLog: QueryLog;
+  readonly readTimeoutMs: number;
+  relations = new Relations();
   protected readonly queries: LocalQueries;
   readonly #parts: TableParts;
   readonly #lookups: Lookups | undefined;
@@ -131,6 +134,7 @@ export class Table implements Service {
     this.format = parts.format ?? plain;
     this.name = parts.name ?? parts.topic;
     this.valueBytesMax = parts.valueBytesMax;
+    this.readTimeoutMs = parts.readTimeoutMs;
     this.store = store;
     this.splitKeys = new SplitKeys(store);
     this.#parts = parts;
@@ -162,7 +166,8 @@ export class Table implements Service {
       this.keys?.begin();
       this.indexes?.begin();
       this.columns?.begin();
-      void this.#advise();
+      // Only a node has a log that people read, and these settings.
+      if (parts.isOwner !== false) void this.#samples.advise(this.topic, parts.logger);
     };
     metrics.counter({
       name: 'bitacora_undecodable_total',
@@ -274,7 +279,7 @@ export class Table implements Service {
 
   /** See `Samples`. */
   get betterFormats(): string | undefined {
-    return this.format.hasRecords ? undefined : this.#samples.betterFormats;
+    return this.#samples.betterFormats;
   }
 
   /** Some values of the table. */
@@ -323,6 +328,11 @@ export class Table implements Service {
   /** Resolves when memory has all that the topic had at the call. Rejects as a linearizable read does. */
   reachEnd(): Promise<void> {
     return this.reads.reach({ level: 'linearizable' });
+  }
+
+  /** By partition, the next offset to apply. */
+  get positions(): readonly number[] {
+    return this.#parts.replica.positions;
   }
 
   /** How old the answers of local reads are, while Kafka has not answered since the start; undefined at other times. */
@@ -547,17 +557,6 @@ export class Table implements Service {
   /** Runs what another node has forwarded to this one as the owner of the partition. `guard` throws if the sender may not use the keys. */
   async writeAsOwner(request: OwnerCall, guard?: (keys: OperationKeys) => void): Promise<readonly CallOutcome[]> {
     return this.writes.runForwarded(request, guard);
-  }
-
-  async #advise(): Promise<void> {
-    // Only a node has a log that people read, and these settings.
-    if (this.#parts.isOwner === false) return;
-    await this.#samples.prepare();
-    const settings = this.betterFormats;
-    if (settings === undefined) return;
-    this.#parts.logger.warn(
-      `topic "${this.topic}" has records of Kafka Connect or Debezium: set ${settings} to read them as rows`,
-    );
   }
 
   /** `reached`: what memory has been waited for. */

@@ -79,16 +79,39 @@ export class Filter implements Clause {
 
   /** Throws `parameter_invalid`. */
   static parse(json: string): Filter {
-    return new Filter(json);
-  }
-
-  private constructor(json: string) {
     if (Buffer.byteLength(json) > filterLimits.bytes)
       throw invalid(`A filter may have up to ${filterLimits.bytes} bytes.`);
     if (!isValid(documentOf(json)))
       throw invalid('The filter is not JSON, or is nested too deeply. Write one like {"price":{"$lt":5}}.');
+    return new Filter(json, (filter) => filter.#filter(json.trim(), 1));
+  }
+
+  /** Each field equals its value, which is valid JSON. Throws `parameter_invalid`. */
+  static equal(paths: readonly Path[], values: readonly string[]): Filter {
+    const members = paths.map(({ name }, i) => `${JSON.stringify(name)}:{"$eq":${values[i]}}`);
+    return new Filter(`{${members.join()}}`, (filter) =>
+      all(
+        paths.map((path, i) => {
+          const json = values[i]!;
+          filter.fields.push({ path, json, clause: filter.#operator(path, '$eq', json, 1) });
+          return filter.fields.at(-1)!.clause;
+        }),
+      ),
+    );
+  }
+
+  static both(first: Filter, second: Filter): Filter {
+    return new Filter(`{"$and":[${first.json},${second.json}]}`, (filter) => {
+      filter.fields.push(...first.fields, ...second.fields);
+      filter.#operators = first.#operators + second.#operators;
+      filter.#searches = first.#searches + second.#searches;
+      return all([first, second]);
+    });
+  }
+
+  private constructor(json: string, clauseOf: (filter: Filter) => Clause) {
     this.json = json;
-    const clause = this.#filter(json.trim(), 1);
+    const clause = clauseOf(this);
     [this.matches, this.matchesInSteps] = [clause.matches, clause.matchesInSteps];
     [this.conditions, this.alternatives] = [clause.conditions, clause.alternatives];
     this.logic = clause.logic;

@@ -16,6 +16,8 @@ export interface QueryTexts {
   readonly after?: string | undefined;
   readonly prefix?: Buffer | undefined;
   readonly count?: boolean | undefined;
+  /** As `parseIncludes` reads it. */
+  readonly include?: string | undefined;
 }
 
 export interface Query {
@@ -35,6 +37,8 @@ export interface Query {
   /** In a table of records: only those whose own keys begin with one of these. Absent: all. */
   readonly recordKeys?: readonly Buffer[];
   readonly isCount: boolean;
+  /** The name of the only index to use. Absent: any. */
+  readonly index?: string;
 }
 
 export const queryLimitMax = 10_000;
@@ -45,7 +49,7 @@ const everyKey = Buffer.alloc(0);
 export function parseQuery(texts: QueryTexts): Query {
   const { where = '{}', sort = [], fields, limit = defaultLimit, after, prefix = everyKey, count = false } = texts;
   const useless = count
-    ? (['group', 'sort', 'fields', 'limit', 'after'] as const).find((name) => texts[name] !== undefined)
+    ? (['group', 'sort', 'fields', 'limit', 'after', 'include'] as const).find((name) => texts[name] !== undefined)
     : undefined;
   if (useless !== undefined) throw invalid(`A count returns no entries, so leave "${useless}" out.`);
   if (!Number.isInteger(limit) || limit < 1 || limit > queryLimitMax) {
@@ -53,7 +57,7 @@ export function parseQuery(texts: QueryTexts): Query {
   }
   const order = new Order(sort);
   const grouping = texts.group === undefined ? undefined : new Grouping(texts.group);
-  if (grouping !== undefined) checkGrouped(grouping, order, fields);
+  if (grouping !== undefined) checkGrouped(grouping, order, texts);
   return {
     texts,
     filter: Filter.parse(where),
@@ -68,7 +72,8 @@ export function parseQuery(texts: QueryTexts): Query {
   };
 }
 
-function checkGrouped({ names }: Grouping, order: Order, fields: QueryTexts['fields']): void {
+function checkGrouped({ names }: Grouping, order: Order, { fields, include }: QueryTexts): void {
+  if (include !== undefined) throw invalid('Groups have no entries to include rows in, so leave "include" out.');
   if (fields !== undefined) throw invalid('Groups have the members that "group" names, so leave "fields" out.');
   const stranger = order.fields.find(({ path }) => !names.includes(path.name));
   if (stranger === undefined) return;

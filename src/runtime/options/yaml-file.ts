@@ -86,6 +86,11 @@ export class YamlValue {
     return node.type === 'PLAIN' && /^(|~|null)$/.test(String(node.value ?? '')) ? 'nothing' : 'text';
   }
 
+  /** Whether a single value is written so that it can only be text. */
+  get isQuoted(): boolean {
+    return (this.#node as Yaml.Scalar).type !== 'PLAIN';
+  }
+
   fault(message: string): FatalError {
     return new FatalError(`${this.place}: ${message}`);
   }

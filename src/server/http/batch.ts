@@ -9,7 +9,7 @@ import { refuseCondition } from './conditions.ts';
 import { isJson, jsonEntry, LongList, prepareEntries } from './json.ts';
 import type { Call } from './operation.ts';
 import { consistencyOf } from './read.ts';
-import { formatPositions, positionField, staleField } from './session-position.ts';
+import { ageFields, formatPositions, positionField } from './session-position.ts';
 import { writtenJson } from './write.ts';
 
 /** This many keys become JSON in one turn at most. */
@@ -83,7 +83,7 @@ export async function runBatch(call: Call<BatchValues>): Promise<void> {
     await json.add(step, (each, i) => resultJson(each, keys[from + i]!));
   }
   const position = formatPositions(positions, topic);
-  const fields = `Content-Type: application/json; charset=utf-8\r\n${positionField(position)}${staleField(table)}`;
+  const fields = `Content-Type: application/json; charset=utf-8\r\n${positionField(position)}${ageFields(table)}`;
   api.responses.send(request, response, 200, fields, json.end(`],"position":"${position}"}\n`));
 }
 

@@ -11,6 +11,7 @@ import type { Logger } from '../../runtime/logger.ts';
 import type { Metrics } from '../../runtime/metrics.ts';
 import { listen } from '../../runtime/port.ts';
 import { describeRequest, isTracing, type RequestSpan, startRequest } from '../../runtime/tracing.ts';
+import type { FoundIncluding } from '../../table/api/table-api.ts';
 import { LiveResults, type TableApi } from '../../table/api/table-api.ts';
 import { keyBytesMax } from '../../table/table.ts';
 import type { Access } from '../access/access.ts';
@@ -35,6 +36,7 @@ import { groupsLimit } from './own.ts';
 import { type PlainQuery, type PlainRead, PlainReads, type Recalled } from './plain-reads.ts';
 import { basicChallenge, problemOf } from './problem.ts';
 import { type QueryResponse, type QueryValues, queryBodyLimit, queryPath, responseAtOnce } from './query.ts';
+import { moreOf } from './read.ts';
 import { RequestBorder } from './request-border.ts';
 import { type Durations, RequestMetrics } from './request-metrics.ts';
 import { RequestTurns } from './request-turns.ts';
@@ -304,10 +306,19 @@ export class HttpServer implements Service {
     tunnel.settled();
   }
 
-  #recall({ table: name, key, credentials }: PlainRead): Recalled | undefined {
+  #recall({ table: name, key, include, credentials }: PlainRead): Recalled | undefined {
     const table = this.#plainTable(name, credentials);
-    const found = table?.staleMs === undefined ? table?.recall(key) : undefined;
-    return found && { key: found.key, reading: found.reading, format: table!.format, topic: namedTopic(table!) };
+    if (table === undefined || table.staleMs !== undefined) return undefined;
+    const found: FoundIncluding | undefined =
+      include === undefined ? table.recall(key) : table.recallIncluding(key, include);
+    if (found === undefined || found.tables?.staleMs !== undefined) return undefined;
+    return {
+      key: found.key,
+      reading: found.reading,
+      format: table.format,
+      topic: namedTopic(table),
+      more: moreOf(found),
+    };
   }
 
   #answerPlain({ url, body, credentials }: PlainQuery): QueryResponse | undefined {

@@ -26,6 +26,8 @@ export interface EntryOptions {
   /** In place of the value as the format shows it. */
   readonly valueJson?: string | undefined;
   readonly headers?: HeaderList | undefined;
+  /** Further members, each with a comma before it. */
+  readonly more?: string | undefined;
 }
 
 /** A key and its value as an object. Written by hand: this is the hottest function of the API, and most members are numbers. */
@@ -43,6 +45,7 @@ export function jsonEntry(format: TableFormat, key: Buffer, stored: StoredValue,
     (expiresAtMs === undefined ? '' : `,"expiresAt":${expiresAtMs}`) +
     (contentType === undefined ? '' : `,"contentType":${JSON.stringify(contentType)}`) +
     (headers === undefined ? '' : `,"headers":${headersJson(headers)}`) +
+    (options.more ?? '') +
     (source === undefined ? '}' : `,"source":"${source}"}`)
   );
 }

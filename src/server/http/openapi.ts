@@ -260,15 +260,29 @@ const recordHeaders = {
     'encoding?': base64,
   }),
 };
+const included = {
+  'included?': {
+    type: 'object',
+    additionalProperties: true,
+    description: 'For each include: a row, null, or a list of rows.',
+  },
+  'cut?': { type: 'array', items: string, description: 'The included lists that have more rows than their limit.' },
+};
+const positions = {
+  type: 'object',
+  additionalProperties: string,
+  description: 'With `include`: the position of each table. Topics are not in step with each other.',
+};
 const value = object({
   ...{ ...key, value: stored, 'encoding?': base64, ...decoded, ...version, ...origin },
   'headers?': recordHeaders,
   source: choice('log', 'peer'),
+  ...{ ...included, 'positions?': positions },
 });
 const entry = object({
   ...key,
   'value?': { description: `${stored.description} Absent with keysOnly.` },
-  ...{ 'encoding?': base64, ...decoded, ...version, ...origin },
+  ...{ 'encoding?': base64, ...decoded, ...version, ...origin, ...included },
 });
 
 const written = object({
@@ -336,6 +350,7 @@ const schemas = {
     'sort?': { type: 'array', items: string },
     'fields?': { type: 'array', items: string },
     ...{ 'limit?': integer, 'after?': string, 'prefix?': string, 'count?': { type: 'boolean' } },
+    'include?': { description: 'Rows of other tables: an array with names of relations, or an object of includes.' },
   }),
   QueryPage: object({
     'groups?': {
@@ -347,6 +362,7 @@ const schemas = {
     'after?': { ...string, description: 'Where to continue; absent on the last page.' },
     'count?': integer,
     position,
+    'positions?': positions,
     index: { description: 'The fields of the index that was used, or null.' },
     examined: integer,
     'notJson?': integer,

@@ -239,6 +239,7 @@ async function showTables({ tables, mode }: ApiContext, response: Response, clie
       indexes: own.isPartial ? indexes?.map(({ fields, state }) => ({ fields, state })) : indexes,
       // Their fields tell what other clients ask.
       columns: own.isPartial || !columns?.length ? undefined : columns,
+      relations: table.relations.json && (JSON.parse(table.relations.json) as unknown),
       rights: own.rights,
       swap: tables.changes.swapOf(table.name),
       betterFormats: own.isPartial ? undefined : table.betterFormats,

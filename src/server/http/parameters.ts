@@ -68,6 +68,9 @@ export const fields = names('Return only these fields of each value, separated b
 export const group = text(
   'Return groups in place of entries. JSON, such as {"by":["size"],"values":{"n":{"$count":{}}}}.',
 );
+export const include = text(
+  'Rows of other tables to return with each value: names of relations, separated by commas, or a JSON object of includes.',
+);
 export const queryLimit = integer('The most entries to return, 100 by default. A page may have fewer.', scanLimitMax);
 export const queryAfter = text('The `after` of the previous page.');
 export const versionLimit = integer('The most versions to return. A page may have fewer, or none.', 1_000, 20);
@@ -198,7 +201,7 @@ export class Query<P extends Parameters = Parameters> {
 }
 
 /** The query of `GET /rpc`. */
-export const readQuery = new Query({ table, key, consistency, headers: withHeaders });
+export const readQuery = new Query({ table, key, consistency, headers: withHeaders, include });
 
 function unknownParameter(name: string, parameters: Parameters): BitacoraError {
   const known = Object.keys(parameters).join(', ') || 'none';

@@ -15,6 +15,7 @@ import type { WebGuard } from './web-guard.ts';
 export interface PlainRead {
   readonly table: string | undefined;
   readonly key: Buffer;
+  readonly include?: string | undefined;
   readonly credentials: Credentials | undefined;
 }
 
@@ -40,6 +41,8 @@ export interface Recalled {
   readonly format: TableFormat;
   /** From `namedTopic`. */
   readonly topic?: string | undefined;
+  /** What `include` adds to the JSON. */
+  readonly more?: string | undefined;
 }
 
 export interface PlainReadsOptions {
@@ -136,11 +139,11 @@ export class PlainReads {
 
   #respond(url: string, { credentials, representation }: Fields, socket: Socket): boolean {
     const { recall, responses } = this.#options;
-    const { key: text, table, consistency, headers } = readQuery.read(url, path.length);
-    if (consistency !== 'local' || headers) return false;
-    const recalled = recall({ key: text, table, credentials });
+    const { key: text, table, consistency, headers, include } = readQuery.read(url, path.length);
+    if (consistency !== 'local' || headers || (include !== undefined && representation !== 'json')) return false;
+    const recalled = recall({ key: text, table, include, credentials });
     if (recalled?.reading?.found === undefined) return false;
-    const { key, reading, format, topic } = recalled;
+    const { key, reading, format, topic, more } = recalled;
     const needsSchemas = !format.isPlain && representation === 'json';
     if (needsSchemas && prepareEntries(format, [[key, reading.found]]) !== undefined) return false;
     const { fields, body } = plainResponse(
@@ -149,6 +152,7 @@ export class PlainReads {
       representation,
       format,
       topic,
+      more,
     );
     responses.sendTo(socket, 200, fields, body);
     return true;

@@ -6,17 +6,18 @@ import type { Consistency } from '../../table/table.ts';
 import { namedTopic } from '../other-topic.ts';
 import { bodyInUtf8 } from './batch-body.ts';
 import type { BodyLimit } from './body.ts';
+import { includedMembers, positionsMember } from './included.ts';
 import { jsonEntry } from './json.ts';
 import { invalid, memberTexts, text } from './json-members.ts';
 import type { Call } from './operation.ts';
 import { consistencyOf } from './read.ts';
 import type { FieldText } from './response-writer.ts';
-import { formatPositions, positionField, sinceMember, staleField } from './session-position.ts';
+import { ageFields, formatPositions, positionField, sinceMember } from './session-position.ts';
 
 const bodyBytesMax = 256 * 1024;
 export const pageOptions = { lengthMax: 16 * 1024 * 1024, showsKeys: true, explains: true };
 export const queryPath = '/rpc/query';
-const members = ['where', 'group', 'sort', 'fields', 'limit', 'after', 'prefix', 'count'];
+const members = ['where', 'group', 'sort', 'fields', 'limit', 'after', 'prefix', 'count', 'include'];
 
 export const queryBodyLimit: BodyLimit = {
   bytesMax: bodyBytesMax,
@@ -59,6 +60,9 @@ export function textsOf(texts: ReadonlyMap<string, string>, givenPrefix: Buffer 
   if (prefix !== undefined && givenPrefix !== undefined) {
     throw new BitacoraError('parameter_repeated', '"prefix" is in the query and in the body; send it once.');
   }
+  const include = texts.get('include');
+  if (include !== undefined && !/^[[{]/.test(include))
+    throw invalid('"include" must be an array of names, such as ["customer"], or an object.');
   return {
     where: texts.get('where'),
     group: texts.get('group'),
@@ -68,6 +72,7 @@ export function textsOf(texts: ReadonlyMap<string, string>, givenPrefix: Buffer 
     after: after === undefined ? undefined : text(after, '"after"').toString(),
     prefix: prefix === undefined ? givenPrefix : text(prefix, '"prefix"'),
     count,
+    include,
   };
 }
 
@@ -104,11 +109,15 @@ export function responseAtOnce(
 
 export function responseOf(
   table: TableApi,
-  { entries, groups, after, positions, count, index, examined, notJson, hints }: QueryPage,
+  { entries, groups, after, positions, count, index, examined, notJson, hints, included }: QueryPage,
 ): QueryResponse {
   const topic = namedTopic(table);
-  const shown = entries.map(({ key, stored, json }) =>
-    jsonEntry(table.format, key, stored, { topic, valueJson: json }),
+  const shown = entries.map((entry) =>
+    jsonEntry(table.format, entry.key, entry.stored, {
+      topic,
+      valueJson: entry.json,
+      more: includedMembers(entry.included),
+    }),
   );
   // Neither a position nor `after` needs escapes.
   const position = formatPositions(positions.entries(), topic);
@@ -118,11 +127,12 @@ export function responseOf(
     (after === undefined ? '' : `,"after":"${after}"`) +
     (count === undefined ? '' : `,"count":${count}`) +
     `,"position":"${position}","index":${JSON.stringify(index ?? null)},"examined":${examined}` +
+    positionsMember(included) +
     sinceMember(table) +
     (hints.length === 0 ? '' : `,"hints":${JSON.stringify(hints)}`) +
     (notJson === 0 ? '}\n' : `,"notJson":${notJson}}\n`);
   return {
-    fields: `Content-Type: application/json; charset=utf-8\r\n${positionField(position)}${staleField(table)}`,
+    fields: `Content-Type: application/json; charset=utf-8\r\n${positionField(position)}${ageFields(table, included?.staleMs)}`,
     body,
   };
 }

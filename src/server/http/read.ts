@@ -4,14 +4,15 @@ import accepts from 'accepts';
 import { answerFields, readingFields } from '../../cluster/peer-answer.ts';
 import { plain, type TableFormat } from '../../formats/format.ts';
 import { BitacoraError } from '../../runtime/errors.ts';
-import type { Found } from '../../table/api/table-api.ts';
+import type { FoundIncluding } from '../../table/api/table-api.ts';
 import type { Consistency, HeaderList, Reading, StoredValue } from '../../table/table.ts';
 import { namedTopic, type TableNames } from '../other-topic.ts';
+import { includedMembers, positionsMember } from './included.ts';
 import { jsonEntry, prepareEntries, versionText } from './json.ts';
 import type { Call } from './operation.ts';
 import { problemOf } from './problem.ts';
 import type { FieldText } from './response-writer.ts';
-import { formatPosition, parsePositions, staleField, topicSuffix } from './session-position.ts';
+import { ageFields, formatPosition, parsePositions, topicSuffix } from './session-position.ts';
 
 export type Representation = 'json' | 'bytes' | 'text';
 
@@ -23,30 +24,38 @@ interface Showing {
   readonly topic: string | undefined;
   /** The headers of the record, if the client has asked for them. */
   readonly headers?: HeaderList | undefined;
+  /** What `include` adds to the JSON. */
+  readonly more?: string | undefined;
 }
 
 /** `GET /rpc`. A value in memory is returned at once, without a promise. */
 export function readKey(
-  call: Call<{ key: Buffer; consistency: Consistency['level']; headers: boolean }>,
+  call: Call<{ key: Buffer; consistency: Consistency['level']; headers: boolean; include: string | undefined }>,
 ): void | Promise<void> {
-  const { key, consistency, headers } = call.values;
-  const wanted = consistencyOf(consistency, call.request, call.table);
-  if (headers) return readWithHeaders(call, key, wanted);
-  const found = call.table.get(key, wanted);
+  const { table, request, values } = call;
+  const { key, headers, include } = values;
+  const consistency = consistencyOf(values.consistency, request, table);
+  if ((headers || include !== undefined) && representationOf(request) !== 'json') {
+    const [what, name] = headers ? ['headers', 'headers'] : ['included rows', 'include'];
+    const detail = `Only JSON has room for ${what}. Send Accept: application/json, or leave out "${name}".`;
+    throw new BitacoraError('parameter_invalid', detail);
+  }
+  const read = (wanted: Consistency) =>
+    include === undefined ? table.get(key, wanted) : table.getIncluding(key, include, wanted);
+  if (headers) return readWithHeaders(call, read, consistency);
+  const found = read(consistency);
   return found instanceof Promise ? found.then((each) => showReading(call, each)) : showReading(call, found);
 }
 
-async function readWithHeaders(call: Call, key: Buffer, consistency: Consistency): Promise<void> {
-  const { table, request } = call;
-  if (representationOf(request) !== 'json') {
-    throw new BitacoraError(
-      'parameter_invalid',
-      'Only JSON has room for headers. Send Accept: application/json, or leave out "headers".',
-    );
-  }
+async function readWithHeaders(
+  call: Call,
+  read: (wanted: Consistency) => FoundIncluding | Promise<FoundIncluding>,
+  consistency: Consistency,
+): Promise<void> {
+  const { table } = call;
   // If compaction has removed the record, the key has a newer one, which the second read finds.
   for (const wanted of [consistency, { level: 'linearizable' } as const]) {
-    const found = await table.get(key, wanted);
+    const found = await read(wanted);
     const headers = await table.headersOf(found);
     if (headers !== undefined) return showReading(call, found, headers);
   }
@@ -55,15 +64,21 @@ async function readWithHeaders(call: Call, key: Buffer, consistency: Consistency
   throw new BitacoraError('headers_gone', detail);
 }
 
-function showReading(call: Call, { key, reading }: Found, headers?: HeaderList): void | Promise<void> {
+function showReading(call: Call, found: FoundIncluding, headers?: HeaderList): void | Promise<void> {
+  const { key, reading } = found;
   const { table, request } = call;
   const { format } = table;
   const representation = representationOf(request);
   const topic = namedTopic(table);
-  const fields = fieldsOf(reading, topic) + staleField(table);
-  const send = () => sendReading(call, key, reading, { fields, representation, format, topic, headers });
+  const fields = fieldsOf(reading, topic) + ageFields(table, found.tables?.staleMs);
+  const more = moreOf(found);
+  const send = () => sendReading(call, key, reading, { fields, representation, format, topic, headers, more });
   const pending = representation === 'json' ? prepareEntries(format, [[key, reading.found]]) : undefined;
   return pending === undefined ? send() : pending.then(send);
+}
+
+export function moreOf({ included, tables }: FoundIncluding): string | undefined {
+  return included && includedMembers(included) + positionsMember(tables);
 }
 
 /** `GET /rpc/cluster`: what this node has, for its peers, which weigh it by the headers. Keys and values are bytes here. */
@@ -123,12 +138,14 @@ export function plainResponse(
   as: Representation,
   format: TableFormat,
   topic: string | undefined,
+  more?: string,
 ) {
   const shown = showValue(key, reading.found, reading.source, {
     fields: fieldsOf(reading, topic),
     representation: as,
     format,
     topic,
+    more,
   });
   return { fields: shown.fields + typeFields[as], body: shown.body() };
 }
@@ -138,15 +155,15 @@ function showValue(
   key: Buffer,
   found: StoredValue,
   source: Reading['source'],
-  { fields, representation, format, topic, headers }: Showing,
+  { fields, representation, format, topic, headers, more }: Showing,
 ): { readonly etag: string; readonly fields: FieldText; readonly body: () => string | Buffer } {
   const version = versionText(found);
-  const entryOf = (): string => `${jsonEntry(format, key, found, { version, topic, source, headers })}\n`;
+  const entryOf = (): string => `${jsonEntry(format, key, found, { version, topic, source, headers, more })}\n`;
   // Strong: it differs for each version and representation. JSON names the source, so its tag differs by source too.
   const form = headers === undefined ? representation : 'json-headers';
   const tagged = representation === 'json' && source === 'peer' ? `${form}-peer` : form;
-  const json = representation === 'json' && !format.isPlain ? entryOf() : undefined;
-  // A schema may turn up later, and other nodes may have other formats.
+  const json = representation === 'json' && (!format.isPlain || more !== undefined) ? entryOf() : undefined;
+  // A schema may turn up later, other nodes may have other formats, and included rows have versions of their own.
   const checksum = json === undefined ? '' : `-${crc32(json).toString(36)}`;
   const etag = `"${version.join('-')}-${tagged}${checksum}${topicSuffix(topic)}"`;
   return {

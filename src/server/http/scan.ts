@@ -4,7 +4,7 @@ import { namedTopic } from '../other-topic.ts';
 import { jsonEntry, LongList, prepareEntries } from './json.ts';
 import type { Call } from './operation.ts';
 import { consistencyOf } from './read.ts';
-import { formatPositions, positionField, sinceMember, staleField } from './session-position.ts';
+import { ageFields, formatPositions, positionField, sinceMember } from './session-position.ts';
 
 /** Decoded values may be much larger than the stored ones, whose size ends a response too. */
 const responseLengthMax = 16 * 1024 * 1024;
@@ -48,6 +48,6 @@ export async function scanKeys({ api, table, values, request, response }: Call<S
   const next = after === undefined ? '' : `,${bytesMember('after', after.toString('latin1'))}`;
   const notJson = 'notJson' in scan && scan.notJson > 0 ? `,"notJson":${scan.notJson}` : '';
   const body = json.end(`]${next},"position":"${position}"${notJson}${sinceMember(table)}}\n`);
-  const fields = `Content-Type: application/json; charset=utf-8\r\n${positionField(position)}${staleField(table)}`;
+  const fields = `Content-Type: application/json; charset=utf-8\r\n${positionField(position)}${ageFields(table)}`;
   api.responses.send(request, response, 200, fields, body);
 }

@@ -32,9 +32,9 @@ export function positionField(positions: string): FieldText {
 }
 
 /** Headers for the age of what a node reads from its snapshot, and for where a table of records begins; usually none. */
-export function staleField({ staleMs, completeSince }: Pick<Table, 'staleMs' | 'completeSince'>): FieldText {
-  if (completeSince !== undefined) return `Bitacora-Complete-Since: ${completeSince}\r\n`;
-  return staleMs === undefined ? '' : `Bitacora-Stale-Ms: ${staleMs}\r\n`;
+export function ageFields(table: Pick<Table, 'staleMs' | 'completeSince'>, staleMs = table.staleMs): FieldText {
+  const since = table.completeSince === undefined ? '' : `Bitacora-Complete-Since: ${table.completeSince}\r\n`;
+  return staleMs === undefined ? since : `${since}Bitacora-Stale-Ms: ${staleMs}\r\n`;
 }
 
 /** The same for a body. It follows another member. */

@@ -1,4 +1,5 @@
 import { isDeepStrictEqual } from 'node:util';
+import { Relations } from '../../formats/query/include-plan.ts';
 import { unlessAborted } from '../../runtime/clock.ts';
 import { BitacoraError } from '../../runtime/errors.ts';
 import type { Logger } from '../../runtime/logger.ts';
@@ -32,8 +33,8 @@ export class Reading {
 
   /** Whether it can take the settings without reading the topic again. */
   fits(settings: TableSettings): boolean {
-    const { readOnly, indexes, columns } = settings;
-    return isDeepStrictEqual({ ...this.settings, readOnly, indexes, columns }, settings);
+    const { readOnly, indexes, columns, relations } = settings;
+    return isDeepStrictEqual({ ...this.settings, readOnly, indexes, columns, relations }, settings);
   }
 
   adopt(settings: TableSettings): void {
@@ -41,6 +42,7 @@ export class Reading {
     this.table.setReadOnly(settings.readOnly);
     this.table.indexes?.set(settings.indexes);
     this.table.columns?.set(settings.columns);
+    if (settings.relations !== this.table.relations.json) this.table.relations = new Relations(settings.relations);
   }
 
   /** Two readings of one table would add up in the metrics. */

@@ -73,9 +73,9 @@ function mayRead(credentials: Credentials | undefined, name: string, key: Buffer
 const nowMs = () => clock.nowMs();
 const copy = (entry: EntryCursor) => entry.copy();
 
-function recall({ table: name, key, credentials }: PlainRead) {
+function recall({ table: name, key, include, credentials }: PlainRead) {
   const table = tables.get(name ?? firstName);
-  if (!table?.isPlain || !mayRead(credentials, table.name, key)) return undefined;
+  if (!table?.isPlain || include !== undefined || !mayRead(credentials, table.name, key)) return undefined;
   const found = table.reader.read(key, 0, key.length, nowMs, copy);
   if (found === undefined) return undefined;
   const reading = { partition: found.partition, position: table.reader.position, found, source: 'log' as const };

@@ -4,8 +4,10 @@ import type { Hint } from '../../formats/query/hints/field-check.ts';
 import type { Query } from '../../formats/query/query.ts';
 import { paced } from '../../runtime/turns.ts';
 import type { StoredValue } from '../../store/store.ts';
+import type { Included, IncludedTables, Inclusion } from '../include/inclusion.ts';
 import { hintsFor } from '../query/hints.ts';
 import type { QueryResult } from '../query/query-run.ts';
+import { atOnce, inSteps, type Steps } from '../steps.ts';
 import type { Table } from '../table.ts';
 
 export interface Match {
@@ -13,6 +15,8 @@ export interface Match {
   readonly stored: StoredValue;
   /** The value as a read shows it, with the fields that the query names. */
   readonly json: string;
+  /** Only with `include`. */
+  readonly included?: Included | undefined;
 }
 
 /** The result of a query as a client gets it. */
@@ -22,6 +26,8 @@ export interface QueryPage extends Omit<QueryResult, 'entries' | 'after' | 'hori
   readonly after: string | undefined;
   /** Why nothing may have matched. */
   readonly hints: readonly Hint[];
+  /** Only with `include`. */
+  readonly included?: IncludedTables | undefined;
 }
 
 export interface PageOptions {
@@ -33,8 +39,14 @@ export interface PageOptions {
   readonly explains?: boolean;
 }
 
-/** Decodes the values of a result. `query` must be within the client's prefixes. It yields whatever it has to wait for, also a turn for other requests. */
-function* cut(table: Table, query: Query, result: QueryResult, { lengthMax, showsKeys, explains }: PageOptions) {
+/** Decodes the values of a result, and adds what they include. `query` must be within the client's prefixes. */
+function* cut(
+  table: Table,
+  query: Query,
+  result: QueryResult,
+  { lengthMax, showsKeys, explains }: PageOptions,
+  inclusion?: Inclusion,
+): Steps<QueryPage> {
   const { format } = table;
   const pace = paced();
   const entries: Match[] = [];
@@ -51,8 +63,9 @@ function* cut(table: Table, query: Query, result: QueryResult, { lengthMax, show
     const schemas = format.hasRecords ? format.value.prepare?.(stored.latin1, stored.contentType) : undefined;
     if (schemas !== undefined) yield schemas;
     const json = shownJson(format.value, stored, query.fields);
-    entries.push({ key, stored, json });
-    length += json.length;
+    const included = inclusion && (yield* inclusion.of(stored));
+    entries.push({ key, stored, json, included });
+    length += json.length + (included?.json.length ?? 0);
   }
   const { count, groups, groupedRows, index, examined, notJson, positions } = result;
   const isEmpty = entries.length === 0 && !count && !groupedRows && after === undefined;
@@ -72,6 +85,7 @@ function* cut(table: Table, query: Query, result: QueryResult, { lengthMax, show
     notJson,
     positions,
     hints,
+    included: inclusion?.end(positions),
   };
 }
 
@@ -79,16 +93,11 @@ function needing(field: string): FieldFilter {
   return Filter.parse(JSON.stringify({ [field]: { $exists: true } })).fields[0]!;
 }
 
-export async function pageOf(...parts: Parameters<typeof cut>): Promise<QueryPage> {
-  const steps = cut(...parts);
-  for (let step = steps.next(); ; step = steps.next()) {
-    if (step.done) return step.value;
-    await step.value;
-  }
+export function pageOf(...parts: Parameters<typeof cut>): Promise<QueryPage> {
+  return inSteps(cut(...parts));
 }
 
 /** undefined: it would have to wait. */
 export function pageAtOnce(...parts: Parameters<typeof cut>): QueryPage | undefined {
-  const step = cut(...parts).next();
-  return step.done ? step.value : undefined;
+  return atOnce(cut(...parts));
 }

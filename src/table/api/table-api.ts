@@ -6,6 +6,8 @@ import type { Right } from '../../runtime/access.ts';
 import { BitacoraError } from '../../runtime/errors.ts';
 import type { ValueView } from '../../store/store.ts';
 import type { HistoryRequest } from '../history/history.ts';
+import { Includes } from '../include/includes.ts';
+import type { Included, IncludedTables } from '../include/inclusion.ts';
 import type { LiveRequest, LiveResults } from '../live/live-results.ts';
 import type { Subscription } from '../live/subscription.ts';
 import type { Consistency, Reading } from '../peers.ts';
@@ -14,6 +16,7 @@ import type { QueryResult } from '../query/query-run.ts';
 import type { Key, Row } from '../rows/row.ts';
 import type { WatchedRows } from '../rows/row-watch.ts';
 import type { Shard } from '../shard/shard.ts';
+import { atOnce, inSteps, type Steps } from '../steps.ts';
 import type { Readings, Table } from '../table.ts';
 import type { ChangeListener, ChangePage, WatchRequest } from '../watch/changes.ts';
 import { LiveQuery } from '../watch/live-query.ts';
@@ -51,6 +54,7 @@ import {
 } from './writing.ts';
 
 export type { KeyVersion } from '../history/history.ts';
+export type { Included, IncludedTables } from '../include/inclusion.ts';
 export { LiveResults } from '../live/live-results.ts';
 export type { LiveOutcome } from '../live/shared-query.ts';
 export type { Subscription } from '../live/subscription.ts';
@@ -67,6 +71,18 @@ export type { Failed } from './writing.ts';
 export interface Found {
   readonly key: Buffer;
   readonly reading: Reading;
+}
+
+/** The same with what its value includes. Both are undefined if the key has no value. */
+export interface FoundIncluding extends Found {
+  readonly included?: Included | undefined;
+  readonly tables?: IncludedTables | undefined;
+}
+
+/** The other tables of a node. */
+export interface OtherTables {
+  /** Throws `table_unknown`. */
+  find(name: string): Table;
 }
 
 /** The same among many keys. Without `key`, the client may not know the bytes. */
@@ -92,13 +108,14 @@ const atOnceBytesMax = 128 * 1024;
 export class TableApi {
   readonly #use: Use;
   readonly #client: Client | undefined;
+  readonly #others: OtherTables | undefined;
   readonly #onWritten: OnWritten | undefined;
 
-  /** Without a client, it has all rights. */
-  constructor(table: Table, client?: Client, onWritten?: OnWritten) {
-    const author = table.recordsAuthors && !client?.isNode ? client?.entry.name : undefined;
-    this.#use = { table, rights: client && new Rights(table.name, client, table.format.hasRecords), author };
+  /** Without a client, it has all rights. Without `others`, it refuses includes. */
+  constructor(table: Table, client?: Client, others?: OtherTables, onWritten?: OnWritten) {
+    this.#use = useOf(table, client);
     this.#client = client;
+    this.#others = others;
     this.#onWritten = onWritten;
   }
 
@@ -179,7 +196,7 @@ export class TableApi {
 
   /** The same table, which also tells of each record that it has written for a request. */
   telling(onWritten: OnWritten): TableApi {
-    return new TableApi(this.#use.table, this.#client, onWritten);
+    return new TableApi(this.#use.table, this.#client, this.#others, onWritten);
   }
 
   /** Reads a row by its text. Returns at once if it is in memory. */
@@ -198,6 +215,19 @@ export class TableApi {
       const reading = await table.read(counting ?? row!.key, left);
       return { key: counting ?? row!.key, reading: counting ? reading : (withoutValue(reading) as Reading) };
     });
+  }
+
+  /** Like `get`, with the rows of other tables that `include` asks for. */
+  async getIncluding(text: Buffer, include: string, consistency: Consistency): Promise<FoundIncluding> {
+    const includes = this.#includes(include);
+    const [found] = await Promise.all([(async () => this.get(text, consistency))(), includes.reach(consistency)]);
+    return inSteps(including(found, includes));
+  }
+
+  /** Like `recall`, with those rows. undefined: `getIncluding` knows more. */
+  recallIncluding(text: Buffer, include: string): FoundIncluding | undefined {
+    const found = this.recall(text);
+    return found && atOnce(including(found, this.#includes(include, true)));
   }
 
   /** Reads as `readMany` does. Rejects if a text is no key of the table. */
@@ -291,11 +321,15 @@ export class TableApi {
     return table.queryLog.measure(within, false, () => table.query(within, consistency));
   }
 
-  /** The same, with the values as JSON. */
+  /** The same, with the values as JSON, and what they include. */
   async queryPage(query: Query, consistency: Consistency, options: PageOptions): Promise<QueryPage> {
     const { table } = this.#use;
     const within = this.#readable(query);
-    const run = async (): Promise<QueryPage> => pageOf(table, within, await table.query(within, consistency), options);
+    const includes = query.texts.include === undefined ? undefined : this.#includes(query.texts.include);
+    const run = async (): Promise<QueryPage> => {
+      const [result] = await Promise.all([table.query(within, consistency), includes?.reach(consistency)]);
+      return pageOf(table, within, result, options, includes?.begin());
+    };
     return table.queryLog.measure(within, false, run);
   }
 
@@ -306,7 +340,9 @@ export class TableApi {
     const result = (rights?.allow('read') ?? true) && !table.format.hasRecords ? table.queryAtOnce(query) : undefined;
     let bytes = 0;
     for (const [, { latin1 }] of result?.entries ?? []) bytes += latin1.length;
-    const page = result === undefined || bytes > atOnceBytesMax ? undefined : pageAtOnce(table, query, result, options);
+    if (result === undefined || bytes > atOnceBytesMax) return undefined;
+    const inclusion = query.texts.include === undefined ? undefined : this.#includes(query.texts.include, true).begin();
+    const page = pageAtOnce(table, query, result, options, inclusion);
     if (page !== undefined) table.queryLog.note(query, false, startMs, page);
     return page;
   }
@@ -439,6 +475,19 @@ export class TableApi {
     return within;
   }
 
+  /** `isQuiet`: it logs no refusal. */
+  #includes(text: string, isQuiet = false): Includes {
+    const others = this.#others;
+    if (others === undefined)
+      throw new BitacoraError(
+        'parameter_invalid',
+        '"include" needs a node, which has the other tables. Leave it out here.',
+      );
+    const given = this.#client;
+    const client = given && isQuiet ? { entry: given.entry, latestEntry: () => given.entry, audit: () => {} } : given;
+    return new Includes(text, this.#use, (name) => useOf(others.find(name), client));
+  }
+
   #recallKey(text: Buffer): Buffer | undefined {
     const { table, rights } = this.#use;
     return table.keys!.recall(text, rights?.scope('read'))?.key;
@@ -472,4 +521,16 @@ export class TableApi {
     for (const record of records) this.#onWritten?.(record);
     return result;
   }
+}
+
+function useOf(table: Table, client: Client | undefined): Use {
+  const author = table.recordsAuthors && !client?.isNode ? client?.entry.name : undefined;
+  return { table, rights: client && new Rights(table.name, client, table.format.hasRecords), author };
+}
+
+function* including({ key, reading }: Found, includes: Includes): Steps<FoundIncluding> {
+  if (reading.found === undefined) return { key, reading };
+  const inclusion = includes.begin();
+  const included = yield* inclusion.of(reading.found);
+  return { key, reading, included, tables: inclusion.end() };
 }

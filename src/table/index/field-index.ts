@@ -34,6 +34,7 @@ export interface SavedIndex {
 export class FieldIndex {
   /** The fields, separated by commas. */
   readonly name: string;
+  readonly fields: readonly string[];
   readonly paths: readonly Path[];
   readonly texts = new SortedTexts();
   /** It has the keys with ids below this. */
@@ -48,6 +49,7 @@ export class FieldIndex {
 
   constructor(fields: readonly string[]) {
     this.name = fields.join();
+    this.fields = fields;
     this.paths = fields.map((field) => new Path(field));
   }
 

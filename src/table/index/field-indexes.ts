@@ -90,8 +90,8 @@ export class FieldIndexes implements RowObserver {
   }
 
   get status(): IndexStatus[] {
-    return this.all.map(({ paths, failure, isBuilt, texts }) => ({
-      fields: paths.map(({ name }) => name),
+    return this.all.map(({ fields, failure, isBuilt, texts }) => ({
+      fields,
       state: failure !== undefined ? 'failed' : isBuilt ? 'ready' : 'building',
       reason: failure,
       bytes: texts.bytes,
@@ -100,7 +100,7 @@ export class FieldIndexes implements RowObserver {
 
   /** Keeps the indexes that it has already. Throws `parameter_invalid`. */
   set(list: IndexList): void {
-    const known = new Map(this.all.map((index) => [JSON.stringify(index.paths.map(({ name }) => name)), index]));
+    const known = new Map(this.all.map((index) => [JSON.stringify(index.fields), index]));
     const all = list.map((fields) => known.get(JSON.stringify(fields)) ?? new FieldIndex(fields));
     // A query that is under way notices that its index is no longer built.
     for (const index of this.all) if (!all.includes(index)) index.clear();

@@ -40,8 +40,8 @@ export class LocalQueries {
   /** undefined: it would have to wait, or no index answers it. */
   resultAtOnce(query: Query): QueryResult | undefined {
     const { keys, replica, store } = this.#options;
-    if (query.grouping !== undefined || keys?.haveSpellings || !replica.hasCaughtUp || !store.isOrdered)
-      return undefined;
+    if (query.grouping !== undefined || !replica.hasCaughtUp || !store.isOrdered) return undefined;
+    if (keys?.haveSpellings && !keys.isWhole) return undefined;
     return new EntryRun(this.#partsFor(undefined), query).resultAtOnce();
   }
 

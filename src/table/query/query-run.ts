@@ -254,7 +254,8 @@ export abstract class QueryRun<Result> implements EveryRow {
   #plan(): Plan | undefined {
     const { rows, indexes } = this.parts;
     const { query } = this;
-    return query.isPrivate ? privatePlanOf(query, indexes.all, rows, this.reader) : planOf(query, indexes.all);
+    const usable = query.index === undefined ? indexes.all : indexes.all.filter(({ name }) => name === query.index);
+    return query.isPrivate ? privatePlanOf(query, usable, rows, this.reader) : planOf(query, usable);
   }
 
   /** A count or groups need every match. Columns find many of them faster than an index does, once they are built. */

@@ -81,6 +81,12 @@ export class KeyFinder implements Lookup {
     return !this.values.areUnique && !this.isPlain;
   }
 
+  /** Whether the index has every key, so that `ready` would not wait. */
+  get isWhole(): boolean {
+    const { index } = this;
+    return index.isBuilt && index.working === undefined && index.problem === undefined;
+  }
+
   /** Whether a scan can be by value. Nodes of release 0.1.0 that keep a part of the table know only bytes. */
   get haveOrder(): boolean {
     const { peers, topic } = this.#options;

@@ -1,0 +1,125 @@
+import { BitacoraError } from '../../runtime/errors.ts';
+import { checkKept, type Keep } from '../kept/kept-fields.ts';
+import { Filter } from './filter.ts';
+import { type Include, includeLimits, type Link, parseIncludes, tooDeep, tooMany } from './include.ts';
+import type { Order } from './order.ts';
+import { invalid, shown } from './path.ts';
+
+/** The setting `relations` of a table. */
+export class Relations {
+  /** undefined: the table has none. */
+  readonly json: string | undefined;
+  readonly all: readonly Include[];
+
+  /** Throws `parameter_invalid`. */
+  constructor(json?: string) {
+    this.json = json;
+    this.all = json === undefined ? [] : parseIncludes(json);
+    const loose = this.all.find(({ link }) => link === undefined);
+    if (loose !== undefined) throw invalid(`The relation ${shown(loose.name)} needs "table", and "key" or "on".`);
+  }
+}
+
+/** What decides whether a table can take part in an include. Both a table and its settings can tell. */
+export interface Includable {
+  readonly name: string;
+  readonly relations: Relations;
+  readonly keep: Keep | undefined;
+  readonly hasRecords: boolean;
+  readonly isSharded: boolean;
+  /** The fields of each index. */
+  indexes(): readonly (readonly string[])[];
+}
+
+/** An include with all that its relation adds, and with its table. */
+export interface PlannedInclude<T> extends Omit<Include, 'link' | 'include'> {
+  readonly link: Link;
+  readonly source: T;
+  /** The fields of the index that finds the rows of `on`. */
+  readonly index: readonly string[] | undefined;
+  readonly include: readonly PlannedInclude<T>[];
+}
+
+/** Throws `parameter_invalid`, `index_missing`, and what `find` throws. */
+export function planIncludes<T extends Includable>(
+  includes: readonly Include[],
+  parent: T,
+  find: (table: string) => T,
+): readonly PlannedInclude<T>[] {
+  let count = 0;
+  const plan = (given: Include, from: T, depth: number): PlannedInclude<T> => {
+    if (depth > includeLimits.depth) throw tooDeep();
+    count += 1;
+    if (count > includeLimits.count) throw tooMany();
+    const { name, link, where, fields, order, limit, include = [] } = given.link ? given : refined(given, from);
+    const source = find(link!.table);
+    checkLink(name, link!, from, source);
+    if (link!.by === 'key' && (order !== undefined || limit !== undefined))
+      throw invalid(`The include ${shown(name)} has one row, so leave "sort" and "limit" out.`);
+    if (source.keep?.fields !== undefined) {
+      const paths = [...(where?.fields ?? []), ...(order?.fields ?? [])].map(({ path }) => path.name);
+      checkKept(source.keep, [...paths, ...(fields?.names ?? [])]);
+    }
+    const index = link!.by === 'on' ? indexFor(name, link!, source, order) : undefined;
+    const inner = include.map((each) => plan(each, source, depth + 1));
+    return { name, link: link!, source, index, where, fields, order, limit, include: inner };
+  };
+  return includes.map((include) => plan(include, parent, 1));
+}
+
+function refined(given: Include, { name: table, relations }: Includable): Include {
+  const relation = relations.all.find(({ name }) => name === given.name);
+  if (relation !== undefined) return merged(relation, given);
+  const known = relations.all.map(({ name }) => name).join(', ') || 'none';
+  throw invalid(
+    `Table "${table}" has no relation ${shown(given.name)}; it has: ${known}. Add it to "relations" in the table's settings, or give the include "table", and "key" or "on".`,
+  );
+}
+
+/** Both filters must hold, and nested includes add up. Anything else that is given replaces what the relation has. */
+function merged(relation: Include, given: Include): Include {
+  if (given.link !== undefined) return given;
+  const inner = new Map(relation.include?.map((each) => [each.name, each]));
+  for (const each of given.include ?? []) {
+    const known = inner.get(each.name);
+    inner.set(each.name, known === undefined ? each : merged(known, each));
+  }
+  return {
+    name: given.name,
+    link: relation.link,
+    where: relation.where && given.where ? Filter.both(relation.where, given.where) : (given.where ?? relation.where),
+    fields: given.fields ?? relation.fields,
+    order: given.order ?? relation.order,
+    limit: given.limit ?? relation.limit,
+    include: [...inner.values()],
+  };
+}
+
+function checkLink(name: string, { by, parentFields, names }: Link, parent: Includable, source: Includable): void {
+  const refuse = (why: string): Error =>
+    invalid(`The include ${shown(name)} cannot use table "${source.name}": ${why}`);
+  if (source.isSharded)
+    throw refuse('with SHARD, this node keeps only a part of it. Ask a node that keeps the whole table.');
+  if (source.hasRecords) throw refuse('it has records as rows, and keeps only the newest of them. Query it by itself.');
+  checkKept(
+    parent.keep,
+    parentFields.map((path) => path.name),
+  );
+  if (by === 'on') checkKept(source.keep, names);
+}
+
+/** One that goes on with the first field of the sort lets a list end at its limit. */
+function indexFor(name: string, { names }: Link, source: Includable, order: Order | undefined): readonly string[] {
+  const fitting = source
+    .indexes()
+    .filter((fields) => names.every((each) => fields.includes(each) && fields.indexOf(each) < names.length));
+  const sortedBy = order?.fields[0]?.path.name;
+  const index = fitting.find((fields) => fields[names.length] === sortedBy) ?? fitting[0];
+  if (index !== undefined) return index;
+  const wanted = sortedBy === undefined || names.includes(sortedBy) ? names : [...names, sortedBy];
+  const listed = wanted.length === 1 ? wanted[0] : `[${wanted.join(', ')}]`;
+  throw new BitacoraError(
+    'index_missing',
+    `The include ${shown(name)} needs an index. Add "indexes: [${listed}]" to the settings of table "${source.name}", or set INDEXES=${source.name}:${wanted.join('+')}.`,
+  );
+}

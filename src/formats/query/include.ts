@@ -1,0 +1,159 @@
+import { documentOf, isValid } from '../json/bytes.ts';
+import { membersOf } from '../json/text.ts';
+import { Filter } from './filter.ts';
+import { Order } from './order.ts';
+import { invalid, isFieldName, Path, shown } from './path.ts';
+import { Projection } from './projection.ts';
+
+/** docs/INCLUDES.md states them. */
+export const includeLimits = {
+  textBytes: 65_536,
+  count: 16,
+  depth: 2,
+  fields: 8,
+  limit: 1_000,
+  nameLength: 100,
+} as const;
+
+/** How rows of another table belong to a parent. */
+export interface Link {
+  readonly table: string;
+  /** `key`: the parent's fields make a key of the table. `on`: they equal fields of its rows. */
+  readonly by: 'key' | 'on';
+  readonly parentFields: readonly Path[];
+  /** For each of those, the part of the key or the child's field. Empty if the one field is the whole key. */
+  readonly names: readonly string[];
+  /** The same, only for `on`. */
+  readonly childFields: readonly Path[];
+}
+
+/** One member of `include`, or one relation of a table. */
+export interface Include {
+  readonly name: string;
+  /** undefined: it is that of the relation with this name. */
+  readonly link?: Link | undefined;
+  readonly where?: Filter | undefined;
+  readonly fields?: Projection | undefined;
+  readonly order?: Order | undefined;
+  readonly limit?: number | undefined;
+  readonly include?: readonly Include[] | undefined;
+}
+
+const members = ['table', 'key', 'on', 'where', 'fields', 'sort', 'limit', 'include'];
+const example = '{"customer":{"table":"customers","key":"customer_id"}}';
+
+/** Reads names with commas between them, an array of names, or an object of includes. Throws `parameter_invalid`. */
+export function parseIncludes(text: string): readonly Include[] {
+  if (Buffer.byteLength(text) > includeLimits.textBytes)
+    throw invalid(`"include" may have up to ${includeLimits.textBytes} bytes.`);
+  if (!/^\s*[[{]/.test(text)) return named(text.split(','));
+  if (!isValid(documentOf(text))) throw invalid(`"include" is not JSON. Write one like ${example}.`);
+  return includesIn(text.trim(), 1);
+}
+
+function includesIn(json: string, depth: number): readonly Include[] {
+  if (depth > includeLimits.depth) throw tooDeep();
+  if (json.startsWith('[')) return named(namesIn(json, '"include"'));
+  if (!json.startsWith('{')) throw invalid(`"include" must be an array of names, or an object such as ${example}.`);
+  const all = uniqueMembers(json, '"include"');
+  if (all.size > includeLimits.count) throw tooMany();
+  return [...all].map(([name, member]) => includeOf(checkedName(name), member, depth));
+}
+
+/** `lines.product` is `product` inside `lines`. */
+function named(names: readonly string[]): readonly Include[] {
+  if (names.length > includeLimits.count) throw tooMany();
+  const inner = new Map<string, string[]>();
+  for (const each of names) {
+    const [first, second, ...deeper] = each.trim().split('.').map(checkedName);
+    if (deeper.length > 0) throw tooDeep();
+    const known = inner.get(first!) ?? [];
+    inner.set(first!, second === undefined || known.includes(second) ? known : [...known, second]);
+  }
+  return [...inner].map(([name, list]) => ({ name, include: list.map((each) => ({ name: each })) }));
+}
+
+function includeOf(name: string, json: string, depth: number): Include {
+  const place = `The include ${shown(name)}`;
+  if (!json.startsWith('{')) throw invalid(`${place} must be an object. Write {} for the relation of this name.`);
+  const texts = uniqueMembers(json, place);
+  const stranger = [...texts.keys()].find((each) => !members.includes(each));
+  if (stranger !== undefined)
+    throw invalid(`${place} has a member ${shown(stranger)}. Known members: ${members.join(', ')}.`);
+  const read = <T>(member: string, parse: (text: string) => T): T | undefined =>
+    texts.has(member) ? parse(texts.get(member)!) : undefined;
+  return {
+    name,
+    link: linkOf(texts, place),
+    where: read('where', Filter.parse),
+    fields: read('fields', (text) => new Projection(namesIn(text, `${place}: "fields"`))),
+    order: read('sort', (text) => new Order(namesIn(text, `${place}: "sort"`))),
+    limit: read('limit', (text) => {
+      const limit: unknown = JSON.parse(text);
+      if (typeof limit === 'number' && Number.isInteger(limit) && limit >= 1 && limit <= includeLimits.limit)
+        return limit;
+      throw invalid(`${place}: "limit" must be a whole number from 1 to ${includeLimits.limit}.`);
+    }),
+    include: read('include', (text) => includesIn(text, depth + 1)),
+  };
+}
+
+function linkOf(texts: ReadonlyMap<string, string>, place: string): Link | undefined {
+  const [tableJson, key, on] = [texts.get('table'), texts.get('key'), texts.get('on')];
+  if (tableJson === undefined && key === undefined && on === undefined) return undefined;
+  if (!tableJson?.startsWith('"')) throw invalid(`${place} needs "table", the name of the table to include.`);
+  if ((key === undefined) === (on === undefined))
+    throw invalid(`${place} needs either "key", for one row, or "on", for a list of rows.`);
+  const [table, by, json] = [JSON.parse(tableJson) as string, key === undefined ? 'on' : 'key', (key ?? on)!] as const;
+  if (by === 'key' && json.startsWith('"'))
+    return { table, by, parentFields: [fieldIn(json)], names: [], childFields: [] };
+  const pairs = json.startsWith('{') ? uniqueMembers(json, `${place}: "${by}"`) : new Map<string, string>();
+  const fields = [...pairs.values()];
+  if (pairs.size === 0 || pairs.size > includeLimits.fields || !fields.every((field) => field.startsWith('"'))) {
+    const form =
+      by === 'key' ? 'a field, or an object such as {"PART_OF_KEY":"FIELD"}' : 'an object such as {"order_id":"id"}';
+    throw invalid(`${place}: "${by}" must be ${form}, with 1 to ${includeLimits.fields} members.`);
+  }
+  const names = [...pairs.keys()];
+  return { table, by, parentFields: fields.map(fieldIn), names, childFields: by === 'on' ? names.map(fieldOf) : [] };
+}
+
+function fieldIn(json: string): Path {
+  return fieldOf(JSON.parse(json) as string);
+}
+
+function fieldOf(name: string): Path {
+  if (!isFieldName(name)) throw invalid(`${shown(name)} is no field: those do not begin with $.`);
+  return new Path(name);
+}
+
+function namesIn(json: string, place: string): readonly string[] {
+  const names: unknown = JSON.parse(json);
+  if (Array.isArray(names) && names.every((name) => typeof name === 'string')) return names;
+  throw invalid(`${place} must be an array of names.`);
+}
+
+function uniqueMembers(json: string, place: string): ReadonlyMap<string, string> {
+  const texts = new Map<string, string>();
+  for (const [name, member] of membersOf(json)) {
+    if (texts.has(name)) throw invalid(`${place} has ${shown(name)} twice.`);
+    texts.set(name, member);
+  }
+  return texts;
+}
+
+/** Such a name needs no escapes in JSON. */
+function checkedName(name: string): string {
+  if (name.length <= includeLimits.nameLength && /^[\p{L}\p{M}\p{N}_-]+$/u.test(name)) return name;
+  throw invalid(
+    `${shown(name)} cannot name an include. Use up to ${includeLimits.nameLength} letters, digits, _ and -.`,
+  );
+}
+
+export function tooDeep(): Error {
+  return invalid(`Includes may be nested ${includeLimits.depth} levels deep, with those that relations have.`);
+}
+
+export function tooMany(): Error {
+  return invalid(`A request may have up to ${includeLimits.count} includes, with the nested ones.`);
+}

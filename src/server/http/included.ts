@@ -1,0 +1,19 @@
+import type { Included, IncludedTables } from '../../table/api/table-api.ts';
+import { namedTopic } from '../other-topic.ts';
+import { formatPositions } from './session-position.ts';
+
+// The members that `include` adds to a response. Each follows another member, and is empty for a request without it.
+
+export function includedMembers(included: Included | undefined): string {
+  if (included === undefined) return '';
+  return `,"included":${included.json}${included.cut.length === 0 ? '' : `,"cut":${JSON.stringify(included.cut)}`}`;
+}
+
+export function positionsMember(included: IncludedTables | undefined): string {
+  if (included === undefined) return '';
+  // Neither the name of a table nor a position needs escapes.
+  const members = included.tables.map(
+    (table) => `"${table.name}":"${formatPositions(table.positions.entries(), namedTopic(table))}"`,
+  );
+  return `,"positions":{${members.join()}}`;
+}

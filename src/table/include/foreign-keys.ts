@@ -1,0 +1,43 @@
+import { type Document, missing, openBracket, skipValue } from '../../formats/json/bytes.ts';
+import { plainNumber } from '../../formats/numbers.ts';
+import type { Link } from '../../formats/query/include.ts';
+import type { Path } from '../../formats/query/path.ts';
+import { kindAt, kinds, timeMarkAt } from '../../formats/query/value-text.ts';
+import { readableText, timeForms, withoutTimeMarks } from '../../formats/times/time.ts';
+import { keyBytesMax } from '../keys.ts';
+
+/** The JSON of each field that leads to other rows. undefined: one is missing, null, a list or too long, and so matches nothing. */
+export function foreignValues({ parentFields }: Link, parent: Document | undefined): string[] | undefined {
+  if (parent === undefined) return undefined;
+  const values: string[] = [];
+  for (const path of parentFields) {
+    const value = jsonIn(path, parent);
+    if (value === undefined) return undefined;
+    values.push(value);
+  }
+  return values;
+}
+
+function jsonIn(path: Path, parent: Document): string | undefined {
+  const { document, at } = path.reach(parent);
+  const { bytes } = document;
+  if (at === missing || bytes[at] === openBracket || kindAt(document, at) === kinds.null) return undefined;
+  const end = skipValue(bytes, at, document.end);
+  if (end - at > keyBytesMax) return undefined;
+  const mark = timeMarkAt(document, at);
+  if (mark > 0) return `"${readableText(bytes.toString('latin1', at + 2, end - 1), timeForms[mark - 1]!)}"`;
+  const json = bytes.toString('utf8', at, end);
+  return json.startsWith('{') ? withoutTimeMarks(json) : json;
+}
+
+/** The text that `?key=` would have for the values. `quotesStrings`: the keys are JSON. undefined: there is none. */
+export function keyTextOf({ names }: Link, values: readonly string[], quotesStrings: boolean): Buffer | undefined {
+  let text = values[0]!;
+  if (names.length > 0) text = `{${names.map((name, i) => `${JSON.stringify(name)}:${values[i]}`).join()}}`;
+  else if (/^[-\d]/.test(text)) text = /^[1-9]\d*$/.test(text) ? text : plainNumber(text);
+  else if (text.startsWith('"') && !quotesStrings) text = JSON.parse(text) as string;
+  // Half of a surrogate pair has no bytes in UTF-8.
+  if (text === '' || /\p{Surrogate}/u.test(text)) return undefined;
+  const bytes = Buffer.from(text);
+  return bytes.length > keyBytesMax ? undefined : bytes;
+}

@@ -1,0 +1,93 @@
+import { parseIncludes } from '../../formats/query/include.ts';
+import { type PlannedInclude, planIncludes } from '../../formats/query/include-plan.ts';
+import { invalid, shown } from '../../formats/query/path.ts';
+import { BitacoraError } from '../../runtime/errors.ts';
+import type { Use } from '../api/rows-for.ts';
+import type { Consistency } from '../peers.ts';
+import type { Table } from '../table.ts';
+import { Inclusion, type ReadListener } from './inclusion.ts';
+import { Source } from './source.ts';
+
+/** The other tables of a node, as one client may use them. Throws `table_unknown`. */
+export type Neighbors = (name: string) => Use;
+
+/** The includes of one request, with the tables and the rights that it has at its start. See docs/adr/0036-includes.md. */
+export class Includes {
+  readonly own: Source;
+  readonly plan: readonly PlannedInclude<Source>[];
+  /** The tables that rows are included from, each once. */
+  readonly sources: readonly Source[];
+  readonly #text: string;
+  readonly #neighbors: Neighbors;
+
+  /** Throws `parameter_invalid`, `table_unknown`, `access_denied` or `index_missing`. */
+  constructor(text: string, own: Use, neighbors: Neighbors) {
+    const sources: Source[] = [];
+    this.own = new Source(own);
+    this.sources = sources;
+    this.#text = text;
+    this.#neighbors = neighbors;
+    this.plan = planIncludes(parseIncludes(text), this.own, (name) => {
+      const known = sources.find((source) => source.name === name);
+      if (known !== undefined) return known;
+      const source = name === this.own.name ? this.own : new Source(neighbors(name));
+      source.use.rights?.checkAny('read', 'read');
+      sources.push(source);
+      return source;
+    });
+    this.plan.forEach(checkKeyParts);
+  }
+
+  get tables(): readonly Table[] {
+    return this.sources.map(({ table }) => table);
+  }
+
+  /** Equal for clients that get the same included rows from the same tables. */
+  get name(): string {
+    const parts = [this.own, ...this.sources].map(({ table, relations, use }) => [
+      table.name,
+      table.topic,
+      relations.json,
+      use.rights?.prefixes('read').map((prefix) => prefix.toString('latin1')),
+    ]);
+    return JSON.stringify([this.#text, parts]);
+  }
+
+  /** Returns a function that tells whether a table, its relations, or the client's right to read it is no longer as at the start. */
+  watch(): () => boolean {
+    const rights = this.sources.map(({ use }) => use.rights?.watch('read'));
+    const isOutdated = ({ table, relations }: Source): boolean => {
+      try {
+        return table.relations !== relations || this.#neighbors(table.name).table !== table;
+      } catch (error) {
+        if (error instanceof BitacoraError) return true;
+        throw error;
+      }
+    };
+    return () => isOutdated(this.own) || this.sources.some(isOutdated) || rights.some((changed) => changed?.());
+  }
+
+  /** Waits until the included tables are as the client asks. The positions of a session belong to the request's own table. */
+  async reach({ level }: Consistency): Promise<void> {
+    if (level === 'linearizable') await Promise.all(this.sources.map(({ table }) => table.reachEnd()));
+  }
+
+  /** Begins the work for one response. */
+  begin(onRead?: ReadListener): Inclusion {
+    return new Inclusion(this, onRead);
+  }
+}
+
+/** A composite key with a misspelt part would find nothing, as if all rows were missing. */
+function checkKeyParts({ name, link: { by, names }, source, include }: PlannedInclude<Source>): void {
+  include.forEach(checkKeyParts);
+  if (by !== 'key' || names.length === 0) return;
+  const { table, rights } = source.use;
+  const refusal = `The include ${shown(name)} names the parts of a key, but the keys of table "${table.name}"`;
+  if (table.keys === undefined || table.keys.values.areUnique)
+    throw invalid(`${refusal} have none. Name one field in "key", or set the table's keyFormat.`);
+  // The keys of others must not change what a client with prefixes gets.
+  const shapes = table.keys.isWhole && (rights?.allow('read') ?? true) ? [...table.keys.values.orders.shapes] : [];
+  if (shapes.length === 0 || shapes.some((shape) => names.every((part) => shape.names.includes(part)))) return;
+  throw invalid(`${refusal} have ${shapes[0]!.names.slice(0, 20).map(shown).join(', ')}.`);
+}

@@ -1,0 +1,220 @@
+import { attempt } from '../../formats/codec.ts';
+import type { Document } from '../../formats/json/bytes.ts';
+import { itemsOf, JsonReader } from '../../formats/json/text.ts';
+import { DocumentReader, shownJson } from '../../formats/query/documents.ts';
+import { Filter } from '../../formats/query/filter.ts';
+import type { PlannedInclude } from '../../formats/query/include-plan.ts';
+import { Order, type Place } from '../../formats/query/order.ts';
+import type { Query } from '../../formats/query/query.ts';
+import { BitacoraError } from '../../runtime/errors.ts';
+import { paced } from '../../runtime/turns.ts';
+import type { StoredValue } from '../../store/store.ts';
+import { missingSchema } from '../query/query-run.ts';
+import { awaited, type Steps } from '../steps.ts';
+import type { Table } from '../table.ts';
+import { foreignValues, keyTextOf } from './foreign-keys.ts';
+import type { Includes } from './includes.ts';
+import type { Source } from './source.ts';
+
+type Planned = PlannedInclude<Source>;
+
+/** What one entry gets. */
+export interface Included {
+  /** An object with a member for each include. */
+  readonly json: string;
+  /** The lists that have more rows than their limit, such as `lines` and `lines.2.parts`. */
+  readonly cut: readonly string[];
+}
+
+/** How far this node had read the tables of a response, its own first. */
+export interface IncludedTables {
+  readonly tables: readonly (Pick<Table, 'name' | 'topic'> & { readonly positions: readonly number[] })[];
+  /** The highest `Table.staleMs` of them. */
+  readonly staleMs: number | undefined;
+}
+
+/** Hears of each read before it is made. */
+export interface ReadListener {
+  /** The row that `?key=` finds with this text. */
+  key(source: Source, text: Buffer): void;
+  /** The rows that match the filter. Its first conditions are those of `on`. */
+  children(source: Source, filter: Filter): void;
+  /** After a read: the value is in the response. */
+  found(source: Source, stored: StoredValue): void;
+}
+
+/** For the includes of one entry. docs/INCLUDES.md states them. */
+const entryLimits = { rows: 10_000, length: 16 * 1024 * 1024 } as const;
+const defaultLimit = 100;
+const byKey = new Order([]);
+const everyKey = [Buffer.alloc(0)];
+const nestedMember = '$included';
+
+/** Finds the included rows for one response. Its steps throw `include_too_large`, and as a query does. */
+export class Inclusion {
+  readonly #includes: Includes;
+  readonly #onRead: ReadListener | undefined;
+  readonly #pace = paced();
+  readonly #deadlineMs: number;
+  /** Of the entry at hand. */
+  #rows = 0;
+  #length = 0;
+  #cut: string[] = [];
+
+  constructor(includes: Includes, onRead: ReadListener | undefined) {
+    const { table } = includes.own;
+    this.#includes = includes;
+    this.#onRead = onRead;
+    this.#deadlineMs = table.clock.monotonicMs() + table.readTimeoutMs;
+  }
+
+  /** For a value of the request's own table. */
+  *of(stored: StoredValue): Steps<Included> {
+    const { own, plan } = this.#includes;
+    this.#rows = 0;
+    this.#length = 0;
+    this.#cut = [];
+    const json = yield* this.#members(plan, yield* documentOf(own, stored), '');
+    return { json, cut: this.#cut };
+  }
+
+  /** Call it after all entries. Without `ownPositions`, they are those that the request's own table has now. */
+  end(ownPositions?: readonly number[]): IncludedTables {
+    const { own, sources } = this.#includes;
+    // A table that was closed meanwhile has no positions.
+    for (const source of sources) source.checkWhole();
+    let staleMs: number | undefined;
+    const tables = [own, ...sources.filter((source) => source !== own)].map((source) => {
+      const { name, topic, staleMs: ms, positions } = source.table;
+      if (ms !== undefined) staleMs = Math.max(ms, staleMs ?? 0);
+      const isReadOnce = source === own && !sources.includes(own);
+      return { name, topic, positions: (isReadOnce && ownPositions) || [...positions] };
+    });
+    return { tables, staleMs };
+  }
+
+  *#members(plan: readonly Planned[], parent: Document | undefined, place: string): Steps<string> {
+    let json = '';
+    for (const include of plan) {
+      const turn = this.#pace();
+      if (turn !== undefined) yield* this.#after(turn);
+      const values = foreignValues(include.link, parent);
+      const at = place + include.name;
+      const rows = yield* include.link.by === 'key' ? this.#one(include, values, at) : this.#list(include, values, at);
+      json += `${json === '' ? '' : ','}"${include.name}":${rows}`;
+    }
+    return `{${json}}`;
+  }
+
+  *#one(include: Planned, values: readonly string[] | undefined, place: string): Steps<string> {
+    const { source, link, where } = include;
+    const { format } = source.table;
+    const text = values && keyTextOf(link, values, format.names.key === 'json');
+    if (text === undefined) return 'null';
+    this.#onRead?.key(source, text);
+    const stored = yield* source.valueOf(text);
+    if (stored === undefined) return 'null';
+    const document = yield* documentOf(source, stored);
+    if (document === undefined) return this.#counted(source, stored, withoutJson(include, stored));
+    const matches = where?.matchesInTurns(document) ?? true;
+    if (!(matches instanceof Promise ? yield* awaited(() => matches) : matches)) return 'null';
+    return yield* this.#row(include, stored, document, place);
+  }
+
+  *#list(include: Planned, values: readonly string[] | undefined, place: string): Steps<string> {
+    const { source, where, limit = defaultLimit } = include;
+    // A value that no filter can have equals nothing.
+    const equal = values && attempt(() => Filter.equal(include.link.childFields, values));
+    if (equal === undefined) return '[]';
+    const filter = where === undefined ? equal : Filter.both(equal, where);
+    this.#onRead?.children(source, filter);
+    const rows: string[] = [];
+    /** A row whose sort fields change may be on two pages. */
+    let seen: Set<string> | undefined;
+    let after: Place | undefined;
+    // A page also ends at a size, and loses rows that change while it is made.
+    do {
+      const page = yield* source.resultOf(queryOf(include, filter, limit - rows.length, after), this.#deadlineMs);
+      ({ after } = page);
+      if (after !== undefined && rows.length + page.entries.length < limit) seen ??= new Set();
+      for (const [key, stored] of page.entries) {
+        if (seen !== undefined && seen.size === seen.add(key.toString('latin1')).size) continue;
+        const turn = this.#pace();
+        if (turn !== undefined) yield* this.#after(turn);
+        const document = include.include.length === 0 ? undefined : yield* documentOf(source, stored);
+        rows.push(yield* this.#row(include, stored, document, `${place}.${rows.length}`));
+      }
+      if (after !== undefined) this.#checkTime();
+    } while (after !== undefined && rows.length < limit);
+    if (after !== undefined) this.#cut.push(place);
+    return `[${rows.join()}]`;
+  }
+
+  *#row(include: Planned, stored: StoredValue, document: Document | undefined, place: string): Steps<string> {
+    const { source, fields, include: inner } = include;
+    const json = this.#counted(source, stored, shownJson(source.table.format.value, stored, fields).trim());
+    if (inner.length === 0 || !json.startsWith('{')) return json;
+    const own = itemsOf(json).filter((member) => new JsonReader(member).name() !== nestedMember);
+    return `{${[...own, `"${nestedMember}":${yield* this.#members(inner, document, `${place}.`)}`].join()}}`;
+  }
+
+  #counted(source: Source, stored: StoredValue, json: string): string {
+    this.#onRead?.found(source, stored);
+    this.#rows += 1;
+    this.#length += json.length;
+    if (this.#rows <= entryLimits.rows && this.#length <= entryLimits.length) return json;
+    const limit = this.#rows > entryLimits.rows ? `${entryLimits.rows} rows` : `${entryLimits.length} characters`;
+    const detail = `The includes of one entry have more than ${limit}. Give them a lower "limit", or fewer "fields".`;
+    throw new BitacoraError('include_too_large', detail);
+  }
+
+  *#after(turn: Promise<void>): Steps<void> {
+    this.#checkTime();
+    yield turn;
+  }
+
+  #checkTime(): void {
+    const { clock, readTimeoutMs } = this.#includes.own.table;
+    if (clock.monotonicMs() <= this.#deadlineMs) return;
+    const detail = `The includes did not end within ${readTimeoutMs} ms. Ask for fewer entries, or give each list an index that has the fields of "on" and then the first of "sort".`;
+    throw new BitacoraError('query_too_slow', detail);
+  }
+}
+
+function queryOf({ order = byKey, index }: Planned, filter: Filter, limit: number, after: Place | undefined): Query {
+  return {
+    texts: {},
+    filter,
+    grouping: undefined,
+    order,
+    fields: undefined,
+    limit,
+    after,
+    prefixes: everyKey,
+    isPrivate: false,
+    isCount: false,
+    index: index!.join(),
+  };
+}
+
+/** undefined: the value is not JSON. */
+function* documentOf({ table }: Source, stored: StoredValue): Steps<Document | undefined> {
+  const format = table.format.value;
+  const reader = new DocumentReader(format);
+  let document = reader.of(stored);
+  if (document === 'lacking') {
+    yield async () => format.prepare?.(stored.latin1, stored.contentType);
+    document = reader.of(stored);
+  }
+  if (document === 'lacking') throw missingSchema();
+  return document === 'not JSON' ? undefined : document;
+}
+
+/** Text has no fields, and matches no filter. A row that cannot be decoded must not pass for a missing one. */
+function withoutJson({ source, where, fields }: Planned, { latin1, contentType }: StoredValue): string {
+  const members = source.table.format.value.members(latin1, contentType);
+  const { value, encoding, decodeError } = JSON.parse(`{${members}}`) as Record<string, unknown>;
+  if (decodeError !== undefined || encoding !== undefined)
+    return JSON.stringify({ $decodeError: decodeError ?? 'It is neither JSON nor text.' });
+  return where !== undefined ? 'null' : fields !== undefined ? '{}' : JSON.stringify(value);
+}
