@@ -1,6 +1,6 @@
-import { FatalError } from '../runtime/errors.ts';
 import { hasOnlyRows } from '../formats/kept/kept-fields.ts';
 import { schemaHeadersIn, withoutSchemaId } from '../formats/schema-id.ts';
+import { FatalError } from '../runtime/errors.ts';
 import { ArenaStore } from '../store/arena-store.ts';
 import { timeHeaders } from '../store/expiry.ts';
 import { keyHash } from '../store/key-hash.ts';

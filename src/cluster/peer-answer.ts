@@ -1,9 +1,16 @@
 import { isNote, shownType } from '../formats/kept/row-note.ts';
 import { BitacoraError } from '../runtime/errors.ts';
-import { type Peeked, type PeerAnswer, type PeerQuestion, type Reading, type StoredValue, topicIn } from '../table/peers.ts';
+import {
+  type Peeked,
+  type PeerAnswer,
+  type PeerQuestion,
+  type Reading,
+  type StoredValue,
+  topicIn,
+} from '../table/peers.ts';
 
 /** A note must leave room for the other headers. */
-const noteLengthMax = 4_096;
+const noteLengthMax = 32 * 1024;
 
 /** The headers of a reading, as HTTP writes them: where it was found, and the value's version. */
 export function readingFields({ partition, position, found }: Reading, positions = `${partition}:${position}`): string {
@@ -26,8 +33,12 @@ export function answerFields(peeked: Peeked): string {
 /** The note of a kept row. Without all of it, the peer would compare the row wrongly. */
 function noteField(stored: string | undefined): string {
   if (!isNote(stored)) return '';
-  if (stored.length <= noteLengthMax) return `Bitacora-Row-Note: ${Buffer.from(stored, 'latin1').toString('base64')}\r\n`;
-  throw new BitacoraError('not_caught_up', 'This row is too complex for an answer to a peer, which has to read it from Kafka.');
+  if (stored.length <= noteLengthMax)
+    return `Bitacora-Row-Note: ${Buffer.from(stored, 'latin1').toString('base64')}\r\n`;
+  throw new BitacoraError(
+    'not_caught_up',
+    'This row is too complex for an answer to a peer, which has to read it from Kafka.',
+  );
 }
 
 /** A record's header may have any bytes, an HTTP field may not. */

@@ -1,4 +1,3 @@
-import { jsonColumnsOf } from './kept/json-columns.ts';
 import { BitacoraError } from '../runtime/errors.ts';
 import { type ApicurioManner, apicurioCodec, apicurioFramingBytes } from './apicurio.ts';
 import { attempt, type Codec, MismatchError } from './codec.ts';
@@ -18,6 +17,7 @@ import {
   plain,
 } from './format.ts';
 import { apicurioFields, apicurioName, type IdHeaders, idHeadersIn, keySchemaIdIn } from './id-headers.ts';
+import { jsonColumnsOf } from './kept/json-columns.ts';
 import { latestOf, pathOf } from './registry/paths.ts';
 import { type Answer, isAbsent, type Schema, type SchemaRegistry } from './registry.ts';
 import { RegistrySpellings } from './registry-spellings.ts';

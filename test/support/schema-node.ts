@@ -1,6 +1,7 @@
 import { readFileSync } from 'node:fs';
 import { gunzipSync } from 'node:zlib';
 import { type FormatName, tableFormat } from '../../src/formats/formats.ts';
+import type { Keep } from '../../src/formats/kept/kept-fields.ts';
 import { SchemaRegistry } from '../../src/formats/registry.ts';
 import { systemClock } from '../../src/runtime/clock.ts';
 import { HeldLog, type NodeOptions, startReadyNode, type TestNode } from './http-node.ts';
@@ -20,6 +21,7 @@ export function recorded(topic: string): Recorded[] {
 
 export interface SchemaNodeOptions extends NodeOptions {
   readonly key?: FormatName;
+  readonly keep?: Keep | undefined;
   readonly server?: ScriptedRegistry | undefined;
 }
 
@@ -27,14 +29,14 @@ export interface SchemaNodeOptions extends NodeOptions {
 export async function nodeOver(
   records: readonly Recorded[],
   value: FormatName,
-  { key = 'string', server, ...options }: SchemaNodeOptions = {},
+  { key = 'string', server, keep, ...options }: SchemaNodeOptions = {},
 ): Promise<TestNode> {
   const log = new HeldLog('test');
   await log.create({ partitions: 1, maxMessageBytes: 1_000_000 });
   for (const [key, value] of records)
     log.appendForeign(0, Buffer.from(key), value === null ? null : Buffer.from(value), 1);
   const registry = server && new SchemaRegistry({ url: server.url }, { clock: systemClock, logger: silentLogger });
-  const format = tableFormat({ topic: 'test', key, value, registry });
+  const format = tableFormat({ topic: 'test', key, value, registry, keep });
   const node = await startReadyNode({ log, format, valueBytesMax: 100_000, ...options });
   return { ...node, stop: () => node.stop().finally(() => registry?.stop()) };
 }

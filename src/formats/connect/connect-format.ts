@@ -1,4 +1,3 @@
-import { jsonColumnsOf } from '../kept/json-columns.ts';
 import { isUtf8 } from 'node:buffer';
 import { attempt, isJson, jsonText, MismatchError, type View } from '../codec.ts';
 import { type Change, editJson, editWith } from '../edit.ts';
@@ -17,6 +16,7 @@ import {
 } from '../format.ts';
 import { compact, oneInteger } from '../json/text.ts';
 import { jsonSpelling } from '../json-spelling.ts';
+import { jsonColumnsOf } from '../kept/json-columns.ts';
 import { decodedBytesMax, type RegistryFormat } from '../registry-format.ts';
 import { schemaIdIn } from '../schema-id.ts';
 import type { Spellings } from '../spelling.ts';
@@ -120,7 +120,8 @@ export class ConnectFormat implements Format {
     if (isFramed(value[0], contentType)) return framed?.jsonColumns(value, contentType);
     const envelope = this.#envelopeOf(value);
     if (envelope === undefined) return undefined;
-    if (!this.#jsonColumns.has(envelope)) this.#jsonColumns.set(envelope, jsonColumnsOf(envelope.schema, [], isDebezium));
+    if (!this.#jsonColumns.has(envelope))
+      this.#jsonColumns.set(envelope, jsonColumnsOf(envelope.schema, [], isDebezium));
     return this.#jsonColumns.get(envelope);
   }
 

@@ -110,7 +110,11 @@ function checked(label: string, fits: (json: string) => boolean): ConnectType {
 const anyText = checked('text', isString);
 
 function timeText(name: string): ConnectType {
-  return { shownAs: 'timeText', show: timeTextJson, store: (json, path, as) => debeziumKeyJson(name, anyText.store(json, path), as?.key) };
+  return {
+    shownAs: 'timeText',
+    show: timeTextJson,
+    store: (json, path, as) => debeziumKeyJson(name, anyText.store(json, path), as?.key),
+  };
 }
 
 function float(type: 'float' | 'double'): ConnectType {

@@ -5,7 +5,7 @@ import { kindOfOp, rowOf } from '../connect/change-events.ts';
 import { type Envelope, Envelopes } from '../connect/envelopes.ts';
 import { type ConnectType, connectType } from '../connect/types.ts';
 import type { KeptRow, RecordKind } from '../format.ts';
-import { JsonReader, withoutSpace } from '../json/text.ts';
+import { membersOf, withoutSpace } from '../json/text.ts';
 import { decodedBytesMax } from '../registry-format.ts';
 import { jsonColumnsOf, openedColumn } from './json-columns.ts';
 import type { KeptFields } from './kept-fields.ts';
@@ -90,19 +90,17 @@ export class ConnectRows {
   }
 
   #converted(json: string, columns: Columns): KeptRow | undefined {
-    const reader = new JsonReader(json);
     const writer = new NoteWriter();
     let result = '{';
-    let isKnown = true;
-    reader.map(() => {
-      const [column, given] = [columns.get(reader.name()), reader.value()];
-      isKnown &&= column !== undefined;
-      if (column?.kept === undefined) return;
+    for (const [name, given] of membersOf(json)) {
+      const column = columns.get(name);
+      if (column === undefined) return undefined;
+      if (column.kept === undefined) continue;
       const label = result.length === 1 ? column.label : `,${column.label}`;
       const value = this.#valueOf(column, given, writer, result.length + label.length);
       if (value !== undefined) result += label + value;
-    });
-    return isKnown ? { value: `${result}}`, note: writer.note } : undefined;
+    }
+    return { value: `${result}}`, note: writer.note };
   }
 
   /** Returns the JSON to store at this place, and notes how to compare it. undefined: nothing of it is kept. */

@@ -17,7 +17,8 @@ const levelsAbove = 2;
  */
 export function jsonColumnsOf(schema: unknown, others: readonly unknown[], hasEvents: boolean): ReadonlySet<string> {
   const fields = fieldsOf(schema);
-  const isEvent = hasEvents && fields.has('op') && fields.has('after') && fieldsOf(defined(fields.get('source'), others)).size > 0;
+  const isEvent =
+    hasEvents && fields.has('op') && fields.has('after') && fieldsOf(defined(fields.get('source'), others)).size > 0;
   // Avro defines the row once, and names it after that.
   const row = isEvent ? [fields.get('after'), fields.get('before')].map((each) => defined(each, others)) : [schema];
   const columns = row.map(fieldsOf).find(({ size }) => size > 0) ?? [];
@@ -43,7 +44,9 @@ function fieldsOf(given: unknown): Map<string, unknown> {
   if (!isObject(type)) return new Map();
   if (isObject(type.properties)) return new Map(Object.entries(type.properties));
   const fields: Schema[] = Array.isArray(type.fields) ? type.fields.filter(isObject) : [];
-  return new Map(fields.map((each) => (type.type === 'struct' ? [String(each.field), each] : [String(each.name), each.type])));
+  return new Map(
+    fields.map((each) => (type.type === 'struct' ? [String(each.field), each] : [String(each.name), each.type])),
+  );
 }
 
 function holdsJson(given: unknown, mayBeArray = true): boolean {

@@ -84,7 +84,10 @@ export function checkKeptQuery(keep: Keep | undefined, query: Pick<Query, 'filte
   const kept = keep?.fields;
   if (kept === undefined) return;
   const { filter, grouping, order, fields } = query;
-  const paths = [...filter.fields.map(({ path }) => path), ...(grouping?.paths ?? order?.fields.map(({ path }) => path) ?? [])];
+  const paths = [
+    ...filter.fields.map(({ path }) => path),
+    ...(grouping?.paths ?? order?.fields.map(({ path }) => path) ?? []),
+  ];
   // A client may ask to be shown a field of which a part is kept.
   const shownNames = fields?.names.filter((name) => !kept.some((field) => field.startsWith(`${name}.`))) ?? [];
   checkKept(keep, [...paths.map(({ name }) => name), ...shownNames]);

@@ -1,14 +1,6 @@
 import { attempt } from '../codec.ts';
 import { isFramed } from '../connect/connect-format.ts';
-import {
-  type Misfit,
-  type Deletions,
-  type Format,
-  type KeptRow,
-  type Keeper,
-  type RecordKind,
-  type TableFormat,
-} from '../format.ts';
+import type { Deletions, Format, Keeper, KeptRow, Misfit, RecordKind, TableFormat } from '../format.ts';
 import { documentOf, isValid } from '../json/bytes.ts';
 import { withoutSpace } from '../json/text.ts';
 import { utf8Of } from '../query/documents.ts';

@@ -21,7 +21,8 @@ type Note = `${typeof noteMark}${string}`;
 /** A letter for each of `timeForms`. */
 const timeRules = 'dlzcy';
 const pointAndNanos = '.000000000';
-const usualZonedTime = /^"\d{4}-(?:0[1-9]|1[0-2])-(?:0[1-9]|1\d|2[0-8])T(?:[01]\d|2[0-3]):[0-5]\d:[0-5]\d(?:\.\d{1,9})?Z"$/;
+const usualZonedTime =
+  /^"\d{4}-(?:0[1-9]|1[0-2])-(?:0[1-9]|1\d|2[0-8])T(?:[01]\d|2[0-3]):[0-5]\d:[0-5]\d(?:\.\d{1,9})?Z"$/;
 
 /** Each turns the JSON that reads show into the JSON that queries compare. */
 const rules = {
@@ -80,11 +81,15 @@ export class NoteWriter {
     const first = shown[0];
     const candidates = first === '"' ? textRules : shown.includes('{"$') ? (['m'] as const) : [];
     const rule = candidates.find((each) => rules[each](shown) === queried);
-    if (rule !== undefined) return this.rule(at, shown.length, rule);
-    const isAlike = first === queried[0];
-    if (isAlike && first === '[' && this.#compareItems(at, shown, queried)) return;
-    if (isAlike && first === '{' && this.#compareMembers(at, shown, queried)) return;
-    this.#text(at, shown.length, queried);
+    if (rule !== undefined) this.rule(at, shown.length, rule);
+    else if (!this.#compareParts(at, shown, queried)) this.#text(at, shown.length, queried);
+  }
+
+  /** Returns false, and writes nothing, unless both values are arrays or objects of one shape. */
+  #compareParts(at: number, shown: string, queried: string): boolean {
+    if (shown[0] !== queried[0]) return false;
+    if (shown[0] === '[') return this.#compareItems(at, shown, queried);
+    return shown[0] === '{' && this.#compareMembers(at, shown, queried);
   }
 
   #compareItems(start: number, shown: string, queried: string): boolean {
@@ -98,7 +103,7 @@ export class NoteWriter {
     return true;
   }
 
-  /** Queries also see the fields that Protobuf leaves out. Returns false, and writes nothing, if the members differ in another way. */
+  /** Queries also see the fields that Protobuf leaves out. */
   #compareMembers(start: number, shown: string, queried: string): boolean {
     const [members, others] = [labelled(shown), labelled(queried)];
     let found = 0;

@@ -1,5 +1,5 @@
-import { shownType } from '../../formats/kept/row-note.ts';
 import type { Encoder } from '../../client/wire/outbox.ts';
+import { shownType } from '../../formats/kept/row-note.ts';
 import { BitacoraError, errorTable } from '../../runtime/errors.ts';
 import type { RangeScan } from '../../table/api/table-api.ts';
 import {

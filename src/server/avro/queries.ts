@@ -1,4 +1,3 @@
-import { shownType } from '../../formats/kept/row-note.ts';
 import type {
   CountedData,
   CountParameters,
@@ -8,6 +7,7 @@ import type {
   QueryPageData,
   QueryParameters,
 } from '../../client/wire/database-data.ts';
+import { shownType } from '../../formats/kept/row-note.ts';
 import { parseQuery } from '../../formats/query/query.ts';
 import type { TableApi } from '../../table/api/table-api.ts';
 import type { Consistency, QueryResult } from '../../table/table.ts';

@@ -1,5 +1,5 @@
-import { shownType } from '../../formats/kept/row-note.ts';
 import type { TableFormat } from '../../formats/format.ts';
+import { shownType } from '../../formats/kept/row-note.ts';
 import type { KeyVersion } from '../../table/api/table-api.ts';
 import { namedTopic } from '../other-topic.ts';
 import { LongList, topicMember } from './json.ts';

@@ -1,7 +1,7 @@
-import { shownType } from '../../formats/kept/row-note.ts';
 import { isUtf8 } from 'node:buffer';
 import type { TableFormat } from '../../formats/format.ts';
 import { countValues } from '../../formats/json/bytes.ts';
+import { shownType } from '../../formats/kept/row-note.ts';
 import { paced } from '../../runtime/turns.ts';
 import type { HeaderList, StoredValue } from '../../table/table.ts';
 import { headersJson } from './record-headers.ts';
@@ -27,6 +27,8 @@ export interface EntryOptions {
   /** In place of the value as the format shows it. */
   readonly valueJson?: string | undefined;
   readonly headers?: HeaderList | undefined;
+  /** Further members, each with a comma before it. */
+  readonly more?: string | undefined;
 }
 
 /** A key and its value as an object. Written by hand: this is the hottest function of the API, and most members are numbers. */
@@ -45,6 +47,7 @@ export function jsonEntry(format: TableFormat, key: Buffer, stored: StoredValue,
     (expiresAtMs === undefined ? '' : `,"expiresAt":${expiresAtMs}`) +
     (type === undefined ? '' : `,"contentType":${JSON.stringify(type)}`) +
     (headers === undefined ? '' : `,"headers":${headersJson(headers)}`) +
+    (options.more ?? '') +
     (source === undefined ? '}' : `,"source":"${source}"}`)
   );
 }

@@ -1,6 +1,6 @@
-import { checkKeptQuery } from '../../formats/kept/kept-fields.ts';
 import { once } from 'node:events';
 import type { IncomingMessage } from 'node:http';
+import { checkKeptQuery } from '../../formats/kept/kept-fields.ts';
 import type { Projection } from '../../formats/query/projection.ts';
 import { parseQuery } from '../../formats/query/query.ts';
 import { BitacoraError, errorTable } from '../../runtime/errors.ts';

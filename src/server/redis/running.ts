@@ -80,7 +80,9 @@ export function levelOf({ session }: Call): Consistency {
 async function readTogether(call: Call, requests: readonly Request[]): Promise<readonly Reply[]> {
   const keys = distinct(requests.flatMap(keysOf));
   const rows = new Set(
-    requests.flatMap((each) => (readsRows(call, each.command) ? keysOf(each).map((key) => key.toString('latin1')) : [])),
+    requests.flatMap((each) =>
+      readsRows(call, each.command) ? keysOf(each).map((key) => key.toString('latin1')) : [],
+    ),
   );
   // With no room for values, they come back empty.
   const needsValues = requests.some(({ command }) => command.name !== 'exists' && command.name !== 'touch');

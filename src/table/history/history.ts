@@ -199,7 +199,10 @@ export class History {
   }
 
   /** The record as the table applies it. */
-  async #asApplied({ value, contentType }: KeyRecord): Promise<Pick<KeyVersion, 'value' | 'contentType' | 'isDeletion'>> {
+  async #asApplied({
+    value,
+    contentType,
+  }: KeyRecord): Promise<Pick<KeyVersion, 'value' | 'contentType' | 'isDeletion'>> {
     const { deletions, keep } = this.#parts.format;
     const decoder = keep?.source ?? deletions?.format;
     if (value === null || decoder === undefined) return { value, contentType, isDeletion: value === null };
@@ -207,7 +210,10 @@ export class History {
     await decoder.prepare?.(latin1, contentType);
     if (keep === undefined) return { value, contentType, isDeletion: deletions!.kindOf(value, contentType) !== 'row' };
     if (decoder.lacksSchema?.(latin1, contentType)) {
-      throw new BitacoraError('schema_unavailable', 'The registry has not returned the schema of a version. Try again later.');
+      throw new BitacoraError(
+        'schema_unavailable',
+        'The registry has not returned the schema of a version. Try again later.',
+      );
     }
     const row = keep.rowOf(value, contentType);
     if (typeof row === 'string') return { value: null, contentType: undefined, isDeletion: true };

@@ -6,7 +6,7 @@ import type { Metrics } from '../../runtime/metrics.ts';
 import { beats } from '../../store/copies.ts';
 import { hasExpired } from '../../store/expiry.ts';
 import type { Store, StoredValue } from '../../store/store.ts';
-import { type Peer, type PeerAnswer, type Peers, type Reading, memoryName } from '../peers.ts';
+import { memoryName, type Peer, type PeerAnswer, type Peers, type Reading } from '../peers.ts';
 import type { Replica } from '../replica/replica.ts';
 
 /** What this node knows of the topic at one moment. */

@@ -1,5 +1,5 @@
-import { isFailure, isNote } from '../../formats/kept/row-note.ts';
 import type { Deletions, Keeper, RecordKind } from '../../formats/format.ts';
+import { isFailure, isNote } from '../../formats/kept/row-note.ts';
 import { withSchemaId } from '../../formats/schema-id.ts';
 import { excessiveHeaders, type RecordHeaders, type RecordSlices } from '../../kafka/log.ts';
 import { readTime } from '../../store/expiry.ts';
@@ -42,7 +42,16 @@ export interface ApplyCounters {
 }
 
 export function zeroCounters(): ApplyCounters {
-  return { applied: 0, superseded: 0, withoutKey: 0, keyTooLong: 0, headersTooLong: 0, notRows: 0, undecodable: 0, misdated: 0 };
+  return {
+    applied: 0,
+    superseded: 0,
+    withoutKey: 0,
+    keyTooLong: 0,
+    headersTooLong: 0,
+    notRows: 0,
+    undecodable: 0,
+    misdated: 0,
+  };
 }
 
 export interface ApplyContext extends Authorship {
@@ -65,7 +74,18 @@ export interface ApplyContext extends Authorship {
  * tombstones.
  */
 export function applyRecords(context: ApplyContext, slices: RecordSlices, nowMs: number): void {
-  const { store, homes, partitions, isKept = true, deletions, keep, counters, arrivals, firstRecords, changes } = context;
+  const {
+    store,
+    homes,
+    partitions,
+    isKept = true,
+    deletions,
+    keep,
+    counters,
+    arrivals,
+    firstRecords,
+    changes,
+  } = context;
   const { partition, count, buffer, offsets, timestampsMs, keyStarts, keyLengths, valueStarts, valueLengths } = slices;
   const record = emptyRecord(buffer, partition);
   const isWatched = homes.watches(partitions);

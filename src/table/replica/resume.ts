@@ -88,7 +88,11 @@ export async function unrecognized(header: SnapshotHeader, log: Log): Promise<Re
 }
 
 /** With Debezium's format, memory has tombstones where it would otherwise have delete events. Raise the number when other records count as those. */
-export function snapshotCoverage(coverage: string | undefined, hasDeleteEvents: boolean, keep?: Keeper): string | undefined {
+export function snapshotCoverage(
+  coverage: string | undefined,
+  hasDeleteEvents: boolean,
+  keep?: Keeper,
+): string | undefined {
   const settings = [...(hasDeleteEvents ? ['VALUE_FORMAT=debezium (rules 2)'] : []), ...(keep ? [keep.settings] : [])];
   return settings.length === 0 ? coverage : [coverage ?? whole, ...settings].join(' and ');
 }

@@ -1,5 +1,5 @@
-import { hasOnlyRows } from '../../formats/kept/kept-fields.ts';
 import type { Format } from '../../formats/format.ts';
+import { hasOnlyRows } from '../../formats/kept/kept-fields.ts';
 import type { Lineage, Opening, ResumePoint } from '../../kafka/follow/lineage.ts';
 import type { Log, PartitionEnds } from '../../kafka/log.ts';
 import { type Clock, pause, unlessAborted } from '../../runtime/clock.ts';
@@ -132,7 +132,9 @@ export class SnapshotKeeper {
     return this.#look(async ({ header, summary }) => {
       const values = valuesAmong(summary);
       if (values === 0) return undefined;
-      const cure = hasOnlyRows(header.coverage) ? 'It has only their rows, so their producer has to write them again' : `To write them to a new topic, run "bitacora snapshot load ${path}"`;
+      const cure = hasOnlyRows(header.coverage)
+        ? 'It has only their rows, so their producer has to write them again'
+        : `To write them to a new topic, run "bitacora snapshot load ${path}"`;
       return `it does not exist, but the snapshot ${path} has ${values} keys of it. ${cure}. To start with an empty topic, delete the file`;
     });
   }
@@ -147,7 +149,9 @@ export class SnapshotKeeper {
         // Of partitions that this node no longer keeps, nothing can be said.
         if (otherCoverage(snapshot.header, coverage) === undefined && (await isAhead(snapshot, { topic, ends }, log))) {
           const path = await file.moveAside(snapshot);
-          const advice = hasOnlyRows(coverage) ? 'it has only their rows, so their producer has to write them again' : `to write them back, run "bitacora snapshot load ${path}"`;
+          const advice = hasOnlyRows(coverage)
+            ? 'it has only their rows, so their producer has to write them again'
+            : `to write them back, run "bitacora snapshot load ${path}"`;
           logger.error(`the snapshot has records that the topic does not have, so it is kept as ${path}; ${advice}`);
         } else if (isDistrusted) await file.discard();
       });

@@ -1,5 +1,5 @@
-import { framingBytesMax } from '../../formats/schema-id.ts';
 import type { Format } from '../../formats/format.ts';
+import { framingBytesMax } from '../../formats/schema-id.ts';
 import type { RecordSlices } from '../../kafka/log.ts';
 import { type Clock, pause, unlessAborted } from '../../runtime/clock.ts';
 import { contentTypeOf } from './apply.ts';

@@ -8,8 +8,8 @@ import {
   type Holder,
   type HolderAnswer,
   type HolderQuestion,
-  type Peers,
   memoryName,
+  type Peers,
 } from '../peers.ts';
 import { ValueRoom } from '../read/value-room.ts';
 import type { Replica } from '../replica/replica.ts';
@@ -208,7 +208,11 @@ export class Holders {
     const retryUntilMs = consistency.level === 'local' ? startedMs + 2 * peers.timeoutMs : deadlineMs;
     const leftMs = () => Math.max(1, Math.ceil(deadlineMs - clock.monotonicMs()));
     const askOne: AskHolder<T> = (holder, part) => {
-      const question = { topic: memoryName(topic, this.#options.format?.keep), partitions: part, consistency: this.#narrowed(consistency, part) };
+      const question = {
+        topic: memoryName(topic, this.#options.format?.keep),
+        partitions: part,
+        consistency: this.#narrowed(consistency, part),
+      };
       const send: Send = async (what) => {
         const answer = await holder.hold({ ...question, keys: [], withValues: false, timeoutMs: leftMs(), ...what });
         if (answer !== undefined && !(answer instanceof BitacoraError)) {

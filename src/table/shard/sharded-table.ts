@@ -7,9 +7,10 @@ import {
   type HolderAnswer,
   type HolderQuery,
   type HolderQuestion,
+  memoryName,
   type Peeked,
   type Reading,
-  memoryName, topicIn,
+  topicIn,
 } from '../peers.ts';
 import { notCaughtUp } from '../read/lookup.ts';
 import { Scan } from '../read/scan.ts';
@@ -153,7 +154,10 @@ export class ShardedTable extends Table {
     const { store, replica, shard, clock } = this.#own;
     const topic = replica.topic === undefined ? undefined : memoryName(replica.topic, this.format.keep);
     if (topic !== undefined && topic !== question.topic) {
-      const detail = topicIn(topic) === topicIn(question.topic) ? 'The nodes of this table differ in KEEP, KEEP_FIELDS or VALUE_FORMAT.' : `This node serves ${topic}, not ${question.topic}.`;
+      const detail =
+        topicIn(topic) === topicIn(question.topic)
+          ? 'The nodes of this table differ in KEEP, KEEP_FIELDS or VALUE_FORMAT.'
+          : `This node serves ${topic}, not ${question.topic}.`;
       throw new BitacoraError('topic_unusable', detail);
     }
     const other = partitions.find((partition) => !shard.holds(partition));
