@@ -1,6 +1,7 @@
-import { isNote, shownType } from '../formats/kept/row-note.ts';
 import { BitacoraError } from '../runtime/errors.ts';
 import {
+  isNote,
+  shownType,
   type Peeked,
   type PeerAnswer,
   type PeerQuestion,

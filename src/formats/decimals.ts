@@ -5,12 +5,34 @@ const decimalBytesMax = 128;
 
 /** The number whose digits are the integer in `bytes`, with `scale` of them after the point. undefined: too long. */
 export function decimalText(bytes: Buffer, scale: number): string | undefined {
-  if (bytes.length > decimalBytesMax || !Number.isInteger(scale) || Math.abs(scale) > 1_000) return undefined;
-  const unsigned = BigInt(`0x${bytes.toString('hex') || '0'}`);
-  const value = BigInt.asIntN(bytes.length * 8, unsigned);
-  if (scale <= 0) return String(value * 10n ** BigInt(-scale));
-  const digits = String(value < 0n ? -value : value).padStart(scale + 1, '0');
-  return `${value < 0n ? '-' : ''}${digits.slice(0, -scale)}.${digits.slice(-scale)}`;
+  if (bytes.length > decimalBytesMax) return undefined;
+  return scaledText(BigInt.asIntN(bytes.length * 8, BigInt(`0x${bytes.toString('hex') || '0'}`)), scale);
+}
+
+const byteRanges = Array.from({ length: 7 }, (_, bytes) => 256 ** bytes);
+const base64Digits = new Int8Array(128).fill(-1);
+for (const [digit, code] of Buffer.from('ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789+/').entries())
+  base64Digits[code] = digit;
+
+/** Like `decimalText`, for bytes in base64. Most are up to six, and need neither a buffer nor a big integer. */
+export function base64DecimalText(base64: string, scale: number): string | undefined {
+  const length = base64.length - (base64.endsWith('==') ? 2 : base64.endsWith('=') ? 1 : 0);
+  let value = length > 1 && length <= 8 ? 0 : Number.NaN;
+  for (let i = 0; i < length && value >= 0; i += 1) {
+    const digit = base64Digits[base64.charCodeAt(i)] ?? -1;
+    value = digit < 0 ? Number.NaN : value * 64 + digit;
+  }
+  if (Number.isNaN(value)) return decimalText(Buffer.from(base64, 'base64'), scale);
+  const unsigned = Math.floor(value / (1 << ((6 * length) % 8)));
+  const range = byteRanges[(6 * length) >> 3]!;
+  return scaledText(2 * unsigned < range ? unsigned : unsigned - range, scale);
+}
+
+function scaledText(value: number | bigint, scale: number): string | undefined {
+  if (!Number.isInteger(scale) || Math.abs(scale) > 1_000) return undefined;
+  if (scale <= 0) return String(scale === 0 ? value : BigInt(value) * 10n ** BigInt(-scale));
+  const digits = String(value < 0 ? -value : value).padStart(scale + 1, '0');
+  return `${value < 0 ? '-' : ''}${digits.slice(0, -scale)}.${digits.slice(-scale)}`;
 }
 
 /** The reverse of `decimalText`, also for a number with an exponent. undefined: malformed, too long, or more precise than the scale. */

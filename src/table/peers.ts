@@ -6,6 +6,7 @@ import type { KeyCopy, KeyRange, StoredValue } from '../store/store.ts';
 import type { Shard } from './shard/shard.ts';
 import type { NamedCall, Outcome } from './write/operation.ts';
 
+export { isNote, shownType } from '../formats/kept/row-note.ts';
 export type { StoredValue } from '../store/store.ts';
 
 /** All that a table knows of other nodes. */

@@ -4,6 +4,7 @@ import { type FormatName, tableFormat } from '../../src/formats/formats.ts';
 import type { Keep } from '../../src/formats/kept/kept-fields.ts';
 import { SchemaRegistry } from '../../src/formats/registry.ts';
 import { systemClock } from '../../src/runtime/clock.ts';
+import { FastClock } from './fast-clock.ts';
 import { HeldLog, type NodeOptions, startReadyNode, type TestNode } from './http-node.ts';
 import { silentLogger } from './kafka-log.ts';
 import type { ScriptedRegistry } from './scripted-registry.ts';
@@ -22,6 +23,8 @@ export function recorded(topic: string): Recorded[] {
 export interface SchemaNodeOptions extends NodeOptions {
   readonly key?: FormatName;
   readonly keep?: Keep | undefined;
+  /** The registry's client asks again after a tenth of the usual times. */
+  readonly isRegistryFast?: boolean;
   readonly server?: ScriptedRegistry | undefined;
 }
 
@@ -29,13 +32,14 @@ export interface SchemaNodeOptions extends NodeOptions {
 export async function nodeOver(
   records: readonly Recorded[],
   value: FormatName,
-  { key = 'string', server, keep, ...options }: SchemaNodeOptions = {},
+  { key = 'string', server, keep, isRegistryFast, ...options }: SchemaNodeOptions = {},
 ): Promise<TestNode> {
   const log = new HeldLog('test');
   await log.create({ partitions: 1, maxMessageBytes: 1_000_000 });
   for (const [key, value] of records)
     log.appendForeign(0, Buffer.from(key), value === null ? null : Buffer.from(value), 1);
-  const registry = server && new SchemaRegistry({ url: server.url }, { clock: systemClock, logger: silentLogger });
+  const clock = isRegistryFast ? new FastClock(10) : systemClock;
+  const registry = server && new SchemaRegistry({ url: server.url }, { clock, logger: silentLogger });
   const format = tableFormat({ topic: 'test', key, value, registry, keep });
   const node = await startReadyNode({ log, format, valueBytesMax: 100_000, ...options });
   return { ...node, stop: () => node.stop().finally(() => registry?.stop()) };

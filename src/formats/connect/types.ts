@@ -1,5 +1,4 @@
 import {
-  integerJson,
   integerOf,
   isUnsafeInteger,
   type KeyManner,
@@ -7,7 +6,7 @@ import {
   parseJson,
   type View,
 } from '../codec.ts';
-import { decimalText, scaledBytes } from '../decimals.ts';
+import { base64DecimalText, decimalText, scaledBytes } from '../decimals.ts';
 import { itemsOf, membersOf } from '../json/text.ts';
 import { fitsFloat, queriedFloat } from '../numbers.ts';
 import { connectTimes, isTimeText, type NumberedTime } from '../times/numbered.ts';
@@ -127,7 +126,7 @@ function float(type: 'float' | 'double'): ConnectType {
 function integer(bits: number): ConnectType {
   return {
     shownAs: 'number',
-    show: (json, view) => (view !== 'shown' || json.length < 16 || !isInteger(json) ? json : integerJson(BigInt(json))),
+    show: (json, view) => (view === 'shown' && json.length >= 16 && isUnsafeInteger(json) && isInteger(json) ? `"${json}"` : json),
     store: (json, path) => {
       const value = isInteger(json) ? BigInt(json) : integerOf(parseJson(json), 64);
       const fits = value !== undefined && BigInt.asIntN(bits, value) === value;
@@ -140,7 +139,11 @@ function time(bits: number, type: NumberedTime): ConnectType {
   const number = integer(bits);
   return {
     shownAs: type.form,
-    show: (json, view) => (isInteger(json) ? type.jsonOf(BigInt(json), view) : undefined) ?? number.show(json, view),
+    show: (json, view) => {
+      if (!isInteger(json)) return json;
+      const usual = view === 'shown' ? type.usualJsonOf(Number(json)) : undefined;
+      return usual ?? type.jsonOf(BigInt(json), view) ?? number.show(json, view);
+    },
     store: (json, path, as) => {
       const value = isString(json) ? type.parse(JSON.parse(json) as string, as?.key !== undefined) : undefined;
       if (value === undefined && !/^"?-?\d+"?$/.test(json)) return mismatch(path, 'a date or time in ISO 8601', json);
@@ -153,9 +156,7 @@ function decimal(scale: number): ConnectType {
   return {
     shownAs: 'number',
     show: (json, view) => {
-      // With `decimal.format=NUMERIC`, it is a number.
-      const bytes = isString(json) ? bytesIn(json) : /e/i.test(json) ? scaledBytes(json, scale) : undefined;
-      const text = bytes === undefined ? /^[-\d].*/.exec(json)?.[0] : decimalText(bytes, scale);
+      const text = isString(json) ? base64DecimalText(textIn(json), scale) : numericText(json, scale);
       return text === undefined ? json : view === 'shown' ? `"${text}"` : text;
     },
     isNumeric: (json) => !isString(json),
@@ -166,6 +167,12 @@ function decimal(scale: number): ConnectType {
       return as?.isNumeric ? javaDecimal(bytes, scale) : `"${bytes.toString('base64')}"`;
     },
   };
+}
+
+/** With `decimal.format=NUMERIC`, a decimal is a number. */
+function numericText(json: string, scale: number): string | undefined {
+  const bytes = /e/i.test(json) ? scaledBytes(json, scale) : undefined;
+  return bytes === undefined ? /^[-\d].*/.exec(json)?.[0] : decimalText(bytes, scale);
 }
 
 /** As `BigDecimal.toString` writes it, so that the number keeps its scale, and a key has the bytes that Connect gives it. */
@@ -180,8 +187,9 @@ function javaDecimal(bytes: Buffer, scale: number): string {
 export const variableDecimal: ConnectType = {
   shownAs: 'number',
   show: (json, view) => {
-    const { scale, value } = JSON.parse(json) as Schema;
-    const text = typeof value === 'string' ? decimalText(Buffer.from(value, 'base64'), Number(scale)) : undefined;
+    const usual = /^\{"scale":(\d+),"value":"([^"\\]*)"\}$/.exec(json);
+    const { scale, value } = usual === null ? (JSON.parse(json) as Schema) : { scale: usual[1], value: usual[2] };
+    const text = typeof value === 'string' ? base64DecimalText(value, Number(scale)) : undefined;
     return text === undefined ? json : view === 'shown' ? `"${text}"` : text;
   },
   store: (json, path) => {
@@ -261,8 +269,8 @@ function firstAnswer<T>(items: readonly T[], ask: (item: T) => boolean | undefin
   return items.map(ask).find((answer) => answer !== undefined);
 }
 
-function bytesIn(json: string): Buffer {
-  return Buffer.from(JSON.parse(json) as string, 'base64');
+function textIn(json: string): string {
+  return json.includes('\\') ? (JSON.parse(json) as string) : json.slice(1, -1);
 }
 
 function digitsIn(json: string): string {

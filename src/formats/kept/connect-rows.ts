@@ -5,7 +5,7 @@ import { kindOfOp, rowOf } from '../connect/change-events.ts';
 import { type Envelope, Envelopes } from '../connect/envelopes.ts';
 import { type ConnectType, connectType } from '../connect/types.ts';
 import type { KeptRow, RecordKind } from '../format.ts';
-import { membersOf, withoutSpace } from '../json/text.ts';
+import { valueEnd, withoutSpace } from '../json/text.ts';
 import { decodedBytesMax } from '../registry-format.ts';
 import { jsonColumnsOf, openedColumn } from './json-columns.ts';
 import type { KeptFields } from './kept-fields.ts';
@@ -38,7 +38,8 @@ interface Column {
   readonly kept: ReturnType<KeptFields['of']>;
 }
 
-type Columns = ReadonlyMap<string, Column>;
+/** In the order of the schema, in which the converter writes them. */
+type Columns = readonly Column[];
 
 /** undefined: rows in this place are left to the table's format. */
 interface Plan {
@@ -89,33 +90,36 @@ export class ConnectRows {
     return columns && this.#converted(json, columns);
   }
 
+  /** undefined: the row has members that are not in the schema, or not in its order. */
   #converted(json: string, columns: Columns): KeptRow | undefined {
     const writer = new NoteWriter();
     let result = '{';
-    for (const [name, given] of membersOf(json)) {
-      const column = columns.get(name);
-      if (column === undefined) return undefined;
+    let at = 1;
+    for (const column of columns) {
+      const start = at + column.label.length;
+      if (json.slice(at, start) !== column.label) continue;
+      at = valueEnd(json, start) + 1;
       if (column.kept === undefined) continue;
+      const given = json.slice(start, at - 1);
       const label = result.length === 1 ? column.label : `,${column.label}`;
       const value = this.#valueOf(column, given, writer, result.length + label.length);
       if (value !== undefined) result += label + value;
     }
-    return { value: `${result}}`, note: writer.note };
+    return at === json.length ? { value: `${result}}`, note: writer.note } : undefined;
   }
 
   /** Returns the JSON to store at this place, and notes how to compare it. undefined: nothing of it is kept. */
   #valueOf({ label, type, isJson, kept }: Column, given: string, writer: NoteWriter, at: number): string | undefined {
     const shown = isJson ? openedColumn(given) : type.show(given, 'shown');
-    const queried = (): string => (isJson ? shown : type.show(given, 'queried'));
     if (kept === 'part') {
       const cut = (json: string): string => this.#fields.cut(`{${label}${json}}`, true).slice(1 + label.length, -1);
       const part = cut(shown);
       if (part === '') return undefined;
-      writer.compare(at, part, cut(queried()));
+      writer.compare(at, part, isJson ? part : cut(type.show(given, 'queried')));
       return part;
     }
     const rule = isJson ? 'none' : ruleOf(type, given, shown);
-    if (rule === undefined) writer.compare(at, shown, queried());
+    if (rule === undefined) writer.compare(at, shown, type.show(given, 'queried'));
     else if (rule !== 'none') writer.rule(at, shown.length, rule);
     return shown;
   }
@@ -144,7 +148,7 @@ export class ConnectRows {
       isJson: json.has(name),
       kept: this.#fields.of(name),
     });
-    return new Map([...fields].map(([name, field]) => [name, columnOf(name, field)]));
+    return [...fields].map(([name, field]) => columnOf(name, field));
   }
 }
 

@@ -27,6 +27,11 @@ const endsByDigits: Readonly<Record<number, readonly Ends[]>> = {
 /** JavaScript has no later date. */
 const shownNanosMax = 100_000_000n * dayNanos;
 
+const daySeconds = 86_400;
+/** The beginning of the year 10000. */
+const usualSecondsMax = 253_402_300_800;
+const twoDigits = Array.from({ length: 60 }, (_, number) => String(number).padStart(2, '0'));
+
 /** As ISO 8601 writes each form. Only keys may be written in other ways. */
 const isoTexts: Readonly<Record<TimeForm, RegExp>> = {
   date: /^(\d{4}|[+-]\d{6})-\d\d-\d\d$/,
@@ -41,6 +46,7 @@ export class NumberedTime {
   readonly form: TimeForm;
   readonly #digits: number;
   readonly #unit: bigint;
+  readonly #perSecond: number;
   readonly #isDebeziums: boolean;
   readonly #ends: readonly Ends[];
 
@@ -49,6 +55,7 @@ export class NumberedTime {
     this.form = form;
     this.#digits = digits;
     this.#unit = form === 'date' ? dayNanos : 10n ** BigInt(9 - digits);
+    this.#perSecond = 10 ** digits;
     this.#isDebeziums = isDebeziums;
     this.#ends = isDebeziums && !isClock(form) ? endsByDigits[digits]! : [];
   }
@@ -60,6 +67,20 @@ export class NumberedTime {
     if (view !== 'shown') return comparableTimeJson({ form: this.form, nanos }, view);
     const text = ends === undefined ? this.#textOf(nanos) : `${nanos < 0n ? '-' : ''}infinity`;
     return text && `"${text}"`;
+  }
+
+  /** Like `jsonOf` for the view `shown`, but without big integers, which are slow. undefined: the time is unusual. */
+  usualJsonOf(value: number): string | undefined {
+    if (!Number.isSafeInteger(value) || value < 0 || isClock(this.form)) return undefined;
+    const perSecond = this.#perSecond;
+    const fraction = value % perSecond;
+    const seconds = this.form === 'date' ? value * daySeconds : (value - fraction) / perSecond;
+    if (seconds >= usualSecondsMax) return undefined;
+    const day = dayText(Math.floor(seconds / daySeconds));
+    if (this.form === 'date') return `"${day}"`;
+    const minutes = Math.floor((seconds % daySeconds) / 60);
+    const clock = `${twoDigits[Math.floor(minutes / 60)]}:${twoDigits[minutes % 60]}:${twoDigits[seconds % 60]}`;
+    return `"${day}T${clock}.${String(fraction).padStart(this.#digits, '0')}${this.form === 'zoned' ? 'Z' : ''}"`;
   }
 
   /** undefined: the text is no such time, or is more precise than the type. */
@@ -87,6 +108,18 @@ export class NumberedTime {
     if (this.form === 'date') return iso.slice(0, iso.indexOf('T'));
     return cut(iso.slice(0, -'000Z'.length) + String(fraction).padStart(9, '0')) + (this.form === 'zoned' ? 'Z' : '');
   }
+}
+
+/** For a day since 1970. It counts years from March, so that a leap day is the last of its year. A `Date` is slower. */
+function dayText(days: number): string {
+  const sinceYearZero = days + 719_468;
+  const centuries = Math.floor((4 * sinceYearZero + 3) / 146_097);
+  const ofCentury = sinceYearZero - Math.floor((146_097 * centuries) / 4);
+  const years = Math.floor((4 * ofCentury + 3) / 1_461);
+  const ofYear = ofCentury - Math.floor((1_461 * years) / 4);
+  const months = Math.floor((5 * ofYear + 2) / 153);
+  const day = ofYear - Math.floor((153 * months + 2) / 5) + 1;
+  return `${100 * centuries + years + (months < 10 ? 0 : 1)}-${twoDigits[((months + 2) % 12) + 1]}-${twoDigits[day]}`;
 }
 
 /** By the base type and the logical type (Avro specification 1.12, "Logical Types"). */

@@ -1,10 +1,12 @@
 import { expect } from 'chai';
+import { base64DecimalText, decimalText } from '../../../src/formats/decimals.ts';
 import type { KeptRow, TableFormat } from '../../../src/formats/format.ts';
 import { type FormatName, tableFormat } from '../../../src/formats/formats.ts';
 import { itemsOf, membersOf, withoutSpace } from '../../../src/formats/json/text.ts';
 import type { RowKeeper } from '../../../src/formats/kept/row-keeper.ts';
 import { NoteWriter, queriedRow } from '../../../src/formats/kept/row-note.ts';
 import { Projection } from '../../../src/formats/query/projection.ts';
+import { connectTimes } from '../../../src/formats/times/numbered.ts';
 import { testCount } from '../../support/counts.ts';
 import { databases, readRecording } from '../../support/debezium/connectors/recording.ts';
 import { recorded } from '../../support/schema-node.ts';
@@ -114,6 +116,37 @@ describe('the row that a table keeps of a record', () => {
       }
     }
     expect([...outcomes]).to.have.members(['row', 'deletion', 'undecodable']);
+  });
+
+  it('has the same times by the short way, at the ends of each type', () => {
+    const fields = Object.keys(connectTimes).map((name) => ({ type: 'int64', name, field: name.replaceAll('.', '_') }));
+    const ends = [0n, 59n, 86_400n, 360_000n, 951_782_400n, 2_932_897n, 62_167_219_200n, 253_402_300_800n, 2n ** 53n];
+    const numbers = ends
+      .flatMap((end) => [0n, 3n, 6n, 9n].map((power) => end * 10n ** power))
+      .flatMap((number) => [number - 1n, number, number + 1n, -number - 1n, -number]);
+    const schema = JSON.stringify({ type: 'struct', fields });
+    compare(
+      numbers.map((number) => `{"schema":${schema},"payload":{${fields.map(({ field }) => `"${field}":${number}`)}}}`),
+      'connect',
+    );
+    for (const type of Object.values(connectTimes)) {
+      for (const number of numbers)
+        expect(type.usualJsonOf(Number(number)), `${number}`).to.be.oneOf([undefined, type.jsonOf(number, 'shown')]);
+    }
+  });
+
+  it('has the same dates and decimals by the short way', () => {
+    const date = connectTimes['io.debezium.time.Date']!;
+    // The calendar repeats after 146,097 days.
+    const days = Array.from({ length: 146_098 }, (_, day) => day);
+    const dateOf = (day: number): string => `"${new Date(day * 86_400_000).toISOString().slice(0, 10)}"`;
+    expect(days.filter((day) => date.usualJsonOf(day) !== dateOf(day))).to.deep.equal([]);
+    const ends = ['', '00', '7f', '80', 'ff', '0080', 'ff7f', '7fffff', '80000000', '0123456789', '800000000000'];
+    const texts = [...ends, 'ffffffffffff', '7fffffffffffff'].map((hex) => Buffer.from(hex, 'hex').toString('base64'));
+    for (const text of [...texts, 'A', '/w', '/////', '_w==', 'f Q==', 'fQ=fQ', 'é===', '=']) {
+      for (const scale of [0, 2, 20, -3, 1.5, 1_001])
+        expect(base64DecimalText(text, scale), text).to.equal(decimalText(Buffer.from(text, 'base64'), scale));
+    }
   });
 
   it('has a note of a few bytes', () => {

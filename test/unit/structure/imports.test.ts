@@ -23,6 +23,8 @@ const doors: Readonly<Record<string, readonly string[]>> = {
   runtime: [''],
   formats: [
     'formats.ts',
+    'kept/kept-fields.ts',
+    'kept/row-note.ts',
     'format.ts',
     'registry.ts',
     'schema-id.ts',
