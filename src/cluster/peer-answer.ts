@@ -1,12 +1,12 @@
 import { BitacoraError } from '../runtime/errors.ts';
 import {
   isNote,
-  shownType,
   type Peeked,
   type PeerAnswer,
   type PeerQuestion,
   type Reading,
   type StoredValue,
+  shownType,
   topicIn,
 } from '../table/peers.ts';
 

@@ -1,11 +1,4 @@
-import {
-  integerOf,
-  isUnsafeInteger,
-  type KeyManner,
-  MismatchError,
-  parseJson,
-  type View,
-} from '../codec.ts';
+import { integerOf, isUnsafeInteger, type KeyManner, MismatchError, parseJson, type View } from '../codec.ts';
 import { base64DecimalText, decimalText, scaledBytes } from '../decimals.ts';
 import { itemsOf, membersOf } from '../json/text.ts';
 import { fitsFloat, queriedFloat } from '../numbers.ts';
@@ -126,7 +119,8 @@ function float(type: 'float' | 'double'): ConnectType {
 function integer(bits: number): ConnectType {
   return {
     shownAs: 'number',
-    show: (json, view) => (view === 'shown' && json.length >= 16 && isUnsafeInteger(json) && isInteger(json) ? `"${json}"` : json),
+    show: (json, view) =>
+      view === 'shown' && json.length >= 16 && isUnsafeInteger(json) && isInteger(json) ? `"${json}"` : json,
     store: (json, path) => {
       const value = isInteger(json) ? BigInt(json) : integerOf(parseJson(json), 64);
       const fits = value !== undefined && BigInt.asIntN(bits, value) === value;

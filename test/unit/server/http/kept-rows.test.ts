@@ -3,8 +3,8 @@ import { avroCodec } from '../../../../src/formats/avro/codec.ts';
 import { type FormatName, tableFormat } from '../../../../src/formats/formats.ts';
 import { protobufCodec } from '../../../../src/formats/protobuf/codec.ts';
 import { framingOf } from '../../../../src/formats/schema-id.ts';
-import { wrapped } from '../../../support/connect-records.ts';
 import { until } from '../../../support/conformance/until.ts';
+import { wrapped } from '../../../support/connect-records.ts';
 import { ask } from '../../../support/http-client.ts';
 import { HeldLog, startNode, type TestNode } from '../../../support/http-node.ts';
 import { RedisRig } from '../../../support/redis/redis-rig.ts';
@@ -43,7 +43,7 @@ describe('a table that keeps only rows', () => {
       for (const body of queries) {
         const { entries, groups, code } = (await query(node, body)).json();
         expect(code, J(body)).to.equal(undefined);
-        expect(entries ?? groups, J(body)).to.not.be.empty;
+        expect(groups ?? entries, J(body)).to.not.be.empty;
         answers.push(groups ?? (entries as { key: string; value: unknown }[]).map(({ key, value }) => [key, value]));
       }
       return answers;
@@ -159,7 +159,12 @@ describe('a table that keeps only rows', () => {
         kept,
         whole,
         ['n', 'name', 'at'],
-        [{ sort: ['n'] }, { where: { name: '', ok: false } }, { where: { 'parts.n': 0 } }, { where: { at: { $gt: '2024' } } }],
+        [
+          { sort: ['n'] },
+          { where: { name: '', ok: false } },
+          { where: { 'parts.n': 0 } },
+          { where: { at: { $gt: '2024' } } },
+        ],
       );
     });
 
@@ -208,7 +213,9 @@ describe('a table that keeps only rows', () => {
       const records: Recorded[] = [['a', framed(2, '\0\x0fsecret')]];
       const errorOf = async (keep: SchemaNodeOptions['keep']) =>
         (await get(await start(records, 'auto', { server, keep }), 'a')).json().decodeError;
-      expect(await errorOf({})).to.equal(await errorOf(undefined)).and.match(/its schema: ./);
+      expect(await errorOf({}))
+        .to.equal(await errorOf(undefined))
+        .and.match(/its schema: ./);
       expect(await errorOf({ fields: ['n'] })).to.equal('The value does not fit its schema.');
     });
   });
@@ -217,7 +224,11 @@ describe('a table that keeps only rows', () => {
     const node = await start([], 'debezium');
     node.log.appendForeign(0, Buffer.from('a'), Buffer.from('{"é'), 1, new Map([['content-type', Buffer.from('a/b')]]));
     await until(() => node.table.store.size.values === 1);
-    expect((await get(node, 'a')).json()).to.include({ value: '{"é', decodeError: 'it is not JSON', contentType: 'a/b' });
+    expect((await get(node, 'a')).json()).to.include({
+      value: '{"é',
+      decodeError: 'it is not JSON',
+      contentType: 'a/b',
+    });
     expect((await query(node, {})).json()).to.deep.include({ entries: [], notJson: 1 });
   });
 
@@ -241,7 +252,7 @@ describe('a table that keeps only rows', () => {
     ]);
     node.log.appendForeign(0, Buffer.from('a'), Buffer.from('{}'), 1, headers);
     await until(() => node.table.store.size.values === 1);
-    expect((await get(node, 'a', '&headers=true')).json()).to.deep.include({ expiresAt, headers: { trace: 't' } });
+    expect((await get(node, 'a', '&headers=true')).json()).to.deep.include({ expiresAt, headers: [{ name: 'trace', value: 't' }] });
     expect(node.table.store.view(Buffer.from('a'), () => expiresAt + 1)).to.equal(undefined);
   });
 
@@ -253,14 +264,21 @@ describe('a table that keeps only rows', () => {
       ['DELETE', '/rpc?key=a', ''],
       ['POST', '/rpc/batch', '{"writes":[{"key":"a","value":{}}]}'],
     ] as const) {
-      const answer = await ask(node, method, path, { body, headers: { 'Content-Type': 'application/json' } });
+      const type = method === 'PATCH' ? 'application/merge-patch+json' : 'application/json';
+      const answer = await ask(node, method, path, { body, headers: { 'Content-Type': type } });
       expect(answer.json(), method).to.include({ code: 'read_only' });
       expect(answer.text).to.include('keep: rows');
     }
     const rig = await RedisRig.start({ served: node.table });
     running.push(rig);
     const redis = await rig.client();
-    for (const command of [['SET', 'a', 1], ['INCR', 'n'], ['HSET', 'h', 'a', 1], ['DEL', 'a'], ['EXPIRE', 'a', 5]])
+    for (const command of [
+      ['SET', 'a', 1],
+      ['INCR', 'n'],
+      ['HSET', 'h', 'a', 1],
+      ['DEL', 'a'],
+      ['EXPIRE', 'a', 5],
+    ])
       expect(await redis.ask(...command), command.join()).to.match(/^-READONLY.*keep: rows/);
     const forwarded = node.table.writeAsOwner({ topic: '', partition: 0, calls: [], timeoutMs: 1 });
     expect(await forwarded.catch((error: unknown) => error)).to.include({ code: 'read_only' });
@@ -339,7 +357,11 @@ describe('a table that keeps only rows', () => {
       expect((await get(node, 'a')).json()).to.deep.include({ value: { id: '9007199254740993' }, source: 'peer' });
       const { latin1, contentType } = (await node.table.read(Buffer.from('a'))).found!;
       expect(node.table.format.value.documents!.comparable(latin1, contentType)).to.equal('{"id":9007199254740993}');
-      for (const [own, peers] of [[keep, undefined], [keep, {}], [undefined, keep]] as const)
+      for (const [own, peers] of [
+        [keep, undefined],
+        [keep, {}],
+        [undefined, keep],
+      ] as const)
         expect((await get(await behind(own, peers), 'a')).json()).to.include({ code: 'not_caught_up' });
     });
   });
