@@ -49,6 +49,7 @@ const embeddedOnly = named(
     'access',
     'conditional-writes',
     'history',
+    'includes',
     'console*',
     'examples',
     'format-laws',

@@ -1,0 +1,325 @@
+import { writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { expect } from 'chai';
+import { nodeConfig } from '../../src/server/config.ts';
+import { readWithFile } from '../../src/server/config-file.ts';
+import { options } from '../../src/server/options.ts';
+import { AccessFile, basic } from '../support/access-file.ts';
+import { ConfiguredNodes, settledOn, type TablesInFile, tableAt } from '../support/configured-nodes.ts';
+import { wrapped } from '../support/connect-records.ts';
+import { InProcessNode } from '../support/in-process-node.ts';
+import { type Kafka, sharedKafka } from '../support/kafka/kafka.ts';
+import { createTopic, freshTopicName, produceRaw } from '../support/kafka/topics.ts';
+import { waitFor } from '../support/model/wait.ts';
+import type { RunningNode } from '../support/running-node.ts';
+
+// biome-ignore lint/suspicious/noExplicitAny: responses are compared as a whole.
+type Json = any;
+type Rows = Record<string, object | string | Buffer | null> | readonly (readonly [string, object | string])[];
+
+const customer = { table: 'customers', key: 'customer_id' };
+const lines = { table: 'lines', on: { order_id: 'id' }, sort: ['position'] };
+const product = { table: 'products', key: 'sku' };
+
+describe('include', function () {
+  this.timeout(120_000);
+  let kafka: Kafka;
+  let nodes: ConfiguredNodes;
+  let node: RunningNode;
+  let access: AccessFile | undefined;
+
+  beforeEach(async function () {
+    kafka = await sharedKafka(this);
+    nodes = new ConfiguredNodes(kafka, InProcessNode);
+  });
+  afterEach(async () => {
+    await nodes?.stop();
+    access?.remove();
+    access = undefined;
+  });
+
+  async function produce(topic: string, rows: Rows): Promise<void> {
+    const records = (Array.isArray(rows) ? rows : Object.entries(rows)).map(([key, value]) => ({
+      key,
+      value: typeof value === 'string' || value === null || Buffer.isBuffer(value) ? value : JSON.stringify(value),
+    }));
+    const atOnce = Math.ceil(500_000 / (40 + (records[0]?.value?.length ?? 0)));
+    for (let at = 0; at < records.length; at += atOnce) await produceRaw(kafka, topic, records.slice(at, at + atOnce));
+  }
+
+  async function table(rows: Rows, settings: object = {}): Promise<Record<string, unknown> & { topic: string }> {
+    const topic = freshTopicName('include');
+    await createTopic(kafka, topic, { config: { 'cleanup.policy': 'compact' } });
+    await produce(topic, rows);
+    return { topic, ...settings };
+  }
+
+  async function shop() {
+    return {
+      orders: await table(
+        {
+          o1: { id: 1, customer_id: 'a1' },
+          o2: { id: 2, customer_id: 'b1' },
+          o3: { id: 3, customer_id: 'gone' },
+          o4: { id: null, customer_id: null },
+          o5: 'no JSON',
+        },
+        { relations: { customer, lines } },
+      ),
+      customers: await table({ a1: { name: 'Ada', city: 'Bern' }, b1: { name: 'Bo' }, gone: null }),
+      lines: await table(
+        {
+          a1: { order_id: 1, position: 2, sku: 'p1' },
+          a2: { order_id: 1, position: 1, sku: 'p2' },
+          b3: { order_id: 1, position: 3, sku: 'p1' },
+          a4: { order_id: null, position: 1 },
+          a5: { order_id: '2', position: 1 },
+        },
+        { indexes: [['order_id', 'position']], relations: { product } },
+      ),
+      products: await table({ p1: { name: 'Pump' } }),
+    };
+  }
+
+  async function start(tables: TablesInFile, environment = {}): Promise<void> {
+    node = await (await nodes.start(tables, environment)).ready();
+  }
+
+  const json = async (path: string, init?: RequestInit): Promise<Json> => (await node.fetch(path, init)).json();
+  const textOf = (include: object | string) =>
+    encodeURIComponent(typeof include === 'string' ? include : JSON.stringify(include));
+  const get = (key: string, include: object | string, headers = {}) =>
+    json(`/rpc?key=${encodeURIComponent(key)}&include=${textOf(include)}`, { headers });
+  const query = (body: object, headers = {}) =>
+    json('/rpc/query', { method: 'POST', body: JSON.stringify(body), headers });
+  const includedIn = async (body: object) => (await query(body)).entries.map(({ included }: Json) => included);
+
+  it('gives each entry a row or null for a key, and a list for fields', async () => {
+    const tables = await shop();
+    await start(tables);
+    const include = { customer: { ...customer, fields: ['name'] }, lines: { ...lines, fields: ['position'] } };
+    const page = await query({ fields: ['other'], include });
+    expect(page.entries.map(({ included }: Json) => included)).to.deep.equal([
+      { customer: { name: 'Ada' }, lines: [{ position: 1 }, { position: 2 }, { position: 3 }] },
+      { customer: { name: 'Bo' }, lines: [] },
+      { customer: null, lines: [] },
+      { customer: null, lines: [] },
+    ]);
+    expect(page.positions).to.deep.equal({
+      orders: `0:5@${tables.orders.topic}`,
+      customers: `0:3@${tables.customers.topic}`,
+      lines: `0:5@${tables.lines.topic}`,
+    });
+    const found = await get('o1', include);
+    expect([found.included, found.positions, found.cut]).to.deep.equal([
+      page.entries[0].included,
+      page.positions,
+      undefined,
+    ]);
+    expect((await get('o5', include)).included).to.deep.equal({ customer: null, lines: [] });
+    expect((await get('o9', include)).code).to.equal('key_not_found');
+    expect((await json(`/rpc/query?limit=1&include=customer`)).entries[0].included.customer.city).to.equal('Bern');
+  });
+
+  it('nests, refines relations, and says which lists are cut', async () => {
+    await start(await shop());
+    expect((await get('o1', 'lines.product')).included.lines.map((line: Json) => line.$included)).to.deep.equal([
+      { product: null },
+      { product: { name: 'Pump' } },
+      { product: { name: 'Pump' } },
+    ]);
+    const same = { table: 'lines', on: { order_id: 'order_id' }, limit: 2, fields: ['sku'] };
+    const refined = { where: { sku: 'p1' }, limit: 1, fields: ['position'], include: { same } };
+    const { included, cut } = await get('o1', { lines: refined, customer: { where: { city: 'Rome' } } });
+    expect(included).to.deep.equal({
+      lines: [{ position: 2, $included: { same: [{ sku: 'p1' }, { sku: 'p2' }] } }],
+      customer: null,
+    });
+    expect(cut).to.have.members(['lines', 'lines.0.same']);
+    expect((await get('o1', { lines: { limit: 3 } })).cut).to.equal(undefined);
+  });
+
+  it('has another ETag when only an included row has changed', async () => {
+    const tables = await shop();
+    await start(tables);
+    const read = (headers = {}) => node.fetch('/rpc?key=o1&include=customer&consistency=linearizable', { headers });
+    const condition = { 'If-None-Match': (await read()).headers.get('etag')! };
+    expect((await read(condition)).status).to.equal(304);
+    await produce(tables.customers.topic, { a1: { name: 'Al' } });
+    expect(((await (await read(condition)).json()) as Json).included).to.deep.equal({ customer: { name: 'Al' } });
+  });
+
+  it('matches keys by value, whatever their spelling and type', async () => {
+    const time = { type: 'int64', name: 'io.debezium.time.MicroTimestamp', field: 'at' };
+    const parts = [{ type: 'int64', field: 'id' }, time];
+    const connect = { keyFormat: 'connect', valueFormat: 'debezium' };
+    const moment = '{"id":9007199254740993,"at":1772359200000001}';
+    const neighbor = '{"id":9007199254740992,"at":1772359200000001}';
+    await start({
+      orders: await table(
+        [
+          ['{"id":1}', wrapped(parts, moment)],
+          ['{"id":2}', '{"id":42.0,"at":"soon"}'],
+          ['{"id":3}', '{"id":"42"}'],
+          ['{"id":4}', '{"id":[42]}'],
+          ['{"id":5}', '{"id":"\\ud800"}'],
+        ],
+        connect,
+      ),
+      moments: await table(
+        [
+          [wrapped(parts, moment), wrapped(parts, moment)],
+          [wrapped(parts, neighbor), wrapped(parts, neighbor)],
+        ],
+        { ...connect, indexes: [['at', 'id']] },
+      ),
+      spelled: await table(
+        [
+          ['{"id":42}', { v: 'old' }],
+          ['{ "id" : 42 }', { v: 'new' }],
+        ],
+        { keyFormat: 'json' },
+      ),
+      plain: await table({ 42: 'text' }),
+    });
+    const include = {
+      one: { table: 'moments', key: { at: 'at', id: 'id' }, fields: ['id'] },
+      all: { table: 'moments', on: { id: 'id', at: 'at' }, fields: ['id'] },
+      spelled: { table: 'spelled', key: 'id' },
+      plain: { table: 'plain', key: 'id' },
+    };
+    const nothing = { one: null, all: [], spelled: null, plain: null };
+    expect(await includedIn({ include })).to.deep.equal([
+      { ...nothing, one: { id: '9007199254740993' }, all: [{ id: '9007199254740993' }] },
+      { ...nothing, spelled: { v: 'new' }, plain: 'text' },
+      { ...nothing, plain: 'text' },
+      nothing,
+      nothing,
+    ]);
+    const misspelt = await query({ include: { one: { table: 'moments', key: { id: 'id', when: 'at' } } } });
+    expect(misspelt.detail).to.contain('have "id", "at"');
+  });
+
+  it('shows a row that cannot be decoded as such, and not as missing', async () => {
+    await start({
+      orders: await table({ o1: { customer_id: 'c' } }),
+      customers: await table({ c: '{"name":' }, { valueFormat: 'json' }),
+    });
+    const { included } = await get('o1', { customer: { ...customer, where: { name: 'Ada' } } });
+    expect(included.customer).to.deep.equal({ $decodeError: 'it is not JSON' });
+  });
+
+  it('hides rows outside of a token’s prefixes, and refuses a table without a right', async () => {
+    access = new AccessFile({ shop: ['read:orders', 'read:customers/a', 'read:lines/a'] });
+    await start(await shop(), { ACCESS_FILE: access.path });
+    const include = { customer: {}, lines: { limit: 2, fields: ['position'] } };
+    const [first, second] = [await get('o1', include, basic('shop')), await get('o2', include, basic('shop'))];
+    expect([first.included.lines, first.cut]).to.deep.equal([[{ position: 1 }, { position: 2 }], undefined]);
+    expect([first.included.customer.name, second.included.customer]).to.deep.equal(['Ada', null]);
+    expect((await get('o1', 'lines.product', basic('shop'))).code).to.equal('access_denied');
+  });
+
+  it('completes a list that is larger than a page, and refuses an entry beyond the limits', async () => {
+    const child = (i: number) => [`k${String(i).padStart(4, '0')}`, { parent: 1, i, text: 'x'.repeat(2_000) }] as const;
+    await start({
+      orders: await table({ o1: { id: 1 } }),
+      lines: await table(
+        Array.from({ length: 1_001 }, (_, i) => child(i)),
+        { indexes: ['parent'] },
+      ),
+    });
+    const all = { table: 'lines', on: { parent: 'id' }, limit: 1_000, sort: ['-i'], fields: ['i'] };
+    const { included, cut } = await get('o1', { all });
+    expect(included.all).to.deep.equal(Array.from({ length: 1_000 }, (_, i) => ({ i: 1_000 - i })));
+    expect(cut).to.deep.equal(['all']);
+    const nested = { ...all, include: { more: { ...all, on: { parent: 'parent' } } } };
+    expect((await get('o1', { nested })).code).to.equal('include_too_large');
+  });
+
+  it('refuses what it cannot honour', async () => {
+    const events = await table({ e: { customer_id: 'a1' } }, { rows: 'records' });
+    const few = await table({ a1: { name: 'Ada', city: 'Bern' } }, { keep: 'rows', keepFields: ['name'] });
+    await start({ ...(await shop()), events, few });
+    const circle = { table: 'orders', key: 'id' };
+    const many = Object.fromEntries(Array.from({ length: 17 }, (_, i) => [`c${i}`, customer]));
+    for (const [body, code, detail] of [
+      [{ include: ['costumer'] }, 'parameter_invalid', 'it has: customer, lines'],
+      [{ include: 'customer' }, 'parameter_invalid', 'array of names'],
+      [{ include: ['customer'], count: true }, 'parameter_invalid', 'leave "include" out'],
+      [{ include: ['customer'], group: { by: ['id'] } }, 'parameter_invalid', 'leave "include" out'],
+      [{ include: { a: { table: 'nothing', key: 'id' } } }, 'table_unknown', '"nothing"'],
+      [{ include: { a: { table: 'events', key: 'id' } } }, 'parameter_invalid', 'records as rows'],
+      [{ include: { a: { table: 'few', key: 'id', fields: ['city'] } } }, 'parameter_invalid', 'keepFields'],
+      [{ include: { a: { ...lines, on: { sku: 'id' } } } }, 'index_missing', 'INDEXES=lines:sku+position'],
+      [{ include: { a: { ...lines, key: 'id' } } }, 'parameter_invalid', 'either "key"'],
+      [{ include: { a: { ...customer, key: { id: 'id' } } } }, 'parameter_invalid', 'keyFormat'],
+      [{ include: { a: { ...customer, sorted: [] } } }, 'parameter_invalid', '"sorted"'],
+      [{ include: { customer: { limit: 1 } } }, 'parameter_invalid', 'has one row'],
+      [{ include: { lines: { limit: 1_001 } } }, 'parameter_invalid', '1 to 1000'],
+      [{ include: { a: { ...circle, include: ['lines.product'] } } }, 'parameter_invalid', '2 levels'],
+      [{ include: many }, 'parameter_invalid', '16 includes'],
+    ] as const) {
+      const problem = await query(body);
+      expect([problem.code, problem.detail?.includes(detail)], problem.detail).to.deep.equal([code, true]);
+    }
+    expect((await get('o1', 'customer', { Accept: 'text/plain' })).detail).to.contain('Only JSON');
+    const [event] = (await json(`/rpc/query?table=events&include=${textOf({ customer })}`)).entries;
+    expect(event.included.customer.name).to.equal('Ada');
+  });
+
+  it('refuses a table with SHARD', async () => {
+    await start({ orders: await table({ o1: { id: 'o1' } }) }, { SHARD: '0/1', REPLICAS: '1' });
+    expect((await get('o1', { same: { table: 'orders', key: 'id' } })).detail).to.contain('with SHARD');
+  });
+
+  it('follows the file, and never gives null for a table that is not there yet, or no longer', async () => {
+    const { orders, customers, ...others } = await shop();
+    const own = { topic: orders.topic };
+    await start({ orders: own });
+    const late = freshTopicName('late');
+    nodes.configure({ orders: { ...own, relations: { customer } }, customers: { topic: late, createTopic: false } });
+    await waitFor('the table', async () => (await tableAt(node, 'customers')) !== undefined);
+    expect((await get('o1', 'customer')).code).to.equal('not_caught_up');
+    expect(await tableAt(node, 'orders')).to.deep.include({ ready: true, relations: { customer } });
+
+    nodes.configure({ orders: own });
+    await waitFor('its end', async () => (await tableAt(node, 'customers')) === undefined);
+    nodes.configure({ orders: { ...own, relations: { customer } }, customers: await table({ a1: { name: 'Ada' } }) });
+    await waitFor('the row', async () => (await get('o1', 'customer')).included?.customer?.name === 'Ada');
+    const seen = new Set<string>();
+    let isOver = false;
+    const reading = (async () => {
+      while (!isOver) {
+        const { code, included } = await get('o1', { customer });
+        seen.add(code ?? included.customer?.name);
+      }
+    })();
+    nodes.configure({ orders: own, customers, ...others });
+    await settledOn([node], 'customers', customers.topic);
+    nodes.configure({ orders: own });
+    await waitFor('the end of the table', () => seen.has('table_unknown'));
+    isOver = true;
+    await reading;
+    expect([...seen]).to.deep.equal(['Ada', 'table_unknown']);
+  });
+
+  it('reads relations from YAML, and refuses those that cannot work', () => {
+    const relationsOf = (relation: string, more = ''): string | undefined => {
+      const path = join(nodes.folder, 'bitacora.yaml');
+      writeFileSync(path, `${more}tables:\n  a:\n    indexes: [x]\n    relations:\n      r: ${relation}\n`);
+      const { values, file } = readWithFile(options, [], { CONFIG_FILE: path });
+      return nodeConfig(values, file).tables[0].relations;
+    };
+    expect(
+      relationsOf('{ table: a, on: { x: 2024 }, limit: 5, where: { n: { $gt: 1.50 }, t: "1", b: true, z: null } }'),
+    ).to.equal('{"r":{"table":"a","on":{"x":"2024"},"limit":5,"where":{"n":{"$gt":1.50},"t":"1","b":true,"z":null}}}');
+    expect(
+      relationsOf('{ table: a, on: { x: where }, include: { s: { table: a, on: { x: x }, limit: 2 } } }'),
+    ).to.contain('"limit":2');
+    expect(() => relationsOf('{ table: b, key: x }')).to.throw('There is no table "b"');
+    expect(() => relationsOf('{ table: a, on: { y: x } }')).to.throw('indexes: [y]');
+    expect(() => relationsOf('{ table: a, key: x, include: [r] }')).to.throw('2 levels');
+    expect(() => relationsOf('{ table: a }')).to.throw(/line 4.*either "key"/);
+    expect(() => relationsOf('{ table: a, key: x }', 'shard: 0/2\n')).to.throw('with SHARD');
+  });
+});
