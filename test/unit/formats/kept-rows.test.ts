@@ -2,11 +2,15 @@ import { expect } from 'chai';
 import { base64DecimalText, decimalText } from '../../../src/formats/decimals.ts';
 import type { KeptRow, TableFormat } from '../../../src/formats/format.ts';
 import { type FormatName, tableFormat } from '../../../src/formats/formats.ts';
+import type { Document } from '../../../src/formats/json/bytes.ts';
 import { itemsOf, membersOf, withoutSpace } from '../../../src/formats/json/text.ts';
 import type { RowKeeper } from '../../../src/formats/kept/row-keeper.ts';
 import { NoteWriter, queriedRow } from '../../../src/formats/kept/row-note.ts';
+import { DocumentReader } from '../../../src/formats/query/documents.ts';
 import { Projection } from '../../../src/formats/query/projection.ts';
 import { connectTimes } from '../../../src/formats/times/numbered.ts';
+import type { StoredValue } from '../../../src/store/store.ts';
+import { Decoded } from '../../../src/table/watch/decoded.ts';
 import { testCount } from '../../support/counts.ts';
 import { databases, readRecording } from '../../support/debezium/connectors/recording.ts';
 import { recorded } from '../../support/schema-node.ts';
@@ -147,6 +151,19 @@ describe('the row that a table keeps of a record', () => {
       for (const scale of [0, 2, 20, -3, 1.5, 1_001])
         expect(base64DecimalText(text, scale), text).to.equal(decimalText(Buffer.from(text, 'base64'), scale));
     }
+  });
+
+  it('stays the same for a watcher who has looked at another row meanwhile', () => {
+    const format = formatOf('debezium', {});
+    const reader = new DocumentReader(format.value);
+    const [first, second] = ['{"n":1}', '{"n":2}'].map((json) => {
+      const { value, note } = format.keep!.rowOf(Buffer.from(json), undefined) as KeptRow;
+      return new Decoded({ latin1: value, contentType: note } as StoredValue);
+    });
+    first!.peek(reader);
+    second!.peek(reader);
+    const { bytes, start, end } = first!.document(reader) as Document;
+    expect(bytes.toString('utf8', start, end)).to.equal('{"n":1}');
   });
 
   it('has a note of a few bytes', () => {

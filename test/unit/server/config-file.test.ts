@@ -66,6 +66,28 @@ describe('CONFIG_FILE', () => {
     expect(configOf(ofWindows).tables).to.deep.equal(tables);
   });
 
+  it('gives each table what to keep, and refuses what contradicts that', () => {
+    const { tables } = configOf(
+      'keep: rows\nkeepFields: [id]\ntables: { a: {}, b: { keepFields: [x.y], indexes: [x.y.z] } }',
+    );
+    expect(tables.map(({ keep, keepFields }) => [keep, keepFields])).to.deep.equal([
+      ['rows', ['id']],
+      ['rows', ['x.y']],
+    ]);
+    for (const [settings, complaint] of [
+      ['keepFields: [id]', 'keepFields needs "keep: rows"'],
+      ['keep: rows, keepFields: []', 'empty list'],
+      ['keep: rows, keepFields: [lines.0]', 'item of an array'],
+      ['keep: rows, rows: records', 'cannot have "keep: rows"'],
+      ['keep: rows, valueFormat: long', 'format long'],
+      ['keep: rows, readOnly: false', 'takes no writes'],
+      ['keep: rows, keepFields: [id], indexes: [[id, idea]]', 'an index on "idea"'],
+      ['keep: rows, keepFields: [a.b], columns: [a]', 'a column on "a"'],
+    ])
+      expect(() => configOf(`tables: { t: { ${settings} } }`), settings).to.throw(FatalError, complaint);
+    expect(() => configOf('tables: { t: {} }', { KEEP_FIELDS: 'id' })).to.throw(FatalError, 'set KEEP=rows too');
+  });
+
   it('loses to variables, which lose to flags, and wins over KAFKA_CONFIG_FILE', () => {
     writeFileSync(join(folder, 'client.properties'), 'bootstrap.servers=other:9092\n');
     const text = 'apiPort: 1\navroPort: 2\nredisPort: 3\nbrokerList: own\nkafkaConfigFile: client.properties\n';

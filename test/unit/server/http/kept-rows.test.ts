@@ -252,7 +252,10 @@ describe('a table that keeps only rows', () => {
     ]);
     node.log.appendForeign(0, Buffer.from('a'), Buffer.from('{}'), 1, headers);
     await until(() => node.table.store.size.values === 1);
-    expect((await get(node, 'a', '&headers=true')).json()).to.deep.include({ expiresAt, headers: [{ name: 'trace', value: 't' }] });
+    expect((await get(node, 'a', '&headers=true')).json()).to.deep.include({
+      expiresAt,
+      headers: [{ name: 'trace', value: 't' }],
+    });
     expect(node.table.store.view(Buffer.from('a'), () => expiresAt + 1)).to.equal(undefined);
   });
 
