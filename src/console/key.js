@@ -196,20 +196,23 @@ async function write(current, over) {
  * undefined if there is nothing to show.
  * @param {import('./api.js').Table | undefined} table
  * @param {string} listAddress
+ * @param {import('./api.js').Table[]} tables
  */
-export function keyDetail(table, listAddress) {
+export function keyDetail(table, listAddress, tables) {
   if (task?.conflict) return conflictView(task, task.conflict);
   if (task !== undefined && task.kind !== 'delete') return editor(task, table);
   const { key } = place;
   if (key === '') return undefined;
   const head = [h('a.back', { href: listAddress }, '← Keys'), h('h2.key', keyText(key))];
   const batch = misfitRequest(place);
-  if (batch) return [...head, ...valueTab(table), ...misfitView(misfit, batch, table, page.render)];
+  if (batch) return [...head, ...valueTab(table, tables), ...misfitView(misfit, batch, table, page.render)];
   return [
     ...head,
     h('p.message', { role: 'status' }, done.key === key && done.text),
     task === undefined && table?.rows !== 'records' && may(table, 'history', key) && tabs(),
-    ...(showsHistory() ? historyView(table?.format.value ?? 'auto', oldRecordsWarning(table)) : valueTab(table)),
+    ...(showsHistory()
+      ? historyView(table?.format.value ?? 'auto', oldRecordsWarning(table))
+      : valueTab(table, tables)),
   ];
 }
 
@@ -228,17 +231,17 @@ function tabs() {
   );
 }
 
-/** @param {import('./api.js').Table | undefined} table */
-function valueTab(table) {
+/** @param {import('./api.js').Table | undefined} table @param {import('./api.js').Table[]} tables */
+function valueTab(table, tables) {
   return [
     problem !== undefined && h('p.problem', { role: 'alert' }, problem.message),
     found === null && h('p.empty', 'This key has no value. It was never written, was deleted, or has expired.'),
-    ...(found ? valueDetail(found, table) : []),
+    ...(found ? valueDetail(found, table, relatedView(tables)) : []),
   ];
 }
 
-/** @param {Found} shown @param {import('./api.js').Table | undefined} table */
-function valueDetail({ entry, forms, headers }, table) {
+/** @param {Found} shown @param {import('./api.js').Table | undefined} table @param {HTMLElement} related */
+function valueDetail({ entry, forms, headers }, table, related) {
   const { partition, offset, timestamp, expiresAt, contentType, schema, decodeError } = entry;
   const names = formNames(forms);
   const chosen = names.find((name) => name === form) ?? names[0] ?? 'Hex';
@@ -279,7 +282,7 @@ function valueDetail({ entry, forms, headers }, table) {
       names.map((name) => button(name, () => choose(name), { 'aria-pressed': String(name === chosen) })),
     ),
     h('div', valueView(forms, chosen)),
-    relatedView(),
+    related,
     headersView(headers),
     h('h3', 'In a terminal'),
     curlView(table, { path: pathOf(place.key) }, page.render),

@@ -307,7 +307,7 @@ function toggleCard(field) {
 /** @param {import('./api.js').Table[]} tables */
 export function keysPage(tables) {
   const table = tables.find((each) => each.table === place.table);
-  const detail = keyDetail(table, address({ key: '' }));
+  const detail = keyDetail(table, address({ key: '' }), tables);
   const create = may(table, 'write') && button('New key', beginNew, { id: 'new', class: 'primary' });
   const boxes = showsRows()
     ? [searchBox(place.search, applySearch), filterBar(keyText(place.filter), applyFilter)]

@@ -6,8 +6,8 @@ import { compact, fieldView } from './value.js';
 
 /**
  * @typedef {{ table: string, key?: string | Record<string, string>, on?: Record<string, string>, where?: object, sort?: string[] }} Relation
- * @typedef {{ name: string, relation: Relation, rows: string[], isCut?: boolean, href?: string | undefined, problem?: string }} Related
- *   each of the `rows` is JSON
+ * @typedef {{ name: string, relation: Relation, rows: string[], isCut?: boolean, values?: string[], where?: string | undefined,
+ *   problem?: string }} Related `rows`, `where` and the parent's `values` are JSON
  */
 
 const rowsMax = 10;
@@ -66,11 +66,12 @@ async function read(path, table, name, relation, signal) {
   const parent = fieldsOf(entry, table?.format.value) ?? new Map();
   const own = (/** @type {string} */ field) => {
     const [first = '', ...rest] = field.split('.');
-    return at(parent.get(first), ...rest) ?? parent.get(field);
+    return at(parent.get(first), ...rest) ?? parent.get(field) ?? 'null';
   };
   const where = relation.on && relation.where && (await whereOf(table?.table, name, signal));
-  const search = searchOf(relation, own, where);
-  return { rows, isCut: entry.cut?.includes(name), href: search && `#/keys/${relation.table}?${search}` };
+  const { key, on } = relation;
+  const values = (typeof key === 'string' ? [key] : Object.values(key ?? on ?? {})).map(own);
+  return { rows, isCut: entry.cut?.includes(name), values, where };
 }
 
 /** The JSON inside of compact JSON. @param {string | undefined} outer @param {...string} path */
@@ -94,18 +95,18 @@ async function whereOf(table, name, signal) {
 }
 
 /**
- * The parameters of the address that shows the related rows in their table. undefined: the parent lacks a value.
- * @param {Relation} relation
- * @param {(field: string) => string | undefined} own the JSON of a field of the parent
- * @param {string | undefined} where
+ * The parameters of the address that shows the related rows in their table.
+ * @param {Related} related
+ * @param {import('./api.js').Table[]} tables
  */
-function searchOf({ key, on, sort }, own, where) {
-  const pairs = Object.entries(typeof key === 'string' ? { key } : (key ?? on ?? {}));
-  const values = pairs.map(([, field]) => own(field) ?? 'null');
-  const [first = ''] = values;
-  if (values.includes('null')) return undefined;
-  if (typeof key === 'string') return `key=${encodeURIComponent(first[0] === '"' ? JSON.parse(first) : first)}`;
-  const members = pairs.map(([name], i) => {
+function searchOf({ relation: { table, key, on, sort }, values = [], where }, tables) {
+  if (typeof key === 'string') {
+    const [value = ''] = values;
+    // Only keys in JSON keep the quotes of a string.
+    const isText = value[0] === '"' && tables.find((each) => each.table === table)?.format.key !== 'json';
+    return `key=${encodeURIComponent(isText ? JSON.parse(value) : value.replace(/\.0+$/, ''))}`;
+  }
+  const members = Object.keys(key ?? on ?? {}).map((name, i) => {
     const value = values[i] ?? '';
     return `${JSON.stringify(name)}:${on && value[0] === '{' ? `{"$eq":${value}}` : value}`;
   });
@@ -114,15 +115,24 @@ function searchOf({ key, on, sort }, own, where) {
   return `filter=${encodeURIComponent(filter)}${sort ? `&sort=${encodeURIComponent(sort.join())}` : ''}`;
 }
 
-export function relatedView() {
-  return h('div', { id: 'related' }, all.map(relationView));
+/** @param {import('./api.js').Table[]} tables */
+export function relatedView(tables) {
+  return h(
+    'div',
+    { id: 'related' },
+    all.map((related) => relationView(related, tables)),
+  );
 }
 
-/** @param {Related} related */
-function relationView({ name, relation: { table, on }, rows, isCut, href, problem }) {
+/** @param {Related} related @param {import('./api.js').Table[]} tables */
+function relationView(related, tables) {
+  const { name, relation, rows, isCut, values, problem } = related;
+  const { table, on } = relation;
   const total = `${isCut ? 'More than ' : ''}${rowCount(rows.length)}`;
   const shown = rows.slice(0, rowsMax);
-  const none = href ? `No row of ${table} matches.` : 'None, because this row has no value to look for.';
+  const none = values?.includes('null')
+    ? 'None, because this row has no value to look for.'
+    : `No row of ${table} matches.`;
   return h(
     'section',
     { 'aria-label': `Related: ${name}` },
@@ -130,7 +140,7 @@ function relationView({ name, relation: { table, on }, rows, isCut, href, proble
       'h3',
       name,
       on && rows.length > 0 && h('span.muted', total),
-      rows.length > 0 && href && h('a', { href }, `Open in ${table} →`),
+      rows.length > 0 && h('a', { href: `#/keys/${table}?${searchOf(related, tables)}` }, `Open in ${table} →`),
     ),
     problem === undefined ? rows.length === 0 && h('p.hint', none) : h('p.problem', problem),
     rows.length > 0 && gridOf(shown, name),

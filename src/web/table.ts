@@ -72,8 +72,7 @@ export class Table<T, R = AnyRelated> {
   get(key: Key, options?: ReadOptions): Promise<Entry<T> | undefined>;
   async get(key: Key, options: ReadOptions & { readonly include?: unknown } = {}): Promise<unknown> {
     checkOptions(options, ['consistency', 'signal', 'include']);
-    let { include } = options;
-    if (include !== undefined && !Array.isArray(include)) include = stringify(include, 'query.include');
+    const include = options.include === undefined ? undefined : stringify(options.include, 'query.include');
     try {
       return entryOf(await this.#read('', { key: keyParameter(key), include }, options));
     } catch (error) {

@@ -57,6 +57,9 @@ describe(`related rows and kept rows in the console, on ${kafkaName}`, function 
     await page.goBack();
     await related('shelf').getByRole('link').click();
     await detail().getByText('"Bikes"').waitFor();
+    await page.goBack();
+    await related('shop').getByRole('link').click();
+    await detail().getByText('"All of the shop"').waitFor();
   });
 
   it('says that a list is cut, and leads to all of its rows in their order', async () => {

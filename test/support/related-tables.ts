@@ -13,6 +13,7 @@ tables:
       lines: { table: lines, on: { order_id: id }, sort: [-position], limit: 12 }
       special: { table: lines, on: { order_id: id }, where: { serial: 9007199254740993 } }
       shelf: { table: shelves, key: { shop: place.shop, row: place.row } }
+      shop: { table: shelves, key: place.shop }
   customers: { keyFormat: long, valueFormat: json }
   lines:
     indexes: [order_id]
@@ -38,6 +39,7 @@ export async function startRelatedTables(brokerList: string): Promise<{ node: In
     ['customers', adaId, `{"id":${adaId},"name":"Ada <b>"}`],
     ['customers', '9007199254740992', '{"id":9007199254740992,"name":"Bob"}'],
     ['shelves', '{"row":2,"shop":"a&b"}', '{"label":"Bikes"}'],
+    ['shelves', '"a&b"', '{"label":"All of the shop"}'],
     ['orders', '1', `{"id":1,"customer_id":${adaId},"place":{"shop":"a&b","row":2}}`],
     ['orders', '2', '{"id":2,"customer_id":null}'],
     ['orders', '3', '{"id":3,"customer_id":7}'],
