@@ -145,7 +145,11 @@ function relationView(related, tables) {
     problem === undefined ? rows.length === 0 && h('p.hint', none) : h('p.problem', problem),
     rows.length > 0 && gridOf(shown, name),
     (isCut || shown.length < rows.length) &&
-      h('p.hint', `Showing the first ${count(shown.length)}.`, isCut && ' The limit of the relation cuts this list.'),
+      h(
+        'p.hint',
+        `Showing the first ${count(shown.length)}.`,
+        isCut && ` The relation cuts the list at ${count(rows.length)}.`,
+      ),
   );
 }
 

@@ -229,7 +229,7 @@ async function showTables({ tables, mode }: ApiContext, response: Response, clie
       bytes,
     }));
     const indexes = table.indexes?.all.length ? table.indexes.status : undefined;
-    return {
+    const json = JSON.stringify({
       table: table.name,
       topic: namedTopic(table),
       format: table.format.names,
@@ -245,13 +245,14 @@ async function showTables({ tables, mode }: ApiContext, response: Response, clie
       indexes: own.isPartial ? indexes?.map(({ fields, state }) => ({ fields, state })) : indexes,
       // Their fields tell what other clients ask.
       columns: own.isPartial || !columns?.length ? undefined : columns,
-      relations: table.relations.json && (JSON.parse(table.relations.json) as unknown),
       rights: own.rights,
       swap: tables.changes.swapOf(table.name),
       betterFormats: own.isPartial ? undefined : table.betterFormats,
-    };
+    });
+    // Relations are JSON already, and parsing would round the numbers in their filters.
+    return table.relations.json ? `${json.slice(0, -1)},"relations":${table.relations.json}}` : json;
   });
-  response.json({ mode, tables: await Promise.all(shown) });
+  response.type('json').send(`{${mode ? `"mode":"${mode}",` : ''}"tables":[${await Promise.all(shown)}]}`);
 }
 
 function showCluster(
