@@ -175,11 +175,11 @@ export async function includes(names: ('customer' | 'lines')[], include: Include
   isOfType<Order>()(named.value);
   isOfType<{ customer: Customer | null; lines: Line[] }>()(named.included);
   isOfType<readonly string[] | undefined>()(named.cut);
-  isOfType<string | undefined>()(named.positions.customers);
+  isOfType<Readonly<Record<string, string>>>()(named.positions);
   const nested = await orders.query({ include: ['lines.product'], fields: ['id'] });
   isOfType<{ id: number }>()(nested.entries[0]!.value);
   isOfType<{ lines: (Line & { $included: { product: Product | null } })[] }>()(nested.entries[0]!.included);
-  isOfType<string | undefined>()(nested.positions.lines);
+  isOfType<Readonly<Record<string, string>>>()(nested.positions);
 
   const { entries } = await orders.query({
     include: {
