@@ -96,7 +96,9 @@ export class ConnectFormat implements Format {
       );
     }
     if (latin1.length > decodedBytesMax) return misfit(part, latin1, `It has more than ${decodedBytesMax} bytes.`);
-    if (part === 'key' && oneInteger.test(latin1)) return jsonMember(part, latin1);
+    const usual =
+      part === 'value' ? undefined : oneInteger.test(latin1) ? latin1 : this.#envelopes.plainPayloadOf(latin1);
+    if (usual !== undefined) return jsonMember(part, usual);
     try {
       const json = this.#unframed(latin1, 'shown');
       return jsonMember(part, part === 'key' ? compact(json) : json);

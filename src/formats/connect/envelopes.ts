@@ -16,6 +16,7 @@ export class Envelope implements Spelling {
   readonly type: ConnectType;
   /** What comes before the payload. */
   readonly opening: Buffer;
+  readonly #openingText: string;
   readonly #envelopes: Envelopes;
   /** Matches payloads that need no conversion. Most keys are one such integer. */
   readonly #plain: RegExp | undefined;
@@ -27,12 +28,22 @@ export class Envelope implements Spelling {
     this.type = connectType(parsed);
     this.#plain = plainPayloads(parsed);
     this.opening = Buffer.from(`{"schema":${schema},"payload":`);
+    this.#openingText = this.opening.toString('latin1');
     this.#envelopes = envelopes;
     this.#hasDecimals = schema.includes('.Decimal');
   }
 
   keeps(json: string): boolean {
     return this.#plain?.test(json) ?? false;
+  }
+
+  /** The payload of a key with this schema, if it is one integer that every view shows as it is. The key has one character for each byte. */
+  plainPayloadOf(key: string): string | undefined {
+    const { length } = this.#openingText;
+    if (this.#plain === undefined || key.slice(0, length) !== this.#openingText || !key.endsWith('}')) return undefined;
+    const payload = key.slice(length, -1);
+    // A long of more digits may be shown as text.
+    return this.#plain.test(payload) && !/\d{16}/.test(payload) ? payload : undefined;
   }
 
   read(key: Buffer): string {
@@ -78,6 +89,11 @@ const recentMax = 4;
 export class Envelopes {
   readonly #bySchema = new Map<string, Envelope>();
   #recent: Envelope[] = [];
+
+  /** See `Envelope.plainPayloadOf`. undefined: `open` knows more. */
+  plainPayloadOf(key: string): string | undefined {
+    return this.#recent[0]?.plainPayloadOf(key);
+  }
 
   /** Without a look at the payload. undefined: `open` knows more. */
   recognize(bytes: Buffer): Envelope | undefined {

@@ -11,6 +11,7 @@ import { Projection } from '../../../src/formats/query/projection.ts';
 import { connectTimes } from '../../../src/formats/times/numbered.ts';
 import type { StoredValue } from '../../../src/store/store.ts';
 import { Decoded } from '../../../src/table/watch/decoded.ts';
+import { wrapped } from '../../support/connect-records.ts';
 import { testCount } from '../../support/counts.ts';
 import { databases, readRecording } from '../../support/debezium/connectors/recording.ts';
 import { recorded } from '../../support/schema-node.ts';
@@ -164,6 +165,23 @@ describe('the row that a table keeps of a record', () => {
     second!.peek(reader);
     const { bytes, start, end } = first!.document(reader) as Document;
     expect(bytes.toString('utf8', start, end)).to.equal('{"n":1}');
+  });
+
+  it('has its key shown the same before and after the schema of the keys is known', () => {
+    const keyFormat = () => tableFormat({ topic: 'test', key: 'connect', value: 'json', registry: undefined }).key;
+    const known = keyFormat();
+    const payloads = [
+      '{"id":1}',
+      '{"id":999999999999999}',
+      '{"id":9007199254740993}',
+      '{"id":-1}',
+      '{"id": 2}',
+      '{"id":3}}',
+    ];
+    for (const key of payloads.map((payload) => wrapped([{ field: 'id', type: 'int64' }], payload))) {
+      known.members(key);
+      expect(known.members(key)).to.equal(keyFormat().members(key));
+    }
   });
 
   it('has a note of a few bytes', () => {
