@@ -19,13 +19,15 @@ import {
   type TableFormat,
 } from './format.ts';
 import { jsonSpelling } from './json-spelling.ts';
+import type { Keep } from './kept/kept-fields.ts';
+import { keepingRows } from './kept/row-keeper.ts';
 import { KeyValues } from './key-values.ts';
 import type { SchemaRegistry } from './registry.ts';
 import { RegistryFormat } from './registry-format.ts';
 import { FieldOrders, keySortText, sortedValue } from './sort-text.ts';
 import type { Spelling, Spellings } from './spelling.ts';
 
-export { betterFormats } from './connect/advice.ts';
+export { betterFormats, envelopeRatio } from './connect/advice.ts';
 
 export const formatNames = ['auto', 'bytes', 'string', 'json', 'int', 'long', 'registry', 'connect'] as const;
 export const valueFormatNames = [...formatNames, 'debezium'] as const;
@@ -152,9 +154,10 @@ export interface TableFormatOptions {
   readonly registry: SchemaRegistry | undefined;
   /** Set if what the format reads as values are the topic's keys, whose schemas have their own subject. */
   readonly valuesAre?: Part;
+  readonly keep?: Keep | undefined;
 }
 
-export function tableFormat({ topic, key, value, registry, valuesAre }: TableFormatOptions): TableFormat {
+export function tableFormat({ topic, key, value, registry, valuesAre, keep }: TableFormatOptions): TableFormat {
   const counts = { undecodable: 0 };
   const misfit: Misfit = (...what) => {
     counts.undecodable += 1;
@@ -178,7 +181,7 @@ export function tableFormat({ topic, key, value, registry, valuesAre }: TableFor
   const [keyFormat, valueFormat] = [formatOf('key', key), formatOf('value', value)];
   const isDebezium = value === 'debezium';
   const keyValues = keyFormat.spellings && new KeyValues(keyFormat, keyFormat.spellings, isDebezium);
-  return {
+  const format: TableFormat = {
     names: { key, value },
     key: keyValues === undefined ? keyFormat : shownBy(keyValues, keyFormat),
     keyValues,
@@ -190,6 +193,7 @@ export function tableFormat({ topic, key, value, registry, valuesAre }: TableFor
     value: valueFormat,
     isPlain: keyFormat === plain.key && valueFormat === plain.value,
   };
+  return keep === undefined ? format : keepingRows(format, keep, misfit);
 }
 
 function shownBy(values: KeyValues, format: Format): Format {

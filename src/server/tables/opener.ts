@@ -2,6 +2,7 @@ import { rm } from 'node:fs/promises';
 import type { LocalBroker } from '../../broker/local-broker.ts';
 import type { Cluster } from '../../cluster/cluster.ts';
 import { tableFormat } from '../../formats/formats.ts';
+import { Relations } from '../../formats/query/include-plan.ts';
 import { recordsFormat } from '../../formats/records/record-format.ts';
 import type { SchemaRegistry } from '../../formats/registry.ts';
 import type { KafkaClient } from '../../kafka/client.ts';
@@ -67,13 +68,14 @@ export function tableOpener(parts: OpenerParts): Opener {
   const mayBeSeveral = config.tables.length > 1 || config.tableSource !== undefined;
   return ({ settings, ...request }) => {
     const { name, topic, keyFormat: key, valueFormat: value } = settings;
+    const keep = settings.keep === 'rows' ? { fields: settings.keepFields } : undefined;
     const metrics = parts.metrics.labelled({ table: name });
     const log = kafka.topic(topic, { metrics });
     const path = snapshotPath(config.dataDir, { topic, nodename, apiPort });
     const table = openTable({
       name,
       topic,
-      format: tableFormat({ topic, key, value, registry }),
+      format: tableFormat({ topic, key, value, registry, keep }),
       log,
       partitions: settings.kafkaPartitions,
       whyNotCreate: () => whyNotCreate(parts, settings),
@@ -108,6 +110,7 @@ export function tableOpener(parts: OpenerParts): Opener {
       }),
       ...request,
     });
+    table.relations = new Relations(settings.relations);
     return {
       table,
       metrics,

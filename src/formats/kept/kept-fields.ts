@@ -1,0 +1,94 @@
+import { BitacoraError } from '../../runtime/errors.ts';
+import { invalid, Path, shown } from '../query/path.ts';
+import { Projection } from '../query/projection.ts';
+import type { Query } from '../query/query.ts';
+
+export const keptFieldsMax = 200;
+
+/** The setting `keep: rows`. */
+export interface Keep {
+  /** The setting `keepFields`. undefined: rows are kept whole. */
+  readonly fields?: readonly string[] | undefined;
+}
+
+/** Increase this with every change to what a record leaves in memory. Snapshots and peers with another number are not used. */
+const rulesVersion = 1;
+const keepsRows = 'KEEP=rows';
+
+/** See `Keeper.settings`. */
+export function keptSettings(valueFormat: string, { fields }: Keep): string {
+  const some = fields === undefined ? '' : `, KEEP_FIELDS=${JSON.stringify(fields.toSorted())}`;
+  return `${keepsRows} (of ${valueFormat}, rules ${rulesVersion})${some}`;
+}
+
+/** Whether the settings that a snapshot notes have those of `keptSettings`. */
+export function hasOnlyRows(settings: string | undefined): boolean {
+  return settings?.includes(keepsRows) ?? false;
+}
+
+/** Cuts rows down to `keepFields`. */
+export class KeptFields {
+  readonly #projection: Projection | undefined;
+
+  constructor(fields: Keep['fields']) {
+    this.#projection = fields && new Projection(fields);
+  }
+
+  /** What is kept of a member of a row; undefined: nothing. */
+  of(name: string): 'all' | 'part' | undefined {
+    const fields = this.#projection?.names;
+    if (fields === undefined || fields.includes(name)) return 'all';
+    return fields.some((field) => field.startsWith(`${name}.`)) ? 'part' : undefined;
+  }
+
+  /** See `Projection.of`. */
+  cut(json: string, isTyped: boolean): string {
+    return this.#projection?.of(json, isTyped) ?? json;
+  }
+}
+
+/** Why `keepFields` cannot be this list; undefined: it can. */
+export function keptFieldsProblem(list: readonly string[]): string | undefined {
+  if (list.length === 0) return 'name at least one field';
+  if (list.length > keptFieldsMax) return `a table may keep up to ${keptFieldsMax} fields by name`;
+  if (new Set(list).size < list.length) return 'a field is there twice';
+  try {
+    const item = list.find((name) => new Path(name).indexes.some((index, depth) => depth > 0 && index >= 0));
+    return item && `${shown(item)} may mean an item of an array: keep the field that has the number in it`;
+  } catch (error) {
+    if (error instanceof BitacoraError) return error.detail;
+    throw error;
+  }
+}
+
+/** The first of the names whose value is not kept whole. */
+export function unkeptField(kept: readonly string[] | undefined, names: Iterable<string>): string | undefined {
+  if (kept === undefined) return undefined;
+  for (const name of names) {
+    if (!kept.some((field) => name === field || name.startsWith(`${field}.`))) return name;
+  }
+  return undefined;
+}
+
+/** Throws `parameter_invalid` for a field that is not kept, since it would seem to be missing from every row. */
+export function checkKept(keep: Keep | undefined, names: Iterable<string>): void {
+  const name = unkeptField(keep?.fields, names);
+  if (name === undefined) return;
+  const kept = keep!.fields!.slice(0, 20).map(shown).join(', ');
+  const more = keep!.fields!.length > 20 ? ' and others' : '';
+  throw invalid(`The table does not keep the field ${shown(name)}, only ${kept}${more}. Add it to keepFields.`);
+}
+
+/** The same for all fields that a query names. */
+export function checkKeptQuery(keep: Keep | undefined, query: Pick<Query, 'filter'> & Partial<Query>): void {
+  const kept = keep?.fields;
+  if (kept === undefined) return;
+  const { filter, grouping, order, fields } = query;
+  const paths = [
+    ...filter.fields.map(({ path }) => path),
+    ...(grouping?.paths ?? order?.fields.map(({ path }) => path) ?? []),
+  ];
+  // A client may ask to be shown a field of which a part is kept.
+  const shownNames = fields?.names.filter((name) => !kept.some((field) => field.startsWith(`${name}.`))) ?? [];
+  checkKept(keep, [...paths.map(({ name }) => name), ...shownNames]);
+}
