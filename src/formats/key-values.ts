@@ -114,7 +114,10 @@ export class KeyValues {
     if (spelling === undefined) return this.#plainValue(key, learns);
     if (spelling === 'unknown') return null;
     try {
+      const { shapeCount } = this.orders;
       const value = sortedValue(spelling.read(key), this.orders, learns);
+      // A text with these fields now gets them in the order of this key.
+      if (this.orders.shapeCount > shapeCount) this.lessons += 1;
       if (learns) this.#learn(spelling, key, value);
       return keySortText(value);
     } catch {

@@ -63,6 +63,10 @@ export class FieldOrders {
     return this.#shapes.values();
   }
 
+  get shapeCount(): number {
+    return this.#shapes.size;
+  }
+
   /** A key has these fields. */
   learn(names: readonly string[]): void {
     if (this.#learned.size >= ordersMax || this.#learned.has(nameOf(names))) return;

@@ -90,6 +90,8 @@ export interface NodeOptions {
   log?: HeldLog;
   /** The name of the table, whose topic is `test`. */
   name?: string;
+  /** Tables of other test nodes, which this one serves too. */
+  otherTables?: readonly Table[];
   partitions?: number;
   valueBytesMax?: number;
   readTimeoutMs?: number;
@@ -164,7 +166,7 @@ export async function startNode(options: NodeOptions = {}): Promise<TestNode> {
   });
   if (orderedIndex === 'unfinished') table.store.buildIndex = () => true;
   const { host = '127.0.0.1', port = 0, anyHost = true, allowedOrigins = [], clusterSecret } = options;
-  const tables = new Tables([table]);
+  const tables = new Tables([table, ...(options.otherTables ?? [])]);
   const { memory = new MemoryBudget(2 ** 30) } = options;
   const facts = { version, settings: { PARTITIONER: 'murmur2' }, maxMessageBytes: valueBytesMax, memory };
   const parts = { tables, cluster, identity: self, facts, clock, logger, metrics };

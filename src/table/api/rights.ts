@@ -39,15 +39,18 @@ export class Rights {
     this.#entry = this.#client.latestEntry();
   }
 
-  /** Returns a function that tells whether the client now has the right to other keys than at this call. */
+  /**
+   * Returns a function that tells whether the client now has the right to other keys than at this call. It does not renew these rights,
+   * because a live result goes on using them for other clients.
+   */
   watch(right: Right): () => boolean {
-    const listed = (): string => JSON.stringify(prefixesOf(this.#entry, right, this.#table).toSorted());
-    const prefixes = listed();
+    const listed = (entry: Entry): string => JSON.stringify(prefixesOf(entry, right, this.#table).toSorted());
+    const prefixes = listed(this.#entry);
     let checked = this.#entry;
     return () => {
-      this.renew();
-      if (this.#entry !== checked && listed() !== prefixes) return true;
-      checked = this.#entry;
+      const latest = this.#client.latestEntry();
+      if (latest !== checked && listed(latest) !== prefixes) return true;
+      checked = latest;
       return false;
     };
   }

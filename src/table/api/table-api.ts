@@ -358,7 +358,9 @@ export class TableApi {
   /** Keeps the client up to date with the result of a query. See `LiveResults.subscribe`. */
   async live(results: LiveResults, request: LiveRequest): Promise<Subscription> {
     const { table, rights } = this.#use;
-    return results.subscribe(table, { ...request, query: this.#readable(request.query) }, rights?.watch('read'));
+    const query = this.#readable(request.query);
+    const includes = query.texts.include === undefined ? undefined : this.#includes(query.texts.include);
+    return results.subscribe(table, { ...request, query }, rights?.watch('read'), includes);
   }
 
   /** The filter of one watcher, until the signal aborts. */

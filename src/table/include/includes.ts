@@ -50,10 +50,10 @@ export class Includes {
       relations.json,
       use.rights?.prefixes('read').map((prefix) => prefix.toString('latin1')),
     ]);
-    return JSON.stringify([this.#text, parts]);
+    return JSON.stringify([this.#text, parts, flattened(this.plan).map(({ index }) => index)]);
   }
 
-  /** Returns a function that tells whether a table, its relations, or the client's right to read it is no longer as at the start. */
+  /** Returns a function that tells whether a table, its relations, an index in use, or the client's right to read it is no longer as at the start. */
   watch(): () => boolean {
     const rights = this.sources.map(({ use }) => use.rights?.watch('read'));
     const isOutdated = ({ table, relations }: Source): boolean => {
@@ -64,7 +64,14 @@ export class Includes {
         throw error;
       }
     };
-    return () => isOutdated(this.own) || this.sources.some(isOutdated) || rights.some((changed) => changed?.());
+    const lists = flattened(this.plan).filter(({ index }) => index !== undefined);
+    const lacksIndex = ({ source, index }: PlannedInclude<Source>): boolean =>
+      !source.indexes().some((fields) => fields.join() === index!.join());
+    return () =>
+      isOutdated(this.own) ||
+      this.sources.some(isOutdated) ||
+      lists.some(lacksIndex) ||
+      rights.some((changed) => changed?.());
   }
 
   /** Waits until the included tables are as the client asks. The positions of a session belong to the request's own table. */
@@ -76,6 +83,10 @@ export class Includes {
   begin(onRead?: ReadListener): Inclusion {
     return new Inclusion(this, onRead);
   }
+}
+
+function flattened(plan: readonly PlannedInclude<Source>[]): PlannedInclude<Source>[] {
+  return plan.flatMap((each) => [each, ...flattened(each.include)]);
 }
 
 /** A composite key with a misspelt part would find nothing, as if all rows were missing. */

@@ -37,8 +37,8 @@ export interface IncludedTables {
 export interface ReadListener {
   /** The row that `?key=` finds with this text. */
   key(source: Source, text: Buffer): void;
-  /** The rows that match the filter. Its first conditions are those of `on`. */
-  children(source: Source, filter: Filter): void;
+  /** The rows that match the filter of `on`, whatever `where` says. */
+  children(source: Source, equal: Filter): void;
   /** After a read: the value is in the response. */
   found(source: Source, stored: StoredValue): void;
 }
@@ -127,7 +127,7 @@ export class Inclusion {
     const equal = values && attempt(() => Filter.equal(include.link.childFields, values));
     if (equal === undefined) return '[]';
     const filter = where === undefined ? equal : Filter.both(equal, where);
-    this.#onRead?.children(source, filter);
+    this.#onRead?.children(source, equal);
     const rows: string[] = [];
     /** A row whose sort fields change may be on two pages. */
     let seen: Set<string> | undefined;

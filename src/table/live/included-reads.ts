@@ -1,6 +1,5 @@
 import type { Document } from '../../formats/json/bytes.ts';
-import { Constant } from '../../formats/query/constant.ts';
-import { kinds } from '../../formats/query/value-text.ts';
+import type { Condition } from '../../formats/query/filter.ts';
 import { cut, FieldIndex, sections } from '../index/field-index.ts';
 import type { Scope } from '../rows/scope.ts';
 import type { Table } from '../table.ts';
@@ -48,9 +47,10 @@ class Readers {
   /** Returns false if the reader has the name already. */
   add(name: string, reader: Reader): boolean {
     const known = this.#byName.get(name);
-    if (known instanceof Set) return !known.has(reader) && known.add(reader).has(reader);
-    if (known !== reader) this.#byName.set(name, known === undefined ? reader : new Set([known, reader]));
-    return known !== reader;
+    if (known === reader || (known instanceof Set && known.has(reader))) return false;
+    if (known instanceof Set) known.add(reader);
+    else this.#byName.set(name, known === undefined ? reader : new Set([known, reader]));
+    return true;
   }
 
   delete(name: string, reader: Reader): void {
@@ -142,13 +142,14 @@ export class IncludedReads {
     if (reader.bytes > bytes && this.#changes() !== changes) reader.outdate();
   }
 
-  /** `values` has the JSON that each field must equal. */
-  noteChildren(reader: Reader, fields: readonly string[], values: readonly string[]): void {
+  /** Each condition is that of an `$eq`. */
+  noteChildren(reader: Reader, conditions: readonly Condition[]): void {
     if (!this.#armed.has(reader)) return;
+    const fields = conditions.map(({ path }) => path.name);
     const name = JSON.stringify(fields);
     if (!this.#children.has(name)) this.#children.set(name, { index: new FieldIndex(fields), readers: new Readers() });
     const { readers } = this.#children.get(name)!;
-    for (const entry of entriesOf(values)) reader.enter(readers, entry);
+    for (const entry of entriesOf(conditions)) reader.enter(readers, entry);
   }
 
   /** The key has changed or expired. This must not be called inside a write, after which the index of keys may learn from it. */
@@ -180,14 +181,12 @@ export class IncludedReads {
   }
 }
 
-/** A child with these values has one of the entries in an index, after the section. */
-function entriesOf(values: readonly string[]): string[] {
+/** A child that meets the conditions has one of these entries in an index, after the section. */
+function entriesOf(conditions: readonly Condition[]): string[] {
   let entries = [''];
-  for (const json of values) {
-    const { kind, meanings } = new Constant(json);
-    // An index has the items of an array, and not the whole.
-    if (kind === kinds.array || entries.length * meanings.length > meaningsMax) return [anyChild];
-    entries = entries.flatMap((entry) => meanings.map(({ text }) => entry + cut(text)));
+  for (const { points } of conditions) {
+    if (points === undefined || entries.length * points.length > meaningsMax) return [anyChild];
+    entries = entries.flatMap((entry) => points.map((text) => entry + cut(text)));
   }
   return entries;
 }

@@ -1,3 +1,4 @@
+import { createHash } from 'node:crypto';
 import type { Query } from '../../formats/query/query.ts';
 import type { Clock } from '../../runtime/clock.ts';
 import { BitacoraError } from '../../runtime/errors.ts';
@@ -5,9 +6,11 @@ import type { Logger } from '../../runtime/logger.ts';
 import type { Metrics } from '../../runtime/metrics.ts';
 import { paced } from '../../runtime/turns.ts';
 import type { PageOptions } from '../api/query-page.ts';
+import type { Includes } from '../include/includes.ts';
 import type { Consistency } from '../peers.ts';
 import type { Table } from '../table.ts';
 import { Concerns } from './concerns.ts';
+import { LiveIncludes } from './live-includes.ts';
 import { Scheduler } from './scheduler.ts';
 import { SharedQuery } from './shared-query.ts';
 import { Subscription } from './subscription.ts';
@@ -33,11 +36,13 @@ export interface LiveRequest {
   readonly onNews: () => void;
 }
 
-/** The live queries of one table. */
+/** A table that live queries are on, or include. */
 interface LiveTable {
+  /** A table gets another one when it is offered again after a withdrawal. */
+  readonly id: number;
+  readonly table: Table;
   readonly concerns: Concerns;
-  /** By `nameOf`. */
-  readonly queries: Map<string, SharedQuery>;
+  readonly queries: Set<SharedQuery>;
   readonly state: { isWithdrawn: boolean };
 }
 
@@ -49,6 +54,9 @@ export class LiveResults {
   readonly #limits: typeof defaultLimits;
   readonly #scheduler: Scheduler;
   readonly #tables = new Map<Table, LiveTable>();
+  /** By `nameOf`. */
+  readonly #queries = new Map<string, SharedQuery>();
+  #tableIds = 0;
   readonly #used = { queries: 0, textBytes: 0, resultBytes: 0 };
 
   constructor({ clock, logger, metrics, limits }: LiveResultsOptions) {
@@ -77,27 +85,45 @@ export class LiveResults {
    * The query must be within the client's prefixes. Rejects with `too_many_live_queries` or `scan_disabled`, or as a scan does if the
    * consistency cannot be had. All other errors are outcomes. The caller must close the subscription.
    */
-  async subscribe(table: Table, request: LiveRequest, haveRightsChanged?: () => boolean): Promise<Subscription> {
+  async subscribe(
+    table: Table,
+    request: LiveRequest,
+    haveRightsChanged?: () => boolean,
+    includes?: Includes,
+  ): Promise<Subscription> {
     const { query, options, onNews } = request;
     const needsRun = request.consistency.level !== 'local';
     const isWhole = table.shard === undefined;
     if (isWhole && (needsRun || table.indexes === undefined)) await table.scanRowsHere(request.consistency);
+    for (const each of includes?.tables ?? []) if (each.indexes === undefined) await each.scanRowsHere(local);
+    if (includes !== undefined) await includes.reach(request.consistency);
     // With SHARD, each run may ask other nodes, which may be behind.
     const consistency = isWhole ? local : request.consistency;
-    const name = nameOf(query, consistency, options);
-    // A swap may be undone while slow clients of the earlier time have not left.
-    if (this.#tables.get(table)?.state.isWithdrawn) this.#tables.delete(table);
-    const isNew = !this.#tables.get(table)?.queries.has(name);
-    if (isNew) this.#admit(name);
-    const live = this.#tables.get(table) ?? this.#open(table);
-    const { concerns, queries, state } = live;
-    if (isNew) {
-      const parts = { table, query, consistency, options, concerns, scheduler: this.#scheduler, logger: this.#logger };
-      queries.set(name, new SharedQuery({ ...parts, resize: this.#resize }));
+    const lives = [...new Set([table, ...(includes?.tables ?? [])])].map((each) => this.#liveTable(each));
+    const name = nameOf(lives, query, consistency, options, includes);
+    if (!this.#queries.has(name)) {
+      try {
+        this.#admit(name);
+      } catch (error) {
+        for (const live of lives) this.#closeIfIdle(live);
+        throw error;
+      }
+      const added = new SharedQuery({
+        ...{ table, query, consistency, options, scheduler: this.#scheduler, logger: this.#logger },
+        concerns: lives[0]!.concerns,
+        includes: includes && new LiveIncludes(includes, new Map(lives.map((each) => [each.table, each.concerns]))),
+        resize: this.#resize,
+      });
+      this.#queries.set(name, added);
+      for (const { queries } of lives) queries.add(added);
     }
-    const shared = queries.get(name)!;
-    const isOver = (): boolean => state.isWithdrawn || haveRightsChanged?.() === true;
-    return new Subscription({ shared, needsRun, onNews, isOver, left: () => this.#release(table, live, name) });
+    const shared = this.#queries.get(name)!;
+    const haveIncludesChanged = includes?.watch();
+    const isOver = (): boolean =>
+      lives.some(({ state }) => state.isWithdrawn) ||
+      haveRightsChanged?.() === true ||
+      haveIncludesChanged?.() === true;
+    return new Subscription({ shared, needsRun, onNews, isOver, left: () => this.#release(lives, name) });
   }
 
   #admit(name: string): void {
@@ -116,47 +142,61 @@ export class LiveResults {
     this.#used.resultBytes += moreBytes;
   };
 
-  #open(table: Table): LiveTable {
-    const [queries, state] = [new Map<string, SharedQuery>(), { isWithdrawn: false }];
+  #liveTable(table: Table): LiveTable {
+    const known = this.#tables.get(table);
+    // A swap may be undone while slow clients of the earlier time have not left.
+    if (known !== undefined && !known.state.isWithdrawn) return known;
+    const [queries, state] = [new Set<SharedQuery>(), { isWithdrawn: false }];
     const withdrawn = async (): Promise<void> => {
       state.isWithdrawn = true;
       const pace = paced();
-      for (const { listeners } of queries.values()) {
+      for (const { listeners } of queries) {
         for (const listener of listeners) {
           listener();
           await pace();
         }
       }
     };
-    const opened = { concerns: new Concerns(table, this.#scheduler, () => void withdrawn()), queries, state };
+    const concerns = new Concerns(table, this.#scheduler, () => void withdrawn());
+    const opened = { id: this.#tableIds++, table, concerns, queries, state };
     this.#tables.set(table, opened);
     return opened;
   }
 
-  #release(table: Table, live: LiveTable, name: string): void {
-    const { concerns, queries } = live;
-    const shared = queries.get(name)!;
+  #release(lives: readonly LiveTable[], name: string): void {
+    const shared = this.#queries.get(name)!;
     if (shared.listeners.size > 0) return;
     shared.stop();
-    queries.delete(name);
+    this.#queries.delete(name);
     this.#used.queries -= 1;
     this.#used.textBytes -= name.length;
-    if (queries.size > 0) return;
-    concerns.stop();
-    if (this.#tables.get(table) === live) this.#tables.delete(table);
+    for (const live of lives) {
+      live.queries.delete(shared);
+      this.#closeIfIdle(live);
+    }
+  }
+
+  #closeIfIdle(live: LiveTable): void {
+    if (live.queries.size > 0) return;
+    live.concerns.stop();
+    if (this.#tables.get(live.table) === live) this.#tables.delete(live.table);
   }
 }
 
-/** Clients share a query if this is equal. The prefixes, `recordKeys` and `isPrivate` are all that rights change about a result. */
+/** Clients share a query if this is equal. Rights change a result only through the prefixes, `recordKeys`, `isPrivate` and `includes`. */
 function nameOf(
+  lives: readonly LiveTable[],
   { texts, prefixes, isPrivate, recordKeys = [] }: Query,
   consistency: Consistency,
   options: PageOptions,
+  includes: Includes | undefined,
 ): string {
   const positions = consistency.level === 'session' ? [...consistency.positions] : [];
   const keys = [texts.prefix, ...prefixes, ...recordKeys].map((prefix) => prefix?.toString('latin1'));
   const facts = [isPrivate, consistency.level, positions, Object.values(options)];
-  return JSON.stringify([{ ...texts, prefix: undefined }, keys, facts]);
+  // The name of includes has all relations of their tables, which must not count as the text of each query.
+  const included = includes && createHash('sha256').update(includes.name).digest('base64');
+  return JSON.stringify([lives.map(({ id }) => id), { ...texts, prefix: undefined }, keys, facts, included]);
 }
 
 function tooMany(why: string): BitacoraError {

@@ -9,6 +9,7 @@ import { type PageOptions, pageOf, type QueryPage } from '../api/query-page.ts';
 import type { Consistency } from '../peers.ts';
 import type { Table } from '../table.ts';
 import type { Concerns, Kept } from './concerns.ts';
+import type { LiveIncludes } from './live-includes.ts';
 import { Job, type Scheduler } from './scheduler.ts';
 
 /** The result of a run. All clients of a query get the same object, so a door can encode it once. */
@@ -24,6 +25,7 @@ export interface SharedQueryParts {
   readonly consistency: Consistency;
   readonly options: PageOptions;
   readonly concerns: Concerns;
+  readonly includes: LiveIncludes | undefined;
   readonly scheduler: Scheduler;
   readonly logger: Pick<Logger, 'error'>;
   /** Notes that the kept result takes this many bytes more, or fewer. Throws `too_many_live_queries` if there is no room. */
@@ -93,26 +95,29 @@ export class SharedQuery implements Kept {
     this.#version += 1;
     this.#cancelTimer?.();
     this.#parts.concerns.disarm(this);
+    this.#parts.includes?.disarm();
     this.#parts.scheduler.request(this.#job);
   }
 
   stop(): void {
-    const { concerns, scheduler, resize } = this.#parts;
+    const { concerns, includes, scheduler, resize } = this.#parts;
     this.#isStopped = true;
     this.#cancelTimer?.();
     concerns.remove(this);
+    includes?.forget();
     scheduler.cancel(this.#job);
     resize(-this.#outcomeBytes);
   }
 
   async #run(): Promise<boolean> {
-    const { table, concerns } = this.#parts;
+    const { table, concerns, includes } = this.#parts;
     const [version, hasNewcomers, before] = [this.#version, this.#hasNewcomers, this.#outcome];
     this.#isOutdated = false;
     this.#hasNewcomers = false;
     // A change that comes during the run causes another one.
     this.horizon = undefined;
     concerns.arm(this);
+    includes?.arm(() => this.outdate());
     let outcome: LiveOutcome | undefined;
     try {
       outcome = await this.#compute(hasNewcomers);
@@ -124,6 +129,7 @@ export class SharedQuery implements Kept {
       this.#keep(outcome);
     } catch (error) {
       if (this.#isStopped) return false;
+      includes?.forget();
       outcome = this.#failure(error);
       this.#keep(outcome);
     }
@@ -142,27 +148,32 @@ export class SharedQuery implements Kept {
 
   /** Returns the present outcome if nothing differs, unless `renews`. undefined: the run has to be repeated. */
   async #compute(renews: boolean): Promise<LiveOutcome | undefined> {
-    const { table, query, consistency, options } = this.#parts;
+    const { table, query, consistency, options, includes } = this.#parts;
     const result = await table.queryLog.measure(query, true, () => table.query(query, consistency));
     this.horizon = result.horizon;
     // A page is cut short if its entries stop matching during the run. Clients would see a top 20 flicker.
     const isShort = result.after !== undefined && result.groups === undefined && result.entries.length < query.limit;
     this.#hasWithheld = isShort && this.#isOutdated && !this.#hasWithheld;
     if (this.#hasWithheld) return undefined;
-    const page = await pageOf(table, query, result, { ...options, explains: false });
+    const page = await pageOf(table, query, result, { ...options, explains: false }, await includes?.begin());
     const digest = digestOf(table, page, options.showsKeys);
     if (digest === this.#outcome?.digest && !renews) return this.#outcome;
     // Hints take longer than many a query, so they are only made for a result that is sent.
     const explains = options.explains && page.entries.length === 0;
-    return { digest, page: explains ? await pageOf(table, query, result, options) : page };
+    if (!explains) return { digest, page };
+    return { digest, page: { ...(await pageOf(table, query, result, options)), included: page.included } };
   }
 
   #keep(outcome: LiveOutcome): void {
-    if (outcome === this.#outcome) return;
-    const bytes = outcome.page === undefined ? 0 : bytesOf(outcome.page);
-    this.#parts.resize(bytes - this.#outcomeBytes);
-    this.#outcome = outcome;
+    const { includes, resize } = this.#parts;
+    const isSame = outcome === this.#outcome;
+    // An equal result may have looked for other rows.
+    if (isSame && includes === undefined) return;
+    const bytes = outcome.page === undefined ? 0 : bytesOf(outcome.page) + (includes?.bytes ?? 0);
+    resize(bytes - this.#outcomeBytes);
     this.#outcomeBytes = bytes;
+    if (isSame) return;
+    this.#outcome = outcome;
     this.#outcomeChanges = this.#parts.concerns.changes;
   }
 
@@ -176,7 +187,7 @@ export class SharedQuery implements Kept {
 
   /** Sets a timer for what happens without a change that this node hears of. */
   #planNextRun({ page }: LiveOutcome): void {
-    const { table, concerns } = this.#parts;
+    const { table, concerns, includes } = this.#parts;
     const { clock, shard } = table;
     if (page !== undefined) this.#backoff.reset();
     if (this.#isOutdated) return;
@@ -186,7 +197,7 @@ export class SharedQuery implements Kept {
       concerns.disarm(this);
       waitMs = this.#backoff.nextMs();
     } else if (shard === undefined) {
-      let firstMs = Number.POSITIVE_INFINITY;
+      let firstMs = includes?.expiresAtMs ?? Number.POSITIVE_INFINITY;
       for (const { stored } of page.entries) firstMs = Math.min(firstMs, stored.expiresAtMs ?? firstMs);
       if (firstMs === Number.POSITIVE_INFINITY) return;
       waitMs = Math.min(Math.max(1, firstMs - clock.nowMs()), expiryWaitMsMax);
@@ -198,10 +209,11 @@ export class SharedQuery implements Kept {
 /** Covers only what the client's own rows decide. Positions and the like also tell of rows outside of its prefixes. */
 function digestOf({ keys, format }: Table, { entries, groups, count, after }: QueryPage, showsKeys: boolean): string {
   let text = `${count} ${after} ${groups?.join()}`;
-  for (const { key, stored, json } of entries) {
+  for (const { key, stored, json, included } of entries) {
     // A partition and an offset stand for one key, but a schema may show it in another way.
     const name = showsKeys && keys !== undefined ? format.key.members(key.toString('latin1')) : key.toString('latin1');
     text += `\n${stored.partition} ${stored.offset} ${stored.timestampMs} ${name.length} ${json.length} ${name}${json}`;
+    if (included !== undefined) text += ` ${included.cut.join()} ${included.json.length} ${included.json}`;
   }
   return createHash('sha256').update(text).digest('base64');
 }
@@ -209,7 +221,8 @@ function digestOf({ keys, format }: Table, { entries, groups, count, after }: Qu
 /** JSON counts twice, because a door keeps it encoded. */
 function bytesOf({ entries, groups = [] }: QueryPage): number {
   let bytes = itemBytes * (entries.length + groups.length);
-  for (const { key, stored, json } of entries) bytes += 2 * (key.length + json.length) + stored.latin1.length;
+  for (const { key, stored, json, included } of entries)
+    bytes += 2 * (key.length + json.length + (included?.json.length ?? 0)) + stored.latin1.length;
   for (const json of groups) bytes += 2 * json.length;
   return bytes;
 }

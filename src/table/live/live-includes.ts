@@ -1,0 +1,69 @@
+import type { Includes } from '../include/includes.ts';
+import type { Inclusion } from '../include/inclusion.ts';
+import type { Table } from '../table.ts';
+import type { Concerns } from './concerns.ts';
+import { type IncludedReads, Reader } from './included-reads.ts';
+
+/** The includes of one live query, and what its last run has read of their tables. */
+export class LiveIncludes {
+  /** When the first of the included rows expires. */
+  expiresAtMs = Number.POSITIVE_INFINITY;
+  readonly #includes: Includes;
+  readonly #concerns: ReadonlyMap<Table, Concerns>;
+  readonly #readers = new Map<Table, readonly [IncludedReads, Reader]>();
+
+  constructor(includes: Includes, concerns: ReadonlyMap<Table, Concerns>) {
+    this.#includes = includes;
+    this.#concerns = concerns;
+  }
+
+  get bytes(): number {
+    let bytes = 0;
+    for (const [, reader] of this.#readers.values()) bytes += reader.bytes;
+    return bytes;
+  }
+
+  /** Forgets the last run. From now on, a change to what the new one reads calls `outdate`. */
+  arm(outdate: () => void): void {
+    this.forget();
+    for (const table of this.#includes.tables) {
+      const [{ included }, reader] = [this.#concerns.get(table)!, new Reader(outdate)];
+      this.#readers.set(table, [included, reader]);
+      included.arm(reader);
+    }
+  }
+
+  /** Unlike `forget`, this takes little time, so it may be called inside a write. */
+  disarm(): void {
+    for (const [reads, reader] of this.#readers.values()) reads.disarm(reader);
+  }
+
+  forget(): void {
+    this.disarm();
+    for (const [, reader] of this.#readers.values()) reader.leave();
+    this.expiresAtMs = Number.POSITIVE_INFINITY;
+  }
+
+  /** Rejects with `not_caught_up` or `schema_unavailable`. */
+  async begin(): Promise<Inclusion> {
+    for (const source of this.#includes.sources) {
+      const { keys } = source.table;
+      source.checkWhole();
+      // A key that waits for its schema becomes a row without a further change.
+      if (keys?.haveSpellings) await keys.ready(true);
+    }
+    return this.#includes.begin({
+      key: ({ table, use }, text) => {
+        const [reads, reader] = this.#readers.get(table)!;
+        reads.noteRow(reader, text, use.rights?.scope('read'));
+      },
+      children: ({ table }, equal) => {
+        const [reads, reader] = this.#readers.get(table)!;
+        reads.noteChildren(reader, equal.conditions);
+      },
+      found: (_, { expiresAtMs }) => {
+        this.expiresAtMs = Math.min(this.expiresAtMs, expiresAtMs ?? this.expiresAtMs);
+      },
+    });
+  }
+}
