@@ -17,6 +17,8 @@ export interface ByteLoad {
   readonly answerEnd: (bytes: Buffer, start: number, end: number) => number;
 }
 
+export type Server = Pick<ByteLoad, 'port' | 'greetingOf' | 'answerEnd'>;
+
 /** What a connection begins with; what comes before the answer to it has ended is passed over. */
 export interface Greeting {
   readonly bytes: Buffer;
@@ -135,6 +137,18 @@ export async function byteLoop(load: ByteLoad): Promise<LoadResult> {
   }
   const percentile = percentilesOf(countsByUs);
   return { perSecond: (answered * 1_000) / durationMs, p50Us: percentile(0.5), p99Us: percentile(0.99) };
+}
+
+/** Sends one request on a new connection, and returns the whole answer. */
+export async function answerTo(server: Server, request: Buffer): Promise<Buffer> {
+  let answer = Buffer.alloc(0);
+  const answerEnd = (bytes: Buffer, start: number, end: number): number => {
+    answer = Buffer.from(bytes.subarray(start, end));
+    return server.answerEnd(bytes, start, end);
+  };
+  const requestsOf = () => [request];
+  await byteLoop({ ...server, connections: 1, inFlight: 1, durationMs: 0, requestsOf, answerEnd, staysAwake: false });
+  return answer;
 }
 
 async function greeted({ port, greetingOf }: ByteLoad, connection: number): Promise<Socket> {

@@ -1,6 +1,7 @@
 import { BSON, type Db } from 'mongodb';
 import type { Postgres } from '../support/debezium/postgres.ts';
-import { type ByteLoad, httpAnswerEnd } from './byte-loop.ts';
+import { httpAnswerEnd, type Server } from './byte-loop.ts';
+import { execution, withStatements } from './postgres-wire.ts';
 import { productIndexes } from './query-documents.ts';
 
 export type Question =
@@ -9,7 +10,7 @@ export type Question =
   | { readonly kind: 'scan'; readonly brand: string };
 
 /** A database as `byteLoop` sees it. Requests are prepared bytes of its own protocol, so that no driver is measured. */
-export interface Database extends Pick<ByteLoad, 'port' | 'greetingOf' | 'answerEnd'> {
+export interface Database extends Server {
   request(question: Question): Buffer;
 }
 
@@ -84,43 +85,14 @@ const statements: Readonly<Record<Question['kind'], string>> = {
   scan: `SELECT doc FROM products WHERE doc->>'brand' = $1 AND (doc->'stock')::numeric < ${stockBelow} LIMIT ${scanLimit}`,
 };
 
-/** A message of PostgreSQL's protocol. The first one of a connection has no type. */
-function message(type: string, body: string): string {
-  return type + int32(body.length + 4) + body;
-}
-
-function int32(number: number): string {
-  return String.fromCharCode(number >>> 24, (number >>> 16) & 0xff, (number >>> 8) & 0xff, number & 0xff);
-}
-
 export async function indexPostgres(postgres: Postgres): Promise<Database> {
   await postgres.sql(`
     CREATE INDEX ON products (((doc->'ean')::bigint));
     CREATE INDEX ON products ((doc->>'category'), ((doc->'price')::numeric));
     CREATE INDEX ON products USING gin ((doc->'tags'));
     VACUUM ANALYZE products; CHECKPOINT;`);
-  const prepare = Object.entries(statements).map(([name, sql]) => message('P', `${name}\0${sql}\0\0\0`));
-  const startup = message('', `${int32(3 << 16)}user\0postgres\0\0`);
-  const greeting = {
-    bytes: Buffer.from(startup + prepare.join('') + message('S', ''), 'latin1'),
-    isAnswered: (received: string) => received.endsWith(message('1', '') + message('Z', 'I')),
-  };
   return {
-    port: postgres.port,
-    greetingOf: () => greeting,
-    request({ kind, ...rest }) {
-      const value = String(Object.values(rest)[0]);
-      const bind = message('B', `\0${kind}\0\0\0\0\x01${int32(value.length)}${value}\0\0`);
-      return Buffer.from(bind + message('E', `\0${int32(0)}`) + message('S', ''), 'latin1');
-    },
-    answerEnd(bytes, start, end) {
-      for (let at = start; at + 5 <= end; ) {
-        const type = String.fromCharCode(bytes[at]!);
-        at += 1 + bytes.readInt32BE(at + 1);
-        if (type === 'E') throw new Error(`unexpected answer: ${bytes.toString('latin1', start, end)}`);
-        if (type === 'Z' && at <= end) return at;
-      }
-      return -1;
-    },
+    ...withStatements(postgres, statements),
+    request: ({ kind, ...rest }) => execution(kind, String(Object.values(rest)[0])),
   };
 }

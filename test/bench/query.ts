@@ -1,6 +1,6 @@
 import { deepStrictEqual } from 'node:assert/strict';
 import type { Aim, Bench, Measure } from './bench.ts';
-import { byteLoop } from './byte-loop.ts';
+import { answerTo, byteLoop } from './byte-loop.ts';
 import { columnReads, columnWrites, rowsAt, whenBuilt } from './columns.ts';
 import {
   bitacoraAt,
@@ -131,13 +131,7 @@ async function compare(
 
 /** Compares the keys in an answer with those that plain JavaScript finds. All three protocols carry them as ASCII. */
 async function check(name: Name, database: Database, question: Question, products: readonly Product[]): Promise<void> {
-  let answer = '';
-  const answerEnd = (bytes: Buffer, start: number, end: number): number => {
-    answer = bytes.toString('latin1', start, end);
-    return database.answerEnd(bytes, start, end);
-  };
-  const requestsOf = () => [database.request(question)];
-  await byteLoop({ ...database, connections: 1, inFlight: 1, durationMs: 0, requestsOf, answerEnd, staysAwake: false });
+  const answer = (await answerTo(database, database.request(question))).toString('latin1');
   const keys = [...new Set(answer.match(/SKU-[\da-f]{8}/g))];
   const matches = products.filter(({ ean, category, brand, stock }) => {
     if (question.kind === 'one') return ean === question.ean;

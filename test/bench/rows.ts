@@ -1,82 +1,139 @@
-import { readFileSync } from 'node:fs';
-import { gunzipSync } from 'node:zlib';
+import { deepStrictEqual } from 'node:assert/strict';
+import { createTopic, freshTopicName } from '../support/kafka/topics.ts';
 import type { Bench, BenchContext, Measure } from './bench.ts';
 import { type FilledTopic, filledTopic } from './bench-topic.ts';
 import { closedLoop, firstResponse } from './closed-loop.ts';
-import { Contender } from './contender.ts';
-import { intoGlobalTable, javaStreamsWithConnect, type RowTemplate } from './java-replay.ts';
+import { intoGlobalTable, javaStreamsWithConnect } from './java-replay.ts';
 import { alternate, ratio } from './rounds.ts';
-import type { IndexDropped, RowsReady, RowsTask } from './rows-contender.ts';
+import type { RowsReady } from './rows-contender.ts';
+import { includes } from './rows-include.ts';
+import { withNode } from './rows-node.ts';
+import { type Items, items } from './rows-records.ts';
 
-const startWithinMs = 300_000;
 const roundMs = 1_000;
-const lookUpRounds = 5;
 const askedKeys = 1_000;
 
-/** With all defaults, a row takes 5 KB. A fifth of the rows then makes a topic of about the same size. */
-const loads = [
-  { name: 'schemas.enable=false', fixture: 'plain', records: 1_000_000 },
-  { name: 'defaults', fixture: 'dflt', records: 200_000 },
-] as const;
+const debezium = { KEY_FORMAT: 'connect', VALUE_FORMAT: 'debezium' };
+const settings = {
+  json: { VALUE_FORMAT: 'json' },
+  'keep-all': debezium,
+  'keep-rows': { ...debezium, KEEP: 'rows' },
+};
+type Kind = keyof typeof settings;
 
-const formats = {
-  bytes: {},
-  keys: { KEY_FORMAT: 'connect' },
-  rows: { KEY_FORMAT: 'connect', VALUE_FORMAT: 'debezium' },
-} as const satisfies Record<string, RowsTask['formats']>;
-type Kind = keyof typeof formats;
+type ItemTopic = FilledTopic & Items;
 
+/** BENCH_ROWS sets the number of rows. BENCH_PARTS is a regular expression that selects parts by their names. */
 export const rows: Bench = {
   name: 'rows',
   about:
-    "Debezium's change events on a real Kafka: the start of a node and of a GlobalKTable, and reads by decoded key",
+    "Debezium's rows with `keep: rows`: memory, look-ups beside plain JSON, the start beside a GlobalKTable, and includes beside PostgreSQL",
   async run(context) {
-    const program = await javaStreamsWithConnect();
-    const kafka = await context.kafka();
+    const count = Number(process.env.BENCH_ROWS ?? 200_000);
+    if (!Number.isInteger(count) || count < 1_000) throw new Error('BENCH_ROWS must be an integer of at least 1000');
+    let filling: Promise<ItemTopic> | undefined;
+    const defaults = (): Promise<ItemTopic> => (filling ??= topicOf(context, items.defaults, count));
+    const parts: Record<string, (part: string) => Promise<Measure[]>> = {
+      memory: async () => memory(context, await defaults()),
+      'look-ups': async () => lookUps(context, await defaults(), await topicOf(context, items.json, count)),
+      start: async (part) => starts(context, await defaults(), part),
+      // These records are a fifth as large, so it takes more of them to outweigh the fixed costs of a start.
+      schemaless: async (part) => starts(context, await topicOf(context, items.schemaless, 2 * count), part),
+      include: () => includes(context, Math.ceil(count / 10)),
+    };
+    const pattern = new RegExp(process.env.BENCH_PARTS ?? '');
+    const wanted = Object.entries(parts).filter(([name]) => pattern.test(name));
+    if (wanted.length === 0) throw new Error(`BENCH_PARTS must match one of ${Object.keys(parts).join(', ')}`);
     const measures: Measure[] = [];
-    for (const { name, fixture, records } of loads) {
-      const template = templateOf(fixture);
-      const topic = await filledTopic(kafka, program, { records, partitions: 1, codec: 'none', template });
-      const all = [...(await starts(context, topic)), ...(await lookUps(context, topic))];
-      measures.push(...all.map((each) => ({ ...each, what: `${records / 1e6} M, ${name}: ${each.what}` })));
+    for (const [name, run] of wanted) {
+      measures.push(...(await run(name)).map((each) => ({ ...each, what: `${name}: ${each.what}` })));
     }
     return measures;
   },
 };
 
-/** The first record that Debezium wrote to the topic. */
-function templateOf(fixture: string): RowTemplate {
-  const file = readFileSync(new URL(`../fixtures/debezium/${fixture}.public.items.jsonl.gz`, import.meta.url));
-  const { key, value } = JSON.parse(gunzipSync(file).toString().split('\n')[0]!) as { key: string; value: string };
-  return [key.replace('"id":1', '"id":@'), value.replace('"id":1,"name":"item 1"', '"id":@,"name":"item @"')];
+async function topicOf(context: BenchContext, { template, row }: Items, records: number): Promise<ItemTopic> {
+  const program = await javaStreamsWithConnect();
+  const topic = await filledTopic(await context.kafka(), program, { records, partitions: 1, codec: 'none', template });
+  return { ...topic, template, row };
 }
 
-/** Calls `work` with a node in a fresh process, once it is ready and has shown that it has the rows. */
-async function withNode<T>(
-  { profileFolder }: BenchContext,
-  topic: FilledTopic,
-  kind: Kind,
-  work: (ready: RowsReady, node: Contender) => Promise<T>,
+/** Calls `work` with a node that has shown the right rows, and with the requests for those. */
+function withItems<T>(
+  context: BenchContext,
+  topic: ItemTopic,
+  [part, kind]: readonly [part: string, kind: Kind],
+  work: (ready: RowsReady, requests: Buffer[]) => Promise<T>,
 ): Promise<T> {
-  const task: RowsTask = { topic, formats: formats[kind] };
-  const node = new Contender('rows-contender.ts', task, profileFolder, ['--expose-gc']);
-  try {
-    const ready = await node.next<RowsReady>(startWithinMs);
-    if (ready.digest !== topic.digest) throw new Error(`the node with ${kind} has read other values`);
-    return await work(ready, node);
-  } finally {
-    await node.end();
-  }
+  const environment = { BROKER_LIST: topic.brokerList, KAFKA_TOPIC: topic.topic, ...settings[kind] };
+  return withNode(context, { name: `${part}-${kind}`, environment, rows: topic.records }, async (ready) =>
+    work(ready, await checkedRequests(topic, ready.port)),
+  );
 }
 
-async function starts(context: BenchContext, topic: FilledTopic): Promise<Measure[]> {
-  const indexBytes: number[] = [];
-  const { node, java } = await alternate(context.quick ? 2 : 3, {
-    node: () =>
-      withNode(context, topic, 'rows', async ({ elapsedMs }, contender) => {
-        indexBytes.push((await contender.ask<IndexDropped>({}, startWithinMs)).freedBytes / topic.records);
-        return elapsedMs;
-      }),
+/** Requests for rows from all over the table, each tried once. `closedLoop` needs responses of one length, so the others are left out. */
+async function checkedRequests({ records, row }: ItemTopic, port: number): Promise<Buffer[]> {
+  const byLength = new Map<number, Buffer[]>();
+  for (let id = records; id > 0; id -= Math.ceil(records / askedKeys)) {
+    const request = Buffer.from(`GET /rpc?key=${id} HTTP/1.1\r\nHost: 127.0.0.1\r\n\r\n`);
+    const { head, body } = await firstResponse(port, request);
+    const { value } = JSON.parse(body.toString()) as { value?: unknown };
+    deepStrictEqual(value, JSON.parse(row.replaceAll('@', String(id))));
+    const length = head.length + body.length;
+    byLength.set(length, [...(byLength.get(length) ?? []), request]);
+  }
+  return [...byLength.values()].reduce((a, b) => (b.length > a.length ? b : a));
+}
+
+async function memory(context: BenchContext, topic: ItemTopic): Promise<Measure[]> {
+  const empty = freshTopicName('bench-empty');
+  await createTopic(await context.kafka(), empty, { config: { 'cleanup.policy': 'compact' } });
+  const environment = { BROKER_LIST: topic.brokerList, KAFKA_TOPIC: empty, ...debezium };
+  const usedBytes = async (ready: RowsReady): Promise<number> => ready.usedBytes;
+  const emptyBytes = await withNode(context, { name: 'memory-empty', environment, rows: 0 }, usedBytes);
+  const perRow = async (kind: Kind): Promise<number[]> => [
+    ((await withItems(context, topic, ['memory', kind], usedBytes)) - emptyBytes) / topic.records,
+  ];
+  const [all, kept] = [await perRow('keep-all'), await perRow('keep-rows')];
+  const meanBytes = (template: string): number[] => {
+    let bytes = 0;
+    for (let id = 1; id <= topic.records; id += 1) bytes += template.replaceAll('@', String(id)).length;
+    return [bytes / topic.records];
+  };
+  return [
+    { what: 'the JSON of a row', unit: 'bytes', rounds: meanBytes(topic.row) },
+    { what: "a record's key", unit: 'bytes', rounds: meanBytes(topic.template[0]) },
+    { what: "a record's value", unit: 'bytes', rounds: meanBytes(topic.template[1]) },
+    { what: 'a row with its key, keep: all', unit: 'bytes', rounds: all },
+    { what: 'a row with its key, keep: rows', unit: 'bytes', rounds: kept, aim: { atMost: 500 } },
+    ratio('keep: all / keep: rows', all, kept),
+  ];
+}
+
+async function lookUps(context: BenchContext, events: ItemTopic, plain: ItemTopic): Promise<Measure[]> {
+  const withLoad = <T>(topic: ItemTopic, kind: Kind, work: (run: () => Promise<number>) => Promise<T>): Promise<T> =>
+    withItems(context, topic, ['look-ups', kind], async ({ port }, requests) => {
+      const run = async () => (await closedLoop({ port, connections: 64, durationMs: roundMs, requests })).perSecond;
+      await run();
+      return work(run);
+    });
+  const { json, kept, all } = await withLoad(plain, 'json', (json) =>
+    withLoad(events, 'keep-rows', (kept) =>
+      withLoad(events, 'keep-all', (all) => alternate(context.quick ? 5 : 9, { json, kept, all })),
+    ),
+  );
+  return [
+    { what: 'plain JSON', unit: 'per second', rounds: json },
+    { what: 'keep: rows', unit: 'per second', rounds: kept },
+    { what: 'keep: all', unit: 'per second', rounds: all },
+    ratio('keep: rows / plain JSON', kept, json, { atLeast: 0.9 }),
+    ratio('keep: all / plain JSON', all, json),
+  ];
+}
+
+async function starts(context: BenchContext, topic: ItemTopic, part: string): Promise<Measure[]> {
+  const { node, java } = await alternate(context.quick ? 2 : 4, {
+    node: () => withItems(context, topic, [part, 'keep-rows'], async ({ elapsedMs }) => elapsedMs),
     java: async () => {
       const { elapsedMs, digest } = await intoGlobalTable(await javaStreamsWithConnect(), topic);
       if (digest !== topic.digest) throw new Error('the GlobalKTable has read other values');
@@ -84,54 +141,8 @@ async function starts(context: BenchContext, topic: FilledTopic): Promise<Measur
     },
   });
   return [
-    { what: 'node, until ready', unit: 'ms', rounds: node },
+    { what: 'keep: rows, until ready', unit: 'ms', rounds: node },
     { what: 'GlobalKTable, until it runs', unit: 'ms', rounds: java },
-    ratio('start, GlobalKTable / node', java, node, { atLeast: 1 }),
-    { what: 'index, a key', unit: 'bytes', rounds: indexBytes, aim: { atMost: 40 } },
+    ratio('GlobalKTable / keep: rows', java, node, { atLeast: 1 }),
   ];
-}
-
-async function lookUps(context: BenchContext, topic: FilledTopic): Promise<Measure[]> {
-  const load = async (kind: Kind, { port }: RowsReady): Promise<() => Promise<number>> => {
-    const requests = await checkedRequests(topic, kind, port);
-    const run = async () => (await closedLoop({ port, connections: 64, durationMs: roundMs, requests })).perSecond;
-    await run();
-    return run;
-  };
-  const { bytes, keys, rows } = await withNode(context, topic, 'bytes', (first) =>
-    withNode(context, topic, 'keys', (second) =>
-      withNode(context, topic, 'rows', async (third) =>
-        alternate(context.quick ? 3 : lookUpRounds, {
-          bytes: await load('bytes', first),
-          keys: await load('keys', second),
-          rows: await load('rows', third),
-        }),
-      ),
-    ),
-  );
-  return [
-    { what: 'GET by bytes', unit: 'per second', rounds: bytes },
-    { what: 'GET by decoded key', unit: 'per second', rounds: keys },
-    { what: 'GET by decoded key, as a row', unit: 'per second', rounds: rows },
-    ratio('GET, decoded key / bytes', keys, bytes, { atLeast: 0.7 }),
-    ratio('GET, decoded key and row / bytes', rows, bytes),
-  ];
-}
-
-/** Requests for rows from all over the table, each tried once. `closedLoop` needs responses of one length, so the others are left out. */
-async function checkedRequests({ records, template }: FilledTopic, kind: Kind, port: number): Promise<Buffer[]> {
-  const byLength = new Map<number, Buffer[]>();
-  for (let id = 1; id <= records; id += Math.ceil(records / askedKeys)) {
-    const [key, event] = template!.map((text) => text.replaceAll('@', String(id)));
-    const asked = kind === 'bytes' ? encodeURIComponent(key!) : id;
-    const request = Buffer.from(`GET /rpc?key=${asked} HTTP/1.1\r\nHost: 127.0.0.1\r\n\r\n`);
-    const { head, body } = await firstResponse(port, request);
-    const { value } = JSON.parse(body.toString()) as { value?: string | { id: number; name: string } };
-    const isRow = typeof value === 'object' && value.id === id && value.name === `item ${id}`;
-    if (kind === 'rows' ? !isRow : value !== event)
-      throw new Error(`the node with ${kind} has sent ${body} for row ${id}`);
-    const length = head.length + body.length;
-    byLength.set(length, [...(byLength.get(length) ?? []), request]);
-  }
-  return [...byLength.values()].reduce((a, b) => (b.length > a.length ? b : a));
 }

@@ -20,12 +20,10 @@ export async function startWholeNode(environment: Readonly<Record<string, string
   const { createNode } = await built<typeof import('../../src/server/node.ts')>('server/node.js');
   const { nodeConfig } = await built<typeof import('../../src/server/config.ts')>('server/config.js');
   const { options } = await built<typeof import('../../src/server/options.ts')>('server/options.js');
-  const { readOptions } = await built<typeof import('../../src/runtime/options/read-options.ts')>(
-    'runtime/options/read-options.js',
-  );
+  const { readWithFile } = await built<typeof import('../../src/server/config-file.ts')>('server/config-file.js');
   const { createLogger } = await built<typeof import('../../src/runtime/logger.ts')>('runtime/logger.js');
   const port = environment.API_PORT === undefined ? await freePort() : Number(environment.API_PORT);
-  const { values } = readOptions(options, [], {
+  const { values, file } = readWithFile(options, [], {
     // It names the consumer group: nobody else has had it.
     NODENAME: `bench-${randomUUID()}`,
     SNAPSHOT_INTERVAL_MS: '0',
@@ -33,12 +31,14 @@ export async function startWholeNode(environment: Readonly<Record<string, string
     ...environment,
     API_PORT: String(port),
   });
-  const node = createNode(nodeConfig(values), createLogger('error', { terminal: false }), (error) => {
+  const node = createNode(nodeConfig(values, file), createLogger('error', { terminal: false }), (error) => {
     throw error;
   });
   const startedMs = performance.now();
   await node.run();
-  while (node.tables.first.status().state !== 'serving' || node.tables.first.keys?.delay !== undefined) await delay(2);
+  for (const table of node.tables.all) {
+    while (table.status().state !== 'serving' || table.keys?.delay !== undefined) await delay(2);
+  }
   return { node, port, startMs: performance.now() - startedMs };
 }
 

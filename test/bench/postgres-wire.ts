@@ -1,0 +1,53 @@
+import type { Postgres } from '../support/debezium/postgres.ts';
+import type { Server } from './byte-loop.ts';
+
+/** A message of PostgreSQL's protocol. The first one of a connection has no type. */
+function message(type: string, body: string): string {
+  return type + int32(body.length + 4) + body;
+}
+
+function int32(number: number): string {
+  return String.fromCharCode(number >>> 24, (number >>> 16) & 0xff, (number >>> 8) & 0xff, number & 0xff);
+}
+
+/** Each connection prepares `statements` under their names. */
+export function withStatements(postgres: Postgres, statements: Readonly<Record<string, string>>): Server {
+  const prepare = Object.entries(statements).map(([name, sql]) => message('P', `${name}\0${sql}\0\0\0`));
+  const startup = message('', `${int32(3 << 16)}user\0postgres\0\0`);
+  const greeting = {
+    bytes: Buffer.from(startup + prepare.join('') + message('S', ''), 'latin1'),
+    isAnswered: (received: string) => received.endsWith(message('1', '') + message('Z', 'I')),
+  };
+  return {
+    port: postgres.port,
+    greetingOf: () => greeting,
+    answerEnd(bytes, start, end) {
+      for (let at = start; at + 5 <= end; ) {
+        const type = String.fromCharCode(bytes[at]!);
+        at += 1 + bytes.readInt32BE(at + 1);
+        if (type === 'E') throw new Error(`unexpected answer: ${bytes.toString('latin1', start, end)}`);
+        if (type === 'Z' && at <= end) return at;
+      }
+      return -1;
+    },
+  };
+}
+
+/** The request that runs a prepared statement with its one parameter. */
+export function execution(statement: string, value: string): Buffer {
+  const bind = message('B', `\0${statement}\0\0\0\0\x01${int32(value.length)}${value}\0\0`);
+  return Buffer.from(bind + message('E', `\0${int32(0)}`) + message('S', ''), 'latin1');
+}
+
+/** The columns of the first row in the answer to an `execution`. None may be NULL. */
+export function firstRow(answer: Buffer): string[] {
+  let at = 0;
+  while (answer.toString('latin1', at, at + 1) !== 'D') at += 1 + answer.readInt32BE(at + 1);
+  const count = answer.readInt16BE(at + 5);
+  at += 7;
+  return Array.from({ length: count }, () => {
+    const start = at + 4;
+    at = start + answer.readInt32BE(at);
+    return answer.toString('utf8', start, at);
+  });
+}
