@@ -11,8 +11,14 @@ export interface RowsReady {
   readonly elapsedMs: number;
   /** The number of rows in all tables. */
   readonly rows: number;
-  /** The heap and the buffers of the whole process, without garbage. */
+}
+
+/** The response to any message. */
+export interface RowsMemory {
+  /** The heap and the buffers of the whole process, without garbage and `reservedBytes`. */
   readonly usedBytes: number;
+  /** The store has allocated these for later rows. The system gives them memory only when they are written. */
+  readonly reservedBytes: number;
 }
 
 const { node, port, startMs } = await startWholeNode(taskOf<RowsTask>().environment);
@@ -22,9 +28,13 @@ const tables = node.tables.all;
 for (const { store, indexes } of tables) {
   while (!store.isOrdered || indexes?.status.some(({ state }) => state === 'building')) await delay(10);
 }
-// The first collection only starts to free buffers.
-gc!();
-gc!();
-const { heapUsed, arrayBuffers } = process.memoryUsage();
+process.on('message', () => {
+  // The first collection only starts to free buffers.
+  gc!();
+  gc!();
+  const { heapUsed, arrayBuffers } = process.memoryUsage();
+  const reservedBytes = node.tables.first.store.memory.unusedBytes;
+  tell({ usedBytes: heapUsed + arrayBuffers - reservedBytes, reservedBytes } satisfies RowsMemory);
+});
 const rows = tables.reduce((sum, { store }) => sum + store.size.values, 0);
-tell({ port, elapsedMs: startMs, rows, usedBytes: heapUsed + arrayBuffers } satisfies RowsReady);
+tell({ port, elapsedMs: startMs, rows } satisfies RowsReady);

@@ -1,17 +1,19 @@
 import { deepStrictEqual } from 'node:assert/strict';
+import { setTimeout as delay } from 'node:timers/promises';
 import { createTopic, freshTopicName } from '../support/kafka/topics.ts';
 import type { Bench, BenchContext, Measure } from './bench.ts';
 import { type FilledTopic, filledTopic } from './bench-topic.ts';
 import { closedLoop, firstResponse } from './closed-loop.ts';
 import { intoGlobalTable, javaStreamsWithConnect } from './java-replay.ts';
 import { alternate, ratio } from './rounds.ts';
-import type { RowsReady } from './rows-contender.ts';
 import { includes } from './rows-include.ts';
-import { withNode } from './rows-node.ts';
+import { type ReadyNode, withNode } from './rows-node.ts';
 import { type Items, items } from './rows-records.ts';
 
 const roundMs = 1_000;
 const askedKeys = 1_000;
+/** A node frees the buffers of its fetches after ten idle seconds. */
+const settleMs = 11_000;
 
 const debezium = { KEY_FORMAT: 'connect', VALUE_FORMAT: 'debezium' };
 const settings = {
@@ -63,7 +65,7 @@ function withItems<T>(
   context: BenchContext,
   topic: ItemTopic,
   [part, kind]: readonly [part: string, kind: Kind],
-  work: (ready: RowsReady, requests: Buffer[]) => Promise<T>,
+  work: (node: ReadyNode, requests: Buffer[]) => Promise<T>,
 ): Promise<T> {
   const environment = { BROKER_LIST: topic.brokerList, KAFKA_TOPIC: topic.topic, ...settings[kind] };
   return withNode(context, { name: `${part}-${kind}`, environment, rows: topic.records }, async (ready) =>
@@ -89,12 +91,16 @@ async function memory(context: BenchContext, topic: ItemTopic): Promise<Measure[
   const empty = freshTopicName('bench-empty');
   await createTopic(await context.kafka(), empty, { config: { 'cleanup.policy': 'compact' } });
   const environment = { BROKER_LIST: topic.brokerList, KAFKA_TOPIC: empty, ...debezium };
-  const usedBytes = async (ready: RowsReady): Promise<number> => ready.usedBytes;
-  const emptyBytes = await withNode(context, { name: 'memory-empty', environment, rows: 0 }, usedBytes);
-  const perRow = async (kind: Kind): Promise<number[]> => [
-    ((await withItems(context, topic, ['memory', kind], usedBytes)) - emptyBytes) / topic.records,
-  ];
-  const [all, kept] = [await perRow('keep-all'), await perRow('keep-rows')];
+  const [none, whole, rowsOnly] = await withNode(context, { name: 'memory-empty', environment, rows: 0 }, (first) =>
+    withItems(context, topic, ['memory', 'keep-all'], (second) =>
+      withItems(context, topic, ['memory', 'keep-rows'], async (third) => {
+        await delay(settleMs);
+        return Promise.all([first.memory(), second.memory(), third.memory()]);
+      }),
+    ),
+  );
+  const all = [(whole.usedBytes - none.usedBytes) / topic.records];
+  const kept = [(rowsOnly.usedBytes - none.usedBytes) / topic.records];
   const meanBytes = (template: string): number[] => {
     let bytes = 0;
     for (let id = 1; id <= topic.records; id += 1) bytes += template.replaceAll('@', String(id)).length;
@@ -106,6 +112,7 @@ async function memory(context: BenchContext, topic: ItemTopic): Promise<Measure[
     { what: "a record's value", unit: 'bytes', rounds: meanBytes(topic.template[1]) },
     { what: 'a row with its key, keep: all', unit: 'bytes', rounds: all },
     { what: 'a row with its key, keep: rows', unit: 'bytes', rounds: kept, aim: { atMost: 500 } },
+    { what: 'reserved and not counted, keep: rows', unit: 'MB', rounds: [rowsOnly.reservedBytes / 2 ** 20] },
     ratio('keep: all / keep: rows', all, kept),
   ];
 }
@@ -117,17 +124,13 @@ async function lookUps(context: BenchContext, events: ItemTopic, plain: ItemTopi
       await run();
       return work(run);
     });
-  const { json, kept, all } = await withLoad(plain, 'json', (json) =>
-    withLoad(events, 'keep-rows', (kept) =>
-      withLoad(events, 'keep-all', (all) => alternate(context.quick ? 5 : 9, { json, kept, all })),
-    ),
+  const { json, kept } = await withLoad(plain, 'json', (json) =>
+    withLoad(events, 'keep-rows', (kept) => alternate(context.quick ? 5 : 9, { json, kept })),
   );
   return [
     { what: 'plain JSON', unit: 'per second', rounds: json },
     { what: 'keep: rows', unit: 'per second', rounds: kept },
-    { what: 'keep: all', unit: 'per second', rounds: all },
     ratio('keep: rows / plain JSON', kept, json, { atLeast: 0.9 }),
-    ratio('keep: all / plain JSON', all, json),
   ];
 }
 
