@@ -70,7 +70,7 @@ export const errorTable = {
   read_only: {
     status: 403,
     title: 'This node takes no writes',
-    cure: 'Write to a node without `READ_ONLY=true`, or remove the table’s `readOnly`. With `VALUE_FORMAT=debezium`, change the row in the database.',
+    cure: 'Write to a node without `READ_ONLY=true`, or remove the table’s `readOnly`. With `VALUE_FORMAT=debezium`, change the row in the database. With `keep: rows`, write to the topic.',
   },
   topic_unreadable: {
     status: 403,
@@ -274,6 +274,16 @@ export const errorTable = {
     status: 422,
     title: 'The groups of the query exceed a limit',
     cure: 'Narrow the filter, or group by other fields; `detail` names the [limit](QUERIES.md#limits).',
+  },
+  index_missing: {
+    status: 422,
+    title: 'An include needs an index',
+    cure: 'Add the [index](INCLUDES.md) that `detail` names.',
+  },
+  include_too_large: {
+    status: 422,
+    title: 'The includes of one entry exceed a limit',
+    cure: 'Give the includes a lower `limit`, or fewer `fields`; `detail` names the [limit](INCLUDES.md#limits).',
   },
   scan_not_ready: {
     status: 503,

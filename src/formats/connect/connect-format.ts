@@ -16,6 +16,7 @@ import {
 } from '../format.ts';
 import { compact, oneInteger } from '../json/text.ts';
 import { jsonSpelling } from '../json-spelling.ts';
+import { jsonColumnsOf } from '../kept/json-columns.ts';
 import { decodedBytesMax, type RegistryFormat } from '../registry-format.ts';
 import { schemaIdIn } from '../schema-id.ts';
 import type { Spellings } from '../spelling.ts';
@@ -46,6 +47,7 @@ export class ConnectFormat implements Format {
   };
   readonly #options: ConnectFormatOptions;
   readonly #envelopes = new Envelopes();
+  readonly #jsonColumns = new WeakMap<Envelope, ReadonlySet<string>>();
   #keysHaveSchemas = false;
 
   constructor(options: ConnectFormatOptions) {
@@ -94,7 +96,9 @@ export class ConnectFormat implements Format {
       );
     }
     if (latin1.length > decodedBytesMax) return misfit(part, latin1, `It has more than ${decodedBytesMax} bytes.`);
-    if (part === 'key' && oneInteger.test(latin1)) return jsonMember(part, latin1);
+    const usual =
+      part === 'value' ? undefined : oneInteger.test(latin1) ? latin1 : this.#envelopes.plainPayloadOf(latin1);
+    if (usual !== undefined) return jsonMember(part, usual);
     try {
       const json = this.#unframed(latin1, 'shown');
       return jsonMember(part, part === 'key' ? compact(json) : json);
@@ -111,6 +115,16 @@ export class ConnectFormat implements Format {
         ? undefined
         : attempt(() => this.#envelopes.open(bytes).payload);
     return json === undefined ? 'row' : recordKindOf(json);
+  }
+
+  jsonColumns(value: Buffer, contentType: string | undefined): ReadonlySet<string> | undefined {
+    const { framed, isDebezium } = this.#options;
+    if (isFramed(value[0], contentType)) return framed?.jsonColumns(value, contentType);
+    const envelope = this.#envelopeOf(value);
+    if (envelope === undefined) return undefined;
+    if (!this.#jsonColumns.has(envelope))
+      this.#jsonColumns.set(envelope, jsonColumnsOf(envelope.schema, [], isDebezium));
+    return this.#jsonColumns.get(envelope);
   }
 
   bytesOf(text: Buffer, form: Form, likeness?: Likeness): Buffer | Promise<Buffer> {
@@ -178,6 +192,6 @@ export class ConnectFormat implements Format {
 }
 
 /** JSON does not begin with these bytes. */
-function isFramed(first: number | undefined, contentType: string | undefined): boolean {
+export function isFramed(first: number | undefined, contentType: string | undefined): boolean {
   return first! < 2 || schemaIdIn(contentType) !== undefined;
 }

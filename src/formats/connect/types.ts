@@ -1,17 +1,9 @@
-import {
-  integerJson,
-  integerOf,
-  isUnsafeInteger,
-  type KeyManner,
-  MismatchError,
-  parseJson,
-  type View,
-} from '../codec.ts';
-import { decimalText, scaledBytes } from '../decimals.ts';
+import { integerOf, isUnsafeInteger, type KeyManner, MismatchError, parseJson, type View } from '../codec.ts';
+import { base64DecimalText, decimalText, scaledBytes } from '../decimals.ts';
 import { itemsOf, membersOf } from '../json/text.ts';
 import { fitsFloat, queriedFloat } from '../numbers.ts';
 import { connectTimes, isTimeText, type NumberedTime } from '../times/numbered.ts';
-import { debeziumKeyJson, timeTextJson } from '../times/time.ts';
+import { debeziumKeyJson, type TimeForm, timeTextJson } from '../times/time.ts';
 
 export interface StoreAs {
   /** Decimals are numbers, as with `decimal.format=NUMERIC`. */
@@ -21,6 +13,11 @@ export interface StoreAs {
 
 /** One type of a schema of Kafka Connect. All values are valid JSON, as text, so that numbers keep their digits. */
 export interface ConnectType {
+  /**
+   * How `show` treats a value. `given`: all views have it as it is. `number`: the view `shown` may put it in quotes. A form: it is a number
+   * that stands for such a time. Absent: in another way.
+   */
+  readonly shownAs?: 'given' | 'number' | 'timeText' | TimeForm | 'struct' | undefined;
   /** What to show for a value of a payload. One that does not fit the type stays as it is. */
   show(json: string, view: View): string;
   /** The reverse. Throws a `MismatchError`. */
@@ -44,6 +41,7 @@ export function connectType(given: unknown): ConnectType {
   const schema = (typeof given === 'object' && given !== null ? given : {}) as Schema;
   const type = presentType(schema);
   return {
+    shownAs: type.shownAs,
     show: (json, view) => (json === 'null' ? json : type.show(json, view)),
     isNumeric: (json) => (json === 'null' ? undefined : type.isNumeric?.(json)),
     store: (json, path, as) => {
@@ -92,6 +90,7 @@ function presentType(schema: Schema): ConnectType {
 
 function checked(label: string, fits: (json: string) => boolean): ConnectType {
   return {
+    shownAs: 'given',
     show: (json) => json,
     store: (json, path) => {
       if (!fits(json)) return mismatch(path, label, json);
@@ -103,7 +102,11 @@ function checked(label: string, fits: (json: string) => boolean): ConnectType {
 const anyText = checked('text', isString);
 
 function timeText(name: string): ConnectType {
-  return { show: timeTextJson, store: (json, path, as) => debeziumKeyJson(name, anyText.store(json, path), as?.key) };
+  return {
+    shownAs: 'timeText',
+    show: timeTextJson,
+    store: (json, path, as) => debeziumKeyJson(name, anyText.store(json, path), as?.key),
+  };
 }
 
 function float(type: 'float' | 'double'): ConnectType {
@@ -115,7 +118,9 @@ function float(type: 'float' | 'double'): ConnectType {
 
 function integer(bits: number): ConnectType {
   return {
-    show: (json, view) => (view !== 'shown' || json.length < 16 || !isInteger(json) ? json : integerJson(BigInt(json))),
+    shownAs: 'number',
+    show: (json, view) =>
+      view === 'shown' && json.length >= 16 && isUnsafeInteger(json) && isInteger(json) ? `"${json}"` : json,
     store: (json, path) => {
       const value = isInteger(json) ? BigInt(json) : integerOf(parseJson(json), 64);
       const fits = value !== undefined && BigInt.asIntN(bits, value) === value;
@@ -127,7 +132,12 @@ function integer(bits: number): ConnectType {
 function time(bits: number, type: NumberedTime): ConnectType {
   const number = integer(bits);
   return {
-    show: (json, view) => (isInteger(json) ? type.jsonOf(BigInt(json), view) : undefined) ?? number.show(json, view),
+    shownAs: type.form,
+    show: (json, view) => {
+      if (!isInteger(json)) return json;
+      const usual = view === 'shown' ? type.usualJsonOf(Number(json)) : undefined;
+      return usual ?? type.jsonOf(BigInt(json), view) ?? number.show(json, view);
+    },
     store: (json, path, as) => {
       const value = isString(json) ? type.parse(JSON.parse(json) as string, as?.key !== undefined) : undefined;
       if (value === undefined && !/^"?-?\d+"?$/.test(json)) return mismatch(path, 'a date or time in ISO 8601', json);
@@ -138,10 +148,9 @@ function time(bits: number, type: NumberedTime): ConnectType {
 
 function decimal(scale: number): ConnectType {
   return {
+    shownAs: 'number',
     show: (json, view) => {
-      // With `decimal.format=NUMERIC`, it is a number.
-      const bytes = isString(json) ? bytesIn(json) : /e/i.test(json) ? scaledBytes(json, scale) : undefined;
-      const text = bytes === undefined ? /^[-\d].*/.exec(json)?.[0] : decimalText(bytes, scale);
+      const text = isString(json) ? base64DecimalText(textIn(json), scale) : numericText(json, scale);
       return text === undefined ? json : view === 'shown' ? `"${text}"` : text;
     },
     isNumeric: (json) => !isString(json),
@@ -154,6 +163,12 @@ function decimal(scale: number): ConnectType {
   };
 }
 
+/** With `decimal.format=NUMERIC`, a decimal is a number. */
+function numericText(json: string, scale: number): string | undefined {
+  const bytes = /e/i.test(json) ? scaledBytes(json, scale) : undefined;
+  return bytes === undefined ? /^[-\d].*/.exec(json)?.[0] : decimalText(bytes, scale);
+}
+
 /** As `BigDecimal.toString` writes it, so that the number keeps its scale, and a key has the bytes that Connect gives it. */
 function javaDecimal(bytes: Buffer, scale: number): string {
   const [, sign, first, rest] = /^(-?)(\d)(\d*)$/.exec(decimalText(bytes, 0)!)!;
@@ -164,9 +179,11 @@ function javaDecimal(bytes: Buffer, scale: number): string {
 
 /** Each value has its own scale. */
 export const variableDecimal: ConnectType = {
+  shownAs: 'number',
   show: (json, view) => {
-    const { scale, value } = JSON.parse(json) as Schema;
-    const text = typeof value === 'string' ? decimalText(Buffer.from(value, 'base64'), Number(scale)) : undefined;
+    const usual = /^\{"scale":(\d+),"value":"([^"\\]*)"\}$/.exec(json);
+    const { scale, value } = usual === null ? (JSON.parse(json) as Schema) : { scale: usual[1], value: usual[2] };
+    const text = typeof value === 'string' ? base64DecimalText(value, Number(scale)) : undefined;
     return text === undefined ? json : view === 'shown' ? `"${text}"` : text;
   },
   store: (json, path) => {
@@ -179,6 +196,7 @@ export const variableDecimal: ConnectType = {
 function struct(fields: readonly Schema[]): ConnectType {
   const types = new Map(fields.map((field) => [String(field?.field), connectType(field)]));
   return {
+    shownAs: 'struct',
     show: (json, view) => {
       if (!json.startsWith('{')) return json;
       const only = oneInteger.exec(json);
@@ -245,8 +263,8 @@ function firstAnswer<T>(items: readonly T[], ask: (item: T) => boolean | undefin
   return items.map(ask).find((answer) => answer !== undefined);
 }
 
-function bytesIn(json: string): Buffer {
-  return Buffer.from(JSON.parse(json) as string, 'base64');
+function textIn(json: string): string {
+  return json.includes('\\') ? (JSON.parse(json) as string) : json.slice(1, -1);
 }
 
 function digitsIn(json: string): string {

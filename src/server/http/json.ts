@@ -1,6 +1,7 @@
 import { isUtf8 } from 'node:buffer';
 import type { TableFormat } from '../../formats/format.ts';
 import { countValues } from '../../formats/json/bytes.ts';
+import { shownType } from '../../formats/kept/row-note.ts';
 import { paced } from '../../runtime/turns.ts';
 import type { HeaderList, StoredValue } from '../../table/table.ts';
 import { headersJson } from './record-headers.ts';
@@ -26,12 +27,15 @@ export interface EntryOptions {
   /** In place of the value as the format shows it. */
   readonly valueJson?: string | undefined;
   readonly headers?: HeaderList | undefined;
+  /** Further members, each with a comma before it. */
+  readonly more?: string | undefined;
 }
 
 /** A key and its value as an object. Written by hand: this is the hottest function of the API, and most members are numbers. */
 export function jsonEntry(format: TableFormat, key: Buffer, stored: StoredValue, options: EntryOptions): string {
   const { version: [partition, offset, timestamp] = versionText(stored), source, keysOnly = false, headers } = options;
   const { expiresAtMs, contentType } = stored;
+  const type = shownType(contentType);
   const { valueJson } = options;
   return (
     `{${format.key.members(key.toString('latin1'))}` +
@@ -41,8 +45,9 @@ export function jsonEntry(format: TableFormat, key: Buffer, stored: StoredValue,
     `,"partition":${partition},"offset":${offset},"timestamp":${timestamp}` +
     topicMember(options.topic) +
     (expiresAtMs === undefined ? '' : `,"expiresAt":${expiresAtMs}`) +
-    (contentType === undefined ? '' : `,"contentType":${JSON.stringify(contentType)}`) +
+    (type === undefined ? '' : `,"contentType":${JSON.stringify(type)}`) +
     (headers === undefined ? '' : `,"headers":${headersJson(headers)}`) +
+    (options.more ?? '') +
     (source === undefined ? '}' : `,"source":"${source}"}`)
   );
 }

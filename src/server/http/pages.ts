@@ -3,6 +3,7 @@ import { readdirSync, readFileSync } from 'node:fs';
 import { gzipSync } from 'node:zlib';
 import express, { type Request, type Response } from 'express';
 import { writeProtocol } from '../../cluster/owner-calls.ts';
+import { envelopeRatio } from '../../formats/formats.ts';
 import { retentionEffect } from '../../kafka/follow/retention.ts';
 import { unlessAborted } from '../../runtime/clock.ts';
 import { packageFile } from '../../runtime/package-file.ts';
@@ -183,6 +184,10 @@ async function showNode({ tables, cluster, facts }: ApiContext, response: Respon
   const better = tables.all.flatMap(({ topic, betterFormats }) =>
     betterFormats === undefined ? [] : [[topic, betterFormats]],
   );
+  const ratios = tables.all.flatMap((table) => {
+    const ratio = envelopeRatio(table.format, table.samples);
+    return ratio === undefined ? [] : [[table.topic, ratio]];
+  });
   const shown: NodeFacts = {
     version,
     settings,
@@ -195,6 +200,7 @@ async function showNode({ tables, cluster, facts }: ApiContext, response: Respon
     ownership: Object.fromEntries(tables.all.map((table) => [table.topic, ownershipOf(table)])),
     ...(split.length > 0 && { splitExamples: Object.fromEntries(split) }),
     ...(better.length > 0 && { betterFormats: Object.fromEntries(better) }),
+    ...(ratios.length > 0 && { envelopeRatios: Object.fromEntries(ratios) }),
   };
   response.json(shown);
 }
@@ -223,7 +229,7 @@ async function showTables({ tables, mode }: ApiContext, response: Response, clie
       bytes,
     }));
     const indexes = table.indexes?.all.length ? table.indexes.status : undefined;
-    return {
+    const json = JSON.stringify({
       table: table.name,
       topic: namedTopic(table),
       format: table.format.names,
@@ -242,9 +248,11 @@ async function showTables({ tables, mode }: ApiContext, response: Response, clie
       rights: own.rights,
       swap: tables.changes.swapOf(table.name),
       betterFormats: own.isPartial ? undefined : table.betterFormats,
-    };
+    });
+    // Relations are JSON already, and parsing would round the numbers in their filters.
+    return table.relations.json ? `${json.slice(0, -1)},"relations":${table.relations.json}}` : json;
   });
-  response.json({ mode, tables: await Promise.all(shown) });
+  response.type('json').send(`{${mode ? `"mode":"${mode}",` : ''}"tables":[${await Promise.all(shown)}]}`);
 }
 
 function showCluster(
