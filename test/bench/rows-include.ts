@@ -12,7 +12,7 @@ import { intoKafka, intoPostgres, type Shop, scattered, shopOf, wholeOrder } fro
 
 const connections = 16;
 const roundMs = 1_000;
-const warmUpMs = 1_000;
+const warmUpMs = 2_000;
 const checkedOrders = 20;
 
 /** Each returns three columns of JSON, which costs PostgreSQL less than one object around them. */
