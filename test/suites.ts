@@ -49,6 +49,7 @@ const embeddedOnly = named(
     'access',
     'conditional-writes',
     'history',
+    'includes',
     'console*',
     'examples',
     'format-laws',
@@ -65,7 +66,7 @@ const embeddedOnly = named(
     'shards',
     'tables',
     'traces',
-    'web-pages',
+    'web-*',
     'catalogue',
   ],
 );
