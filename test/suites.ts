@@ -50,6 +50,7 @@ const embeddedOnly = named(
     'conditional-writes',
     'history',
     'console*',
+    'debezium-*',
     'examples',
     'format-laws',
     'last-epochs',

@@ -110,10 +110,10 @@ export class Changes {
   }
 }
 
-function literal(value: string | number | null): string {
+export function literal(value: string | number | null): string {
   return value === null ? 'NULL' : `'${String(value).replaceAll("'", "''")}'`;
 }
 
-function equations(values: Readonly<Record<string, string | number | null>>): string[] {
+export function equations(values: Readonly<Record<string, string | number | null>>): string[] {
   return Object.entries(values).map(([name, value]) => `${name} = ${literal(value)}`);
 }

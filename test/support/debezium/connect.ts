@@ -1,10 +1,15 @@
 import type { ChildProcess } from 'node:child_process';
 import { readFileSync } from 'node:fs';
-import { mkdir, symlink } from 'node:fs/promises';
+import { mkdir, symlink, writeFile } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import { fileURLToPath } from 'node:url';
+import type { Reachable } from '../kafka/client.ts';
 import { briefJvmFlags, javaKafka, javaProgram, killServer, logExcerpt, spawnServer } from '../kafka/java.ts';
+import { freePort } from '../kafka/ports.ts';
 
+type Settings = Readonly<Record<string, string>>;
+
+const converter = 'org.apache.kafka.connect.json.JsonConverter';
 const jvmFlags = ['-Xmx768m', ...briefJvmFlags];
 const main = 'org.apache.kafka.connect.cli.ConnectStandalone';
 
@@ -38,6 +43,30 @@ export class Connect {
     const logPath = join(folder, 'connect.log');
     const args = [...jvmFlags, main, ...files.map((file) => join(folder, file))];
     return new Connect(await spawnServer(await javaKafka(), args, { folder, logPath }), logPath);
+  }
+
+  /** Starts a worker that runs these connectors with the default converter. */
+  static async withConnectors(
+    kafka: Reachable,
+    folder: string,
+    connectors: readonly Settings[],
+    plugin = debeziumPlugin,
+  ): Promise<Connect> {
+    const worker = {
+      'bootstrap.servers': kafka.brokerList,
+      listeners: `http://127.0.0.1:${await freePort()}`,
+      'plugin.path': join(folder, 'plugins'),
+      'plugin.discovery': 'service_load',
+      'offset.storage.file.filename': join(folder, 'offsets'),
+      'key.converter': converter,
+      'value.converter': converter,
+    };
+    const save = async (settings: Settings, i: number): Promise<string> => {
+      const lines = Object.entries(settings).map(([name, value]) => `${name}=${value}\n`);
+      await writeFile(join(folder, `${i}.properties`), lines.join(''));
+      return `${i}.properties`;
+    };
+    return Connect.start(folder, await Promise.all([worker, ...connectors].map(save)), plugin);
   }
 
   /** Throws if the worker or one of its tasks has ended. */

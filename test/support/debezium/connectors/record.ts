@@ -1,19 +1,15 @@
-import { mkdtemp, rm, writeFile } from 'node:fs/promises';
+import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { until } from '../../conformance/until.ts';
 import type { Kafka } from '../../kafka/kafka.ts';
-import { freePort } from '../../kafka/ports.ts';
 import { createTopic, freshTopicName, rawRecords, withAdmin } from '../../kafka/topics.ts';
 import { Random } from '../../protocol/mutations.ts';
 import { Connect, connectorsPlugin } from '../connect.ts';
 import { type Answers, type Database, lastNote, type Source } from './database.ts';
 import type { RecordedTopic, Recording } from './recording.ts';
 
-type Settings = Readonly<Record<string, string>>;
-
 const followTimeoutMs = 400_000;
-const converter = 'org.apache.kafka.connect.json.JsonConverter';
 
 /** Changes the databases while one worker of Kafka Connect follows each in all of its modes. */
 export async function record(kafka: Kafka, databases: readonly Database[], seed: number): Promise<Recording[]> {
@@ -50,7 +46,7 @@ export async function record(kafka: Kafka, databases: readonly Database[], seed:
       ...source.connector(index, folder),
       ...mode.settings,
     }));
-    connect = await startConnect(kafka, folder, connectors);
+    connect = await Connect.withConnectors(kafka, folder, connectors, connectorsPlugin);
 
     // Once a connector has written a part of its snapshot, it gets later changes from the database's log.
     await withAdmin(kafka, async (admin) => {
@@ -78,22 +74,4 @@ export async function record(kafka: Kafka, databases: readonly Database[], seed:
     await connect?.stop();
     await Promise.all([...sources.map((source) => source.stop()), rm(folder, { recursive: true, force: true })]);
   }
-}
-
-async function startConnect(kafka: Kafka, folder: string, connectors: readonly Settings[]): Promise<Connect> {
-  const worker = {
-    'bootstrap.servers': kafka.brokerList,
-    listeners: `http://127.0.0.1:${await freePort()}`,
-    'plugin.path': join(folder, 'plugins'),
-    'plugin.discovery': 'service_load',
-    'offset.storage.file.filename': join(folder, 'offsets'),
-    'key.converter': converter,
-    'value.converter': converter,
-  };
-  const save = async (settings: Settings, i: number): Promise<string> => {
-    const lines = Object.entries(settings).map(([name, value]) => `${name}=${value}\n`);
-    await writeFile(join(folder, `${i}.properties`), lines.join(''));
-    return `${i}.properties`;
-  };
-  return Connect.start(folder, await Promise.all([worker, ...connectors].map(save)), connectorsPlugin);
 }

@@ -1,5 +1,4 @@
-import { readFileSync, writeFileSync } from 'node:fs';
-import { brotliCompressSync, brotliDecompressSync, constants } from 'node:zlib';
+import { readFixture, writeFixture } from '../fixture.ts';
 import type { Answers, Database } from './database.ts';
 import { mariadb } from './mariadb.ts';
 import { mongodb } from './mongodb.ts';
@@ -23,13 +22,7 @@ export interface Recording {
   readonly answers: Readonly<Record<string, Answers>>;
 }
 
-const pathOf = ({ name }: Database): string => `test/fixtures/debezium/${name.toLowerCase()}.json.br`;
+export const readRecording = ({ name }: Database): Recording => readFixture(name.toLowerCase());
 
-export function readRecording(database: Database): Recording {
-  return JSON.parse(brotliDecompressSync(readFileSync(pathOf(database))).toString());
-}
-
-export function writeRecording(database: Database, recording: Recording): void {
-  const params = { [constants.BROTLI_PARAM_QUALITY]: 9, [constants.BROTLI_PARAM_LGWIN]: 24 };
-  writeFileSync(pathOf(database), brotliCompressSync(JSON.stringify(recording), { params }));
-}
+export const writeRecording = ({ name }: Database, recording: Recording): void =>
+  writeFixture(name.toLowerCase(), recording);
