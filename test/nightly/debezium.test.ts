@@ -26,7 +26,7 @@ describe(`PostgreSQL, Debezium and Kafka Connect, on ${kafkaName}`, function () 
   this.timeout(1_200_000);
   const [workerSettings, jsonSettings] = codeBlocks(page, 'properties', 'Start Debezium') as [string, string];
   const avroSettings = jsonSettings + codeBlocks(page, 'properties', 'With Avro')[0];
-  const [enableReplication, createItems] = stepsOf(page, 'Prepare PostgreSQL');
+  const [enableReplication, createShop] = stepsOf(page, 'Prepare PostgreSQL');
   const nodes: NodeProcess[] = [];
   let kafka: Kafka;
   let registry: Registry;
@@ -96,14 +96,15 @@ describe(`PostgreSQL, Debezium and Kafka Connect, on ${kafkaName}`, function () 
   }
 
   describe(page, () => {
-    const [startNode, ...lookUps] = stepsOf(page, 'Look up rows');
+    const lookUps = stepsOf(page, 'Look up rows');
 
     async function startDebezium(settings: string): Promise<void> {
-      await reader.do(createItems!);
+      await reader.do(createShop!);
       await save('shop.properties', settings);
       const [script, ...files] = stepsOf(page, 'Start Debezium')[0]!.command.split(' ');
       expect(script).to.equal('connect-standalone.sh');
-      await startConnect(files, [`${prefix}.public.items`]);
+      await startConnect(files, ['customers', 'orders', 'lines'].map((table) => `${prefix}.public.${table}`));
+ await save('bitacora.yaml', codeBlocks(page, 'yaml', 'Start a node')[0]!);
     }
 
     async function follow(steps: typeof lookUps): Promise<void> {
@@ -119,48 +120,45 @@ describe(`PostgreSQL, Debezium and Kafka Connect, on ${kafkaName}`, function () 
     /** Runs the statements, and waits for the row to have these columns. */
     async function rowAfter(statements: string, id: number, columns: Row): Promise<Row> {
       await postgres.sql(statements);
-      await eventually(async () => expect(await row(id)).to.include(columns));
+      await eventually(async () => expect(await row(id)).to.deep.include(columns));
       return (await row(id))!;
     }
 
     async function checkLimits(): Promise<void> {
       // PostgreSQL would keep a text that compresses well inside the row.
       const hashes = Array.from({ length: 100 }, (_, i) => createHash('sha256').update(String(i)).digest('hex'));
-      const name = hashes.join('');
-      await rowAfter(`INSERT INTO items VALUES (1, '${name}', 1)`, 1, { name });
-      await rowAfter('UPDATE items SET price = 2 WHERE id = 1', 1, {
-        price: '2.00',
-        name: '__debezium_unavailable_value',
-      });
-      await postgres.sql('ALTER TABLE items REPLICA IDENTITY FULL');
-      await rowAfter('UPDATE items SET price = 3 WHERE id = 1', 1, { price: '3.00', name });
+      const status = hashes.join('');
+      await rowAfter(`INSERT INTO orders VALUES (1, 1, '${status}', 1, '{"note":"${status}"}')`, 1, { status });
+      const unavailable = '__debezium_unavailable_value';
+      await rowAfter('UPDATE orders SET total = 2 WHERE id = 1', 1, { total: '2.00', status: unavailable, delivery: unavailable });
+      await postgres.sql('ALTER TABLE orders REPLICA IDENTITY FULL');
+      await rowAfter('UPDATE orders SET total = 3 WHERE id = 1', 1, { total: '3.00', status, delivery: { note: status } });
 
-      await postgres.sql("ALTER TABLE items ADD COLUMN color text DEFAULT 'red'");
-      await rowAfter('UPDATE items SET price = 4 WHERE id = 1', 1, { price: '4.00', color: 'red' });
-      expect(await row(42)).to.have.keys('id', 'name', 'price', 'added');
-      await rowAfter('UPDATE items SET id = id', 42, { color: 'red' });
+      await postgres.sql("ALTER TABLE orders ADD COLUMN color text DEFAULT 'red'");
+      await rowAfter('UPDATE orders SET total = 4 WHERE id = 1', 1, { total: '4.00', color: 'red' });
+      expect(await row(42)).to.have.keys('id', 'customer_id', 'status', 'total', 'delivery');
+      await rowAfter('UPDATE orders SET id = id', 42, { color: 'red' });
 
-      await rowAfter('TRUNCATE items; INSERT INTO items (id, price) VALUES (1, 5)', 1, { price: '5.00' });
-      expect(await row(42)).to.include({ name: 'lamp' });
+      await rowAfter('TRUNCATE orders, lines; INSERT INTO orders (id, total) VALUES (1, 5)', 1, { total: '5.00' });
+      expect(await row(42)).to.include({ status: 'open' });
     }
 
-    const nullWithDefault = 'UPDATE items SET price = 6, color = NULL WHERE id = 1';
+    const nullWithDefault = 'UPDATE orders SET total = 6, color = NULL WHERE id = 1';
 
     it('works with JSON, within the limits that it names', async () => {
       await startDebezium(jsonSettings);
-      await reader.do(startNode!);
+      await reader.follow(stepsOf(page, 'Start a node'));
       await follow(lookUps);
       await checkLimits();
-      expect(await rowAfter(nullWithDefault, 1, { price: '6.00' })).to.include({ color: null });
+      expect(await rowAfter(nullWithDefault, 1, { total: '6.00' })).to.include({ color: null });
     });
 
     it('works with Avro, within the limits that it names', async () => {
       await startDebezium(avroSettings);
       await reader.follow(stepsOf(page, 'With Avro'));
-      // The first response would also name its schema.
-      await follow(lookUps.slice(1));
+      await follow(lookUps);
       await checkLimits();
-      expect(await rowAfter(nullWithDefault, 1, { price: '6.00' })).to.include({ color: 'red' });
+      expect(await rowAfter(nullWithDefault, 1, { total: '6.00' })).to.include({ color: 'red' });
     });
   });
 
