@@ -105,7 +105,7 @@ function expectPositions(
   what: string,
 ): void {
   const sumOf = (position: string): number =>
-    position.split(',').reduce((sum, part) => sum + Number(part.split(':')[1]), 0);
+    position.split(',').reduce((sum, part) => sum + Number(part.split(/[:@]/)[1]), 0);
   const actual = Object.entries(positions).map(([table, position]) => [table, sumOf(position)]);
   const expected = Object.entries(recordCounts).filter(([table]) => tablesIn(meaning).includes(table));
   expect(actual, `positions of ${what}`).to.have.deep.members(expected);
