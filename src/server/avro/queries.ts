@@ -7,6 +7,7 @@ import type {
   QueryPageData,
   QueryParameters,
 } from '../../client/wire/database-data.ts';
+import { shownType } from '../../formats/kept/row-note.ts';
 import { parseQuery } from '../../formats/query/query.ts';
 import type { TableApi } from '../../table/api/table-api.ts';
 import type { Consistency, QueryResult } from '../../table/table.ts';
@@ -34,7 +35,8 @@ export async function queryPage(
   });
   const page = await table.queryPage({ ...query, limit: Math.min(limit, pageEntriesMax) }, consistency, pageOptions);
   const entries = page.entries.map(({ key, json, stored }) => {
-    const { partition, offset, expiresAtMs = null, contentType = null } = stored;
+    const { partition, offset, expiresAtMs = null } = stored;
+    const contentType = shownType(stored.contentType) ?? null;
     return { key, json, partition, offset, timestampMs: writableTimeMs(stored.timestampMs), expiresAtMs, contentType };
   });
   return Object.assign(factsOf(page, table), { entries, after: page.after ?? null });

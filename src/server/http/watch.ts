@@ -1,5 +1,6 @@
 import { once } from 'node:events';
 import type { IncomingMessage } from 'node:http';
+import { checkKeptQuery } from '../../formats/kept/kept-fields.ts';
 import type { Projection } from '../../formats/query/projection.ts';
 import { parseQuery } from '../../formats/query/query.ts';
 import { BitacoraError, errorTable } from '../../runtime/errors.ts';
@@ -80,6 +81,7 @@ export async function watchKeys(call: Call<WatchValues>): Promise<void> {
   const start = startOf(request, values.initial);
   const { where, fields: names } = values;
   const parsed = where === undefined && names === undefined ? undefined : parseQuery({ where, fields: names });
+  if (parsed !== undefined) checkKeptQuery(table.format.keep, parsed);
   const open = () => {
     openStream(call, format.contentType, table.shard && { 'Bitacora-Shard': String(table.shard) });
     if (request.method !== 'HEAD') sendText(response, format.opening());
