@@ -67,7 +67,7 @@ const embeddedOnly = named(
     'shards',
     'tables',
     'traces',
-    'web-pages',
+    'web-*',
     'catalogue',
   ],
 );
