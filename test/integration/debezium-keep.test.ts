@@ -102,7 +102,8 @@ describe(`a node with keep: rows beside one without, on recorded records of Debe
 
   for (const [t, table] of tableNames.entries()) {
     it(`gives the same scan of ${table}, and the same look-up of each key that has had a row`, async () => {
-      const { entries } = (await askBoth<Page>('/rpc/scan', { table, order: 'key', limit: '300' }))!;
+      // A longer page would end earlier at the node that has the envelopes, at 1 MiB.
+      const { entries } = (await askBoth<Page>('/rpc/scan', { table, order: 'key', limit: '200' }))!;
       const keys = new Set(watches[t]![0].events.map(({ key }) => key));
       let absentCount = 0;
       for (const key of keys) if ((await askBoth('/rpc', { table, key })) === undefined) absentCount += 1;
