@@ -103,13 +103,19 @@ describe(`PostgreSQL, Debezium and Kafka Connect, on ${kafkaName}`, function () 
       await save('shop.properties', settings);
       const [script, ...files] = stepsOf(page, 'Start Debezium')[0]!.command.split(' ');
       expect(script).to.equal('connect-standalone.sh');
-      await startConnect(files, ['customers', 'orders', 'lines'].map((table) => `${prefix}.public.${table}`));
- await save('bitacora.yaml', codeBlocks(page, 'yaml', 'Start a node')[0]!);
+      await startConnect(
+        files,
+        ['customers', 'orders', 'lines'].map((table) => `${prefix}.public.${table}`),
+      );
+      await save('bitacora.yaml', codeBlocks(page, 'yaml', 'Start a node')[0]!);
     }
 
     async function follow(steps: typeof lookUps): Promise<void> {
-      for (const step of steps)
-        await (step.command.startsWith('psql') ? reader.do(step) : eventually(() => reader.do(step)));
+      for (const { command, output } of steps) {
+        // Responses name the topics.
+        const step = { command, output: await reader.meant(output!) };
+        await (command.startsWith('psql') ? reader.do(step) : eventually(() => reader.do(step)));
+      }
     }
 
     async function row(id: number): Promise<Row | undefined> {
@@ -130,9 +136,17 @@ describe(`PostgreSQL, Debezium and Kafka Connect, on ${kafkaName}`, function () 
       const status = hashes.join('');
       await rowAfter(`INSERT INTO orders VALUES (1, 1, '${status}', 1, '{"note":"${status}"}')`, 1, { status });
       const unavailable = '__debezium_unavailable_value';
-      await rowAfter('UPDATE orders SET total = 2 WHERE id = 1', 1, { total: '2.00', status: unavailable, delivery: unavailable });
+      await rowAfter('UPDATE orders SET total = 2 WHERE id = 1', 1, {
+        total: '2.00',
+        status: unavailable,
+        delivery: unavailable,
+      });
       await postgres.sql('ALTER TABLE orders REPLICA IDENTITY FULL');
-      await rowAfter('UPDATE orders SET total = 3 WHERE id = 1', 1, { total: '3.00', status, delivery: { note: status } });
+      await rowAfter('UPDATE orders SET total = 3 WHERE id = 1', 1, {
+        total: '3.00',
+        status,
+        delivery: { note: status },
+      });
 
       await postgres.sql("ALTER TABLE orders ADD COLUMN color text DEFAULT 'red'");
       await rowAfter('UPDATE orders SET total = 4 WHERE id = 1', 1, { total: '4.00', color: 'red' });
