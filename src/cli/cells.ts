@@ -18,8 +18,68 @@ export interface EntryColumns {
   cellsOf(entry: string): Cells;
 }
 
-/** A column for each of the paths in `fields`. Without any, one for each of the first `most` fields that the values have. */
+/** The member of an included row that has its own includes. */
+const nested = '$included';
+
+/**
+ * A column for each of the paths in `fields`. Without any, one for each of the first `most` fields that the values have. Up to `most` columns of
+ * included rows follow.
+ */
 export function entryColumns(entries: readonly string[], fields: readonly string[], most: number): EntryColumns {
+  const own = valueColumns(entries, fields, most);
+  const all = includedPaths(entries);
+  if (all.length === 0) return own;
+  const paths = all.slice(0, most);
+  const names = new Set<string>(own.names);
+  const added = paths.map((path) => {
+    let name = (JSON.parse(path) as string[]).filter((step) => step !== nested).join('.');
+    // An include may have the name of a field, such as its foreign key.
+    while (names.has(name)) name += '_';
+    names.add(name);
+    return name;
+  });
+  const cellsOf = (entry: string): Cells => {
+    const included = new Map(includedCells(memberOf(entry, 'included')).map(([path, json]) => [path, json]));
+    return own.cellsOf(entry).toSpliced(own.names.length, 0, ...paths.map((path) => included.get(path)));
+  };
+  const fieldsLeftOut = own.fieldsLeftOut + all.length - paths.length;
+  return { names: [...own.names, ...added], hasOthers: own.hasOthers, fieldsLeftOut, cellsOf };
+}
+
+/** The paths of `includedCells` that need a column, in the order of the includes. */
+function includedPaths(entries: readonly string[]): string[] {
+  const byInclude = new Map<string, Set<string>>();
+  const filled = new Set<string>();
+  for (const entry of entries) {
+    for (const [path, json, include] of includedCells(memberOf(entry, 'included'))) {
+      byInclude.set(include, (byInclude.get(include) ?? new Set<string>()).add(path));
+      if (json !== 'null') filled.add(path);
+    }
+  }
+  const paths = [...byInclude.values()].flatMap((each) => [...each]);
+  const above = (steps: string[]): string[] => steps.map((_, end) => JSON.stringify(steps.slice(0, end)));
+  const parents = new Set(paths.flatMap((path) => above(JSON.parse(path))));
+  // A row that is null leaves the columns of its fields empty, and needs none of its own.
+  return paths.filter((path) => filled.has(path) || !parents.has(path));
+}
+
+/** A cell for each field of an included row, and one for each list. A path is a JSON array of names. */
+function includedCells(included: string, above: readonly string[] = []): [path: string, json: string, include: string][] {
+  return membersOf(included).flatMap(([name, row]) => {
+    const cell = (json: string, ...steps: string[]): [string, string, string] => [
+      JSON.stringify([...above, name, ...steps]),
+      json,
+      above[0] ?? name,
+    ];
+    const fields = row.startsWith('{') ? membersOf(row) : [];
+    if (fields.length === 0) return [cell(row)];
+    return fields.flatMap(([field, json]) =>
+      field === nested && above.length === 0 ? includedCells(json, [name, nested]) : [cell(json, field)],
+    );
+  });
+}
+
+function valueColumns(entries: readonly string[], fields: readonly string[], most: number): EntryColumns {
   if (fields.length > 0) {
     const cellsOf = (entry: string): Cells => {
       const value = memberOf(entry, 'value');

@@ -6,6 +6,7 @@ import { UsageError } from '../runtime/options/read-options.ts';
 import { type Command, command } from './command.ts';
 import { destinationOf, entryLine, memberOf, rawFlag, valueBytes } from './entry-text.ts';
 import { escaped, printableJson } from './escapes.ts';
+import { cutLists, cutNotes, explainInclude, includeFlag, includeOf } from './includes.ts';
 import { askNode, NodeError, nodeFlags } from './node-request.ts';
 import { duration } from './value-types.ts';
 import { watchCommand } from './watch-command.ts';
@@ -27,15 +28,23 @@ const getCommand = command({
   path: ['get'],
   summary: 'print the value of a key',
   takes: 'KEY',
-  flags: nodeFlags,
+  flags: { include: includeFlag, ...nodeFlags },
   notes: [
     'Exit code 1 means that the key has no value; 3 means that the node could not tell.',
     'A terminal gets escapes such as \\u001b for control characters, except line feeds and tabs. A pipe or a file gets the bytes as they are.',
+    '--include prints JSON as --json does, with the related rows in "included".',
   ],
-  examples: ['bitacora get city', 'bitacora get photo > photo.jpg'],
-  async run({ flags, positionals: [key] }, { output }) {
-    const json = await askNode(flags, { query: { key } });
-    if (flags.json) return output.line(printableJson(json));
+  examples: ['bitacora get city', 'bitacora get photo > photo.jpg', 'bitacora get 42 --table orders --include customer,lines'],
+  async run({ flags, positionals: [key] }, { output, note }) {
+    const include = includeOf(flags.include)?.parameter;
+    const json = await askNode(flags, { query: { key, include } }).catch((error) => {
+      throw explainInclude(flags, error);
+    });
+    if (flags.json || include !== undefined) {
+      await output.line(printableJson(json));
+      for (const line of cutNotes(cutLists([json]))) note(line);
+      return;
+    }
     await output.write(escaped(valueBytes(json), output.isTerminal ? 'terminal' : 'raw', '\n\t'));
     if (output.isTerminal) await output.write('\n');
   },

@@ -14,6 +14,7 @@ export interface CallOptions {
     | 'watch'
     | 'watchMatches'
     | 'query'
+    | 'queryIncluding'
     | 'count'
     | 'groups'
     | '';

@@ -249,8 +249,8 @@ export class Client {
   }
 
   /** The value of the key, or undefined if there is none. */
-  async get(key: Bytes, { consistency = 'session' }: ReadOptions = {}): Promise<Entry | undefined> {
-    const [bytes, level] = [bytesOf('key', key), choiceOf('consistency', consistencies, consistency)];
+  async get(key: Bytes, options: ReadOptions = {}): Promise<Entry | undefined> {
+    const [bytes, level] = [bytesOf('key', key), levelOf('get', options)];
     // Each object is written out here and in `#entryOf`: to spread one into another takes half of the time of a call.
     const table = this.#table;
     const parameters = () => ({ table, key: bytes, consistency: level, positions: this.#positionsFor(level) });
@@ -261,10 +261,10 @@ export class Client {
   /** One outcome for each key, in their order. Keys in the node's memory are read from one state. */
   async getMany(
     keys: readonly Bytes[],
-    { consistency = 'session' }: ReadOptions = {},
+    options: ReadOptions = {},
   ): Promise<PromiseSettledResult<Entry | undefined>[]> {
     const list = listOf('keys', keys).map((key) => bytesOf('key', key));
-    const level = choiceOf('consistency', consistencies, consistency);
+    const level = levelOf('getMany', options);
     const table = this.#table;
     const parameters = () => ({ table, keys: list, consistency: level, positions: this.#positionsFor(level) });
     const call = { message: 'multiGet', bytes: sizeOf(list), parameters } as const;
@@ -287,6 +287,7 @@ export class Client {
   async *scan(
     range: ScanRange & { readonly keysOnly?: boolean } = {},
   ): AsyncGenerator<ScannedKey | ScannedEntry, void> {
+    refuseInclude('scan', range);
     const bounds = {
       table: this.#table,
       prefix: bytesOf('prefix', range.prefix ?? noBytes),
@@ -509,6 +510,12 @@ export class Client {
     this.#positions.saw(partition, offset + 1, topic);
     return withTopic({ partition, offset, timestampMs, applied }, topic);
   }
+}
+
+function levelOf(method: string, options: ReadOptions): ConsistencySymbol {
+  refuseInclude(method, options);
+  const { consistency = 'session' } = options;
+  return choiceOf('consistency', consistencies, consistency);
 }
 
 function dataOf({ key, value, ttlMs, contentType, onlyIf }: Write): WriteData {

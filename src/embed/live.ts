@@ -11,6 +11,7 @@ import {
   findTexts,
   type GroupOptions,
   groupTexts,
+  refuseIncludes,
 } from './queries.ts';
 
 interface Ending {
@@ -113,6 +114,7 @@ export async function* liveResults<Entry>(
 
 /** Throws `parameter_invalid`. */
 function queryOf(options: LiveOptions): Query {
+  refuseIncludes(options);
   return checked(() => {
     checkOptions('live', options, ['where', 'sort', 'limit', 'prefix', 'count', 'by', 'values', 'signal']);
     const { signal, count, ...rest } = options as Partial<GroupOptions & LiveCountOptions>;

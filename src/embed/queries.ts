@@ -4,6 +4,7 @@ import {
   checkOptions,
   fieldNames,
   type GroupBy,
+  givenOption,
   groupJson,
   type Where,
   warnOfOptions,
@@ -46,6 +47,7 @@ export type Indexes = readonly (string | readonly string[])[];
 
 /** Throws `parameter_invalid`. The limit is that of all pages together. */
 export function findTexts(options: FindOptions): QueryTexts & { readonly limit: number } {
+  refuseIncludes(options);
   return checked(() => {
     checkOptions('find', options, ['where', 'sort', 'limit', 'prefix']);
     return sortedTexts(options);
@@ -54,6 +56,7 @@ export function findTexts(options: FindOptions): QueryTexts & { readonly limit: 
 
 /** Throws `parameter_invalid`. The limit is that of all pages together. */
 export function groupTexts(options: GroupOptions): QueryTexts & { readonly limit: number } {
+  refuseIncludes(options);
   return checked(() => {
     checkOptions('groups', options, ['by', 'values', 'where', 'sort', 'limit', 'prefix']);
     return { ...sortedTexts(options), group: groupJson(options) };
@@ -62,6 +65,7 @@ export function groupTexts(options: GroupOptions): QueryTexts & { readonly limit
 
 /** Throws `parameter_invalid`. */
 export function countTexts(options: CountOptions): QueryTexts {
+  refuseIncludes(options);
   return checked(() => {
     checkOptions('count', options, ['where', 'prefix']);
     return { ...filterTexts(options), count: true };
@@ -70,6 +74,7 @@ export function countTexts(options: CountOptions): QueryTexts {
 
 /** Throws `parameter_invalid`. */
 export function changesTexts(options: ChangesOptions): QueryTexts {
+  refuseIncludes(options);
   warnOfOptions('changes', options, ['where', 'prefix', 'initial']);
   return checked(() => filterTexts(options));
 }
@@ -94,6 +99,22 @@ export function columnListOf(columns: readonly string[]): readonly string[] {
     if (problem !== undefined) throw new TypeError(`columns: ${problem.replace(/\.$/, '')}`);
     return list;
   });
+}
+
+/** Throws `parameter_invalid` for `include` and `relations`, which programs know from nodes. */
+export function refuseIncludes(options: unknown): void {
+  const name = givenOption(options, ['include', 'relations']);
+  if (name === undefined) return;
+  const detail = `A table of the library knows no other tables, so it has no ${name}. Open the other table and call its get or find, or ask a node.`;
+  throw new BitacoraError('parameter_invalid', detail);
+}
+
+/** Throws `parameter_invalid` for `keep` and `keepFields`, which programs know from nodes. */
+export function refuseKeep(options: { readonly topic: string; readonly keep?: unknown }): void {
+  const name = givenOption(options, options.keep === 'all' ? ['keepFields'] : ['keep', 'keepFields']);
+  if (name === undefined) return;
+  const detail = `A table of the library keeps each record whole for its format to decode, so it has no ${name}. To keep only rows, use a node.`;
+  throw new BitacoraError('parameter_invalid', detail);
 }
 
 function sortedTexts(options: FindOptions): QueryTexts & { readonly limit: number } {

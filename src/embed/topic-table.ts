@@ -37,6 +37,8 @@ import {
   groupTexts,
   type Indexes,
   indexListOf,
+  refuseIncludes,
+  refuseKeep,
 } from './queries.ts';
 import {
   asBuffer,
@@ -169,6 +171,8 @@ export class TopicTable<V, K = string> extends Openable {
     super();
     const { topic, createWithPartitions, snapshotPath } = options;
     this.#options = options;
+    refuseIncludes(options);
+    refuseKeep(options);
     const indexes = indexListOf(options.indexes ?? []);
     const columns = columnListOf(options.columns ?? []);
     this.#kafka = 'kafka' in options ? options.kafka : new Kafka(options);
@@ -240,7 +244,9 @@ export class TopicTable<V, K = string> extends Openable {
   }
 
   /** From memory, at once. Throws `not_caught_up` while the topic has to be read again, because somebody recreated it. */
-  get(key: K): Entry<V> | undefined {
+  get(key: K): Entry<V> | undefined;
+  get(key: K, options?: unknown): Entry<V> | undefined {
+    if (options !== undefined) refuseIncludes(options);
     const name = this.#decoded.areKeysText ? (key as string) : this.#bytesOf(key)?.toString('latin1');
     const known = name === undefined ? undefined : this.#decoded.get(name);
     if (known !== undefined || name === undefined) return known;
@@ -254,7 +260,9 @@ export class TopicTable<V, K = string> extends Openable {
   }
 
   /** All entries whose keys begin with the prefix, in the order of the keys' bytes. What is written meanwhile may be among them. */
-  async *entries({ prefix = noBytes }: Pick<ChangesOptions, 'prefix'> = {}): AsyncGenerator<[K, Entry<V>], void> {
+  async *entries(options: Pick<ChangesOptions, 'prefix'> = {}): AsyncGenerator<[K, Entry<V>], void> {
+    refuseIncludes(options);
+    const { prefix = noBytes } = options;
     const range = { prefix: Buffer.from(prefix as string), limit: pageEntries };
     let after: Buffer | undefined;
     do {

@@ -1,5 +1,6 @@
 import { integer, type OptionType } from '../../runtime/options/option-types.ts';
 import type { ValuesOf } from '../../runtime/options/read-options.ts';
+import { includeFlag } from '../includes.ts';
 import { nodeFlags } from '../node-request.ts';
 import { anyText } from '../value-types.ts';
 import { splitFields, whereFlag } from '../where.ts';
@@ -30,6 +31,7 @@ export const queryFlags = {
     help: 'Fields to sort by, or columns of groups; -price puts the highest first. Default: by key, or by --group.',
   },
   fields: { type: fieldList, many: true, help: 'Fields to print, such as sku,maker.name. Default: all.' },
+  include: includeFlag,
   limit: { type: rowCount, help: `The most entries or groups to print. Default: ${defaultLimit}.` },
   group: { type: fieldList, many: true, help: 'Print a line for each different value of these fields.' },
   count: { help: 'Print how many entries match, in all or in each group.' },

@@ -2,6 +2,7 @@ import { printable } from '../../runtime/terminal-text.ts';
 import { memberCells } from '../cells.ts';
 import type { CliContext } from '../command.ts';
 import { printableJson } from '../escapes.ts';
+import { cutLists, cutNotes, explainInclude } from '../includes.ts';
 import { NodeError, olderNode } from '../node-request.ts';
 import { NodeStream } from '../node-stream.ts';
 import type { QueryFlags } from './flags.ts';
@@ -48,7 +49,7 @@ export async function printLive(flags: QueryFlags, question: Question, context: 
   } catch (error) {
     throw error instanceof NodeError && error.code === 'path_not_found'
       ? olderNode(flags, 'live results', error)
-      : error;
+      : explainInclude(flags, error);
   } finally {
     view.close();
   }
@@ -60,14 +61,14 @@ function viewOf({ json }: QueryFlags, { kind }: Question, { output, note, enviro
 }
 
 /** In JSON a result is one line, so that a program knows where it ends. */
-function shownOf({ json }: QueryFlags, question: Question, result: string, isTerminal: boolean): Shown {
+function shownOf({ json, include }: QueryFlags, question: Question, result: string, isTerminal: boolean): Shown {
   const { kind, limit } = question;
   const answer = answerOf(question, result);
   const items = answer.items.slice(0, limit);
   const { lines, notes } = json
     ? { lines: [printableJson(`{"${kind}":${kind === 'count' ? items[0] : `[${items}]`}}`)], notes: [] }
     : tableOf(question, items, isTerminal);
-  const all = [...notes];
+  const all = [...notes, ...(include.length > 0 ? cutNotes(cutLists(items)) : [])];
   if (items.length === 0 && !json) all.push('No entry matches.');
   if (answer.items.length > limit) all.push(`Only the first ${limit} ${kind} are shown. Raise --limit for more.`);
   else if (answer.after !== undefined) all.push(`A live result is one page, so more ${kind} may match than are shown.`);

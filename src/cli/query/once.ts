@@ -1,5 +1,6 @@
 import type { CliContext } from '../command.ts';
 import { escaped, printableJson } from '../escapes.ts';
+import { cutLists, cutNotes, explainInclude } from '../includes.ts';
 import { askNode, NodeError, olderNode } from '../node-request.ts';
 import type { Output } from '../output.ts';
 import type { QueryFlags } from './flags.ts';
@@ -13,6 +14,7 @@ export async function printOnce(flags: QueryFlags, question: Question, { output,
   const { kind, limit } = question;
   const kept: string[] = [];
   const work: Pick<Answer, 'index' | 'examined'>[] = [];
+  const cut = new Set<string>();
   let found = 0;
   let hasNotJson = false;
   let page: Answer | undefined;
@@ -23,6 +25,7 @@ export async function printOnce(flags: QueryFlags, question: Question, { output,
     if (!flags.json) kept.push(...wanted);
     else if (kind === 'count') await output.line(`{"count":${wanted[0]}}`);
     else await output.write(wanted.map((item) => `${printableJson(item)}\n`).join(''));
+    if (flags.include.length > 0) for (const list of cutLists(wanted)) cut.add(list);
     found += page.items.length;
     work.push({ index: page.index, examined: page.examined });
     hasNotJson ||= page.hasNotJson;
@@ -36,7 +39,7 @@ export async function printOnce(flags: QueryFlags, question: Question, { output,
   }
   if (found === 0 && !flags.json) note('No entry matches.');
   if (found > limit) note(`Stopped after ${limit}; more ${kind} match. Raise --limit, or write --limit all.`);
-  for (const line of notesOn({ ...page, hasNotJson })) note(line);
+  for (const line of [...cutNotes(cut), ...notesOn({ ...page, hasNotJson })]) note(line);
   if (!flags.json && !flags.csv) note(workNote(work));
 }
 
@@ -56,6 +59,7 @@ async function ask(flags: QueryFlags, { kind }: Question, body: string): Promise
   } catch (error) {
     if (!(error instanceof NodeError)) throw error;
     if (error.code === 'path_not_found') throw olderNode(flags, 'queries', error);
-    throw error.code === 'parameter_unknown' && kind === 'groups' ? olderNode(flags, 'groups', error) : error;
+    if (error.code === 'parameter_unknown' && kind === 'groups') throw olderNode(flags, 'groups', error);
+    throw explainInclude(flags, error);
   }
 }

@@ -2,6 +2,7 @@ import { itemsOf, membersOf } from '../../formats/json/text.ts';
 import { queryLimitMax } from '../../formats/query/query.ts';
 import { UsageError } from '../../runtime/options/read-options.ts';
 import { printable } from '../../runtime/terminal-text.ts';
+import { includeOf } from '../includes.ts';
 import { filterOf, notJsonNote, sinceNotes } from '../where.ts';
 import { defaultLimit, type QueryFlags } from './flags.ts';
 
@@ -41,11 +42,16 @@ export function questionOf(flags: QueryFlags): Question {
   if (flags.live && limit > queryLimitMax) throw new UsageError(`with --live, --limit may be up to ${queryLimitMax}`);
   const where = filterOf(flags.where);
   const { kind, columns, members } = shapeOf(flags);
+  const include = includeOf(flags.include);
+  if (include !== undefined && kind !== 'entries') {
+    throw new UsageError('--include adds rows to entries, so it goes without --count, --group, --sum and the like');
+  }
+  const included = include === undefined ? '' : `"include":${include.json},`;
   const body = (found: number, more: object): string => {
     // One item beyond the limit tells whether there are more.
     const page = kind === 'count' ? {} : { limit: Math.min(queryLimitMax, limit + 1 - found) };
     // The filter stays text, so that its numbers keep their digits.
-    return `{"where":${where},${JSON.stringify({ prefix, ...members, ...page, ...more }).slice(1)}`;
+    return `{"where":${where},${included}${JSON.stringify({ prefix, ...members, ...page, ...more }).slice(1)}`;
   };
   return { kind, columns, limit, body };
 }

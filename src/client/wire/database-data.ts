@@ -67,9 +67,17 @@ export interface QueryFactsData {
   readonly topic: string | null;
 }
 
+export interface MatchData extends VersionData {
+  readonly key: Buffer;
+  readonly json: string;
+  readonly included: string | null;
+  readonly cut: readonly string[];
+}
+
 export interface QueryPageData extends QueryFactsData {
-  readonly entries: readonly (VersionData & { readonly key: Buffer; readonly json: string })[];
+  readonly entries: readonly MatchData[];
   readonly after: string | null;
+  readonly tables: readonly { readonly table: string; readonly positions: readonly PositionData[] }[];
 }
 
 export interface GroupPageData extends QueryFactsData {
@@ -132,9 +140,11 @@ export interface QueryParameters extends CountParameters {
   readonly fields: readonly string[] | null;
   readonly after: string | null;
   readonly limit: number;
+  /** Only `queryIncluding` has it. */
+  readonly include?: string;
 }
 
-export interface GroupParameters extends Omit<QueryParameters, 'fields'> {
+export interface GroupParameters extends Omit<QueryParameters, 'fields' | 'include'> {
   readonly group: string;
 }
 

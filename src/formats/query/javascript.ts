@@ -16,11 +16,11 @@ export interface Where {
 export type WhereValue = Constant | Where | readonly WhereValue[];
 
 /** Throws a `TypeError` for all that `JSON.stringify` would drop or change, since the filter would then match other entries. */
-export function whereJson(where: Where | undefined): string {
+export function whereJson(where: Where | undefined, path = 'where'): string {
   if (where === undefined) return '{}';
   if (!isPlainObject(where))
-    throw new TypeError(`where must be an object, such as { price: { $lt: 500 } }, not ${kindOf(where)}`);
-  return jsonOf(where, 'where', 0);
+    throw new TypeError(`${path} must be an object, such as { price: { $lt: 500 } }, not ${kindOf(where)}`);
+  return jsonOf(where, path, 0);
 }
 
 function jsonOf(value: unknown, path: string, depth: number): string {
@@ -116,6 +116,11 @@ export function checkOptions(method: string, options: object, known: readonly st
   );
 }
 
+/** The first of these options that has a value, for methods that take any other. */
+export function givenOption(options: unknown, names: readonly string[]): string | undefined {
+  return names.find((name) => (options as Record<string, unknown> | null | undefined)?.[name] !== undefined);
+}
+
 const warned = new Set<string>();
 
 /** For methods that have always taken any option, so that programs which pass one keep working. It warns once of each. */
@@ -133,7 +138,7 @@ export function parseExactly(text: string): unknown {
   return parseNumbersAsText(text, (number) => (/^-?\d+$/.test(number) ? isRounded(number) : !fitsFloat(number, 64)));
 }
 
-function isPlainObject(value: unknown): value is Record<string, unknown> {
+export function isPlainObject(value: unknown): value is Record<string, unknown> {
   if (typeof value !== 'object' || value === null) return false;
   // Test runners make objects in another realm, which has its own `Object.prototype`.
   const prototype: unknown = Object.getPrototypeOf(value);

@@ -59,6 +59,13 @@ export function databaseMessages(clock: Clock, responseBytesMax: number): Served
     mayWait: true,
     run: (parameters, table) => watches.next(parameters, table),
   };
+  const query: Handler = {
+    needs: 'read',
+    isCostly: true,
+    keepsPage: true,
+    run: (parameters: QueryParameters, table) =>
+      inSession(parameters, table, (consistency) => queryPage(parameters, table, consistency)),
+  };
   return {
     protocol: ownProtocol('database.avpr'),
     failureOf: failureData,
@@ -138,13 +145,8 @@ export function databaseMessages(clock: Clock, responseBytesMax: number): Served
       },
       watch,
       watchMatches: watch,
-      query: {
-        needs: 'read',
-        isCostly: true,
-        keepsPage: true,
-        run: (parameters: QueryParameters, table) =>
-          inSession(parameters, table, (consistency) => queryPage(parameters, table, consistency)),
-      },
+      query,
+      queryIncluding: query,
       count: {
         needs: 'read',
         isCostly: true,

@@ -35,6 +35,7 @@ describe('a protocol', () => {
       'watch',
       'watchMatches',
       'query',
+      'queryIncluding',
       'count',
       'groups',
     ]);

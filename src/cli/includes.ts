@@ -1,0 +1,61 @@
+import { compact } from '../formats/json/text.ts';
+import { text } from '../runtime/options/option-types.ts';
+import { UsageError } from '../runtime/options/read-options.ts';
+import { printable } from '../runtime/terminal-text.ts';
+import { memberOf } from './entry-text.ts';
+import { NodeError, olderNode } from './node-request.ts';
+
+// The flag --include, and what the commands say about includes.
+
+export const includeFlag = {
+  type: text(/^.+$/s, 'names of relations, such as customer,lines, or a JSON object', 'RELATION,...|JSON'),
+  many: true,
+  help: 'Related rows of other tables to print too: names from the table\'s "relations", or a whole include in JSON.',
+} as const;
+
+export interface Include {
+  /** For a URL. */
+  readonly parameter: string;
+  /** For the body of a query. */
+  readonly json: string;
+}
+
+/** undefined: the flag is not given. Throws a `UsageError`. */
+export function includeOf(values: readonly string[]): Include | undefined {
+  if (values.length === 0) return undefined;
+  if (!values.some((value) => value.trimStart().startsWith('{'))) {
+    const names = values.flatMap((value) => value.split(',')).map((name) => name.trim());
+    return { parameter: names.join(','), json: JSON.stringify(names) };
+  }
+  if (values.length > 1) throw new UsageError('an --include in JSON must be the only one: put all includes into it');
+  try {
+    JSON.parse(values[0]!);
+  } catch (error) {
+    throw new UsageError(`--include is not JSON (${(error as Error).message}). Put it in single quotes for the shell`);
+  }
+  // It stays text, so that the numbers of its filters keep their digits.
+  const json = compact(values[0]!);
+  return { parameter: json, json };
+}
+
+/** Says so if the node has refused a request because it is too old for includes. Returns other errors as they are. */
+export function explainInclude<E>(flags: { readonly node: string }, error: E): E | NodeError {
+  const isOlder =
+    error instanceof NodeError &&
+    error.code === 'parameter_unknown' &&
+    /^There is no (member|parameter) "include"/.test(error.message);
+  return isOlder ? olderNode(flags, 'includes', error) : error;
+}
+
+/** The names of the lists that were cut in these entries, without the places of their parents. */
+export function cutLists(entries: readonly string[]): string[] {
+  const paths = entries.flatMap((entry) => JSON.parse(memberOf(entry, 'cut') || '[]') as string[]);
+  return [...new Set(paths.map((path) => path.replace(/\.\d+\./, '.')))];
+}
+
+export function cutNotes(lists: Iterable<string>): string[] {
+  return Array.from(
+    lists,
+    (name) => `The include "${printable(name)}" has more rows than are shown. Raise its "limit" in the JSON of --include.`,
+  );
+}
