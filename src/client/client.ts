@@ -10,6 +10,7 @@ import {
   type Where,
   whereJson,
 } from '../formats/query/javascript.ts';
+import type { AnyRelated, Include, Including, Strict } from '../web/types.ts';
 import {
   addressesOf,
   type Bytes,
@@ -31,6 +32,7 @@ import {
 import { CallQueue } from './call-queue.ts';
 import type { TlsOptions } from './connection.ts';
 import { DatabaseError, errorOf } from './errors.ts';
+import { includeText, refuseInclude } from './includes.ts';
 import { SessionPositions } from './session.ts';
 import { type Change, type MatchChange, Watches, type WatchOptions } from './watches.ts';
 import type {
@@ -51,6 +53,7 @@ import type {
 } from './wire/database-data.ts';
 
 export type { Aggregate, Aggregates, Group, Where } from '../formats/query/javascript.ts';
+export type { Include } from '../web/types.ts';
 export type { Bytes, OnlyIf } from './arguments.ts';
 export type { TlsOptions } from './connection.ts';
 export { DatabaseError } from './errors.ts';
@@ -153,6 +156,9 @@ export interface Match<T = unknown> extends ScannedKey {
   readonly json: string;
 }
 
+/** A client without a type for its includes allows any name. */
+type Declared<Related> = unknown extends Related ? AnyRelated : Related;
+
 export interface WriteOptions {
   /** `applied` (default): resolve when reads at the node see the write. `logged`: resolve as soon as Kafka has it. */
   readonly wait?: 'applied' | 'logged';
@@ -204,8 +210,10 @@ const consistencies: Readonly<Record<Consistency, ConsistencySymbol>> = {
 };
 
 /** Connects to the first node that answers. Rejects with a `DatabaseError` when none does within `timeoutMs`. */
-export async function connect(options: ConnectOptions): Promise<Client> {
-  const client = new Client(options);
+export async function connect<Row = unknown, Related = unknown>(
+  options: ConnectOptions,
+): Promise<Client<Row, Related>> {
+  const client = new Client<Row, Related>(options);
   try {
     await client.ping();
     return client;
@@ -224,8 +232,10 @@ export async function connect(options: ConnectOptions): Promise<Client> {
  * `DatabaseError`, or with a `TypeError` for invalid arguments. The client retries reads at other nodes while there is time. It
  * retries a write only if a node said that it did nothing, and no later write of the same key was made. A write that was sent and
  * not answered rejects with `write_outcome_unknown`.
+ *
+ * `Row` is the type of the values that `query` returns, and `Related` says what its includes find: `{ customer: Customer; lines: Line[] }`.
  */
-export class Client {
+export class Client<Row = unknown, Related = unknown> {
   readonly #calls: CallQueue;
   readonly #positions = new SessionPositions();
   readonly #table: string | null;
@@ -320,20 +330,27 @@ export class Client {
 
   /**
    * The entries whose values match a filter, fetched page by page. The query continues at another node if its node fails. An entry whose sort
-   * fields change meanwhile may come twice, or not at all.
+   * fields change meanwhile may come twice, or not at all. With `include`, each entry has related rows of other tables in `included`.
    */
-  async *query<T = unknown>(options: QueryOptions = {}): AsyncGenerator<Match<T>, void> {
-    checkOptions('query', options, ['where', 'sort', 'fields', 'limit', 'prefix', 'consistency']);
+  query<T = Row, const I extends Include<T, Declared<Related>> = Include<T, Declared<Related>>>(
+    options: QueryOptions & { readonly include: I & Strict<I, Include<T, Declared<Related>>> },
+  ): AsyncGenerator<Match<T> & Including<Declared<Related>, I>, void>;
+  query<T = Row>(options?: QueryOptions): AsyncGenerator<Match<T>, void>;
+  async *query(options: QueryOptions & { readonly include?: unknown } = {}): AsyncGenerator<Match, void> {
+    checkOptions('query', options, ['where', 'sort', 'fields', 'include', 'limit', 'prefix', 'consistency']);
+    const include = options.include === undefined ? undefined : includeText(options.include);
+    const message = include === undefined ? 'query' : 'queryIncluding';
     const query = {
       ...this.#filterOf(options),
       sort: fieldNames('sort', options.sort ?? []),
       fields: options.fields === undefined ? null : fieldNames('fields', options.fields),
+      include,
     };
-    for await (const page of this.#pages('query', query, options.limit, (each: QueryPageData) => each.entries)) {
-      for (const { key, json, partition, offset, timestampMs, expiresAtMs, contentType } of page.entries) {
-        const match: Match<T> = {
+    for await (const page of this.#pages(message, query, options.limit, (each: QueryPageData) => each.entries)) {
+      for (const { key, json, partition, offset, timestampMs, expiresAtMs, contentType, included, cut } of page.entries) {
+        const match: Match = {
           key,
-          value: parseExactly(json) as T,
+          value: parseExactly(json),
           json,
           partition,
           offset,
@@ -341,6 +358,8 @@ export class Client {
           expiresAtMs: expiresAtMs ?? undefined,
           contentType: contentType ?? undefined,
         };
+        if (included !== null) Object.assign(match, { included: parseExactly(included) }, cut.length > 0 && { cut });
+        else if (include !== undefined) throw wrongPage('query');
         yield withTopic(match, page.topic);
       }
     }
@@ -369,7 +388,7 @@ export class Client {
 
   /** `most` limits the items of all pages together. */
   async *#pages<Page extends QueryPageData | GroupPageData>(
-    message: 'query' | 'groups',
+    message: 'query' | 'queryIncluding' | 'groups',
     request: FilterRequest,
     most: number | undefined,
     itemsOf: (page: Page) => readonly unknown[],
@@ -397,10 +416,10 @@ export class Client {
   }
 
   async #ask<T extends QueryFactsData>(
-    message: 'query' | 'count' | 'groups',
+    message: 'query' | 'queryIncluding' | 'count' | 'groups',
     request: FilterRequest & Record<string, unknown>,
   ): Promise<T> {
-    const bytes = request.where.length + request.prefix.length;
+    const bytes = request.where.length + request.prefix.length + (request.include?.length ?? 0);
     const parameters = () => ({ ...request, positions: this.#positionsFor(request.consistency) });
     const found = (await this.#calls.call({ message, bytes, parameters })) as T;
     for (const { partition, position } of found.positions) this.#positions.saw(partition, position, found.topic);
@@ -535,6 +554,7 @@ function sizeOf(list: readonly Buffer[]): number {
 type FilterRequest = {
   readonly table: string | null;
   readonly where: string;
+  readonly include?: string | undefined;
   readonly prefix: Buffer;
   readonly consistency: ConsistencySymbol;
 };

@@ -92,6 +92,12 @@ describe('the package of the client', function () {
     expect(await typeCheck({ 'program.ts': program, 'recipes.ts': recipes })).to.equal('');
   });
 
+  it('has types that follow an include', async () => {
+    const cases = await readFile(join(root, 'test/support/client-types.ts'), 'utf8');
+    const programs = { 'client-types.ts': cases.replace('../../src/client/client.ts', 'bitacora-db/client') };
+    expect(await typeCheck(programs)).to.equal('');
+  });
+
   it('has types that reject mistakes', async () => {
     const found = await typeCheck(
       Object.fromEntries(mistakes.map((mistake, index) => [`mistake-${index}.ts`, mistake])),

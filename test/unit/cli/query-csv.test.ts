@@ -20,6 +20,18 @@ describe('the CSV of a query', () => {
     ]);
   });
 
+  it('has a column for each field of an included row, and one for each list', () => {
+    const entries = [
+      '{"key":"1","value":{"lines":0},"included":{"customer":null,"lines":[],"agent":null}}',
+      '{"key":"2","value":7,"included":{"customer":{"name":"=A","$included":{"city":{"id":9007199254740993}}},"lines":[{"n":1}],"agent":null}}',
+    ];
+    expect(csv('entries', [], entries)).to.deep.equal([
+      '_key,lines,customer.name,customer.city.id,lines_,agent,_value\n',
+      '1,0,,,[],,\n',
+      `2,,'=A,9007199254740993,"[{""n"":1}]",,7\n`,
+    ]);
+  });
+
   it('has no empty line for a group that has only null', () => {
     expect(csv('groups', ['avg_a'], ['{"avg_a":null}'])).to.deep.equal(['avg_a\n', '""\n']);
   });

@@ -61,6 +61,55 @@ describe('a client that queries', () => {
     }
   });
 
+  it('is refused an include by a node that has only queries without', async () => {
+    node.protocol = otherProtocol(({ messages }) => {
+      delete messages.queryIncluding;
+    });
+    await open();
+    node.onCall = (call) => call.answer({ ...facts, entries: [entry], after: null });
+    const { code, message } = await faultOf(db.query({ include: ['customer'] }).next());
+    expect([code, node.calls.length]).to.deep.equal(['message_unknown', 0]);
+    expect(message).to.include('older version');
+    expect((await db.query().next()).value).to.include({ value: 1 }).and.not.to.have.property('included');
+  });
+
+  it('sends an include with all digits of its filters, and does not accept an entry without it', async () => {
+    await open();
+    node.onCall = (call) => call.answer({ ...facts, entries: [entry], after: null });
+    const lines = { where: { id: 2n ** 63n, day: new Date(0) }, limit: undefined, include: ['product'] };
+    expect(await faultOf(db.query({ include: { lines, customer: undefined } }).next())).to.include({ code: 'internal' });
+    expect(node.calls[0]!.parameters.include).to.equal(
+      '{"lines":{"where":{"id":9223372036854775808,"day":"1970-01-01T00:00:00.000Z"},"include":["product"]}}',
+    );
+  });
+
+  it('sends nothing for an include that JSON would change, or that the method does not have', async () => {
+    await open();
+    const circle: Record<string, object> = {};
+    circle.again = { include: circle };
+    const query = (include: unknown) => () => db.query({ include } as QueryOptions).next();
+    const options = { include: ['a'] } as object;
+    const wrong: [call: () => Promise<unknown>, message: string][] = [
+      [query('customer'), 'include has the wrong form'],
+      [query(['a,b']), 'one name in each item'],
+      [query({ a: true }), 'include.a has the wrong form'],
+      [query({ a: { where: { b: undefined } } }), 'include.a.where.b is undefined'],
+      [query({ a: { table: 'a', on: { b: 'b', c: undefined } } }), 'include.a.on.c is undefined'],
+      [query({ a: { limit: Number.NaN } }), 'include.a.limit must be'],
+      [query(circle), 'contains itself'],
+      [() => db.get('k', options), 'get returns bytes'],
+      [() => db.getMany(['k'], options), 'getMany returns bytes'],
+      [() => db.scan(options).next(), 'scan returns bytes'],
+      [async () => db.watch(options), 'watch returns bytes'],
+      [() => db.count(options), 'count has no option "include"'],
+    ];
+    for (const [call, message] of wrong) {
+      const error = await call().catch((thrown: unknown) => thrown);
+      expect(error, message).to.be.instanceOf(TypeError).and.to.have.property('message').that.includes(message);
+    }
+    expect(node.calls).to.deep.equal([]);
+  });
+
   it('sends nothing if an argument is wrong', async () => {
     await open();
     const wrong = [

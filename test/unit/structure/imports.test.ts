@@ -10,7 +10,7 @@ const modules: Readonly<Record<string, readonly string[]>> = {
   web: [],
   kafka: [],
   broker: ['kafka'],
-  client: ['formats'],
+  client: ['formats', 'web'],
   table: ['store', 'kafka', 'formats'],
   cluster: ['table', 'kafka'],
   embed: ['table', 'kafka', 'formats', 'store'],
@@ -71,6 +71,7 @@ const doors: Readonly<Record<string, readonly string[]>> = {
   ],
   embed: ['embed.ts'],
   console: ['where.js'],
+  web: ['types.ts'],
   server: [
     'node.ts',
     'explore/explorer.ts',

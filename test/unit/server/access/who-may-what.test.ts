@@ -127,6 +127,7 @@ describe('access control', () => {
         watch: {},
         watchMatches: { where: '{}' },
         query: {},
+        queryIncluding: { include: '{"same":{"table":"test","key":"id"}}' },
         count: {},
         groups: { group: '{"by":["a"]}' },
       },

@@ -1,0 +1,45 @@
+import { givenOption, isPlainObject, type Where, whereJson } from '../formats/query/javascript.ts';
+
+const example = "such as ['customer', 'lines'] or { lines: { limit: 5 } }";
+/** A node allows fewer. This only ends an include that contains itself. */
+const levelsMax = 8;
+
+/** The parameter `include` of `queryIncluding`. Throws a `TypeError` for all that JSON would drop or change. The node checks the rest. */
+export function includeText(include: unknown): string {
+  // A name with a comma or a brace would be read as something else.
+  const odd = isNames(include) ? include.find((name) => /^\s*$|[,{]/.test(name)) : undefined;
+  if (odd !== undefined) throw new TypeError(`include has ${JSON.stringify(odd)}. Give one name in each item, ${example}`);
+  return isNames(include) ? include.join(',') || '{}' : includeJson(include, 'include', 1);
+}
+
+/** For methods that take any option, and would return no related rows. */
+export function refuseInclude(method: string, options: unknown): void {
+  if (givenOption(options, ['include']) === undefined) return;
+  throw new TypeError(`${method} returns bytes, so it has no include. Use query, or get of the web client`);
+}
+
+function includeJson(include: unknown, path: string, level: number): string {
+  if (level > levelsMax) throw new TypeError('include is nested too deep, or contains itself');
+  if (isNames(include)) return JSON.stringify(include);
+  return objectJson(include, path, (name, join) =>
+    objectJson(join, `${path}.${name}`, (member, value) => {
+      const place = `${path}.${name}.${member}`;
+      if (member === 'include') return includeJson(value, place, level + 1);
+      // An undefined within `on` or `key` would match other rows, as in a filter.
+      if (member === 'where' || isPlainObject(value)) return whereJson(value as Where, place);
+      if (typeof value === 'string' || Number.isFinite(value) || isNames(value)) return JSON.stringify(value);
+      throw new TypeError(`${place} must be a name, an array of names, a number or an object`);
+    }),
+  );
+}
+
+/** Leaves out the members that are undefined. */
+function objectJson(object: unknown, path: string, jsonOf: (name: string, member: unknown) => string): string {
+  if (!isPlainObject(object)) throw new TypeError(`${path} has the wrong form. Write include ${example}`);
+  const members = Object.entries(object).filter(([, member]) => member !== undefined);
+  return `{${members.map(([name, member]) => `${JSON.stringify(name)}:${jsonOf(name, member)}`)}}`;
+}
+
+function isNames(value: unknown): value is readonly string[] {
+  return Array.isArray(value) && Array.from(value).every((name) => typeof name === 'string');
+}
