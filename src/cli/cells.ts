@@ -64,7 +64,10 @@ function includedPaths(entries: readonly string[]): string[] {
 }
 
 /** A cell for each field of an included row, and one for each list. A path is a JSON array of names. */
-function includedCells(included: string, above: readonly string[] = []): [path: string, json: string, include: string][] {
+function includedCells(
+  included: string,
+  above: readonly string[] = [],
+): [path: string, json: string, include: string][] {
   return membersOf(included).flatMap(([name, row]) => {
     const cell = (json: string, ...steps: string[]): [string, string, string] => [
       JSON.stringify([...above, name, ...steps]),

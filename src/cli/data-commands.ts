@@ -34,7 +34,11 @@ const getCommand = command({
     'A terminal gets escapes such as \\u001b for control characters, except line feeds and tabs. A pipe or a file gets the bytes as they are.',
     '--include prints JSON as --json does, with the related rows in "included".',
   ],
-  examples: ['bitacora get city', 'bitacora get photo > photo.jpg', 'bitacora get 42 --table orders --include customer,lines'],
+  examples: [
+    'bitacora get city',
+    'bitacora get photo > photo.jpg',
+    'bitacora get 42 --table orders --include customer,lines',
+  ],
   async run({ flags, positionals: [key] }, { output, note }) {
     const include = includeOf(flags.include)?.parameter;
     const json = await askNode(flags, { query: { key, include } }).catch((error) => {

@@ -56,6 +56,7 @@ export function cutLists(entries: readonly string[]): string[] {
 export function cutNotes(lists: Iterable<string>): string[] {
   return Array.from(
     lists,
-    (name) => `The include "${printable(name)}" has more rows than are shown. Raise its "limit" in the JSON of --include.`,
+    (name) =>
+      `The include "${printable(name)}" has more rows than are shown. Raise its "limit" in the JSON of --include.`,
   );
 }

@@ -269,10 +269,7 @@ export class Client<Row = unknown, Related = unknown> {
   }
 
   /** One outcome for each key, in their order. Keys in the node's memory are read from one state. */
-  async getMany(
-    keys: readonly Bytes[],
-    options: ReadOptions = {},
-  ): Promise<PromiseSettledResult<Entry | undefined>[]> {
+  async getMany(keys: readonly Bytes[], options: ReadOptions = {}): Promise<PromiseSettledResult<Entry | undefined>[]> {
     const list = listOf('keys', keys).map((key) => bytesOf('key', key));
     const level = levelOf('getMany', options);
     const table = this.#table;
@@ -347,7 +344,17 @@ export class Client<Row = unknown, Related = unknown> {
       include,
     };
     for await (const page of this.#pages(message, query, options.limit, (each: QueryPageData) => each.entries)) {
-      for (const { key, json, partition, offset, timestampMs, expiresAtMs, contentType, included, cut } of page.entries) {
+      for (const {
+        key,
+        json,
+        partition,
+        offset,
+        timestampMs,
+        expiresAtMs,
+        contentType,
+        included,
+        cut,
+      } of page.entries) {
         const match: Match = {
           key,
           value: parseExactly(json),

@@ -8,7 +8,8 @@ const levelsMax = 8;
 export function includeText(include: unknown): string {
   // A name with a comma or a brace would be read as something else.
   const odd = isNames(include) ? include.find((name) => /^\s*$|[,{]/.test(name)) : undefined;
-  if (odd !== undefined) throw new TypeError(`include has ${JSON.stringify(odd)}. Give one name in each item, ${example}`);
+  if (odd !== undefined)
+    throw new TypeError(`include has ${JSON.stringify(odd)}. Give one name in each item, ${example}`);
   return isNames(include) ? include.join(',') || '{}' : includeJson(include, 'include', 1);
 }
 

@@ -90,7 +90,8 @@ export async function mistakes() {
   // @ts-expect-error
   for await (const { included } of orders.query({ include: ['customer'] })) included.lines;
   // @ts-expect-error
-  for await (const { included } of orders.query({ include: { customer: { fields: ['name'] } } })) included.customer?.city;
+  for await (const { included } of orders.query({ include: { customer: { fields: ['name'] } } }))
+    included.customer?.city;
   // @ts-expect-error
   for await (const match of orders.query()) match.included;
 }

@@ -97,10 +97,22 @@ for (const commit of releases) {
           .next()
           .catch((error) => error);
         expect(refusal.message).to.match(/^message_unknown: .*older version/);
+        expect(
+          await db
+            .query({ include: ['a'] })
+            .next()
+            .catch(String),
+        ).to.match(/message_unknown: .*older version/);
       } finally {
         await db.close();
       }
-      for (const argv of ['query --group n', 'query --live', 'dump --where n=1']) {
+      for (const argv of [
+        'query --group n',
+        'query --live',
+        'dump --where n=1',
+        'get a --include b',
+        'query --include b',
+      ]) {
         const outcome = await current.command(argv.split(' '), { BITACORA_URL: node.url }).catch(String);
         expect(outcome, argv).to.match(/ended with 3: .*older version/);
       }

@@ -81,29 +81,29 @@ describe(`table.find on ${kafkaName}`, () => {
 
   for (const indexes of [[], ['price', ['category', 'price']]]) {
     it('refuses the options of nodes that it cannot honour, and says why', async () => {
-    const table = await tableOf({ value: json(), ...({ keep: 'all' } as object) }, { a: { customer_id: 1 } });
-    const include = { include: ['customer'] } as object;
-    const calls: [call: () => Promise<unknown>, reason: string][] = [
-      [() => table.find(include).next(), 'no other tables'],
-      [() => table.count(include), 'no other tables'],
-      [() => table.groups({ by: ['a'], ...include }).next(), 'no other tables'],
-      [() => table.live(include).next(), 'no other tables'],
-      [() => table.changes(include).next(), 'no other tables'],
-      [() => table.entries(include).next(), 'no other tables'],
-      [async () => Reflect.apply(table.get, table, ['a', include]), 'no other tables'],
-      [() => tableOf({ relations: {} } as object), 'no other tables, so it has no relations'],
-      [() => tableOf({ keep: 'rows' } as object), 'keeps each record whole'],
-      [() => tableOf({ keepFields: ['a'] } as object), 'has no keepFields'],
-    ];
-    for (const [call, reason] of calls) {
-      const error = await call().catch((thrown: unknown) => thrown);
-      expect(error, String(call)).to.include({ code: 'parameter_invalid' });
-      expect((error as BitacoraError).detail).to.include(reason);
-    }
-    expect(['a'].map(table.get, table)[0]?.value).to.deep.equal({ customer_id: 1 });
-  });
+      const table = await tableOf({ value: json(), ...({ keep: 'all' } as object) }, { a: { customer_id: 1 } });
+      const include = { include: ['customer'] } as object;
+      const calls: [call: () => Promise<unknown>, reason: string][] = [
+        [() => table.find(include).next(), 'no other tables'],
+        [() => table.count(include), 'no other tables'],
+        [() => table.groups({ by: ['a'], ...include }).next(), 'no other tables'],
+        [() => table.live(include).next(), 'no other tables'],
+        [() => table.changes(include).next(), 'no other tables'],
+        [() => table.entries(include).next(), 'no other tables'],
+        [async () => Reflect.apply(table.get, table, ['a', include]), 'no other tables'],
+        [() => tableOf({ relations: {} } as object), 'no other tables, so it has no relations'],
+        [() => tableOf({ keep: 'rows' } as object), 'keeps each record whole'],
+        [() => tableOf({ keepFields: ['a'] } as object), 'has no keepFields'],
+      ];
+      for (const [call, reason] of calls) {
+        const error = await call().catch((thrown: unknown) => thrown);
+        expect(error, String(call)).to.include({ code: 'parameter_invalid' });
+        expect((error as BitacoraError).detail).to.include(reason);
+      }
+      expect(['a'].map(table.get, table)[0]?.value).to.deep.equal({ customer_id: 1 });
+    });
 
-  it(`filters, sorts and counts JSON with ${indexes.length} indexes, and sees its own writes`, async () => {
+    it(`filters, sorts and counts JSON with ${indexes.length} indexes, and sees its own writes`, async () => {
       const bike = (price: number) => ({ category: 'bikes', price });
       const values = {
         'eu/1': bike(450),

@@ -84,11 +84,7 @@ export class AvroRig {
 
   /** A connection after its handshake, logged in if there is a token. */
   async client(protocol: ClientProtocol = databaseProtocol, token?: string): Promise<AvroClient> {
-    const socket = await this.open();
-    const login = token === undefined ? [] : [long(1), lengthPrefixed('token'), lengthPrefixed(token)];
-    socket.ask(0, protocol.opening({ withText: true }), Buffer.concat([...login, long(0), lengthPrefixed('')]));
-    protocol.answerTo('', (await socket.answer()).body, { afterHandshake: true });
-    return new AvroClient(socket, protocol);
+    return avroClientOn(await this.open(), protocol, token);
   }
 
   /** The value of the metric whose line begins like this; undefined if there is none. */
@@ -116,6 +112,18 @@ export class AvroRig {
     this.replica.log.releaseReader();
     await this.replica.replica.stop();
   }
+}
+
+/** Makes the handshake, and logs in if there is a token. */
+export async function avroClientOn(
+  socket: AvroSocket,
+  protocol = databaseProtocol,
+  token?: string,
+): Promise<AvroClient> {
+  const login = token === undefined ? [] : [long(1), lengthPrefixed('token'), lengthPrefixed(token)];
+  socket.ask(0, protocol.opening({ withText: true }), Buffer.concat([...login, long(0), lengthPrefixed('')]));
+  protocol.answerTo('', (await socket.answer()).body, { afterHandshake: true });
+  return new AvroClient(socket, protocol);
 }
 
 /** A connection after its handshake. */

@@ -70,14 +70,18 @@ describe('a client that queries', () => {
     const { code, message } = await faultOf(db.query({ include: ['customer'] }).next());
     expect([code, node.calls.length]).to.deep.equal(['message_unknown', 0]);
     expect(message).to.include('older version');
-    expect((await db.query().next()).value).to.include({ value: 1 }).and.not.to.have.property('included');
+    expect((await db.query().next()).value)
+      .to.include({ value: 1 })
+      .and.not.to.have.property('included');
   });
 
   it('sends an include with all digits of its filters, and does not accept an entry without it', async () => {
     await open();
     node.onCall = (call) => call.answer({ ...facts, entries: [entry], after: null });
     const lines = { where: { id: 2n ** 63n, day: new Date(0) }, limit: undefined, include: ['product'] };
-    expect(await faultOf(db.query({ include: { lines, customer: undefined } }).next())).to.include({ code: 'internal' });
+    expect(await faultOf(db.query({ include: { lines, customer: undefined } }).next())).to.include({
+      code: 'internal',
+    });
     expect(node.calls[0]!.parameters.include).to.equal(
       '{"lines":{"where":{"id":9223372036854775808,"day":"1970-01-01T00:00:00.000Z"},"include":["product"]}}',
     );
