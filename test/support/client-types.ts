@@ -82,9 +82,9 @@ export async function mistakes() {
   // @ts-expect-error
   orders.query({ include: { customer: { table: 'customers', key: 'id', limit: 1 } } });
   // @ts-expect-error
-  orders.count({ include: ['lines'] });
+  await orders.count({ include: ['lines'] });
   // @ts-expect-error
-  orders.get('1', { include: ['lines'] });
+  await orders.get('1', { include: ['lines'] });
   // @ts-expect-error
   for await (const { included } of orders.query({ include: ['customer'] })) included.customer.name;
   // @ts-expect-error
