@@ -71,7 +71,7 @@ export interface MatchData extends VersionData {
   readonly key: Buffer;
   readonly json: string;
   readonly included: string | null;
-  readonly cut: readonly string[];
+  readonly cut: string | null;
 }
 
 export interface QueryPageData extends QueryFactsData {

@@ -139,7 +139,7 @@ describe(`includes at the Avro port and in commands, with ${kafkaName}`, functio
       });
       expect(JSON.parse(JSON.stringify(page.tables))).to.deep.equal([at('orders', 2), at('customers', 1)]);
       const plain = (await client.value('query', { table: 'orders' })) as QueryPageData;
-      expect([plain.tables, plain.entries[0]!.included, plain.entries[0]!.cut]).to.deep.equal([[], null, []]);
+      expect([plain.tables, plain.entries[0]!.included, plain.entries[0]!.cut]).to.deep.equal([[], null, null]);
     } finally {
       client.socket.destroy();
     }
