@@ -66,7 +66,7 @@ const embeddedOnly = named(
     'shards',
     'tables',
     'traces',
-    'web-pages',
+    'web-*',
     'catalogue',
   ],
 );
