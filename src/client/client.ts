@@ -365,7 +365,8 @@ export class Client<Row = unknown, Related = unknown> {
           expiresAtMs: expiresAtMs ?? undefined,
           contentType: contentType ?? undefined,
         };
-        if (included !== null) Object.assign(match, { included: parseExactly(included) }, cut && { cut: cut.split(',') });
+        if (included !== null)
+          Object.assign(match, { included: parseExactly(included) }, cut && { cut: cut.split(',') });
         else if (include !== undefined) throw wrongPage('query');
         yield withTopic(match, page.topic);
       }

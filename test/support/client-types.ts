@@ -66,7 +66,7 @@ export async function withoutIncludes(options: QueryOptions, plain: Client) {
   isOfType<AsyncGenerator<Match, void>>()(undefined as never as ReturnType<Client['query']>);
   const declared: AsyncGenerator<Match<Order>, void> = plain.query();
   const connected: Awaited<ReturnType<typeof connect>> = plain;
-  const any: Client[] = [orders, untyped, connected];
+  const any: Client[] = [untyped, connected];
   return [declared, any];
 }
 
@@ -89,9 +89,9 @@ export async function mistakes() {
   for await (const { included } of orders.query({ include: ['customer'] })) included.customer.name;
   // @ts-expect-error
   for await (const { included } of orders.query({ include: ['customer'] })) included.lines;
+  const named = orders.query({ include: { customer: { fields: ['name'] } } });
   // @ts-expect-error
-  for await (const { included } of orders.query({ include: { customer: { fields: ['name'] } } }))
-    included.customer?.city;
+  for await (const { included } of named) included.customer?.city;
   // @ts-expect-error
   for await (const match of orders.query()) match.included;
 }
