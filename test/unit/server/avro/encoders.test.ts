@@ -35,7 +35,8 @@ const values = fc
     offset: numbers,
     timestampMs: times,
     expiresAtMs: fc.option(times, { nil: undefined }),
-    contentType: texts,
+    // Only the note of a kept row begins with NUL, and clients do not get that.
+    contentType: texts.filter((text) => !text?.startsWith('\0')),
   })
   .map(({ bytes, ...version }): StoredValue => {
     const value = Buffer.from(bytes);
