@@ -6,6 +6,7 @@ import { dimensions, refusedPairs, scenarios } from '../support/model/scenarios.
 import { forEachSeed } from '../support/model/seeds.ts';
 
 // A map is the model. Seeded writes go through every door and a foreign producer, and every way of reading must agree with the map.
+// Nodes with `keep: rows` read the same topic, and includes must agree with a join of the map.
 // In test/support/model, a new feature joins `scenarios.ts`, a new door `writers.ts`, and a new way to read `readers.ts` or `watchers.ts`.
 
 describe('the scenarios of the model test', () => {

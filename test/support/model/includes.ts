@@ -92,6 +92,13 @@ async function compareJoins(world: World, compare: Comparison, doors: Doors, sel
     const named = await doors.ok<Entry>('GET', '/rpc', { query: { key, include: 'paint' } });
     compare.equal(`the relation of ${key}`, named.included, { paint: paintOf(value.color) });
   }
+  const client = await doors.avro();
+  let count = 0;
+  for await (const { value, included, cut } of client.query({ include: ofRows.include, sort: ['n'] })) {
+    count += 1;
+    compare.equal('an entry on the Avro port', { included, cut }, join.ofRow(value as Value));
+  }
+  compare.count(count, selection);
   const lists = (await entriesOf(compare, doors, ofPaints)).map(({ included, cut }) => ({ included, cut }));
   compare.equal('the rows of each color', lists, paints.map(join.ofPaint));
 }

@@ -14,7 +14,7 @@ export interface Link {
 }
 
 /** The settings in which `links` differs from the model's table. */
-export const linkTable = { keyFormat: 'string', valueFormat: 'json', indexes: [] };
+export const linkTable = { keyFormat: 'string', valueFormat: 'json' };
 
 /** The relations of the model's table. */
 export const relations = { paint: { table: 'links', key: 'color' } };
@@ -37,12 +37,18 @@ function partsOf(keys: KeyKind): string[] {
   return Object.keys(membersOf(keys.rows[0]!.texts[0]!)).sort();
 }
 
+/** A foreign key is the value of a key, or its text. Where keys are JSON, a text would name a key that is a string. */
+function refOf({ format }: KeyKind, text: string, place: number): unknown {
+  const isText = /^[a-z]/.test(text) || (format !== 'json' && place % 2 === 1);
+  return isText ? text : JSON.parse(text);
+}
+
 export function linksOf(keys: KeyKind): Link[] {
   const parts = partsOf(keys).join();
   return keys.rows.flatMap((row, i) =>
     [...row.texts, ...(row.shortText === undefined ? [] : [row.shortText])].map((text, j) => {
       const hasParts = parts !== '' && Object.keys(membersOf(text)).sort().join() === parts;
-      const value = { ref: text === row.shortText ? Number(text) : text, ...(hasParts && membersOf(text)) };
+      const value = { ref: refOf(keys, text, j), ...(hasParts && membersOf(text)) };
       return { key: `link/${i}/${j}`, row, text, hasParts, value };
     }),
   );
@@ -64,6 +70,10 @@ export function includingQueries(keys: KeyKind) {
   return {
     ofRows: { table: 'rows', include: { paint: { include: { rows } } } },
     ofLinks: { table: 'links', prefix: 'link/', include: { byText: { table: 'rows', key: 'ref' }, ...byParts } },
-      ofPaints: { table: 'links', where: { color: { $in: paints } }, include: { rows: { ...rows, include: { paint: {} } } } },
+    ofPaints: {
+      table: 'links',
+      where: { color: { $in: paints } },
+      include: { rows: { ...rows, include: { paint: {} } } },
+    },
   };
 }

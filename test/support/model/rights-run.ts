@@ -187,9 +187,9 @@ class RightsRun {
     ];
     const doors = this.#twins[1]!.cluster.doors(0);
     const read = async (): Promise<(string | undefined)[]> => {
-      type Values = { values: { value?: string }[] };
+      type Values = { values: { value?: unknown }[] };
       const { values } = await doors.ok<Values>('POST', '/rpc/batch', { body: { keys: texts } });
-      return values.map(({ value }) => value);
+      return values.map(({ value }) => JSON.stringify(value));
     };
     const before = await read();
     await this.send('part', probes, { changes: true });

@@ -91,14 +91,18 @@ export function linkedKeys(keys: KeySpace): (string | number)[] {
 
 /** The records of the table `links` beside each of the two tables. Only the second has foreign links, and these sort before the token's. */
 export function linksOfTwins(keys: KeySpace, crowd: number): [Message[], Message[]] {
+  const refOf = (key: string | number): unknown => (String(key).startsWith('{') ? JSON.parse(String(key)) : key);
   const own = linkedKeys(keys).map((ref, i) => {
     const parts = String(ref).startsWith('{') ? JSON.parse(String(ref)) : {};
-    const value = { ref, ...parts, city: cities[i % cities.length], next: `a/${i}` };
+    const value = { ref: refOf(ref), ...parts, city: cities[i % cities.length], next: `a/${i}` };
     return { key: `${ownLinks}${String(i).padStart(2, '0')}`, value: JSON.stringify(value) };
   });
   const foreign = Array.from({ length: crowd === 0 ? 12 : crowdedLinks }, (_, i) => ({
     key: `a/${i}`,
-    value: i === 1 ? 'a secret' : JSON.stringify({ ref: keys.own(1).text, city: cities[i < 9 ? i % 3 : 0], secret: i }),
+    value:
+      i === 1
+        ? 'a secret'
+        : JSON.stringify({ ref: refOf(keys.own(1).text), city: cities[i < 9 ? i % 3 : 0], secret: i }),
   }));
   return [own, [...foreign, ...own]];
 }

@@ -62,8 +62,7 @@ class Run {
     await this.#fillNewTopic();
     if (this.#world.scenario.include) await this.#world.addLinks();
     this.#world.serveTopic();
-    await this.#startNodes([0, 1]);
-    await this.#startNodes(this.#world.rowNodes);
+    await this.#startNodes([0, 1, ...this.#world.rowNodes]);
     await this.#openLibrary();
   }
 
@@ -158,10 +157,8 @@ class Run {
     const numbers = [1, ...world.rowNodes.slice(-1)];
     await this.#stopNodes(numbers);
     for (const row of shuffled(world.random, world.rows).slice(0, 2)) await foreignPut(world, row);
-    for (const number of numbers) {
-      await this.#startNodes([number]);
-      await this.#checkStart(number, true);
-    }
+    await this.#startNodes(numbers);
+    for (const number of numbers) await this.#checkStart(number, true);
     await this.check('after a restart', numbers);
   }
 
@@ -185,8 +182,7 @@ class Run {
     await Promise.all([this.#stopNodes([0, 1]), topic.compact()]);
     this.#world.isCompacted = true;
     cluster.set({ DATA_DIR: join(cluster.folder, 'new') });
-    await this.#startNodes(scenario.shard ? [0, 1] : [0]);
-    await this.#startNodes(rowNodes);
+    await this.#startNodes([0, ...(scenario.shard ? [1] : []), ...rowNodes]);
     await this.#openLibrary();
     await this.check('after compaction');
   }
@@ -214,12 +210,14 @@ class Run {
   }
 
   async #startNodes(numbers: readonly number[]): Promise<void> {
-    if (numbers.length === 0) return;
-    await this.#world.cluster.start(numbers);
-    // One node tells of all changes, unless it keeps only a part.
-    const watched = this.#world.scenario.shard ? numbers : numbers.slice(0, 1);
-    for (const number of watched) this.#watchers.set(number, await watchNode(this.#world, number));
-    this.#live.set(numbers[0]!, await liveAtNode(this.#world, numbers[0]!));
+    const world = this.#world;
+    await world.cluster.start(numbers);
+    const keepsRows = (number: number): boolean => world.rowNodes.includes(number);
+    const firsts = numbers.filter((number) => number === numbers.find((each) => keepsRows(each) === keepsRows(number)));
+    // One node of each cluster tells of all changes, unless it keeps only a part.
+    for (const number of world.scenario.shard ? numbers : firsts)
+      this.#watchers.set(number, await watchNode(world, number));
+    for (const number of firsts) this.#live.set(number, await liveAtNode(world, number));
   }
 
   async #stopNodes(numbers: readonly number[]): Promise<void> {

@@ -38,9 +38,7 @@ export const valueKinds: Readonly<Record<Scenario['values'], (versions: number) 
   }),
   connect: (versions) => {
     const encode = (value: Value): Buffer =>
-      Buffer.from(
-        enveloped('Value', hasNote(versions, value) ? { ...value, note } : value),
-      );
+      Buffer.from(enveloped('Value', hasNote(versions, value) ? { ...value, note } : value));
     const decode = (bytes: Buffer): Value => unenveloped(bytes) as Value;
     return { format: 'connect', encode, decode, libraryFormat: () => ({ encode, decode }) };
   },
