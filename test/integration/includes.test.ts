@@ -12,14 +12,17 @@ import { type Kafka, sharedKafka } from '../support/kafka/kafka.ts';
 import { createTopic, freshTopicName, produceRaw } from '../support/kafka/topics.ts';
 import { waitFor } from '../support/model/wait.ts';
 import type { RunningNode } from '../support/running-node.ts';
+import { registered, type ScriptedRegistry, scriptedRegistry } from '../support/scripted-registry.ts';
 
 // biome-ignore lint/suspicious/noExplicitAny: responses are compared as a whole.
 type Json = any;
-type Rows = Record<string, object | string | Buffer | null> | readonly (readonly [string, object | string])[];
+type Rows = Record<string, object | string | Buffer | null> | readonly (readonly [string | Buffer, object | string])[];
 
 const customer = { table: 'customers', key: 'customer_id' };
 const lines = { table: 'lines', on: { order_id: 'id' }, sort: ['position'] };
 const product = { table: 'products', key: 'sku' };
+const idRecord = { type: 'record', name: 'Key', fields: [{ name: 'id', type: 'int' }] };
+const avroKey = (schemaId: number, id: number) => Buffer.from([0, 0, 0, 0, schemaId, 2 * id]);
 
 describe('include', function () {
   this.timeout(120_000);
@@ -27,6 +30,7 @@ describe('include', function () {
   let nodes: ConfiguredNodes;
   let node: RunningNode;
   let access: AccessFile | undefined;
+  let registry: ScriptedRegistry | undefined;
 
   beforeEach(async function () {
     kafka = await sharedKafka(this);
@@ -35,7 +39,8 @@ describe('include', function () {
   afterEach(async () => {
     await nodes?.stop();
     access?.remove();
-    access = undefined;
+    await registry?.stop();
+    [access, registry] = [undefined, undefined];
   });
 
   async function produce(topic: string, rows: Rows): Promise<void> {
@@ -198,6 +203,156 @@ describe('include', function () {
     ]);
     const misspelt = await query({ include: { one: { table: 'moments', key: { id: 'id', when: 'at' } } } });
     expect(misspelt.detail).to.contain('have "id", "at"');
+  });
+
+  it('finds keys of each format, and gives null for one that is dangling, does not fit, or meets an empty table', async () => {
+    registry = await scriptedRegistry({ 'schemas/ids/1': registered(idRecord) });
+    const id = [{ type: 'int32', field: 'id' }];
+    const keys = {
+      string: '7',
+      bytes: '7',
+      json: '7.0',
+      int: Buffer.from([0, 0, 0, 7]),
+      long: Buffer.from([0, 0, 0, 0, 0, 0, 0, 7]),
+      auto: avroKey(1, 7),
+      registry: avroKey(1, 7),
+      connect: wrapped(id, '{"id":7}'),
+    };
+    const misfits = [8, 'seven', 1.5, 1e30, true, { a: 1 }, '', '\0\0\0\0\x09\x01', 'x'.repeat(70_000)];
+    const orders = await table([7, ...misfits].map((id, i) => [`o${i}`, { id }] as const));
+    const tables: TablesInFile = { orders };
+    for (const [keyFormat, key] of Object.entries(keys)) {
+      tables[keyFormat] = await table([[key, { v: 1 }]], { keyFormat });
+      tables[`no-${keyFormat}`] = await table([], { keyFormat });
+    }
+    access = new AccessFile({
+      all: Object.keys(tables).map((name) => `read:${name}`),
+      few: Object.keys(tables).map((name) => (name === 'orders' ? 'read:orders' : `read:${name}/other`)),
+    });
+    await start(tables, { SCHEMA_REGISTRY_URL: registry.url, ACCESS_FILE: access.path });
+    const seen: Json = {};
+    const expected: Json = {};
+    for (const name of Object.keys(tables).slice(1)) {
+      for (const token of ['all', 'few']) {
+        const { entries, detail } = await query({ include: { it: { table: name, key: 'id' } } }, basic(token));
+        seen[`${token} ${name}`] = detail ?? entries.map(({ included }: Json) => included.it);
+        expected[`${token} ${name}`] = [token === 'all' && name in keys ? { v: 1 } : null, ...misfits.map(() => null)];
+      }
+    }
+    expect(seen).to.deep.equal(expected);
+  });
+
+  for (const keep of ['all', 'rows']) {
+    it(`follows decimals, times, UUIDs, bytes and ObjectIds with keep: ${keep}`, async () => {
+      const decimal = { type: 'bytes', name: 'org.apache.kafka.connect.data.Decimal', parameters: { scale: '2' } };
+      const typed = {
+        decimal: [decimal, '"AJY="'],
+        date: [{ type: 'int32', name: 'io.debezium.time.Date' }, '20513'],
+        clock: [{ type: 'int64', name: 'io.debezium.time.MicroTime' }, '36000000000'],
+        zoned: [{ type: 'string', name: 'io.debezium.time.ZonedTimestamp' }, '"2026-03-01T10:00:00.000000Z"'],
+        uuid: [{ type: 'string', name: 'io.debezium.data.Uuid' }, '"0b1e8f5c-6f0e-4c57-9d0a-3f1f6f1c2a77"'],
+        bytes: [{ type: 'bytes' }, '"/wAQ"'],
+        zero: [{ type: 'int64' }, '0'],
+        negative: [{ type: 'int64' }, '-9007199254740993'],
+      } as const;
+      const oid = '{"$oid": "65f000000000000000000001"}';
+      const event = { after: `{"_id": ${oid}, "ref": ${oid}}`, op: 'c', source: { connector: 'mongodb' } };
+      const records: (readonly [string, string, string])[] = Object.entries(typed).map(([name, [type, json]]) => [
+        name,
+        wrapped([{ ...type, field: 'id' }], `{"id":${json}}`),
+        wrapped([{ ...type, field: 'ref' }], `{"ref":${json}}`),
+      ]);
+      records.push(['mongo', JSON.stringify({ id: oid }), JSON.stringify(event)]);
+      const settings = { keyFormat: 'connect', valueFormat: 'debezium', keep, indexes: ['ref'] };
+      const tables: TablesInFile = {};
+      for (const [name, key, value] of records) tables[name] = await table([[key, value]], settings);
+      await start(tables);
+      const seen: Json = {};
+      const expected: Json = {};
+      for (const [name] of records) {
+        const include = { one: { table: name, key: 'ref' }, all: { table: name, on: { ref: 'ref' } } };
+        const [{ value, included }] = (await json(`/rpc/query?table=${name}&include=${textOf(include)}`)).entries;
+        expect(value, name).to.have.property('ref');
+        [seen[name], expected[name]] = [included, { one: value, all: [value] }];
+      }
+      expect(seen).to.deep.equal(expected);
+    });
+  }
+
+  it('waits for the schema of a new spelling if it is linearizable', async () => {
+    registry = await scriptedRegistry({ 'schemas/ids/1': registered(idRecord) });
+    const customers = await table([[avroKey(1, 7), { v: 'old' }]], { keyFormat: 'registry' });
+    await start({ orders: await table({ o1: { customer_id: 7 } }), customers }, { SCHEMA_REGISTRY_URL: registry.url });
+    registry.isDown = true;
+    await produce(customers.topic, [[avroKey(2, 7), { v: 'new' }]]);
+    const read = () => json(`/rpc?key=o1&consistency=linearizable&include=${textOf({ customer })}`);
+    const { code, included } = await read();
+    expect(code ?? included).to.equal('schema_unavailable');
+    registry.answers['schemas/ids/2'] = registered({ ...idRecord, doc: 'Another version' });
+    registry.isDown = false;
+    await waitFor('the new row', async () => (await read()).included?.customer.v === 'new');
+  });
+
+  it('follows an item of an array by its number', async () => {
+    const order = { items: [{ sku: 'p0' }, { sku: 'p1' }], skus: [['p1']] };
+    await start({ orders: await table({ o1: order }), products: await table({ p0: { n: 0 }, p1: { n: 1 } }) });
+    const fields = ['items.1.sku', 'skus.0.0', 'items.2.sku', 'items.sku', 'skus.0'];
+    const { included } = await get('o1', Object.fromEntries(fields.map((key, i) => [`i${i}`, { ...product, key }])));
+    expect(Object.values(included)).to.deep.equal([{ n: 1 }, { n: 1 }, null, null, null]);
+  });
+
+  it('refuses a composite key that lacks a part', async () => {
+    const shelves = await table({ '{"shop":1,"row":2}': { v: 1 } }, { keyFormat: 'json' });
+    await start({ orders: await table({ o1: { shop: 1 } }), shelves });
+    const { detail, included } = await get('o1', { shelf: { table: 'shelves', key: { shop: 'shop' } } });
+    expect(detail ?? JSON.stringify(included)).to.contain('have "shop", "row"');
+  });
+
+  it('shows a field of which a part is kept, as a query does', async () => {
+    const customers = await table({ a1: { at: { city: 'Bern', zip: 3 } } }, { keep: 'rows', keepFields: ['at.city'] });
+    await start({ orders: await table({ o1: { customer_id: 'a1' } }), customers });
+    const { detail, included } = await get('o1', { customer: { ...customer, fields: ['at'] } });
+    expect(detail ?? included).to.deep.equal({ customer: { at: { city: 'Bern' } } });
+    expect((await get('o1', { customer: { ...customer, where: { at: 1 } } })).detail).to.contain('keepFields');
+  });
+
+  it('leaves out rows that have expired, or have another spelling with another parent', async () => {
+    const spelled = [
+      ['{"id":1}', { order_id: 1 }],
+      ['{ "id": 1 }', { order_id: 2 }],
+    ] as const;
+    await start({
+      orders: await table({ o1: { id: 1, sku: 5 }, o2: { id: 2 } }),
+      lines: await table(spelled, { keyFormat: 'json', indexes: ['order_id'] }),
+    });
+    expect((await node.fetch('/rpc?table=lines&key=5&ttlMs=1', { method: 'PUT', body: '{"order_id":1}' })).ok).to.equal(
+      true,
+    );
+    await waitFor('the expiry', async () => (await node.fetch('/rpc?table=lines&key=5')).status === 404);
+    expect(await includedIn({ include: { one: { table: 'lines', key: 'sku' }, lines } })).to.deep.equal([
+      { one: null, lines: [] },
+      { one: null, lines: [{ order_id: 2 }] },
+    ]);
+  });
+
+  it('ends a page early if its includes are large, and refuses an entry with too many characters', async () => {
+    const big = (i: number) => [`k${i}`, { parent: 1, text: 'x'.repeat(500_000) }] as const;
+    await start(
+      {
+        orders: await table({ o1: { id: 1 }, o2: { id: 1 }, o3: { id: 1 } }),
+        lines: await table(
+          Array.from({ length: 20 }, (_, i) => big(i)),
+          { indexes: ['parent'] },
+        ),
+      },
+      { READ_TIMEOUT_MS: '60000' },
+    );
+    const all = { table: 'lines', on: { parent: 'id' } };
+    const first = await query({ include: { all } });
+    const second = await query({ include: { all }, after: first.after });
+    const sizes = ({ entries }: Json) => entries.map(({ key, included }: Json) => `${key}: ${included.all.length}`);
+    expect([sizes(first), sizes(second), second.after]).to.deep.equal([['o1: 20', 'o2: 20'], ['o3: 20'], undefined]);
+    expect((await get('o1', { all, again: all })).code).to.equal('include_too_large');
   });
 
   it('shows a row that cannot be decoded as such, and not as missing', async () => {

@@ -80,12 +80,15 @@ export function checkKept(keep: Keep | undefined, names: Iterable<string>): void
 }
 
 /** The same for all fields that a query names. */
-export function checkKeptQuery(keep: Keep | undefined, query: Pick<Query, 'filter'> & Partial<Query>): void {
+export function checkKeptQuery(
+  keep: Keep | undefined,
+  query: { readonly [Name in keyof Query]?: Query[Name] | undefined },
+): void {
   const kept = keep?.fields;
   if (kept === undefined) return;
   const { filter, grouping, order, fields } = query;
   const paths = [
-    ...filter.fields.map(({ path }) => path),
+    ...(filter?.fields.map(({ path }) => path) ?? []),
     ...(grouping?.paths ?? order?.fields.map(({ path }) => path) ?? []),
   ];
   // A client may ask to be shown a field of which a part is kept.

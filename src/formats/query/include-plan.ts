@@ -1,5 +1,5 @@
 import { BitacoraError } from '../../runtime/errors.ts';
-import { checkKept, type Keep } from '../kept/kept-fields.ts';
+import { checkKept, checkKeptQuery, type Keep } from '../kept/kept-fields.ts';
 import { Filter } from './filter.ts';
 import { type Include, includeLimits, type Link, parseIncludes, tooDeep, tooMany } from './include.ts';
 import type { Order } from './order.ts';
@@ -56,10 +56,7 @@ export function planIncludes<T extends Includable>(
     checkLink(name, link!, from, source);
     if (link!.by === 'key' && (order !== undefined || limit !== undefined))
       throw invalid(`The include ${shown(name)} has one row, so leave "sort" and "limit" out.`);
-    if (source.keep?.fields !== undefined) {
-      const paths = [...(where?.fields ?? []), ...(order?.fields ?? [])].map(({ path }) => path.name);
-      checkKept(source.keep, [...paths, ...(fields?.names ?? [])]);
-    }
+    checkKeptQuery(source.keep, { filter: where, order, fields });
     const index = link!.by === 'on' ? indexFor(name, link!, source, order) : undefined;
     const inner = include.map((each) => plan(each, source, depth + 1));
     return { name, link: link!, source, index, where, fields, order, limit, include: inner };

@@ -109,6 +109,19 @@ export class Path {
       : { document, at: missing, depth: 0 };
   }
 
+  /** Like `reach`, but it goes on into the item of an array that a number names. */
+  reachOne(parent: Document): Reached {
+    let reached = this.reach(parent);
+    while (reached.at !== missing && (this.indexes[reached.depth] ?? -1) >= 0) {
+      const { document, at, depth } = reached;
+      const { bytes, end } = document;
+      let item = firstItem(bytes, at, end);
+      for (let i = 0; i < this.indexes[depth]! && item !== missing; i += 1) item = nextItem(bytes, item, end);
+      reached = this.reachFrom(document, item, depth + 1);
+    }
+    return reached;
+  }
+
   /** From the value at `start`, to which `first` parts have led. */
   reachFrom(document: Document, start: number, first: number): Reached {
     const at = this.#inObjects(document, start, first);

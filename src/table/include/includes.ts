@@ -76,7 +76,7 @@ export class Includes {
 
   /** Waits until the included tables are as the client asks. The positions of a session belong to the request's own table. */
   async reach({ level }: Consistency): Promise<void> {
-    if (level === 'linearizable') await Promise.all(this.sources.map(({ table }) => table.reachEnd()));
+    if (level === 'linearizable') await Promise.all(this.sources.map((source) => source.reachEnd()));
   }
 
   /** Begins the work for one response. */
@@ -89,7 +89,7 @@ function flattened(plan: readonly PlannedInclude<Source>[]): PlannedInclude<Sour
   return plan.flatMap((each) => [each, ...flattened(each.include)]);
 }
 
-/** A composite key with a misspelt part would find nothing, as if all rows were missing. */
+/** A composite key with a misspelt or missing part would find nothing, as if all rows were missing. */
 function checkKeyParts({ name, link: { by, names }, source, include }: PlannedInclude<Source>): void {
   include.forEach(checkKeyParts);
   if (by !== 'key' || names.length === 0) return;
@@ -99,6 +99,8 @@ function checkKeyParts({ name, link: { by, names }, source, include }: PlannedIn
     throw invalid(`${refusal} have none. Name one field in "key", or set the table's keyFormat.`);
   // The keys of others must not change what a client with prefixes gets.
   const shapes = table.keys.isWhole && (rights?.allow('read') ?? true) ? [...table.keys.values.orders.shapes] : [];
-  if (shapes.length === 0 || shapes.some((shape) => names.every((part) => shape.names.includes(part)))) return;
+  const fits = (parts: readonly string[]): boolean =>
+    parts.length === names.length && names.every((part) => parts.includes(part));
+  if (shapes.length === 0 || shapes.some((shape) => fits(shape.names))) return;
   throw invalid(`${refusal} have ${shapes[0]!.names.slice(0, 20).map(shown).join(', ')}.`);
 }

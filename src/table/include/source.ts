@@ -43,6 +43,14 @@ export class Source implements Includable {
     throw new BitacoraError('not_caught_up', detail);
   }
 
+  /** Waits until reads find all that the topic had at the call. Rejects as a linearizable read does. */
+  async reachEnd(): Promise<void> {
+    const { keys } = this.table;
+    await this.table.reachEnd();
+    // A key that waits for its schema may be a new row, or the latest spelling of one.
+    if (keys?.haveSpellings) await keys.ready(true);
+  }
+
   /** The value that `?key=` finds with this text. */
   *valueOf(text: Buffer): Steps<StoredValue | undefined> {
     const { table, rights } = this.use;
@@ -87,8 +95,9 @@ export class Source implements Includable {
       const [row] = (await rowsToRead(this.use, [{ text }], local)).rows;
       return isAllowed(rights, 'read', row!) ? countingKey(rights, row!) : undefined;
     } catch (error) {
-      // No row has a key that does not fit the table's format.
-      if (error instanceof BitacoraError && error.code === 'parameter_invalid') return undefined;
+      const code = error instanceof BitacoraError ? error.code : undefined;
+      // No row has a key that does not fit the format. If all stored keys are known, only a new one would need the schema.
+      if (code === 'parameter_invalid' || (code === 'schema_unavailable' && this.table.keys!.isWhole)) return undefined;
       throw error;
     }
   }
