@@ -279,15 +279,18 @@ describe('include', function () {
     });
   }
 
-  it('waits for the schema of a new spelling if it is linearizable', async () => {
+  it('waits for the schema of a new spelling in a list, or if it is linearizable', async () => {
     registry = await scriptedRegistry({ 'schemas/ids/1': registered(idRecord) });
-    const customers = await table([[avroKey(1, 7), { v: 'old' }]], { keyFormat: 'registry' });
+    const customers = await table([[avroKey(1, 7), { v: 'old', id: 7 }]], { keyFormat: 'registry', indexes: ['id'] });
     await start({ orders: await table({ o1: { customer_id: 7 } }), customers }, { SCHEMA_REGISTRY_URL: registry.url });
+    const list = () => get('o1', { all: { table: 'customers', on: { id: 'customer_id' } } });
+    expect((await list()).included.all).to.have.length(1);
     registry.isDown = true;
-    await produce(customers.topic, [[avroKey(2, 7), { v: 'new' }]]);
+    await produce(customers.topic, [[avroKey(2, 7), { v: 'new', id: 7 }]]);
     const read = () => json(`/rpc?key=o1&consistency=linearizable&include=${textOf({ customer })}`);
     const { code, included } = await read();
     expect(code ?? included).to.equal('schema_unavailable');
+    expect((await list()).code, 'a list with both spellings').to.equal('schema_unavailable');
     registry.answers['schemas/ids/2'] = registered({ ...idRecord, doc: 'Another version' });
     registry.isDown = false;
     await waitFor('the new row', async () => (await read()).included?.customer.v === 'new');
@@ -434,7 +437,7 @@ describe('include', function () {
     const late = freshTopicName('late');
     nodes.configure({ orders: { ...own, relations: { customer } }, customers: { topic: late, createTopic: false } });
     await waitFor('the table', async () => (await tableAt(node, 'customers')) !== undefined);
-    expect((await get('o1', 'customer')).code).to.equal('not_caught_up');
+    for (const key of ['o1', 'o4']) expect((await get(key, 'customer')).code, key).to.equal('not_caught_up');
     expect(await tableAt(node, 'orders')).to.deep.include({ ready: true, relations: { customer } });
 
     nodes.configure({ orders: own });
