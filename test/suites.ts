@@ -51,6 +51,7 @@ const embeddedOnly = named(
     'history',
     'includes',
     'console*',
+    'debezium-*',
     'examples',
     'format-laws',
     'last-epochs',

@@ -3,6 +3,7 @@ import type {
   CountParameters,
   GroupPageData,
   GroupParameters,
+  PositionData,
   QueryFactsData,
   QueryPageData,
   QueryParameters,
@@ -15,31 +16,43 @@ import { namedTopic } from '../other-topic.ts';
 import { writableTimeMs } from './encoders.ts';
 
 const pageOptions = { lengthMax: 4 * 1024 * 1024, showsKeys: false };
-/** The TypeScript client refuses a response with more than `valuesMax` values, and an entry has about ten. */
+/** The TypeScript client refuses a response with more than `valuesMax` values, and an entry has up to 14. */
 const pageEntriesMax = 5_000;
 
-/** The response to the message `query`. */
+/** The response to the messages `query` and `queryIncluding`. */
 export async function queryPage(
   parameters: QueryParameters,
   table: TableApi,
   consistency: Consistency,
 ): Promise<QueryPageData> {
-  const { where, sort, fields, prefix, limit } = parameters;
+  const { where, sort, fields, prefix, limit, include } = parameters;
   const query = parseQuery({
     where,
     sort,
     fields: fields ?? undefined,
+    include,
     prefix,
     limit,
     after: parameters.after ?? undefined,
   });
   const page = await table.queryPage({ ...query, limit: Math.min(limit, pageEntriesMax) }, consistency, pageOptions);
-  const entries = page.entries.map(({ key, json, stored }) => {
-    const { partition, offset, expiresAtMs = null } = stored;
-    const contentType = shownType(stored.contentType) ?? null;
-    return { key, json, partition, offset, timestampMs: writableTimeMs(stored.timestampMs), expiresAtMs, contentType };
-  });
-  return Object.assign(factsOf(page, table), { entries, after: page.after ?? null });
+  const entries = page.entries.map(({ key, json, stored, included }) => ({
+    key,
+    json,
+    partition: stored.partition,
+    offset: stored.offset,
+    timestampMs: writableTimeMs(stored.timestampMs),
+    expiresAtMs: stored.expiresAtMs ?? null,
+    contentType: shownType(stored.contentType) ?? null,
+    included: included?.json ?? null,
+    // As an array, the cut lists of one page could be more than `valuesMax`.
+    cut: included?.cut.join() || null,
+  }));
+  const tables = (page.included?.tables ?? []).map((each) => ({
+    table: each.name,
+    positions: positionsOf(each.positions, namedTopic(each) ?? null),
+  }));
+  return Object.assign(factsOf(page, table), { entries, after: page.after ?? null, tables });
 }
 
 /** The response to the message `count`. */
@@ -68,11 +81,9 @@ function factsOf(
   table: TableApi,
 ): QueryFactsData {
   const topic = namedTopic(table) ?? null;
-  return {
-    index: index ?? null,
-    examined,
-    notJson,
-    positions: positions.map((position, partition) => ({ partition, position, topic })),
-    topic,
-  };
+  return { index: index ?? null, examined, notJson, positions: positionsOf(positions, topic), topic };
+}
+
+function positionsOf(positions: readonly number[], topic: string | null): PositionData[] {
+  return positions.map((position, partition) => ({ partition, position, topic }));
 }
