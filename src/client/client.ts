@@ -32,7 +32,7 @@ import {
 import { CallQueue } from './call-queue.ts';
 import type { TlsOptions } from './connection.ts';
 import { DatabaseError, errorOf } from './errors.ts';
-import { includeText, refuseInclude } from './includes.ts';
+import { includeText, warnOfInclude } from './includes.ts';
 import { SessionPositions } from './session.ts';
 import { type Change, type MatchChange, Watches, type WatchOptions } from './watches.ts';
 import type {
@@ -294,7 +294,7 @@ export class Client<Row = unknown, Related = unknown> {
   async *scan(
     range: ScanRange & { readonly keysOnly?: boolean } = {},
   ): AsyncGenerator<ScannedKey | ScannedEntry, void> {
-    refuseInclude('scan', range);
+    warnOfInclude('scan', range);
     const bounds = {
       table: this.#table,
       prefix: bytesOf('prefix', range.prefix ?? noBytes),
@@ -540,7 +540,7 @@ export class Client<Row = unknown, Related = unknown> {
 }
 
 function levelOf(method: string, options: ReadOptions): ConsistencySymbol {
-  refuseInclude(method, options);
+  warnOfInclude(method, options);
   const { consistency = 'session' } = options;
   return choiceOf('consistency', consistencies, consistency);
 }

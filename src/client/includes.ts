@@ -1,4 +1,4 @@
-import { givenOption, isPlainObject, type Where, whereJson } from '../formats/query/javascript.ts';
+import { isPlainObject, type Where, warnOfOption, whereJson } from '../formats/query/javascript.ts';
 
 const example = "such as ['customer', 'lines'] or { lines: { limit: 5 } }";
 /** A node allows fewer. This only ends an include that contains itself. */
@@ -14,9 +14,8 @@ export function includeText(include: unknown): string {
 }
 
 /** For methods that take any option, and would return no related rows. */
-export function refuseInclude(method: string, options: unknown): void {
-  if (givenOption(options, ['include']) === undefined) return;
-  throw new TypeError(`${method} returns bytes, so it has no include. Use query, or get of the web client`);
+export function warnOfInclude(method: string, options: unknown): void {
+  warnOfOption(method, options, 'include', 'it returns bytes. Use query, or get of the web client');
 }
 
 function includeJson(include: unknown, path: string, level: number): string {

@@ -5,7 +5,6 @@ import { type Bytes, bytesOf, flagOf, optionalBytesOf, withTopic } from './argum
 import { CallQueue, type CallQueueOptions } from './call-queue.ts';
 import type { ScannedEntry } from './client.ts';
 import { DatabaseError } from './errors.ts';
-import { refuseInclude } from './includes.ts';
 import type { ChangePageData } from './wire/database-data.ts';
 
 export interface WatchOptions {
@@ -71,7 +70,6 @@ export class Watches {
   }
 
   start(options: WatchOptions): AsyncGenerator<MatchChange, void> {
-    refuseInclude('watch', options);
     warnOfOptions('watch', options, ['prefix', 'key', 'where', 'initial']);
     const watch = new AbortController();
     const changes = this.#changes(options, watch);

@@ -4,15 +4,18 @@ import {
   checkOptions,
   fieldNames,
   type GroupBy,
-  givenOption,
   groupJson,
   type Where,
+  warnOfOption,
   warnOfOptions,
   whereJson,
 } from '../formats/query/javascript.ts';
 import type { QueryTexts } from '../formats/query/query.ts';
 import { BitacoraError } from '../runtime/errors.ts';
 import type { IndexList } from '../table/table.ts';
+
+const standsAlone =
+  'a table of the library knows no other tables. Open the other table and call its get or find, or ask a node';
 
 export interface CountOptions {
   /** By default, every value that is JSON matches. */
@@ -74,7 +77,6 @@ export function countTexts(options: CountOptions): QueryTexts {
 
 /** Throws `parameter_invalid`. */
 export function changesTexts(options: ChangesOptions): QueryTexts {
-  refuseIncludes(options);
   warnOfOptions('changes', options, ['where', 'prefix', 'initial']);
   return checked(() => filterTexts(options));
 }
@@ -101,20 +103,23 @@ export function columnListOf(columns: readonly string[]): readonly string[] {
   });
 }
 
-/** Throws `parameter_invalid` for `include` and `relations`, which programs know from nodes. */
-export function refuseIncludes(options: unknown): void {
-  const name = givenOption(options, ['include', 'relations']);
-  if (name === undefined) return;
-  const detail = `A table of the library knows no other tables, so it has no ${name}. Open the other table and call its get or find, or ask a node.`;
-  throw new BitacoraError('parameter_invalid', detail);
+/** Throws `parameter_invalid` for `include`, which programs know from nodes. */
+export function refuseIncludes(options: object): void {
+  if ((options as { include?: unknown } | null)?.include === undefined) return;
+  throw new BitacoraError('parameter_invalid', `Leave out include: ${standsAlone}.`);
 }
 
-/** Throws `parameter_invalid` for `keep` and `keepFields`, which programs know from nodes. */
-export function refuseKeep(options: { readonly topic: string; readonly keep?: unknown }): void {
-  const name = givenOption(options, options.keep === 'all' ? ['keepFields'] : ['keep', 'keepFields']);
-  if (name === undefined) return;
-  const detail = `A table of the library keeps each record whole for its format to decode, so it has no ${name}. To keep only rows, use a node.`;
-  throw new BitacoraError('parameter_invalid', detail);
+/** For methods that have always taken any option. */
+export function warnOfInclude(method: string, options: unknown): void {
+  warnOfOption(method, options, 'include', standsAlone);
+}
+
+/** Warns of the settings that only the tables of nodes have. */
+export function warnOfNodeSettings(options: { readonly topic: string; readonly keep?: unknown }): void {
+  const keepsWhole = 'a table of the library keeps each record whole. To keep only rows, use a node';
+  warnOfOption('openTable', options, 'relations', standsAlone);
+  if (options.keep !== 'all') warnOfOption('openTable', options, 'keep', keepsWhole);
+  warnOfOption('openTable', options, 'keepFields', keepsWhole);
 }
 
 function sortedTexts(options: FindOptions): QueryTexts & { readonly limit: number } {

@@ -37,8 +37,8 @@ import {
   groupTexts,
   type Indexes,
   indexListOf,
-  refuseIncludes,
-  refuseKeep,
+  warnOfInclude,
+  warnOfNodeSettings,
 } from './queries.ts';
 import {
   asBuffer,
@@ -171,8 +171,7 @@ export class TopicTable<V, K = string> extends Openable {
     super();
     const { topic, createWithPartitions, snapshotPath } = options;
     this.#options = options;
-    refuseIncludes(options);
-    refuseKeep(options);
+    warnOfNodeSettings(options);
     const indexes = indexListOf(options.indexes ?? []);
     const columns = columnListOf(options.columns ?? []);
     this.#kafka = 'kafka' in options ? options.kafka : new Kafka(options);
@@ -246,7 +245,7 @@ export class TopicTable<V, K = string> extends Openable {
   /** From memory, at once. Throws `not_caught_up` while the topic has to be read again, because somebody recreated it. */
   get(key: K): Entry<V> | undefined;
   get(key: K, options?: unknown): Entry<V> | undefined {
-    if (options !== undefined) refuseIncludes(options);
+    if (options !== undefined) warnOfInclude('get', options);
     const name = this.#decoded.areKeysText ? (key as string) : this.#bytesOf(key)?.toString('latin1');
     const known = name === undefined ? undefined : this.#decoded.get(name);
     if (known !== undefined || name === undefined) return known;
@@ -261,7 +260,7 @@ export class TopicTable<V, K = string> extends Openable {
 
   /** All entries whose keys begin with the prefix, in the order of the keys' bytes. What is written meanwhile may be among them. */
   async *entries(options: Pick<ChangesOptions, 'prefix'> = {}): AsyncGenerator<[K, Entry<V>], void> {
-    refuseIncludes(options);
+    warnOfInclude('entries', options);
     const { prefix = noBytes } = options;
     const range = { prefix: Buffer.from(prefix as string), limit: pageEntries };
     let after: Buffer | undefined;

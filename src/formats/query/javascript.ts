@@ -116,21 +116,21 @@ export function checkOptions(method: string, options: object, known: readonly st
   );
 }
 
-/** The first of these options that has a value, for methods that take any other. */
-export function givenOption(options: unknown, names: readonly string[]): string | undefined {
-  return names.find((name) => (options as Record<string, unknown> | null | undefined)?.[name] !== undefined);
-}
-
 const warned = new Set<string>();
 
 /** For methods that have always taken any option, so that programs which pass one keep working. It warns once of each. */
 export function warnOfOptions(method: string, options: object, known: readonly string[]): void {
-  for (const [name, value] of Object.entries(options)) {
-    const text = `${method} has no option ${JSON.stringify(name)}, and ignores it; it takes ${known.join(', ')}. Conditions belong in where`;
-    if (value === undefined || known.includes(name) || warned.has(text)) continue;
-    warned.add(text);
-    process.emitWarning(text, { code: 'BITACORA_UNKNOWN_OPTION' });
-  }
+  const advice = `it takes ${known.join(', ')}. Conditions belong in where`;
+  for (const name of Object.keys(options)) if (!known.includes(name)) warnOfOption(method, options, name, advice);
+}
+
+/** The same for one option, if it has a value. */
+export function warnOfOption(method: string, options: unknown, name: string, advice: string): void {
+  if ((options as Record<string, unknown> | null | undefined)?.[name] === undefined) return;
+  const text = `${method} has no option ${JSON.stringify(name)}, and ignores it; ${advice}`;
+  if (warned.has(text)) return;
+  warned.add(text);
+  process.emitWarning(text, { code: 'BITACORA_UNKNOWN_OPTION' });
 }
 
 /** Like `JSON.parse`, but a number that JavaScript would round becomes a string. An integer stays a number only if JavaScript would write the same one again. */

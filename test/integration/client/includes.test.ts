@@ -12,6 +12,7 @@ import { ConfiguredNodes } from '../../support/configured-nodes.ts';
 import { InProcessNode } from '../../support/in-process-node.ts';
 import { kafkaName, sharedKafka } from '../../support/kafka/kafka.ts';
 import { createTopic, freshTopicName, produceRaw } from '../../support/kafka/topics.ts';
+import { optionWarningsOf } from '../../support/option-warnings.ts';
 
 const manyOrders = 5_001;
 const rows: Readonly<Record<string, readonly string[]>> = {
@@ -87,6 +88,20 @@ describe(`includes at the Avro port and in commands, with ${kafkaName}`, functio
 
   const oneLine = '{"lines":{"limit":1,"fields":["product_id"]}}';
   const cutNote = 'The include "lines" has more rows than are shown';
+
+  it('only warns of include in the methods that have always taken any option', async () => {
+    const options = { include: ['customer'] } as object;
+    const warnings = await optionWarningsOf(async () => {
+      expect(String((await db.get('1', options))?.value)).to.equal(rows.orders![0]);
+      expect(await db.getMany(['1'], options)).to.have.nested.property('0.status', 'fulfilled');
+      expect(await all(db.scan(options))).to.have.length(2);
+      const changes = db.watch(options);
+      expect((await changes.next()).done).to.equal(false);
+      await changes.return();
+    });
+    const methods = ['get', 'getMany', 'scan', 'watch'];
+    expect(warnings).to.deep.equal(methods.map((method) => `${method} has no option "include"`));
+  });
 
   it('gives the client rows, null and lists, with all digits', async () => {
     const matches = await all(db.query({ include: ['customer', 'lines.product'] }));

@@ -14,6 +14,7 @@ import {
 } from '../../../src/embed/embed.ts';
 import { type Kafka, kafkaName, sharedKafka } from '../../support/kafka/kafka.ts';
 import { createTopic, freshTopicName } from '../../support/kafka/topics.ts';
+import { optionWarningsOf } from '../../support/option-warnings.ts';
 import { registered, scriptedRegistry } from '../../support/scripted-registry.ts';
 
 const payment = {
@@ -79,30 +80,40 @@ describe(`table.find on ${kafkaName}`, () => {
     expect(await keysOf(table, { where: { at: { $gt: new Date('2030-01-01') } } })).to.deep.equal(['a']);
   }
 
-  for (const indexes of [[], ['price', ['category', 'price']]]) {
-    it('refuses the options of nodes that it cannot honour, and says why', async () => {
-      const table = await tableOf({ value: json(), ...({ keep: 'all' } as object) }, { a: { customer_id: 1 } });
-      const include = { include: ['customer'] } as object;
-      const calls: [call: () => Promise<unknown>, reason: string][] = [
-        [() => table.find(include).next(), 'no other tables'],
-        [() => table.count(include), 'no other tables'],
-        [() => table.groups({ by: ['a'], ...include }).next(), 'no other tables'],
-        [() => table.live(include).next(), 'no other tables'],
-        [() => table.changes(include).next(), 'no other tables'],
-        [() => table.entries(include).next(), 'no other tables'],
-        [async () => Reflect.apply(table.get, table, ['a', include]), 'no other tables'],
-        [() => tableOf({ relations: {} } as object), 'no other tables, so it has no relations'],
-        [() => tableOf({ keep: 'rows' } as object), 'keeps each record whole'],
-        [() => tableOf({ keepFields: ['a'] } as object), 'has no keepFields'],
-      ];
-      for (const [call, reason] of calls) {
-        const error = await call().catch((thrown: unknown) => thrown);
-        expect(error, String(call)).to.include({ code: 'parameter_invalid' });
-        expect((error as BitacoraError).detail).to.include(reason);
-      }
-      expect(['a'].map(table.get, table)[0]?.value).to.deep.equal({ customer_id: 1 });
-    });
+  it('refuses include in a query, and says why', async () => {
+    const table = await tableOf({ value: json() });
+    const include = { include: ['customer'] } as object;
+    for (const call of [
+      () => table.find(include).next(),
+      () => table.count(include),
+      () => table.groups({ by: ['a'], ...include }).next(),
+      () => table.live(include).next(),
+    ]) {
+      const error = await call().catch((thrown: unknown) => thrown);
+      expect(error, String(call)).to.include({ code: 'parameter_invalid' });
+      expect((error as BitacoraError).detail).to.include('no other tables');
+    }
+  });
 
+  it('only warns of the options of nodes where programs could always pass any option', async () => {
+    const warnings = await optionWarningsOf(async () => {
+      const options = { relations: {}, keep: true, keepFields: ['a'] } as object;
+      const table = await tableOf({ value: json(), ...options }, { a: { id: 1 } });
+      const include = { include: ['customer'] } as object;
+      expect(Reflect.apply(table.get, table, ['a', include]).value).to.deep.equal({ id: 1 });
+      expect((await table.entries(include).next()).value![0]).to.equal('a');
+      for await (const change of table.changes(include)) {
+        expect(change).to.include({ key: 'a' });
+        break;
+      }
+    });
+    expect(warnings).to.deep.equal([
+      ...['relations', 'keep', 'keepFields'].map((name) => `openTable has no option "${name}"`),
+      ...['get', 'entries', 'changes'].map((method) => `${method} has no option "include"`),
+    ]);
+  });
+
+  for (const indexes of [[], ['price', ['category', 'price']]]) {
     it(`filters, sorts and counts JSON with ${indexes.length} indexes, and sees its own writes`, async () => {
       const bike = (price: number) => ({ category: 'bikes', price });
       const values = {

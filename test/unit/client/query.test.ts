@@ -101,10 +101,6 @@ describe('a client that queries', () => {
       [query({ a: { table: 'a', on: { b: 'b', c: undefined } } }), 'include.a.on.c is undefined'],
       [query({ a: { limit: Number.NaN } }), 'include.a.limit must be'],
       [query(circle), 'contains itself'],
-      [() => db.get('k', options), 'get returns bytes'],
-      [() => db.getMany(['k'], options), 'getMany returns bytes'],
-      [() => db.scan(options).next(), 'scan returns bytes'],
-      [async () => db.watch(options), 'watch returns bytes'],
       [() => db.count(options), 'count has no option "include"'],
     ];
     for (const [call, message] of wrong) {
