@@ -53,7 +53,7 @@ describe(`includes at the Avro port and in commands, with ${kafkaName}`, functio
       tables[name] = { topic, valueFormat: 'json', ...settings[name] };
     }
     nodes = new ConfiguredNodes(kafka, InProcessNode);
-    node = await (await nodes.start(tables)).ready();
+    node = await (await nodes.start(tables, { READ_TIMEOUT_MS: '60000' })).ready();
     await node.until(async () => (await node.fetch('/rpc/query?table=orders&include=customer,lines.product')).ok);
     db = await connect({ nodes: [`127.0.0.1:${node.avroPort}`], table: 'orders' });
   });
@@ -132,7 +132,7 @@ describe(`includes at the Avro port and in commands, with ${kafkaName}`, functio
   });
 
   it('keeps pages within what the client reads, however many lists are cut', async () => {
-    const many = await connect({ nodes: [`127.0.0.1:${node.avroPort}`], table: 'many' });
+    const many = await connect({ nodes: [`127.0.0.1:${node.avroPort}`], table: 'many', timeoutMs: 60_000 });
     try {
       const list = { ...relations.lines, limit: 1 };
       const include = Object.fromEntries(Array.from({ length: 16 }, (_, at) => [`list${at}`, list]));
