@@ -32,7 +32,9 @@ export function entryColumns(entries: readonly string[], fields: readonly string
   const paths = all.slice(0, most);
   const names = new Set<string>(own.names);
   const added = paths.map((path) => {
-    let name = (JSON.parse(path) as string[]).filter((step) => step !== nested).join('.');
+    const steps = JSON.parse(path) as string[];
+    // The second step of a longer path is `nested`.
+    let name = (steps.length > 2 ? steps.toSpliced(1, 1) : steps).join('.');
     // An include may have the name of a field, such as its foreign key.
     while (names.has(name)) name += '_';
     names.add(name);
@@ -77,7 +79,9 @@ function includedCells(
     const fields = row.startsWith('{') ? membersOf(row) : [];
     if (fields.length === 0) return [cell(row)];
     return fields.flatMap(([field, json]) =>
-      field === nested && above.length === 0 ? includedCells(json, [name, nested]) : [cell(json, field)],
+      field === nested && above.length === 0 && json.startsWith('{')
+        ? includedCells(json, [name, nested])
+        : [cell(json, field)],
     );
   });
 }

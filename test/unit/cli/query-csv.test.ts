@@ -32,6 +32,14 @@ describe('the CSV of a query', () => {
     ]);
   });
 
+  it("keeps an included row's own field $included", () => {
+    const entries = [
+      '{"key":"1","value":{},"included":{"a":{"$included":"text"}}}',
+      '{"key":"2","value":{},"included":{"a":{"$included":[1,2,3]}}}',
+    ];
+    expect(csv('entries', [], entries)).to.deep.equal(['_key,a.$included\n', '1,text\n', '2,"[1,2,3]"\n']);
+  });
+
   it('has no empty line for a group that has only null', () => {
     expect(csv('groups', ['avg_a'], ['{"avg_a":null}'])).to.deep.equal(['avg_a\n', '""\n']);
   });
