@@ -35,7 +35,8 @@ export class RowKeeper implements Keeper {
   }
 
   rowOf(bytes: Buffer, contentType: string | undefined): KeptRow | Exclude<RecordKind, 'row'> {
-    const usual = isFramed(bytes[0], contentType) ? undefined : this.#usual?.read(bytes);
+    // An error here would keep the node from reading any later record.
+    const usual = isFramed(bytes[0], contentType) ? undefined : attempt(() => this.#usual?.read(bytes));
     return usual ?? this.decode(bytes, contentType);
   }
 
@@ -51,7 +52,7 @@ export class RowKeeper implements Keeper {
     const latin1 = bytes.toString('latin1');
     const [shown, queried] = [documents.shown(latin1, contentType), documents.comparable(latin1, contentType)];
     if (shown === undefined || queried === undefined) return this.#failure(bytes, contentType);
-    const columns = this.source.jsonColumns?.(bytes, contentType);
+    const columns = attempt(() => this.source.jsonColumns?.(bytes, contentType));
     const keptOf = (json: string): string => {
       const tight = withoutSpace(json);
       return withoutSpace(this.#kept.cut(columns === undefined ? tight : withOpenedColumns(tight, columns), true));

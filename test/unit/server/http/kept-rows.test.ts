@@ -232,6 +232,20 @@ describe('a table that keeps only rows', () => {
     expect((await query(node, {})).json()).to.deep.include({ entries: [], notJson: 1 });
   });
 
+  it('reads on after a record whose schema or decimal is malformed', async () => {
+    const noText = { toString: 1 };
+    const ratio = { field: 'ratio', type: 'struct', name: 'io.debezium.data.VariableScaleDecimal' };
+    const records: Recorded[] = [
+      ['decimal', wrapped([ratio], J({ ratio: { scale: noText, value: 'AQ==' } }))],
+      ['schema', J({ schema: { type: 'other', fields: [{ name: noText }] }, payload: { n: 1 } })],
+      ['next', J({ n: 2 })],
+    ];
+    const node = await start(records, 'connect');
+    expect((await get(node, 'decimal')).json()).to.have.property('decodeError');
+    expect((await get(node, 'schema')).json().value).to.deep.equal({ n: 1 });
+    expect((await get(node, 'next')).json().value).to.deep.equal({ n: 2 });
+  });
+
   it("takes no producer's content type for its own note", async () => {
     const headers = new Map([['content-type', Buffer.from('\x005n')]]);
     for (const keep of [{}, undefined]) {
