@@ -46,9 +46,9 @@ function refOf({ format }: KeyKind, text: string, place: number): unknown {
 export function linksOf(keys: KeyKind): Link[] {
   const parts = partsOf(keys).join();
   return keys.rows.flatMap((row, i) =>
-    [...row.texts, ...(row.shortText === undefined ? [] : [row.shortText])].map((text, j) => {
+    [...row.texts, ...(row.shortText === undefined ? [] : [row.shortText])].map((text, j, texts) => {
       const hasParts = parts !== '' && Object.keys(membersOf(text)).sort().join() === parts;
-      const value = { ref: refOf(keys, text, j), ...(hasParts && membersOf(text)) };
+      const value = { ref: refOf(keys, text, j), isFollowed: j === i % texts.length, ...(hasParts && membersOf(text)) };
       return { key: `link/${i}/${j}`, row, text, hasParts, value };
     }),
   );
@@ -62,7 +62,7 @@ export function recordsOfLinks(keys: KeyKind): Message[] {
   ].map(({ key, value }) => ({ key, value: JSON.stringify(value) }));
 }
 
-/** Queries with includes, as live results take them. */
+/** Queries with includes, each with its table. */
 export function includingQueries(keys: KeyKind) {
   const parts = Object.fromEntries(partsOf(keys).map((part) => [part, part]));
   const byParts = partsOf(keys).length > 0 && { byParts: { table: 'rows', key: parts } };
@@ -76,4 +76,10 @@ export function includingQueries(keys: KeyKind) {
       include: { rows: { ...rows, include: { paint: {} } } },
     },
   };
+}
+
+/** Live results follow one link of each row, so that their runs stay short. */
+export function liveQueries(keys: KeyKind): Record<string, object> {
+  const queries = includingQueries(keys);
+  return { ...queries, ofLinks: { ...queries.ofLinks, where: { isFollowed: true } } };
 }

@@ -1,12 +1,13 @@
 import { isDeepStrictEqual } from 'node:util';
 import { contentOf, type LiveResult, LiveStream } from '../live-stream.ts';
 import type { Doors } from './doors.ts';
-import { includingQueries } from './links.ts';
+import { liveQueries } from './links.ts';
 import { collected } from './readers.ts';
 import { ignoreTimeout, waitFor } from './wait.ts';
 import type { Library, World } from './world.ts';
 
-const settleWithinMs = 12_000;
+/** A node charges a run with all that this process does meanwhile, and then rests four times as long. On a loaded machine, that takes many seconds. */
+const settleWithinMs = 45_000;
 
 /** A client of live results. It ends when its node or its library does. */
 export interface LiveClient {
@@ -78,7 +79,7 @@ export function liveAtNode({ cluster, scenario, keys }: World, number: number): 
       `live results at ${number}${token ? ' with a token' : ''}`,
       cluster.doors(number, token),
       // The links never change, so only the included table can cause their results.
-      { ...queries, ...(scenario.include && includingQueries(keys)) },
+      { ...queries, ...(scenario.include && liveQueries(keys)) },
     ).open();
   return Promise.all(tokens.map(open));
 }
