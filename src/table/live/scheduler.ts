@@ -11,6 +11,8 @@ const turnMs = 2;
 const laneBoundsMs = [5, 50, 500, 5_000];
 /** The next first run begins after this time, even if the one before has not ended. */
 const firstBoundMs = 20;
+/** A wait for other nodes is charged up to this, or up to twice the job's expected time. */
+const usualWaitMsMax = 100;
 /** One slow run moves a job's expected time by this part of the difference. */
 const weightOfLastRun = 0.25;
 
@@ -152,6 +154,8 @@ export class Scheduler {
     const nowMs = this.#clock.monotonicMs();
     // This includes what other requests did between the slices of the run, so slow queries run less often on a busy node.
     const costMs = countsWaits ? nowMs - startMs : this.#busyMs() - busyBeforeMs;
+    // All jobs wait together for a node that restarts. If each paid for that in full, results would stand still for minutes.
+    const chargedMs = countsWaits ? Math.min(costMs, Math.max(usualWaitMsMax, 2 * job.expectedMs)) : costMs;
     lane.running -= 1;
     job.isRunning = false;
     job.runs += 1;
@@ -159,8 +163,8 @@ export class Scheduler {
     // The first run may have built columns, and so says little about later ones.
     job.expectedMs += (costMs - job.expectedMs) * (job.runs <= 2 ? 1 : weightOfLastRun);
     if (job.runs > 1) {
-      this.#laneOf(job).debtMs += costMs;
-      this.usedMs += costMs;
+      this.#laneOf(job).debtMs += chargedMs;
+      this.usedMs += chargedMs;
     }
     if (job.isDue) this.#laneOf(job).queue.add(job);
     if (nowMs < this.#turnEndMs) this.#startNext();

@@ -84,6 +84,21 @@ describe('the scheduler of live queries', () => {
     expect(other[0]).to.equal(20);
   });
 
+  it('does not rest for long after one long wait for another node', async () => {
+    const thread = new Thread();
+    const startsMs: number[] = [];
+    const job = new Job(async () => {
+      startsMs.push(thread.timeMs);
+      if (startsMs.length === 4) await new Promise<void>((resolve) => thread.after(3_000, resolve));
+      if (startsMs.length < 5) thread.scheduler.request(job);
+      return true;
+    });
+    thread.scheduler.request(job);
+    thread.after(20_000, () => {});
+    await thread.runFor(20_000);
+    expect(startsMs[4]).to.be.within(3_000, 3_500);
+  });
+
   it('stops sifting changes that take more than the quarter, until the time is earned', () => {
     const { scheduler } = new Thread();
     const later = new Thread();
