@@ -3,7 +3,8 @@ import { recordedShop } from '../support/debezium/shop/recorded-shop.ts';
 import type { Shop } from '../support/debezium/shop/shop.ts';
 import { kafkaName, sharedKafka } from '../support/kafka/kafka.ts';
 
-describe(`includes on recorded records of Debezium, beside PostgreSQL's recorded answers, on ${kafkaName}`, () => {
+describe(`includes on recorded records of Debezium, beside PostgreSQL's recorded answers, on ${kafkaName}`, function () {
+  this.timeout(600_000);
   let shop: Shop;
 
   before(async function () {

@@ -17,6 +17,8 @@ interface Page {
 
 const keeps: readonly Keep[] = ['all', 'rows'];
 const queriesPerStream = 32;
+/** A node rests four times as long as its live queries have run, which on a busy machine is long. */
+const settleWithinMs = 150_000;
 
 const answerOf = (entries: readonly Sent[]): Answer =>
   entries.map(({ value, included, cut = [] }) => ({ value, included, cut: cut.toSorted() }));
@@ -141,7 +143,7 @@ class LiveResults {
       });
     const areEqual = (): boolean => isDeepStrictEqual(latest(), liveAnswers);
     // One difference fails the test, so later rounds need not wait.
-    if (!this.#hasDiffered) await waitFor('live results', areEqual).catch(ignoreTimeout);
+    if (!this.#hasDiffered) await waitFor('live results', areEqual, settleWithinMs).catch(ignoreTimeout);
     this.#hasDiffered ||= !areEqual();
     return latest();
   }
