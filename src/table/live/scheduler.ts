@@ -70,6 +70,9 @@ export class Scheduler {
   #turnEndMs = 0;
   #waitsForTurn = false;
   #lastLane = 0;
+  /** The busy time so far, with each stretch divided by the number of jobs that ran in it. */
+  #sharedMs = 0;
+  #sharedUntilMs = 0;
 
   constructor(clock: Clock, busyMs = eventLoopBusyMs) {
     this.#clock = clock;
@@ -120,7 +123,7 @@ export class Scheduler {
     });
   }
 
-  /** Starts one job at most. Jobs that began together would each be charged the time of all. */
+  /** Starts one job at most, so that quick jobs do not overlap, and each is timed by itself. */
   #startNext(): void {
     const nowMs = this.#repay();
     let waitMs = Number.POSITIVE_INFINITY;
@@ -144,16 +147,17 @@ export class Scheduler {
 
   async #run(lane: Lane, startMs: number): Promise<void> {
     const [job] = lane.queue as Iterable<Job> as [Job];
+    const sharedBeforeMs = this.#shareBusyTime();
     lane.queue.delete(job);
     lane.running += 1;
     lane.lastStartMs = startMs;
     job.isRunning = true;
     job.isDue = false;
-    const busyBeforeMs = this.#busyMs();
     const countsWaits = await job.work();
     const nowMs = this.#clock.monotonicMs();
     // This includes what other requests did between the slices of the run, so slow queries run less often on a busy node.
-    const costMs = countsWaits ? nowMs - startMs : this.#busyMs() - busyBeforeMs;
+    const busyMs = this.#shareBusyTime() - sharedBeforeMs;
+    const costMs = countsWaits ? nowMs - startMs : busyMs;
     // All jobs wait together for a node that restarts. If each paid for that in full, results would stand still for minutes.
     const chargedMs = countsWaits ? Math.min(costMs, Math.max(usualWaitMsMax, 2 * job.expectedMs)) : costMs;
     lane.running -= 1;
@@ -169,6 +173,15 @@ export class Scheduler {
     if (job.isDue) this.#laneOf(job).queue.add(job);
     if (nowMs < this.#turnEndMs) this.#startNext();
     else this.#wake();
+  }
+
+  /** Call it before a job begins or ends. What it returns grows, during a run, by that run's part of the busy time. */
+  #shareBusyTime(): number {
+    const busyMs = this.#busyMs();
+    const running = this.#lanes.reduce((sum, lane) => sum + lane.running, 0);
+    if (running > 0) this.#sharedMs += (busyMs - this.#sharedUntilMs) / running;
+    this.#sharedUntilMs = busyMs;
+    return this.#sharedMs;
   }
 
   /** Divides the time that has been earned among the accounts. One that needs less than its part leaves the rest to the others. Returns the time. */

@@ -99,6 +99,27 @@ describe('the scheduler of live queries', () => {
     expect(startsMs[4]).to.be.within(3_000, 3_500);
   });
 
+  it('charges jobs that overlap with the busy time once', async () => {
+    const thread = new Thread();
+    const jobs = [1, 2, 3].map((number) => {
+      const job: Job = new Job(async () => {
+        if (job.runs === 0) thread.scheduler.request(job);
+        else await new Promise<void>((resolve) => thread.after(500 - thread.timeMs + number, resolve));
+        return false;
+      });
+      thread.scheduler.request(job);
+      return job;
+    });
+    thread.after(100, () => {
+      thread.timeMs += 300;
+      thread.busyMs += 300;
+    });
+    thread.after(1_000, () => {});
+    await thread.runFor(1_000);
+    expect(jobs.map(({ runs, expectedMs }) => [runs, expectedMs])).to.deep.equal(jobs.map(() => [2, 100]));
+    expect(thread.scheduler.usedMs).to.equal(300);
+  });
+
   it('stops sifting changes that take more than the quarter, until the time is earned', () => {
     const { scheduler } = new Thread();
     const later = new Thread();

@@ -1,6 +1,6 @@
 import { isDeepStrictEqual } from 'node:util';
 import { expect } from 'chai';
-import { LiveStream } from '../../live-stream.ts';
+import { type LiveEvent, LiveStream } from '../../live-stream.ts';
 import { ignoreTimeout, waitFor } from '../../model/wait.ts';
 import type { Answer, Entry } from './answers.ts';
 import type { Question } from './questions.ts';
@@ -17,8 +17,7 @@ interface Page {
 
 const keeps: readonly Keep[] = ['all', 'rows'];
 const queriesPerStream = 32;
-/** A node rests four times as long as its live queries have run, which on a busy machine is long. */
-const settleWithinMs = 150_000;
+const settleWithinMs = 60_000;
 
 const answerOf = (entries: readonly Sent[]): Answer =>
   entries.map(({ value, included, cut = [] }) => ({ value, included, cut: cut.toSorted() }));
@@ -135,17 +134,25 @@ class LiveResults {
   /** Returns the results once they are those of the round, or else as they are at the deadline. */
   async after({ recordCounts, liveAnswers }: Round): Promise<Answer[]> {
     await this.#node.applied(recordCounts);
-    const latest = (): Answer[] =>
-      liveAnswers.map((_, i) => {
-        const { result, error } = this.#streams[Math.floor(i / queriesPerStream)]!.eventsOf(String(i)).at(-1) ?? {};
-        if (error) throw new Error(`live query ${i} failed: ${JSON.stringify(error)}`);
-        return answerOf(this.#node.parse(JSON.stringify(result?.entries ?? [])));
+    const eventOf = (i: number): LiveEvent | undefined =>
+      this.#streams[Math.floor(i / queriesPerStream)]!.eventsOf(String(i)).at(-1);
+    const shown = (i: number): Answer => {
+      const { result, error } = eventOf(i) ?? {};
+      if (error) throw new Error(`live query ${i} failed: ${JSON.stringify(error)}`);
+      return answerOf(this.#node.parse(JSON.stringify(result?.entries ?? [])));
+    };
+    // The node has this thread too. Comparing all results at each look would leave its queries no time.
+    const verdicts = new Map<LiveEvent, boolean>();
+    const areEqual = (): boolean =>
+      liveAnswers.every((answer, i) => {
+        const event = eventOf(i);
+        if (event !== undefined && !verdicts.has(event)) verdicts.set(event, isDeepStrictEqual(shown(i), answer));
+        return event !== undefined && verdicts.get(event);
       });
-    const areEqual = (): boolean => isDeepStrictEqual(latest(), liveAnswers);
     // One difference fails the test, so later rounds need not wait.
     if (!this.#hasDiffered) await waitFor('live results', areEqual, settleWithinMs).catch(ignoreTimeout);
     this.#hasDiffered ||= !areEqual();
-    return latest();
+    return liveAnswers.map((_, i) => shown(i));
   }
 
   close(): void {

@@ -34,7 +34,8 @@ export class ShopNode {
     }));
     const CONFIG_FILE = join(folder, 'bitacora.json');
     await writeFile(CONFIG_FILE, JSON.stringify({ brokerList: kafka.brokerList, tables }));
-    const node = await InProcessNode.start({ CONFIG_FILE, DATA_DIR: folder });
+    // Two such nodes, their producer and their clients share one thread, on a machine that other tests keep busy.
+    const node = await InProcessNode.start({ CONFIG_FILE, DATA_DIR: folder, READ_TIMEOUT_MS: '60000' });
     return new ShopNode(await node.ready(), keep, folder);
   }
 
