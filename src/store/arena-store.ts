@@ -195,7 +195,7 @@ export class ArenaStore implements Store {
     const keys = [];
     for (const reference of this.#table.withHash(hash | 0)) {
       const entry = this.#entries.read(reference);
-      if (!entry.isBeaten) keys.push({ key: keyOf(entry), copy: copyOf(entry, nowMs) });
+      if (!entry.isBeaten) keys.push({ key: entry.copyKey(), copy: copyOf(entry, nowMs) });
     }
     return keys;
   }
@@ -239,7 +239,7 @@ export class ArenaStore implements Store {
       }
       for (const reference of references) {
         const entry = this.#entries.read(reference);
-        const [key, record, isTombstone] = [keyOf(entry), entry.copy(false), entry.isTombstone];
+        const [key, record, isTombstone] = [entry.copyKey(), entry.copy(false), entry.isTombstone];
         const isIdle = isTombstone && this.#copiesOf(this.#hash(key, 0, key.length), key, 0, key.length).length === 1;
         this.#changing(() => this.#drop(reference));
         dropped(key, record, isIdle);
@@ -356,7 +356,7 @@ export class ArenaStore implements Store {
   changes(range: KeyRange, since: readonly number[] | undefined, nowMs: number): ChangedKeys {
     return pageOf(this.#sorted, this.#entries, range, unchangedPerPageMax, (entry, reference) => {
       const isIncluded = since === undefined ? entry.isLive(nowMs) : this.#isSince(entry, since);
-      return isIncluded ? stateOf(keyOf(this.#entries.read(reference)), this.#entries.cursor, nowMs) : undefined;
+      return isIncluded ? stateOf(this.#entries.read(reference).copyKey(), this.#entries.cursor, nowMs) : undefined;
     });
   }
 
@@ -591,10 +591,6 @@ function copyOf(entry: EntryCursor, nowMs: number): KeyCopy {
   return { partition, offset, timestampMs, isTombstone, isLive: entry.isLive(nowMs) };
 }
 
-function keyOf({ chunk, keyStart, keyEnd }: EntryCursor): Buffer {
-  return Buffer.from(chunk.bytes.subarray(keyStart, keyEnd));
-}
-
 function pairOf(entry: EntryCursor, withValue = true): [key: Buffer, value: StoredValue] {
-  return [keyOf(entry), entry.copy(withValue)];
+  return [entry.copyKey(), entry.copy(withValue)];
 }

@@ -280,6 +280,16 @@ export class EntryCursor {
     copyBytes(to, at, this.chunk.view, this.keyEnd, this.valueBytes);
   }
 
+  copyKey(): Buffer {
+    const { keyStart, keyEnd } = this;
+    const { bytes } = this.chunk;
+    const key = Buffer.allocUnsafe(keyEnd - keyStart);
+    // A call into Node.js takes as long as this loop does for some dozen bytes.
+    if (key.length > 48) bytes.copy(key, 0, keyStart, keyEnd);
+    else for (let at = keyStart; at < keyEnd; at += 1) key[at - keyStart] = bytes[at]!;
+    return key;
+  }
+
   /** One character for each byte. */
   get keyText(): string {
     return this.chunk.bytes.toString('latin1', this.keyStart, this.keyEnd);

@@ -6,6 +6,7 @@ import { comparableText, isClock, parseTime, type Time, timeForms } from '../tim
 import { type Kind, kindAt, kinds, textAt, timeMarkAt } from './value-text.ts';
 
 const likeNumber = /^"-?(0|[1-9]\d*)(\.\d+)?"$/;
+const likeComparableTime = /^[-:.\dTZ]+$/;
 type Meaning = Pick<Constant, 'kind' | 'text' | 'nearest'>;
 
 const noTimes: readonly undefined[] = [];
@@ -48,8 +49,16 @@ export class Constant {
     this.times = typeof time === 'object' ? inEachForm(time) : noTimes;
   }
 
+  /** Whether a value equals it exactly if their sort texts are equal. */
+  get isPlain(): boolean {
+    const { kind, text } = this;
+    if (kind !== kinds.string) return kind !== kinds.object && kind !== kinds.array;
+    return this.typed === undefined && this.times === noTimes && !likeComparableTime.test(text.slice(1, -2));
+  }
+
   /** Itself, and all that it may mean. */
   get meanings(): Meaning[] {
+    if (this.typed === undefined && this.times === noTimes) return [this];
     return [this, this.typed, ...this.times].filter((meaning) => meaning !== undefined);
   }
 

@@ -40,8 +40,20 @@ export class DocumentReader {
     return looksRight || isValid(document) ? document : 'not JSON';
   }
 
+  /** For a value that `read` has made a document of before: whether it surely is JSON now. It decodes nothing. */
+  staysDocument(bytes: Buffer, start: number, end: number, contentType: string | undefined): boolean {
+    const { documents, lacksSchema } = this.#format;
+    if (documents === undefined || documents.isAsStored(start < end ? bytes[start]! : -1, contentType))
+      return isValid({ bytes, start: skipSpace(bytes, start, end), end, isTyped: false });
+    return lacksSchema === undefined;
+  }
+
   /** Like `read`, for a value outside of the store. The result is JSON, and stays valid. */
-  of({ latin1, contentType }: Bytes): Document | NoDocument {
+  of(value: Bytes): Document | NoDocument {
+    const { latin1, contentType } = value;
+    const isWhole = this.parts === rowParts.all && isDecoded(this.#format, value);
+    const json = isWhole ? this.#format.documents!.comparable(latin1, contentType) : undefined;
+    if (json !== undefined) return documentOf(json, true);
     const bytes = Buffer.from(latin1, 'latin1');
     const document = this.read(bytes, 0, bytes.length, contentType);
     if (typeof document === 'string') return document;

@@ -39,6 +39,8 @@ export interface Clause {
   matchesInSteps(document: Document, pause: () => Promise<void>): Promise<boolean>;
   /** What indexes can use. */
   readonly conditions: readonly Condition[];
+  /** A document with no array on the paths of `conditions` matches if it meets them all. */
+  readonly isExact: boolean;
   /** Of each list, one clause holds. */
   readonly alternatives: readonly (readonly Clause[])[];
   readonly logic: Logic;
@@ -69,6 +71,7 @@ export class Filter implements Clause {
   readonly matches: Clause['matches'];
   readonly matchesInSteps: Clause['matchesInSteps'];
   readonly conditions: Clause['conditions'];
+  readonly isExact: boolean;
   readonly alternatives: Clause['alternatives'];
   readonly logic: Logic;
   /** In the order of the text, from all levels of `$and` and `$or`. */
@@ -112,8 +115,11 @@ export class Filter implements Clause {
   private constructor(json: string, clauseOf: (filter: Filter) => Clause) {
     this.json = json;
     const clause = clauseOf(this);
-    [this.matches, this.matchesInSteps] = [clause.matches, clause.matchesInSteps];
-    [this.conditions, this.alternatives] = [clause.conditions, clause.alternatives];
+    this.matches = clause.matches;
+    this.matchesInSteps = clause.matchesInSteps;
+    this.conditions = clause.conditions;
+    this.isExact = clause.isExact;
+    this.alternatives = clause.alternatives;
     this.logic = clause.logic;
   }
 
@@ -165,7 +171,7 @@ export class Filter implements Clause {
     switch (name) {
       case '$eq':
       case '$ne': {
-        const equal = oneOf(path, [constantOf(json)]);
+        const equal = equalTo(path, constantOf(json));
         return name === '$eq' ? equal : not(equal);
       }
       case '$in':
@@ -247,13 +253,14 @@ function constantsOf(operator: string, json: string): Constant[] {
   return items.map((item) => constantOf(item));
 }
 
-function clauseOf(test: Test, condition?: Omit<Condition, 'path'>): Clause {
+function clauseOf(test: Test, condition?: Omit<Condition, 'path'>, isExact = false): Clause {
   const { path, visit } = test;
   const conditions = condition === undefined ? [] : [{ path, ranges: condition.ranges, points: condition.points }];
   return {
     matches: (document) => path.some(document, visit),
     matchesInSteps: (document, pause) => pause().then(() => path.some(document, visit)),
     conditions,
+    isExact,
     alternatives: [],
     logic: test,
   };
@@ -268,6 +275,7 @@ function all(clauses: readonly Clause[]): Clause {
     },
     matchesInSteps: untilFirst(false, clauses),
     conditions: clauses.flatMap(({ conditions }) => conditions),
+    isExact: clauses.every(({ isExact }) => isExact),
     alternatives: clauses.flatMap(({ alternatives }) => alternatives),
     logic: { all: clauses.map(({ logic }) => logic) },
   };
@@ -279,6 +287,7 @@ function any(clauses: readonly Clause[]): Clause {
     matches: (document) => clauses.some((each) => each.matches(document)),
     matchesInSteps: untilFirst(true, clauses),
     conditions: [],
+    isExact: false,
     alternatives: [clauses],
     logic: { not: { all: clauses.map(({ logic }) => ({ not: logic })) } },
   };
@@ -297,20 +306,31 @@ function not(clause: Clause): Clause {
     matches: (document) => !clause.matches(document),
     matchesInSteps: async (document, pause) => !(await clause.matchesInSteps(document, pause)),
     conditions: [],
+    isExact: false,
     alternatives: [],
     logic: { not: clause.logic },
   };
 }
 
+function equalTo(path: Path, constant: Constant): Clause {
+  const { meanings, kind, isPlain } = constant;
+  const points = isPlain ? [constant.text] : [...new Set(meanings.map(({ text }) => text))];
+  const visit: Visitor = (document, at) => constant.compare(document, at) === 0;
+  const condition = kind === kinds.array ? undefined : conditionOf(points);
+  return clauseOf({ path, visit, numbers: numbersIn(meanings) }, condition, isPlain);
+}
+
+function conditionOf(points: readonly string[]): Omit<Condition, 'path'> {
+  return { points, ranges: points.map((text) => [text, successor(text)]) };
+}
+
 function oneOf(path: Path, constants: readonly Constant[]): Clause {
+  if (constants.length === 1) return equalTo(path, constants[0]!);
   const meanings = constants.flatMap((constant) => constant.meanings);
   const points = [...new Set(meanings.map(({ text }) => text))];
   const hasArray = constants.some(({ kind }) => kind === kinds.array);
-  const condition = hasArray ? undefined : { points, ranges: points.map((text) => [text, successor(text)] as const) };
-  const [only] = constants;
+  const condition = hasArray ? undefined : conditionOf(points);
   const numbers = numbersIn(meanings);
-  if (constants.length === 1)
-    return clauseOf({ path, visit: (document, at) => only!.compare(document, at) === 0, numbers }, condition);
   const texts = new Set(constants.map(({ text }) => text));
   const typedTexts = new Set([...texts, ...constants.flatMap(({ typed }) => typed?.text ?? [])]);
   const timeTexts: Set<string>[] = [];
@@ -329,7 +349,8 @@ function oneOf(path: Path, constants: readonly Constant[]): Clause {
     const listed = mark > 0 ? timeTexts[mark] : document.isTyped ? typedTexts : texts;
     return listed?.has(textAt(document, at, lengthMax)) ?? false;
   };
-  return clauseOf({ path, visit: isListed, numbers }, condition);
+  const isExact = constants.every(({ isPlain }) => isPlain);
+  return clauseOf({ path, visit: isListed, numbers }, condition, isExact);
 }
 
 function numbersIn(meanings: Constant['meanings']): number[] {
@@ -352,7 +373,8 @@ function compared(path: Path, constant: Constant, isAbove: boolean, includes: bo
     return order === 0 ? includes : isAbove ? order > 0 : order < 0;
   };
   const test = { path, visit: holds, numbers: numbersIn(constant.meanings) };
-  return clauseOf(test, constant.kind === kinds.array ? undefined : { ranges });
+  // A range of texts also has the entries of times, which compare only with times.
+  return clauseOf(test, constant.kind === kinds.array ? undefined : { ranges }, constant.kind === kinds.number);
 }
 
 function prefixed(path: Path, { kind, text }: Constant): Clause {
@@ -360,7 +382,7 @@ function prefixed(path: Path, { kind, text }: Constant): Clause {
   // Without the two characters that end a string.
   const start = text.slice(0, -2);
   const begins: Visitor = (document, at) => kindAt(document, at) === kind && textAt(document, at).startsWith(start);
-  return clauseOf({ path, visit: begins, numbers: [] }, { ranges: [[start, successor(start)]] });
+  return clauseOf({ path, visit: begins, numbers: [] }, { ranges: [[start, successor(start)]] }, true);
 }
 
 function containing(path: Path, sought: string): Clause {

@@ -352,8 +352,19 @@ function isOpen({ isBuilt, failure }: FieldIndex): boolean {
 }
 
 export function documentIn(reader: DocumentReader, entry: EntryCursor): Document | NoDocument {
-  const { chunk, contentTypeStart, contentTypeEnd } = entry;
-  const hasType = contentTypeStart >= 0 && reader.decodes;
-  const contentType = hasType ? chunk.bytes.toString('latin1', contentTypeStart, contentTypeEnd) : undefined;
-  return reader.read(chunk.bytes, entry.valueStart, entry.valueEnd, contentType);
+  return reader.read(entry.chunk.bytes, entry.valueStart, entry.valueEnd, typeFor(reader, entry));
+}
+
+/** For a value that has been indexed. See `DocumentReader.staysDocument`. */
+export function isSurelyDocument(reader: DocumentReader, entry: EntryCursor): boolean {
+  return reader.staysDocument(entry.chunk.bytes, entry.valueStart, entry.valueEnd, typeFor(reader, entry));
+}
+
+function typeFor(
+  { decodes }: DocumentReader,
+  { chunk, contentTypeStart, contentTypeEnd }: EntryCursor,
+): string | undefined {
+  return decodes && contentTypeStart >= 0
+    ? chunk.bytes.toString('latin1', contentTypeStart, contentTypeEnd)
+    : undefined;
 }

@@ -8,6 +8,7 @@ import { pageBits } from '../columns/column.ts';
 import type { ColumnScan } from '../columns/column-scan.ts';
 import type { Block } from '../columns/row-pages.ts';
 import { SortCells } from '../columns/sort-cells.ts';
+import { isSurelyDocument } from '../index/field-indexes.ts';
 import { Best, Counted } from './best.ts';
 import type { Plan } from './plan.ts';
 import { pageBytesMax, type QueryFacts, type QueryParts, type QueryResult, QueryRun } from './query-run.ts';
@@ -31,7 +32,7 @@ export class EntryRun extends QueryRun<QueryResult> {
     return this.query.order.fields.map(({ path }) => path);
   }
 
-  protected readonly visit = (id: number): boolean => this.examine(id);
+  protected readonly visit = (id: number, first?: string): boolean => this.examine(id, first);
 
   protected walksOf(plan: Plan | undefined): Walk[] {
     const { rows, indexes } = this.parts;
@@ -63,6 +64,18 @@ export class EntryRun extends QueryRun<QueryResult> {
     if (!isJson(document)) this.notJson += 1;
     else if (place === undefined) this.#counted!.add(id);
     else this.#best.add(id, place);
+  }
+
+  protected keepDecided(id: number, entry: EntryCursor, first: string): boolean {
+    const { order } = this.query;
+    const place = this.#counted
+      ? undefined
+      : order.placeOfTexts(order.fields.length === 0 ? [] : [first], entry.keyText);
+    if (place !== undefined && !this.#isOnPage(place)) return true;
+    if (!isSurelyDocument(this.reader, entry)) return false;
+    if (place === undefined) this.#counted!.add(id);
+    else this.#best.add(id, place);
+    return true;
   }
 
   protected takeAll(scan: ColumnScan, block: Block): number {
@@ -112,7 +125,7 @@ export class EntryRun extends QueryRun<QueryResult> {
         break;
       }
       const entry = rows.valueOf(id)!;
-      entries.push([Buffer.from(entry.keyText, 'latin1'), entry.copy(), place]);
+      entries.push([entry.copyKey(), entry.copy(), place]);
       bytes += entry.bytes;
     }
     const [horizon, count] = [this.#best.beyond, this.#counted?.count];
@@ -120,7 +133,8 @@ export class EntryRun extends QueryRun<QueryResult> {
   }
 
   #isOnPage({ text }: Place): boolean {
-    const [{ bound }, { after }] = [this.#best, this.query];
+    const { bound } = this.#best;
+    const { after } = this.query;
     return (bound === undefined || text <= bound.text) && (after === undefined || text > after.text);
   }
 }

@@ -56,6 +56,10 @@ export class GroupRun extends QueryRun<Grouped> {
     return this.examine(id);
   };
 
+  protected keepDecided(): boolean {
+    return false;
+  }
+
   protected walksOf(plan: Plan | undefined): Walk[] {
     const { rows, indexes, positions } = this.parts;
     this.#positions = [...positions()];

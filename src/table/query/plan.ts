@@ -10,6 +10,10 @@ export interface Stretch {
   readonly to: string;
   /** Set if they are in the order of the query's first sort field, whose text follows this beginning. */
   readonly sortedAfter: string | undefined;
+  /** Each entry is that of a match, unless its value is not JSON or has changed since it was indexed. */
+  readonly hasOnlyMatches: boolean;
+  /** Nothing but the id follows the text of the first sort field. */
+  readonly endsWithSort: boolean;
 }
 
 /** Stretches that have an entry for every document that matches. */
@@ -21,6 +25,7 @@ const entryBytes = 12;
 /** An entry of an index takes about as long as this many rows in columns. */
 const entryCost = 16;
 const wideEntriesMin = 20_000;
+const unindexedEnd = successor(sections.unindexed);
 
 /** The cheapest way through indexes. `costsOf` compares several; by default, by the sizes of their stretches. undefined: none helps. */
 export function planOf(
@@ -32,7 +37,7 @@ export function planOf(
   const cheapest = (clause: Clause, sortedBy: string | undefined, combinationsMax: number): Plan | undefined => {
     const plans: Plan[] = [];
     for (const index of built) {
-      const plan = planIn(index, clause.conditions, sortedBy, combinationsMax);
+      const plan = planIn(index, clause.conditions, clause === filter && filter.isExact, sortedBy, combinationsMax);
       if (plan !== undefined) plans.push(plan);
     }
     for (const clauses of clause.alternatives) {
@@ -77,6 +82,7 @@ function costsBySize(plans: readonly Plan[], limit: number): number[] {
 function planIn(
   index: FieldIndex,
   all: readonly Condition[],
+  isExact: boolean,
   sortedBy: string | undefined,
   combinationsMax: number,
 ): Plan | undefined {
@@ -99,15 +105,21 @@ function planIn(
   const isInOrder = sortedBy !== undefined && index.paths[fixed]?.name === sortedBy;
   if (conditions.some(({ ranges }) => areTooMany(ranges))) conditions = [];
   if (fixed === 0 && conditions.length === 0 && !isInOrder) return undefined;
+  const hasOnlyMatches = isExact && areUsed(all, index, fixed, conditions);
+  const endsWithSort = isInOrder && fixed + 1 === index.paths.length;
   const plan: Stretch[] = [];
+  const push = (from: string, to: string, sortedAfter: string | undefined, isSingle: boolean): void => {
+    plan.push({ index, from, to, sortedAfter, hasOnlyMatches: isSingle && hasOnlyMatches, endsWithSort });
+  };
   const add = (section: string, ranges: readonly TextRange[] | undefined): void => {
+    const isSingle = section === sections.single;
     for (const rest of beginnings) {
       const beginning = section + rest;
-      const sortedAfter = isInOrder && section === sections.single ? beginning : undefined;
-      if (ranges === undefined) plan.push({ index, from: beginning, to: successor(beginning), sortedAfter });
+      const sortedAfter = isInOrder && isSingle ? beginning : undefined;
+      if (ranges === undefined) push(beginning, successor(beginning), sortedAfter, isSingle);
       for (const [from, to] of ranges ?? []) {
         const end = to.length > textBytesMax ? successor(cut(to)) : to;
-        plan.push({ index, from: beginning + cut(from), to: beginning + end, sortedAfter });
+        push(beginning + cut(from), beginning + end, sortedAfter, isSingle);
       }
     }
   };
@@ -115,8 +127,20 @@ function planIn(
   add(sections.single, ranges.length === 0 ? undefined : ranges.reduce(common));
   // Each condition may hold for another item of an array.
   add(sections.several, ranges[0]);
-  plan.push({ index, from: sections.unindexed, to: successor(sections.unindexed), sortedAfter: undefined });
+  push(sections.unindexed, unindexedEnd, undefined, false);
   return plan;
+}
+
+/** Whether the stretches follow from all conditions, uncut: one for each of the first `fixed` fields, and `next` for the field after them. */
+function areUsed(all: readonly Condition[], { paths }: FieldIndex, fixed: number, next: readonly Condition[]): boolean {
+  const isUsed = (condition: Condition): boolean => {
+    const { name } = condition.path;
+    if (condition.ranges.some(([from, to]) => from.length >= textBytesMax || to.length >= textBytesMax)) return false;
+    if (next.includes(condition)) return true;
+    const at = paths.findIndex((path) => path.name === name);
+    return at >= 0 && at < fixed && all.every((other) => other === condition || other.path.name !== name);
+  };
+  return all.every(isUsed);
 }
 
 function common(these: readonly TextRange[], those: readonly TextRange[]): readonly TextRange[] {

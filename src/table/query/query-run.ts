@@ -114,11 +114,13 @@ export abstract class QueryRun<Result> implements EveryRow {
   /** Together they come to every row that may count. */
   protected abstract walksOf(plan: Plan | undefined): Walk[];
   /** Gets each id of a walk, and returns whether the slice goes on. */
-  protected abstract readonly visit: (id: number) => boolean;
+  protected abstract readonly visit: Parameters<Walk>[0];
   /** Whether a row may count, as far as its key tells. */
   protected abstract mayCount(entry: EntryCursor): boolean;
   /** Takes a row that the filter has let pass. It may not be JSON. */
   protected abstract keep(id: number, document: Document, entry: Pick<EntryCursor, 'keyText'>): void;
+  /** Takes a row that matches by its entry in an index. Returns false if that needs its document. */
+  protected abstract keepDecided(id: number, entry: EntryCursor, first: string): boolean;
   /** Takes rows that match by their cells. See `Taker.take`. */
   protected abstract takeAll(scan: ColumnScan, block: Block): number;
   /** Takes the one row in the block. Returns false if that needs the row itself. */
@@ -208,11 +210,11 @@ export abstract class QueryRun<Result> implements EveryRow {
     return this.#scan?.used.every(({ isBuilt }) => isBuilt) ?? false;
   }
 
-  /** Returns whether the slice goes on. */
-  protected examine(id: number): boolean {
+  /** Returns whether the slice goes on. See `Walk` for `first`. */
+  protected examine(id: number, first?: string): boolean {
     const entry = this.rowOf(id);
     const bytes = entry === undefined ? 64 : entry.bytes;
-    if (entry !== undefined) this.#consider(id, entry);
+    if (entry !== undefined) this.#consider(id, entry, first);
     return this.goesOn(bytes);
   }
 
@@ -317,13 +319,14 @@ export abstract class QueryRun<Result> implements EveryRow {
   }
 
   /** Does the cheapest checks first. */
-  #consider(id: number, entry: EntryCursor): void {
+  #consider(id: number, entry: EntryCursor, first: string | undefined): void {
     this.examined += 1;
     if (!this.mayCount(entry)) return;
     const scan = this.examined > rowsWithoutColumns ? this.#columns() : this.#scan;
     const block = scan?.one(id);
     if (block !== undefined && (block.count === 0 || this.takeOne(scan!, block, id))) return;
-    this.judge(id, documentIn(this.reader, entry), entry);
+    if (first === undefined || this.parts.indexes.backlog.has(id) || !this.keepDecided(id, entry, first))
+      this.judge(id, documentIn(this.reader, entry), entry);
   }
 
   /** If the value changes meanwhile, that is a change like any other. */

@@ -8,10 +8,11 @@ import type { Plan, Stretch } from './plan.ts';
 
 /**
  * Gives ids to `examine` until that returns false, and returns whether none is left. The next call goes on from there, and the store may
- * change in between.
+ * change in between. With `first`, an index says that the row matches, and that this is `Place.first` and all that the sort needs.
  */
-export type Walk = (examine: (id: number) => boolean) => boolean;
+export type Walk = (examine: (id: number, first?: string) => boolean) => boolean;
 
+const idChars = 4;
 /** So many keys show how rare matches are. */
 const sampleKeys = 4_096;
 /** About how many times longer a row takes in the order of keys than in that of ids: without columns, and with. */
@@ -79,6 +80,8 @@ export function keyWalk(rows: Rows, prefix: Buffer, first: Buffer, hasEnough: ()
 function indexWalk(stretch: Stretch, { order, after }: Query, best: Best): Walk {
   const { index, sortedAfter } = stretch;
   let { from, to } = stretch;
+  const sorts = order.fields.length;
+  const decides = stretch.hasOnlyMatches && (sorts === 0 || (sorts === 1 && stretch.endsWithSort));
   const descends = sortedAfter !== undefined && order.fields[0]!.isDescending;
   /** Leaves out the entries whose first sort field is lower than `low`, or higher than `high`. */
   const narrow = (low: string | undefined, high: string | undefined): void => {
@@ -95,7 +98,8 @@ function indexWalk(stretch: Stretch, { order, after }: Query, best: Best): Walk 
         narrow(descends ? bound!.first : undefined, descends ? undefined : bound!.first);
       }
       if (descends ? text < from : text >= to) break;
-      if (examine(idIn(text))) continue;
+      const first = !decides ? undefined : sortedAfter === undefined ? '' : text.slice(sortedAfter.length, -idChars);
+      if (examine(idIn(text), first)) continue;
       if (descends) to = text;
       else from = `${text}\0`;
       return false;
@@ -106,7 +110,7 @@ function indexWalk(stretch: Stretch, { order, after }: Query, best: Best): Walk 
 
 function idIn(text: string): number {
   let id = 0;
-  for (let i = text.length - 4; i < text.length; i += 1) id = id * 256 + text.charCodeAt(i);
+  for (let i = text.length - idChars; i < text.length; i += 1) id = id * 256 + text.charCodeAt(i);
   return id;
 }
 
