@@ -250,7 +250,8 @@ async function showTables({ tables, mode }: ApiContext, response: Response, clie
       betterFormats: own.isPartial ? undefined : table.betterFormats,
     });
     // Relations are JSON already, and parsing would round the numbers in their filters.
-    return table.relations.json ? `${json.slice(0, -1)},"relations":${table.relations.json}}` : json;
+    const { relations } = own;
+    return relations ? `${json.slice(0, -1)},"relations":${relations}}` : json;
   });
   response.type('json').send(`{${mode ? `"mode":"${mode}",` : ''}"tables":[${await Promise.all(shown)}]}`);
 }

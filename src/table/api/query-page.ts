@@ -37,6 +37,8 @@ export interface PageOptions {
   readonly showsKeys: boolean;
   /** Look for hints if nothing matches, or a field of groups has no value. */
   readonly explains?: boolean;
+  /** The client cannot ask for a next page, so slow includes must not end this one early. */
+  readonly isLive?: boolean;
 }
 
 /** Decodes the values of a result, and adds what they include. `query` must be within the client's prefixes. */
@@ -44,7 +46,7 @@ function* cut(
   table: Table,
   query: Query,
   result: QueryResult,
-  { lengthMax, showsKeys, explains }: PageOptions,
+  { lengthMax, showsKeys, explains, isLive }: PageOptions,
   inclusion?: Inclusion,
 ): Steps<QueryPage> {
   const { format } = table;
@@ -53,7 +55,7 @@ function* cut(
   let { after } = result;
   let length = 0;
   for (const [key, stored] of result.entries) {
-    if (length >= lengthMax) {
+    if (length >= lengthMax || (entries.length > 0 && !isLive && inclusion?.hasUsedHalfOfTime)) {
       after = result.entries[entries.length - 1]![2];
       break;
     }

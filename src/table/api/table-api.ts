@@ -1,4 +1,5 @@
 import type { TableFormat } from '../../formats/format.ts';
+import { membersOf } from '../../formats/json/text.ts';
 import { checkKeptQuery } from '../../formats/kept/kept-fields.ts';
 import type { Filter } from '../../formats/query/filter.ts';
 import { type Query, withinPrefixes, withoutOverlap } from '../../formats/query/query.ts';
@@ -182,6 +183,24 @@ export class TableApi {
     return this.#use.rights?.summary;
   }
 
+  /** The JSON of the relations of whose tables the client may read something. undefined: there is none. It logs no refusal. */
+  get relations(): string | undefined {
+    const { table, rights } = this.#use;
+    const { json } = table.relations;
+    if (json === undefined || rights === undefined) return json;
+    if (rights.prefixes('read').length === 0) return undefined;
+    const usable = [...membersOf(json)].filter(([name]) => {
+      try {
+        return this.#includes(name, true) !== undefined;
+      } catch (error) {
+        if (!(error instanceof BitacoraError)) throw error;
+        // The parts of a key are checked after all rights. The client should learn that they do not fit.
+        return error.code === 'parameter_invalid';
+      }
+    });
+    return usable.length === 0 ? undefined : `{${usable.map(([name, each]) => `${JSON.stringify(name)}:${each}`)}}`;
+  }
+
   /** How many of the client's rows this node keeps. undefined: it cannot tell now. */
   async rowCount(): Promise<number | undefined> {
     const { table, rights } = this.#use;
@@ -221,14 +240,19 @@ export class TableApi {
   /** Like `get`, with the rows of other tables that `include` asks for. */
   async getIncluding(text: Buffer, include: string, consistency: Consistency): Promise<FoundIncluding> {
     const includes = this.#includes(include);
+    const { table } = this.#use;
+    const before = [...table.positions];
     const [found] = await Promise.all([(async () => this.get(text, consistency))(), includes.reach(consistency)]);
-    return inSteps(including(found, includes));
+    // The row may have changed since it was read. The present positions would then claim a write that it lacks.
+    const [read, latest] = [found.reading.found, this.recall(text)?.reading.found];
+    const isLatest = latest !== undefined && latest.partition === read?.partition && latest.offset === read.offset;
+    return inSteps(including(found, includes, isLatest ? [...table.positions] : before));
   }
 
   /** Like `recall`, with those rows. undefined: `getIncluding` knows more. */
   recallIncluding(text: Buffer, include: string): FoundIncluding | undefined {
     const found = this.recall(text);
-    return found && atOnce(including(found, this.#includes(include, true)));
+    return found && atOnce(including(found, this.#includes(include, true), [...this.#use.table.positions]));
   }
 
   /** Reads as `readMany` does. Rejects if a text is no key of the table. */
@@ -534,9 +558,9 @@ function useOf(table: Table, client: Client | undefined): Use {
   return { table, rights: client && new Rights(table.name, client, table.format.hasRecords), author };
 }
 
-function* including({ key, reading }: Found, includes: Includes): Steps<FoundIncluding> {
+function* including({ key, reading }: Found, includes: Includes, positions: readonly number[]): Steps<FoundIncluding> {
   if (reading.found === undefined) return { key, reading };
   const inclusion = includes.begin();
   const included = yield* inclusion.of(reading.found);
-  return { key, reading, included, tables: inclusion.end() };
+  return { key, reading, included, tables: inclusion.end(positions) };
 }

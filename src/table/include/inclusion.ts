@@ -56,6 +56,8 @@ export class Inclusion {
   readonly #onRead: ReadListener | undefined;
   readonly #pace = paced();
   readonly #deadlineMs: number;
+  /** They are taken before any row is read, so that the rows have every write before them. */
+  readonly #positions: readonly (readonly number[])[];
   /** Of the entry at hand. */
   #rows = 0;
   #length = 0;
@@ -66,6 +68,12 @@ export class Inclusion {
     this.#includes = includes;
     this.#onRead = onRead;
     this.#deadlineMs = table.clock.monotonicMs() + table.readTimeoutMs;
+    this.#positions = includes.sources.map((source) => [...source.table.positions]);
+  }
+
+  get hasUsedHalfOfTime(): boolean {
+    const { clock, readTimeoutMs } = this.#includes.own.table;
+    return clock.monotonicMs() > this.#deadlineMs - readTimeoutMs / 2;
   }
 
   /** For a value of the request's own table. */
@@ -78,17 +86,16 @@ export class Inclusion {
     return { json, cut: this.#cut };
   }
 
-  /** Call it after all entries. Without `ownPositions`, they are those that the request's own table has now. */
-  end(ownPositions?: readonly number[]): IncludedTables {
+  /** Call it after all entries. The entries must have every write before `ownPositions`. */
+  end(ownPositions: readonly number[]): IncludedTables {
     const { own, sources } = this.#includes;
-    // A table that was closed meanwhile has no positions.
+    // A table that was closed meanwhile may have lost rows.
     for (const source of sources) source.checkWhole();
     let staleMs: number | undefined;
     const tables = [own, ...sources.filter((source) => source !== own)].map((source) => {
-      const { name, topic, staleMs: ms, positions } = source.table;
+      const { name, topic, staleMs: ms } = source.table;
       if (ms !== undefined) staleMs = Math.max(ms, staleMs ?? 0);
-      const isReadOnce = source === own && !sources.includes(own);
-      return { name, topic, positions: (isReadOnce && ownPositions) || [...positions] };
+      return { name, topic, positions: source === own ? ownPositions : this.#positions[sources.indexOf(source)]! };
     });
     return { tables, staleMs };
   }

@@ -155,7 +155,8 @@ export class SharedQuery implements Kept {
     const isShort = result.after !== undefined && result.groups === undefined && result.entries.length < query.limit;
     this.#hasWithheld = isShort && this.#isOutdated && !this.#hasWithheld;
     if (this.#hasWithheld) return undefined;
-    const page = await pageOf(table, query, result, { ...options, explains: false }, await includes?.begin());
+    const inclusion = await includes?.begin();
+    const page = await pageOf(table, query, result, { ...options, explains: false, isLive: true }, inclusion);
     const digest = digestOf(table, page, options.showsKeys);
     if (digest === this.#outcome?.digest && !renews) return this.#outcome;
     // Hints take longer than many a query, so they are only made for a result that is sent.

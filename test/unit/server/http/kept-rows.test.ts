@@ -58,6 +58,18 @@ describe('a table that keeps only rows', () => {
     expect(await answersOf(kept)).to.deep.equal(await answersOf(whole));
   }
 
+  it('keeps a field with a dot in its name only if it is listed by that name', async () => {
+    const kept = async (...fields: string[]) => {
+      const node = await start([['k', J({ a: 1, 'a.b': 2 })]], 'json', { keep: { fields } });
+      return [
+        (await get(node, 'k')).json().value,
+        (await query(node, { where: { 'a.b': 2 }, count: true })).json().count,
+      ];
+    };
+    expect(await kept('a')).to.deep.equal([{ a: 1 }, 0]);
+    expect(await kept('a', 'a.b')).to.deep.equal([{ a: 1, 'a.b': 2 }, 1]);
+  });
+
   it('answers queries on decimals, longs and times as a table that keeps all does', async () => {
     const records = recorded('dflt.public.items');
     const [kept, whole] = [
