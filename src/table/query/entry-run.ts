@@ -12,7 +12,7 @@ import { isSurelyDocument } from '../index/field-indexes.ts';
 import { Best, Counted } from './best.ts';
 import type { Plan } from './plan.ts';
 import { pageBytesMax, type QueryFacts, type QueryParts, type QueryResult, QueryRun } from './query-run.ts';
-import { type Walk, walksOf } from './walks.ts';
+import { compareKey, type Walk, walksOf } from './walks.ts';
 
 /** Finds a page of entries, or counts them. The result is that of the moment at which it ends: keys that change meanwhile are examined again. */
 export class EntryRun extends QueryRun<QueryResult> {
@@ -35,7 +35,8 @@ export class EntryRun extends QueryRun<QueryResult> {
   protected readonly visit = (id: number, first?: string): boolean => this.examine(id, first);
 
   protected walksOf(plan: Plan | undefined): Walk[] {
-    const { rows, indexes } = this.parts;
+    const { rows, indexes, paging } = this.parts;
+    if (this.isPaging) for (const id of paging!.changed) this.#again.add(id);
     if (indexes.backlog.size > 0) for (const id of indexes.backlog.ids) this.#again.add(id);
     return walksOf(this.query, plan, rows, this.#best, this);
   }
@@ -137,12 +138,4 @@ export class EntryRun extends QueryRun<QueryResult> {
     const { after } = this.query;
     return (bound === undefined || text <= bound.text) && (after === undefined || text > after.text);
   }
-}
-
-function compareKey({ chunk: { bytes }, keyStart, keyEnd }: EntryCursor, text: string): number {
-  const length = Math.min(keyEnd - keyStart, text.length);
-  for (let i = 0; i < length; i += 1) {
-    if (bytes[keyStart + i] !== text.charCodeAt(i)) return bytes[keyStart + i]! - text.charCodeAt(i);
-  }
-  return keyEnd - keyStart - text.length;
 }

@@ -1,14 +1,17 @@
 import type { TableFormat } from '../../formats/format.ts';
 import type { Query } from '../../formats/query/query.ts';
+import type { Logger } from '../../runtime/logger.ts';
 import type { Columns } from '../columns/columns.ts';
 import type { FieldIndexes } from '../index/field-indexes.ts';
 import type { Consistency } from '../peers.ts';
 import type { ConsistentReads } from '../read/consistent-reads.ts';
 import { Scan, type ScanOptions } from '../read/scan.ts';
+import type { MemoryBudget } from '../replica/memory-budget.ts';
 import type { KeyFinder } from '../rows/key-finder.ts';
 import { EntryRun } from './entry-run.ts';
 import { groupPage } from './group-page.ts';
 import { type Grouped, GroupRun } from './group-run.ts';
+import { PagingIndex } from './paging-index.ts';
 import type { QueryParts, QueryResult } from './query-run.ts';
 
 export interface LocalQueriesOptions extends ScanOptions {
@@ -18,14 +21,19 @@ export interface LocalQueriesOptions extends ScanOptions {
   /** undefined: the table keeps no order, and so has no queries. */
   readonly indexes: FieldIndexes | undefined;
   readonly columns: Columns | undefined;
+  readonly memory?: MemoryBudget | undefined;
+  readonly logger: Logger;
 }
 
 /** Answers queries from this node's memory, whatever part of the table that is. With `partitions`, only values in those count. */
 export class LocalQueries {
   readonly #options: LocalQueriesOptions;
+  readonly #paging: PagingIndex | undefined;
 
   constructor(options: LocalQueriesOptions) {
+    const { store, indexes, format } = options;
     this.#options = options;
+    this.#paging = indexes && new PagingIndex({ ...options, rows: store.rows!, indexes, format: format.value });
   }
 
   async result(query: Query, consistency: Consistency, partitions?: ReadonlySet<number>): Promise<QueryResult> {
@@ -63,6 +71,7 @@ export class LocalQueries {
       rows,
       indexes: indexes!,
       columns,
+      paging: this.#paging,
       format: format.value,
       keys: keys?.index,
       partitions,

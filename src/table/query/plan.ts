@@ -60,7 +60,12 @@ export function isSorted(plan: Plan): boolean {
 
 /** Whether the plan has so many entries that columns would pass over all rows in less time. */
 export function isWide(plan: Plan, rowCount: number): boolean {
-  return areMany(sizeOf(plan) / entryBytes, rowCount);
+  return areMany(entriesOf(plan), rowCount);
+}
+
+/** An estimate. */
+export function entriesOf(plan: Plan): number {
+  return sizeOf(plan) / entryBytes;
 }
 
 /** The same for a number of entries. */

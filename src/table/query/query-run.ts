@@ -19,7 +19,8 @@ import { documentIn, type FieldIndexes } from '../index/field-indexes.ts';
 import type { KeyIndex } from '../index/key-index.ts';
 import { notCaughtUp } from '../read/lookup.ts';
 import { indexAdvice, wantedIndexes } from './index-advice.ts';
-import { isWide, type Plan, planOf } from './plan.ts';
+import type { PagingIndex } from './paging-index.ts';
+import { areMany, isSorted, isWide, type Plan, planOf } from './plan.ts';
 import { privatePlanOf } from './private-plan.ts';
 import { type EveryRow, hasPrefix, hasRecordKeyOf, idWalk, type Walk } from './walks.ts';
 
@@ -28,6 +29,7 @@ export interface QueryParts {
   readonly indexes: FieldIndexes;
   /** undefined: the query does without. */
   readonly columns?: Columns | undefined;
+  readonly paging?: PagingIndex | undefined;
   readonly format: Format;
   /** undefined: a key is its bytes. */
   readonly keys: KeyIndex | undefined;
@@ -81,7 +83,7 @@ export abstract class QueryRun<Result> implements EveryRow {
   protected readonly parts: QueryParts;
   protected readonly query: Query;
   protected readonly reader: DocumentReader;
-  protected examined = 0;
+  examined = 0;
   protected notJson = 0;
   /** How often a row may be searched. */
   protected passes: number;
@@ -89,6 +91,8 @@ export abstract class QueryRun<Result> implements EveryRow {
   readonly #prefixes: readonly Buffer[] | undefined;
   #scan: ColumnScan | undefined;
   #hasAskedForColumns = false;
+  /** The plan is in `parts.paging`, of which clients need not know. */
+  protected isPaging = false;
   /** Only without an index, whose keys mostly match. */
   #sieve: Sieve | undefined;
   #lacking: StoredValue | undefined;
@@ -140,7 +144,7 @@ export abstract class QueryRun<Result> implements EveryRow {
     const { clearings } = indexes;
     if (indexes.backlog.size > 0) await indexes.backlog.workedOff(timeoutMs / 4);
     if (indexes.clearings !== clearings) throw notCaughtUp('The query would leave keys out.');
-    let plan = this.#unlessColumnsAreFaster(this.#plan());
+    let plan = this.#orPaging(this.#unlessColumnsAreFaster(this.#plan()));
     if (plan === undefined) this.#sieve = Sieve.of(this.query.filter);
     let stopListening: (() => void) | undefined;
     const pause = async (): Promise<void> => {
@@ -192,7 +196,8 @@ export abstract class QueryRun<Result> implements EveryRow {
   /** Comes to every row that may match, in any order. */
   walkAll(): Walk {
     const { rows, partitions, clock } = this.parts;
-    [this.examined, this.notJson] = [0, 0];
+    this.examined = 0;
+    this.notJson = 0;
     // Columns know neither the partitions of rows nor the keys of records.
     const scan = partitions === undefined && this.query.recordKeys === undefined ? this.#columns() : undefined;
     if (scan === undefined) return idWalk(rows);
@@ -279,6 +284,20 @@ export abstract class QueryRun<Result> implements EveryRow {
     return plan;
   }
 
+  /** Without an index in the order of the sort, each further page would pass over all matches again. */
+  #orPaging(plan: Plan | undefined): Plan | undefined {
+    const { rows, paging } = this.parts;
+    const { order, after, grouping, isPrivate, index: named } = this.query;
+    const [field] = order.fields;
+    if (field === undefined || after === undefined || grouping || isPrivate || named || this.#prefixes) return plan;
+    if (plan === undefined ? !areMany(rows.idEnd, 0) : isSorted(plan) || !isWide(plan, rows.idEnd)) return plan;
+    const index = paging?.forPage(field.path.name);
+    const sorted = index && planOf(this.query, [index]);
+    if (sorted === undefined) return plan;
+    this.isPaging = true;
+    return sorted.map((stretch) => ({ ...stretch, hasOnlyMatches: false }));
+  }
+
   #columns(): ColumnScan | undefined {
     if (this.#hasAskedForColumns) return this.#scan;
     this.#hasAskedForColumns = true;
@@ -352,13 +371,18 @@ export abstract class QueryRun<Result> implements EveryRow {
   }
 
   #resultOf(plan: Plan | undefined): Result {
-    return this.resultWith({ index: plan && nameOf(plan), examined: this.examined, notJson: this.notJson });
+    return this.resultWith({ index: this.#nameOf(plan), examined: this.examined, notJson: this.notJson });
+  }
+
+  #nameOf(plan: Plan | undefined): string | undefined {
+    return plan === undefined || this.isPaging ? undefined : nameOf(plan);
   }
 
   #tooSlow(plan: Plan | undefined): BitacoraError {
     const { indexes, timeoutMs } = this.parts;
     const cure = indexAdvice(wantedIndexes(this.query), indexes.all).advice;
-    const how = plan === undefined ? 'without an index' : `with the index on ${nameOf(plan)}`;
+    const name = this.#nameOf(plan);
+    const how = name === undefined ? 'without an index' : `with the index on ${name}`;
     const isBuilding = this.#scan?.isBuilding ?? false;
     const hope = isBuilding ? ' Its columns are being built, and that goes on: try again in some seconds.' : '';
     return new BitacoraError('query_too_slow', `The query did not end within ${timeoutMs} ms ${how}.${hope} ${cure}`);

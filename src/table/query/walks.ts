@@ -4,7 +4,7 @@ import { hasRecordKey } from '../../formats/records/record-row.ts';
 import type { EntryCursor } from '../../store/entry-layout.ts';
 import type { Rows } from '../../store/rows.ts';
 import type { Best } from './best.ts';
-import type { Plan, Stretch } from './plan.ts';
+import { entriesOf, type Plan, type Stretch } from './plan.ts';
 
 /**
  * Gives ids to `examine` until that returns false, and returns whether none is left. The next call goes on from there, and the store may
@@ -15,26 +15,84 @@ export type Walk = (examine: (id: number, first?: string) => boolean) => boolean
 const idChars = 4;
 /** So many keys show how rare matches are. */
 const sampleKeys = 4_096;
+const seenPerLook = 256;
 /** About how many times longer a row takes in the order of keys than in that of ids: without columns, and with. */
 const [keyCost, keyCostWithColumns] = [3, 30];
 
+/** An index has this many rows to itself, or twice the limit, before a walk by key may take turns with it. */
+const turnRowsMin = 256;
+
 /** A walk through all rows. */
 export interface EveryRow {
+  /** How many rows of the client all walks have come to. */
+  readonly examined: number;
   walkAll(): Walk;
   hasColumns(): boolean;
 }
 
 /** Together they come to every key that may be on the page. */
 export function walksOf(query: Query, plan: Plan | undefined, rows: Rows, best: Best, everyRow: EveryRow): Walk[] {
-  if (plan !== undefined) return plan.map((stretch) => indexWalk(stretch, query, best));
-  const isByKey = !query.isCount && query.grouping === undefined && query.order.fields.length === 0;
-  if (!isByKey && query.prefixes[0]?.length === 0) return [everyRow.walkAll()];
-  const after = Buffer.from(query.after?.text ?? '', 'latin1');
-  return query.prefixes.map((prefix) => {
-    const first = isByKey && after.compare(prefix) > 0 ? after : prefix;
-    const walk = keyWalk(rows, prefix, first, () => isByKey && best.bound !== undefined);
-    return prefix.length === 0 && !query.isPrivate ? whileItPays(walk, everyRow, rows, best, query.limit) : walk;
-  });
+  const { prefixes, isPrivate, limit } = query;
+  const isPage = !query.isCount && query.grouping === undefined;
+  const isByKey = isPage && query.order.fields.length === 0;
+  const isWholeTable = prefixes[0]?.length === 0;
+  // The size of a plan tells of the rows of others.
+  const mayEstimate = isWholeTable && !isPrivate;
+  if (plan === undefined) {
+    if (!isByKey && isWholeTable) return [everyRow.walkAll()];
+    const walk = keyWalks(query, isByKey, rows, best);
+    // A walk by key ends with the page, which is far away if matches are rare.
+    const expected = (seen: number): number => (best.bound === undefined ? (seen * limit) / (best.size + 1) : 0);
+    return [mayEstimate ? whileItPays(walk, expected, everyRow, rows) : walk];
+  }
+  const walks = plan.map((stretch) => indexWalk(stretch, query, best));
+  if (!isPage) return walks;
+  let entries: number | undefined;
+  const size = (): number => (entries ??= entriesOf(plan));
+  // The index has to give all its entries, and a walk by key only as many rows as have a page of matches.
+  const rival = (): Walk | undefined =>
+    mayEstimate && size() ** 2 < limit * rows.idEnd ? undefined : keyWalks(query, true, rows, best);
+  const walk = isByKey ? raced(chained(walks), rival, Math.max(turnRowsMin, 2 * limit), everyRow) : chained(walks);
+  return [mayEstimate ? whileItPays(walk, (seen) => Math.min(seen, size()), everyRow, rows) : walk];
+}
+
+function keyWalks({ prefixes, after }: Query, isByKey: boolean, rows: Rows, best: Best): Walk {
+  const last = Buffer.from(isByKey ? (after?.text ?? '') : '', 'latin1');
+  const isBeyondPage = (id: number): boolean =>
+    isByKey && best.bound !== undefined && compareKey(rows.entryOf(id)!, best.bound.text) > 0;
+  return chained(
+    prefixes.map((prefix) => keyWalk(rows, prefix, last.compare(prefix) > 0 ? last : prefix, isBeyondPage)),
+  );
+}
+
+function chained(walks: readonly Walk[]): Walk {
+  let done = 0;
+  return (examine) => {
+    for (; done < walks.length; done += 1) if (!walks[done]!(examine)) return false;
+    return true;
+  };
+}
+
+/** Two walks, each of which is enough, take turns until one ends. That costs at most twice as much as the better one. */
+function raced(walk: Walk, rivalOf: () => Walk | undefined, turnRows: number, everyRow: EveryRow): Walk {
+  let current = walk;
+  let waiting: Walk | undefined;
+  let turnEnd = turnRows;
+  return (examine) => {
+    let goesOn = true;
+    const inTurn: typeof examine = (id, first) => {
+      goesOn = examine(id, first);
+      return goesOn && everyRow.examined < turnEnd;
+    };
+    while (goesOn) {
+      if (current(inTurn)) return true;
+      if (everyRow.examined < turnEnd) continue;
+      const next = waiting ?? rivalOf();
+      turnEnd = next === undefined ? Number.POSITIVE_INFINITY : everyRow.examined + turnRows;
+      [current, waiting] = [next ?? current, current];
+    }
+    return false;
+  };
 }
 
 /** Entries of neighboring ids mostly lie side by side in memory. */
@@ -46,29 +104,28 @@ export function idWalk(rows: Rows): Walk {
   };
 }
 
-/** A walk by key ends with the page, but jumps about in memory. If matches turn out to be rare, it starts again with all rows. */
-function whileItPays(byKey: Walk, everyRow: EveryRow, rows: Rows, best: Best, limit: number): Walk {
+/** A walk by key or by an index jumps about in memory. If the rows that it is `expected` to need are many, it starts again with all rows. */
+function whileItPays(walk: Walk, expected: (seen: number) => number, everyRow: EveryRow, rows: Rows): Walk {
   let seen = 0;
   let byId: Walk | undefined;
+  const pays = (): boolean =>
+    seen < sampleKeys || expected(seen) < rows.idEnd / (everyRow.hasColumns() ? keyCostWithColumns : keyCost);
   return (examine) => {
     if (byId !== undefined) return byId(examine);
-    const keysMax = rows.idEnd / (everyRow.hasColumns() ? keyCostWithColumns : keyCost);
-    const pays = (): boolean =>
-      best.bound !== undefined || seen < sampleKeys || (seen * limit) / (best.size + 1) < keysMax;
-    const isDone = byKey((id) => {
+    const isDone = walk((id, first) => {
       seen += 1;
-      return examine(id) && pays();
+      return examine(id, first) && (seen % seenPerLook > 0 || pays());
     });
     if (!isDone && !pays()) byId = everyRow.walkAll();
     return isDone;
   };
 }
 
-export function keyWalk(rows: Rows, prefix: Buffer, first: Buffer, hasEnough: () => boolean): Walk {
+export function keyWalk(rows: Rows, prefix: Buffer, first: Buffer, hasEnough: (id: number) => boolean): Walk {
   let from = first;
   return (examine) => {
     for (const id of rows.idsFrom(from)) {
-      if (hasEnough() || (prefix.length > 0 && !hasPrefix(rows.entryOf(id)!, prefix))) break;
+      if (hasEnough(id) || (prefix.length > 0 && !hasPrefix(rows.entryOf(id)!, prefix))) break;
       if (examine(id)) continue;
       from = Buffer.from(`${rows.entryOf(id)!.keyText}\0`, 'latin1');
       return false;
@@ -122,4 +179,12 @@ export function hasPrefix({ chunk: { bytes }, keyStart, keyEnd }: EntryCursor, p
   if (keyEnd - keyStart < prefix.length) return false;
   for (let i = 0; i < prefix.length; i += 1) if (bytes[keyStart + i] !== prefix[i]) return false;
   return true;
+}
+
+export function compareKey({ chunk: { bytes }, keyStart, keyEnd }: EntryCursor, text: string): number {
+  const length = Math.min(keyEnd - keyStart, text.length);
+  for (let i = 0; i < length; i += 1) {
+    if (bytes[keyStart + i] !== text.charCodeAt(i)) return bytes[keyStart + i]! - text.charCodeAt(i);
+  }
+  return keyEnd - keyStart - text.length;
 }

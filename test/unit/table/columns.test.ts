@@ -1,128 +1,15 @@
 import { expect } from 'chai';
-import { type Format, plain } from '../../../src/formats/format.ts';
-import { tableFormat } from '../../../src/formats/formats.ts';
-import { parseQuery, type Query, type QueryTexts } from '../../../src/formats/query/query.ts';
-import { systemClock } from '../../../src/runtime/clock.ts';
+import { parseQuery, type QueryTexts } from '../../../src/formats/query/query.ts';
 import { nextTurn } from '../../../src/runtime/turns.ts';
-import { ArenaStore } from '../../../src/store/arena-store.ts';
-import { keyHash } from '../../../src/store/key-hash.ts';
-import { Columns } from '../../../src/table/columns/columns.ts';
-import { FieldIndexes } from '../../../src/table/index/field-indexes.ts';
-import { KeyIndex } from '../../../src/table/index/key-index.ts';
-import { EntryRun } from '../../../src/table/query/entry-run.ts';
-import { groupPage } from '../../../src/table/query/group-page.ts';
-import { GroupRun } from '../../../src/table/query/group-run.ts';
-import type { QueryParts, QueryResult } from '../../../src/table/query/query-run.ts';
-import { MemoryBudget } from '../../../src/table/replica/memory-budget.ts';
+import type { QueryResult } from '../../../src/table/query/query-run.ts';
 import { testCount } from '../../support/counts.ts';
-import { silentLogger } from '../../support/kafka-log.ts';
-import { PlainStore } from '../../support/plain-store.ts';
 import { Random } from '../../support/protocol/mutations.ts';
+import { mebibyte, QueryBench } from '../../support/query-bench.ts';
 import { RandomQueries } from '../../support/random-queries.ts';
-
-const mebibyte = 1024 * 1024;
-
-/** Values that begin with `T` have a schema, as do those with `L`, which may be missing. In them, the text "10" stands for a time. */
-function formatWith(schema: { isHere: boolean }): Format {
-  const lacksSchema = (latin1: string) => latin1[0] === 'L' && !schema.isHere;
-  const comparable = (latin1: string) =>
-    lacksSchema(latin1)
-      ? undefined
-      : Buffer.from(latin1.slice(1), 'latin1').toString().replaceAll(':"10"', ':"\x012026-03-01"');
-  const prepare = async () => {
-    schema.isHere = true;
-  };
-  const isAsStored = (byte: number) => byte !== 0x54 && byte !== 0x4c;
-  return { ...plain.value, lacksSchema, prepare, documents: { isAsStored, shown: comparable, comparable } };
-}
-
-/** A store with columns, whose time passes only when somebody looks at the clock. */
-class Bench {
-  readonly store = new ArenaStore({ tombstoneRetentionMs: 50, ordered: true, hash: keyHash([1, 2]) });
-  readonly schema = { isHere: true };
-  readonly memory: MemoryBudget;
-  readonly indexes: FieldIndexes;
-  readonly columns: Columns;
-  readonly keys: KeyIndex;
-  readonly parts: QueryParts;
-  nowMs = 1_000;
-  msPerLook = 0;
-  monotonicMs = 0;
-  readonly #plain = new PlainStore(this.store);
-  readonly #ends = [0, 0];
-
-  constructor(memoryBytes = 1024 * mebibyte) {
-    const clock = {
-      nowMs: () => this.nowMs,
-      monotonicMs: () => (this.monotonicMs += this.msPerLook),
-      after: systemClock.after,
-    };
-    const { keyValues } = tableFormat({ topic: 't', key: 'json', value: 'json', registry: undefined });
-    this.memory = new MemoryBudget(memoryBytes);
-    this.memory.add(this.store);
-    this.keys = new KeyIndex({ store: this.store, values: keyValues!, skipsBytes: false, clock });
-    const shared = {
-      rows: this.store.rows!,
-      format: formatWith(this.schema),
-      keys: this.keys,
-      clock,
-      logger: silentLogger,
-    };
-    this.indexes = new FieldIndexes(shared);
-    const isOrdered = () => this.store.isOrdered;
-    this.columns = new Columns({ ...shared, indexes: this.indexes, memory: this.memory, isOrdered });
-    const { indexes, columns } = this;
-    this.parts = { ...shared, indexes, columns, partitions: undefined, positions: () => [], timeoutMs: 1e12 };
-  }
-
-  async begin(): Promise<this> {
-    while (!this.store.buildIndex());
-    this.keys.build();
-    this.indexes.begin();
-    this.columns.begin();
-    await this.keys.working;
-    return this;
-  }
-
-  write(key: string, value: string | null, partition = 0, expiresAtMs?: number): void {
-    const [bytes, offset, timestampMs] = [Buffer.from(key), this.#ends[partition]!++, this.nowMs];
-    if (value === null) this.#plain.delete(bytes, partition, offset, this.nowMs, timestampMs);
-    else this.#plain.put(bytes, Buffer.from(value), { partition, offset, timestampMs, expiresAtMs });
-  }
-
-  fill(count: number, rowOf: (i: number) => unknown): Promise<this> {
-    for (let i = 0; i < count; i += 1) this.write(`{"id":${i}}`, JSON.stringify(rowOf(i)));
-    return this.begin();
-  }
-
-  ask(texts: QueryTexts, parts: Partial<QueryParts> = {}): Promise<QueryResult> {
-    return this.run(parseQuery(texts), parts);
-  }
-
-  async run(query: Query, changed: Partial<QueryParts>): Promise<QueryResult> {
-    const parts = { ...this.parts, ...changed };
-    if (query.grouping === undefined) return new EntryRun(parts, query).result();
-    return groupPage(query, await new GroupRun(parts, query).result());
-  }
-
-  /** It reads all rows within this call, without columns and indexes. */
-  askRows(query: Query, nowMs = this.nowMs): Promise<QueryResult> {
-    return this.run(query, {
-      columns: undefined,
-      indexes: { all: [], backlog: { size: 0, ids: [] }, listen: () => () => {} } as unknown as FieldIndexes,
-      format: formatWith({ isHere: true }),
-      clock: { ...systemClock, nowMs: () => nowMs, monotonicMs: () => 0 },
-    });
-  }
-
-  get fields(): string[] {
-    return this.columns.all.map(({ path }) => path.name);
-  }
-}
 
 /** Asks random queries while rows change in every way that there is. */
 class Trial {
-  readonly bench = new Bench();
+  readonly bench = new QueryBench();
   readonly seen = { entries: 0, groups: 0, counted: 0, changes: 0, columns: 0, indexes: 0, spellings: 0 };
   readonly #random: Random;
   readonly #make: RandomQueries;
@@ -235,7 +122,7 @@ describe('columns', () => {
   }
 
   it('know the rows of a whole page again after some have come, gone or expired', async () => {
-    const bench = await new Bench().fill(4_200, (a) => ({ a, b: `b${a % 3}` }));
+    const bench = await new QueryBench().fill(4_200, (a) => ({ a, b: `b${a % 3}` }));
     const values = { n: { $count: {} }, sum: { $sum: 'a' }, min: { $min: 'a' } };
     const queries = [{ group: byField('b', values) }, { where: '{"a":{"$lt":100}}', count: true }].map(parseQuery);
     for (const change of [
@@ -254,7 +141,7 @@ describe('columns', () => {
   });
 
   it('decode a row once, and again after a write', async () => {
-    const bench = await new Bench().fill(0, () => 0);
+    const bench = await new QueryBench().fill(0, () => 0);
     for (let i = 0; i < 100; i += 1) bench.write(`{"id":${i}}`, `T{"a":${i},"b":1}`);
     const { documents } = bench.parts.format;
     const { comparable } = documents!;
@@ -275,7 +162,7 @@ describe('columns', () => {
   });
 
   it('compare numbers with a text if the schema comes after the first block', async () => {
-    const bench = await new Bench().fill(0, () => 0);
+    const bench = await new QueryBench().fill(0, () => 0);
     for (let i = 0; i < 2_000; i += 1) bench.write(`{"id":${i}}`, `L{"a":${i}}`);
     bench.schema.isHere = false;
     expect((await bench.ask({ where: '{"a":{"$gte":"1000"}}', count: true })).count).to.equal(1_000);
@@ -283,7 +170,7 @@ describe('columns', () => {
 
   it('compare doubles with the digits of a constant', async () => {
     const numbers = [-Number.MAX_VALUE, -1, -5e-324, 0, 5e-324, 0.1, 0.30000000000000004, 1, 2 ** 53, Number.MAX_VALUE];
-    const bench = await new Bench().fill(numbers.length, (i) => ({ a: numbers[i] }));
+    const bench = await new QueryBench().fill(numbers.length, (i) => ({ a: numbers[i] }));
     const constants = [
       ...numbers.map(String),
       '0.10000000000000000001',
@@ -305,7 +192,7 @@ describe('columns', () => {
   });
 
   it('go on being built after a query has run out of time', async () => {
-    const bench = await new Bench().fill(5_000, (a) => ({ a }));
+    const bench = await new QueryBench().fill(5_000, (a) => ({ a }));
     bench.msPerLook = 1;
     const count = () => bench.ask({ where: '{"a":{"$lt":10}}', count: true }, { timeoutMs: 8 });
     expect((await faultOf(count())).detail).to.include('columns are being built');
@@ -314,7 +201,7 @@ describe('columns', () => {
   });
 
   it('let a second count of all rows read none, although it has no column to build later', async () => {
-    const bench = await new Bench().fill(52_000, (a) => ({ a }));
+    const bench = await new QueryBench().fill(52_000, (a) => ({ a }));
     await bench.ask({ count: true });
     const { documents } = bench.parts.format;
     const { isAsStored } = documents!;
@@ -328,7 +215,7 @@ describe('columns', () => {
   });
 
   it('are built for the settings before the table is ready, and again after it was read again', async () => {
-    const bench = new Bench();
+    const bench = new QueryBench();
     bench.columns.set(['a']);
     for (const round of [1, 2]) {
       await bench.fill(100, (a) => ({ a }));
@@ -342,7 +229,7 @@ describe('columns', () => {
 
   it('are at most 32, and a query on more fields does without', async () => {
     const names = Array.from({ length: 40 }, (_, i) => `f${i}`);
-    const bench = await new Bench().fill(50, (row) => Object.fromEntries(names.map((name, i) => [name, row + i])));
+    const bench = await new QueryBench().fill(50, (row) => Object.fromEntries(names.map((name, i) => [name, row + i])));
     bench.msPerLook = 0.001;
     bench.columns.set(['f0']);
     const count = async (some: string[]) =>
@@ -358,7 +245,7 @@ describe('columns', () => {
   });
 
   it('give way to keys and values, and are not tried again at once if they do not fit', async () => {
-    const bench = await new Bench(4 * mebibyte).fill(2_000, (a) => ({ a, text: `${a}`.padEnd(1_200, 'x') }));
+    const bench = await new QueryBench(4 * mebibyte).fill(2_000, (a) => ({ a, text: `${a}`.padEnd(1_200, 'x') }));
     const count = async (where: object) => (await bench.ask({ where: JSON.stringify(where), count: true })).count;
     bench.msPerLook = 0.001;
     for (const _ of [1, 2]) expect(await count({ text: { $contains: '77X' } })).to.equal(20);
@@ -370,7 +257,7 @@ describe('columns', () => {
   });
 
   it('forget values that no row has any more', async () => {
-    const bench = await new Bench().fill(500, () => ({}));
+    const bench = await new QueryBench().fill(500, () => ({}));
     let bytesMax = 0;
     for (let round = 0; round < 60; round += 1) {
       for (let i = 0; i < 500; i += 1) bench.write(`{"id":${i}}`, `{"a":"${`${round} ${i}`.padEnd(100)}"}`);
@@ -382,7 +269,7 @@ describe('columns', () => {
 
   it('search and sort more different texts than a dictionary shares, and refuse as many groups', async function () {
     this.timeout(180_000);
-    const bench = await new Bench().fill(140_000, (i) => ({ a: i % 1_000 === 1 ? [`Crème ${i}`] : `Crème ${i}` }));
+    const bench = await new QueryBench().fill(140_000, (i) => ({ a: i % 1_000 === 1 ? [`Crème ${i}`] : `Crème ${i}` }));
     for (const wasBuilt of [false, true]) {
       expect((await bench.ask({ where: '{"a":{"$contains":"EME 1390"}}', count: true })).count).to.equal(111);
       // The first query does not wait for the column.

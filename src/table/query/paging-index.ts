@@ -1,0 +1,133 @@
+import type { Format } from '../../formats/format.ts';
+import { DocumentReader } from '../../formats/query/documents.ts';
+import type { Clock } from '../../runtime/clock.ts';
+import { rootMessage } from '../../runtime/errors.ts';
+import type { Logger } from '../../runtime/logger.ts';
+import { nextTurn, turnMs } from '../../runtime/turns.ts';
+import type { Rows } from '../../store/rows.ts';
+import { uint32Text } from '../../store/sorted-texts.ts';
+import { FieldIndex } from '../index/field-index.ts';
+import { documentIn, type FieldIndexes } from '../index/field-indexes.ts';
+import type { Cache, MemoryBudget } from '../replica/memory-budget.ts';
+
+export interface PagingIndexOptions {
+  readonly rows: Rows;
+  readonly indexes: FieldIndexes;
+  readonly format: Format;
+  readonly memory?: MemoryBudget | undefined;
+  readonly clock: Clock;
+  readonly logger: Logger;
+}
+
+/** So many further pages of one sort show that somebody goes through all of them. */
+const pagesMin = 4;
+/** Without a page for this time, writes no longer pay for the index, and another field may have it. */
+const idleMs = 30_000;
+/** Each page examines the changed rows, so there must be few. */
+const changedMax = 10_000;
+
+/**
+ * An index on the field that a client pages through, so that not every page passes over all rows. A table has one at most, as a cache.
+ * It keeps the entries of former values, so the filter has to judge every row.
+ */
+export class PagingIndex implements Cache {
+  /** Rows whose new entries the index lacks. */
+  readonly changed = new Set<number>();
+  oldestUseMs = Number.NEGATIVE_INFINITY;
+  readonly #options: PagingIndexOptions;
+  #field: string | undefined;
+  #pages = 0;
+  #index: FieldIndex | undefined;
+  #changes = 0;
+  #isWorking = false;
+  #stopListening: (() => void) | undefined;
+
+  constructor(options: PagingIndexOptions) {
+    this.#options = options;
+  }
+
+  get bytes(): number {
+    return this.#index?.texts.bytes ?? 0;
+  }
+
+  /** Notes a page after the first of a sort by this field. undefined: it has to do without an index. */
+  forPage(field: string): FieldIndex | undefined {
+    const nowMs = this.#options.clock.monotonicMs();
+    const isIdle = nowMs - this.oldestUseMs > idleMs;
+    if (field !== this.#field && this.#index !== undefined && !isIdle) return undefined;
+    if (field !== this.#field || isIdle) {
+      this.dropOldest();
+      this.#field = field;
+      this.#pages = 0;
+    }
+    this.oldestUseMs = nowMs;
+    this.#pages += 1;
+    // An index that had to go is not made again before the client has paused.
+    if (this.#pages === pagesMin) this.#open(field);
+    return this.#index?.isBuilt ? this.#index : undefined;
+  }
+
+  /** A query that is under way notices that the index is no longer built. */
+  dropOldest(): void {
+    this.#index?.clear();
+    this.#index = undefined;
+    this.changed.clear();
+    this.#stopListening?.();
+    this.#options.memory?.caches.delete(this);
+  }
+
+  #open(field: string): void {
+    const { rows, indexes, memory, clock } = this.#options;
+    this.#index = new FieldIndex([field]);
+    this.#changes = 0;
+    memory?.caches.add(this);
+    this.#stopListening = indexes.listen({
+      changed: (id) => {
+        this.changed.add(id);
+        this.#changes += 1;
+        const isSpent = this.changed.size > changedMax || this.#changes > rows.idEnd;
+        if (isSpent || clock.monotonicMs() - this.oldestUseMs > idleMs) this.dropOldest();
+        else void this.#work();
+      },
+      invalidated: () => this.dropOldest(),
+    });
+    void this.#work();
+  }
+
+  async #work(): Promise<void> {
+    if (this.#isWorking) return;
+    this.#isWorking = true;
+    const { indexes, memory, clock, logger } = this.#options;
+    try {
+      for (await nextTurn(); this.#index !== undefined; await nextTurn()) {
+        const index = this.#index;
+        if (!indexes.isComplete || clock.monotonicMs() - this.oldestUseMs > idleMs) this.dropOldest();
+        else if (index.isBuilt && this.changed.size === 0) break;
+        else this.#addSome(index);
+        memory?.shed();
+      }
+    } catch (error) {
+      logger.error(`cannot index ${this.#field} for a client that pages: ${rootMessage(error)}`);
+      this.dropOldest();
+    }
+    this.#isWorking = false;
+  }
+
+  /** Takes one turn. */
+  #addSome(index: FieldIndex): void {
+    const { rows, format, clock } = this.#options;
+    const reader = new DocumentReader(format);
+    const untilMs = clock.monotonicMs() + turnMs;
+    const add = (id: number): boolean => {
+      const entry = rows.valueOf(id);
+      const document = entry && documentIn(reader, entry);
+      // A value that cannot be decoded now may be decoded later.
+      const read = document === 'not JSON' ? (reader.decodes ? 'lacking' : undefined) : document;
+      if (read !== undefined) for (const text of index.entriesOf(read)) index.texts.add(text + uint32Text(id));
+      return clock.monotonicMs() < untilMs;
+    };
+    for (const id of this.changed) if (this.changed.delete(id) && !add(id)) return;
+    while (index.builtTo < rows.idEnd) if (!add(index.builtTo++)) return;
+    index.builtTo = Number.POSITIVE_INFINITY;
+  }
+}

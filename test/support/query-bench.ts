@@ -1,0 +1,119 @@
+import { type Format, plain } from '../../src/formats/format.ts';
+import { tableFormat } from '../../src/formats/formats.ts';
+import { parseQuery, type Query, type QueryTexts } from '../../src/formats/query/query.ts';
+import { systemClock } from '../../src/runtime/clock.ts';
+import { ArenaStore } from '../../src/store/arena-store.ts';
+import { keyHash } from '../../src/store/key-hash.ts';
+import { Columns } from '../../src/table/columns/columns.ts';
+import { FieldIndexes } from '../../src/table/index/field-indexes.ts';
+import { KeyIndex } from '../../src/table/index/key-index.ts';
+import { EntryRun } from '../../src/table/query/entry-run.ts';
+import { groupPage } from '../../src/table/query/group-page.ts';
+import { GroupRun } from '../../src/table/query/group-run.ts';
+import { PagingIndex } from '../../src/table/query/paging-index.ts';
+import type { QueryParts, QueryResult } from '../../src/table/query/query-run.ts';
+import { MemoryBudget } from '../../src/table/replica/memory-budget.ts';
+import { silentLogger } from './kafka-log.ts';
+import { PlainStore } from './plain-store.ts';
+
+export const mebibyte = 1024 * 1024;
+
+/** Values that begin with `T` have a schema, as do those with `L`, which may be missing. In them, the text "10" stands for a time. */
+function formatWith(schema: { isHere: boolean }): Format {
+  const lacksSchema = (latin1: string) => latin1[0] === 'L' && !schema.isHere;
+  const comparable = (latin1: string) =>
+    lacksSchema(latin1)
+      ? undefined
+      : Buffer.from(latin1.slice(1), 'latin1').toString().replaceAll(':"10"', ':"\x012026-03-01"');
+  const prepare = async () => {
+    schema.isHere = true;
+  };
+  const isAsStored = (byte: number) => byte !== 0x54 && byte !== 0x4c;
+  return { ...plain.value, lacksSchema, prepare, documents: { isAsStored, shown: comparable, comparable } };
+}
+
+/** A store with columns, whose time passes only when somebody looks at the clock. */
+export class QueryBench {
+  readonly store = new ArenaStore({ tombstoneRetentionMs: 50, ordered: true, hash: keyHash([1, 2]) });
+  readonly schema = { isHere: true };
+  readonly memory: MemoryBudget;
+  readonly indexes: FieldIndexes;
+  readonly columns: Columns;
+  readonly keys: KeyIndex;
+  readonly parts: QueryParts;
+  nowMs = 1_000;
+  msPerLook = 0;
+  monotonicMs = 0;
+  readonly #plain = new PlainStore(this.store);
+  readonly #ends = [0, 0];
+
+  constructor(memoryBytes = 1024 * mebibyte) {
+    const clock = {
+      nowMs: () => this.nowMs,
+      monotonicMs: () => (this.monotonicMs += this.msPerLook),
+      after: systemClock.after,
+    };
+    const { keyValues } = tableFormat({ topic: 't', key: 'json', value: 'json', registry: undefined });
+    this.memory = new MemoryBudget(memoryBytes);
+    this.memory.add(this.store);
+    this.keys = new KeyIndex({ store: this.store, values: keyValues!, skipsBytes: false, clock });
+    const shared = {
+      rows: this.store.rows!,
+      format: formatWith(this.schema),
+      keys: this.keys,
+      clock,
+      logger: silentLogger,
+    };
+    this.indexes = new FieldIndexes(shared);
+    const isOrdered = () => this.store.isOrdered;
+    this.columns = new Columns({ ...shared, indexes: this.indexes, memory: this.memory, isOrdered });
+    const { indexes, columns } = this;
+    const paging = new PagingIndex({ ...shared, indexes, memory: this.memory });
+    this.parts = { ...shared, indexes, columns, paging, partitions: undefined, positions: () => [], timeoutMs: 1e12 };
+  }
+
+  async begin(): Promise<this> {
+    while (!this.store.buildIndex());
+    this.keys.build();
+    this.indexes.begin();
+    this.columns.begin();
+    await this.keys.working;
+    return this;
+  }
+
+  write(key: string, value: string | null, partition = 0, expiresAtMs?: number): void {
+    const [bytes, offset, timestampMs] = [Buffer.from(key), this.#ends[partition]!++, this.nowMs];
+    if (value === null) this.#plain.delete(bytes, partition, offset, this.nowMs, timestampMs);
+    else this.#plain.put(bytes, Buffer.from(value), { partition, offset, timestampMs, expiresAtMs });
+  }
+
+  fill(count: number, rowOf: (i: number) => unknown): Promise<this> {
+    for (let i = 0; i < count; i += 1) this.write(`{"id":${i}}`, JSON.stringify(rowOf(i)));
+    return this.begin();
+  }
+
+  ask(texts: QueryTexts, parts: Partial<QueryParts> = {}): Promise<QueryResult> {
+    return this.run(parseQuery(texts), parts);
+  }
+
+  async run(query: Query, changed: Partial<QueryParts>): Promise<QueryResult> {
+    const parts = { ...this.parts, ...changed };
+    if (query.grouping === undefined) return new EntryRun(parts, query).result();
+    return groupPage(query, await new GroupRun(parts, query).result());
+  }
+
+  /** It reads all rows within this call, without columns and indexes. */
+  askRows(query: Query, nowMs = this.nowMs): Promise<QueryResult> {
+    return this.run(query, {
+      columns: undefined,
+      paging: undefined,
+      indexes: { all: [], backlog: { size: 0, ids: [] }, listen: () => () => {} } as unknown as FieldIndexes,
+      format: formatWith({ isHere: true }),
+      clock: { ...systemClock, nowMs: () => nowMs, monotonicMs: () => 0 },
+    });
+  }
+
+  get fields(): string[] {
+    return this.columns.all.map(({ path }) => path.name);
+  }
+}
