@@ -16,6 +16,8 @@ export interface Bench {
   readonly name: string;
   /** The name of a bench that measures all of this too. */
   readonly partOf?: string;
+  /** A run of all benches leaves it out. */
+  readonly onlyByName?: boolean;
   /** What is compared with what, in one line. */
   readonly about: string;
   run(context: BenchContext): Promise<Measure[]>;

@@ -1,6 +1,11 @@
 import { type ChildProcess, fork } from 'node:child_process';
 import { fileURLToPath } from 'node:url';
 
+/** Node.js' options that leave a CPU profile in the folder, if there is one. */
+export function profileFlags(folder: string | undefined): string[] {
+  return folder === undefined ? [] : ['--cpu-prof', `--cpu-prof-dir=${folder}`];
+}
+
 /** A process of its own for what is measured: a fresh heap, and a processor that the one who measures does not use. */
 export class Contender {
   readonly #child: ChildProcess;
@@ -8,9 +13,8 @@ export class Contender {
 
   /** `file` stands beside this one. The process gets `task` and Node.js' `nodeOptions`, and ends when this one does. */
   constructor(file: string, task: object, profileFolder?: string, nodeOptions: readonly string[] = []) {
-    const profiling = profileFolder === undefined ? [] : ['--cpu-prof', `--cpu-prof-dir=${profileFolder}`];
     this.#child = fork(fileURLToPath(new URL(file, import.meta.url)), [JSON.stringify(task)], {
-      execArgv: [...process.execArgv, ...profiling, ...nodeOptions],
+      execArgv: [...process.execArgv, ...profileFlags(profileFolder), ...nodeOptions],
       stdio: ['ignore', 'ignore', 'pipe', 'ipc'],
     });
     this.#child.stderr!.setEncoding('utf8').on('data', (text: string) => {

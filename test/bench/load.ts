@@ -3,11 +3,12 @@ import { mkdtemp, open, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
-import { program } from '../support/cli-process.ts';
 import type { Kafka } from '../support/kafka/kafka.ts';
 import { createTopic, deleteTopic, freshTopicName } from '../support/kafka/topics.ts';
 import { NodeProcess } from '../support/node-process.ts';
+import { current } from '../support/release.ts';
 import type { Bench, Measure } from './bench.ts';
+import { profileFlags } from './contender.ts';
 import { useOf } from './process-use.ts';
 import { alternate, ratio } from './rounds.ts';
 
@@ -18,7 +19,14 @@ interface Run {
   readonly nodeUs: number;
 }
 
-const rowCount = 1_000_000;
+export interface LoadSetup {
+  readonly kafka: Kafka;
+  /** Node.js' arguments for the command and for the node. */
+  readonly program: readonly string[];
+  readonly rowCount: number;
+}
+
+const loadWithinMs = 120_000;
 const sampledRows = 1_000;
 const aim = { atLeast: 100_000 };
 /** Has a process report what it has used, as its last line. */
@@ -31,16 +39,14 @@ export const load: Bench = {
     const kafka = await start();
     const folder = await mkdtemp(join(tmpdir(), 'bitacora-bench-'));
     const [csv, records] = [join(folder, 'rows.csv'), join(folder, 'records.txt')];
-    const profile = profileFolder === undefined ? [] : ['--cpu-prof', `--cpu-prof-dir=${profileFolder}`];
-    const run = (argv: (topic: string) => readonly string[], input = '/dev/null', usesNode = false) =>
-      measure(kafka, profile, { argv, input, usesNode });
+    const setup = { kafka, program: [...profileFlags(profileFolder), ...current.program], rowCount: 1_000_000 };
     try {
-      await writeLines(csv, `${Object.keys(rowAt(0))}\n`, (i) => `${Object.values(rowAt(i))}\n`);
-      await writeLines(records, '', (i) => `${rowAt(i).sku}\t${JSON.stringify(rowAt(i))}\n`);
+      await writeCsv(csv, setup.rowCount);
+      await writeLines(records, setup.rowCount, '', (i) => `${rowAt(i).sku}\t${JSON.stringify(rowAt(i))}\n`);
       const runs = await alternate(quick ? 1 : 3, {
-        'load --topic': () => run((topic) => ['load', csv, '--key', 'sku', '--topic', topic]),
-        'load through a node': () => run(() => ['load', csv, '--key', 'sku'], undefined, true),
-        produce: () => run((topic) => ['produce', topic, '-K', '\t'], records),
+        'load --topic': () => loadToTopic(setup, csv),
+        'load through a node': () => loadThroughNode(setup, csv),
+        produce: () => measure(setup, { argv: (topic) => ['produce', topic, '-K', '\t'], input: records }),
       });
       const column = (name: keyof typeof runs, figure: keyof Run): number[] => runs[name].map((each) => each[figure]);
       const measures = (Object.keys(runs) as (keyof typeof runs)[]).flatMap((name): Measure[] => [
@@ -66,6 +72,18 @@ export const load: Bench = {
   },
 };
 
+export function writeCsv(path: string, rowCount: number): Promise<void> {
+  return writeLines(path, rowCount, `${Object.keys(rowAt(0))}\n`, (i) => `${Object.values(rowAt(i))}\n`);
+}
+
+export function loadToTopic(setup: LoadSetup, csv: string): Promise<Run> {
+  return measure(setup, { argv: (topic) => ['load', csv, '--key', 'sku', '--topic', topic] });
+}
+
+export function loadThroughNode(setup: LoadSetup, csv: string): Promise<Run> {
+  return measure(setup, { argv: () => ['load', csv, '--key', 'sku'], usesNode: true });
+}
+
 /** About 150 bytes as JSON. */
 function rowAt(i: number) {
   return {
@@ -78,11 +96,16 @@ function rowAt(i: number) {
   };
 }
 
-async function writeLines(path: string, header: string, lineAt: (i: number) => string): Promise<void> {
+export async function writeLines(
+  path: string,
+  rowCount: number,
+  header: string,
+  lineAt: (i: number) => string,
+): Promise<void> {
   const file = await open(path, 'w');
   await file.write(header);
   for (let from = 0; from < rowCount; from += 10_000) {
-    await file.write(Array.from({ length: 10_000 }, (_, i) => lineAt(from + i)).join(''));
+    await file.write(Array.from({ length: Math.min(10_000, rowCount - from) }, (_, i) => lineAt(from + i)).join(''));
   }
   await file.close();
 }
@@ -90,24 +113,30 @@ async function writeLines(path: string, header: string, lineAt: (i: number) => s
 interface Way {
   argv(topic: string): readonly string[];
   /** The file for standard input. */
-  readonly input: string;
-  readonly usesNode: boolean;
+  readonly input?: string;
+  readonly usesNode?: boolean;
 }
 
 /** Times the command from its start to its end, on a fresh topic. A node then shows that the rows are there. */
-async function measure(kafka: Kafka, profile: readonly string[], { argv, input, usesNode }: Way): Promise<Run> {
+async function measure(
+  { kafka, program, rowCount }: LoadSetup,
+  { argv, input = '/dev/null', usesNode }: Way,
+): Promise<Run> {
   const topic = freshTopicName('bench-load');
   await createTopic(kafka, topic, { config: { 'cleanup.policy': 'compact', 'min.compaction.lag.ms': '86400000' } });
   const environment = { BROKER_LIST: kafka.brokerList, KAFKA_TOPIC: topic };
-  const startNode = async (flags: readonly string[]): Promise<NodeProcess> =>
-    (await NodeProcess.start(environment, [], { program: [...flags, program] })).ready();
-  let node = usesNode ? await startNode(profile) : undefined;
+  const startNode = async (program: readonly string[]): Promise<NodeProcess> =>
+    (await NodeProcess.start(environment, [], { program })).ready();
+  let node = usesNode ? await startNode(program) : undefined;
   try {
     const env = { PATH: process.env.PATH, BROKER_LIST: kafka.brokerList, BITACORA_URL: node?.url };
-    const command = [process.execPath, ...profile, '--import', reportUse, program, ...argv(topic)];
+    const command = [process.execPath, '--import', reportUse, ...program, ...argv(topic)];
     const nodeUs = (): number => (node === undefined ? 0 : useOf(node.pid).processorUs);
     const [startedMs, nodeUsBefore] = [performance.now(), nodeUs()];
-    const { stderr } = await promisify(execFile)('sh', ['-c', 'exec "$@" < "$0"', input, ...command], { env });
+    const { stderr } = await promisify(execFile)('sh', ['-c', 'exec "$@" < "$0"', input, ...command], {
+      env,
+      timeout: loadWithinMs,
+    });
     const use = JSON.parse(stderr.trimEnd().split('\n').at(-1)!) as NodeJS.ResourceUsage;
     const run = {
       perSecond: (1_000 * rowCount) / (performance.now() - startedMs),
@@ -115,8 +144,8 @@ async function measure(kafka: Kafka, profile: readonly string[], { argv, input, 
       peakMb: use.maxRSS / 1_024,
       nodeUs: (nodeUs() - nodeUsBefore) / rowCount,
     };
-    node ??= await startNode([]);
-    await checkRows(node);
+    node ??= await startNode(current.program);
+    await checkRows(node, rowCount);
     return run;
   } finally {
     await node?.stop();
@@ -124,7 +153,7 @@ async function measure(kafka: Kafka, profile: readonly string[], { argv, input, 
   }
 }
 
-async function checkRows(node: NodeProcess): Promise<void> {
+async function checkRows(node: NodeProcess, rowCount: number): Promise<void> {
   const [table] = await node.tables();
   if (table?.keys !== rowCount) throw new Error(`the table has ${table?.keys} keys, not ${rowCount}`);
   const rows = Array.from({ length: sampledRows }, (_, i) => rowAt((i * 7_919) % rowCount));

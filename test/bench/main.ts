@@ -22,6 +22,7 @@ import { partitions } from './partitions.ts';
 import { query } from './query.ts';
 import { read } from './read.ts';
 import { redis } from './redis.ts';
+import { release } from './release.ts';
 import { replay } from './replay.ts';
 import { asJson, type BenchReport, benchTable, summaryTable } from './report.ts';
 import { restart } from './restart.ts';
@@ -60,6 +61,7 @@ const benches: readonly Bench[] = [
   nodes,
   broker,
   embed,
+  release,
 ];
 const usage = `npm run bench -- summary, or npm run bench -- [${benches.map(({ name }) => name).join('|')} ...] [--quick] [--json] [--cpu-prof=FOLDER]`;
 
@@ -106,6 +108,7 @@ const isWanted = (name: string): boolean => names.length === 0 || names.includes
 const reports: BenchReport[] = [];
 for (const bench of benches) {
   if (!isWanted(bench.name) || (bench.partOf !== undefined && isWanted(bench.partOf))) continue;
+  if (bench.onlyByName && names.length === 0) continue;
   try {
     const startedMs = performance.now();
     const report = { bench, measures: await bench.run(context) };

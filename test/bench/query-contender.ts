@@ -1,30 +1,39 @@
+import { writeFile } from 'node:fs/promises';
+import { Session } from 'node:inspector/promises';
 import { setTimeout as delay } from 'node:timers/promises';
-import type { IndexStatus } from '../../src/table/index/field-indexes.ts';
-import { built } from './built.ts';
+import type { IndexList, IndexStatus } from '../../src/table/index/field-indexes.ts';
+import { built, useBuildIn } from './built.ts';
 import { taskOf, tell } from './contender.ts';
-import { productBatches, productIndexes } from './query-documents.ts';
+import { productBatches } from './query-documents.ts';
 import { type FormatName, productFormats } from './query-formats.ts';
 import { startWholeNode } from './whole-node.ts';
 
 export interface QueryNodeTask {
   readonly brokerList: string;
-  /** An empty topic, which the process fills. */
   readonly topic: string;
   readonly format: FormatName;
   readonly environment: Readonly<Record<string, string>>;
+  /** The process first writes so many products to the topic. */
   readonly documents: number;
+  /** The checkout whose program runs. By default this one. */
+  readonly buildFolder?: string;
 }
 
 /** The node drops its columns, builds or drops its indexes, and answers with an `IndexesSet` when that is done. */
 export interface SetIndexes {
-  readonly isIndexed: boolean;
+  readonly list: IndexList;
 }
+
+/** The node starts a CPU profile, or ends it and writes it to a file. It answers with an empty message. */
+export type Profile = { readonly profile: 'start' } | { readonly profile: 'end'; readonly path: string };
 
 export interface IndexesSet {
   readonly status: readonly IndexStatus[];
+  readonly buildMs: number;
 }
 
-const { brokerList, topic, format, environment, documents } = taskOf<QueryNodeTask>();
+const { brokerList, topic, format, environment, documents, buildFolder } = taskOf<QueryNodeTask>();
+if (buildFolder !== undefined) useBuildIn(buildFolder);
 
 async function fillTopic(): Promise<void> {
   const { RecordWriter } =
@@ -40,7 +49,7 @@ async function fillTopic(): Promise<void> {
   await writer.close();
 }
 
-await fillTopic();
+if (documents > 0) await fillTopic();
 const { node, port } = await startWholeNode({
   BROKER_LIST: brokerList,
   KAFKA_TOPIC: topic,
@@ -49,15 +58,33 @@ const { node, port } = await startWholeNode({
 });
 const table = node.tables.first;
 
-async function setIndexes({ isIndexed }: SetIndexes): Promise<IndexesSet> {
+async function setIndexes({ list }: SetIndexes): Promise<IndexesSet> {
   const indexes = table.indexes!;
-  table.columns!.drop();
-  indexes.set(isIndexed ? productIndexes : []);
+  // An old release has no columns.
+  table.columns?.drop();
+  const startedMs = performance.now();
+  indexes.set(list);
   while (indexes.status.some(({ state }) => state === 'building')) await delay(10);
-  return { status: indexes.status };
+  return { status: indexes.status, buildMs: performance.now() - startedMs };
+}
+
+const session = new Session();
+
+async function profile(request: Profile): Promise<object> {
+  if (request.profile === 'start') {
+    session.connect();
+    await session.post('Profiler.enable');
+    await session.post('Profiler.start');
+  } else {
+    await writeFile(request.path, JSON.stringify((await session.post('Profiler.stop')).profile));
+    session.disconnect();
+  }
+  return {};
 }
 
 // Sorting for scans goes on after the start, and would count as the time of the first query.
 while (!table.store.isOrdered) await delay(10);
-process.on('message', (request: SetIndexes) => void setIndexes(request).then(tell));
+process.on('message', (request: SetIndexes | Profile) => {
+  void ('profile' in request ? profile(request) : setIndexes(request)).then(tell);
+});
 tell({ port });

@@ -19,7 +19,7 @@ export const brands = 1_000;
 const description = 'Light and strong, for every day and all seasons, with two years of warranty and returns for free.';
 
 /** A bijection of 32-bit numbers that looks random. */
-function scrambled(number: number): number {
+export function scrambled(number: number): number {
   const half = Math.imul(number ^ (number >>> 16), 0x45d9f3b);
   const whole = Math.imul(half ^ (half >>> 16), 0x45d9f3b);
   return (whole ^ (whole >>> 16)) >>> 0;

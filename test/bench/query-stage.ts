@@ -2,16 +2,18 @@ import { appendFile, mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { type Db, MongoClient } from 'mongodb';
+import type { IndexList } from '../../src/table/index/field-indexes.ts';
 import { Postgres } from '../support/debezium/postgres.ts';
 import { DuckDb } from '../support/duckdb.ts';
+import type { Kafka } from '../support/kafka/kafka.ts';
 import { createTopic, freshTopicName } from '../support/kafka/topics.ts';
 import { Mongod } from '../support/mongod.ts';
 import { registered, scriptedRegistry } from '../support/scripted-registry.ts';
 import type { BenchContext } from './bench.ts';
 import { Contender } from './contender.ts';
 import type { Listening } from './http-contender.ts';
-import type { IndexesSet, QueryNodeTask, SetIndexes } from './query-contender.ts';
-import { productBatches } from './query-documents.ts';
+import type { IndexesSet, Profile, QueryNodeTask, SetIndexes } from './query-contender.ts';
+import { productBatches, productIndexes } from './query-documents.ts';
 import { type FormatName, productSchema } from './query-formats.ts';
 
 const loadWithinMs = 600_000;
@@ -20,6 +22,8 @@ export interface ProductNode {
   readonly port: number;
   /** Builds or drops the indexes. Either drops the columns. */
   setIndexes(isIndexed: boolean): Promise<IndexesSet>;
+  /** Writes a CPU profile of the node during `work`. */
+  profile(path: string, work: () => Promise<unknown>): Promise<void>;
   end(): Promise<void>;
 }
 
@@ -32,7 +36,7 @@ export interface QueryStage {
   readonly duckDb: DuckDb;
 }
 
-type Stops = (() => Promise<void>)[];
+export type Stops = (() => Promise<void>)[];
 
 /** Loads all databases at once, and removes them after `use`. BENCH_ROWS sets the number of products. */
 export async function withProducts<T>(context: BenchContext, use: (stage: QueryStage) => Promise<T>): Promise<T> {
@@ -52,9 +56,11 @@ export async function withProducts<T>(context: BenchContext, use: (stage: QueryS
     const folder = await mkdtemp(join(tmpdir(), 'bitacora-products-'));
     stops.push(registry.stop, () => rm(folder, { recursive: true }));
     const mongo = { db: client.db('bench'), port: Number(new URL(mongod.url).port) };
-    const start = (format: FormatName, environment = {}): Promise<ProductNode> =>
-      startNode(context, { format, documents, environment: { DATA_DIR: join(folder, format), ...environment } }, stops);
-    await context.kafka();
+    const kafka = await context.kafka();
+    const start = async (format: FormatName, more = {}): Promise<ProductNode> => {
+      const task = { format, documents, environment: { DATA_DIR: join(folder, format), ...more } };
+      return startNode({ ...task, ...(await emptyTopic(kafka)) }, stops, productIndexes, context.profileFolder);
+    };
     const [json, Avro, Debezium] = await Promise.all([
       start('JSON'),
       start('Avro', { SCHEMA_REGISTRY_URL: registry.url }),
@@ -68,19 +74,39 @@ export async function withProducts<T>(context: BenchContext, use: (stage: QueryS
   }
 }
 
-async function startNode(
-  { kafka, profileFolder }: BenchContext,
-  task: Omit<QueryNodeTask, 'brokerList' | 'topic'>,
+export async function emptyTopic(kafka: Kafka): Promise<Pick<QueryNodeTask, 'brokerList' | 'topic'>> {
+  const topic = freshTopicName('bench-query');
+  await createTopic(kafka, topic, { config: { 'cleanup.policy': 'compact', 'min.compaction.lag.ms': '86400000' } });
+  return { brokerList: kafka.brokerList, topic };
+}
+
+/** The node has no index until `setIndexes` builds `indexes`. */
+export async function startNode(
+  task: QueryNodeTask,
   stops: Stops,
+  indexes: IndexList,
+  profileFolder?: string,
 ): Promise<ProductNode> {
-  const [broker, topic] = [await kafka(), freshTopicName('bench-query')];
-  await createTopic(broker, topic, { config: { 'cleanup.policy': 'compact', 'min.compaction.lag.ms': '86400000' } });
-  const whole: QueryNodeTask = { ...task, brokerList: broker.brokerList, topic };
-  const node = new Contender('query-contender.ts', whole, profileFolder);
+  const node = new Contender('query-contender.ts', task, profileFolder);
   const end = (): Promise<void> => node.end();
   stops.push(end);
   const { port } = await node.next<Listening>(loadWithinMs);
-  return { port, end, setIndexes: (isIndexed) => node.ask({ isIndexed } satisfies SetIndexes, loadWithinMs) };
+  const ask = <Answer>(request: SetIndexes | Profile): Promise<Answer> => node.ask(request, loadWithinMs);
+  return {
+    port,
+    end,
+    async setIndexes(isIndexed) {
+      const set = await ask<IndexesSet>({ list: isIndexed ? indexes : [] });
+      const failed = set.status.find(({ state }) => state !== 'ready');
+      if (failed !== undefined) throw new Error(`the index on ${failed.fields} has failed: ${failed.reason}`);
+      return set;
+    },
+    async profile(path, work) {
+      await ask({ profile: 'start' });
+      await work();
+      await ask({ profile: 'end', path });
+    },
+  };
 }
 
 async function loadMongo(db: Db, documents: number): Promise<void> {
@@ -93,17 +119,31 @@ async function loadMongo(db: Db, documents: number): Promise<void> {
 }
 
 async function loadSql(postgres: Postgres, duckDb: DuckDb, path: string, documents: number): Promise<void> {
-  for (const products of productBatches(documents, 10_000)) {
-    await appendFile(path, products.map((product) => `${JSON.stringify(product)}\n`).join(''));
-  }
-  await postgres.sql(`ALTER SYSTEM SET shared_buffers = '2GB'; ALTER SYSTEM SET max_wal_size = '8GB';
-    ALTER SYSTEM SET maintenance_work_mem = '512MB';
-    CREATE TABLE products (key text GENERATED ALWAYS AS (doc->>'sku') STORED, doc jsonb);`);
-  await postgres.restart();
+  await writeProducts(path, documents);
   await Promise.all([
-    postgres.sql(`\\copy products (doc) FROM '${path}'
-      ALTER TABLE products ADD PRIMARY KEY (key); VACUUM ANALYZE products; CHECKPOINT;`),
+    loadPostgres(postgres, path),
     duckDb.sql(`CREATE TABLE products AS SELECT * REPLACE (price::DECIMAL(9,2) AS price, stock::INTEGER AS stock)
       FROM read_ndjson('${path}')`),
   ]);
+}
+
+export async function writeProducts(path: string, documents: number): Promise<void> {
+  for (const products of productBatches(documents, 10_000)) {
+    await appendFile(path, products.map((product) => `${JSON.stringify(product)}\n`).join(''));
+  }
+}
+
+/** Gives PostgreSQL the memory to hold all rows, and to sort them. */
+export async function enlarge(postgres: Postgres): Promise<void> {
+  await postgres.sql(`ALTER SYSTEM SET shared_buffers = '2GB'; ALTER SYSTEM SET max_wal_size = '8GB';
+    ALTER SYSTEM SET maintenance_work_mem = '512MB';`);
+  await postgres.restart();
+}
+
+/** Loads the file of `writeProducts`. */
+export async function loadPostgres(postgres: Postgres, path: string): Promise<void> {
+  await enlarge(postgres);
+  await postgres.sql(`CREATE TABLE products (key text GENERATED ALWAYS AS (doc->>'sku') STORED, doc jsonb);
+    \\copy products (doc) FROM '${path}'
+    ALTER TABLE products ADD PRIMARY KEY (key); VACUUM ANALYZE products; CHECKPOINT;`);
 }

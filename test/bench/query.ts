@@ -23,7 +23,7 @@ const checkedQuestions = 3;
 
 type Name = 'bitacora, GET' | 'bitacora, POST' | 'MongoDB' | 'PostgreSQL';
 
-interface Load {
+export interface Load {
   readonly title: string;
   readonly connections: number;
   readonly questions: readonly Question[];
@@ -66,7 +66,7 @@ async function indexedReads({ documents, nodes: { JSON: node }, mongo, postgres 
   return [...measures, ...sizes];
 }
 
-function loadsOf(products: readonly Product[]): Load[] {
+export function loadsOf(products: readonly Product[]): Load[] {
   const aims = { MongoDB: { atLeast: 3 }, PostgreSQL: { atLeast: 1.2 } };
   const asked = products.filter((_, i) => i % Math.ceil(products.length / 50_000) === 0);
   return [
@@ -87,32 +87,15 @@ function loadsOf(products: readonly Product[]): Load[] {
 }
 
 async function compare(
-  { title, connections, questions, aims }: Load,
+  load: Load,
   databases: Readonly<Record<Name, Database>>,
   products: readonly Product[],
 ): Promise<Measure[]> {
+  const { title, connections, aims } = load;
   const runs = {} as Record<Name, () => Promise<number>>;
   for (const [name, database] of Object.entries(databases) as [Name, Database][]) {
-    for (const question of questions.slice(-checkedQuestions)) await check(name, database, question, products);
-    const requests = questions.map((question) => database.request(question));
-    const own = Array.from({ length: connections }, (_, i) => requests.filter((_, at) => at % connections === i));
-    const loop = async (durationMs: number): Promise<number> => {
-      // A scan is too long to leave out the one that ends after the round.
-      let [answers, startMs, endMs] = [0, 0, 0];
-      const requestsOf = (connection: number): Buffer[] => {
-        startMs = performance.now();
-        return own[connection]!;
-      };
-      const answerEnd = (bytes: Buffer, start: number, end: number): number => {
-        const after = database.answerEnd(bytes, start, end);
-        if (after >= 0) [answers, endMs] = [answers + 1, performance.now()];
-        return after;
-      };
-      await byteLoop({ ...database, connections, inFlight: 1, durationMs, requestsOf, answerEnd, staysAwake: false });
-      return (1_000 * answers) / (endMs - startMs);
-    };
-    await loop(warmUpMs);
-    runs[name] = () => loop(roundMs);
+    await checkAnswers(name, database, load, products);
+    runs[name] = await warmedUp(database, load);
   }
   const results = await alternate(rounds, runs);
   return [
@@ -129,8 +112,45 @@ async function compare(
   ];
 }
 
+/** Returns what runs one round, and gives the answers per second. */
+export async function warmedUp(database: Database, { connections, questions }: Load): Promise<() => Promise<number>> {
+  const requests = questions.map((question) => database.request(question));
+  const own = Array.from({ length: connections }, (_, i) => requests.filter((_, at) => at % connections === i));
+  const loop = async (durationMs: number): Promise<number> => {
+    // A scan is too long to leave out the one that ends after the round.
+    let [answers, startMs, endMs] = [0, 0, 0];
+    const requestsOf = (connection: number): Buffer[] => {
+      startMs = performance.now();
+      return own[connection]!;
+    };
+    const answerEnd = (bytes: Buffer, start: number, end: number): number => {
+      const after = database.answerEnd(bytes, start, end);
+      if (after >= 0) [answers, endMs] = [answers + 1, performance.now()];
+      return after;
+    };
+    await byteLoop({ ...database, connections, inFlight: 1, durationMs, requestsOf, answerEnd, staysAwake: false });
+    return (1_000 * answers) / (endMs - startMs);
+  };
+  await loop(warmUpMs);
+  return () => loop(roundMs);
+}
+
+export async function checkAnswers(
+  name: string,
+  database: Database,
+  load: Load,
+  products: readonly Product[],
+): Promise<void> {
+  for (const question of load.questions.slice(-checkedQuestions)) await check(name, database, question, products);
+}
+
 /** Compares the keys in an answer with those that plain JavaScript finds. All three protocols carry them as ASCII. */
-async function check(name: Name, database: Database, question: Question, products: readonly Product[]): Promise<void> {
+async function check(
+  name: string,
+  database: Database,
+  question: Question,
+  products: readonly Product[],
+): Promise<void> {
   const answer = (await answerTo(database, database.request(question))).toString('latin1');
   const keys = [...new Set(answer.match(/SKU-[\da-f]{8}/g))];
   const matches = products.filter(({ ean, category, brand, stock }) => {

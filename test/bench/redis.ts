@@ -10,6 +10,7 @@ import {
   Redis,
   type RedisCommand,
   type RedisLoad,
+  type RedisPrograms,
   redisBenchmark,
   redisCounter,
   redisKeyAt,
@@ -17,8 +18,8 @@ import {
 import { useOf } from './process-use.ts';
 import { alternate, ratio } from './rounds.ts';
 
-const keys = 20_000;
-const valueBytes = 100;
+export const keys = 20_000;
+export const valueBytes = 100;
 const rounds = 5;
 const fillKeysAtOnce = 1_000;
 
@@ -36,12 +37,12 @@ const loads = {
 } as const satisfies Record<string, RedisLoad & { readonly command: RedisCommand }>;
 type LoadName = keyof typeof loads;
 
-interface Server {
+export interface Server {
   readonly port: number;
   readonly pid: number;
 }
 
-interface Round {
+export interface Round {
   readonly perSecond: number;
   /** Processor time of the server, and of redis-benchmark, for one request. */
   readonly serverUs: number;
@@ -55,31 +56,18 @@ export const redis: Bench = {
   async run() {
     const programs = await findRedis();
     if (programs === undefined) return [];
-    const folder = await mkdtemp(join(tmpdir(), 'bitacora-bench-redis-'));
-    const port = await freePort();
-    const node = await NodeProcess.start({
-      ...{
-        BROKER_PORT: String(await freePort()),
-        DATA_DIR: folder,
-        BROKER_FLUSH: 'acks-all',
-        REDIS_PORT: String(port),
-      },
-    });
+    const node = await startRedisNode();
+    const { port } = node;
     const redis = await Redis.start(programs, { isSynced: true });
     try {
-      await node.ready();
       await redis.fill(keys, redisKeyAt, Buffer.alloc(valueBytes, 'v'));
       await fillRedisPort(port, keys, valueBytes);
-      const measure = (name: LoadName, server: Server) => async (): Promise<Round> => {
-        const { command, ...load } = loads[name];
-        const before = useOf(server.pid).processorUs;
-        const { perSecond, processorUs } = await redisBenchmark(programs, server.port, command, load);
-        const usedUs = useOf(server.pid).processorUs - before;
-        return { perSecond, serverUs: usedUs / load.requests, clientUs: processorUs / load.requests };
-      };
       const measures: Measure[] = [];
       for (const name of Object.keys(loads) as LoadName[]) {
-        const contenders = { bitacora: measure(name, { port, pid: node.pid }), Redis: measure(name, redis) };
+        const contenders = {
+          bitacora: () => redisRound(programs, name, node),
+          Redis: () => redisRound(programs, name, redis),
+        };
         await contenders.bitacora();
         measures.push(...measuresOf(name, await alternate(rounds, contenders)));
       }
@@ -90,10 +78,28 @@ export const redis: Bench = {
     } finally {
       await node.stop();
       await redis.stop();
-      await rm(folder, { recursive: true, force: true });
     }
   },
 };
+
+/** A ready node with the embedded broker, which has each write on disk before its response. `port` is its Redis port. */
+export async function startRedisNode(program?: readonly string[]): Promise<Server & { stop(): Promise<void> }> {
+  const folder = await mkdtemp(join(tmpdir(), 'bitacora-bench-redis-'));
+  const port = await freePort();
+  const environment = { BROKER_PORT: String(await freePort()), DATA_DIR: folder, BROKER_FLUSH: 'acks-all' };
+  const node = await NodeProcess.start({ ...environment, REDIS_PORT: String(port) }, [], { program });
+  const stop = (): Promise<void> => node.stop().then(() => rm(folder, { recursive: true, force: true }));
+  await node.ready().catch((error: unknown) => stop().then(() => Promise.reject(error)));
+  return { port, pid: node.pid, stop };
+}
+
+export async function redisRound(programs: RedisPrograms, name: LoadName, server: Server): Promise<Round> {
+  const { command, ...load } = loads[name];
+  const before = useOf(server.pid).processorUs;
+  const { perSecond, processorUs } = await redisBenchmark(programs, server.port, command, load);
+  const usedUs = useOf(server.pid).processorUs - before;
+  return { perSecond, serverUs: usedUs / load.requests, clientUs: processorUs / load.requests };
+}
 
 /** Sets keys at the Redis port of a node. */
 export async function fillRedisPort(port: number, keys: number, valueBytes: number): Promise<void> {

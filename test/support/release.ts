@@ -18,15 +18,15 @@ export const releases = ['42f3d97', '825b14c0'] as const;
 
 /** A built bitacora: an old one, or the one of this checkout. */
 export class Build {
-  readonly #folder: string;
+  readonly folder: string;
 
   constructor(folder: string) {
-    this.#folder = folder;
+    this.folder = folder;
   }
 
   /** For `NodeProcess.start`. */
   get program(): string[] {
-    return [join(this.#folder, 'dist/cli.js')];
+    return [join(this.folder, 'dist/cli.js')];
   }
 
   /** Starts a node. One of this checkout runs in the test's process, unless it hosts the broker. */
@@ -64,15 +64,20 @@ export class Build {
   }
 
   #load<Module>(name: string): Promise<Module> {
-    return import(pathToFileURL(join(this.#folder, `dist/${name}.js`)).href);
+    return import(pathToFileURL(join(this.folder, `dist/${name}.js`)).href);
   }
 }
 
 export const current = new Build(root);
 
-/** Builds the commit from git on first use, with its own packages. */
-export async function released(context: Context, commit: string = releases[0]): Promise<Build> {
+/** `buildOf` for a test, which gets the time for it. */
+export function released(context: Context, commit: string = releases[0]): Promise<Build> {
   context.timeout(buildWithinMs);
+  return buildOf(commit);
+}
+
+/** Builds the commit from git on first use, with its own packages. */
+export async function buildOf(commit: string): Promise<Build> {
   const folder = await keptFolder(`release-${commit}`, async (cwd) => {
     await run('git', ['archive', '--output', join(cwd, 'release.tar'), commit], { cwd: root }).catch((cause) => {
       throw new Error(`This clone does not have the release ${commit}. Run "git fetch --unshallow".`, { cause });

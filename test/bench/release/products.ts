@@ -1,0 +1,117 @@
+import { deepStrictEqual, notDeepStrictEqual } from 'node:assert/strict';
+import { join } from 'node:path';
+import { Postgres } from '../../support/debezium/postgres.ts';
+import type { Measure } from '../bench.ts';
+import { answerTo } from '../byte-loop.ts';
+import { checkAnswers, loadsOf, warmedUp } from '../query.ts';
+import { bitacoraAt, type Database, indexPostgres } from '../query-databases.ts';
+import { type Product, productAt, productIndexes } from '../query-documents.ts';
+import { emptyTopic, loadPostgres, type ProductNode, type Stops, startNode, writeProducts } from '../query-stage.ts';
+import { writeRound } from '../query-writes.ts';
+import { alternate } from '../rounds.ts';
+import { startBare } from './bare.ts';
+import {
+  against,
+  type BuildName,
+  bare,
+  both,
+  buildNames,
+  forBuilds,
+  type PartContext,
+  rounds,
+  withinBuilds,
+} from './part.ts';
+
+type Nodes = Record<BuildName, ProductNode>;
+
+const checkedWrites = 5;
+const started = new WeakMap<Stops, Promise<Nodes>>();
+
+/** Both parts use the same indexed nodes. Each has its own topic, or it would apply the other's writes. */
+function nodesOf({ kafka, builds, rows, folder, stops }: PartContext): Promise<Nodes> {
+  const start = async (name: BuildName): Promise<ProductNode> => {
+    const task = { documents: rows, buildFolder: builds[name].folder, environment: { DATA_DIR: join(folder, name) } };
+    const node = await startNode(
+      { ...task, format: 'JSON', ...(await emptyTopic(await kafka())) },
+      stops,
+      productIndexes,
+    );
+    await node.setIndexes(true);
+    return node;
+  };
+  if (!started.has(stops)) started.set(stops, forBuilds(start));
+  return started.get(stops)!;
+}
+
+async function startPostgres({ rows, folder, stops }: PartContext): Promise<Database> {
+  const postgres = await Postgres.launch();
+  stops.push(() => postgres.stop());
+  const path = join(folder, 'products.jsonl');
+  await writeProducts(path, rows);
+  await loadPostgres(postgres, path);
+  return indexPostgres(postgres);
+}
+
+export async function* queriesPart(context: PartContext): AsyncGenerator<Measure[]> {
+  const { rows, stops, profileFolder } = context;
+  const [nodes, PostgreSQL] = await both(nodesOf(context), startPostgres(context));
+  const databases = { ...(await forBuilds((name) => bitacoraAt(nodes[name].port, 'GET'))), PostgreSQL };
+  const ours = databases['this build'];
+  const products = Array.from({ length: rows }, (_, i) => productAt(i));
+  const [one, top] = loadsOf(products);
+  for (const [load, aim] of [
+    [one!, 1.2],
+    [top!, 1],
+  ] as const) {
+    const runs: Record<string, () => Promise<number>> = {};
+    for (const [name, database] of Object.entries(databases)) {
+      await checkAnswers(name, database, load, products);
+      runs[name] = await warmedUp(database, load);
+    }
+    const question = load.questions[0]!;
+    const answer = (await answerTo(ours, ours.request(question))).toString('latin1');
+    const { port } = await startBare({ linesPerRequest: 3, answer }, stops);
+    runs[bare] = await warmedUp(bitacoraAt(port, 'GET'), load);
+    const rates = await alternate(rounds, runs);
+    // A node may answer in another way after it has seen many queries.
+    await checkAnswers('this build', ours, load, products);
+    yield against(load.title, rates, 'PostgreSQL', aim);
+    if (!profileFolder) continue;
+    const run = runs['this build']!;
+    await nodes['this build'].profile(join(profileFolder, `${question.kind}.cpuprofile`), () => run().then(run));
+  }
+}
+
+export async function* writesPart(context: PartContext): AsyncGenerator<Measure[]> {
+  const nodes = await nodesOf(context);
+  const run = async (node: ProductNode, isIndexed: boolean): Promise<number> => {
+    await node.setIndexes(isIndexed);
+    const rate = await writeRound(node.port)();
+    if (isIndexed) await checkWrites(node);
+    return rate;
+  };
+  const runs: Record<string, () => Promise<number>> = {};
+  for (const name of buildNames) {
+    await run(nodes[name], true);
+    runs[`${name}, three indexes`] = () => run(nodes[name], true);
+    runs[`${name}, none`] = () => run(nodes[name], false);
+  }
+  yield withinBuilds('writes', await alternate(rounds, runs), ['three indexes', 'none'], 0.75);
+  if (!context.profileFolder) return;
+  const node = nodes['this build'];
+  await node.setIndexes(true);
+  await node.profile(join(context.profileFolder, 'indexed.cpuprofile'), writeRound(node.port));
+}
+
+/** Checks that products have changed, and that the index finds them by their new number. */
+async function checkWrites({ port }: ProductNode): Promise<void> {
+  const read = async (path: string): Promise<string> => (await fetch(`http://127.0.0.1:${port}${path}`)).text();
+  for (let number = 0; number < checkedWrites; number += 1) {
+    const first = productAt(number);
+    const product = JSON.parse(await read(`/rpc?key=${first.sku}`)) as Product;
+    notDeepStrictEqual(product, first, `${first.sku} was not written`);
+    const answer = await read(`/rpc/query?where={"ean":${product.ean}}&limit=1`);
+    const { index } = JSON.parse(answer) as { index: string };
+    deepStrictEqual([index, answer.includes(first.sku)], ['ean', true], `the index lacks ${first.sku}: ${answer}`);
+  }
+}
