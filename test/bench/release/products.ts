@@ -108,7 +108,8 @@ async function checkWrites({ port }: ProductNode): Promise<void> {
   const read = async (path: string): Promise<string> => (await fetch(`http://127.0.0.1:${port}${path}`)).text();
   for (let number = 0; number < checkedWrites; number += 1) {
     const first = productAt(number);
-    const product = JSON.parse(await read(`/rpc?key=${first.sku}`)) as Product;
+    const { value } = JSON.parse(await read(`/rpc?key=${first.sku}`)) as { value: string };
+    const product = JSON.parse(value) as Product;
     notDeepStrictEqual(product, first, `${first.sku} was not written`);
     const answer = await read(`/rpc/query?where={"ean":${product.ean}}&limit=1`);
     const { index } = JSON.parse(answer) as { index: string };

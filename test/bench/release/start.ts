@@ -65,5 +65,6 @@ function isReady({ url }: NodeProcess): Promise<boolean> {
 
 async function checkWrite(node: NodeProcess): Promise<void> {
   await node.fetch('/rpc?key=first', { method: 'POST', body: 'written' });
-  strictEqual(await (await node.fetch('/rpc?key=first')).text(), 'written');
+  const { value } = (await (await node.fetch('/rpc?key=first')).json()) as { value?: string };
+  strictEqual(value, 'written');
 }
