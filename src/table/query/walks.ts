@@ -52,7 +52,9 @@ export function walksOf(query: Query, plan: Plan | undefined, rows: Rows, best: 
   // The index has to give all its entries, and a walk by key only as many rows as have a page of matches.
   const rival = (): Walk | undefined =>
     mayEstimate && size() ** 2 < limit * rows.idEnd ? undefined : keyWalks(query, true, rows, best);
-  const walk = isByKey ? raced(chained(walks), rival, Math.max(turnRowsMin, 2 * limit), everyRow) : chained(walks);
+  // A turn counts only the client's own records, so one by key could pass over all those of others.
+  const mayRace = isByKey && query.recordKeys === undefined;
+  const walk = mayRace ? raced(chained(walks), rival, Math.max(turnRowsMin, 2 * limit), everyRow) : chained(walks);
   return [mayEstimate ? whileItPays(walk, (seen) => Math.min(seen, size()), everyRow, rows) : walk];
 }
 
@@ -156,7 +158,8 @@ function indexWalk(stretch: Stretch, { order, after }: Query, best: Best): Walk 
       }
       if (descends ? text < from : text >= to) break;
       const first = !decides ? undefined : sortedAfter === undefined ? '' : text.slice(sortedAfter.length, -idChars);
-      if (examine(idIn(text), first)) continue;
+      // The columns that a row fills may push a paging index out of memory.
+      if (examine(idIn(text), first) && index.isBuilt) continue;
       if (descends) to = text;
       else from = `${text}\0`;
       return false;

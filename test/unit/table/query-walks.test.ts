@@ -26,6 +26,18 @@ describe('the walks of a query', () => {
     return found;
   }
 
+  async function readsOf(query: Query): Promise<number> {
+    const { rows } = bench.parts;
+    const read = rows.valueOf.bind(rows);
+    let reads = 0;
+    rows.valueOf = (id) => {
+      reads += 1;
+      return read(id);
+    };
+    await bench.run(query, {});
+    return reads;
+  }
+
   afterEach(() => bench.indexes.stop());
 
   for (const isPrivate of [false, true]) {
@@ -47,19 +59,26 @@ describe('the walks of a query', () => {
     expect((await checked(parseQuery({ where: '{"last":true}', limit: 10 }))).examined).to.be.at.most(2 * count! + 256);
   });
 
+  it('keep to the index for a client that has few of the records', async () => {
+    bench = new QueryBench();
+    bench.indexes.set([['key']]);
+    // The text covers the bytes at which a record has its key.
+    await bench.fill(rowCount, (i) => ({ key: (String(i) >= '96' ? 'o' : 'x').repeat(80) }));
+    while (!bench.indexes.all[0]!.isBuilt) await nextTurn();
+    const query = {
+      ...parseQuery({ where: '{"key":{"$prefix":"o"}}' }),
+      recordKeys: [Buffer.from('o')],
+      isPrivate: true,
+    };
+    expect((await checked(query)).entries).to.have.length(query.limit);
+    expect(await readsOf(query)).to.be.below(1_000);
+  });
+
   it('leave a sorted index for the columns if few of its rows match', async () => {
     await fill([['b']]);
     const query = parseQuery({ where: '{"a":3,"last":true}', sort: ['-b'] });
     await checked(query);
-    const { rows } = bench.parts;
-    const read = rows.valueOf.bind(rows);
-    let reads = 0;
-    rows.valueOf = (id) => {
-      reads += 1;
-      return read(id);
-    };
-    await bench.run(query, {});
-    expect(reads).to.be.below(rowCount / 4);
+    expect(await readsOf(query)).to.be.below(rowCount / 4);
   });
 
   describe('through the pages of a sort without an index', () => {
@@ -116,6 +135,21 @@ describe('the walks of a query', () => {
       bench.parts.paging!.dropOldest();
       expect((await page).examined).to.be.above(rowCount);
     });
+
+    for (const sort of [['b'], ['-b']]) {
+      it(`miss no row of ${sort} if the columns of a page push the index out of memory`, async () => {
+        await fill([]);
+        await pages(parseQuery({ sort }), 8);
+        const { after } = await bench.ask({ sort });
+        const { memory, parts } = bench;
+        const cachedBytes = [...memory.caches].reduce((sum, { bytes }) => sum + bytes, 0);
+        const liveBytes = Math.floor(memory.bytesMax * 0.9) - memory.usedBytes - cachedBytes;
+        memory.add({ memory: { ...bench.store.memory, tableBytes: 0, indexBytes: 0, liveBytes } });
+        bench.msPerLook = 1e-6;
+        await checked({ ...parseQuery({ where: '{"a":3}', sort }), after });
+        expect(parts.paging!.bytes).to.equal(0);
+      });
+    }
 
     it('make no index for a client with prefixes', async () => {
       await fill([]);
