@@ -161,7 +161,8 @@ export class Reader {
 
   async #shown(output: string): Promise<string> {
     let text = output;
-    for (const [inPage, port] of this.#ports) text = text.replaceAll(`:${port}`, `:${inPage}`);
+    // A timestamp may begin with the digits of a port.
+    for (const [inPage, port] of this.#ports) text = text.replaceAll(new RegExp(`:${port}(?!\\d)`, 'g'), `:${inPage}`);
     return withoutChance(text);
   }
 }
