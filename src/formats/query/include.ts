@@ -42,16 +42,8 @@ export interface Include {
 const members = ['table', 'key', 'on', 'where', 'fields', 'sort', 'limit', 'include'];
 const example = '{"customer":{"table":"customers","key":"customer_id"}}';
 
-/** A program asks for the same includes again and again. */
-let lastParsed: { readonly text: string; readonly includes: readonly Include[] } | undefined;
-
 /** Reads names with commas between them, an array of names, or an object of includes. Throws `parameter_invalid`. */
 export function parseIncludes(text: string): readonly Include[] {
-  if (text !== lastParsed?.text) lastParsed = { text, includes: includesOfText(text) };
-  return lastParsed.includes;
-}
-
-function includesOfText(text: string): readonly Include[] {
   if (Buffer.byteLength(text) > includeLimits.textBytes)
     throw invalid(`"include" may have up to ${includeLimits.textBytes} bytes.`);
   if (!/^\s*[[{]/.test(text)) return named(text.split(','));

@@ -33,7 +33,6 @@ function jsonIn(path: Path, parent: Document): string | undefined {
 /** The text that `?key=` would have for the values. `quotesStrings`: the keys are JSON. undefined: there is none. */
 export function keyTextOf({ names }: Link, values: readonly string[], quotesStrings: boolean): Buffer | undefined {
   let text = values[0]!;
-  if (names.length === 0 && /^[1-9]\d{0,19}$/.test(text)) return Buffer.from(text, 'latin1');
   if (names.length > 0) text = `{${names.map((name, i) => `${JSON.stringify(name)}:${values[i]}`).join()}}`;
   else if (/^[-\d]/.test(text)) text = /^[1-9]\d*$/.test(text) ? text : plainNumber(text);
   else if (text.startsWith('"') && !quotesStrings) text = JSON.parse(text) as string;
