@@ -19,7 +19,12 @@ export const tags = {
 const words: Readonly<Record<string, string>> = { null: tags.null, false: '\x08', true: '\x09' };
 const end = '\x00';
 const exponentMax = 0x7fff;
-const plainNumberBytesMax = 64;
+/** The sort text of such a number is no longer either. */
+export const plainNumberBytesMax = 64;
+const zeroByte = tags.zero.charCodeAt(0);
+const aboveByte = tags.above.charCodeAt(0);
+const belowByte = tags.below.charCodeAt(0);
+const numberBytes = Buffer.alloc(plainNumberBytesMax);
 const asciiWithoutEscapes = /^[ -[\]-~]*$/;
 /** Keys may be maps, each with names of its own. */
 const ordersMax = 64;
@@ -181,7 +186,13 @@ export function numberText(number: string, clamps = false): string {
 
 /** Like `numberText`, but faster. undefined: the bytes are not just digits with a sign and a point, or are many. */
 export function plainNumberText(bytes: Buffer, start: number, end: number): string | undefined {
-  if (end - start > plainNumberBytesMax) return undefined;
+  const length = writePlainNumber(bytes, start, end, numberBytes, 0);
+  return length < 0 ? undefined : shortText(numberBytes, 0, length);
+}
+
+/** Writes what `plainNumberText` returns to `to`, and returns its end, or -1. */
+export function writePlainNumber(bytes: Buffer, start: number, end: number, to: Buffer, toStart: number): number {
+  if (end - start > plainNumberBytesMax) return -1;
   const mask = bytes[start] === 0x2d ? 0xff : 0;
   let first = -1;
   let last = -1;
@@ -192,18 +203,29 @@ export function plainNumberText(bytes: Buffer, start: number, end: number): stri
       if (first < 0) first = at;
       last = at;
     } else if (byte === 0x2e && point === end) point = at;
-    else if (byte !== 0x30) return undefined;
+    else if (byte !== 0x30) return -1;
   }
-  if (first < 0) return tags.zero;
+  let size = toStart;
+  to[size++] = first < 0 ? zeroByte : mask === 0 ? aboveByte : belowByte;
+  if (first < 0) return size;
   const biased = (first < point ? point - first : point + 1 - first) + exponentMax;
-  const codes = [(mask === 0 ? tags.above : tags.below).charCodeAt(0), (biased >> 8) ^ mask, (biased & 0xff) ^ mask];
+  to[size++] = (biased >> 8) ^ mask;
+  to[size++] = (biased & 0xff) ^ mask;
   for (let at = first; at <= last; ) {
     const tens = bytes[at]! - 0x30;
     at += at + 1 === point ? 2 : 1;
-    codes.push((tens * 10 + (at <= last ? bytes[at]! - 0x30 : 0) + 1) ^ mask);
+    to[size++] = (tens * 10 + (at <= last ? bytes[at]! - 0x30 : 0) + 1) ^ mask;
     at += at + 1 === point ? 2 : 1;
   }
-  codes.push(mask);
+  to[size++] = mask;
+  return size;
+}
+
+/** The bytes as latin1. For a few, this is faster than a call into Node.js. */
+export function shortText(bytes: Buffer, start: number, end: number): string {
+  if (end - start > 24) return bytes.toString('latin1', start, end);
+  const codes: number[] = [];
+  for (let at = start; at < end; at += 1) codes.push(bytes[at]!);
   return String.fromCharCode(...codes);
 }
 

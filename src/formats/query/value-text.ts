@@ -15,7 +15,7 @@ import {
   valueAfter,
 } from '../json/bytes.ts';
 import { depthMax } from '../json/depth.ts';
-import { closed, numberText, plainNumberText, tags } from '../sort-text.ts';
+import { closed, numberText, plainNumberText, tags, writePlainNumber } from '../sort-text.ts';
 import { timeForms } from '../times/time.ts';
 
 // The sort texts of queries. They differ from those of keys in objects, whose fields compare in their written order, as in MongoDB.
@@ -36,6 +36,7 @@ export const kinds = {
 } as const satisfies Record<string, Kind>;
 
 export const nullText = tags.null;
+const stringByte = tags.string.charCodeAt(0);
 
 /** A field that is missing counts as null. */
 export function kindAt({ bytes }: Document, at: number): Kind {
@@ -75,6 +76,29 @@ export function textAt(document: Document, at: number, lengthMax = Number.POSITI
   }
   if (kind === kinds.boolean) return bytes[at] === 0x66 ? '\x08' : '\x09';
   return nullText;
+}
+
+/** Writes the first `lengthMax` bytes of what `textAt` returns, and returns their end. `lengthMax` is at least `plainNumberBytesMax`. */
+export function writeText(document: Document, at: number, to: Buffer, start: number, lengthMax: number): number {
+  const { bytes, end } = document;
+  const kind = kindAt(document, at);
+  if (kind === kinds.number) {
+    const after = writePlainNumber(bytes, at, skipValue(bytes, at, end), to, start);
+    if (after >= 0) return after;
+  } else if (kind === kinds.string) {
+    const first = isTimeAt(document, at) ? at + 2 : at + 1;
+    let size = start;
+    to[size++] = stringByte;
+    for (let i = first, limit = Math.min(end, first + lengthMax - 2); i < limit && bytes[i] !== backslash; i += 1) {
+      if (bytes[i] === quote) {
+        to[size++] = 0;
+        to[size++] = 1;
+        return size;
+      }
+      to[size++] = bytes[i]!;
+    }
+  }
+  return start + to.write(textAt(document, at, lengthMax), start, lengthMax, 'latin1');
 }
 
 function nestedText(document: Document, at: number, kind: Kind, lengthMax: number, depth: number): string {

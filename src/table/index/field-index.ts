@@ -1,8 +1,8 @@
-import type { Document } from '../../formats/json/bytes.ts';
+import { type Document, missing } from '../../formats/json/bytes.ts';
+import type { NoDocument } from '../../formats/query/documents.ts';
 import { Path } from '../../formats/query/path.ts';
-import { nullText, textAt } from '../../formats/query/value-text.ts';
-import type { IdSet } from '../../store/sorted-texts.ts';
-import { SortedTexts } from '../../store/sorted-texts.ts';
+import { writeText } from '../../formats/query/value-text.ts';
+import { copyText, IdSet, SortedTexts, TextList, TextSorter } from '../../store/sorted-texts.ts';
 import type { SchemaSample } from './schema-samples.ts';
 
 /** The first character of an entry. A query looks into each section. */
@@ -18,14 +18,20 @@ export const sections = {
 /** Longer sort texts are cut. */
 export const textBytesMax = 256;
 const entriesMax = 256;
-const unindexed: readonly string[] = [sections.unindexed];
+export const idBytes = 4;
+const singleByte = sections.single.charCodeAt(0);
+const severalByte = sections.several.charCodeAt(0);
+const unindexedByte = sections.unindexed.charCodeAt(0);
+
+/** The sort texts of one document, field after field. Those of field `i` begin at `firstValues[i]`. */
+const values = new TextList();
+const firstValues = [0];
+let valuesMax = 0;
 
 /** An index as a snapshot has it. */
 export interface SavedIndex {
   /** The pieces of `SortedTexts` that are not loaded yet. */
   readonly pieces: Buffer[];
-  /** The ids that have changed since the dump began. The pieces do not count for them, so the build indexes their values. */
-  readonly changed: IdSet;
   /** undefined once they are checked. No piece is loaded before. */
   samples: readonly SchemaSample[] | undefined;
 }
@@ -39,13 +45,17 @@ export class FieldIndex {
   readonly texts = new SortedTexts();
   /** It has the keys with ids below this. */
   builtTo = 0;
-  /** Set until it is built. It then also has those keys from `builtTo` on that are loaded and have not changed. */
+  /** The entries of ids below this come in order, from `sorter` or `saved`. It has those of them that are loaded and have not changed. */
+  sortedTo = 0;
+  /** The ids below `sortedTo` whose sorted entries are out of date. */
+  changed = noIds();
+  /** Each of these is set until its entries are loaded. */
+  sorter: TextSorter | undefined = new TextSorter();
   saved: SavedIndex | undefined;
   /** Why it was given up, as text for users. */
   failure: string | undefined;
   /** Set if it was given up for lack of memory: it is tried again once so much is free. */
   retryBytes: number | undefined;
-  #values: string[] = [];
 
   constructor(fields: readonly string[]) {
     this.name = fields.join();
@@ -57,33 +67,101 @@ export class FieldIndex {
     return this.builtTo === Number.POSITIVE_INFINITY;
   }
 
-  /** The entries of a document, without the id. One may come several times. */
-  entriesOf(document: Document | 'lacking'): readonly string[] {
-    if (document === 'lacking') return unindexed;
-    let entries = [''];
+  get bytes(): number {
+    return this.texts.bytes + (this.sorter?.bytes ?? 0);
+  }
+
+  /** Adds the entries of a row to the list, and returns that. One may come several times. */
+  writeEntries(document: Document | NoDocument, id: number, list: TextList): TextList {
+    if (typeof document === 'string') return document === 'lacking' ? writeEntry(list, unindexedByte, 0, 0, id) : list;
+    const { paths } = this;
+    let count = 1;
     let isSingle = true;
-    for (const path of this.paths) {
-      const values: string[] = [];
-      this.#values = values;
-      if (path.some(document, this.#visit) || values.length * entries.length > entriesMax) return unindexed;
-      if (values.length === 0) values.push(nullText);
-      isSingle &&= !path.hasMetArray && values[0]!.length < textBytesMax;
-      if (isSingle) entries[0] += values[0]!;
-      else entries = entries.flatMap((entry) => values.map((value) => entry + value));
+    values.clear();
+    for (let i = 0; i < paths.length; i += 1) {
+      const { count: first, end } = values;
+      valuesMax = first + entriesMax;
+      paths[i]!.some(document, addValue);
+      if (values.count === first) addValue(document, missing, false);
+      count *= values.count - first;
+      if (count > entriesMax) return writeEntry(list, unindexedByte, 0, 0, id);
+      isSingle &&= !paths[i]!.hasMetArray && values.end - end < textBytesMax;
+      firstValues[i + 1] = values.count;
     }
-    return isSingle ? [sections.single + entries[0]] : entries.map((entry) => sections.several + entry);
+    for (let i = 0; i < count; i += 1) writeEntry(list, isSingle ? singleByte : severalByte, paths.length, i, id);
+    return list;
+  }
+
+  /** The same as strings, without the id. */
+  entriesOf(document: Document | 'lacking'): string[] {
+    const list = this.writeEntries(document, 0, new TextList());
+    return Array.from({ length: list.count }, (_, i) => list.stringAt(i).slice(0, -idBytes));
+  }
+
+  /** Takes its entries from a snapshot. `changed`: the ids that have changed since the dump began. */
+  restore(saved: SavedIndex, changed: IdSet): void {
+    this.clear();
+    this.saved = saved;
+    this.changed = changed;
+    this.sorter = undefined;
+    this.sortedTo = Number.MAX_SAFE_INTEGER;
+  }
+
+  /** Call this for a row from `builtTo` on that has changed. The build then inserts its entries. */
+  outdate(id: number): void {
+    if (id < this.sortedTo) this.changed.add(id);
+  }
+
+  /** Once all sorted entries are loaded: moves `builtTo` to the next id that it lacks, and returns that. */
+  passSorted(): number {
+    if (this.builtTo < this.sortedTo) this.builtTo = Math.min(this.changed.firstFrom(this.builtTo), this.sortedTo);
+    return this.builtTo;
+  }
+
+  finish(): void {
+    this.builtTo = Number.POSITIVE_INFINITY;
+    this.changed = noIds();
   }
 
   clear(): void {
     this.texts.clear();
     this.builtTo = 0;
+    this.sortedTo = 0;
+    this.changed = noIds();
+    this.sorter = new TextSorter();
     this.saved = undefined;
     this.failure = undefined;
     this.retryBytes = undefined;
   }
+}
 
-  readonly #visit = (document: Document, at: number, isSpread: boolean): boolean =>
-    !isSpread && this.#values.push(cut(textAt(document, at, textBytesMax))) > entriesMax;
+function noIds(): IdSet {
+  return new IdSet(Buffer.alloc(0));
+}
+
+function addValue(document: Document, at: number, isSpread: boolean): boolean {
+  if (!isSpread) values.push(writeText(document, at, values.reserve(textBytesMax), values.end, textBytesMax));
+  return values.count > valuesMax;
+}
+
+/** Adds one of the combinations of `values`. */
+function writeEntry(list: TextList, section: number, fields: number, combination: number, id: number): TextList {
+  const { bytes, starts } = values;
+  const to = list.reserve(1 + fields * textBytesMax + idBytes);
+  let at = list.end;
+  to[at++] = section;
+  for (let i = 0, left = combination; i < fields; i += 1) {
+    let value = firstValues[i]!;
+    if (left > 0) {
+      const count = firstValues[i + 1]! - value;
+      value += left % count;
+      left = Math.floor(left / count);
+    }
+    at = copyText(to, at, bytes, starts[value]!, starts[value + 1]!);
+  }
+  for (let shift = 24; shift >= 0; shift -= 8) to[at++] = id >>> shift;
+  list.push(at);
+  return list;
 }
 
 export function cut(text: string): string {

@@ -8,10 +8,11 @@ import { nextTurn, turnMs } from '../../runtime/turns.ts';
 import type { EntryCursor } from '../../store/entry-layout.ts';
 import type { RowObserver, Rows } from '../../store/rows.ts';
 import type { IdSet } from '../../store/sorted-texts.ts';
-import { uint32Text } from '../../store/sorted-texts.ts';
+import { TextList, uint32Text } from '../../store/sorted-texts.ts';
 import type { MemoryBudget } from '../replica/memory-budget.ts';
 import { Backlog } from './backlog.ts';
 import { FieldIndex, type SavedIndex, sections } from './field-index.ts';
+import { IndexBuilder } from './index-builder.ts';
 import { SchemaSamples } from './schema-samples.ts';
 
 /** For each index, its fields. */
@@ -41,9 +42,6 @@ export interface RowListener {
   invalidated?(): void;
 }
 
-const none: readonly string[] = [];
-/** A step of the build looks at the clock after so many bytes. */
-const bytesPerLook = 32 * 1024;
 /** While the backlog is overrun, each change indexes so many of its keys. */
 const keysPerChange = 2;
 const lookForRoomMs = 2_000;
@@ -64,7 +62,9 @@ export class FieldIndexes implements RowObserver {
   /** Replaced, never changed, so that a listener may leave during a call. */
   #listeners: readonly RowListener[] = [];
   /** For each index, the entries of the key that is changing. */
-  readonly #before: (readonly string[])[] = [];
+  #before: readonly TextList[] = [];
+  readonly #entries = new TextList();
+  readonly #builder: IndexBuilder;
   /** The store does not announce a new key. */
   #changingId: number | undefined;
   #isComplete = false;
@@ -76,12 +76,14 @@ export class FieldIndexes implements RowObserver {
     this.#reader = new DocumentReader(options.format);
     this.samples = new SchemaSamples(options.rows, options.format);
     this.backlog = new Backlog(options.rows, options.clock);
+    const { rows, format, memory, clock } = options;
+    this.#builder = new IndexBuilder({ rows, format, memory, clock, documentOf: (entry) => this.#documentIn(entry) });
     options.rows.observer = this;
     options.format.schemas?.onChange(() => this.#rebuild());
   }
 
   get bytes(): number {
-    return this.all.reduce((sum, { texts }) => sum + texts.bytes, 0);
+    return this.all.reduce((sum, { bytes }) => sum + bytes, 0);
   }
 
   /** Whether memory has the whole topic, and the table is in use. */
@@ -90,11 +92,11 @@ export class FieldIndexes implements RowObserver {
   }
 
   get status(): IndexStatus[] {
-    return this.all.map(({ fields, failure, isBuilt, texts }) => ({
+    return this.all.map(({ fields, failure, isBuilt, bytes }) => ({
       fields,
       state: failure !== undefined ? 'failed' : isBuilt ? 'ready' : 'building',
       reason: failure,
-      bytes: texts.bytes,
+      bytes,
     }));
   }
 
@@ -105,6 +107,7 @@ export class FieldIndexes implements RowObserver {
     // A query that is under way notices that its index is no longer built.
     for (const index of this.all) if (!all.includes(index)) index.clear();
     this.all = all;
+    this.#before = all.map(() => new TextList());
     void this.#build();
   }
 
@@ -151,12 +154,15 @@ export class FieldIndexes implements RowObserver {
     const { all } = this;
     let document: Document | NoDocument | undefined;
     for (let i = 0; i < all.length; i += 1) {
-      if (id >= all[i]!.builtTo) {
-        if (all[i]!.saved !== undefined) this.#unload(all[i]!, id);
-        continue;
-      }
+      const index = all[i]!;
+      const { builtTo, sortedTo, changed, texts } = index;
+      if (id >= builtTo && (id >= sortedTo || texts.bytes === 0 || changed.has(id))) continue;
       document ??= this.#documentOf(id);
-      this.#before[i] = document === 'not JSON' ? none : all[i]!.entriesOf(document);
+      const entries = index.writeEntries(document, id, this.#before[i]!.clear());
+      if (id < builtTo) continue;
+      // The build may have loaded them, and will insert the new ones.
+      texts.deleteAll(index.writeEntries('lacking', id, entries));
+      entries.clear();
     }
   }
 
@@ -176,20 +182,23 @@ export class FieldIndexes implements RowObserver {
   #replaceEntries(id: number): void {
     const { all } = this;
     let document: Document | NoDocument | undefined;
-    const suffix = uint32Text(id);
     for (let i = 0; i < all.length; i += 1) {
-      const { builtTo, texts, saved } = all[i]!;
-      saved?.changed.add(id);
-      if (id >= builtTo) continue;
+      const index = all[i]!;
+      if (id >= index.builtTo) {
+        index.outdate(id);
+        continue;
+      }
       document ??= this.#documentOf(id);
-      const after = document === 'not JSON' ? none : all[i]!.entriesOf(document);
-      let before = this.#before[i] ?? none;
-      this.#before[i] = none;
+      const { texts } = index;
+      const after = index.writeEntries(document, id, this.#entries.clear());
+      const before = this.#before[i]!;
       // The schema of the value may have come since it was indexed.
-      if (this.#reader.decodes && before !== none && texts.delete(sections.unindexed + suffix)) before = none;
-      if (before.length === 1 && after.length === 1 && before[0] === after[0]) continue;
-      for (const entry of before) texts.delete(entry + suffix);
-      for (const entry of after) texts.add(entry + suffix);
+      if (this.#reader.decodes && before.count > 0 && texts.delete(sections.unindexed + uint32Text(id))) before.clear();
+      if (!before.equals(after)) {
+        texts.deleteAll(before);
+        texts.addAll(after);
+      }
+      before.clear();
     }
   }
 
@@ -202,7 +211,7 @@ export class FieldIndexes implements RowObserver {
       const bytes = Buffer.from(earlier?.latin1 ?? '', 'latin1');
       const read = earlier && this.#reader.read(bytes, 0, bytes.length, earlier.contentType);
       for (const [i, index] of this.all.entries()) {
-        this.#before[i] = typeof read === 'object' && index.isBuilt ? index.entriesOf(read) : none;
+        if (typeof read === 'object' && index.isBuilt) index.writeEntries(read, id, this.#before[i]!.clear());
         // A value that cannot be decoded has this entry.
         if (typeof read === 'string') index.texts.delete(sections.unindexed + uint32Text(id));
       }
@@ -230,22 +239,16 @@ export class FieldIndexes implements RowObserver {
 
   #documentOf(id: number): Document | NoDocument {
     const entry = this.#options.rows.valueOf(id);
-    if (entry === undefined) return 'not JSON';
+    return entry === undefined ? 'not JSON' : this.#documentIn(entry);
+  }
+
+  #documentIn(entry: EntryCursor): Document | NoDocument {
     this.samples.note(entry);
     const document = documentIn(this.#reader, entry);
-    if (document !== 'not JSON' || !this.#reader.decodes) return document;
+    if (typeof document === 'object' || document === 'lacking' || !this.#reader.decodes) return document;
     // A value that cannot be decoded now may be decoded later, when somebody has registered its schema.
     const { latin1, contentType } = entry.copy();
     return this.#options.format.documents!.isAsStored(latin1.charCodeAt(0), contentType) ? document : 'lacking';
-  }
-
-  /** Removes the entries that a saved index has loaded for a key. */
-  #unload(index: FieldIndex, id: number): void {
-    const { saved, texts } = index;
-    if (saved!.samples !== undefined || saved!.changed.has(id)) return;
-    const document = this.#documentOf(id);
-    const entries = document === 'not JSON' ? none : index.entriesOf(document);
-    for (const entry of [sections.unindexed, ...entries]) texts.delete(entry + uint32Text(id));
   }
 
   async #build(): Promise<void> {
@@ -260,10 +263,14 @@ export class FieldIndexes implements RowObserver {
       if (open.length === 0) break;
       try {
         this.#options.memory?.requireRoom(0);
-        const first = open.find(({ saved }) => saved !== undefined);
-        await (first === undefined ? this.#buildSome(open) : this.#loadSome(first, first.saved!));
+        // An index from a snapshot does not wait for new ones.
+        const loaded = open.filter(({ sorter, saved }) => sorter === undefined && saved === undefined);
+        const first = loaded.length > 0 ? undefined : open.find(({ saved }) => saved !== undefined);
+        const next = loaded.length > 0 ? loaded : open;
+        await (first === undefined ? this.#builder.buildSome(next) : this.#loadSome(first, first.saved!));
+        this.#options.memory?.requireRoom(0);
       } catch (error) {
-        const takenBytes = open.reduce((sum, { texts }) => sum + texts.bytes, 0);
+        const takenBytes = open.reduce((sum, { bytes }) => sum + bytes, 0);
         for (const index of open) this.#giveUp(index, error, takenBytes);
       }
     }
@@ -284,58 +291,23 @@ export class FieldIndexes implements RowObserver {
   }
 
   /** Takes one turn. An index that cannot be loaded is built from all values. */
-  async #loadSome(index: FieldIndex, saved: SavedIndex): Promise<unknown> {
+  async #loadSome(index: FieldIndex, saved: SavedIndex): Promise<void> {
     const { clock, logger } = this.#options;
-    const { pieces, changed, samples } = saved;
-    if (samples === undefined && pieces.length === 0) return this.#buildSome([index], changed);
+    const { pieces, samples } = saved;
+    const { changed } = index;
     try {
       if (samples !== undefined && !(await this.samples.adopt(samples, changed)))
         throw new Error('a schema of its values is missing or has changed');
-      if (index.saved !== saved) return undefined;
+      if (index.saved !== saved) return;
       saved.samples = undefined;
       const untilMs = clock.monotonicMs() + turnMs;
       while (pieces.length > 0 && clock.monotonicMs() <= untilMs) index.texts.appendPiece(pieces.shift()!, changed);
+      if (pieces.length === 0) index.saved = undefined;
     } catch (error) {
-      if (index.saved !== saved) return undefined;
+      if (index.saved !== saved) return;
       index.clear();
       logger.warn(`cannot use the snapshot's index on ${index.name}: ${rootMessage(error)}; building it again`);
     }
-    return undefined;
-  }
-
-  /** Takes one turn, and passes over the ids that are not in `only`. If it meets a value whose schema is missing, it returns the request for that. */
-  #buildSome(open: readonly FieldIndex[], only?: IdSet): Promise<unknown> | undefined {
-    const { rows, format, clock } = this.#options;
-    const untilMs = clock.monotonicMs() + turnMs;
-    let bytes = 0;
-    for (let id = Math.min(...open.map(({ builtTo }) => builtTo)); id < rows.idEnd; id += 1) {
-      if (only !== undefined) {
-        id = only.firstFrom(id);
-        if (id >= rows.idEnd) break;
-        open[0]!.builtTo = id;
-      }
-      const document = this.#documentOf(id);
-      const entry = rows.valueOf(id);
-      const suffix = uint32Text(id);
-      for (const index of open) {
-        if (index.builtTo !== id) continue;
-        if (document !== 'not JSON') for (const each of index.entriesOf(document)) index.texts.add(each + suffix);
-        index.builtTo = id + 1;
-      }
-      if (document === 'lacking') {
-        const { latin1, contentType } = entry!.copy();
-        if (format.lacksSchema?.(latin1, contentType)) return format.prepare?.(latin1, contentType);
-      }
-      bytes += entry?.bytes ?? 64;
-      if (bytes < bytesPerLook) continue;
-      if (clock.monotonicMs() > untilMs) return undefined;
-      bytes = 0;
-    }
-    for (const index of open) {
-      index.builtTo = Number.POSITIVE_INFINITY;
-      index.saved = undefined;
-    }
-    return undefined;
   }
 
   #giveUp(index: FieldIndex, error: unknown, takenBytes: number): void {

@@ -6,7 +6,7 @@ import type { FieldIndexes } from './field-indexes.ts';
 import type { SchemaSample } from './schema-samples.ts';
 
 /**
- * Increase this with every change to what `FieldIndex.entriesOf` returns for a stored value, or to the leaves of `SortedTexts`. Nodes then
+ * Increase this with every change to what `FieldIndex.writeEntries` writes for a stored value, or to the leaves of `SortedTexts`. Nodes then
  * rebuild their indexes once.
  */
 const version = 2;
@@ -43,11 +43,8 @@ export class IndexKeeper implements PartKeeper {
     const index = this.#indexes.all.find((each) => this.#nameOf(each).name === name);
     const samples = pieces.at(-1);
     if (index === undefined || pieces.length < 2 || samples!.length === 0) return;
-    index.saved = {
-      pieces: pieces.slice(0, -2),
-      changed: new IdSet(pieces.at(-2)!),
-      samples: JSON.parse(samples!.toString()) as SchemaSample[],
-    };
+    const saved = { pieces: pieces.slice(0, -2), samples: JSON.parse(samples!.toString()) as SchemaSample[] };
+    index.restore(saved, new IdSet(pieces.at(-2)!));
   }
 
   #nameOf({ paths }: FieldIndex): PartName {

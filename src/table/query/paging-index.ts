@@ -1,13 +1,16 @@
 import type { Format } from '../../formats/format.ts';
-import { DocumentReader } from '../../formats/query/documents.ts';
+import type { Document } from '../../formats/json/bytes.ts';
+import { DocumentReader, type NoDocument } from '../../formats/query/documents.ts';
 import type { Clock } from '../../runtime/clock.ts';
 import { rootMessage } from '../../runtime/errors.ts';
 import type { Logger } from '../../runtime/logger.ts';
 import { nextTurn, turnMs } from '../../runtime/turns.ts';
+import type { EntryCursor } from '../../store/entry-layout.ts';
 import type { Rows } from '../../store/rows.ts';
-import { uint32Text } from '../../store/sorted-texts.ts';
+import { TextList } from '../../store/sorted-texts.ts';
 import { FieldIndex } from '../index/field-index.ts';
 import { documentIn, type FieldIndexes } from '../index/field-indexes.ts';
+import { IndexBuilder } from '../index/index-builder.ts';
 import type { Cache, MemoryBudget } from '../replica/memory-budget.ts';
 
 export interface PagingIndexOptions {
@@ -47,7 +50,7 @@ export class PagingIndex implements Cache {
   }
 
   get bytes(): number {
-    return this.#index?.texts.bytes ?? 0;
+    return this.#index?.bytes ?? 0;
   }
 
   /** Notes a page after the first of a sort by this field. undefined: it has to do without an index. */
@@ -78,12 +81,14 @@ export class PagingIndex implements Cache {
 
   #open(field: string): void {
     const { rows, indexes, memory, clock } = this.#options;
-    this.#index = new FieldIndex([field]);
+    const index = new FieldIndex([field]);
+    this.#index = index;
     this.#changes = 0;
     memory?.caches.add(this);
     this.#stopListening = indexes.listen({
       changed: (id) => {
-        this.changed.add(id);
+        if (id < index.builtTo) this.changed.add(id);
+        else index.outdate(id);
         this.#changes += 1;
         const isSpent = this.changed.size > changedMax || this.#changes > rows.idEnd;
         if (isSpent || clock.monotonicMs() - this.oldestUseMs > idleMs) this.dropOldest();
@@ -103,7 +108,7 @@ export class PagingIndex implements Cache {
         const index = this.#index;
         if (!indexes.isComplete || clock.monotonicMs() - this.oldestUseMs > idleMs) this.dropOldest();
         else if (index.isBuilt && this.changed.size === 0) break;
-        else this.#addSome(index);
+        else await this.#addSome(index);
         memory?.shed();
       }
     } catch (error) {
@@ -113,21 +118,23 @@ export class PagingIndex implements Cache {
     this.#isWorking = false;
   }
 
-  /** Takes one turn. */
-  #addSome(index: FieldIndex): void {
-    const { rows, format, clock } = this.#options;
+  /** Takes one turn, and returns what `IndexBuilder.buildSome` does. */
+  #addSome(index: FieldIndex): Promise<unknown> | undefined {
+    const { rows, format, memory, clock } = this.#options;
     const reader = new DocumentReader(format);
-    const untilMs = clock.monotonicMs() + turnMs;
-    const add = (id: number): boolean => {
-      const entry = rows.valueOf(id);
-      const document = entry && documentIn(reader, entry);
+    const documentOf = (entry: EntryCursor): Document | NoDocument => {
+      const document = documentIn(reader, entry);
       // A value that cannot be decoded now may be decoded later.
-      const read = document === 'not JSON' ? (reader.decodes ? 'lacking' : undefined) : document;
-      if (read !== undefined) for (const text of index.entriesOf(read)) index.texts.add(text + uint32Text(id));
-      return clock.monotonicMs() < untilMs;
+      return document === 'not JSON' && reader.decodes ? 'lacking' : document;
     };
-    for (const id of this.changed) if (this.changed.delete(id) && !add(id)) return;
-    while (index.builtTo < rows.idEnd) if (!add(index.builtTo++)) return;
-    index.builtTo = Number.POSITIVE_INFINITY;
+    const untilMs = clock.monotonicMs() + turnMs;
+    const entries = new TextList();
+    for (const id of this.changed) {
+      this.changed.delete(id);
+      const entry = rows.valueOf(id);
+      if (entry !== undefined) index.texts.addAll(index.writeEntries(documentOf(entry), id, entries.clear()));
+      if (clock.monotonicMs() >= untilMs) return undefined;
+    }
+    return index.isBuilt ? undefined : new IndexBuilder({ rows, format, memory, clock, documentOf }).buildSome([index]);
   }
 }

@@ -1,8 +1,11 @@
 import type { Query } from '../../formats/query/query.ts';
 import { successor } from '../../formats/query/value-text.ts';
 import { hasRecordKey } from '../../formats/records/record-row.ts';
+import { shortText } from '../../formats/sort-text.ts';
 import type { EntryCursor } from '../../store/entry-layout.ts';
 import type { Rows } from '../../store/rows.ts';
+import type { Visited } from '../../store/sorted-texts.ts';
+import { idBytes } from '../index/field-index.ts';
 import type { Best } from './best.ts';
 import { entriesOf, type Plan, type Stretch } from './plan.ts';
 
@@ -12,7 +15,6 @@ import { entriesOf, type Plan, type Stretch } from './plan.ts';
  */
 export type Walk = (examine: (id: number, first?: string) => boolean) => boolean;
 
-const idChars = 4;
 /** So many keys show how rare matches are. */
 const sampleKeys = 4_096;
 const seenPerLook = 256;
@@ -151,27 +153,29 @@ function indexWalk(stretch: Stretch, { order, after }: Query, best: Best): Walk 
   let bound: Best['bound'];
   if (sortedAfter !== undefined) narrow(descends ? undefined : after?.first, descends ? after?.first : undefined);
   return (examine) => {
-    for (const text of descends ? index.texts.before(to) : index.texts.from(from)) {
+    let isDone = true;
+    const visit = ({ text, length, id }: Visited): boolean => {
       if (sortedAfter !== undefined && bound !== best.bound) {
         ({ bound } = best);
         narrow(descends ? bound!.first : undefined, descends ? undefined : bound!.first);
       }
-      if (descends ? text < from : text >= to) break;
-      const first = !decides ? undefined : sortedAfter === undefined ? '' : text.slice(sortedAfter.length, -idChars);
+      if (descends ? compare(text, 0, length, from) < 0 : compare(text, 0, length, to) >= 0) return false;
+      const first = !decides
+        ? undefined
+        : sortedAfter === undefined
+          ? ''
+          : shortText(text, sortedAfter.length, length - idBytes);
       // The columns that a row fills may push a paging index out of memory.
-      if (examine(idIn(text), first) && index.isBuilt) continue;
-      if (descends) to = text;
-      else from = `${text}\0`;
+      if (examine(id, first) && index.isBuilt) return true;
+      if (descends) to = shortText(text, 0, length);
+      else from = `${shortText(text, 0, length)}\0`;
+      isDone = false;
       return false;
-    }
-    return true;
+    };
+    if (descends) index.texts.walkDown(to, visit);
+    else index.texts.walkUp(from, visit);
+    return isDone;
   };
-}
-
-function idIn(text: string): number {
-  let id = 0;
-  for (let i = text.length - idChars; i < text.length; i += 1) id = id * 256 + text.charCodeAt(i);
-  return id;
 }
 
 export function hasRecordKeyOf({ recordKeys }: Query, { chunk, valueStart }: EntryCursor): boolean {
@@ -185,9 +189,13 @@ export function hasPrefix({ chunk: { bytes }, keyStart, keyEnd }: EntryCursor, p
 }
 
 export function compareKey({ chunk: { bytes }, keyStart, keyEnd }: EntryCursor, text: string): number {
-  const length = Math.min(keyEnd - keyStart, text.length);
+  return compare(bytes, keyStart, keyEnd, text);
+}
+
+function compare(bytes: Buffer, start: number, end: number, text: string): number {
+  const length = Math.min(end - start, text.length);
   for (let i = 0; i < length; i += 1) {
-    if (bytes[keyStart + i] !== text.charCodeAt(i)) return bytes[keyStart + i]! - text.charCodeAt(i);
+    if (bytes[start + i] !== text.charCodeAt(i)) return bytes[start + i]! - text.charCodeAt(i);
   }
-  return keyEnd - keyStart - text.length;
+  return end - start - text.length;
 }

@@ -23,7 +23,11 @@ describe('sorted texts', () => {
         if (step % 100 > 0) continue;
         const first = anyText();
         expect([...texts.from(first)]).to.deep.equal([...model].filter((each) => each >= first).sort());
-        expect([...texts.before(first)].reverse()).to.deep.equal([...model].filter((each) => each < first).sort());
+        const [up, down]: [string[], string[]] = [[], []];
+        texts.walkUp(first, ({ text, length }) => up.push(text.toString('latin1', 0, length)) > 0);
+        texts.walkDown(first, ({ text, length }) => down.push(text.toString('latin1', 0, length)) > 0);
+        expect(up).to.deep.equal([...texts.from(first)]);
+        expect(down.reverse()).to.deep.equal([...model].filter((each) => each < first).sort());
       }
       for (const text of model) texts.delete(text);
       expect([[...texts.from('')], texts.bytes]).to.deep.equal([[], 0]);

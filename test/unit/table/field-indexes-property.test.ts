@@ -117,11 +117,12 @@ class Trial {
           ? []
           : index.entriesOf(documentOf(row.text)).map((entry) => entry + uint32Text(id)),
       );
-      expect([...index.texts.from('')].filter(isDue), `index on ${index.name}`).to.deep.equal(
+      const isInserted = (entry: string) => index.isBuilt || entry.slice(-4) < uint32Text(index.builtTo);
+      expect([...index.texts.from('')].filter(isDue).filter(isInserted), `index on ${index.name}`).to.deep.equal(
         [...new Set(fresh)].filter(isDue).sort(),
       );
       this.seen.entries += fresh.length;
-      if (index.builtTo > 0 && !index.isBuilt) this.seen.halfBuilt += 1;
+      if (index.sortedTo > 0 && !index.isBuilt) this.seen.halfBuilt += 1;
     }
     this.seen.splitKeys += this.#store.size.splitKeys;
   }

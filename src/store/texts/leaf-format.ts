@@ -1,0 +1,86 @@
+import { copyText } from './text-list.ts';
+
+/*
+ * A leaf has texts in order. The entry of each is the length that it shares with the text before, the length of the rest, and the rest. The
+ * first text shares nothing. Snapshots contain leaves as they are here: see `IndexKeeper`.
+ */
+
+/** A length below this takes one byte, and any other one five. */
+export const longLength = 0xff;
+
+export function headBytes(shared: number, rest: number): number {
+  return (shared < longLength ? 1 : 5) + (rest < longLength ? 1 : 5);
+}
+
+/** The size of the entry for a text of this length. */
+export function entryBytes(shared: number, length: number): number {
+  return headBytes(shared, length - shared) + length - shared;
+}
+
+/** Writes the two lengths, and returns where the rest begins. */
+export function writeHead(to: Buffer, at: number, shared: number, rest: number): number {
+  return writeLength(to, writeLength(to, at, shared), rest);
+}
+
+/** Writes the entry for `text[start, end)`, and returns its end. */
+export function writeEntry(to: Buffer, at: number, shared: number, text: Buffer, start: number, end: number): number {
+  return copyText(to, writeHead(to, at, shared, end - start - shared), text, start + shared, end);
+}
+
+function writeLength(to: Buffer, at: number, length: number): number {
+  to[at] = length < longLength ? length : longLength;
+  return length < longLength ? at + 1 : to.writeUInt32BE(length, at + 1);
+}
+
+/** Reads one entry after the other. */
+export class LeafReader {
+  shared = 0;
+  restStart = 0;
+  /** The next entry begins here. */
+  restEnd = 0;
+  /** After `readText`, the text is in the first `length` bytes. */
+  text: Buffer = Buffer.alloc(0);
+  length = 0;
+
+  /** The last four bytes of the text. */
+  get id(): number {
+    const { text, length } = this;
+    return (text[length - 4]! << 24) | (text[length - 3]! << 16) | (text[length - 2]! << 8) | text[length - 1]!;
+  }
+
+  readHead(leaf: Buffer, start: number): void {
+    const shared = leaf[start]!;
+    const at = start + (shared === longLength ? 5 : 1);
+    const rest = leaf[at]!;
+    this.shared = shared === longLength ? leaf.readUInt32BE(start + 1) : shared;
+    this.restStart = at + (rest === longLength ? 5 : 1);
+    this.restEnd = this.restStart + (rest === longLength ? leaf.readUInt32BE(at + 1) : rest);
+  }
+
+  /** `text` must have what the entry shares. Throws if the entry ends after the leaf. */
+  readText(leaf: Buffer, start: number): void {
+    this.readHead(leaf, start);
+    if (!(this.restEnd <= leaf.length && this.shared <= this.text.length)) throw new Error('a text is cut short');
+    this.reserve(this.shared + this.restEnd - this.restStart);
+    this.length = copyText(this.text, this.shared, leaf, this.restStart, this.restEnd);
+  }
+
+  /** Reads the entry at `starts[i]` when `text` has only its first `known` bytes. The others come from the entries before it. */
+  readBackwards(leaf: Buffer, starts: readonly number[], i: number, known: number): void {
+    this.readHead(leaf, starts[i]!);
+    const { shared } = this;
+    this.length = shared + this.restEnd - this.restStart;
+    this.reserve(this.length);
+    for (let j = i, lacking = this.length; lacking > known; j -= 1) {
+      this.readHead(leaf, starts[j]!);
+      if (this.shared >= lacking) continue;
+      copyText(this.text, this.shared, leaf, this.restStart, this.restStart + lacking - this.shared);
+      lacking = this.shared;
+    }
+    this.shared = shared;
+  }
+
+  reserve(length: number): void {
+    if (length > this.text.length) this.text = Buffer.concat([this.text], 2 * length);
+  }
+}

@@ -1,0 +1,132 @@
+import type { Format } from '../../formats/format.ts';
+import type { Document } from '../../formats/json/bytes.ts';
+import type { NoDocument } from '../../formats/query/documents.ts';
+import type { Clock } from '../../runtime/clock.ts';
+import { turnMs } from '../../runtime/turns.ts';
+import type { EntryCursor } from '../../store/entry-layout.ts';
+import type { Rows } from '../../store/rows.ts';
+import { TextList } from '../../store/sorted-texts.ts';
+import type { MemoryBudget } from '../replica/memory-budget.ts';
+import type { FieldIndex } from './field-index.ts';
+
+export interface IndexBuilderOptions {
+  readonly rows: Rows;
+  readonly format: Format;
+  readonly memory?: MemoryBudget | undefined;
+  readonly clock: Clock;
+  documentOf(entry: EntryCursor): Document | NoDocument;
+}
+
+/** A turn looks at the clock after so many bytes of values and entries. */
+const bytesPerLook = 32 * 1024;
+
+/**
+ * Builds indexes while their rows change. It collects the entries of all rows, fills the leaves with them in order, and then inserts those of the
+ * rows that have changed meanwhile. See docs/adr/0037-work-in-batches.md.
+ */
+export class IndexBuilder {
+  readonly #options: IndexBuilderOptions;
+  readonly #entries = new TextList();
+  #untilMs = 0;
+  #bytes = 0;
+  #schema: Promise<unknown> | undefined;
+
+  constructor(options: IndexBuilderOptions) {
+    this.#options = options;
+  }
+
+  /** Takes one turn. If it meets a value whose schema is missing, it returns the request for that. */
+  buildSome(open: readonly FieldIndex[]): Promise<unknown> | undefined {
+    this.#untilMs = this.#options.clock.monotonicMs() + turnMs;
+    this.#bytes = 0;
+    this.#schema = undefined;
+    const collecting = open.filter(({ sorter }) => sorter?.isMerging === false);
+    // Each step returns whether it is done, and the turn goes on.
+    if (this.#collect(collecting) && open.every((index) => this.#fill(index))) this.#insert(open);
+    return this.#schema;
+  }
+
+  /** Reads each row once for all indexes. */
+  #collect(indexes: readonly FieldIndex[]): boolean {
+    const { rows, memory } = this.#options;
+    for (let id = Math.min(...indexes.map(({ sortedTo }) => sortedTo)); id < rows.idEnd; ) {
+      for (const { sorter } of indexes) {
+        if (!sorter!.isFull) continue;
+        sorter!.endRun();
+        if (!this.#hasTime()) return false;
+      }
+      // Runs may take more memory than the index will. If that is short, the remaining rows are inserted instead.
+      if (memory?.hasRoom(2 * indexes.reduce((sum, { bytes }) => sum + bytes, 0)) === false) break;
+      for (let isFull = false; id < rows.idEnd && !isFull; id += 1) {
+        const document = this.#read(id);
+        for (const index of indexes) {
+          if (index.sortedTo !== id) continue;
+          index.sortedTo = id + 1;
+          index.writeEntries(document, id, index.sorter!.list);
+          isFull ||= index.sorter!.isFull;
+        }
+        if (!this.#goesOn()) return false;
+      }
+    }
+    for (const { sorter } of indexes) {
+      this.#bytes += sorter!.list.end;
+      sorter!.beginMerge();
+      if (!this.#goesOn()) return false;
+    }
+    return true;
+  }
+
+  #fill(index: FieldIndex): boolean {
+    const { sorter, texts, changed } = index;
+    if (sorter === undefined) return true;
+    do {
+      const leaf = sorter.nextLeaf(texts.usualLeafBytes);
+      if (leaf === undefined) {
+        index.sorter = undefined;
+        return true;
+      }
+      texts.appendLeaf(leaf, changed);
+      this.#bytes += leaf.length;
+    } while (this.#goesOn());
+    return false;
+  }
+
+  #insert(indexes: readonly FieldIndex[]): void {
+    do {
+      let id = Number.POSITIVE_INFINITY;
+      for (const index of indexes) id = Math.min(id, index.passSorted());
+      if (id >= this.#options.rows.idEnd) {
+        for (const index of indexes) index.finish();
+        return;
+      }
+      const document = this.#read(id);
+      for (const index of indexes) {
+        if (index.builtTo !== id) continue;
+        index.builtTo = id + 1;
+        index.texts.addAll(index.writeEntries(document, id, this.#entries.clear()));
+        this.#bytes += this.#entries.end;
+      }
+    } while (this.#goesOn());
+  }
+
+  #read(id: number): Document | NoDocument {
+    const { rows, format, documentOf } = this.#options;
+    const entry = rows.valueOf(id);
+    this.#bytes += entry?.bytes ?? 64;
+    if (entry === undefined) return 'not JSON';
+    const document = documentOf(entry);
+    if (typeof document === 'object' || document === 'not JSON') return document;
+    const { latin1, contentType } = entry.copy();
+    if (format.lacksSchema?.(latin1, contentType)) this.#schema = format.prepare?.(latin1, contentType);
+    return document;
+  }
+
+  #goesOn(): boolean {
+    return this.#schema === undefined && (this.#bytes < bytesPerLook || this.#hasTime());
+  }
+
+  #hasTime(): boolean {
+    this.#bytes = 0;
+    return this.#options.clock.monotonicMs() <= this.#untilMs;
+  }
+}
