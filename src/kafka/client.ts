@@ -34,6 +34,7 @@ import { OwnBatches } from './read/own-batches.ts';
 import { ReaderStats, TopicReader, type TopicReaderOptions } from './read/reader.ts';
 import { registerReaderMetrics } from './read/reader-metrics.ts';
 import { type ListedTopic, listTopics } from './topic-list.ts';
+import { type AppendOutcome, appendEach } from './write/appends.ts';
 import { GroupCommit } from './write/group-commit.ts';
 import { Lease, successorWaitMs } from './write/lease.ts';
 import type { QueueBudget } from './write/pending-writes.ts';
@@ -235,6 +236,11 @@ class KafkaTopic implements Log {
     if (!isTracing()) return writer.append(record);
     const attributes = { 'messaging.system': 'kafka', 'messaging.destination.name': this.#topic };
     return traced('PRODUCER', `send ${this.#topic}`, attributes, () => writer.append(record));
+  }
+
+  appendEach(records: readonly AppendRecord[]): Promise<readonly AppendOutcome[]> {
+    const { clock, writeTimeoutMs } = this.#options;
+    return appendEach(records, clock.monotonicMs() + writeTimeoutMs, this);
   }
 
   submit(partition: number, write: QueuedWrite): void {

@@ -31,6 +31,8 @@ export class OrderedIndex {
   /** The result of `#seek`. */
   #leaf = 0;
   #at = 0;
+  /** The last new key was the highest. Keys often come in order, and then need no search. */
+  #isAtEnd = false;
 
   /** `leafIds` is the capacity of a leaf, 4 or more. */
   constructor(keys: KeysById, leafIds: number) {
@@ -68,8 +70,9 @@ export class OrderedIndex {
   /** Adds an id with the key `bytes[start, end)`, which the index does not have. */
   add(id: number, bytes: Buffer, start: number, end: number): void {
     if (this.#leaves.length === 0) this.#leaves.push(new Leaf(this.#leafIds, ''));
-    this.#seek(bytes, start, end);
+    if (!this.#isAtEnd || !this.#seekEnd(bytes, start, end)) this.#seek(bytes, start, end);
     let leaf = this.#leaves[this.#leaf]!;
+    this.#isAtEnd = this.#at === leaf.count && this.#leaf === this.#leaves.length - 1;
     if (leaf.count === this.#leafIds) {
       this.#split(this.#leaf);
       if (this.#at > leaf.count) {
@@ -77,7 +80,7 @@ export class OrderedIndex {
         leaf = this.#leaves[this.#leaf + 1]!;
       }
     }
-    leaf.ids.copyWithin(this.#at + 1, this.#at, leaf.count);
+    if (this.#at < leaf.count) leaf.ids.copyWithin(this.#at + 1, this.#at, leaf.count);
     leaf.ids[this.#at] = id;
     leaf.count += 1;
     this.#count += 1;
@@ -152,6 +155,14 @@ export class OrderedIndex {
     }
     this.#leaf = low;
     this.#at = from;
+  }
+
+  /** Like `#seek`, but returns false unless the key sorts after all others. */
+  #seekEnd(bytes: Buffer, start: number, end: number): boolean {
+    this.#leaf = this.#leaves.length - 1;
+    const { ids, count } = this.#leaves[this.#leaf]!;
+    this.#at = count;
+    return count > 0 && this.#keys.compareKey(ids[count - 1]!, bytes, start, end) < 0;
   }
 
   #split(number: number): void {

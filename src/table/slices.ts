@@ -75,8 +75,13 @@ export async function errorAsAnswer<Out>(work: () => Out | Promise<Out>): Promis
   try {
     return await work();
   } catch (error) {
-    // That one is about the whole request.
-    if (error instanceof BitacoraError && error.code !== 'position_unknown') return error;
-    throw error;
+    return asAnswer(error);
   }
+}
+
+/** The same for an error that was caught. */
+export function asAnswer(error: unknown): BitacoraError {
+  // That one is about the whole request.
+  if (error instanceof BitacoraError && error.code !== 'position_unknown') return error;
+  throw error;
 }

@@ -125,7 +125,7 @@ export class Table implements Service {
   readonly #lookups: Lookups | undefined;
   protected readonly reads: ConsistentReads;
   readonly #nowMs = () => this.#parts.clock.nowMs();
-  protected readonly writes: Writes;
+  readonly writes: Writes;
   readonly #samples: Samples;
 
   constructor(parts: TableParts) {

@@ -125,6 +125,10 @@ export class GeneratedLog implements Log {
     return this.#end;
   }
 
+  appendEach(): never {
+    return this.submit();
+  }
+
   submit(): never {
     throw new Error('nothing is appended to a log that is generated');
   }

@@ -24,6 +24,7 @@ function mutable(inner: Log): Mutable {
     transactionHolders: (partitions) => inner.transactionHolders(partitions),
     firstOffsetSince: (partition, timestampMs) => inner.firstOffsetSince(partition, timestampMs),
     append: (record) => (muted ? new Promise(() => {}) : inner.append(record)),
+    appendEach: (records) => inner.appendEach(records),
     highWatermark: (partition) => inner.highWatermark(partition),
     submit: (partition, write) => inner.submit(partition, write),
     checkTakeOver: () => inner.checkTakeOver(),

@@ -139,6 +139,10 @@ export class MemoryLog implements Log {
     });
   }
 
+  appendEach(records: readonly AppendRecord[]) {
+    return Promise.all(records.map((record) => this.append(record).catch((error: BitacoraError) => error)));
+  }
+
   readonly queues = new MemoryQueues();
 
   submit(partition: number, write: QueuedWrite): void {

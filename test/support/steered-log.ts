@@ -107,6 +107,10 @@ export class SteeredLog implements Log {
     return this.#inner.append(record);
   }
 
+  appendEach(records: readonly AppendRecord[]) {
+    return Promise.all(records.map((record) => this.append(record).catch((error: BitacoraError) => error)));
+  }
+
   readonly queues = new MemoryQueues();
 
   submit(partition: number, write: QueuedWrite): void {

@@ -1,4 +1,3 @@
-import { countValues } from '../../formats/json/bytes.ts';
 import { compact, itemsOf } from '../../formats/json/text.ts';
 import { BitacoraError } from '../../runtime/errors.ts';
 import { TextError, toUtf8 } from '../../runtime/text-file.ts';
@@ -10,6 +9,7 @@ import { parseObject } from './json.ts';
 import { base64, invalid, memberTexts, text } from './json-members.ts';
 import { ttlMs } from './parameters.ts';
 import { parseHeaders } from './record-headers.ts';
+import { simpleWrites } from './simple-batch.ts';
 
 /** Keys and writes in one request. */
 export const batchKeysMax = 1_000;
@@ -48,14 +48,13 @@ const writeMembers = [
 /** Parses the body of `POST /rpc/batch`. Throws a `BitacoraError` that names what is wrong. */
 export function parseBatch(body: Buffer | undefined, table: TableNames): Batch {
   const utf8 = bodyInUtf8(body ?? Buffer.alloc(0));
-  const values = countValues(utf8, bodyValuesMax);
-  const parsed = parseObject(utf8, bodyValuesMax, values);
+  const simple = simpleWrites(utf8, batchKeysMax);
+  if (simple !== undefined) return { keys: [], writes: simple, dryRun: false };
+  const parsed = parseObject(utf8, bodyValuesMax);
   if (parsed === undefined) {
     const detail = `The body must be a JSON object, such as {"keys":["KEY", ...]}, with up to ${batchKeysMax} keys and writes, and up to ${bodyValuesMax} JSON values in all.`;
     throw new BitacoraError('request_malformed', detail);
   }
-  const simple = simpleWrites(parsed, values);
-  if (simple !== undefined) return { keys: [], writes: simple, dryRun: false };
   const texts = memberTexts(utf8.toString('utf8'), members, 'the body');
   const { keys = [], writes = [], keyEncoding, dryRun = false } = parsed;
   if (parsed.keys === undefined && parsed.writes === undefined) {
@@ -109,25 +108,6 @@ export function parseBatch(body: Buffer | undefined, table: TableNames): Batch {
       };
     }),
   };
-}
-
-/**
- * The writes of a body that only sets keys to texts, as loads do; undefined for any other body. `values` is the number of JSON values
- * in its text, which shows that no member is unknown or repeated without another pass over it.
- */
-function simpleWrites({ writes }: Members, values: number): Write[] | undefined {
-  const isSimple = Array.isArray(writes) && writes.length <= batchKeysMax && values === 1 + 3 * writes.length;
-  if (!isSimple) return undefined;
-  if (!writes.every((write: Members | null) => isText(write?.key) && isText(write?.value))) return undefined;
-  return writes.map(({ key, value }: { key: string; value: string }) => ({
-    key: { text: Buffer.from(key) },
-    value: { text: Buffer.from(value), form: 'text' },
-  }));
-}
-
-function isText(value: unknown): boolean {
-  // The first pattern is much faster, and rarely matches.
-  return typeof value === 'string' && !(/[\ud800-\udfff]/.test(value) && /\p{Surrogate}/u.test(value));
 }
 
 export function bodyInUtf8(body: Buffer): Buffer {

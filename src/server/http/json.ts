@@ -123,13 +123,9 @@ export class LongList {
 }
 
 /** Parses a JSON object. Returns undefined for anything else, and for more than `valuesMax` values, nested or not. */
-export function parseObject(
-  body: Buffer,
-  valuesMax: number,
-  values = countValues(body, valuesMax),
-): Readonly<Record<string, unknown>> | undefined {
+export function parseObject(body: Buffer, valuesMax: number): Readonly<Record<string, unknown>> | undefined {
   // Decoding would silently change bytes that are not UTF-8. Half a million values fit into 1 MiB, and take 100 ms to parse.
-  if (!isUtf8(body) || values > valuesMax) return undefined;
+  if (!isUtf8(body) || countValues(body, valuesMax) > valuesMax) return undefined;
   try {
     const value: unknown = JSON.parse(body.toString('utf8'));
     const isObject = typeof value === 'object' && value !== null && !Array.isArray(value);

@@ -8,7 +8,7 @@ import { ErrorReply, type Reply, Status } from './resp.ts';
 import { runAlone } from './running.ts';
 import { scanCommands } from './scans.ts';
 import { scriptCommands } from './scripts.ts';
-import { shortcuts } from './shortcuts.ts';
+import { type PlainWriteOf, plainWrites, shortcuts } from './shortcuts.ts';
 import { transactionCommands } from './transactions.ts';
 
 /** A command as connections use it. All have the same shape, which makes reading them faster. */
@@ -18,6 +18,7 @@ export interface Served {
   readonly index: number;
   /** It reads and changes only the key that is its first argument, so it may run beside changes of other keys. */
   readonly changesOne: boolean;
+  readonly plainWriteOf: PlainWriteOf | undefined;
   readonly run: NonNullable<Command['run']>;
 }
 
@@ -44,7 +45,8 @@ export const served: readonly Served[] = Object.values(commandGroups)
   .map((command, index) => {
     const { name, needs, keys } = command;
     const run = command.run ?? shortcuts.get(name) ?? ((call: Call) => runAlone(call, command));
-    return { command, index, changesOne: needs === 'write' && keys !== 'counted' && keys?.[1] === 1, run };
+    const changesOne = needs === 'write' && keys !== 'counted' && keys?.[1] === 1;
+    return { command, index, changesOne, plainWriteOf: plainWrites.get(name), run };
   });
 
 const byName: ReadonlyMap<string, Served> = new Map(served.map((each) => [each.command.name, each]));

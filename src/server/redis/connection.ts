@@ -5,13 +5,14 @@ import { BitacoraError, type ErrorCode } from '../../runtime/errors.ts';
 import type { Logger } from '../../runtime/logger.ts';
 import { isTracing, tracedCall } from '../../runtime/tracing.ts';
 import { nextTurn } from '../../runtime/turns.ts';
+import type { PlainWrite, TableApi } from '../../table/api/table-api.ts';
 import type { ValueView } from '../../table/table.ts';
 import type { Access, Credentials } from '../access/access.ts';
 import type { ClientTables, Need } from '../tables.ts';
 import { Tunnel } from '../threads/tunnel.ts';
 import { certificateOf } from '../tls.ts';
 import { httpRefusal } from '../wrong-port.ts';
-import { fits, keysReadBy, type Request, type Session, wrongCount } from './command.ts';
+import { fits, keysReadBy, ok, type Request, type Session, wrongCount } from './command.ts';
 import { findCommand, type Served } from './commands.ts';
 import { Refusal } from './data/keyspace.ts';
 import { refused } from './operations.ts';
@@ -19,6 +20,7 @@ import { ReplyWriter } from './reply-writer.ts';
 import { ProtocolError, type RequestLimits, RequestReader } from './request-reader.ts';
 import { ErrorReply, type Reply, type Version } from './resp.ts';
 import type { Shared } from './shared.ts';
+import { type Change, keyHashOf, SideBySide } from './side-by-side.ts';
 import type { Tracking } from './tracking.ts';
 import { Pending } from './transactions.ts';
 
@@ -52,16 +54,6 @@ const messagesAtOnceBytes = 64 * 1024;
 const commandsAtOnceMax = 200;
 const commandsAtOnceMsMax = 20;
 
-/** Limits the changes of one connection that run side by side. */
-const changesMax = 1_000;
-const changesBytesMax = 4 * 1024 * 1024;
-
-interface Change {
-  /** The hash of its key; undefined: a reply that waits for those before it. */
-  readonly key: number | undefined;
-  reply: Reply | ValueView | undefined;
-}
-
 /** The first word of an error tells clients what to do. All others are ERR. */
 const kinds: Partial<Record<ErrorCode, string>> = {
   login_required: 'NOAUTH',
@@ -91,12 +83,9 @@ export class Connection implements Session {
   };
   /** A command is running that no other may run beside, or other connections have their turn. */
   #isBusy = false;
-  /** Changes of different keys that run side by side, and what was sent behind them. Replies have the order of the commands. */
-  readonly #changes: Change[] = [];
-  readonly #changing = new Set<number>();
-  #changesBytes = 0;
-  /** Some changes have ended. */
-  #isWoken = false;
+  readonly #changes = new SideBySide(() => this.#endChanges());
+  /** The last commands, if they only set keys. They begin together, before any other and before `#pump` returns. */
+  #sets: { readonly writes: PlainWrite[]; readonly changes: Change[] } | undefined;
   /** A request that has to wait until the changes have ended. */
   #next: readonly Buffer[] | undefined;
   /** No more commands are taken: the connection closes after the last reply. */
@@ -195,6 +184,13 @@ export class Connection implements Session {
     return access === undefined ? tables : access.enter({ credentials, need, address: socket.remoteAddress });
   }
 
+  #tableFor(need: Need): TableApi {
+    const { tracking } = this;
+    const table = this.#enter(need).named(undefined, need);
+    if (need !== 'nothing') table.checkHasBytes();
+    return tracking?.options.noLoop ? table.telling((record) => tracking.wrote(record)) : table;
+  }
+
   /** Whether a reader thread may respond to the next reads. */
   get #isPlain(): boolean {
     const { queue, isWatching } = this.pending;
@@ -241,6 +237,8 @@ export class Connection implements Session {
           this.#next = request;
           break;
         }
+        if (key !== undefined && this.#addSet(found!, key, request)) continue;
+        if (this.#sets !== undefined) void this.#writeSets();
         // A look at the clock would be a noticeable part of a GET.
         if (found?.command.name !== 'get' && this.#isTurnOver()) {
           this.#next = request;
@@ -265,10 +263,11 @@ export class Connection implements Session {
     } catch (error) {
       this.#refuse(error);
     }
+    if (this.#sets !== undefined) void this.#writeSets();
     // A tunnel reports how many bytes it has sent.
     if (this.tracking === undefined && this.#tunnel === undefined && !this.#isEnding) this.#replies.sendSoon();
     else this.notify();
-    this.#hold(this.#reader.heldBytes + this.#changesBytes + this.pending.bytes);
+    this.#hold(this.#reader.heldBytes + this.#changes.bytes + this.pending.bytes);
     if (this.#isBusy || isFull || this.#next !== undefined) socket.pause();
     else if (this.#isEnding && this.#changes.length === 0) this.#finish();
     else {
@@ -297,48 +296,54 @@ export class Connection implements Session {
 
   /** Whether the request may run beside the present changes. Messages for the client come after their replies, and must not wait forever. */
   #fits(key: number): boolean {
-    if (this.#changes.length >= changesMax || this.#changesBytes > changesBytesMax) return false;
-    return !this.tracking?.hasMessages && !this.#changing.has(key);
+    return !this.tracking?.hasMessages && this.#changes.fits(key);
   }
 
   #addChange(found: Served, key: number, request: readonly Buffer[], reply: Promise<Reply>): void {
-    let bytes = 0;
-    for (const { length } of request) bytes += length;
-    const change: Change = { key, reply: undefined };
-    this.#changes.push(change);
-    this.#changing.add(key);
-    this.#changesBytes += bytes;
+    const change = this.#changes.add(key, request);
     reply.then(
-      (late) => this.#changed(change, bytes, late),
-      (error: unknown) => this.#changed(change, bytes, this.#failureOf(found, request, error)),
+      (late) => this.#changes.end(change, late),
+      (error: unknown) => this.#changes.end(change, this.#failureOf(found, request, error)),
     );
   }
 
-  #changed(change: Change, bytes: number, reply: Reply): void {
-    change.reply = reply;
-    this.#changesBytes -= bytes;
-    if (this.#isWoken) return;
-    this.#isWoken = true;
-    // Many changes end at once, and this runs after all of them.
-    process.nextTick(() => this.#endChanges());
+  /** Returns false if the command has to run by itself. */
+  #addSet({ command, index, plainWriteOf }: Served, key: number, args: readonly Buffer[]): boolean {
+    if (plainWriteOf === undefined || this.pending.queue !== undefined || isTracing()) return false;
+    const isWhole = this.#reader.excess === undefined && fits(command, args);
+    const write = isWhole ? plainWriteOf(args, this.#options.shared.clock) : undefined;
+    if (write === undefined) return false;
+    this.#options.counts[index]! += 1;
+    this.#sets ??= { writes: [], changes: [] };
+    this.#sets.writes.push(write);
+    this.#sets.changes.push(this.#changes.add(key, args));
+    return true;
+  }
+
+  async #writeSets(): Promise<void> {
+    const { writes, changes } = this.#sets!;
+    this.#sets = undefined;
+    try {
+      const table = this.#tableFor('write');
+      this.tracking?.begins([]);
+      const outcomes = await table.setEach(writes, 'applied');
+      for (let i = 0; i < changes.length; i += 1)
+        this.#changes.end(changes[i]!, outcomes[i] instanceof BitacoraError ? this.replyTo(outcomes[i]) : ok);
+    } catch (error) {
+      const reply = this.replyTo(error);
+      for (const change of changes) this.#changes.end(change, reply);
+    }
   }
 
   #endChanges(): void {
-    const changes = this.#changes;
-    this.#isWoken = false;
-    let ended = 0;
-    while (changes[ended]?.reply !== undefined) this.#put(changes[ended++]!.reply!);
-    if (ended === changes.length) {
-      changes.length = 0;
-      this.#changing.clear();
-      this.notify();
-    } else for (const { key } of changes.splice(0, ended)) if (key !== undefined) this.#changing.delete(key);
+    this.#changes.takeReplies((reply) => this.#put(reply));
+    if (this.#changes.length === 0) this.notify();
     this.#pump();
   }
 
   #putInOrder(reply: Reply | ValueView): void {
     if (this.#changes.length === 0) this.#put(reply);
-    else this.#changes.push({ key: undefined, reply });
+    else this.#changes.addReply(reply);
   }
 
   /** The command of the current request. Most clients send the same one many times. */
@@ -380,16 +385,10 @@ export class Connection implements Session {
     const { command, run } = found;
     const { tracking } = this;
     try {
-      const table = this.#enter(command.needs).named(undefined, command.needs);
-      if (command.needs !== 'nothing') table.checkHasBytes();
+      const table = this.#tableFor(command.needs);
       // CLIENT CACHING before MULTI counts for the whole transaction.
       if (!command.isAtOnce) tracking?.begins(keysReadBy({ command, args }));
-      const call = {
-        args,
-        table: tracking?.options.noLoop ? table.telling((record) => tracking.wrote(record)) : table,
-        session: this,
-        shared: this.#options.shared,
-      };
+      const call = { args, table, session: this, shared: this.#options.shared };
       return isTracing() ? tracedCall(`redis ${command.name}`, () => run(call)) : run(call);
     } catch (error) {
       return this.#failureOf(found, args, error);
@@ -474,11 +473,4 @@ export class Connection implements Session {
     );
     largest.destroy();
   }
-}
-
-/** A small integer, which costs less than a string. If two keys have the same, their changes only wait for each other. */
-function keyHashOf(key: Buffer): number {
-  let hash = 0;
-  for (let i = 0; i < key.length; i += 1) hash = (Math.imul(hash, 31) + key[i]!) | 0;
-  return hash & 0x3fff_ffff;
 }

@@ -1,5 +1,6 @@
+import type { Clock } from '../../runtime/clock.ts';
 import { BitacoraError, type ErrorCode, errorTable } from '../../runtime/errors.ts';
-import type { TableApi } from '../../table/api/table-api.ts';
+import type { PlainWrite, TableApi } from '../../table/api/table-api.ts';
 import { beginInSlices, errorAsAnswer } from '../../table/slices.ts';
 import type { Written } from '../../table/table.ts';
 import { togetherMax } from '../../table/write/write-checks.ts';
@@ -43,11 +44,7 @@ export const shortcuts: ReadonlyMap<string, Run> = new Map<string, Run>([
   ['unlink', del],
   ...swaps.map(([name, , parse]): [string, Run] => [
     name,
-    ({ table, args, shared }) => {
-      if (name === 'set' && args.length === 2)
-        return table.write({ key: args[0]!, value: args[1]! }, 'applied').then(() => ok);
-      return set(table, name, parse(args, shared.clock.nowMs()));
-    },
+    ({ table, args, shared }) => set(table, name, parse(args, shared.clock.nowMs())),
   ]),
   ...counters.map(([name, , amountOf]): [string, Run] => [name, (call) => add(call, amountOf(call.args))]),
   ...[...expiryForms.keys()].map((name): [string, Run] => [
@@ -56,6 +53,27 @@ export const shortcuts: ReadonlyMap<string, Run> = new Map<string, Run>([
   ]),
   ['persist', ({ table, args }) => expire(table, persistenceOf(args[0]!))],
 ]);
+
+/** undefined: the command depends on what the key has, or is wrong, and so runs by itself. */
+export type PlainWriteOf = (args: readonly Buffer[], clock: Clock) => PlainWrite | undefined;
+
+/** The commands that may only set a key, and then reply OK. A connection writes several of them in one call. */
+export const plainWrites: ReadonlyMap<string, PlainWriteOf> = new Map(
+  swaps.map(([name, , parse]): [string, PlainWriteOf] => [
+    name,
+    (args, clock) => {
+      if (name === 'set' && args.length === 2) return { key: args[0]!, value: args[1]!, expiresAtMs: undefined };
+      try {
+        const { key, value, expiresAtMs, onlyIf, returnsOld } = parse(args, clock.nowMs());
+        return onlyIf || returnsOld || expiresAtMs === 'kept' || expiresAtMs === 0
+          ? undefined
+          : { key, value, expiresAtMs };
+      } catch {
+        return undefined;
+      }
+    },
+  ]),
+);
 
 function get(call: Call): ReturnType<Run> {
   const view = call.session.pending.isWatching ? undefined : call.table.view(call.args[0]!);

@@ -30,6 +30,13 @@ export interface Write {
   readonly keepsHeaders?: boolean | undefined;
 }
 
+/** Sets these bytes, whatever the key has. */
+export interface PlainWrite {
+  readonly key: Buffer;
+  readonly value: Buffer;
+  readonly expiresAtMs: number | undefined;
+}
+
 /** A write with the bytes of its value, and all headers that its record needs. */
 export interface EncodedWrite extends Omit<OwnedWrite, 'key' | 'beatsMs' | 'author'> {
   readonly key: Key;

@@ -23,9 +23,9 @@ import type { Readings, Table } from '../table.ts';
 import type { ChangeListener, ChangePage, WatchRequest } from '../watch/changes.ts';
 import { LiveQuery } from '../watch/live-query.ts';
 import type { Operation, WrittenRecord } from '../write/operation.ts';
-import { checkValueSize, checkWrittenKey } from '../write/write-checks.ts';
-import type { Executed, Wait, Written } from '../write/writes.ts';
-import { encode, encodeAll, type Write } from './encoding.ts';
+import { checkValueSize, checkWrittenKey, refuseDerivedRows } from '../write/write-checks.ts';
+import type { Executed, Wait, WriteOutcome, Written } from '../write/writes.ts';
+import { encode, encodeAll, type PlainWrite, type Write } from './encoding.ts';
 import { historyOf, type KeyHistory } from './history.ts';
 import { PeerApi } from './peer-api.ts';
 import { type PageOptions, pageAtOnce, pageOf, type QueryPage } from './query-page.ts';
@@ -46,6 +46,7 @@ import {
 import {
   type Amendment,
   amend,
+  beginEach,
   execute,
   type Failed,
   findsRowsAtOnce,
@@ -63,7 +64,7 @@ export type { Subscription } from '../live/subscription.ts';
 export { slowLimits } from '../query/query-log.ts';
 export type { Key } from '../rows/row.ts';
 export type { LiveQuery } from '../watch/live-query.ts';
-export { noRecordNames, type Write } from './encoding.ts';
+export { noRecordNames, type PlainWrite, type Write } from './encoding.ts';
 export type { QueryPage } from './query-page.ts';
 export type { Client } from './rights.ts';
 export type { RangeScan } from './scanning.ts';
@@ -458,6 +459,14 @@ export class TableApi {
   /** Each write succeeds or fails by itself. If a key or value does not fit the table's format, it rejects and writes nothing. */
   async writeEach(writes: readonly Write[], wait: Wait): Promise<(Written | Failed)[]> {
     return writeEach(this.#use, await encodeAll(this.#use, writes), wait);
+  }
+
+  /** Like `write` for each, in one call. The keys must differ. */
+  async setEach(writes: readonly PlainWrite[], wait: Wait): Promise<readonly WriteOutcome[]> {
+    refuseDerivedRows(this.format);
+    const outcomes = await beginEach(this.#use, writes, wait);
+    if (this.#onWritten) for (const each of outcomes) if (!(each instanceof BitacoraError)) this.#onWritten(each);
+    return outcomes;
   }
 
   /** Rejects if a value does not fit the table's format. */

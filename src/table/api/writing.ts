@@ -1,14 +1,14 @@
 import { patchText } from '../../formats/edit.ts';
-import type { BitacoraError } from '../../runtime/errors.ts';
+import { BitacoraError } from '../../runtime/errors.ts';
 import { type Key, type Row, rowOfBytes } from '../rows/row.ts';
 import type { FoundRows, RowChange, RowRequest } from '../rows/row-writes.ts';
 import { ambiguous, planWrite, type WritePlan } from '../rows/write-plan.ts';
-import { beginInSlices, errorAsAnswer, fitOneSlice, inSlicesOfBytes } from '../slices.ts';
+import { asAnswer, beginInSlices, fitOneSlice, inSlicesOfBytes } from '../slices.ts';
 import type { Condition, Operation, OwnedWrite } from '../write/operation.ts';
 import { expireOperation } from '../write/operations.ts';
 import { patchOperation } from '../write/patch.ts';
 import { checkHash } from '../write/write-checks.ts';
-import { type Executed, type Wait, type Written, writtenOf } from '../write/writes.ts';
+import { type Executed, type Wait, type WriteOutcome, type Written, writtenOf } from '../write/writes.ts';
 import { type EncodedWrite, expiryOf } from './encoding.ts';
 import { bytesOf, isAllowed, lengthOf, type Use } from './rows-for.ts';
 
@@ -36,12 +36,7 @@ type Request<T> = Omit<RowRequest<T>, 'scope' | 'author' | 'check'> & Partial<Pi
 export function writeOne(use: Use, write: EncodedWrite, wait: Wait, found?: FoundRows): Promise<Written> {
   const { table, rights } = use;
   if (write.isRefused) throw rights!.refusal('write');
-  if (table.rowWrites === undefined) {
-    // A load makes millions of these writes, so each takes as few objects and promises as possible.
-    const key = bytesOf(table, write.key);
-    rights?.check('write', key);
-    return table.write(recordOf(use, write, key, write.onlyIf, undefined), wait);
-  }
+  if (table.rowWrites === undefined) return table.write(plainRecord(use, write, bytesOf(table, write.key)), wait);
   const request: Request<Written> = {
     changes: [changeOf(write)],
     wait,
@@ -78,22 +73,65 @@ export function findsRowsAtOnce({ table }: Use, writes: readonly { readonly key:
 /** Each write succeeds or fails by itself, and those of one row keep their order. It rejects before the first if a key does not fit. */
 export async function writeEach(use: Use, writes: readonly EncodedWrite[], wait: Wait): Promise<(Written | Failed)[]> {
   const rows = await rowsToWrite(use, writes);
-  const begun = new Set<string>();
-  const { results } = beginInSlices([...writes.keys()], (i): Promise<Written | Failed> => {
-    const row = rows[i]!;
-    const failed = async (thrown: unknown): Promise<Failed> => {
-      const error = await errorAsAnswer<never>(() => Promise.reject(thrown));
-      return { key: row.isRefused ? undefined : row.key, error };
-    };
-    // An earlier write may have changed the row since it was found.
-    const mayBeOld = row.value !== undefined && begun.size === begun.add(row.value).size;
+  const outcomes = await (appendEach(use, writes, wait, rows) ?? writeInSlices(use, writes, wait, rows));
+  return outcomes.map((outcome, i) => {
+    if (!(outcome instanceof BitacoraError)) return outcome;
+    return { key: rows[i]!.isRefused ? undefined : rows[i]!.key, error: outcome };
+  });
+}
+
+/** Like `writeEach`, for writes of different keys by their bytes. All have begun when it returns, so later writes cannot overtake them. */
+export function beginEach(use: Use, writes: readonly EncodedWrite[], wait: Wait): Promise<WriteOutcome[]> {
+  return appendEach(use, writes, wait) ?? Promise.all(writes.map((write) => outcomeOf(use, write, wait)));
+}
+
+/** Hands the writes to Kafka in one call. undefined: each needs a plan for its row, or an owner, or has to wait. */
+function appendEach(
+  use: Use,
+  writes: readonly EncodedWrite[],
+  wait: Wait,
+  rows?: readonly Row[],
+): Promise<WriteOutcome[]> | undefined {
+  const { table, rights } = use;
+  if (table.rowWrites !== undefined || !table.writes.canAppend(writes)) return undefined;
+  const records = writes.map((write, i) => {
     try {
-      return writeOne(use, writes[i]!, wait, { rows: [row], mayBeOld }).catch(failed);
+      if (write.isRefused) return rights!.refusal('write');
+      return plainRecord(use, write, rows?.[i]?.key ?? bytesOf(table, write.key));
     } catch (error) {
-      return failed(error);
+      return asAnswer(error);
     }
   });
-  return results;
+  return table.writes.appendEach(records, wait);
+}
+
+function writeInSlices(
+  use: Use,
+  writes: readonly EncodedWrite[],
+  wait: Wait,
+  rows: readonly Row[],
+): Promise<WriteOutcome[]> {
+  const begun = new Set<string>();
+  // A table's first condition waits until the nodes have agreed on owners. Meanwhile, a plain write of its key would overtake it.
+  const owned = new Set<string>();
+  return beginInSlices([...writes.keys()], (i) => {
+    let write = writes[i]!;
+    const row = rows[i]!;
+    // An earlier write may have changed the row since it was found.
+    const mayBeOld = row.value !== undefined && begun.size === begun.add(row.value).size;
+    const name = (): string => row.value ?? row.key.toString('latin1');
+    if (write.onlyIf !== undefined || write.keepsHeaders) owned.add(name());
+    else if (owned.size > 0 && owned.has(name())) write = { ...write, followsOwned: true };
+    return outcomeOf(use, write, wait, { rows: [row], mayBeOld });
+  }).results;
+}
+
+function outcomeOf(use: Use, write: EncodedWrite, wait: Wait, found?: FoundRows): Promise<WriteOutcome> {
+  try {
+    return writeOne(use, write, wait, found).catch(asAnswer);
+  } catch (error) {
+    return Promise.reject(error).catch(asAnswer);
+  }
 }
 
 /** The rows that the writes would go to. */
@@ -183,6 +221,12 @@ function changeOf({ key, value, onlyIf }: EncodedWrite): RowChange {
   return { key, effect: value === null ? 'delete' : 'put', onlyIf };
 }
 
+/** For a table whose keys are their bytes. */
+function plainRecord(use: Use, write: EncodedWrite, key: Buffer): OwnedWrite {
+  use.rights?.check('write', key);
+  return recordOf(use, write, key, write.onlyIf, undefined);
+}
+
 function plannedRecord(use: Use, write: EncodedWrite, { key, onlyIf, beatsMs }: WritePlan): OwnedWrite {
   return recordOf(use, write, key, onlyIf, beatsMs);
 }
@@ -195,8 +239,8 @@ function recordOf(
   onlyIf: Condition | undefined,
   beatsMs: number | undefined,
 ): OwnedWrite {
-  const { value, expiresAtMs, contentType, headers, keepsHeaders } = write;
-  const record = { key, value, expiresAtMs, contentType, onlyIf, headers, keepsHeaders, beatsMs, author };
+  const { value, expiresAtMs, contentType, headers, keepsHeaders, followsOwned } = write;
+  const record = { key, value, expiresAtMs, contentType, onlyIf, headers, keepsHeaders, followsOwned, beatsMs, author };
   checkHash(record);
   return record;
 }

@@ -96,8 +96,13 @@ export class MemoryBudget {
     }
   }
 
+  /** How much more keys and values may take until writes are refused. */
+  get roomBytes(): number {
+    return this.bytesMax * writableShare - this.usedBytes;
+  }
+
   hasRoom(bytes: number): boolean {
-    return this.usedBytes + bytes <= this.bytesMax * writableShare;
+    return bytes <= this.roomBytes;
   }
 
   /** Throws `memory_full` unless there is room for another value. */

@@ -1,5 +1,5 @@
 import { plain, type TableFormat } from '../../formats/format.ts';
-import type { Log } from '../../kafka/log.ts';
+import type { Appended, Log } from '../../kafka/log.ts';
 import { membersSuffix } from '../../runtime/access.ts';
 import type { Clock } from '../../runtime/clock.ts';
 import { BitacoraError } from '../../runtime/errors.ts';
@@ -15,7 +15,7 @@ import type { MemoryBudget } from '../replica/memory-budget.ts';
 import type { Replica } from '../replica/replica.ts';
 import type { Holders } from '../shard/holders.ts';
 import type { Shard } from '../shard/shard.ts';
-import { errorAsAnswer } from '../slices.ts';
+import { asAnswer, errorAsAnswer } from '../slices.ts';
 import { Agreement } from './agreement.ts';
 import { Call } from './call.ts';
 import { Expiry } from './expiry.ts';
@@ -31,7 +31,7 @@ import type {
 } from './operation.ts';
 import { expireOperation, writeOperation } from './operations.ts';
 import { patchOperation } from './patch.ts';
-import { type Authorship, headersOf, homeRecord } from './records.ts';
+import { type Authorship, type HomeRecord, headersOf, homeRecord } from './records.ts';
 import { type Rehomed, type RehomeRequest, rehome } from './rehome.ts';
 import { Router } from './router.ts';
 import type { LoadMark } from './side-records.ts';
@@ -84,6 +84,9 @@ export interface Written extends Visibility {
   readonly timestampMs: number;
 }
 
+/** What has become of one write among several. */
+export type WriteOutcome = Written | BitacoraError;
+
 export type Executed<Result> = Outcome<Result> & Visibility;
 
 /** How the owners of a table keep their agreement. */
@@ -101,6 +104,8 @@ interface TableCalls {
   readonly read: OldOwner['read'];
   expire(tombstone: OwnedWrite): Promise<unknown>;
 }
+
+type Conditional = Pick<OwnedWrite, 'onlyIf' | 'keepsHeaders' | 'followsOwned'>;
 
 /** How things stood when a write began. */
 interface Start {
@@ -229,27 +234,64 @@ export class Writes {
 
   /** Throws or rejects. */
   write(write: OwnedWrite, wait: Wait): Promise<Written> {
-    const { log, store, replica, homes, holders, isOwner = true, clock } = this.#options;
+    const { log, replica, homes, clock } = this.#options;
     const deadlineMs = this.#begin();
     checkWrite(write, this.#options);
     const held = this.#options.holdWrites?.() ?? (this.#side.isKnown ? undefined : this.#side.refresh());
     if (held !== undefined) return held.then(() => this.write(write, wait));
-    const partitions = replica.partitions!;
-    const home = homes.of(write.key, partitions);
+    const home = homes.of(write.key, replica.partitions!);
     this.#checkHere(write, home);
     const start = this.#startAt(home, deadlineMs, write.author);
-    const isOwned = holders !== undefined || homes.agreed !== undefined;
-    if (isOwner && (isOwned || write.onlyIf !== undefined || write.keepsHeaders)) {
+    if (this.#needsOwner(write)) {
       const routed = this.#route(new Call(writeOperation, [write], deadlineMs, write.author));
       return routed.then(({ records }) => this.#written(records[0]!, wait, start));
     }
-    const { key, value } = write;
+    const record = this.#recordOf(write, home, clock.nowMs());
+    return log.append(record).then((appended) => this.#appended(record, appended, wait, start));
+  }
+
+  /** Whether `appendEach` can make these writes now. In a trace, each write needs a span of its own. */
+  canAppend(writes: readonly Conditional[]): boolean {
+    if (!this.#side.isKnown || isTracing() || writes.some((write) => this.#needsOwner(write))) return false;
+    const held = this.#options.holdWrites?.();
+    // Each write reports that failure itself.
+    held?.catch(() => {});
+    return held === undefined;
+  }
+
+  /** Like `write` for each, with one promise. A write that is an error already keeps its place among the outcomes. */
+  async appendEach(writes: readonly (OwnedWrite | BitacoraError)[], wait: Wait): Promise<WriteOutcome[]> {
+    const { log, replica, homes, memory, clock } = this.#options;
     const nowMs = clock.nowMs();
-    const record = homeRecord(write, home, partitions === 1 ? noCopies : store.copies(key, nowMs), nowMs);
-    return log.append(record).then(({ partition, offset, timestampMs: appendedAtMs }) => {
-      const timestampMs = record.asOfMs ?? appendedAtMs;
-      return this.#written({ partition, offset, timestampMs, key, isDeletion: value === null }, wait, start);
+    const records: HomeRecord[] = [];
+    const roomBytes = memory?.roomBytes;
+    let deadlineMs: number | undefined;
+    const starts = writes.map((write): Start | BitacoraError => {
+      if (write instanceof BitacoraError) return write;
+      try {
+        deadlineMs ??= this.#begin();
+        checkWrite(write, this.#options);
+        const home = homes.of(write.key, replica.partitions!);
+        this.#checkHere(write, home, roomBytes);
+        records.push(this.#recordOf(write, home, nowMs));
+        return this.#startAt(home, deadlineMs, write.author);
+      } catch (error) {
+        return asAnswer(error);
+      }
     });
+    const appended = await log.appendEach(records);
+    let at = -1;
+    let isLate = false;
+    const outcomes = starts.map((start) => {
+      if (start instanceof BitacoraError) return start;
+      at += 1;
+      const outcome = appended[at]!;
+      const written = outcome instanceof BitacoraError ? outcome : this.#appended(records[at]!, outcome, wait, start);
+      if (!(written instanceof Promise)) return written;
+      isLate = true;
+      return written.catch(asAnswer);
+    });
+    return isLate ? Promise.all(outcomes) : (outcomes as WriteOutcome[]);
   }
 
   async writeTogether(group: WriteGroup, wait: Wait): Promise<readonly Written[]> {
@@ -335,13 +377,38 @@ export class Writes {
     return clock.monotonicMs() + writeTimeoutMs;
   }
 
-  /** Throws if this node cannot make the write now, whoever owns its partition. */
-  #checkHere({ key, value }: KeyWrite, home: number): void {
+  /** Throws if this node cannot make the write now, whoever owns its partition. `roomBytes` are known to be free. */
+  #checkHere({ key, value }: KeyWrite, home: number, roomBytes = 0): void {
     const { replica, holders, memory } = this.#options;
-    if (value !== null && (holders?.holds(home) ?? true)) memory?.requireRoom(key.length + value.length);
+    if (value !== null && key.length + value.length > roomBytes && (holders?.holds(home) ?? true))
+      memory?.requireRoom(key.length + value.length);
     if (value === null && replica.partitions! > 1 && !replica.hasCaughtUp) {
       throw notCaughtUp('It may not know yet in which partitions the key has to be deleted.');
     }
+  }
+
+  #needsOwner({ onlyIf, keepsHeaders = false, followsOwned = false }: Conditional): boolean {
+    const { homes, holders, isOwner = true } = this.#options;
+    return (
+      isOwner &&
+      (holders !== undefined || homes.agreed !== undefined || onlyIf !== undefined || keepsHeaders || followsOwned)
+    );
+  }
+
+  #recordOf(write: KeyWrite, home: number, nowMs: number): HomeRecord {
+    const { store, replica } = this.#options;
+    return homeRecord(write, home, replica.partitions === 1 ? noCopies : store.copies(write.key, nowMs), nowMs);
+  }
+
+  #appended(
+    { key, value, asOfMs }: HomeRecord,
+    appended: Appended,
+    wait: Wait,
+    start: Start,
+  ): Written | Promise<Written> {
+    const { partition, offset } = appended;
+    const timestampMs = asOfMs ?? appended.timestampMs;
+    return this.#written({ partition, offset, timestampMs, key, isDeletion: value === null }, wait, start);
   }
 
   #checkValue(write: KeyWrite): void {

@@ -1,0 +1,89 @@
+import { backslash, quote, skipSpace, skipString } from '../../formats/json/bytes.ts';
+import type { Write } from '../../table/api/table-api.ts';
+
+const tokensOf = (text: string): readonly Buffer[] => text.split(' ').map((token) => Buffer.from(token));
+const opening = tokensOf('{ "writes" : [');
+const beforeKey = tokensOf('{ "key" : "');
+const beforeValue = tokensOf(', "value" : "');
+const between = tokensOf('} ,');
+const closing = tokensOf('} ] }');
+
+/**
+ * The writes of a body in UTF-8 that only sets keys to texts, as loads do: `{"writes":[{"key":"K","value":"V"}, ...]}`. It goes from bytes to
+ * bytes in one pass. undefined: the body is anything else, or has a fault, which `parseBatch` then names.
+ */
+export function simpleWrites(body: Buffer, writesMax: number): Write[] | undefined {
+  const reader = new BodyReader(body);
+  if (!reader.passes(opening)) return undefined;
+  const writes: Write[] = [];
+  do {
+    const key = reader.passes(beforeKey) ? reader.text() : undefined;
+    const text = key && reader.passes(beforeValue) ? reader.text() : undefined;
+    if (text === undefined || writes.length === writesMax) return undefined;
+    writes.push({ key: { text: key! }, value: { text, form: 'text' } });
+  } while (reader.passes(between));
+  return reader.passes(closing) && reader.isAtEnd ? writes : undefined;
+}
+
+class BodyReader {
+  readonly #body: Buffer;
+  #at = 0;
+  /** Holds all texts. None is longer than its JSON. */
+  #texts: Buffer | undefined;
+  #textsEnd = 0;
+
+  constructor(body: Buffer) {
+    this.#body = body;
+  }
+
+  get isAtEnd(): boolean {
+    return skipSpace(this.#body, this.#at, this.#body.length) === this.#body.length;
+  }
+
+  /** Moves on if these tokens come next. */
+  passes(tokens: readonly Buffer[]): boolean {
+    const body = this.#body;
+    let at = this.#at;
+    for (const token of tokens) {
+      at = skipSpace(body, at, body.length);
+      for (let i = 0; i < token.length; i += 1) if (body[at++] !== token[i]) return false;
+    }
+    this.#at = at;
+    return true;
+  }
+
+  /** Reads a string from after its first quote. */
+  text(): Buffer | undefined {
+    const body = this.#body;
+    this.#texts ??= Buffer.allocUnsafe(body.length);
+    const texts = this.#texts;
+    const start = this.#textsEnd;
+    for (let at = this.#at, end = start; at < body.length; at += 1) {
+      let byte = body[at]!;
+      if (byte === quote) {
+        this.#at = at + 1;
+        this.#textsEnd = end;
+        return texts.subarray(start, end);
+      }
+      if (byte === backslash) {
+        at += 1;
+        byte = body[at]!;
+        if (byte !== quote && byte !== backslash) return this.#parsed();
+      } else if (byte < 0x20) break;
+      texts[end++] = byte;
+    }
+    return undefined;
+  }
+
+  /** The same for a string with rarer escapes. */
+  #parsed(): Buffer | undefined {
+    const start = this.#at - 1;
+    this.#at = skipString(this.#body, start, this.#body.length);
+    try {
+      const text = JSON.parse(this.#body.toString('utf8', start, this.#at)) as string;
+      return /\p{Surrogate}/u.test(text) ? undefined : Buffer.from(text);
+    } catch {
+      return undefined;
+    }
+  }
+}

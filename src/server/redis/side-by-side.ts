@@ -1,0 +1,77 @@
+import type { ValueView } from '../../table/table.ts';
+import type { Reply } from './resp.ts';
+
+const changesMax = 1_000;
+const changesBytesMax = 4 * 1024 * 1024;
+
+export interface Change {
+  /** The hash of its key; undefined: a reply that waits for those before it. */
+  readonly key: number | undefined;
+  readonly bytes: number;
+  reply: Reply | ValueView | undefined;
+}
+
+/** One connection's changes of different keys that run side by side, and what was sent behind them. Replies have the order of the commands. */
+export class SideBySide {
+  /** The arguments of the changes that are running. */
+  bytes = 0;
+  readonly #changes: Change[] = [];
+  readonly #keys = new Set<number>();
+  readonly #onEnded: () => void;
+  #isWoken = false;
+
+  /** `onEnded` is called once for all changes that end at the same time. It has to call `takeReplies`. */
+  constructor(onEnded: () => void) {
+    this.#onEnded = onEnded;
+  }
+
+  get length(): number {
+    return this.#changes.length;
+  }
+
+  /** Whether a change of this key may run beside the others. */
+  fits(key: number): boolean {
+    return this.#changes.length < changesMax && this.bytes <= changesBytesMax && !this.#keys.has(key);
+  }
+
+  add(key: number, args: readonly Buffer[]): Change {
+    let bytes = 0;
+    for (const { length } of args) bytes += length;
+    const change: Change = { key, bytes, reply: undefined };
+    this.#changes.push(change);
+    this.#keys.add(key);
+    this.bytes += bytes;
+    return change;
+  }
+
+  addReply(reply: Reply | ValueView): void {
+    this.#changes.push({ key: undefined, bytes: 0, reply });
+  }
+
+  end(change: Change, reply: Reply): void {
+    change.reply = reply;
+    this.bytes -= change.bytes;
+    if (this.#isWoken) return;
+    this.#isWoken = true;
+    process.nextTick(this.#onEnded);
+  }
+
+  /** Passes on the replies that wait for no earlier one. */
+  takeReplies(put: (reply: Reply | ValueView) => void): void {
+    const changes = this.#changes;
+    this.#isWoken = false;
+    let ended = 0;
+    while (ended < changes.length && changes[ended]!.reply !== undefined) put(changes[ended++]!.reply!);
+    if (ended === changes.length) {
+      changes.length = 0;
+      this.#keys.clear();
+    } else for (const { key } of changes.splice(0, ended)) if (key !== undefined) this.#keys.delete(key);
+  }
+}
+
+/** A small integer, which costs less than a string. If two keys have the same, their changes only wait for each other. */
+export function keyHashOf(key: Buffer): number {
+  let hash = 0;
+  for (let i = 0; i < key.length; i += 1) hash = (Math.imul(hash, 31) + key[i]!) | 0;
+  return hash & 0x3fff_ffff;
+}
