@@ -12,6 +12,10 @@ const leafOverheadBytes = 200;
 /** Writing or loading a piece takes a millisecond or two. */
 const pieceBytes = 256 * 1024;
 
+const unknown = 0;
+const absent = 1;
+const seen = 2;
+
 /** See texts/leaf-format.ts. */
 interface Leaf {
   bytes: Buffer;
@@ -35,6 +39,8 @@ export class SortedTexts {
   /** No text of a leaf sorts before its fence, and all of the previous leaf do. The first one is not used. */
   #fences: string[] = [];
   #capacity = 0;
+  /** For each byte, whether a text has begun with it. */
+  readonly #initials = new Uint8Array(256);
   /** The text that was added last, and where its entry ends. The leaf is -1 if the entry may have moved. */
   readonly #added = new TextList();
   #addedLeaf = -1;
@@ -129,6 +135,15 @@ export class SortedTexts {
     }
   }
 
+  /** false: no text begins with this byte. Mostly, that needs no search. */
+  mayBeginWith(byte: number): boolean {
+    if (this.#initials[byte] === unknown) {
+      const [first] = this.from(String.fromCharCode(byte));
+      this.#initials[byte] = first?.charCodeAt(0) === byte ? seen : absent;
+    }
+    return this.#initials[byte] === seen;
+  }
+
   /** About how many bytes the texts from `from` on and before `to` take. */
   bytesBetween(from: string, to: string): number {
     if (this.#leaves.length === 0) return 0;
@@ -182,6 +197,7 @@ export class SortedTexts {
     reader.readHead(stored, 0);
     const fence = stored.toString('latin1', reader.restStart, reader.restEnd);
     if (fence < (this.#fences.at(-1) ?? '')) throw new Error('the leaves are out of order');
+    this.#initials.fill(unknown);
     this.#insertLeaf(this.#leaves.length, fence, stored, stored.length);
   }
 
@@ -219,6 +235,7 @@ export class SortedTexts {
   #add(text: Buffer, start: number, end: number): boolean {
     if (this.#leaves.length === 0) this.#insertLeaf(0, '', Buffer.alloc(0), this.#leafBytes);
     if (this.#seek(text, start, end)) return false;
+    if (start < end) this.#initials[text[start]!] = seen;
     const number = this.#leaf;
     const leaf = this.#leaves[number]!;
     const at = this.#at;

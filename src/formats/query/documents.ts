@@ -87,5 +87,6 @@ export function isDecoded({ documents }: Format, { latin1, contentType }: Bytes)
 }
 
 export function utf8Of(latin1: string): string {
-  return /[\x80-\xff]/.test(latin1) ? Buffer.from(latin1, 'latin1').toString('utf8') : latin1;
+  // A byte beyond ASCII counts twice here. That finds one much sooner than a pattern does.
+  return Buffer.byteLength(latin1) > latin1.length ? Buffer.from(latin1, 'latin1').toString('utf8') : latin1;
 }

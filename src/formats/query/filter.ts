@@ -82,9 +82,9 @@ export class Filter implements Clause {
 
   /** Throws `parameter_invalid`. */
   static parse(json: string): Filter {
-    if (Buffer.byteLength(json) > filterLimits.bytes)
-      throw invalid(`A filter may have up to ${filterLimits.bytes} bytes.`);
-    if (!isValid(documentOf(json)))
+    const document = documentOf(json);
+    if (document.end > filterLimits.bytes) throw invalid(`A filter may have up to ${filterLimits.bytes} bytes.`);
+    if (!isValid(document))
       throw invalid('The filter is not JSON, or is nested too deeply. Write one like {"price":{"$lt":5}}.');
     return new Filter(json, (filter) => filter.#filter(json.trim(), 1));
   }

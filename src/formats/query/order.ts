@@ -8,19 +8,21 @@ const fieldsMax = 8;
 export class SortField {
   readonly path: Path;
   readonly isDescending: boolean;
-  readonly #texts: (document: Document) => string[];
+  /** Made at the first array. */
+  #texts: ((document: Document) => string[]) | undefined;
   #found = '';
 
   constructor(name: string) {
     this.isDescending = name.startsWith('-');
     this.path = new Path(this.isDescending ? name.slice(1) : name);
-    this.#texts = sortTextsOf([this]);
   }
 
   /** The sort text of the value that counts: of an array, the item that comes first in this direction. */
   textOf(document: Document): string {
     this.path.some(document, this.#visit);
-    return this.path.hasMetArray ? this.#texts(document)[0]! : this.#found;
+    if (!this.path.hasMetArray) return this.#found;
+    this.#texts ??= sortTextsOf([this]);
+    return this.#texts(document)[0]!;
   }
 
   /** Makes texts sort in this direction, and undoes that. */
@@ -55,6 +57,7 @@ export class Order {
   constructor(names: readonly string[]) {
     if (names.length > fieldsMax) throw invalid(`"sort" may have up to ${fieldsMax} fields.`);
     this.fields = names.map((name) => new SortField(name));
+    if (names.length < 2) return;
     const paths = this.fields.map(({ path }) => path.name);
     const repeated = paths.find((name, i) => paths.indexOf(name) < i);
     if (repeated !== undefined) throw invalid(`"sort" has ${shown(repeated)} twice.`);

@@ -52,6 +52,34 @@ export function rootOf(document: Document): Document {
   return documentInText(document, document.start) ?? document;
 }
 
+type ParsedName = Pick<Path, 'rowParts' | 'parts' | 'names' | 'rests' | 'indexes'>;
+
+/** Queries name the same few fields again and again. */
+const parsedNames = new Map<string, ParsedName>();
+const parsedNamesMax = 128;
+
+function parseName(name: string): ParsedName {
+  // A name such as `Order no.` is no path.
+  const parts = /^\.|\.\.|\.$/.test(name) ? [name] : name.split('.', partsMax + 1);
+  if (name.length > lengthMax || parts.length > partsMax) {
+    throw invalid(
+      `The field ${shown(name)} is too long: up to ${lengthMax} characters in ${partsMax} parts are allowed.`,
+    );
+  }
+  if (name === '') throw invalid('The name of a field is empty.');
+  if (/\p{Surrogate}/u.test(name)) throw invalid('The name of a field has half of a surrogate pair.');
+  const parsed = {
+    rowParts: rowPartsOf(name),
+    parts,
+    names: parts.map((part) => Buffer.from(part)),
+    rests: parts.slice(1).map((_, i) => Buffer.from(parts.slice(i).join('.'))),
+    indexes: parts.map((part) => (/^(0|[1-9]\d*)$/.test(part) ? Number(part) : -1)),
+  };
+  if (parsedNames.size === parsedNamesMax) parsedNames.clear();
+  parsedNames.set(name, parsed);
+  return parsed;
+}
+
 /** A field, or one inside others: `address.city`, `items.0.price`. It leads to several values where it meets arrays, as in MongoDB. */
 export class Path {
   readonly name: string;
@@ -73,19 +101,12 @@ export class Path {
   /** Throws `parameter_invalid`. */
   constructor(name: string) {
     this.name = name;
-    this.rowParts = rowPartsOf(name);
-    // A name such as `Order no.` is no path.
-    this.parts = /^\.|\.\.|\.$/.test(name) ? [name] : name.split('.', partsMax + 1);
-    if (name.length > lengthMax || this.parts.length > partsMax) {
-      throw invalid(
-        `The field ${shown(name)} is too long: up to ${lengthMax} characters in ${partsMax} parts are allowed.`,
-      );
-    }
-    if (name === '') throw invalid('The name of a field is empty.');
-    if (/\p{Surrogate}/u.test(name)) throw invalid('The name of a field has half of a surrogate pair.');
-    this.names = this.parts.map((part) => Buffer.from(part));
-    this.rests = this.parts.slice(1).map((_, i) => Buffer.from(this.parts.slice(i).join('.')));
-    this.indexes = this.parts.map((part) => (/^(0|[1-9]\d*)$/.test(part) ? Number(part) : -1));
+    const parsed = parsedNames.get(name) ?? parseName(name);
+    this.rowParts = parsed.rowParts;
+    this.parts = parsed.parts;
+    this.names = parsed.names;
+    this.rests = parsed.rests;
+    this.indexes = parsed.indexes;
   }
 
   /** Whether the visitor returns true for one of the values. A document that is no object has no fields. */

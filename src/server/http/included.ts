@@ -1,6 +1,6 @@
 import type { Included, IncludedTables } from '../../table/api/table-api.ts';
 import { namedTopic } from '../other-topic.ts';
-import { formatPositions } from './session-position.ts';
+import { formatAllPositions } from './session-position.ts';
 
 // The members that `include` adds to a response. Each follows another member, and is empty for a request without it.
 
@@ -13,7 +13,7 @@ export function positionsMember(included: IncludedTables | undefined): string {
   if (included === undefined) return '';
   // Neither the name of a table nor a position needs escapes.
   const members = included.tables.map(
-    (table) => `"${table.name}":"${formatPositions(table.positions.entries(), namedTopic(table))}"`,
+    (table) => `"${table.name}":"${formatAllPositions(table.positions, namedTopic(table))}"`,
   );
   return `,"positions":{${members.join()}}`;
 }

@@ -14,7 +14,23 @@ export function isJson(contentType: string | undefined): boolean {
 export type VersionText = readonly [partition: string, offset: string, timestamp: string];
 
 export function versionText({ partition, offset, timestampMs }: StoredValue): VersionText {
-  return [String(partition), String(offset), String(timestampMs)];
+  return [digitsOf(partition), digitsOf(offset), digitsOf(timestampMs)];
+}
+
+const firstDigits = Array.from({ length: 1_000 }, (_, i) => String(i));
+const laterDigits = firstDigits.map((digits) => digits.padStart(3, '0'));
+
+/** Like `String`, for a whole number. V8 calls into its runtime for every number that is not in its cache. */
+export function digitsOf(number: number): string {
+  if (!(number >= 0 && Number.isSafeInteger(number))) return String(number);
+  let text = '';
+  let rest = number;
+  while (rest >= 1_000) {
+    const higher = Math.floor(rest / 1_000);
+    text = laterDigits[rest - 1_000 * higher] + text;
+    rest = higher;
+  }
+  return firstDigits[rest] + text;
 }
 
 export interface EntryOptions {

@@ -133,6 +133,7 @@ export class PlainReads {
     const fields = fieldsOf(head.slice(line[0].length));
     const response = fields && query({ url: line[2]!, body, credentials: fields.credentials });
     if (response === undefined) return undefined;
+    holdUntilTurnEnds(socket);
     responses.sendTo(socket, 200, response.fields, response.body);
     return body === undefined ? answeredGet : answeredPost;
   }
@@ -179,4 +180,20 @@ export class PlainReads {
     if (credentials !== undefined && 'signature' in credentials) return undefined;
     return { text, credentials, representation: representationOf({ headers }) };
   }
+}
+
+/** More would keep the first client waiting for long. */
+const heldMax = 8;
+const held: Socket[] = [];
+
+/** The responses of one turn leave together. That wakes a client with many connections less often, and keeps the code of queries in the processor's cache. */
+function holdUntilTurnEnds(socket: Socket): void {
+  if (held.length === heldMax) release();
+  else if (held.length === 0) setImmediate(release);
+  socket.cork();
+  held.push(socket);
+}
+
+function release(): void {
+  for (const socket of held.splice(0)) socket.uncork();
 }

@@ -12,7 +12,7 @@ import { invalid, memberTexts, text } from './json-members.ts';
 import type { Call } from './operation.ts';
 import { consistencyOf } from './read.ts';
 import type { FieldText } from './response-writer.ts';
-import { ageFields, formatPositions, positionField, sinceMember } from './session-position.ts';
+import { ageFields, formatAllPositions, positionField, sinceMember } from './session-position.ts';
 
 const bodyBytesMax = 256 * 1024;
 export const pageOptions = { lengthMax: 16 * 1024 * 1024, showsKeys: true, explains: true };
@@ -120,7 +120,7 @@ export function responseOf(
     }),
   );
   // Neither a position nor `after` needs escapes.
-  const position = formatPositions(positions.entries(), topic);
+  const position = formatAllPositions(positions, topic);
   const body =
     `{"entries":[${shown.join()}]` +
     (groups === undefined ? '' : `,"groups":[${groups.join()}]`) +

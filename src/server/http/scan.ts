@@ -4,7 +4,7 @@ import { namedTopic } from '../other-topic.ts';
 import { jsonEntry, LongList, prepareEntries } from './json.ts';
 import type { Call } from './operation.ts';
 import { consistencyOf } from './read.ts';
-import { ageFields, formatPositions, positionField, sinceMember } from './session-position.ts';
+import { ageFields, formatAllPositions, positionField, sinceMember } from './session-position.ts';
 
 /** Decoded values may be much larger than the stored ones, whose size ends a response too. */
 const responseLengthMax = 16 * 1024 * 1024;
@@ -43,7 +43,7 @@ export async function scanKeys({ api, table, values, request, response }: Call<S
     after = added < entries.length ? entries[added - 1]![0] : page.after;
     if (json.length >= responseLengthMax) break;
   }
-  const position = formatPositions(scan.positions.entries(), topic);
+  const position = formatAllPositions(scan.positions, topic);
   // The client sends it back as it is, so it is bytes in every format.
   const next = after === undefined ? '' : `,${bytesMember('after', after.toString('latin1'))}`;
   const notJson = 'notJson' in scan && scan.notJson > 0 ? `,"notJson":${scan.notJson}` : '';

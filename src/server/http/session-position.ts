@@ -26,6 +26,13 @@ export function formatPositions(
   return sorted.map(([partition, position]) => formatPosition(partition, position, topic)).join();
 }
 
+/** The same for the position of every partition. */
+export function formatAllPositions(positions: readonly number[], topic: string | undefined): string {
+  let text = '';
+  for (let i = 0; i < positions.length; i += 1) text += (i === 0 ? '' : ',') + formatPosition(i, positions[i]!, topic);
+  return text;
+}
+
 /** The header for positions of several partitions; empty when it would be too long, as the body has them too. */
 export function positionField(positions: string): FieldText {
   return positions === '' || positions.length > positionHeaderMax ? '' : `Bitacora-Position: ${positions}\r\n`;

@@ -7,8 +7,7 @@ import type { Logger } from '../../runtime/logger.ts';
 import { nextTurn, turnMs } from '../../runtime/turns.ts';
 import type { EntryCursor } from '../../store/entry-layout.ts';
 import type { RowObserver, Rows } from '../../store/rows.ts';
-import type { IdSet } from '../../store/sorted-texts.ts';
-import { TextList, uint32Text } from '../../store/sorted-texts.ts';
+import { IdSet, TextList, uint32Text } from '../../store/sorted-texts.ts';
 import type { MemoryBudget } from '../replica/memory-budget.ts';
 import { Backlog } from './backlog.ts';
 import { FieldIndex, type SavedIndex, sections } from './field-index.ts';
@@ -67,6 +66,8 @@ export class FieldIndexes implements RowObserver {
   readonly #builder: IndexBuilder;
   /** The store does not announce a new key. */
   #changingId: number | undefined;
+  /** The rows whose values `isSurelyDocument` has checked since they last changed. */
+  #checked = new IdSet();
   #isComplete = false;
   #isBuilding = false;
   #cancelLook: () => void = () => {};
@@ -136,6 +137,16 @@ export class FieldIndexes implements RowObserver {
     };
   }
 
+  /** For a row that has been indexed. See `DocumentReader.staysDocument`. */
+  isSurelyDocument(id: number, entry: EntryCursor): boolean {
+    if (this.#checked.has(id)) return true;
+    const reader = this.#reader;
+    if (!reader.staysDocument(entry.chunk.bytes, entry.valueStart, entry.valueEnd, typeFor(reader, entry)))
+      return false;
+    this.#checked.add(id);
+    return true;
+  }
+
   changing(id: number): void {
     this.#changingId = id;
     for (const listener of this.#listeners) listener.changing?.(id);
@@ -169,6 +180,7 @@ export class FieldIndexes implements RowObserver {
   changed(id: number): void {
     const isNew = id !== this.#changingId;
     this.#changingId = undefined;
+    this.#checked.delete(id);
     for (const listener of this.#listeners) listener.changed(id, isNew);
     if (this.all.length === 0) return;
     if (isNew ? this.#waits(id, true) : this.backlog.has(id)) this.backlog.changed(id);
@@ -230,6 +242,7 @@ export class FieldIndexes implements RowObserver {
   /** The values are gone, or mean something else because a schema has changed. */
   #rebuild(): void {
     this.clearings += 1;
+    this.#checked = new IdSet();
     this.samples.clear();
     this.backlog.clear();
     for (const index of this.all) index.clear();
@@ -325,11 +338,6 @@ function isOpen({ isBuilt, failure }: FieldIndex): boolean {
 
 export function documentIn(reader: DocumentReader, entry: EntryCursor): Document | NoDocument {
   return reader.read(entry.chunk.bytes, entry.valueStart, entry.valueEnd, typeFor(reader, entry));
-}
-
-/** For a value that has been indexed. See `DocumentReader.staysDocument`. */
-export function isSurelyDocument(reader: DocumentReader, entry: EntryCursor): boolean {
-  return reader.staysDocument(entry.chunk.bytes, entry.valueStart, entry.valueEnd, typeFor(reader, entry));
 }
 
 function typeFor(

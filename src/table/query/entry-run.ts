@@ -8,7 +8,6 @@ import { pageBits } from '../columns/column.ts';
 import type { ColumnScan } from '../columns/column-scan.ts';
 import type { Block } from '../columns/row-pages.ts';
 import { SortCells } from '../columns/sort-cells.ts';
-import { isSurelyDocument } from '../index/field-indexes.ts';
 import { Best, Counted } from './best.ts';
 import type { Plan } from './plan.ts';
 import { pageBytesMax, type QueryFacts, type QueryParts, type QueryResult, QueryRun } from './query-run.ts';
@@ -73,7 +72,7 @@ export class EntryRun extends QueryRun<QueryResult> {
       ? undefined
       : order.placeOfTexts(order.fields.length === 0 ? [] : [first], entry.keyText);
     if (place !== undefined && !this.#isOnPage(place)) return true;
-    if (!isSurelyDocument(this.reader, entry)) return false;
+    if (!this.parts.indexes.isSurelyDocument(id, entry)) return false;
     if (place === undefined) this.#counted!.add(id);
     else this.#best.add(id, place);
     return true;

@@ -47,7 +47,10 @@ export function walksOf(query: Query, plan: Plan | undefined, rows: Rows, best: 
     const expected = (seen: number): number => (best.bound === undefined ? (seen * limit) / (best.size + 1) : 0);
     return [mayEstimate ? whileItPays(walk, expected, everyRow, rows) : walk];
   }
-  const walks = plan.map((stretch) => indexWalk(stretch, query, best));
+  const walks: Walk[] = [];
+  // Most indexes have entries in only one section. A row that enters another one during the query is examined as a change.
+  for (const stretch of plan)
+    if (stretch.index.texts.mayBeginWith(stretch.from.charCodeAt(0))) walks.push(indexWalk(stretch, query, best));
   if (!isPage) return walks;
   let entries: number | undefined;
   const size = (): number => (entries ??= entriesOf(plan));
@@ -70,6 +73,7 @@ function keyWalks({ prefixes, after }: Query, isByKey: boolean, rows: Rows, best
 }
 
 function chained(walks: readonly Walk[]): Walk {
+  if (walks.length === 1) return walks[0]!;
   let done = 0;
   return (examine) => {
     for (; done < walks.length; done += 1) if (!walks[done]!(examine)) return false;
