@@ -1,6 +1,6 @@
 import { connect, type Socket } from 'node:net';
 import { type ConnectionOptions, connect as connectTls } from 'node:tls';
-import avsc, { type Type, type types } from 'avsc';
+import type { Type, types } from 'avsc';
 import { MalformedError, Walk } from '../formats/avro/bounds.ts';
 import { CheckedType } from '../formats/avro/checked-type.ts';
 import { systemClock } from '../runtime/clock.ts';
@@ -16,16 +16,17 @@ import {
   handshakeResponses,
   ownProtocol,
   type Protocol,
+  typeOf,
 } from './wire/protocol.ts';
 
 const own = ownProtocol('database.avpr');
-const nothing = avsc.Type.forSchema('null');
-const text = avsc.Type.forSchema('string');
+const nothing = typeOf('null');
+const text = typeOf('string');
 const pingTypes: Types = {
   prefix: Buffer.from([0, 0]),
   requestType: nothing,
   responses: new CheckedType(nothing),
-  errors: new CheckedType<unknown>(avsc.Type.forSchema(['string'])),
+  errors: new CheckedType<unknown>(typeOf(['string'])),
   takesTable: true,
 };
 /** More than any node sends. */
@@ -224,7 +225,7 @@ export class NodeConnection {
     const serial = this.#pending.nextSerial();
     this.#handshake = { settle, serial, request };
     const metadata = this.#token === undefined ? {} : { token: Buffer.from(this.#token) };
-    const parts = [handshakeRequests.bytesOf(request), callMetadata.bytesOf(metadata), text.toBuffer('')];
+    const parts = [handshakeRequests().bytesOf(request), callMetadata().bytesOf(metadata), text.toBuffer('')];
     this.#sendPing(serial, Buffer.concat(parts));
   }
 
@@ -256,7 +257,7 @@ export class NodeConnection {
   #takeHandshake(serial: number, walk: Walk): void {
     const { settle, serial: expected, request } = this.#handshake!;
     if (serial !== expected) throw new MalformedError('wrong serial in the handshake');
-    const { match, serverProtocol, serverHash } = handshakeResponses.read(walk);
+    const { match, serverProtocol, serverHash } = handshakeResponses().read(walk);
     if (serverProtocol !== null) this.#server = foreignProtocol(serverProtocol);
     if (match === 'NONE') {
       if (request.clientProtocol !== null) throw new MalformedError('the handshake rejects the protocol it was sent');
@@ -265,7 +266,7 @@ export class NodeConnection {
       this.#offer({ clientHash: own.hash, clientProtocol: own.text, serverHash: hash }, settle);
       return;
     }
-    callMetadata.pass(walk);
+    callMetadata().pass(walk);
     // If the node refuses the token, the first call gets that error.
     if (walk.byte() !== 0 && this.#token === undefined) throw new MalformedError('an error in the handshake');
     if (serverProtocol === null && match === 'CLIENT') throw new MalformedError('no protocol in the handshake');
@@ -276,7 +277,7 @@ export class NodeConnection {
     const call = this.#pending.get(serial);
     // The response to a ping, or to a call that was given up.
     if (call === undefined) return;
-    callMetadata.pass(walk);
+    callMetadata().pass(walk);
     const isError = walk.byte() !== 0;
     const { responses, errors } = this.#typesOf(call.options.message);
     const value = (isError ? errors : responses).read(walk);

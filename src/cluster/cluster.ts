@@ -9,16 +9,8 @@ import type { Holder, Peers } from '../table/peers.ts';
 import type { Shard } from '../table/shard/shard.ts';
 import { membersMax } from './membership/member-set.ts';
 import { type Membership, type Self, takenMessage } from './membership/membership.ts';
-import {
-  askHealth,
-  healthEveryMs,
-  healthTimeoutMs,
-  Peer,
-  PeerHttp,
-  type Reach,
-  type RequestOutcome,
-  urlOf,
-} from './peer.ts';
+import { askHealth, healthEveryMs, Peer, type Reach, type RequestOutcome, urlOf } from './peer.ts';
+import { singleRequests } from './single-request.ts';
 
 export interface ClusterOptions {
   readonly membership: Membership;
@@ -156,9 +148,8 @@ export class Cluster implements Service, Peers {
    */
   async checkOwnAddress(): Promise<void> {
     const { self, clock, logger } = this.#options;
-    const http = new PeerHttp(this.ownUrl, healthTimeoutMs, clock);
     try {
-      const { node, instance, state } = await askHealth(http);
+      const { node, instance, state } = await askHealth(singleRequests(this.ownUrl, clock));
       // A node that is shutting down makes way for the one that replaces it.
       if (instance === self.instance || state === 'draining') return;
       if (node === self.id) throw new FatalError(takenMessage(self.id));
@@ -172,8 +163,6 @@ export class Cluster implements Service, Peers {
         `this node cannot reach itself at ${this.ownUrl} (${(error as Error).message}), so other nodes probably cannot either: ` +
           'set NODENAME to a name or address of this machine that they can reach, and API_HOST to one that accepts it',
       );
-    } finally {
-      await http.close();
     }
   }
 

@@ -1,8 +1,8 @@
-import { createRequire } from 'node:module';
 import type { Dispatcher, Pool } from 'undici';
 import type { Clock } from '../runtime/clock.ts';
 import { BitacoraError, outcomeUnknown } from '../runtime/errors.ts';
 import { canonicalHostPort } from '../runtime/host-port.ts';
+import { packageOnDemand } from '../runtime/on-demand.ts';
 import { isTracing, traced } from '../runtime/tracing.ts';
 import type {
   Peer as AskedPeer,
@@ -302,7 +302,7 @@ export function percentEncode(bytes: Buffer): string {
 const healthBytesMax = 4 * 1024 * 1024;
 
 /** Rejects with a `PeerRequestError`, also if what responds is not a node. */
-export async function askHealth(http: PeerHttp, timeoutMs = healthTimeoutMs): Promise<TimedHealth> {
+export async function askHealth(http: Pick<PeerHttp, 'send'>, timeoutMs = healthTimeoutMs): Promise<TimedHealth> {
   const { body, status, headers } = await http.send({
     path: '/health/ready',
     accept: 'application/json',
@@ -377,9 +377,8 @@ export function urlOf(id: string, tls = false): string {
   return `${tls ? 'https' : 'http'}://${id}`;
 }
 
-const require = createRequire(import.meta.url);
-// A node starts much faster without the rest of undici.
-const ConnectionPool = require('undici/lib/dispatcher/pool.js') as typeof Pool;
+// The rest of undici takes much longer to load.
+const poolClass = packageOnDemand<typeof Pool>('undici/lib/dispatcher/pool.js');
 
 /** Keep-alive connections to one peer. Redirects are not followed, and responses are not judged here. */
 export class PeerHttp {
@@ -393,7 +392,7 @@ export class PeerHttp {
   constructor(url: string, connectTimeoutMs: number, clock: Clock) {
     this.#address = url;
     this.#clock = clock;
-    this.#pool = new ConnectionPool(url, {
+    this.#pool = new (poolClass())(url, {
       connections,
       pipelining: 1,
       connect: { timeout: connectTimeoutMs, noDelay: true },

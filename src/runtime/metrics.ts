@@ -1,6 +1,9 @@
 import { monitorEventLoopDelay } from 'node:perf_hooks';
-import { Counter, collectDefaultMetrics, Gauge, type Metric, Registry } from 'prom-client';
+import type { Counter, Gauge, Metric, Registry } from 'prom-client';
 import { droppedLogLines } from './log-output.ts';
+import { onDemand, packageOnDemand } from './on-demand.ts';
+
+const prometheus = packageOnDemand<typeof import('prom-client')>('prom-client');
 
 type Sample = { readonly labels: Record<string, string>; readonly value: number };
 
@@ -29,7 +32,9 @@ export interface HistogramOptions extends Pick<MetricOptions, 'name' | 'help'> {
 export class Metrics {
   /** While it is set, what was registered here has no samples. */
   isHidden = false;
-  readonly #registry: Registry;
+  /** It is made and filled at a scrape. */
+  readonly #registry: () => Registry;
+  readonly #unregistered: ((registry: Registry) => unknown)[];
   /** How to read each metric, which several owners may have registered. */
   readonly #reads: Map<string, Map<() => readonly Sample[], Metrics>>;
   readonly #labels: Readonly<Record<string, string>>;
@@ -37,15 +42,12 @@ export class Metrics {
 
   /** `process`: include metrics of the Node.js process. */
   constructor({ process }: { process: boolean } = { process: true }, shared?: Metrics, labels = {}) {
-    this.#registry = shared === undefined ? new Registry() : shared.#registry;
+    this.#registry = shared === undefined ? onDemand(() => newRegistry(process)) : shared.#registry;
+    this.#unregistered = shared === undefined ? [] : shared.#unregistered;
     this.#reads = shared === undefined ? new Map() : shared.#reads;
     this.#labels = labels;
     if (!process) return;
-    collectDefaultMetrics({ register: this.#registry });
-    // These include the timer's own 10 ms, which hides short stalls; `eventLoopDelay` measures the same without it.
-    for (const what of ['min', 'max', 'mean', 'stddev', 'p50', 'p90', 'p99']) {
-      this.#registry.removeSingleMetric(`nodejs_eventloop_lag_${what}_seconds`);
-    }
+    for (const each of processorTimes) this.counter(each);
     this.gauge(eventLoopDelay());
     this.counter({
       name: 'bitacora_dropped_log_lines_total',
@@ -65,11 +67,11 @@ export class Metrics {
   }
 
   gauge(options: MetricOptions): void {
-    this.#register(Gauge, options);
+    this.#register('Gauge', options);
   }
 
   counter(options: MetricOptions): void {
-    this.#register(Counter, options);
+    this.#register('Counter', options);
   }
 
   histogram({ name, help, bounds, read }: HistogramOptions): void {
@@ -91,11 +93,11 @@ export class Metrics {
       type: 'histogram',
       get: async () => ({ name, help, type: 'histogram', values: series() }),
     };
-    this.#registry.registerMetric(metric as unknown as Metric);
+    this.#unregistered.push((registry) => registry.registerMetric(metric as unknown as Metric));
   }
 
   get contentType(): string {
-    return this.#registry.contentType;
+    return this.#registry().contentType;
   }
 
   /** Adds the text of another registry, such as that of a worker thread. */
@@ -105,11 +107,13 @@ export class Metrics {
 
   /** All metrics in Prometheus' text format. */
   async text(): Promise<string> {
-    const parts = await Promise.all([this.#registry.metrics(), ...this.#included.map((text) => text())]);
+    const registry = this.#registry();
+    for (const register of this.#unregistered.splice(0)) register(registry);
+    const parts = await Promise.all([registry.metrics(), ...this.#included.map((text) => text())]);
     return parts.join('');
   }
 
-  #register(Kind: typeof Gauge | typeof Counter, { name, help, labelNames = [], read }: MetricOptions): void {
+  #register(kind: 'Gauge' | 'Counter', { name, help, labelNames = [], read }: MetricOptions): void {
     const ownLabels = this.#labels;
     const readLabelled = (): readonly Sample[] => {
       const samples = this.isHidden ? [] : read();
@@ -118,19 +122,44 @@ export class Metrics {
     };
     const reads = this.#reads.get(name);
     if (reads !== undefined && Object.keys(ownLabels).length > 0) return void reads.set(readLabelled, this);
+    if (reads !== undefined) throw new Error(`the metric ${name} has already been registered`);
     const all = new Map<() => readonly Sample[], Metrics>([[readLabelled, this]]);
     this.#reads.set(name, all);
-    new Kind({
+    const definition = {
       name,
       help,
       labelNames: [...Object.keys(ownLabels), ...labelNames],
-      registers: [this.#registry],
       collect(this: Gauge | Counter): void {
         this.reset();
         for (const { labels, value } of [...all.keys()].flatMap((each) => each())) this.inc(labels, value);
       },
-    });
+    };
+    this.#unregistered.push((registry) => new (prometheus()[kind])({ ...definition, registers: [registry] }));
   }
+}
+
+/** Those of prom-client would count only from the first scrape. */
+const processorTimes: readonly MetricOptions[] = [
+  processorTime('process_cpu_user_seconds_total', 'user'),
+  processorTime('process_cpu_system_seconds_total', 'system'),
+  processorTime('process_cpu_seconds_total', 'user', 'system'),
+];
+
+function processorTime(name: string, ...kinds: (keyof NodeJS.CpuUsage)[]): MetricOptions {
+  const read = (): number => kinds.reduce((sum, kind) => sum + process.cpuUsage()[kind], 0) / 1e6;
+  return { name, help: `Total ${kinds.join(' and ')} CPU time spent in seconds.`, read };
+}
+
+function newRegistry(hasProcess: boolean): Registry {
+  const registry = new (prometheus().Registry)();
+  if (!hasProcess) return registry;
+  prometheus().collectDefaultMetrics({ register: registry });
+  for (const { name } of processorTimes) registry.removeSingleMetric(name);
+  // These include the timer's own 10 ms, which hides short stalls; `eventLoopDelay` measures the same without it.
+  for (const what of ['min', 'max', 'mean', 'stddev', 'p50', 'p90', 'p99']) {
+    registry.removeSingleMetric(`nodejs_eventloop_lag_${what}_seconds`);
+  }
+  return registry;
 }
 
 /** Shorter stalls may go unnoticed. */

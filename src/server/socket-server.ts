@@ -105,9 +105,15 @@ export abstract class SocketServer<Connection extends ServedConnection> implemen
 
   #accept(socket: Socket): void {
     if (this.#isDraining) return void socket.destroy();
-    const connection = this.open(socket);
-    this.connections.add(connection);
-    socket.once('close', () => this.connections.delete(connection));
+    try {
+      const connection = this.open(socket);
+      this.connections.add(connection);
+      socket.once('close', () => this.connections.delete(connection));
+    } catch (error) {
+      // The first connection may have to read files.
+      this.#options.logger.error({ err: error }, `the ${this.name} cannot serve a connection`);
+      socket.destroy();
+    }
   }
 
   #checkLater(): void {

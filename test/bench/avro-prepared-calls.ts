@@ -115,7 +115,7 @@ async function handshakeFrame(): Promise<Buffer> {
   const { hash } = ownProtocol('database.avpr');
   const request = { clientHash: hash, clientProtocol: null, serverHash: hash };
   // No metadata, no message's name: a call that only shakes hands.
-  return frame(0, [handshakeRequests.bytesOf(request), Buffer.from([0, 0])]);
+  return frame(0, [handshakeRequests().bytesOf(request), Buffer.from([0, 0])]);
 }
 
 const file = new URL('../../schemas/database.avpr', import.meta.url);

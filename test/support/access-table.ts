@@ -22,7 +22,7 @@ export const httpRows: readonly Row[] = apiRoutes.flatMap(([path, route]) =>
 );
 
 /** Every message of both protocols. */
-export const avroRows: readonly Row[] = [databaseMessages(systemClock, 1), originalMessages].flatMap(({ handlers }) =>
+export const avroRows: readonly Row[] = [databaseMessages(systemClock, 1), originalMessages()].flatMap(({ handlers }) =>
   Object.entries(handlers).map(([request, { needs }]) => ({ request, needs })),
 );
 

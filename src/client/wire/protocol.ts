@@ -1,8 +1,9 @@
 import { createHash } from 'node:crypto';
 import { readFileSync } from 'node:fs';
-import avsc, { type Type } from 'avsc';
+import type { Schema, Type } from 'avsc';
 import { SchemaRefusedError } from '../../formats/avro/bounds.ts';
 import { CheckedType } from '../../formats/avro/checked-type.ts';
+import { onDemand, packageOnDemand } from '../../runtime/on-demand.ts';
 import { packageFile } from '../../runtime/package-file.ts';
 
 export interface MessageTypes {
@@ -24,6 +25,7 @@ export interface Protocol {
   readonly messages: ReadonlyMap<string, MessageTypes>;
 }
 
+const avsc = packageOnDemand<typeof import('avsc')>('avsc');
 const hashBytes = 16;
 export const protocolTextBytesMax = 65_536;
 /** Objects, arrays and names in a protocol's JSON. */
@@ -76,7 +78,7 @@ export function foreignProtocol(text: string, hash = protocolHash(text)): Protoc
 }
 
 function protocolOf(text: string, hash: Buffer, json: unknown): Protocol {
-  const service = avsc.Service.forProtocol(json);
+  const service = avsc().Service.forProtocol(json);
   const messages = service.messages as readonly MessageTypes[];
   return { name: service.name, text, hash, messages: new Map(messages.map((message) => [message.name, message])) };
 }
@@ -140,33 +142,41 @@ const md5 = { type: 'fixed', name: 'MD5', size: hashBytes };
 const metadata = { type: 'map', values: 'bytes' };
 const optionalText = { type: ['null', 'string'], default: null };
 
-export const handshakeRequests = new CheckedType<HandshakeRequest>(
-  handshakeType('HandshakeRequest', [
-    { name: 'clientHash', type: md5 },
-    { name: 'clientProtocol', ...optionalText },
-    { name: 'serverHash', type: 'MD5' },
-  ]),
+export const handshakeRequests = onDemand(
+  () =>
+    new CheckedType<HandshakeRequest>(
+      handshakeType('HandshakeRequest', [
+        { name: 'clientHash', type: md5 },
+        { name: 'clientProtocol', ...optionalText },
+        { name: 'serverHash', type: 'MD5' },
+      ]),
+    ),
 );
 
-export const handshakeResponses = new CheckedType<HandshakeResponse>(
-  handshakeType('HandshakeResponse', [
-    { name: 'match', type: { type: 'enum', name: 'HandshakeMatch', symbols: ['BOTH', 'CLIENT', 'NONE'] } },
-    { name: 'serverProtocol', ...optionalText },
-    { name: 'serverHash', type: ['null', md5], default: null },
-  ]),
+export const handshakeResponses = onDemand(
+  () =>
+    new CheckedType<HandshakeResponse>(
+      handshakeType('HandshakeResponse', [
+        { name: 'match', type: { type: 'enum', name: 'HandshakeMatch', symbols: ['BOTH', 'CLIENT', 'NONE'] } },
+        { name: 'serverProtocol', ...optionalText },
+        { name: 'serverHash', type: ['null', md5], default: null },
+      ]),
+    ),
 );
 
 /** The metadata in front of every call and response. A node takes a `token` from it. */
-export const callMetadata = new CheckedType<Readonly<Record<string, Buffer>>>(
-  avsc.Type.forSchema(metadata as avsc.Schema),
-);
+export const callMetadata = onDemand(() => new CheckedType<Readonly<Record<string, Buffer>>>(typeOf(metadata)));
 
 function handshakeType(name: string, fields: readonly object[]): Type {
   const meta = { name: 'meta', type: ['null', metadata], default: null };
-  return avsc.Type.forSchema({
+  return typeOf({
     type: 'record',
     name,
     namespace: 'org.apache.avro.ipc',
     fields: [...fields, meta],
-  } as avsc.Schema);
+  });
+}
+
+export function typeOf(schema: object | string): Type {
+  return avsc().Type.forSchema(schema as Schema);
 }

@@ -1,5 +1,6 @@
 import type { Socket } from 'node:net';
 import { Slab } from '../../client/wire/outbox.ts';
+import { onDemand } from '../../runtime/on-demand.ts';
 import { SocketServer, type SocketServerOptions } from '../socket-server.ts';
 import { Connection, type ConnectionOptions } from './connection.ts';
 import { databaseMessages, originalMessages } from './messages.ts';
@@ -23,16 +24,17 @@ const idleTimeoutMs = 600_000;
 
 /** Serves binary clients: Avro RPC in its Netty framing, with the database's protocol and that of the original bitacora. */
 export class AvroServer extends SocketServer<Connection> {
-  readonly #shared: Omit<ConnectionOptions, 'socket'>;
+  readonly #shared: Omit<ConnectionOptions, 'socket' | 'handshakes'>;
+  readonly #handshakes: () => Handshakes;
 
   constructor(options: SocketServerOptions) {
     super('Avro server', 'AVRO_PORT', options);
     const { tables, access, http, clock, logger, metrics } = options;
     const messageBytesMax = Math.max(batchBytes, tables.first.valueBytesMax + aroundValueBytes);
+    this.#handshakes = onDemand(() => new Handshakes([databaseMessages(clock, messageBytesMax), originalMessages()]));
     this.#shared = {
       tables,
       access,
-      handshakes: new Handshakes([databaseMessages(clock, messageBytesMax), originalMessages]),
       limits: {
         messageBytesMax,
         callsMax,
@@ -59,6 +61,6 @@ export class AvroServer extends SocketServer<Connection> {
   }
 
   protected override open(socket: Socket): Connection {
-    return new Connection({ ...this.#shared, socket });
+    return new Connection({ ...this.#shared, handshakes: this.#handshakes(), socket });
   }
 }

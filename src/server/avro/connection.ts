@@ -1,14 +1,14 @@
 import { setMaxListeners } from 'node:events';
 import type { Socket } from 'node:net';
-import avsc from 'avsc';
 import { type Frame, FrameError, FrameReader } from '../../client/wire/frames.ts';
 import { Outbox, type Slab } from '../../client/wire/outbox.ts';
-import { callMetadata, handshakeRequests, handshakeResponses } from '../../client/wire/protocol.ts';
+import { callMetadata, handshakeRequests, handshakeResponses, typeOf } from '../../client/wire/protocol.ts';
 import { MalformedError, SchemaRefusedError, Walk } from '../../formats/avro/bounds.ts';
 import { hashOf } from '../../runtime/access.ts';
 import type { Clock } from '../../runtime/clock.ts';
 import { BitacoraError } from '../../runtime/errors.ts';
 import type { Logger } from '../../runtime/logger.ts';
+import { onDemand } from '../../runtime/on-demand.ts';
 import { tracedCall } from '../../runtime/tracing.ts';
 import type { Access, Credentials } from '../access/access.ts';
 import { namedTopic } from '../other-topic.ts';
@@ -79,8 +79,8 @@ const bytesOfWork = 256;
 const responseBytesOfWork = 16 * 1024;
 /** A client that does not know the node's protocol needs one more handshake. */
 const unknownProtocolsMax = 8;
-const systemErrors = avsc.Type.forSchema(['string']);
-const nothing = avsc.Type.forSchema('null');
+const systemErrors = onDemand(() => typeOf(['string']));
+const nothing = onDemand(() => typeOf('null'));
 /** Empty metadata, and whether a response or an error follows. */
 const succeeded = Buffer.from([0, 0]);
 const failed = Buffer.from([0, 1]);
@@ -292,7 +292,7 @@ export class Connection {
       if (name === '') {
         // So that a client learns of a wrong token at once. Others begin with a ping too, and send their token later.
         if (this.#credentials !== undefined) this.#enter('login');
-        this.#outbox.put(serial, headOf(handshake, succeeded), nothing, null);
+        this.#outbox.put(serial, headOf(handshake, succeeded), nothing(), null);
         return;
       }
       method = methods.named(name);
@@ -342,10 +342,10 @@ export class Connection {
   /** A token counts for all later calls of the connection, so that clients may send it once or each time. */
   #readMetadata(walk: Walk): void {
     if (this.#options.access === undefined) {
-      callMetadata.pass(walk);
+      callMetadata().pass(walk);
       return;
     }
-    const { token } = callMetadata.read(walk);
+    const { token } = callMetadata().read(walk);
     if (token !== undefined) this.#credentials = { key: hashOf(token) };
   }
 
@@ -357,11 +357,11 @@ export class Connection {
 
   /** Returns the handshake's response, which precedes that of the first call. Returns undefined if there is no call to answer. */
   #shakeHands(serial: number, walk: Walk): Buffer | undefined {
-    const { response, methods } = this.#options.handshakes.agree(handshakeRequests.read(walk));
-    const bytes = handshakeResponses.bytesOf(response);
+    const { response, methods } = this.#options.handshakes.agree(handshakeRequests().read(walk));
+    const bytes = handshakeResponses().bytesOf(response);
     this.#methods = methods;
     if (methods !== undefined) return bytes;
-    this.#outbox.put(serial, bytes, nothing, null);
+    this.#outbox.put(serial, bytes, nothing(), null);
     this.#unknownProtocols += 1;
     if (this.#unknownProtocols === unknownProtocolsMax) this.#ending = 'malformed';
     return undefined;
@@ -441,7 +441,7 @@ export class Connection {
     }
     metrics.count(method?.name ?? '', known.code);
     this.#work += 1;
-    const [type, value] = method ? [method.errorType, method.failureOf(known, topic)] : [systemErrors, known.message];
+    const [type, value] = method ? [method.errorType, method.failureOf(known, topic)] : [systemErrors(), known.message];
     this.#outbox.put(serial, headOf(handshake, failed), type, value);
   }
 
@@ -454,7 +454,7 @@ export class Connection {
     else logger.debug({ client: socket.remoteAddress, reason: error.message }, 'a client sent invalid data');
     if (error instanceof FrameError && error.serial !== undefined && this.#methods !== undefined) {
       const tooLarge = new BitacoraError('value_too_large', `${error.message}.`);
-      this.#outbox.put(error.serial, failed, systemErrors, tooLarge.message);
+      this.#outbox.put(error.serial, failed, systemErrors(), tooLarge.message);
     }
     this.#ending = isClients ? 'malformed' : 'fault';
     if (!(error instanceof FrameError) || error.reason !== 'http') return;

@@ -166,7 +166,7 @@ export function databaseMessages(clock: Clock, responseBytesMax: number): Served
 }
 
 /** Serves `schemas/rpc.avdl`, the protocol of the original bitacora: keys, values and errors are strings. */
-export const originalMessages: ServedProtocol = {
+export const originalMessages = (): ServedProtocol => ({
   protocol: ownProtocol('rpc.avpr'),
   failureOf: ({ message }) => message,
   handlers: {
@@ -194,7 +194,7 @@ export const originalMessages: ServedProtocol = {
       },
     },
   },
-};
+});
 
 function textOf(value: Buffer | undefined): string | null {
   if (value === undefined) return null;

@@ -9,6 +9,7 @@ import { BitacoraError, type ErrorCode } from '../../runtime/errors.ts';
 import type { Service } from '../../runtime/lifecycle.ts';
 import type { Logger } from '../../runtime/logger.ts';
 import type { Metrics } from '../../runtime/metrics.ts';
+import { onDemand } from '../../runtime/on-demand.ts';
 import { listen } from '../../runtime/port.ts';
 import { describeRequest, isTracing, type RequestSpan, startRequest } from '../../runtime/tracing.ts';
 import type { FoundIncluding } from '../../table/api/table-api.ts';
@@ -128,7 +129,7 @@ export class HttpServer implements Service {
       responses: new ResponseWriter({ clock, keepAliveTimeoutMs }),
       watchers: new Watchers(metrics),
       liveResults: new LiveResults({ clock, logger, metrics }),
-      openApi: openApi(facts.version, valueBytesMax),
+      openApi: onDemand(() => openApi(facts.version, valueBytesMax)),
       isShuttingDown: () => this.#retiring,
     };
     this.#guard = new WebGuard({ nodeId: identity.id, anyHost, allowedOrigins });

@@ -40,7 +40,7 @@ export interface ApiContext {
   readonly watchers: Watchers;
   readonly liveResults: LiveResults;
   /** The OpenAPI document. */
-  readonly openApi: object;
+  openApi(): object;
   isShuttingDown(): boolean;
 }
 

@@ -1,97 +1,38 @@
-import { createHash } from 'node:crypto';
-import { readdirSync, readFileSync } from 'node:fs';
-import { gzipSync } from 'node:zlib';
-import express, { type Request, type Response } from 'express';
+import type { ServerResponse } from 'node:http';
 import { writeProtocol } from '../../cluster/owner-calls.ts';
 import { envelopeRatio } from '../../formats/formats.ts';
 import { retentionEffect } from '../../kafka/follow/retention.ts';
 import { unlessAborted } from '../../runtime/clock.ts';
-import { packageFile } from '../../runtime/package-file.ts';
-import { packageVersion } from '../../runtime/version.ts';
 import type { Ownership, Table } from '../../table/table.ts';
 import { namedTopic } from '../other-topic.ts';
 import type { ClientTables, Need } from '../tables.ts';
+import { consoleFiles, consolePath, showConsole } from './console-files.ts';
 import type { ApiContext, NodeFacts, Operation, PageResult } from './operation.ts';
 import { Query } from './parameters.ts';
 
-/** Serves what people and monitoring look at: a microsecond more does not matter there. */
-const app = express();
-app.disable('x-powered-by');
-app.disable('etag');
-
-type Show = (api: ApiContext, response: Response, client: ClientTables) => void | Promise<void>;
+type Show = (api: ApiContext, response: ServerResponse, client: ClientTables) => void | Promise<void>;
 
 function page(path: string, id: string, needs: Need, summary: string, show: Show, result: Partial<PageResult> = {}) {
-  app.get(path, (_request, response) => show(response.locals.api, response, response.locals.tables));
-  const handle: Operation['handle'] = ({ api, tables, request, response }) =>
-    new Promise((resolve, reject) => {
-      response.once('finish', resolve);
-      Object.assign(response, { locals: { api, tables } });
-      app(request as Request, response as unknown as Response, reject);
-    });
+  const handle: Operation['handle'] = ({ api, tables, response }) => show(api, response, tables);
   const returns = { mediaType: 'application/json', statuses: { 200: summary }, ...result };
   const operation: Operation = { id, summary, needs, query: new Query({}), returns, errors: [], handle };
   return { [path]: { GET: operation } };
 }
 
-const consoleFolder = packageFile(import.meta.url.endsWith('.ts') ? 'src/console/' : 'dist/console/');
-
-/**
- * A file of the console. It has no data, so it needs no login. The browser may only load and ask what this node serves, shows the console
- * in no other page, and refuses to make HTML out of text.
- */
-function showFile(name: string): Show {
-  let file: ReturnType<typeof readConsoleFile> | undefined;
-  return (_served, response) => {
-    // Only when somebody asks: most nodes start without anybody looking.
-    file ??= readConsoleFile(name);
-    const isPacked = response.req.acceptsEncodings('gzip') !== false;
-    response.set(file.fields).type(name).vary('Accept-Encoding');
-    if (isPacked) response.set('Content-Encoding', 'gzip');
-    response.send(isPacked ? file.packed : file.bytes);
-  };
+function sendJson(response: ServerResponse, json: object | string, status = 200): void {
+  const body = typeof json === 'string' ? json : JSON.stringify(json);
+  response.writeHead(status, {
+    'Content-Type': 'application/json; charset=utf-8',
+    'Content-Length': Buffer.byteLength(body),
+  });
+  response.end(body);
 }
-
-function readConsoleFile(name: string) {
-  const bytes = readFileSync(new URL(name, consoleFolder));
-  const fields = {
-    // Weak, because it is the same for the packed file.
-    ETag: `W/"${createHash('sha256').update(bytes).digest('base64url').slice(0, 22)}"`,
-    'Cache-Control': 'no-cache',
-    'Content-Security-Policy':
-      "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self'; connect-src 'self'; base-uri 'none'; " +
-      "form-action 'none'; frame-ancestors 'none'; require-trusted-types-for 'script'; trusted-types 'none'",
-    'X-Frame-Options': 'DENY',
-    'X-Content-Type-Options': 'nosniff',
-    'Referrer-Policy': 'no-referrer',
-  };
-  return { bytes, fields, packed: gzipSync(bytes) };
-}
-
-export const consolePath = '/console/';
-const consoleFiles = readdirSync(consoleFolder).filter((name) => name !== 'index.html' && !name.endsWith('.ts'));
-const showConsole = showFile('index.html');
-
-/** For terminals and scripts at `/`. */
-const overview = `bitacora ${packageVersion()}. Open this address in a browser to see the console.
-
-GET    /rpc?key=K          reads a key
-PUT    /rpc?key=K&value=V  sets it
-DELETE /rpc?key=K          deletes it
-GET    /rpc/scan?prefix=P  lists keys
-POST   /rpc/query          finds values by their fields
-POST   /rpc/live           streams the results of queries
-GET    /rpc/history?key=K  lists the versions of a key
-GET    /rpc/watch          streams changes
-GET    /health/ready       tells whether the node has caught up
-GET    /openapi.json       describes all requests
-`;
 
 /** Open to everybody: what orchestrators and other nodes ask before they could log in, and what is in every copy of the program. */
 export const pages = {
   // Claims nothing about Kafka, so that an orchestrator does not restart nodes during an outage there.
   ...page('/health/live', 'live', 'nothing', 'Whether the process responds.', (_served, response) => {
-    response.json({ status: 'live' });
+    sendJson(response, { status: 'live' });
   }),
   ...page('/health/ready', 'ready', 'nothing', 'Whether the node has caught up with Kafka and keeps up.', showReady, {
     statuses: { 200: 'Ready.', 503: 'Not ready, and why.' },
@@ -110,28 +51,27 @@ export const pages = {
   ...page('/tables', 'tables', 'login', 'The tables of this node: state, size, and how current they are.', showTables),
   ...page('/cluster', 'cluster', 'login', 'The nodes of the cluster, as this one knows them.', showCluster),
   ...page('/openapi.json', 'openapi', 'nothing', 'This document.', ({ openApi }, response) => {
-    response.json(openApi);
+    sendJson(response, openApi());
   }),
   ...page(
     '/',
     'console',
     'nothing',
     'The console in a browser; for other clients, a list of requests.',
-    (api, response, client) => {
-      const showText = () => response.type('text').send(overview);
-      response.format({ text: showText, html: () => showConsole(api, response, client), default: showText });
-    },
+    (_served, response) => showConsole(response),
     { mediaType: 'text/html' },
   ),
   ...Object.assign(
     {},
     ...consoleFiles.map((name) =>
-      page(`${consolePath}${name}`, name, 'nothing', 'A file of the console.', showFile(name)),
+      page(`${consolePath}${name}`, name, 'nothing', 'A file of the console.', (_served, response) =>
+        showConsole(response),
+      ),
     ),
   ),
 };
 
-function showReady({ tables, cluster, identity, mode, isShuttingDown }: ApiContext, response: Response): void {
+function showReady({ tables, cluster, identity, mode, isShuttingDown }: ApiContext, response: ServerResponse): void {
   const { state, ready, reason, partitions, lagMs, logAnswers, splitKeys } = tables.status();
   const serves = ready && !isShuttingDown();
   const swaps = tables.all.flatMap(({ name }) => {
@@ -139,7 +79,7 @@ function showReady({ tables, cluster, identity, mode, isShuttingDown }: ApiConte
     return swap === undefined ? [] : [{ table: name, topic: swap.topic, state: swap.state, reason: swap.reason }];
   });
   if (!serves) response.setHeader('Retry-After', '1');
-  response.status(serves ? 200 : 503).json({
+  const shown = {
     status: serves ? 'ready' : 'not ready',
     mode,
     node: identity.id,
@@ -156,7 +96,8 @@ function showReady({ tables, cluster, identity, mode, isShuttingDown }: ApiConte
     tables: Object.fromEntries(tables.all.map((table) => [table.name, standingOf(table, tables)])),
     swaps: swaps.length === 0 ? undefined : swaps,
     ...shardOf(tables),
-  });
+  };
+  sendJson(response, shown, serves ? 200 : 503);
 }
 
 /** Other nodes learn of a swap by this. */
@@ -172,7 +113,7 @@ function standingOf(table: Table, { changes }: ApiContext['tables']) {
   };
 }
 
-async function showNode({ tables, cluster, facts }: ApiContext, response: Response): Promise<void> {
+async function showNode({ tables, cluster, facts }: ApiContext, response: ServerResponse): Promise<void> {
   // In a very large table, the search goes on for the next request.
   await unlessAborted(Promise.all(tables.all.map(({ splitKeys }) => splitKeys.find())), AbortSignal.timeout(1_000));
   const split = tables.all.flatMap(({ topic, splitKeys: { examples } }) =>
@@ -202,7 +143,7 @@ async function showNode({ tables, cluster, facts }: ApiContext, response: Respon
     ...(better.length > 0 && { betterFormats: Object.fromEntries(better) }),
     ...(ratios.length > 0 && { envelopeRatios: Object.fromEntries(ratios) }),
   };
-  response.json(shown);
+  sendJson(response, shown);
 }
 
 /** A node that takes no writes never becomes an owner, so it needs no right to the side topic. */
@@ -217,7 +158,7 @@ function shardOf({ all, announced }: ApiContext['tables']) {
   return { shard: String(shard), replicas: shard.replicas, keysAtHome: announced.every((table) => table.areHomesKept) };
 }
 
-async function showTables({ tables, mode }: ApiContext, response: Response, client: ClientTables): Promise<void> {
+async function showTables({ tables, mode }: ApiContext, response: ServerResponse, client: ClientTables): Promise<void> {
   const shown = tables.all.map(async (table) => {
     const own = client.named(table.name, 'login');
     const { state, ready, reason, lagMs, logAnswers, splitKeys, startedFrom, progress, retention, skipped } =
@@ -253,12 +194,12 @@ async function showTables({ tables, mode }: ApiContext, response: Response, clie
     const { relations } = own;
     return relations ? `${json.slice(0, -1)},"relations":${relations}}` : json;
   });
-  response.type('json').send(`{${mode ? `"mode":"${mode}",` : ''}"tables":[${await Promise.all(shown)}]}`);
+  sendJson(response, `{${mode ? `"mode":"${mode}",` : ''}"tables":[${await Promise.all(shown)}]}`);
 }
 
 function showCluster(
   { tables, cluster, identity, clock, isShuttingDown }: ApiContext,
-  response: Response,
+  response: ServerResponse,
   client: ClientTables,
 ): void {
   const { state, ready, partitions, lagMs, logAnswers, splitKeys } = tables.status();
@@ -267,7 +208,7 @@ function showCluster(
   const shard = tables.all[0]?.shard?.toString();
   const self = { id: identity.id, url: cluster.ownUrl, ...own, partitions, lagMs, logAnswers, splitKeys, shard };
   const members = [{ ...self, lastSeenMs: clock.nowMs() }, ...cluster.members()];
-  response.json({
+  sendJson(response, {
     members: members.map(({ id, url, state, ready, partitions, lagMs, logAnswers, splitKeys, shard, lastSeenMs }) => ({
       id,
       url,
@@ -284,7 +225,7 @@ function showCluster(
   });
 }
 
-async function showMetrics({ metrics }: ApiContext, response: Response): Promise<void> {
+async function showMetrics({ metrics }: ApiContext, response: ServerResponse): Promise<void> {
   response.setHeader('Content-Type', metrics.contentType);
   response.end(await metrics.text());
 }

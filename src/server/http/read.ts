@@ -1,9 +1,9 @@
 import type { IncomingMessage } from 'node:http';
 import { crc32 } from 'node:zlib';
-import accepts from 'accepts';
 import { answerFields, readingFields } from '../../cluster/peer-answer.ts';
 import { plain, type TableFormat } from '../../formats/format.ts';
 import { BitacoraError } from '../../runtime/errors.ts';
+import { packageOnDemand } from '../../runtime/on-demand.ts';
 import type { FoundIncluding } from '../../table/api/table-api.ts';
 import type { Consistency, HeaderList, Reading, StoredValue } from '../../table/table.ts';
 import { namedTopic, type TableNames } from '../other-topic.ts';
@@ -181,6 +181,7 @@ const typeFields: Readonly<Record<Representation, FieldText>> = {
   text: 'Content-Type: text/plain\r\nX-Content-Type-Options: nosniff\r\n',
 };
 
+const accepts = packageOnDemand<typeof import('accepts')>('accepts');
 /** Browsers send about 200 characters. Parsing the 200,000 that fit into the headers would block the event loop for 100 ms. */
 const acceptLengthMax = 1_024;
 
@@ -189,7 +190,7 @@ export function representationOf(request: Pick<IncomingMessage, 'headers'>): Rep
   const { accept } = request.headers;
   if (accept === undefined || accept === '*/*' || accept === 'application/json') return 'json';
   if (accept.length > acceptLengthMax) return 'json';
-  switch (accepts(request as IncomingMessage).type(['application/json', 'application/octet-stream', 'text/plain'])) {
+  switch (accepts()(request as IncomingMessage).type(['application/json', 'application/octet-stream', 'text/plain'])) {
     case 'application/octet-stream':
       return 'bytes';
     case 'text/plain':

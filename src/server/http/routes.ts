@@ -1,9 +1,10 @@
 import { runBatch } from './batch.ts';
+import { consolePath } from './console-files.ts';
 import { showHistory } from './history.ts';
 import { streamResults } from './live.ts';
 import type { Call, Operation } from './operation.ts';
 import { holdKeys, writeAsOwner } from './own.ts';
-import { consolePath, pages } from './pages.ts';
+import { pages } from './pages.ts';
 import {
   after,
   atomic,

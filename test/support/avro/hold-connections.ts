@@ -58,8 +58,8 @@ class HeldConnection {
   async shakeHands(): Promise<void> {
     const request = { clientHash: protocol.hash, clientProtocol: null, serverHash: protocol.hash };
     // No metadata, and no message's name: there is no call behind it.
-    const walk = await this.#ask(Buffer.concat([handshakeRequests.bytesOf(request), Buffer.from([0, 0])]));
-    const { match } = handshakeResponses.read(walk);
+    const walk = await this.#ask(Buffer.concat([handshakeRequests().bytesOf(request), Buffer.from([0, 0])]));
+    const { match } = handshakeResponses().read(walk);
     if (match !== 'BOTH') throw new Error(`the handshake ended in ${match}`);
   }
 
@@ -69,7 +69,7 @@ class HeldConnection {
     const name = Buffer.from('get');
     const head = Buffer.from([0, 2 * name.length, ...name]);
     const walk = await this.#ask(Buffer.concat([head, get.requestType.toBuffer(parameters)]));
-    callMetadata.pass(walk);
+    callMetadata().pass(walk);
     if (walk.byte() !== 0) throw new Error('a call was answered with an error');
     return readings.read(walk).found?.value.toString() ?? '';
   }

@@ -186,16 +186,16 @@ export class ScriptedNode {
         const walk = new Walk(body, 0);
         let head = Buffer.alloc(0);
         if (client === undefined) {
-          const request = handshakeRequests.read(walk);
+          const request = handshakeRequests().read(walk);
           const response = this.onHandshake(request);
-          head = Buffer.from(handshakeResponses.bytesOf(response));
+          head = Buffer.from(handshakeResponses().bytesOf(response));
           if (response.match === 'NONE') {
             socket.write(framed(serial, head));
             continue;
           }
           client = request.clientProtocol === null ? database : foreignProtocol(request.clientProtocol);
         }
-        callMetadata.pass(walk);
+        callMetadata().pass(walk);
         const message = text.read(walk);
         if (message === '') {
           if (head.length === 0) this.pings += 1;

@@ -136,7 +136,7 @@ class FuzzedNode {
     const table = this.#replica.table({ valueBytesMax: 1_024, readTimeoutMs: 3_000, writeTimeoutMs: 5_000 });
     this.#rig = new ConnectionRig({
       tables: new Tables([table]),
-      served: [databaseMessages(this.#replica.clock, messageBytesMax), originalMessages],
+      served: [databaseMessages(this.#replica.clock, messageBytesMax), originalMessages()],
       limits: { messageBytesMax, callsMax: 16 },
       heldBytesMax,
     });
