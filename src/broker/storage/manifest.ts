@@ -1,6 +1,6 @@
 import { renameSync } from 'node:fs';
 import { readFile } from 'node:fs/promises';
-import { crc32c } from '@node-rs/crc32';
+import { crc32c } from '../../runtime/crc32c.ts';
 import type { IndexChecksums, SegmentFacts } from './segment.ts';
 import { writeSynced } from './whole-file.ts';
 

@@ -1,7 +1,7 @@
-import { crc32c } from '@node-rs/crc32';
 import { KafkaError } from '../../kafka/protocol/errors.ts';
 import type { BatchHeader } from '../../kafka/protocol/record-batch.ts';
 import { writeInt64 } from '../../kafka/protocol/wire.ts';
+import { crc32c } from '../../runtime/crc32c.ts';
 import type { ActiveProducer, Marker } from './log-types.ts';
 
 /** A batch of an idempotent producer, which may send it again. */

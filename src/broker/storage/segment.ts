@@ -13,8 +13,8 @@ import {
 import { readFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
-import { crc32c } from '@node-rs/crc32';
 import type { BatchHeader } from '../../kafka/protocol/record-batch.ts';
+import { crc32c } from '../../runtime/crc32c.ts';
 import { type AbortedTransaction, readAborted, writeAborted } from './aborted-transactions.ts';
 import { scanBatches } from './batch-scan.ts';
 import {

@@ -1,4 +1,4 @@
-import { crc32c } from '@node-rs/crc32';
+import { crc32c } from '../../runtime/crc32c.ts';
 
 export interface FingerprintedRecord {
   readonly key: Buffer | null;

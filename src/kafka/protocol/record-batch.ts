@@ -1,4 +1,4 @@
-import { crc32c } from '@node-rs/crc32';
+import { crc32c } from '../../runtime/crc32c.ts';
 import type { Codec } from './codecs.ts';
 import { compress, type WritableCodec } from './compress.ts';
 import { unpack } from './unpack.ts';

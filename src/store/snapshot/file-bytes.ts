@@ -1,4 +1,4 @@
-import { crc32c } from '@node-rs/crc32';
+import { crc32c } from '../../runtime/crc32c.ts';
 
 /** The CRC-32C of several buffers in a row. */
 export function checksum(...parts: readonly Buffer[]): number {

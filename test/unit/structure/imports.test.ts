@@ -118,7 +118,7 @@ const packages: Readonly<Record<string, readonly string[]>> = {
   snappy: ['src/kafka/protocol/'],
   'lz4-napi': ['src/kafka/protocol/'],
   zstddec: ['src/kafka/protocol/'],
-  '@node-rs/crc32': ['src/kafka/protocol/', 'src/broker/storage/', 'src/store/snapshot/'],
+  '@node-rs/crc32': ['src/runtime/crc32c.ts'],
 };
 
 /** Decided by their arguments alone: no clock, no disk, no socket of Node.js. */
@@ -278,6 +278,7 @@ describe('imports in src', () => {
     }
     expect([...packagesLoaded]).to.include('pino');
     expect([...packagesLoaded]).not.to.include.oneOf([
+      ...['express', 'accepts', 'avsc', 'prom-client'],
       'kafkajs',
       'undici',
       'papaparse',
