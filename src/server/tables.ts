@@ -43,8 +43,6 @@ export class Tables implements ClientTables {
   onChange: (() => void) | undefined;
   /** Tables that are being swapped in or out. */
   #beside: readonly Table[] = [];
-  /** Without a client, it has no state, so requests share it. */
-  #last: { readonly table: Table; readonly api: TableApi } | undefined;
   #byName: ReadonlyMap<string, Table> = new Map();
   #byTopic: ReadonlyMap<string, Table> = new Map();
 
@@ -65,7 +63,6 @@ export class Tables implements ClientTables {
     // Clients of Redis, the only ones that listen, use the first table.
     if (first !== undefined && first !== former) former?.passListeners(first);
     this.all = tables;
-    this.#last = undefined;
     this.#beside = beside;
     this.#byName = new Map(tables.map((table) => [table.name, table]));
     this.#byTopic = new Map([...tables, ...beside].map((table) => [table.topic, table]));
@@ -79,9 +76,7 @@ export class Tables implements ClientTables {
 
   /** With all rights. */
   named(name: string | null | undefined, _need?: Need, mayBeTopic = false): TableApi {
-    const table = this.find(name, mayBeTopic);
-    if (this.#last?.table !== table) this.#last = { table, api: new TableApi(table, undefined, this) };
-    return this.#last.api;
+    return new TableApi(this.find(name, mayBeTopic), undefined, this);
   }
 
   /** The tables with the rights of one client. */
