@@ -61,6 +61,7 @@ export function sharedLength(a: Buffer, aStart: number, b: Buffer, bStart: numbe
 
 /** Returns the end in `to`. For a few bytes, a loop is faster than a call into Node.js. */
 export function copyText(to: Buffer, at: number, from: Buffer, start: number, end: number): number {
-  for (let i = start; i < end; i += 1) to[at + i - start] = from[i]!;
-  return at + end - start;
+  let next = at;
+  for (let i = start; i < end; i += 1) to[next++] = from[i]!;
+  return next;
 }

@@ -159,8 +159,11 @@ function writeEntry(list: TextList, section: number, fields: number, combination
     }
     at = copyText(to, at, bytes, starts[value]!, starts[value + 1]!);
   }
-  for (let shift = 24; shift >= 0; shift -= 8) to[at++] = id >>> shift;
-  list.push(at);
+  to[at] = id >> 24;
+  to[at + 1] = id >> 16;
+  to[at + 2] = id >> 8;
+  to[at + 3] = id;
+  list.push(at + idBytes);
   return list;
 }
 

@@ -59,7 +59,8 @@ export class IndexBuilder {
       if (memory?.hasRoom(2 * indexes.reduce((sum, { bytes }) => sum + bytes, 0)) === false) break;
       for (let isFull = false; id < rows.idEnd && !isFull; id += 1) {
         const document = this.#read(id);
-        for (const index of indexes) {
+        for (let i = 0; i < indexes.length; i += 1) {
+          const index = indexes[i]!;
           if (index.sortedTo !== id) continue;
           index.sortedTo = id + 1;
           index.writeEntries(document, id, index.sorter!.list);

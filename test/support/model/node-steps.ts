@@ -116,6 +116,24 @@ const redisBatches = (['pipeline', 'multi'] as const).map(
   }),
 );
 
+const redisSets: Step = {
+  name: 'Redis pipeline of SETs',
+  async run(world, row) {
+    const rows = [...new Set([row, ...shuffled(world.random, world.rows).slice(0, 2)])];
+    const writes = rows.map((each) => newPut(world, each));
+    const keys = rows.map(({ spellings }) => world.random.pick(spellings));
+    const commands = writes.map((write, i) => redisCommand(world, keys[i]!, write));
+    // The empty key must fail alone.
+    const replies = await world
+      .anyNode()
+      .redis.pipeline(commands.toSpliced(1, 0, ['set', '', 'v']))
+      .exec();
+    if (replies!.some(([error], i) => (error === null) === (i === 1))) throw new Error(`the replies are ${replies}`);
+    await acknowledged(world, `${this.name} ${keys.map(shownKey).join(' ')}`, ...writes);
+    return rows;
+  },
+};
+
 const conditions = ['If-None-Match: *', 'If-Match: *', 'If-Match: its version', 'If-Match: another version'].map(
   (condition): Step => ({
     name: condition,
@@ -176,6 +194,6 @@ export const expiringPut: Step = {
 export const plainSteps: readonly Step[] = singleWrites;
 
 export const nodeSteps: readonly Step[] = [
-  ...[...singleWrites, race, race, ...batches, avroBatch, ...redisBatches],
+  ...[...singleWrites, race, race, ...batches, avroBatch, ...redisBatches, redisSets],
   ...[...conditions, mergePatch, newExpiry, expiringPut],
 ];

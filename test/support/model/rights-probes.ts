@@ -244,6 +244,13 @@ export function writes(random: Random, keys: KeySpace): Probe[] {
       redis('EVAL', script, '1', bytes),
     ]),
     ...[own(24), foreign(1)].map(({ bytes }) => redis('SET', bytes, json)),
+    {
+      name: 'a Redis pipeline of SETs',
+      async send(doors) {
+        const commands = [own(24), foreign(2), own(1), foreign(9)].map(({ bytes }) => ['set', bytes, json]);
+        return (await doors.redis.pipeline(commands).exec())!.map(([error, reply]) => error?.message ?? reply);
+      },
+    },
     ...[redis('SCRIPT', 'EXISTS', '0'.repeat(40)), redis('FLUSHDB')],
   ];
 }

@@ -45,6 +45,34 @@ describe('a connection of a Redis client', () => {
     expect(client.received).to.equal(`${'+OK\r\n'.repeat(50)}-ERR syntax error\r\n:8\r\n$1\r\n8\r\n`);
   });
 
+  it('writes the SETs between other commands in one call, and gives each its own reply', async () => {
+    await client.ask('SET', 'first', 1);
+    const { log } = rig.replica;
+    const calls: string[] = [];
+    const appendEach = log.appendEach.bind(log);
+    log.appendEach = (records) => {
+      calls.push(records.map(({ key }) => key).join(''));
+      return appendEach(records);
+    };
+    const commands = [
+      'SET a 1',
+      'SET  1',
+      'SETEX b 90 2',
+      'SET c 3 PX 90000',
+      'SET x 1 EX 0',
+      'SET d 4',
+      'SET a 5',
+      'TTL b',
+      'GET a',
+    ];
+    client.socket.write(Buffer.concat(commands.map((command) => commandOf(...command.split(' ')))));
+    await until(() => client.received.endsWith('5\r\n'));
+    expect(client.received.replaceAll('\r', '')).to.match(
+      /^\+OK\n-ERR key_empty.*\n\+OK\n\+OK\n-ERR invalid expire.*\n\+OK\n\+OK\n:90\n\$1\n5\n$/,
+    );
+    expect(calls).to.deep.equal(['abc', 'd', 'a']);
+  });
+
   it('gets the replies to its writes before the error about what follows them', async () => {
     client.socket.write(
       Buffer.concat([commandOf('SET', 'a', 1), commandOf('SET', 'b', 1), Buffer.from('*nonsense\r\n')]),

@@ -1,0 +1,130 @@
+import { entryBytes, LeafReader, writeEntry } from './leaf-format.ts';
+import { copyText, sharedLength } from './text-list.ts';
+
+/** Sorted texts as the entries of one long leaf, in blocks that end between two entries. */
+export type Run = Buffer[];
+
+const ended = -1;
+const byteBits = 9;
+
+/** Merges runs into leaves. What it knows of each run is in a few arrays, because an object for each would not stay in the processor's cache. */
+export class RunMerge {
+  /** The size of the blocks that it has read and let go. */
+  freedBytes = 0;
+  readonly #runs: readonly Run[];
+  /** For each run: its current block, and the place of its next entry there. */
+  readonly #blocks: Buffer[];
+  readonly #places: Int32Array;
+  /** The first text of each run, at intervals of `#lengthMax`. */
+  readonly #texts: Buffer;
+  readonly #lengths: Int32Array;
+  readonly #lengthMax: number;
+  /** A tournament of those texts. Node `i` has the run that lost there, and the nodes `2i` and `2i + 1` below it. Node 0 has the winner. */
+  readonly #losers: Int32Array;
+  /** For each run, `#codeOf` its text beside the one that it lost to; for the winner, beside the winner before. */
+  readonly #codes: Int32Array;
+  readonly #reader = new LeafReader();
+  #leaf = Buffer.alloc(0);
+
+  /** Takes at least one run. No text is longer than `lengthMax`. */
+  constructor(runs: readonly Run[], lengthMax: number) {
+    const { length } = runs;
+    const losers = new Int32Array(length);
+    this.#runs = runs;
+    this.#blocks = runs.map(() => this.#leaf);
+    this.#places = new Int32Array(length);
+    this.#texts = Buffer.alloc(length * lengthMax);
+    this.#lengths = new Int32Array(length);
+    this.#lengthMax = lengthMax;
+    this.#losers = losers;
+    this.#codes = Int32Array.from(runs, (_, run) => this.#advance(run));
+    const winnerAt = (node: number): number => {
+      if (node >= length) return node - length;
+      const [left, right] = [winnerAt(2 * node), winnerAt(2 * node + 1)];
+      losers[node] = this.#beats(left, right) ? right : left;
+      return left + right - losers[node]!;
+    };
+    losers[0] = winnerAt(1);
+  }
+
+  /** See `TextSorter.nextLeaf`. */
+  nextLeaf(bytesMax: number): Buffer | undefined {
+    const losers = this.#losers;
+    const codes = this.#codes;
+    let winner = losers[0]!;
+    let code = codes[winner]!;
+    if (code === ended) return undefined;
+    const room = Math.max(bytesMax, entryBytes(0, this.#lengths[winner]!));
+    if (room > this.#leaf.length) this.#leaf = Buffer.allocUnsafe(room);
+    const leaf = this.#leaf;
+    let size = 0;
+    while (code !== ended) {
+      const start = winner * this.#lengthMax;
+      const length = this.#lengths[winner]!;
+      const shared = size === 0 ? 0 : code >> byteBits;
+      if (size === 0 || shared < length) {
+        if (size + entryBytes(shared, length) > room) break;
+        size = writeEntry(leaf, size, shared, this.#texts, start, start + length);
+      }
+      code = this.#advance(winner);
+      codes[winner] = code;
+      for (let node = (losers.length + winner) >> 1; node > 0; node >>= 1) {
+        const other = losers[node]!;
+        const otherCode = codes[other]!;
+        // All bits are set if the other one wins. The processor would guess a branch wrong half of the time.
+        const swaps = code !== otherCode ? (code - otherCode) >> 31 : this.#beats(winner, other) ? 0 : -1;
+        losers[node] = other ^ ((winner ^ other) & swaps);
+        winner ^= (winner ^ other) & swaps;
+        code ^= (code ^ otherCode) & swaps;
+      }
+    }
+    losers[0] = winner;
+    return leaf.subarray(0, size);
+  }
+
+  /** Reads the next text of the run, and returns its code. */
+  #advance(run: number): number {
+    let block: Buffer | undefined = this.#blocks[run]!;
+    let at = this.#places[run]!;
+    if (at === block.length) {
+      this.freedBytes += at;
+      block = this.#runs[run]!.shift();
+      if (block === undefined) return ended;
+      this.#blocks[run] = block;
+      at = 0;
+    }
+    this.#reader.readHead(block, at);
+    const { shared, restStart, restEnd } = this.#reader;
+    copyText(this.#texts, run * this.#lengthMax + shared, block, restStart, restEnd);
+    this.#places[run] = restEnd;
+    this.#lengths[run] = shared + restEnd - restStart;
+    return this.#codeOf(run, shared);
+  }
+
+  /** Whether the text of run `a` comes first. Both codes must be beside the same text. The loser's is then beside the winner. */
+  #beats(a: number, b: number): boolean {
+    const codes = this.#codes;
+    const code = codes[a]!;
+    if (code !== codes[b] || code === ended) return code > codes[b]!;
+    const length = Math.min(this.#lengths[a]!, this.#lengths[b]!);
+    const known = Math.min((code >> byteBits) + 1, length);
+    const texts = this.#texts;
+    const shared =
+      known + sharedLength(texts, a * this.#lengthMax + known, texts, b * this.#lengthMax + known, length - known);
+    const first = this.#codeOf(a, shared);
+    const second = this.#codeOf(b, shared);
+    if (first >= second) codes[b] = second;
+    else codes[a] = first;
+    return first >= second;
+  }
+
+  /**
+   * Says how much the run's text shares with a lower one, and which byte follows. Of two codes beside the same text, the higher one belongs to the
+   * lower text, so most comparisons read no text. This is known as offset-value coding.
+   */
+  #codeOf(run: number, shared: number): number {
+    return (
+      (shared << byteBits) + (shared < this.#lengths[run]! ? 255 - this.#texts[run * this.#lengthMax + shared]! : 256)
+    );
+  }
+}

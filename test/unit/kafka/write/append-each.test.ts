@@ -1,0 +1,42 @@
+import { expect } from 'chai';
+import { appendEach } from '../../../../src/kafka/write/appends.ts';
+import { GroupCommitRig } from '../../../support/group-commit-rig.ts';
+import { appended, rejected } from '../../../support/scripted-sender.ts';
+
+describe('records that are appended in one call', () => {
+  /** Each record is a partition, and the size of its value. */
+  async function outcomes(rigs: readonly GroupCommitRig[], ...all: (readonly [number, number?])[]) {
+    const records = all.map(([partition, bytes = 1], i) => ({
+      partition,
+      key: Buffer.from(`${i}`),
+      value: Buffer.alloc(bytes),
+      timestampMs: 1,
+    }));
+    const deadlineMs = rigs[0]!.clock.monotonicMs() + 10_000;
+    const ends = await appendEach(records, deadlineMs, {
+      submit: (partition, write) => rigs[partition]!.commit.submit(write),
+    });
+    return ends.map((end) => ('code' in end ? end.code : `${end.partition}:${end.offset}`));
+  }
+
+  it('each get their own outcome, in the order of the call', async () => {
+    const [healthy, silent] = [new GroupCommitRig(), new GroupCommitRig()];
+    const all = outcomes([healthy, silent], [1], [0], [0, 2e6], [0], [1], [0]);
+    for (const answer of [appended(7), rejected('split'), rejected('never'), appended(8)])
+      await healthy.sender.answer(answer);
+    expect(silent.clock.pending, 'timers').to.equal(1);
+    await silent.clock.pass(10_000);
+    expect(await all).to.deep.equal([
+      'write_outcome_unknown',
+      '0:7',
+      'overloaded',
+      'log_rejected',
+      'log_unavailable',
+      '0:8',
+    ]);
+  });
+
+  it('may be none', async () => {
+    expect(await outcomes([new GroupCommitRig()])).to.deep.equal([]);
+  });
+});

@@ -1,0 +1,50 @@
+import { expect } from 'chai';
+import { outcomeUnknown } from '../../../../src/runtime/errors.ts';
+import { digitsOf } from '../../../../src/server/http/json.ts';
+import { ask } from '../../../support/http-client.ts';
+import { startReadyNode, type TestNode } from '../../../support/http-node.ts';
+import { MemoryLog } from '../../../support/memory-log.ts';
+
+describe('the writes of a batch', () => {
+  let node: TestNode;
+  beforeEach(async () => {
+    node = await startReadyNode({ partitions: 1, valueBytesMax: 100 });
+    await ask(node, 'PUT', '/rpc?key=first&value=1');
+  });
+  afterEach(() => node.stop());
+
+  async function outcomes(...writes: object[]): Promise<string[]> {
+    const request = { body: JSON.stringify({ writes }), headers: { 'Content-Type': 'application/json' } };
+    const written = (await ask(node, 'POST', '/rpc/batch', request)).json().written as Record<string, unknown>[];
+    return written.map(({ key, code, offset }) => `${key} ${code ?? offset}`);
+  }
+
+  it('each get their own outcome', async () => {
+    const { log } = node;
+    log.appendInstead = (record) =>
+      `${record.key}` === 'c' ? Promise.reject(outcomeUnknown()) : MemoryLog.prototype.append.call(log, record);
+    const writes = ['a', 'b', 'c', '', 'd'].map((key) => ({ key, value: key.repeat(key === 'b' ? 101 : 100) }));
+    expect(await outcomes(...writes, { key: 'a', delete: true })).to.deep.equal([
+      'a 1',
+      'b value_too_large',
+      'c write_outcome_unknown',
+      ' key_empty',
+      'd 2',
+      'a 3',
+    ]);
+    expect(log.keys).to.deep.equal(['first', 'a', 'd', 'a']);
+  });
+
+  it("keep their order behind a table's first condition", async () => {
+    await outcomes({ key: 'first', value: 'earlier', ifMatch: '*' }, { key: 'first', value: 'later' });
+    expect((await ask(node, 'GET', '/rpc?key=first')).json().value).to.equal('later');
+  });
+});
+
+describe('the digits of a version', () => {
+  it('are those of the number', () => {
+    const near = Array.from({ length: 20 }, (_, power) => [-1, 0, 1].map((step) => 10 ** power + step)).flat();
+    const numbers = [...near, -1, -1e13, 1_798_000_001_020, 2 ** 53 - 993, 2 ** 53 - 1, 2 ** 63];
+    expect(numbers.map(digitsOf)).to.deep.equal(numbers.map(String));
+  });
+});
