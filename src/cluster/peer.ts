@@ -382,7 +382,8 @@ const poolClass = packageOnDemand<typeof Pool>('undici/lib/dispatcher/pool.js');
 
 /** Keep-alive connections to one peer. Redirects are not followed, and responses are not judged here. */
 export class PeerHttp {
-  readonly #pool: Pool;
+  readonly #newPool: () => Pool;
+  #pool: Pool | undefined;
   readonly #clock: Clock;
   readonly #waiting: Exchange[] = [];
   readonly #address: string;
@@ -392,17 +393,18 @@ export class PeerHttp {
   constructor(url: string, connectTimeoutMs: number, clock: Clock) {
     this.#address = url;
     this.#clock = clock;
-    this.#pool = new (poolClass())(url, {
-      connections,
-      pipelining: 1,
-      connect: { timeout: connectTimeoutMs, noDelay: true },
-      keepAliveTimeout: idleTimeoutMs,
-      keepAliveMaxTimeout: idleTimeoutMs,
-      maxHeaderSize: headerBytesMax,
-      // Each exchange has its own deadline.
-      headersTimeout: 0,
-      bodyTimeout: 0,
-    });
+    this.#newPool = () =>
+      new (poolClass())(url, {
+        connections,
+        pipelining: 1,
+        connect: { timeout: connectTimeoutMs, noDelay: true },
+        keepAliveTimeout: idleTimeoutMs,
+        keepAliveMaxTimeout: idleTimeoutMs,
+        maxHeaderSize: headerBytesMax,
+        // Each exchange has its own deadline.
+        headersTimeout: 0,
+        bodyTimeout: 0,
+      });
   }
 
   /** Rejects with a `PeerRequestError`. */
@@ -415,6 +417,11 @@ export class PeerHttp {
   }
 
   #send(request: PeerRequest): Promise<RawAnswer> {
+    try {
+      if (!this.#isClosed) this.#pool ??= this.#newPool();
+    } catch (error) {
+      return Promise.reject(new PeerRequestError('failed', (error as Error).message, { isSent: false }));
+    }
     return new Promise((resolve, reject) => {
       if (this.#isClosed) reject(new PeerRequestError('failed', closedMessage, { isSent: false }));
       else if (this.#waiting.length >= waitingMax && !request.isUrgent) {
@@ -449,7 +456,7 @@ export class PeerHttp {
     for (const exchange of this.#waiting.splice(0)) {
       exchange.fail(new PeerRequestError('failed', closedMessage, { isSent: false }));
     }
-    await this.#pool.destroy();
+    await this.#pool?.destroy();
   }
 
   #startNext(): void {
@@ -459,10 +466,10 @@ export class PeerHttp {
       this.#current += 1;
       const { path, accept, authorization, body, trace } = exchange.request;
       const headers = authorization === undefined ? { ...trace, accept } : { ...trace, accept, authorization };
-      if (body === undefined) this.#pool.dispatch({ method: 'GET', path, headers }, exchange);
+      if (body === undefined) this.#pool!.dispatch({ method: 'GET', path, headers }, exchange);
       else {
         const typed = { ...headers, 'content-type': 'application/json' };
-        this.#pool.dispatch({ method: 'POST', path, headers: typed, body }, exchange);
+        this.#pool!.dispatch({ method: 'POST', path, headers: typed, body }, exchange);
       }
     }
   }

@@ -11,6 +11,11 @@ export function nextTurn(): Promise<void> {
   });
 }
 
+/** Whether a task will take its turn before an immediate that is set now. */
+export function isTurnDue(): boolean {
+  return waiting.length > 0;
+}
+
 function giveTurn(): void {
   waiting.shift()?.();
   // Events that have arrived meanwhile are handled before the next call.

@@ -258,7 +258,7 @@ export class SortedTexts {
     this.#added.push(copyText(this.#added.clear().reserve(end - start), 0, text, start, end));
     this.#addedLeaf = number;
     this.#addedEnd = at + size;
-    if (leaf.end > this.#leafBytes) this.#split(number, Math.max(isInOrder ? at : 0, leaf.end >>> 1));
+    if (leaf.end > this.#leafBytes) this.#split(number, isInOrder ? at : 0);
     return true;
   }
 
@@ -366,13 +366,15 @@ export class SortedTexts {
     leaf.bytes = bytes;
   }
 
-  /** Begins a new leaf with the last entry that begins at `wanted` or before, but not with the first. */
-  #split(number: number, wanted: number): void {
+  /** Begins a new leaf in the middle, or with the entry at `atLeast` if that is later. */
+  #split(number: number, atLeast: number): void {
     const leaf = this.#leaves[number]!;
     const reader = this.#reader;
     reader.readHead(leaf.bytes, 0);
     let at = reader.restEnd;
     if (at === leaf.end) return;
+    // Each half gets a first entry that shares nothing, so that one does not count.
+    const wanted = Math.max(atLeast, (at + leaf.end) >>> 1);
     for (reader.readHead(leaf.bytes, at); reader.restEnd <= wanted; reader.readHead(leaf.bytes, at))
       at = reader.restEnd;
     const tail = this.#tailOf(leaf, at);

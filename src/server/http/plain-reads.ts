@@ -1,6 +1,7 @@
 import type { IncomingHttpHeaders } from 'node:http';
 import type { Socket } from 'node:net';
 import type { TableFormat } from '../../formats/format.ts';
+import { isTurnDue } from '../../runtime/turns.ts';
 import type { Reading, StoredValue } from '../../table/table.ts';
 import type { Credentials } from '../access/access.ts';
 import { credentialsOf } from './credentials.ts';
@@ -133,7 +134,7 @@ export class PlainReads {
     const fields = fieldsOf(head.slice(line[0].length));
     const response = fields && query({ url: line[2]!, body, credentials: fields.credentials });
     if (response === undefined) return undefined;
-    holdUntilTurnEnds(socket);
+    if (!isTurnDue()) holdUntilTurnEnds(socket);
     responses.sendTo(socket, 200, response.fields, response.body);
     return body === undefined ? answeredGet : answeredPost;
   }

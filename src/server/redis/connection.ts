@@ -96,8 +96,8 @@ export class Connection implements Session {
   #heldBytes = 0;
   /** By `performance.now()`. It goes on through replies that are promises, because those may resolve within the same turn. */
   #turnEndMs: number | undefined;
-  /** Resolves after the connection's next turn; undefined: it waits for none. */
-  #turn: Promise<void> | undefined;
+  /** The client sends no more. What it has sent still runs. */
+  #hasClientEnded = false;
 
   constructor(options: ConnectionOptions) {
     const { socket, id, limits, clock } = options;
@@ -114,7 +114,10 @@ export class Connection implements Session {
       this.notify();
       this.#pump();
     });
-    socket.on('end', () => void this.#endInput());
+    socket.on('end', () => {
+      this.#hasClientEnded = true;
+      this.#pump();
+    });
     socket.on('error', () => socket.destroy());
     socket.on('close', () => {
       this.tracking?.end();
@@ -205,12 +208,6 @@ export class Connection implements Session {
     this.#pump();
   }
 
-  /** The client sends no more. Commands that only wait for a turn still run, or a busy machine would drop them. */
-  async #endInput(): Promise<void> {
-    while (this.#turn !== undefined) await this.#turn;
-    this.drain();
-  }
-
   /** Takes commands as long as there is room for their replies. */
   #pump(): void {
     const { socket } = this.#options;
@@ -229,7 +226,10 @@ export class Connection implements Session {
         }
         const request = this.#next ?? this.#reader.next();
         this.#next = undefined;
-        if (request === undefined) break;
+        if (request === undefined) {
+          this.#isEnding = this.#hasClientEnded;
+          break;
+        }
         this.#requestBeganMs = undefined;
         const found = this.#find();
         const key = found?.changesOne && request.length > 0 ? keyHashOf(request[0]!) : undefined;
@@ -286,8 +286,7 @@ export class Connection implements Session {
 
   #awaitTurn(): void {
     this.#isBusy = true;
-    this.#turn = nextTurn().then(() => {
-      this.#turn = undefined;
+    void nextTurn().then(() => {
       this.#isBusy = false;
       this.#turnEndMs = undefined;
       this.#pump();
@@ -310,6 +309,7 @@ export class Connection implements Session {
   /** Returns false if the command has to run by itself. */
   #addSet({ command, index, plainWriteOf }: Served, key: number, args: readonly Buffer[]): boolean {
     if (plainWriteOf === undefined || this.pending.queue !== undefined || isTracing()) return false;
+    if (this.#sets === undefined && !this.#options.tables.named(undefined, 'nothing').setsQuickly) return false;
     const isWhole = this.#reader.excess === undefined && fits(command, args);
     const write = isWhole ? plainWriteOf(args, this.#options.shared.clock) : undefined;
     if (write === undefined) return false;

@@ -54,7 +54,7 @@ export class RunMerge {
     let winner = losers[0]!;
     let code = codes[winner]!;
     if (code === ended) return undefined;
-    const room = Math.max(bytesMax, entryBytes(0, this.#lengths[winner]!));
+    const room = Math.max(bytesMax, entryBytes(0, this.#lengths[winner]!) + (bytesMax >> 2));
     if (room > this.#leaf.length) this.#leaf = Buffer.allocUnsafe(room);
     const leaf = this.#leaf;
     let size = 0;

@@ -50,11 +50,11 @@ export class TextSorter {
       const start = starts[order[i]!]!;
       const length = starts[order[i]! + 1]! - start;
       const shared = sharedLength(bytes, lastStart, bytes, start, Math.min(lastLength, length));
-      size = writeEntry(block, size, shared, bytes, start, start + length);
+      if (i === 0 || shared < length) size = writeEntry(block, size, shared, bytes, start, start + length);
       if (length > this.#lengthMax) this.#lengthMax = length;
       lastStart = start;
       lastLength = length;
-      if (size < blockBytes && i + 1 < order.length) continue;
+      if (size === 0 || (size < blockBytes && i + 1 < order.length)) continue;
       run.push(Buffer.from(block.subarray(0, size)));
       this.#storedBytes += size;
       size = 0;
@@ -68,7 +68,7 @@ export class TextSorter {
     this.#merge = new RunMerge(this.#runs, this.#lengthMax);
   }
 
-  /** The next texts as a leaf of up to `bytesMax`, unless one text is longer. It is valid until the next call. undefined: none is left. */
+  /** The next texts as a leaf of up to `bytesMax`, unless the first takes most of that. It is valid until the next call. undefined: none is left. */
   nextLeaf(bytesMax: number): Buffer | undefined {
     return this.#merge!.nextLeaf(bytesMax);
   }

@@ -461,6 +461,11 @@ export class TableApi {
     return writeEach(this.#use, await encodeAll(this.#use, writes), wait);
   }
 
+  /** false: each write needs a plan for its row, so `setEach` could keep other requests waiting. */
+  get setsQuickly(): boolean {
+    return this.#use.table.rowWrites === undefined;
+  }
+
   /** Like `write` for each, in one call. The keys must differ. */
   async setEach(writes: readonly PlainWrite[], wait: Wait): Promise<readonly WriteOutcome[]> {
     refuseDerivedRows(this.format);

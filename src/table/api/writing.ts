@@ -112,17 +112,11 @@ function writeInSlices(
   rows: readonly Row[],
 ): Promise<WriteOutcome[]> {
   const begun = new Set<string>();
-  // A table's first condition waits until the nodes have agreed on owners. Meanwhile, a plain write of its key would overtake it.
-  const owned = new Set<string>();
   return beginInSlices([...writes.keys()], (i) => {
-    let write = writes[i]!;
     const row = rows[i]!;
     // An earlier write may have changed the row since it was found.
     const mayBeOld = row.value !== undefined && begun.size === begun.add(row.value).size;
-    const name = (): string => row.value ?? row.key.toString('latin1');
-    if (write.onlyIf !== undefined || write.keepsHeaders) owned.add(name());
-    else if (owned.size > 0 && owned.has(name())) write = { ...write, followsOwned: true };
-    return outcomeOf(use, write, wait, { rows: [row], mayBeOld });
+    return outcomeOf(use, writes[i]!, wait, { rows: [row], mayBeOld });
   }).results;
 }
 
@@ -239,8 +233,8 @@ function recordOf(
   onlyIf: Condition | undefined,
   beatsMs: number | undefined,
 ): OwnedWrite {
-  const { value, expiresAtMs, contentType, headers, keepsHeaders, followsOwned } = write;
-  const record = { key, value, expiresAtMs, contentType, onlyIf, headers, keepsHeaders, followsOwned, beatsMs, author };
+  const { value, expiresAtMs, contentType, headers, keepsHeaders } = write;
+  const record = { key, value, expiresAtMs, contentType, onlyIf, headers, keepsHeaders, beatsMs, author };
   checkHash(record);
   return record;
 }

@@ -84,7 +84,11 @@ export class FieldIndexes implements RowObserver {
   }
 
   get bytes(): number {
-    return this.all.reduce((sum, { bytes }) => sum + bytes, 0);
+    return this.all.reduce((sum, { texts }) => sum + texts.bytes, 0);
+  }
+
+  get runBytes(): number {
+    return this.all.reduce((sum, { sorter }) => sum + (sorter?.bytes ?? 0), 0);
   }
 
   /** Whether memory has the whole topic, and the table is in use. */
@@ -267,6 +271,7 @@ export class FieldIndexes implements RowObserver {
   async #build(): Promise<void> {
     if (this.#isBuilding) return;
     this.#isBuilding = true;
+    this.#options.memory?.builds.add(this);
     for (await nextTurn(); this.#isComplete; await nextTurn()) {
       if (this.backlog.size > 0) {
         this.#catchUp();
@@ -283,11 +288,12 @@ export class FieldIndexes implements RowObserver {
         await (first === undefined ? this.#builder.buildSome(next) : this.#loadSome(first, first.saved!));
         this.#options.memory?.requireRoom(0);
       } catch (error) {
-        const takenBytes = open.reduce((sum, { bytes }) => sum + bytes, 0);
+        const takenBytes = open.reduce((sum, { texts }) => sum + texts.bytes, 0);
         for (const index of open) this.#giveUp(index, error, takenBytes);
       }
     }
     this.#isBuilding = false;
+    this.#options.memory?.builds.delete(this);
     this.#cancelLook();
     if (this.#isComplete && this.all.some(({ retryBytes }) => retryBytes !== undefined))
       this.#cancelLook = this.#options.clock.after(lookForRoomMs, () => this.#retry());

@@ -56,7 +56,8 @@ export class IndexBuilder {
         if (!this.#hasTime()) return false;
       }
       // Runs may take more memory than the index will. If that is short, the remaining rows are inserted instead.
-      if (memory?.hasRoom(2 * indexes.reduce((sum, { bytes }) => sum + bytes, 0)) === false) break;
+      const ownBytes = indexes.reduce((sum, { bytes }) => sum + bytes, 0);
+      if (memory?.hasRoom(3 * Math.max(ownBytes, memory.runBytes)) === false) break;
       for (let isFull = false; id < rows.idEnd && !isFull; id += 1) {
         const document = this.#read(id);
         for (let i = 0; i < indexes.length; i += 1) {

@@ -33,6 +33,8 @@ export class MemoryBudget {
   readonly bytesMax: number;
   /** They use the room that keys and values leave, and never keep those out. */
   readonly caches = new Set<Cache>();
+  /** Builds of indexes borrow free room for their runs. No write is refused and no record dropped because of them. */
+  readonly builds = new Set<{ readonly runBytes: number }>();
   /** Called when a store has grown. It may `remove` stores, and returns false if this one has to be given up. */
   makeRoom: ((store: Counted) => boolean) | undefined;
   readonly #stores = new Set<Counted>();
@@ -83,6 +85,12 @@ export class MemoryBudget {
     return bytesOf(this.#stores);
   }
 
+  get runBytes(): number {
+    let bytes = 0;
+    for (const { runBytes } of this.builds) bytes += runBytes;
+    return bytes;
+  }
+
   get #cachedBytes(): number {
     let bytes = 0;
     for (const cache of this.caches) bytes += cache.bytes;
@@ -91,7 +99,7 @@ export class MemoryBudget {
 
   /** Drops what was used least recently from the caches, until they fit. */
   shed(): void {
-    while (this.caches.size > 0 && !this.hasRoom(this.#cachedBytes)) {
+    while (this.caches.size > 0 && !this.hasRoom(this.#cachedBytes + this.runBytes)) {
       [...this.caches].reduce((a, b) => (b.oldestUseMs < a.oldestUseMs ? b : a)).dropOldest();
     }
   }

@@ -69,8 +69,6 @@ export type Version = Pick<KeyCopy, 'partition' | 'offset'>;
 
 export interface OwnedWrite extends KeyWrite {
   readonly onlyIf?: Condition | undefined;
-  /** An earlier write of the key is on its way to the owner, and this one must not overtake it. */
-  readonly followsOwned?: boolean | undefined;
 }
 
 /** Writes to one partition that are made together or not at all. */

@@ -19,6 +19,7 @@ import { asAnswer, errorAsAnswer } from '../slices.ts';
 import { Agreement } from './agreement.ts';
 import { Call } from './call.ts';
 import { Expiry } from './expiry.ts';
+import { FirstCalls } from './first-calls.ts';
 import type { OldOwner } from './old-owners.ts';
 import type {
   KeyWrite,
@@ -105,7 +106,7 @@ interface TableCalls {
   expire(tombstone: OwnedWrite): Promise<unknown>;
 }
 
-type Conditional = Pick<OwnedWrite, 'onlyIf' | 'keepsHeaders' | 'followsOwned'>;
+type Conditional = Pick<OwnedWrite, 'onlyIf' | 'keepsHeaders'>;
 
 /** How things stood when a write began. */
 interface Start {
@@ -131,6 +132,7 @@ export class Writes {
   readonly #agreement: Agreement;
   readonly #router: Router;
   readonly #expiry: Expiry;
+  readonly #firstCalls = new FirstCalls();
   #isReadOnly = false;
   #isRunning = false;
 
@@ -234,6 +236,11 @@ export class Writes {
 
   /** Throws or rejects. */
   write(write: OwnedWrite, wait: Wait): Promise<Written> {
+    return this.#write(write, wait, this.#firstCalls.has(write.key));
+  }
+
+  /** `follows`: an earlier call for the key waits until the table has owners. */
+  #write(write: OwnedWrite, wait: Wait, follows: boolean): Promise<Written> {
     const { log, replica, homes, clock } = this.#options;
     const deadlineMs = this.#begin();
     checkWrite(write, this.#options);
@@ -242,9 +249,17 @@ export class Writes {
     const home = homes.of(write.key, replica.partitions!);
     this.#checkHere(write, home);
     const start = this.#startAt(home, deadlineMs, write.author);
-    if (this.#needsOwner(write)) {
+    if (follows || this.#needsOwner(write)) {
       const routed = this.#route(new Call(writeOperation, [write], deadlineMs, write.author));
-      return routed.then(({ records }) => this.#written(records[0]!, wait, start));
+      return routed.then(
+        ({ records }) => this.#written(records[0]!, wait, start),
+        (error: unknown) => {
+          // Kafka has refused the table owners, so nothing was written. This write can do without them.
+          const isRefused = error instanceof BitacoraError && error.code === 'log_rejected';
+          if (isRefused && !this.#needsOwner(write)) return this.#write(write, wait, false);
+          throw error;
+        },
+      );
     }
     const record = this.#recordOf(write, home, clock.nowMs());
     return log.append(record).then((appended) => this.#appended(record, appended, wait, start));
@@ -252,7 +267,8 @@ export class Writes {
 
   /** Whether `appendEach` can make these writes now. In a trace, each write needs a span of its own. */
   canAppend(writes: readonly Conditional[]): boolean {
-    if (!this.#side.isKnown || isTracing() || writes.some((write) => this.#needsOwner(write))) return false;
+    if (!this.#side.isKnown || !this.#firstCalls.isEmpty || isTracing()) return false;
+    if (writes.some((write) => this.#needsOwner(write))) return false;
     const held = this.#options.holdWrites?.();
     // Each write reports that failure itself.
     held?.catch(() => {});
@@ -387,12 +403,9 @@ export class Writes {
     }
   }
 
-  #needsOwner({ onlyIf, keepsHeaders = false, followsOwned = false }: Conditional): boolean {
+  #needsOwner({ onlyIf, keepsHeaders = false }: Conditional): boolean {
     const { homes, holders, isOwner = true } = this.#options;
-    return (
-      isOwner &&
-      (holders !== undefined || homes.agreed !== undefined || onlyIf !== undefined || keepsHeaders || followsOwned)
-    );
+    return isOwner && (holders !== undefined || homes.agreed !== undefined || onlyIf !== undefined || keepsHeaders);
   }
 
   #recordOf(write: KeyWrite, home: number, nowMs: number): HomeRecord {
@@ -418,8 +431,11 @@ export class Writes {
   }
 
   #route(call: Call): Promise<Outcome> {
-    if (!isTracing()) return this.#router.run(call);
-    return traced('CLIENT', 'write through owner', {}, async () => this.#router.run(call));
+    const outcome = isTracing()
+      ? traced('CLIENT', 'write through owner', {}, async () => this.#router.run(call))
+      : this.#router.run(call);
+    if (this.#options.homes.agreed === undefined) this.#firstCalls.add(call.keys, outcome);
+    return outcome;
   }
 
   #startAt(partition: number, deadlineMs: number, author: string | undefined): Start {

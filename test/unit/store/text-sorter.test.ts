@@ -18,6 +18,18 @@ function sorted(all: readonly string[], runBytes: number, leafBytes: number): So
 }
 
 describe('the sorter of texts', () => {
+  it('keeps a repeated text once in a run', () => {
+    const sorter = new TextSorter();
+    for (let i = 0; i < 256; i += 1) sorter.list.pushString('same');
+    sorter.endRun();
+    expect(sorter.bytes).to.equal(6);
+  });
+
+  it('puts long texts that begin alike into one leaf', () => {
+    const all = Array.from({ length: 1_000 }, (_, i) => `${'x'.repeat(800)}${i}`);
+    expect(sorted(all, 100_000, 1_024).bytes / all.length).to.be.below(100);
+  });
+
   for (const runBytes of [1, 300, 5_000, 100_000]) {
     it(`makes leaves that have each text once, in order, from runs of ${runBytes} bytes`, () => {
       const random = new Random(runBytes);

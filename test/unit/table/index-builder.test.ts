@@ -98,7 +98,7 @@ describe('the build of an index', () => {
     });
   }
 
-  it('succeeds with room for the index but not for its runs', async () => {
+  it('keeps its runs within the free memory, and apart from that of the table', async () => {
     const bench = await new QueryBench().fill(20_000, (i) => ({ url: `${i % 1_000}`.padEnd(240, '/') }));
     const usedBytes = bench.memory.usedBytes;
     const memory = new MemoryBudget((usedBytes + 2_000_000) / 0.9);
@@ -106,7 +106,14 @@ describe('the build of an index', () => {
     const indexes = new FieldIndexes({ ...bench.parts, memory, logger: silentLogger });
     bench.msPerLook = 6;
     indexes.begin();
-    expectWhole(bench, await built(indexes, 'url'));
+    indexes.set([['url']]);
+    const index = indexes.all[0]!;
+    for (; indexes.status[0]!.state === 'building'; await nextTurn()) {
+      expect(index.bytes).to.be.below(2_000_000);
+      // A table of records drops its oldest ones by this figure.
+      expect(memory.usedBytes - usedBytes).to.equal(index.texts.bytes);
+    }
+    expectWhole(bench, index);
   });
 
   it('takes at most 20 bytes for a random number of 13 digits, also after all have changed', async () => {

@@ -1,5 +1,5 @@
 import { expect } from 'chai';
-import { outcomeUnknown } from '../../../../src/runtime/errors.ts';
+import { BitacoraError, outcomeUnknown } from '../../../../src/runtime/errors.ts';
 import { digitsOf } from '../../../../src/server/http/json.ts';
 import { ask } from '../../../support/http-client.ts';
 import { startReadyNode, type TestNode } from '../../../support/http-node.ts';
@@ -38,6 +38,23 @@ describe('the writes of a batch', () => {
   it("keep their order behind a table's first condition", async () => {
     await outcomes({ key: 'first', value: 'earlier', ifMatch: '*' }, { key: 'first', value: 'later' });
     expect((await ask(node, 'GET', '/rpc?key=first')).json().value).to.equal('later');
+  });
+
+  it('keep it also as separate calls, as Avro makes them', async () => {
+    const key = Buffer.from('first');
+    const [earlier, later] = await Promise.all([
+      node.table.write({ key, value: key, onlyIf: 'present' }, 'applied'),
+      node.table.write({ key, value: key }, 'applied'),
+    ]);
+    expect(later.offset).to.be.above(earlier.offset);
+  });
+
+  it('need no owner behind a condition that is refused', async () => {
+    const behind = (value: string) => outcomes({ key: 'a', value, ifMatch: '*' }, { key: 'a', value: 'later' });
+    expect(await behind('x'.repeat(101))).to.deep.equal(['a value_too_large', 'a 1']);
+    node.log.checkTakeOver = () => Promise.reject(new BitacoraError('log_rejected', 'The user lacks a right.'));
+    expect(await behind('x')).to.deep.equal(['a log_rejected', 'a 2']);
+    expect(node.table.hasOwners).to.equal(false);
   });
 });
 

@@ -73,6 +73,16 @@ describe('a connection of a Redis client', () => {
     expect(calls).to.deep.equal(['abc', 'd', 'a']);
   });
 
+  it('runs all that a client has sent before it ends its side', async () => {
+    await rig.replica.log.holdReader();
+    client.socket.end(Buffer.concat([commandOf('SET', 'a', 1), commandOf('SET', 'a', 2), commandOf('GET', 'a')]));
+    await until(async () => (await logged()) === 1);
+    // The node has seen the end once it has answered a later client.
+    await (await rig.client()).ask('PING');
+    rig.replica.log.releaseReader();
+    expect(await client.rest()).to.equal('+OK\r\n+OK\r\n$1\r\n2\r\n');
+  });
+
   it('gets the replies to its writes before the error about what follows them', async () => {
     client.socket.write(
       Buffer.concat([commandOf('SET', 'a', 1), commandOf('SET', 'b', 1), Buffer.from('*nonsense\r\n')]),
