@@ -372,8 +372,8 @@ export class SortedTexts {
     const reader = this.#reader;
     reader.readHead(leaf.bytes, 0);
     let at = reader.restEnd;
-    if (at === leaf.end) return;
     // Each half gets a first entry that shares nothing, so that one does not count.
+    if (leaf.end - at <= this.#leafBytes / 4) return;
     const wanted = Math.max(atLeast, (at + leaf.end) >>> 1);
     for (reader.readHead(leaf.bytes, at); reader.restEnd <= wanted; reader.readHead(leaf.bytes, at))
       at = reader.restEnd;

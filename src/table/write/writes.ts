@@ -2,7 +2,7 @@ import { plain, type TableFormat } from '../../formats/format.ts';
 import type { Appended, Log } from '../../kafka/log.ts';
 import { membersSuffix } from '../../runtime/access.ts';
 import type { Clock } from '../../runtime/clock.ts';
-import { BitacoraError } from '../../runtime/errors.ts';
+import { BitacoraError, type ErrorCode } from '../../runtime/errors.ts';
 import type { Logger } from '../../runtime/logger.ts';
 import { isTracing, traced } from '../../runtime/tracing.ts';
 import { rankMs } from '../../store/copies.ts';
@@ -122,6 +122,7 @@ const inOtherTopic: Visibility = {
   applied: false,
   reason: 'the topic has fewer records than the node has read, so the node is checking it',
 };
+const unwritten: ReadonlySet<ErrorCode> = new Set(['log_rejected', 'log_unavailable', 'not_caught_up']);
 const noCopies: readonly KeyCopy[] = [];
 
 /** All writes of a table. Until its first operation they go straight to Kafka, and from then on through the owner of their partition. */
@@ -254,9 +255,9 @@ export class Writes {
       return routed.then(
         ({ records }) => this.#written(records[0]!, wait, start),
         (error: unknown) => {
-          // Kafka has refused the table owners, so nothing was written. This write can do without them.
-          const isRefused = error instanceof BitacoraError && error.code === 'log_rejected';
-          if (isRefused && !this.#needsOwner(write)) return this.#write(write, wait, false);
+          // The table has got no owners, and this write can do without them.
+          const mayGoAlone = error instanceof BitacoraError && unwritten.has(error.code) && !this.#needsOwner(write);
+          if (mayGoAlone && clock.monotonicMs() < deadlineMs) return this.#write(write, wait, false);
           throw error;
         },
       );

@@ -42,11 +42,13 @@ describe('sorted texts', () => {
     expect(texts.bytes / all.length).to.be.below(20);
   });
 
-  it('keep many texts in a leaf of which their common beginning fills half', () => {
-    const texts = new SortedTexts();
-    for (let i = 0; i < 5_000; i += 1) texts.add(`${i % 2}${'x'.repeat(520)}${10_000 + i}`);
-    expect(texts.bytes / 5_000).to.be.below(40);
-  });
+  for (const length of [520, 1_100]) {
+    it(`keep many texts in a leaf if they begin with the same ${length} bytes`, () => {
+      const texts = new SortedTexts();
+      for (let i = 0; i < 5_000; i += 1) texts.add(`${i % 2}${'x'.repeat(length)}${10_000 + i}`);
+      expect(texts.bytes / 5_000).to.be.below(length / 10);
+    });
+  }
 
   it('take few bytes for texts that begin alike', () => {
     const texts = new SortedTexts();

@@ -115,6 +115,20 @@ describe('the walks of a query', () => {
       });
     }
 
+    it('miss no row that changes while the index is built', async () => {
+      await fill([]);
+      const query = parseQuery({ sort: ['b'] });
+      const { after } = await checked(query);
+      const random = new Random(1);
+      bench.msPerLook = 6;
+      while (bench.parts.paging!.forPage('b') === undefined) {
+        bench.write(keyOf(random.below(rowCount)), JSON.stringify({ b: 110 + random.below(50) }));
+        await nextTurn();
+      }
+      bench.msPerLook = 0;
+      expect((await checked({ ...query, after })).examined).to.be.below(1_000);
+    });
+
     it('count the index as a cache, which a write drops once nobody pages', async () => {
       await fill([]);
       await pages(parseQuery({ sort: ['b'] }), 8);

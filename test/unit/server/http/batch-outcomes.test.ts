@@ -54,6 +54,8 @@ describe('the writes of a batch', () => {
     expect(await behind('x'.repeat(101))).to.deep.equal(['a value_too_large', 'a 1']);
     node.log.checkTakeOver = () => Promise.reject(new BitacoraError('log_rejected', 'The user lacks a right.'));
     expect(await behind('x')).to.deep.equal(['a log_rejected', 'a 2']);
+    node.log.checkTakeOver = () => Promise.reject(new BitacoraError('log_unavailable', 'No coordinator.'));
+    expect(await behind('x')).to.deep.equal(['a log_unavailable', 'a 3']);
     expect(node.table.hasOwners).to.equal(false);
   });
 });
