@@ -29,7 +29,7 @@ const partNames = groups.flatMap((group) => Object.keys(group));
  * | BENCH_PARTS | the parts to run, with commas between them |
  * | BENCH_ROWS | the rows of `queries`, `writes` and `load` |
  * | BENCH_INDEX_ROWS | the rows of `index` |
- * | BENCH_RELEASE_INDEX_ROUNDS | fewer rounds of `index` for the release, which needs over a minute for 10 million keys |
+ * | BENCH_RELEASE_INDEX_ROUNDS | fewer rounds of `index` for the release, which needs about a minute for 10 million keys |
  *
  * With `--cpu-prof=FOLDER`, each part runs this build once more, and leaves that profile in FOLDER/PART. The measured rounds run without it.
  */
