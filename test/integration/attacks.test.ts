@@ -144,12 +144,16 @@ describe('an attack', function () {
   });
 
   it('by more values than MEMORY_MAX has room for is refused, and keys can be deleted', async () => {
-    const node = await start({ MEMORY_MAX: String(40 * mebibyte) });
+    const dataMib = 40;
+    const node = await start({ MEMORY_MAX: String(dataMib * mebibyte) });
     const put = (i: number) => node.fetch(`/rpc?key=${i}`, { method: 'PUT', body: Buffer.alloc(mebibyte / 2) });
-    await processWithstands(attacked(node), async () => {
-      let written = 0;
+    let written = 0;
+    await processWithstands({ ...attacked(node), dataMib }, async () => {
       while ((await put(written)).ok) written += 1;
-      expect((await put(written)).status).to.equal(507);
+    });
+    expect(written / 2, 'values stored, in MiB').to.be.within(0.8 * dataMib, 0.9 * dataMib);
+    await processWithstands(attacked(node), async () => {
+      for (let i = 0; i < 400; i += 1) expect((await put(written + i)).status).to.equal(507);
       for (let i = 0; i < written / 2; i += 1) {
         expect((await node.fetch(`/rpc?key=${i}`, { method: 'DELETE' })).status).to.equal(200);
       }

@@ -40,10 +40,15 @@ export interface AttackedProcess {
   readonly pid: number;
   /** One request of another client. Rejects if it fails. */
   readonly ping: () => Promise<unknown>;
+  /** Memory that the server is meant to fill with data meanwhile, and that does not count as growth. */
+  readonly dataMib?: number;
 }
 
 /** The same for a server in another process: no other client waits while it works for 100 ms. */
-export async function processWithstands({ pid, ping }: AttackedProcess, attack: () => Promise<void>): Promise<void> {
+export async function processWithstands(
+  { pid, ping, dataMib = 0 }: AttackedProcess,
+  attack: () => Promise<void>,
+): Promise<void> {
   await ping();
   const memoryBefore = residentMib(pid);
   const cost = { longestWaitMs: 0, memoryMax: memoryBefore };
@@ -64,7 +69,7 @@ export async function processWithstands({ pid, ping }: AttackedProcess, attack: 
     isRunning = false;
   }
   await watching;
-  expectBounded(cost.longestWaitMs, cost.memoryMax - memoryBefore);
+  expectBounded(cost.longestWaitMs, cost.memoryMax - memoryBefore - dataMib);
 }
 
 function expectBounded(delayMs: number, growthMib: number): void {
