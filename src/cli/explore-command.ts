@@ -6,6 +6,7 @@ import { systemClock } from '../runtime/clock.ts';
 import { createLogger } from '../runtime/logger.ts';
 import { integer } from '../runtime/options/option-types.ts';
 import { readOptions, UsageError } from '../runtime/options/read-options.ts';
+import { withCommas } from '../runtime/with-commas.ts';
 import { nodeConfig } from '../server/config.ts';
 import { options } from '../server/options.ts';
 import { registryOptions } from '../server/registry-options.ts';
@@ -72,7 +73,7 @@ export const exploreCommand = command({
     );
     try {
       const signal = context.interrupted();
-      const topics = `${explorer.topicCount.toLocaleString('en-US')} topic${explorer.topicCount === 1 ? '' : 's'}`;
+      const topics = `${withCommas(explorer.topicCount)} topic${explorer.topicCount === 1 ? '' : 's'}`;
       context.note(`Kafka at ${connection.brokers.join(',')} has ${topics}. Nothing is written to it. Ctrl-C stops.`);
       await context.output.line(explorer.link);
       await context.output.flush();

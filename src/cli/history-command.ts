@@ -1,6 +1,7 @@
 import { itemsOf } from '../formats/json/text.ts';
 import { integer } from '../runtime/options/option-types.ts';
 import { printable } from '../runtime/terminal-text.ts';
+import { withCommas } from '../runtime/with-commas.ts';
 import { command } from './command.ts';
 import { memberOf, valueBytes } from './entry-text.ts';
 import { type Destination, escaped, printableJson } from './escapes.ts';
@@ -57,8 +58,7 @@ export const historyCommand = command({
         else await output.write(lineOf(name, version, item, output.isTerminal ? 'terminal' : 'pipe'));
         if (!flags.json && version.lost !== undefined) note(printable(`${name} has lost. ${version.lost}`));
       }
-      if (page.after !== undefined)
-        progress(`${page.searched.offsetsLeft.toLocaleString('en')} offsets are left to search.`);
+      if (page.after !== undefined) progress(`${withCommas(page.searched.offsetsLeft)} offsets are left to search.`);
     } while (page.after !== undefined && count < wanted && !output.closed.aborted);
     if (count === 0) note('Kafka has no record of this key.');
     if (page.note !== undefined) note(printable(page.note));

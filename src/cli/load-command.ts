@@ -2,6 +2,7 @@ import type { ReadStream } from 'node:tty';
 import { BitacoraError, FatalError } from '../runtime/errors.ts';
 import { integer, topicName } from '../runtime/options/option-types.ts';
 import { UsageError } from '../runtime/options/read-options.ts';
+import { withCommas } from '../runtime/with-commas.ts';
 import { type CliContext, command } from './command.ts';
 import { printableJson } from './escapes.ts';
 import { checkRows } from './load/check-rows.ts';
@@ -95,7 +96,7 @@ export const loadCommand = command({
       const stale = sync ? await target.storedKeys() : new Set<string>();
       const storedCount = stale.size;
       await check(file, target, stale, progress);
-      const loss = `--sync would delete ${stale.size.toLocaleString('en-US')} of ${counted(storedCount, 'key')} in ${target.name}`;
+      const loss = `--sync would delete ${withCommas(stale.size)} of ${counted(storedCount, 'key')} in ${target.name}`;
       if (maxDeletes !== undefined && stale.size > maxDeletes) {
         throw new FatalError(
           `${loss}, and --max-deletes allows ${maxDeletes}: check the file, or raise the limit. Nothing was changed`,
@@ -158,8 +159,8 @@ async function write(
   await target.begin();
   const signal = interrupted();
   const [rows, deletions] = [new EntryWriter(target, signal), new EntryWriter(target, signal)];
-  const ofRows = (): string => `${rows.written.toLocaleString('en-US')} of ${counted(file.count, 'row')} written`;
-  const ofKeys = (): string => `${deletions.written.toLocaleString('en-US')} of ${counted(stale.size, 'key')} deleted`;
+  const ofRows = (): string => `${withCommas(rows.written)} of ${counted(file.count, 'row')} written`;
+  const ofKeys = (): string => `${withCommas(deletions.written)} of ${counted(stale.size, 'key')} deleted`;
   try {
     await rows.writeAll(file.rows(), () => progress(ofRows()));
     await deletions.writeAll(deletionsOf(stale), () => progress(ofKeys()));
@@ -177,5 +178,5 @@ function* deletionsOf(ids: Iterable<string>): Generator<readonly Entry[]> {
 }
 
 function counted(number: number, thing: string): string {
-  return `${number.toLocaleString('en-US')} ${thing}${number === 1 ? '' : 's'}`;
+  return `${withCommas(number)} ${thing}${number === 1 ? '' : 's'}`;
 }

@@ -17,6 +17,7 @@ import { printableLines } from '../runtime/terminal-text.ts';
 import { traceSettings } from '../runtime/trace-settings.ts';
 import { startTracing } from '../runtime/tracing.ts';
 import { packageVersion } from '../runtime/version.ts';
+import { withCommas } from '../runtime/with-commas.ts';
 import { maxMessageBytesFor } from '../table/open-table.ts';
 import { defaultMemoryMax, MemoryBudget } from '../table/replica/memory-budget.ts';
 import { Access } from './access/access.ts';
@@ -271,7 +272,7 @@ export async function runNode(config: Config): Promise<void> {
     await node.run();
     for (const { topic, store, caughtUp } of node.tables.all) {
       void caughtUp.then(() => {
-        const served = `topic "${topic}" (${store.size.values.toLocaleString('en-US')} keys) from ${node.kafkaPlace()}`;
+        const served = `topic "${topic}" (${withCommas(store.size.values)} keys) from ${node.kafkaPlace()}`;
         if (!stopping && !failed) logger.info(`ready: ${url} serves ${served}`);
       });
     }

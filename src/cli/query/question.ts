@@ -2,6 +2,7 @@ import { itemsOf, membersOf } from '../../formats/json/text.ts';
 import { queryLimitMax } from '../../formats/query/query.ts';
 import { UsageError } from '../../runtime/options/read-options.ts';
 import { printable } from '../../runtime/terminal-text.ts';
+import { withCommas } from '../../runtime/with-commas.ts';
 import { includeOf } from '../includes.ts';
 import { filterOf, notJsonNote, sinceNotes } from '../where.ts';
 import { defaultLimit, type QueryFlags } from './flags.ts';
@@ -126,5 +127,5 @@ export function workNote(pages: readonly Pick<Answer, 'index' | 'examined'>[]): 
   const examined = pages.reduce((sum, page) => sum + page.examined, 0);
   const indexes = [...new Set(pages.flatMap(({ index }) => index ?? []))];
   const how = indexes.length === 0 ? 'without an index' : `with the index on ${printable(indexes.join(' or '))}`;
-  return `Examined ${examined.toLocaleString('en')} ${examined === 1 ? 'row' : 'rows'} ${how}.`;
+  return `Examined ${withCommas(examined)} ${examined === 1 ? 'row' : 'rows'} ${how}.`;
 }

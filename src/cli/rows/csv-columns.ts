@@ -1,3 +1,4 @@
+import { withCommas } from '../../runtime/with-commas.ts';
 import { type ColumnEvidence, type Decimal, type Example, isJsonNumber, numberOf } from './cell-types.ts';
 import type { Heading } from './dump-cells.ts';
 import { type ColumnType, RowError, shown, typedFlag } from './row.ts';
@@ -191,7 +192,7 @@ function markerNote({ name, evidence }: SurveyedColumn, type: ColumnType, file: 
   const found = [...evidence.markers.values()];
   if (type === 'number') {
     const { markerCount } = evidence;
-    const cells = markerCount === 1 ? 'one cell is' : `${markerCount.toLocaleString('en-US')} cells are`;
+    const cells = markerCount === 1 ? 'one cell is' : `${withCommas(markerCount)} cells are`;
     const examples = `${markerCount > found.length ? 'such as ' : ''}${found.map(placed).join(', ')}`;
     return `In the column ${shown(name)}, ${cells} null: ${examples}. To keep the text, add ${asText(name)}.`;
   }

@@ -1,3 +1,5 @@
+import { withCommas } from '../../runtime/with-commas.ts';
+
 /** How much a node has read of what was in the topic when it started to read. */
 export interface CatchUpProgress {
   /** In offsets. Compaction leaves gaps, so there may be fewer records. */
@@ -12,10 +14,9 @@ export interface CatchUpProgress {
 /** `reading the topic: 1,200,000 of 2,000,000 offsets (60 %), 450,000/s, 2 s left`. */
 export function progressText(progress: CatchUpProgress): string {
   const { offsetsDone, offsetsTotal, percent, offsetsPerSecond, remainingMs } = progress;
-  const number = (value: number) => value.toLocaleString('en-US');
-  const remaining = remainingMs === undefined ? '' : `, ${number(Math.ceil(remainingMs / 1000))} s left`;
-  const part = `${number(offsetsDone)} of ${number(offsetsTotal)} offsets (${percent} %)`;
-  return `reading the topic: ${part}, ${number(offsetsPerSecond)}/s${remaining}`;
+  const remaining = remainingMs === undefined ? '' : `, ${withCommas(Math.ceil(remainingMs / 1000))} s left`;
+  const part = `${withCommas(offsetsDone)} of ${withCommas(offsetsTotal)} offsets (${percent} %)`;
+  return `reading the topic: ${part}, ${withCommas(offsetsPerSecond)}/s${remaining}`;
 }
 
 /**

@@ -1,4 +1,5 @@
 import { membersSuffix } from '../../runtime/access.ts';
+import { withCommas } from '../../runtime/with-commas.ts';
 import { defaultTopic } from '../options.ts';
 
 /** Whether Kafka, the tools around it or nodes keep the topic for themselves. `names` are those of all topics. */
@@ -15,6 +16,6 @@ export function exploreHint(topics: readonly string[], served: readonly string[]
     served.includes(topic) || topic.endsWith(membersSuffix) || names.has(topic + membersSuffix);
   const count = topics.filter((topic) => !isInternal(topic, names) && !isOfNodes(topic)).length;
   if (count === 0) return undefined;
-  const others = count === 1 ? '1 other topic' : `${count.toLocaleString('en-US')} other topics`;
+  const others = count === 1 ? '1 other topic' : `${withCommas(count)} other topics`;
   return `this Kafka has ${others}: "bitacora explore" opens any topic as a table, and writes nothing`;
 }

@@ -2,6 +2,7 @@ import type { Clock } from '../../runtime/clock.ts';
 import { BitacoraError, FatalError } from '../../runtime/errors.ts';
 import type { Service } from '../../runtime/lifecycle.ts';
 import type { Logger } from '../../runtime/logger.ts';
+import { withCommas } from '../../runtime/with-commas.ts';
 import type { MemoryBudget } from '../../table/replica/memory-budget.ts';
 import type { Table } from '../../table/table.ts';
 import type { TableList, TableSettings, TableSource } from '../table-settings.ts';
@@ -168,7 +169,7 @@ export class TableKeeper implements Service {
       if (this.#late.has(table) && !table.status().ready) continue;
       memory.setGuest(table.store, false);
       if (!this.#late.delete(table)) continue;
-      logger.info(`ready: table "${table.name}" (${table.rowCount.toLocaleString('en-US')} keys)`);
+      logger.info(`ready: table "${table.name}" (${withCommas(table.rowCount)} keys)`);
     }
     this.#isStarting &&= [...this.#slots.values()].some(
       ({ serving }) => !['serving', 'refused'].includes(serving.table.status().state),

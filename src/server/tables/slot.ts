@@ -2,6 +2,7 @@ import type { Standing } from '../../cluster/cluster.ts';
 import type { Clock } from '../../runtime/clock.ts';
 import { BitacoraError } from '../../runtime/errors.ts';
 import type { Logger } from '../../runtime/logger.ts';
+import { withCommas } from '../../runtime/with-commas.ts';
 import type { TableSettings } from '../table-settings.ts';
 import type { SwapStatus } from '../tables.ts';
 import { abandonedAfterMs, Handover, type HandoverOptions, missingTopic } from './handover.ts';
@@ -275,7 +276,7 @@ export class Slot {
     incoming.table.offer();
     incoming.hasMetrics = true;
     this.#host.publish();
-    logger.info(`table "${name}" has switched to topic "${topic}" (${rowCount.toLocaleString('en-US')} keys)`);
+    logger.info(`table "${name}" has switched to topic "${topic}" (${withCommas(rowCount)} keys)`);
     this.judge();
     this.#handover!.advance();
   }

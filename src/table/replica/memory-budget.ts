@@ -1,6 +1,7 @@
 import { totalmem } from 'node:os';
 import { BitacoraError } from '../../runtime/errors.ts';
 import type { Metrics } from '../../runtime/metrics.ts';
+import { withCommas } from '../../runtime/with-commas.ts';
 import type { Store } from '../../store/store.ts';
 
 /** The rest is for requests, snapshots, and overwritten values that are not cleared yet. */
@@ -153,5 +154,5 @@ export function bytesOf(stores: Iterable<Counted>): number {
 }
 
 function mebibytes(bytes: number): string {
-  return `${Math.ceil(bytes / 1024 / 1024).toLocaleString('en-US')} MiB`;
+  return `${withCommas(Math.ceil(bytes / 1024 / 1024))} MiB`;
 }

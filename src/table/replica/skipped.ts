@@ -1,4 +1,5 @@
 import type { Logger } from '../../runtime/logger.ts';
+import { withCommas } from '../../runtime/with-commas.ts';
 import { keyBytesMax } from '../keys.ts';
 import type { ApplyCounters } from './apply.ts';
 
@@ -70,7 +71,7 @@ export class SkippedRecords {
     const found = this.#found();
     const texts = found.map((name) => {
       const count = this.#count(name);
-      return `${count.toLocaleString('en')} ${count === 1 ? 'record' : 'records'} ${reasons[name].what}`;
+      return `${withCommas(count)} ${count === 1 ? 'record' : 'records'} ${reasons[name].what}`;
     });
     return { ...counts, summary: texts.join(' and '), advice: found.map((name) => reasons[name].advice).join(' ') };
   }

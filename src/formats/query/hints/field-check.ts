@@ -1,3 +1,4 @@
+import { withCommas } from '../../../runtime/with-commas.ts';
 import { type Document, documentOf, missing } from '../../json/bytes.ts';
 import { itemsOf } from '../../json/text.ts';
 import { isClock, timeForms } from '../../times/time.ts';
@@ -125,7 +126,7 @@ export class FieldCheck {
 
   hint({ values, isAll, names }: Evidence): Hint | undefined {
     const field = this.#path.name;
-    const examined = values === 1 ? 'the one value examined' : `the ${values.toLocaleString('en')} values examined`;
+    const examined = values === 1 ? 'the one value examined' : `the ${withCommas(values)} values examined`;
     if (!this.#isPresent) {
       if (!this.#needsField) return undefined;
       const suggestions = names.like(field);
