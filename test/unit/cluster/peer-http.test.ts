@@ -1,5 +1,6 @@
 import { type ChildProcess, spawn } from 'node:child_process';
 import { once } from 'node:events';
+import { createRequire } from 'node:module';
 import { connect, type Socket } from 'node:net';
 import { expect } from 'chai';
 import { PeerHttp, PeerRequestError, urlOf } from '../../../src/cluster/peer.ts';
@@ -438,6 +439,30 @@ describe('requests to a peer', () => {
     expect(peer.requests[connectionsMax]?.target).to.equal('/urgent');
     for (const { socket } of peer.requests.slice(1, connectionsMax)) socket.write(answerText(200, {}, 'a'));
     await Promise.all(all);
+  });
+
+  it('fail as not sent while undici cannot be loaded, and work once it can', async () => {
+    // Another instance of the module, which has not loaded undici yet.
+    const fresh = await import(new URL('../../../src/cluster/peer.ts?fresh', import.meta.url).href);
+    const { cache, resolve } = createRequire(import.meta.url);
+    const path = resolve('undici/lib/dispatcher/pool.js');
+    const cached = cache[path];
+    cache[path] = {
+      loaded: true,
+      get exports(): unknown {
+        throw new Error('too many open files');
+      },
+    } as NodeJS.Module;
+    try {
+      http = new fresh.PeerHttp(urlOf(peer.id), 30_000, clock);
+      const failure = await get().catch((error: unknown) => error);
+      expect(failure).to.be.instanceOf(fresh.PeerRequestError);
+      expect(failure).to.include({ fault: 'failed', isSent: false, message: 'too many open files' });
+    } finally {
+      if (cached === undefined) delete cache[path];
+      else cache[path] = cached;
+    }
+    await checkUsable();
   });
 
   describe('when the connections are closed', () => {

@@ -3,8 +3,10 @@ import { tableFormat } from '../../../src/formats/formats.ts';
 import { parseQuery, type QueryTexts } from '../../../src/formats/query/query.ts';
 import { partitioners } from '../../../src/kafka/partitioner.ts';
 import type { BitacoraError } from '../../../src/runtime/errors.ts';
+import { isTurnDue, nextTurn } from '../../../src/runtime/turns.ts';
 import { until } from '../../support/conformance/until.ts';
 import { testCount } from '../../support/counts.ts';
+import { FakeClock } from '../../support/fake-clock.ts';
 import { Random } from '../../support/protocol/mutations.ts';
 import { type ShardNode, shardNodes } from '../../support/shard-rig.ts';
 
@@ -74,6 +76,29 @@ describe('queries at nodes that keep a part of the table each', () => {
       });
     }
   }
+
+  it('soon examine few rows for each page of a sort without an index, and return each row once', async () => {
+    const [rowCount, limit] = [36_000, 20];
+    const rig = await shardNodes(3, { partitions, replicas: 2, partitioner: 'murmur2', clock: new FakeClock() });
+    ({ nodes } = rig);
+    for (let i = 0; i < rowCount; i += 1) {
+      const [key, value] = [Buffer.from(`k${i}`), Buffer.from(`{"id":${(i * 31) % rowCount}}`)];
+      rig.topic.appendForeign(partitioners.murmur2(key, partitions), key, value, 1);
+    }
+    const examined: number[] = [];
+    for (let page = 0, query = parseQuery({ sort: ['id'], limit }); page < 18; page += 1) {
+      // Each node asks the others for different partitions, which one index has to serve.
+      const result = await nodes[page % nodes.length]!.table.query(query, linearizable);
+      const found = result.entries.map(([, { latin1 }]) => JSON.parse(latin1).id);
+      expect(found).to.deep.equal(Array.from({ length: limit }, (_, i) => page * limit + i));
+      examined.push(result.examined);
+      query = { ...query, after: result.after };
+      // Builds of indexes go on in turns.
+      while (isTurnDue()) await nextTurn();
+    }
+    expect(examined[1]).to.be.at.least(rowCount);
+    expect(Math.max(...examined.slice(-nodes.length))).to.be.below(1_000);
+  });
 
   it('are not run again after a node has refused their groups', async () => {
     const rig = await shardNodes(3, { partitions, replicas: 2, partitioner: 'murmur2' });

@@ -1,8 +1,15 @@
 import { subscribe, unsubscribe } from 'node:diagnostics_channel';
+import type { Socket } from 'node:net';
+import { PassThrough } from 'node:stream';
 import { expect } from 'chai';
 import { tableFormat } from '../../../../src/formats/formats.ts';
+import { isTurnDue, nextTurn } from '../../../../src/runtime/turns.ts';
+import { PlainReads } from '../../../../src/server/http/plain-reads.ts';
+import { keepAliveTimeoutMs, ResponseWriter } from '../../../../src/server/http/response-writer.ts';
+import { WebGuard } from '../../../../src/server/http/web-guard.ts';
 import { AccessFile, basic } from '../../../support/access-file.ts';
 import { until } from '../../../support/conformance/until.ts';
+import { FakeClock, settled } from '../../../support/fake-clock.ts';
 import { ask } from '../../../support/http-client.ts';
 import { startReadyNode, type TestNode } from '../../../support/http-node.ts';
 import { HttpSocket } from '../../../support/http-socket.ts';
@@ -275,5 +282,35 @@ describe('a plain read over HTTP', () => {
       await own.stop();
       file.remove();
     }
+  });
+});
+
+describe('the response to a short query', () => {
+  const reads = new PlainReads({
+    guard: new WebGuard({ nodeId: 'x:1', anyHost: true, allowedOrigins: [] }),
+    responses: new ResponseWriter({ clock: new FakeClock(), keepAliveTimeoutMs }),
+    recall: () => undefined,
+    query: () => ({ fields: '', body: '{}' }),
+  });
+
+  /** Returns the connection, from which what has left can be read. */
+  function asked(): PassThrough {
+    const socket = new PassThrough({ encoding: 'latin1' });
+    reads.responder(socket as unknown as Socket)(Buffer.from(get('/rpc/query')));
+    return socket;
+  }
+
+  it('leaves at the end of the turn', async () => {
+    while (isTurnDue()) await nextTurn();
+    const socket = asked();
+    expect(socket.read()).to.equal(null);
+    await settled();
+    expect(socket.read()).to.match(/^HTTP\/1\.1 200 /);
+  });
+
+  it('leaves at once if long work would run before that', async () => {
+    const turn = nextTurn();
+    expect(asked().read()).to.match(/^HTTP\/1\.1 200 /);
+    await turn;
   });
 });
