@@ -144,7 +144,7 @@ describe('an attack', function () {
   });
 
   it('by more values than MEMORY_MAX has room for is refused, and keys can be deleted', async () => {
-    const dataMib = 40;
+    const dataMib = 120;
     const node = await start({ MEMORY_MAX: String(dataMib * mebibyte) });
     const put = (i: number) => node.fetch(`/rpc?key=${i}`, { method: 'PUT', body: Buffer.alloc(mebibyte / 2) });
     let written = 0;

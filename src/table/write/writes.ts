@@ -1,8 +1,8 @@
 import { plain, type TableFormat } from '../../formats/format.ts';
 import type { Appended, Log } from '../../kafka/log.ts';
 import { membersSuffix } from '../../runtime/access.ts';
-import type { Clock } from '../../runtime/clock.ts';
-import { BitacoraError, type ErrorCode } from '../../runtime/errors.ts';
+import { type Clock, withDeadline } from '../../runtime/clock.ts';
+import { BitacoraError, type ErrorCode, outcomeUnknown } from '../../runtime/errors.ts';
 import type { Logger } from '../../runtime/logger.ts';
 import { isTracing, traced } from '../../runtime/tracing.ts';
 import { rankMs } from '../../store/copies.ts';
@@ -237,11 +237,6 @@ export class Writes {
 
   /** Throws or rejects. */
   write(write: OwnedWrite, wait: Wait): Promise<Written> {
-    return this.#write(write, wait, this.#firstCalls.has(write.key));
-  }
-
-  /** `follows`: an earlier call for the key waits until the table has owners. */
-  #write(write: OwnedWrite, wait: Wait, follows: boolean): Promise<Written> {
     const { log, replica, homes, clock } = this.#options;
     const deadlineMs = this.#begin();
     checkWrite(write, this.#options);
@@ -250,30 +245,47 @@ export class Writes {
     const home = homes.of(write.key, replica.partitions!);
     this.#checkHere(write, home);
     const start = this.#startAt(home, deadlineMs, write.author);
-    if (follows || this.#needsOwner(write)) {
+    if (this.#firstCalls.has(write.key) || this.#needsOwner(write)) {
       const routed = this.#route(new Call(writeOperation, [write], deadlineMs, write.author));
       return routed.then(
         ({ records }) => this.#written(records[0]!, wait, start),
-        (error: unknown) => {
-          // The table has got no owners, and this write can do without them.
-          const mayGoAlone = error instanceof BitacoraError && unwritten.has(error.code) && !this.#needsOwner(write);
-          if (mayGoAlone && clock.monotonicMs() < deadlineMs) return this.#write(write, wait, false);
-          throw error;
-        },
+        (error: unknown) => this.#withoutOwner(write, wait, start, error),
       );
     }
     const record = this.#recordOf(write, home, clock.nowMs());
     return log.append(record).then((appended) => this.#appended(record, appended, wait, start));
   }
 
+  /** A plain write has waited behind a first condition, and the table has got no owners. Any other write fails with `error`. */
+  async #withoutOwner(write: OwnedWrite, wait: Wait, { deadlineMs }: Start, error: unknown): Promise<Written> {
+    const { log, replica, homes, writeTimeoutMs, clock } = this.#options;
+    if (!(error instanceof BitacoraError && unwritten.has(error.code)) || this.#needsOwner(write)) throw error;
+    const leftMs = deadlineMs - clock.monotonicMs();
+    // With less time, a sure failure would often become an unknown outcome.
+    if (leftMs < writeTimeoutMs / 10 || this.#isHeld()) throw error;
+    this.#begin();
+    const home = homes.of(write.key, replica.partitions!);
+    this.#checkHere(write, home);
+    const start = this.#startAt(home, deadlineMs, write.author);
+    const record = this.#recordOf(write, home, clock.nowMs());
+    const appended = await withDeadline(log.append(record), leftMs, clock);
+    if (appended === undefined) throw outcomeUnknown();
+    return this.#appended(record, appended, wait, start);
+  }
+
   /** Whether `appendEach` can make these writes now. In a trace, each write needs a span of its own. */
   canAppend(writes: readonly Conditional[]): boolean {
-    if (!this.#side.isKnown || !this.#firstCalls.isEmpty || isTracing()) return false;
-    if (writes.some((write) => this.#needsOwner(write))) return false;
+    if (!this.#firstCalls.isEmpty || isTracing()) return false;
+    return !writes.some((write) => this.#needsOwner(write)) && !this.#isHeld();
+  }
+
+  /** Whether a write would have to wait before it may go to Kafka. */
+  #isHeld(): boolean {
+    if (!this.#side.isKnown) return true;
     const held = this.#options.holdWrites?.();
     // Each write reports that failure itself.
     held?.catch(() => {});
-    return held === undefined;
+    return held !== undefined;
   }
 
   /** Like `write` for each, with one promise. A write that is an error already keeps its place among the outcomes. */

@@ -1,6 +1,7 @@
 import { expect } from 'chai';
 import { BitacoraError, outcomeUnknown } from '../../../../src/runtime/errors.ts';
 import { digitsOf } from '../../../../src/server/http/json.ts';
+import { FakeClock } from '../../../support/fake-clock.ts';
 import { ask } from '../../../support/http-client.ts';
 import { startReadyNode, type TestNode } from '../../../support/http-node.ts';
 import { MemoryLog } from '../../../support/memory-log.ts';
@@ -57,6 +58,48 @@ describe('the writes of a batch', () => {
     node.log.checkTakeOver = () => Promise.reject(new BitacoraError('log_unavailable', 'No coordinator.'));
     expect(await behind('x')).to.deep.equal(['a log_unavailable', 'a 3']);
     expect(node.table.hasOwners).to.equal(false);
+  });
+});
+
+describe('a plain write behind a first condition that fails late', () => {
+  const writeTimeoutMs = 1_000;
+  const key = Buffer.from('k');
+  let clock: FakeClock;
+  let node: TestNode;
+  beforeEach(async () => {
+    clock = new FakeClock();
+    node = await startReadyNode({ partitions: 1, writeTimeoutMs });
+    await node.table.write({ key, value: key }, 'applied');
+    Object.assign(node.clock, { monotonicMs: () => clock.monotonicMs(), after: clock.after.bind(clock) });
+  });
+  afterEach(() => node.stop());
+
+  async function outcomeAtTimeout(failsAfterMs: number): Promise<string> {
+    const failure = new BitacoraError('log_unavailable', 'No coordinator.');
+    node.log.checkTakeOver = () => new Promise((_, reject) => clock.after(failsAfterMs, () => reject(failure)));
+    let outcome = 'none';
+    node.table.write({ key, value: key, onlyIf: 'present' }, 'applied').catch(() => {});
+    node.table.write({ key, value: key }, 'applied').then(
+      ({ applied }) => (outcome = applied ? 'applied' : 'logged'),
+      ({ code }) => (outcome = code),
+    );
+    await clock.pass(writeTimeoutMs);
+    return outcome;
+  }
+
+  it('ends in time if the node does not get to its record', async () => {
+    node.log.holdAfter(0);
+    expect(await outcomeAtTimeout(700)).to.equal('logged');
+  });
+
+  it('ends in time if Kafka does not answer', async () => {
+    node.log.appendInstead = () => new Promise(() => {});
+    expect(await outcomeAtTimeout(700)).to.equal('write_outcome_unknown');
+  });
+
+  it('is not sent if hardly any time is left', async () => {
+    expect(await outcomeAtTimeout(950)).to.equal('log_unavailable');
+    expect(node.log.keys).to.deep.equal(['k']);
   });
 });
 
