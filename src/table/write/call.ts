@@ -19,6 +19,8 @@ export class Call {
   /** See `KeyWrite`. */
   readonly beatsMs: number | undefined;
   readonly author: string | undefined;
+  /** A plain write that takes this way only to stay behind the table's first calls for its key. */
+  onlyFollows = false;
 
   constructor(operation: Operation, args: unknown, deadlineMs: number, author?: string) {
     this.author = author;

@@ -12,6 +12,8 @@ export interface Try {
 export interface LaneOptions {
   /** undefined: it cannot be tried before `recover` has run. */
   plan(call: Call): Try | undefined;
+  /** false: once `recover` has failed, the call stays only behind an earlier one for its keys. */
+  needsOwner(call: Call): boolean;
   /** Whether a call is tried again after this error. `failingSinceMs` is the time of its first one. */
   mayRetry(call: Call, error: unknown, failingSinceMs: number): boolean;
   /** Prepares for more tries, until the deadline of the call. `errors` are those of the failed ones. */
@@ -134,16 +136,23 @@ export class Lane {
 
   /** If it fails, so do the held calls; but if only the time of the oldest is over, those that have time left stay. */
   async #recover(errors: readonly unknown[]): Promise<boolean> {
-    const { recover, fail, clock } = this.#options;
+    const { recover, needsOwner, fail, clock } = this.#options;
     const { call: oldest } = this.#held[0]!;
     try {
       await recover(oldest, errors);
       return true;
     } catch (error) {
       const soonMs = clock.monotonicMs() + lateWithinMs;
-      const stays = ({ call }: Turn): boolean => oldest.deadlineMs <= soonMs && call.deadlineMs > soonMs;
-      const failed = this.#held.filter((turn) => !stays(turn));
-      this.#held = this.#held.filter(stays);
+      const [staying, failed]: [Turn[], Turn[]] = [[], []];
+      const stayingKeys = new Set<string>();
+      for (const turn of this.#held) {
+        const names = turn.call.keys.map((key) => key.toString('latin1'));
+        const hasTime = oldest.deadlineMs <= soonMs && turn.call.deadlineMs > soonMs;
+        const stays = hasTime && (needsOwner(turn.call) || names.some((name) => stayingKeys.has(name)));
+        (stays ? staying : failed).push(turn);
+        if (stays) for (const name of names) stayingKeys.add(name);
+      }
+      this.#held = staying;
       for (const turn of failed) turn.resume!(fail(turn.call, error));
       return false;
     }

@@ -70,6 +70,7 @@ export class Router {
     if (lane === undefined) {
       lane = new Lane({
         plan: (each) => this.#plan(each),
+        needsOwner: (each) => !each.onlyFollows || homes.agreed !== undefined,
         mayRetry: (...failed) => this.#mayRetry(...failed),
         recover: (...held) => this.#recover(...held),
         fail: (...failed) => this.#fail(...failed),

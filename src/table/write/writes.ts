@@ -246,8 +246,9 @@ export class Writes {
     this.#checkHere(write, home);
     const start = this.#startAt(home, deadlineMs, write.author);
     if (this.#firstCalls.has(write.key) || this.#needsOwner(write)) {
-      const routed = this.#route(new Call(writeOperation, [write], deadlineMs, write.author));
-      return routed.then(
+      const call = new Call(writeOperation, [write], deadlineMs, write.author);
+      call.onlyFollows = !this.#needsOwner(write);
+      return this.#route(call).then(
         ({ records }) => this.#written(records[0]!, wait, start),
         (error: unknown) => this.#withoutOwner(write, wait, start, error),
       );

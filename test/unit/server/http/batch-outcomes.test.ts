@@ -101,6 +101,26 @@ describe('a plain write behind a first condition that fails late', () => {
     expect(await outcomeAtTimeout(950)).to.equal('log_unavailable');
     expect(node.log.keys).to.deep.equal(['k']);
   });
+
+  it('waits only for the conditions on its own key, however busy that is, and keeps its place', async () => {
+    node.log.checkTakeOver = () => new Promise(() => {});
+    const condition = (on: Buffer) =>
+      node.table.write({ key: on, value: on, onlyIf: 'present' }, 'applied').catch(() => {});
+    const offsets: number[] = [];
+    for (let i = 0; i < 80; i += 1) {
+      void condition(i === 0 || i === 10 ? key : Buffer.from('other'));
+      node.table.write({ key, value: key }, 'applied').then(
+        ({ offset }) => (offsets[i] = offset),
+        () => (offsets[i] = -1),
+      );
+      await clock.pass(50);
+      if (i === 22) expect(offsets, 'those before the second condition have ended').to.have.length(10);
+    }
+    const written = offsets.filter((offset) => offset >= 0);
+    expect(written).to.have.length.at.least(76);
+    expect(written).to.deep.equal(written.toSorted((a, b) => a - b));
+    await clock.pass(writeTimeoutMs);
+  });
 });
 
 describe('the digits of a version', () => {
