@@ -122,7 +122,12 @@ const inOtherTopic: Visibility = {
   applied: false,
   reason: 'the topic has fewer records than the node has read, so the node is checking it',
 };
-const unwritten: ReadonlySet<ErrorCode> = new Set(['log_rejected', 'log_unavailable', 'not_caught_up']);
+const unwritten: ReadonlySet<ErrorCode> = new Set([
+  'log_rejected',
+  'log_unavailable',
+  'not_caught_up',
+  'quota_exceeded',
+]);
 const noCopies: readonly KeyCopy[] = [];
 
 /** All writes of a table. Until its first operation they go straight to Kafka, and from then on through the owner of their partition. */

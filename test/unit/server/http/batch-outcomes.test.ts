@@ -57,6 +57,8 @@ describe('the writes of a batch', () => {
     expect(await behind('x')).to.deep.equal(['a log_rejected', 'a 2']);
     node.log.checkTakeOver = () => Promise.reject(new BitacoraError('log_unavailable', 'No coordinator.'));
     expect(await behind('x')).to.deep.equal(['a log_unavailable', 'a 3']);
+    node.log.checkTakeOver = () => Promise.reject(new BitacoraError('quota_exceeded', 'Kafka throttles this node.'));
+    expect(await behind('x')).to.deep.equal(['a quota_exceeded', 'a 4']);
     expect(node.table.hasOwners).to.equal(false);
   });
 });
