@@ -37,12 +37,8 @@ export class Comparison {
   /** The texts by which a reader can ask for the row now. */
   textsOf(row: Row): readonly string[] {
     const world = this.#world;
-    // Connect's schemas are in the keys. Once no key has one, a text that fits only that one is refused.
-    const fieldsOf = ({ name }: Row): string => Object.keys(JSON.parse(name)).join();
-    const alike = () => world.keys.rows.filter((each) => fieldsOf(each) === fieldsOf(row));
-    const isGone = (each: Row): boolean => world.model.get(each).value === undefined;
-    if (world.keys.format === 'connect' && world.isCompacted && alike().every(isGone)) return [];
-    const hasShortText = row.shortText !== undefined && this.#world.model.get(row).value !== undefined;
+    if (world.mayLackSchemaOf(row)) return [];
+    const hasShortText = row.shortText !== undefined && world.model.get(row).value !== undefined;
     return hasShortText ? [...row.texts, row.shortText] : row.texts;
   }
 

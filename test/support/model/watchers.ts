@@ -108,7 +108,8 @@ export async function watchNode(world: World, number: number): Promise<Watcher[]
   // A node with SHARD cannot watch keys that it does not keep, and the client watches no prefix there.
   if (world.scenario.shard) return all;
   const overAvro = selectionsOf(world, false).map((selection) => avroWatcher(world, number, selection));
-  return [...all, keyWatcher(world, number, world.random.pick(world.rows)), ...(await Promise.all(overAvro))];
+  const row = world.random.pick(world.rows.filter((each) => !world.mayLackSchemaOf(each)));
+  return [...all, keyWatcher(world, number, row), ...(await Promise.all(overAvro))];
 }
 
 /** Starts the watches of the library. They end when it closes. */

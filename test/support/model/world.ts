@@ -209,6 +209,13 @@ export class World {
     return this.model.get(row).value === undefined && this.recordsOf(row).every(isOld);
   }
 
+  /** Whether a node may refuse the row's texts. Connect's schemas are in the keys, so compaction or retention takes one away with its last key. */
+  mayLackSchemaOf(row: Row): boolean {
+    if (this.keys.format !== 'connect') return false;
+    const fieldsOf = ({ name }: Row): string => Object.keys(JSON.parse(name)).join();
+    return this.keys.rows.every((each) => fieldsOf(each) !== fieldsOf(row) || this.mayBeForgotten(each));
+  }
+
   /** Whether a node may write a tombstone for the row at any moment. */
   isExpiring(row: Row): boolean {
     const isSoon = (time: string | undefined): boolean => Number(time) < Date.now() + shortTtlMs;
