@@ -21,6 +21,8 @@ export class Call {
   readonly author: string | undefined;
   /** A plain write that takes this way only to stay behind the table's first calls for its key. */
   onlyFollows = false;
+  /** Later writes of its key need not wait for it, because they make its condition false. */
+  mayBeOvertaken = false;
 
   constructor(operation: Operation, args: unknown, deadlineMs: number, author?: string) {
     this.author = author;

@@ -150,7 +150,7 @@ export class Lane {
         const hasTime = oldest.deadlineMs <= soonMs && turn.call.deadlineMs > soonMs;
         const stays = hasTime && (needsOwner(turn.call) || names.some((name) => stayingKeys.has(name)));
         (stays ? staying : failed).push(turn);
-        if (stays) for (const name of names) stayingKeys.add(name);
+        if (stays && !turn.call.mayBeOvertaken) for (const name of names) stayingKeys.add(name);
       }
       this.#held = staying;
       for (const turn of failed) turn.resume!(fail(turn.call, error));

@@ -30,7 +30,7 @@ import type {
   WriteGroup,
   WrittenRecord,
 } from './operation.ts';
-import { expireOperation, writeOperation } from './operations.ts';
+import { expireOperation, isExpiry, writeOperation } from './operations.ts';
 import { patchOperation } from './patch.ts';
 import { type Authorship, type HomeRecord, headersOf, homeRecord } from './records.ts';
 import { type Rehomed, type RehomeRequest, rehome } from './rehome.ts';
@@ -253,6 +253,7 @@ export class Writes {
     if (this.#firstCalls.has(write.key) || this.#needsOwner(write)) {
       const call = new Call(writeOperation, [write], deadlineMs, write.author);
       call.onlyFollows = !this.#needsOwner(write);
+      call.mayBeOvertaken = isExpiry(write) && write.onlyIf !== undefined;
       return this.#route(call).then(
         ({ records }) => this.#written(records[0]!, wait, start),
         (error: unknown) => this.#withoutOwner(write, wait, start, error),
@@ -453,7 +454,7 @@ export class Writes {
     const outcome = isTracing()
       ? traced('CLIENT', 'write through owner', {}, async () => this.#router.run(call))
       : this.#router.run(call);
-    if (this.#options.homes.agreed === undefined) this.#firstCalls.add(call.keys, outcome);
+    if (this.#options.homes.agreed === undefined && !call.mayBeOvertaken) this.#firstCalls.add(call.keys, outcome);
     return outcome;
   }
 

@@ -125,6 +125,62 @@ describe('a plain write behind a first condition that fails late', () => {
   });
 });
 
+describe('a plain write to an expired key whose tombstone waits for owners', () => {
+  const writeTimeoutMs = 1_000;
+  const key = Buffer.from('k');
+  let clock: FakeClock;
+  let node: TestNode;
+  let findCoordinator: () => void;
+  let outcome: string;
+  beforeEach(async () => {
+    clock = new FakeClock();
+    outcome = 'none';
+    node = await startReadyNode({ partitions: 1, writeTimeoutMs });
+    await node.table.write({ key, value: key, expiresAtMs: node.clock.nowMs() + 10 }, 'applied');
+    node.clock.wallMs += 10;
+    Object.assign(node.clock, { monotonicMs: () => clock.monotonicMs(), after: clock.after.bind(clock) });
+    node.log.checkTakeOver = () => new Promise((resolve) => (findCoordinator = resolve));
+  });
+  afterEach(() => node.stop());
+
+  function refill(): void {
+    node.table.write({ key, value: Buffer.from('new') }, 'applied').then(
+      () => (outcome = 'written'),
+      ({ code }) => (outcome = code),
+    );
+  }
+
+  it('is made at once, and the tombstone does not delete it later', async () => {
+    const removed = node.table.removeExpired([key]);
+    await clock.pass(1);
+    expect(node.table.writes.canAppend([{}]), 'batches go on').to.equal(true);
+    node.log.holdAfter(0);
+    refill();
+    await clock.pass(1);
+    expect(node.log.keys).to.deep.equal(['k', 'k']);
+    // The new owner has not read the value yet.
+    findCoordinator();
+    await clock.pass(100);
+    node.log.release();
+    await clock.pass(100);
+    expect([await removed, node.table.hasOwners, outcome]).to.deep.equal([true, true, 'written']);
+    expect(node.log.keys).to.deep.equal(['k', 'k']);
+  });
+
+  it("waits only for a client's condition", async () => {
+    node.table.write({ key, value: key, onlyIf: 'absent' }, 'applied').catch(() => {});
+    await clock.pass(500);
+    void node.table.removeExpired([key]);
+    await clock.pass(10);
+    refill();
+    await clock.pass(480);
+    expect(outcome).to.equal('none');
+    await clock.pass(10);
+    expect(outcome).to.equal('written');
+    await clock.pass(writeTimeoutMs);
+  });
+});
+
 describe('the digits of a version', () => {
   it('are those of the number', () => {
     const near = Array.from({ length: 20 }, (_, power) => [-1, 0, 1].map((step) => 10 ** power + step)).flat();
