@@ -231,11 +231,11 @@ class KafkaTopic implements Log {
     return this.#admin.firstOffsetSince(partition, timestampMs);
   }
 
-  append(record: AppendRecord): Promise<Appended> {
+  append(record: AppendRecord, deadlineMs?: number): Promise<Appended> {
     const writer = this.#writer(record.partition);
-    if (!isTracing()) return writer.append(record);
+    if (!isTracing()) return writer.append(record, deadlineMs);
     const attributes = { 'messaging.system': 'kafka', 'messaging.destination.name': this.#topic };
-    return traced('PRODUCER', `send ${this.#topic}`, attributes, () => writer.append(record));
+    return traced('PRODUCER', `send ${this.#topic}`, attributes, () => writer.append(record, deadlineMs));
   }
 
   appendEach(records: readonly AppendRecord[]): Promise<readonly AppendOutcome[]> {

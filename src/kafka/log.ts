@@ -70,9 +70,9 @@ export interface Log extends Service {
 
   /**
    * Resolves once every in-sync replica has the record. Records of one partition keep the order of the calls. The buffers must not change
-   * until the promise settles.
+   * until the promise settles. It settles by `deadlineMs` on the monotonic clock, which by default is one write timeout from now.
    */
-  append(record: AppendRecord): Promise<Appended>;
+  append(record: AppendRecord, deadlineMs?: number): Promise<Appended>;
 
   /** Like `append` for each record, with one promise and one deadline. Each succeeds or fails by itself. */
   appendEach(records: readonly AppendRecord[]): Promise<readonly AppendOutcome[]>;

@@ -20,7 +20,7 @@ import { self, staticPeers } from './peers.ts';
 /** A memory log whose answers and whose reading a test can hold back. */
 export class HeldLog extends MemoryLog {
   /** In place of the log's own append, while set. */
-  appendInstead: ((record: AppendRecord) => Promise<Appended>) | undefined;
+  appendInstead: ((record: AppendRecord, deadlineMs?: number) => Promise<Appended>) | undefined;
   /** In place of the log's own ends, while set. */
   endsInstead: (() => Promise<readonly PartitionEnds[]>) | undefined;
   appends = 0;
@@ -37,9 +37,9 @@ export class HeldLog extends MemoryLog {
     this.#letGo();
   }
 
-  override append(record: AppendRecord): Promise<Appended> {
+  override append(record: AppendRecord, deadlineMs?: number): Promise<Appended> {
     this.appends += 1;
-    return this.appendInstead === undefined ? super.append(record) : this.appendInstead(record);
+    return this.appendInstead === undefined ? super.append(record) : this.appendInstead(record, deadlineMs);
   }
 
   override ends(): Promise<readonly PartitionEnds[]> {

@@ -84,10 +84,10 @@ export class GroupCommit {
     return { appended: this.#appended, batches: this.#batches, ...this.#writes.failed };
   }
 
-  append(record: AppendRecord): Promise<Appended> {
+  append(record: AppendRecord, deadlineMs?: number): Promise<Appended> {
     const { clock, writeTimeoutMs } = this.#options;
     return new Promise((resolve, reject) => {
-      this.submit(new Append(record, clock.monotonicMs() + writeTimeoutMs, resolve, reject));
+      this.submit(new Append(record, deadlineMs ?? clock.monotonicMs() + writeTimeoutMs, resolve, reject));
     });
   }
 

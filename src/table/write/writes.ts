@@ -1,8 +1,8 @@
 import { plain, type TableFormat } from '../../formats/format.ts';
 import type { Appended, Log } from '../../kafka/log.ts';
 import { membersSuffix } from '../../runtime/access.ts';
-import { type Clock, withDeadline } from '../../runtime/clock.ts';
-import { BitacoraError, type ErrorCode, outcomeUnknown } from '../../runtime/errors.ts';
+import type { Clock } from '../../runtime/clock.ts';
+import { BitacoraError, type ErrorCode } from '../../runtime/errors.ts';
 import type { Logger } from '../../runtime/logger.ts';
 import { isTracing, traced } from '../../runtime/tracing.ts';
 import { rankMs } from '../../store/copies.ts';
@@ -275,9 +275,7 @@ export class Writes {
     this.#checkHere(write, home);
     const start = this.#startAt(home, deadlineMs, write.author);
     const record = this.#recordOf(write, home, clock.nowMs());
-    const appended = await withDeadline(log.append(record), leftMs, clock);
-    if (appended === undefined) throw outcomeUnknown();
-    return this.#appended(record, appended, wait, start);
+    return this.#appended(record, await log.append(record, deadlineMs), wait, start);
   }
 
   /** Whether `appendEach` can make these writes now. In a trace, each write needs a span of its own. */

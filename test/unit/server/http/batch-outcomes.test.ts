@@ -1,10 +1,12 @@
 import { expect } from 'chai';
+import { GroupCommit } from '../../../../src/kafka/write/group-commit.ts';
 import { BitacoraError, outcomeUnknown } from '../../../../src/runtime/errors.ts';
 import { digitsOf } from '../../../../src/server/http/json.ts';
 import { FakeClock } from '../../../support/fake-clock.ts';
 import { ask } from '../../../support/http-client.ts';
 import { startReadyNode, type TestNode } from '../../../support/http-node.ts';
 import { MemoryLog } from '../../../support/memory-log.ts';
+import { appended, ScriptedSender } from '../../../support/scripted-sender.ts';
 
 describe('the writes of a batch', () => {
   let node: TestNode;
@@ -89,14 +91,31 @@ describe('a plain write behind a first condition that fails late', () => {
     return outcome;
   }
 
+  /** Sends the node's plain writes through a real queue. The test answers for Kafka. */
+  function useQueue(): ScriptedSender {
+    const sender = new ScriptedSender();
+    const limits = { batchBytesMax: 1e6, batchRecordsMax: 1_000, budget: { bytes: 0, bytesMax: 1e6 } };
+    const queue = new GroupCommit(sender, { clock, writeTimeoutMs, ...limits });
+    node.log.appendInstead = queue.append.bind(queue);
+    return sender;
+  }
+
   it('ends in time if the node does not get to its record', async () => {
     node.log.holdAfter(0);
     expect(await outcomeAtTimeout(700)).to.equal('logged');
   });
 
   it('ends in time if Kafka does not answer', async () => {
-    node.log.appendInstead = () => new Promise(() => {});
+    useQueue();
     expect(await outcomeAtTimeout(700)).to.equal('write_outcome_unknown');
+  });
+
+  it('fails for sure, and is never sent, if its time ends in the queue behind a younger write', async () => {
+    const sender = useQueue();
+    clock.after(600, () => void node.table.write({ key: Buffer.from('slow'), value: key }, 'logged'));
+    const outcome = await outcomeAtTimeout(700);
+    await sender.answer(appended(1));
+    expect([outcome, ...sender.transcript]).to.deep.equal(['log_unavailable', 'send slow']);
   });
 
   it('is not sent if hardly any time is left', async () => {
