@@ -146,8 +146,8 @@ export class Lane {
       const [staying, failed]: [Turn[], Turn[]] = [[], []];
       const stayingKeys = new Set<string>();
       for (const turn of this.#held) {
-        const names = turn.call.keys.map((key) => key.toString('latin1'));
         const hasTime = oldest.deadlineMs <= soonMs && turn.call.deadlineMs > soonMs;
+        const names = hasTime ? turn.call.keys.map((key) => key.toString('latin1')) : [];
         const stays = hasTime && (needsOwner(turn.call) || names.some((name) => stayingKeys.has(name)));
         (stays ? staying : failed).push(turn);
         if (stays && !turn.call.mayBeOvertaken) for (const name of names) stayingKeys.add(name);

@@ -250,20 +250,21 @@ export class Writes {
     const home = homes.of(write.key, replica.partitions!);
     this.#checkHere(write, home);
     const start = this.#startAt(home, deadlineMs, write.author);
-    if (this.#firstCalls.has(write.key) || this.#needsOwner(write)) {
+    const needsOwner = this.#needsOwner(write);
+    if (needsOwner || this.#firstCalls.has(write.key)) {
       const call = new Call(writeOperation, [write], deadlineMs, write.author);
-      call.onlyFollows = !this.#needsOwner(write);
+      call.onlyFollows = !needsOwner;
       call.mayBeOvertaken = isExpiry(write) && write.onlyIf !== undefined;
       return this.#route(call).then(
         ({ records }) => this.#written(records[0]!, wait, start),
-        (error: unknown) => this.#withoutOwner(write, wait, start, error),
+        needsOwner ? undefined : (error: unknown) => this.#withoutOwner(write, wait, start, error),
       );
     }
     const record = this.#recordOf(write, home, clock.nowMs());
     return log.append(record).then((appended) => this.#appended(record, appended, wait, start));
   }
 
-  /** A plain write has waited behind a first condition, and the table has got no owners. Any other write fails with `error`. */
+  /** A plain write has waited behind a first condition in vain. It goes straight to Kafka if that is safe, or fails with `error`. */
   async #withoutOwner(write: OwnedWrite, wait: Wait, { deadlineMs }: Start, error: unknown): Promise<Written> {
     const { log, replica, homes, writeTimeoutMs, clock } = this.#options;
     if (!(error instanceof BitacoraError && unwritten.has(error.code)) || this.#needsOwner(write)) throw error;
