@@ -3,10 +3,13 @@ import { systemClock } from '../runtime/clock.ts';
 import { FatalError } from '../runtime/errors.ts';
 import { jsonLogger } from '../runtime/logger.ts';
 import { Metrics } from '../runtime/metrics.ts';
+import { tuneThread } from '../runtime/tune-thread.ts';
 import { Broker } from './broker.ts';
 import { FolderInUseError } from './folder-lock.ts';
 import type { FromWorker, ToWorker, WorkerData } from './hosted-broker.ts';
 import { PortUnavailableError } from './server/broker-server.ts';
+
+tuneThread();
 
 /** The thread that `HostedBroker` starts. It first loads these modules, then waits for its broker's options. */
 const port = parentPort!;

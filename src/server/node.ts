@@ -16,6 +16,7 @@ import { exitWhenIdle, limitStopping } from '../runtime/process-end.ts';
 import { printableLines } from '../runtime/terminal-text.ts';
 import { traceSettings } from '../runtime/trace-settings.ts';
 import { startTracing } from '../runtime/tracing.ts';
+import { tuneThread } from '../runtime/tune-thread.ts';
 import { packageVersion } from '../runtime/version.ts';
 import { withCommas } from '../runtime/with-commas.ts';
 import { maxMessageBytesFor } from '../table/open-table.ts';
@@ -66,6 +67,7 @@ export function createNode(
   onFatal: (error: FatalError) => void,
   { givesHints = false } = {},
 ): Node {
+  tuneThread();
   const clock = systemClock;
   const metrics = new Metrics();
   const { apiHost: host, apiPort, valueBytesMax } = config;

@@ -8,6 +8,7 @@ import { limitConnections } from '../../runtime/descriptors.ts';
 import { collectGarbageSoon } from '../../runtime/garbage.ts';
 import { loggerTo } from '../../runtime/logger.ts';
 import { listen } from '../../runtime/port.ts';
+import { tuneThread } from '../../runtime/tune-thread.ts';
 import type { EntryCursor } from '../../store/entry-layout.ts';
 import { SharedReader } from '../../store/shared-reader.ts';
 import type { Credentials } from '../access/access.ts';
@@ -31,6 +32,7 @@ import type { Greeting } from './tunnel.ts';
 
 const redisIdleTimeoutMs = 600_000;
 
+tuneThread();
 const task = workerData as ReaderTask;
 const { thread, threads, path, host, counts, accessFile } = task;
 const clock = systemClock;
