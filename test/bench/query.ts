@@ -18,7 +18,8 @@ import { alternate, ratio } from './rounds.ts';
 
 const rounds = 3;
 const roundMs = 1_000;
-const warmUpMs = 700;
+/** V8 needs about two seconds of queries to compile their code. */
+const warmUpMs = 3_000;
 const checkedQuestions = 3;
 
 type Name = 'bitacora, GET' | 'bitacora, POST' | 'MongoDB' | 'PostgreSQL';

@@ -7,6 +7,8 @@ export const releaseCommit = '825b14c0';
 export const buildNames = ['this build', releaseCommit] as const;
 export const bare = 'a bare program';
 export const rounds = 5;
+/** For rounds of about a second, which the machine disturbs most. */
+export const shortRounds = 15;
 
 export type BuildName = (typeof buildNames)[number];
 

@@ -19,6 +19,7 @@ import {
   forBuilds,
   type PartContext,
   rounds,
+  shortRounds,
   withinBuilds,
 } from './part.ts';
 
@@ -72,7 +73,7 @@ export async function* queriesPart(context: PartContext): AsyncGenerator<Measure
     const answer = (await answerTo(ours, ours.request(question))).toString('latin1');
     const { port } = await startBare({ linesPerRequest: 3, answer }, stops);
     runs[bare] = await warmedUp(bitacoraAt(port, 'GET'), load);
-    const rates = await alternate(rounds, runs);
+    const rates = await alternate(shortRounds, runs);
     // A node may answer in another way after it has seen many queries.
     await checkAnswers('this build', ours, load, products);
     yield against(load.title, rates, 'PostgreSQL', aim);

@@ -6,7 +6,7 @@ import { findRedis, Redis, redisKeyAt } from '../peers/redis.ts';
 import { fillRedisPort, keys, type Round, redisRound, type Server, startRedisNode, valueBytes } from '../redis.ts';
 import { alternate } from '../rounds.ts';
 import { startBare } from './bare.ts';
-import { against, bare, forBuilds, type Part, type PartContext, rounds } from './part.ts';
+import { against, bare, forBuilds, type Part, type PartContext, shortRounds } from './part.ts';
 
 const value = 'v'.repeat(valueBytes);
 const checkedKeys = 1_000;
@@ -40,7 +40,7 @@ async function* compare(context: PartContext, load: 'pipelined GET' | 'pipelined
     ]),
   );
   await alternate(1, contenders);
-  const results = Object.entries(await alternate(rounds, contenders));
+  const results = Object.entries(await alternate(shortRounds, contenders));
   for (const [name, server] of Object.entries(servers)) await checkValues(name, server);
   const title = isRead ? load : `durable ${load}`;
   const column = (all: readonly Round[], figure: keyof Round): number[] => all.map((round) => round[figure]);

@@ -9,7 +9,7 @@ import { NodeProcess } from '../../support/node-process.ts';
 import type { Measure } from '../bench.ts';
 import { profileFlags } from '../contender.ts';
 import { alternate, ratio } from '../rounds.ts';
-import { bare, forBuilds, type PartContext, releaseCommit, rounds } from './part.ts';
+import { bare, forBuilds, type PartContext, releaseCommit, shortRounds } from './part.ts';
 
 const readyWithinMs = 20_000;
 const pollMs = 5;
@@ -22,7 +22,7 @@ export async function* startPart({ builds, folder, profileFolder }: PartContext)
   };
   // The first start reads the program's files from disk.
   await alternate(1, contenders);
-  const times = await alternate(rounds, contenders);
+  const times = await alternate(shortRounds, contenders);
   yield [
     ...Object.entries(times).map(([name, rounds]): Measure => ({ what: `${title}: ${name}`, unit: 'ms', rounds })),
     ratio(`${title}: this build / ${releaseCommit}`, times['this build'], times[releaseCommit], { atMost: 0.5 }),
