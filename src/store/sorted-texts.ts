@@ -1,6 +1,7 @@
 import type { IdSet } from './id-set.ts';
 import { entryBytes, headBytes, LeafReader, longLength, writeEntry, writeHead } from './texts/leaf-format.ts';
 import { copyText, sharedLength, TextList } from './texts/text-list.ts';
+import { touchBytes } from './touch.ts';
 
 export { IdSet } from './id-set.ts';
 export { copyText, TextList } from './texts/text-list.ts';
@@ -305,6 +306,8 @@ export class SortedTexts {
         at = this.#addedEnd;
       }
     }
+    // Each entry tells where the next one is, so the search alone would wait for one cache line after the other.
+    touchBytes(bytes, at, end);
     let isFound = false;
     for (; at < end; at = reader.restEnd) {
       // Passes texts that equal the one before them up to and beyond the point at which that one was lower.

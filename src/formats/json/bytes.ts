@@ -35,6 +35,21 @@ export function documentOf(json: string | Buffer, isTyped = false): Document {
   return { bytes, start: skipSpace(bytes, 0, bytes.length), end: bytes.length, isTyped };
 }
 
+const passing = Buffer.alloc(256);
+
+/** Like `documentOf`, but valid only until the next call. That saves a buffer for each short text. */
+export function passingDocumentOf(json: string): Document {
+  const end = json.length;
+  if (end >= passing.length) return documentOf(json);
+  for (let at = 0; at < end; at += 1) {
+    if (json.charCodeAt(at) > 0x7f) return documentOf(json);
+    passing[at] = json.charCodeAt(at);
+  }
+  // Some readers look one byte beyond the end.
+  passing[end] = 0;
+  return { bytes: passing, start: skipSpace(passing, 0, end), end, isTyped: false };
+}
+
 export function skipSpace(bytes: Buffer, start: number, end: number): number {
   let at = start;
   while (at < end && bytes[at]! <= 0x20 && isSpace(bytes[at]!)) at += 1;

@@ -1,5 +1,5 @@
 import { extendedValue } from '../connect/mongodb.ts';
-import { backslash, type Document, documentOf, quote, skipValue } from '../json/bytes.ts';
+import { backslash, type Document, passingDocumentOf, quote, skipValue } from '../json/bytes.ts';
 import { isSameNumber, queriedFloat } from '../numbers.ts';
 import { tags } from '../sort-text.ts';
 import { comparableText, isClock, parseTime, type Time, timeForms } from '../times/time.ts';
@@ -29,18 +29,19 @@ export class Constant {
   readonly #isShort: boolean;
   /** Made when a value needs them, since a filter may list thousands of times. */
   #timeConstants: Constant[] | undefined;
-  /** The UTF-8 of a string. */
-  readonly #bytes: Buffer | undefined;
+  readonly #string: string | undefined;
+  /** The UTF-8 of `#string`. An index needs none. */
+  #bytes: Buffer | undefined;
 
   /** `json` must be valid, and have no space around it. `isBound`: of a range. */
   constructor(json: string, hasTyped = true, isBound = false) {
-    const document = documentOf(json);
+    const document = passingDocumentOf(json);
     this.kind = kindAt(document, 0);
     this.text = textAt(document, 0);
     this.nearest = this.kind === kinds.number ? Number(json) : Number.NaN;
     this.#isShort = !Number.isNaN(shortNumberAt(document, 0));
     const text = this.kind === kinds.string ? (JSON.parse(json) as string) : undefined;
-    this.#bytes = text === undefined ? undefined : Buffer.from(text);
+    this.#string = text;
     const extended = hasTyped && this.kind === kinds.object ? extendedValue(json) : undefined;
     const number = likeNumber.test(json) ? text : /^"-?Infinity"$/.test(json) ? queriedFloat(json) : undefined;
     const typed = hasTyped ? (number ?? extended) : undefined;
@@ -86,7 +87,8 @@ export class Constant {
       // Rounding keeps the order of numbers, but may make them equal.
       if (number === this.nearest ? this.#isShort : !Number.isNaN(number)) return number - this.nearest;
     } else if (kind === kinds.string) {
-      const order = compareString(document.bytes, textStart, this.#bytes!);
+      this.#bytes ??= Buffer.from(this.#string!);
+      const order = compareString(document.bytes, textStart, this.#bytes);
       if (!Number.isNaN(order)) return order;
     }
     const text = textAt(document, at, this.text.length + 1);

@@ -1,6 +1,6 @@
 import { nextTurn } from '../../runtime/turns.ts';
 import { extendedValue } from '../connect/mongodb.ts';
-import { type Document, documentOf, isValid, missing } from '../json/bytes.ts';
+import { type Document, isValid, missing, passingDocumentOf } from '../json/bytes.ts';
 import { itemsOf, membersOf } from '../json/text.ts';
 import { Constant, shortNumberAt } from './constant.ts';
 import { folded, foldedAt } from './fold.ts';
@@ -82,7 +82,7 @@ export class Filter implements Clause {
 
   /** Throws `parameter_invalid`. */
   static parse(json: string): Filter {
-    const document = documentOf(json);
+    const document = passingDocumentOf(json);
     if (document.end > filterLimits.bytes) throw invalid(`A filter may have up to ${filterLimits.bytes} bytes.`);
     if (!isValid(document))
       throw invalid('The filter is not JSON, or is nested too deeply. Write one like {"price":{"$lt":5}}.');

@@ -23,7 +23,7 @@ const json = 'application/json; charset=utf-8';
 const text: Parameter<string | undefined> = {
   description: '',
   schema: { type: 'string' },
-  read: (bytes) => bytes.toString(),
+  read: (latin1) => Buffer.from(latin1, 'latin1').toString(),
 };
 const topicQuery = new Query({ topic: text });
 

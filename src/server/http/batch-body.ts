@@ -101,7 +101,7 @@ export function parseBatch(body: Buffer | undefined, table: TableNames): Batch {
       return {
         key: keyOf(key, `${place}.key`),
         value: isDeletion ? null : givenValue({ value, valueJson: valueJson!, encoding }, place),
-        ttlMs: ttl === undefined ? undefined : ttlMs.read(Buffer.from(String(ttl)), `${place}.ttlMs`),
+        ttlMs: ttl === undefined ? undefined : ttlMs.read(String(ttl), `${place}.ttlMs`),
         onlyIf: conditionFrom(tag(ifMatch, `${place}.ifMatch`), tag(ifNoneMatch, `${place}.ifNoneMatch`), table),
         headers: headersJson === undefined ? undefined : parseHeaders(Buffer.from(headersJson), `${place}.headers`),
         keepsHeaders: keepHeaders,

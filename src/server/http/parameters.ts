@@ -12,8 +12,8 @@ export interface Parameter<Value> {
   readonly schema: object;
   /** The value of a request without the parameter. */
   readonly absent?: Value;
-  /** Throws `parameter_invalid`. */
-  read(bytes: Buffer, name: string): Value;
+  /** `latin1` has one character for each byte. Throws `parameter_invalid`. */
+  read(latin1: string, name: string): Value;
 }
 
 export type Parameters = Readonly<Record<string, Parameter<unknown>>>;
@@ -24,12 +24,12 @@ export type ValuesOf<P extends Parameters> = { readonly [Name in keyof P]: Retur
 export const key: Parameter<Buffer> = {
   description: '1 to 65,536 bytes; percent-encoding carries any byte.',
   schema: { type: 'string', minLength: 1 },
-  read: (bytes) => bytes,
+  read: bytesOf,
 };
 export const table: Parameter<string | undefined> = {
   description: 'The name of the table. By default, the first one that the node serves.',
   schema: { type: 'string' },
-  read: (bytes) => bytes.toString('latin1'),
+  read: (latin1) => latin1,
 };
 export const value = bytes('The value, in place of a body.');
 export const recordName = bytes('The full name of the record or message to write, where the topic has several types.');
@@ -41,7 +41,7 @@ export const ttlMs = integer('Milliseconds after which the value expires.', ttlM
 export const headers: Parameter<HeaderList | undefined> = {
   description: 'The headers of the record: a JSON array such as `headers` in the response to a read.',
   schema: { type: 'string', examples: ['[{"name":"ce_type","value":"order.paid"}]'] },
-  read: parseHeaders,
+  read: (latin1, name) => parseHeaders(bytesOf(latin1), name),
 };
 export const keepHeaders = flag('Keep the headers of the present value, except ids and those that `headers` replaces.');
 const withHeaders = flag('Return the headers of the record too. Only for JSON.');
@@ -82,7 +82,7 @@ export const sha256: Parameter<string> = {
   description: 'The SHA-256 of the body, in hex.',
   schema: { type: 'string' },
   absent: '',
-  read: (bytes) => bytes.toString('latin1'),
+  read: (latin1) => latin1,
 };
 
 const partitionerNames = Object.keys(partitioners) as PartitionerName[];
@@ -100,14 +100,20 @@ export const watchedKey = bytes('Only this key.');
 export const initial = flag('Begin with the entries that exist.');
 
 function bytes(description: string): Parameter<Buffer | undefined> {
-  return { description, schema: { type: 'string' }, read: (given) => given };
+  return { description, schema: { type: 'string' }, read: bytesOf };
+}
+
+function bytesOf(latin1: string): Buffer {
+  return Buffer.from(latin1, 'latin1');
 }
 
 function text(description: string): Parameter<string | undefined> {
   return {
     description,
     schema: { type: 'string' },
-    read(given, name) {
+    read(latin1, name) {
+      if (!/[\x80-\xff]/.test(latin1)) return latin1;
+      const given = bytesOf(latin1);
       if (isUtf8(given)) return given.toString('utf8');
       throw new BitacoraError('parameter_invalid', `"${name}" must be text in UTF-8.`);
     },
@@ -128,8 +134,7 @@ function choice<const Values extends readonly string[]>(
     description,
     schema: { type: 'string', enum: values, default: values[0] },
     absent: values[0]!,
-    read(bytes, name) {
-      const text = bytes.toString('latin1');
+    read(text, name) {
       if (values.includes(text)) return text;
       throw new BitacoraError('parameter_invalid', `"${name}" must be ${values.join(' or ')}.`);
     },
@@ -139,7 +144,7 @@ function choice<const Values extends readonly string[]>(
 function flag(description: string): Parameter<boolean> {
   const { read } = choice(['false', 'true'], description);
   const schema = { type: 'boolean', default: false };
-  return { description, schema, absent: false, read: (bytes, name) => read(bytes, name) === 'true' };
+  return { description, schema, absent: false, read: (text, name) => read(text, name) === 'true' };
 }
 
 /** From 1 to `maximum`. */
@@ -150,8 +155,7 @@ function integer(description: string, maximum: number, absent?: number): Paramet
     description,
     schema: { type: 'integer', minimum: 1, maximum, ...(absent !== undefined && { default: absent }) },
     absent,
-    read(bytes, name) {
-      const text = bytes.toString('latin1');
+    read(text, name) {
       if (/^[1-9]\d{0,15}$/.test(text) && Number(text) <= maximum) return Number(text);
       throw new BitacoraError('parameter_invalid', `"${name}" must be a whole number from 1 to ${maximum}.`);
     },
@@ -163,9 +167,11 @@ export class Query<P extends Parameters = Parameters> {
   readonly parameters: P;
   /** Copied for each request, which costs less than to put an object together. */
   readonly #absent: Readonly<Record<string, unknown>>;
+  readonly #names: readonly string[];
 
   constructor(parameters: P) {
     this.parameters = parameters;
+    this.#names = Object.keys(parameters);
     this.#absent = Object.fromEntries(Object.entries(parameters).map(([name, { absent }]) => [name, absent]));
   }
 
@@ -183,8 +189,10 @@ export class Query<P extends Parameters = Parameters> {
       if (end > at) {
         const equals = url.indexOf('=', at);
         const nameEnd = equals < 0 || equals > end ? end : equals;
-        const name = url.slice(at, nameEnd);
-        if (!Object.hasOwn(parameters, name)) throw unknownParameter(name, parameters);
+        const given = url.slice(at, nameEnd);
+        // V8 would look up a new string in its table of names at each use as a property.
+        const name = this.#names[this.#names.indexOf(given)];
+        if (name === undefined) throw unknownParameter(given, parameters);
         if (names.includes(name)) {
           throw new BitacoraError('parameter_repeated', `The request has "${name}" twice; send it once.`);
         }
@@ -210,36 +218,13 @@ function unknownParameter(name: string, parameters: Parameters): BitacoraError {
 }
 
 /**
- * Percent-decoding into bytes: `%FF` is the byte 0xFF. A plus sign is a space, as form encoders write it (WHATWG URL,
+ * Percent-decoding into one character for each byte: `%FF` is the byte 0xFF. A plus sign is a space, as form encoders write it (WHATWG URL,
  * application/x-www-form-urlencoded); a literal plus is `%2B`.
  */
-export function percentDecode(text: string, parameter: string): Buffer {
-  if (!/[%+]/.test(text)) return Buffer.from(text, 'latin1');
-  const decoded = Buffer.allocUnsafe(text.length);
-  let length = 0;
-  for (let at = 0; at < text.length; at += 1) {
-    let byte = text.charCodeAt(at);
-    if (byte === 0x2b) {
-      byte = 0x20;
-    } else if (byte === 0x25) {
-      const high = hexDigit(text.charCodeAt(at + 1));
-      const low = hexDigit(text.charCodeAt(at + 2));
-      if (high < 0 || low < 0) {
-        const code = parameter === 'key' ? 'key_encoding' : 'parameter_invalid';
-        throw new BitacoraError(code, `In "${parameter}", two hexadecimal digits must follow each percent sign.`);
-      }
-      byte = high * 16 + low;
-      at += 2;
-    }
-    decoded[length] = byte;
-    length += 1;
-  }
-  return decoded.subarray(0, length);
-}
-
-/** -1 for anything else, including NaN (the end of the text). */
-function hexDigit(code: number): number {
-  if (code >= 0x30 && code <= 0x39) return code - 0x30;
-  const lower = code | 0x20;
-  return lower >= 0x61 && lower <= 0x66 ? lower - 0x61 + 10 : -1;
+export function percentDecode(text: string, parameter: string): string {
+  const spaced = text.includes('+') ? text.replaceAll('+', ' ') : text;
+  if (!spaced.includes('%')) return spaced;
+  if (!/%(?![\da-f]{2})/i.test(spaced)) return unescape(spaced);
+  const code = parameter === 'key' ? 'key_encoding' : 'parameter_invalid';
+  throw new BitacoraError(code, `In "${parameter}", two hexadecimal digits must follow each percent sign.`);
 }

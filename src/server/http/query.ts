@@ -112,17 +112,16 @@ export function responseOf(
   { entries, groups, after, positions, count, index, examined, notJson, hints, included }: QueryPage,
 ): QueryResponse {
   const topic = namedTopic(table);
-  const shown = entries.map((entry) =>
-    jsonEntry(table.format, entry.key, entry.stored, {
-      topic,
-      valueJson: entry.json,
-      more: includedMembers(entry.included),
-    }),
-  );
+  // `join` would copy all values once more.
+  let shown = '';
+  for (const { key, stored, json: valueJson, included } of entries) {
+    if (shown !== '') shown += ',';
+    shown += jsonEntry(table.format, key, stored, { topic, valueJson, more: includedMembers(included) });
+  }
   // Neither a position nor `after` needs escapes.
   const position = formatAllPositions(positions, topic);
   const body =
-    `{"entries":[${shown.join()}]` +
+    `{"entries":[${shown}]` +
     (groups === undefined ? '' : `,"groups":[${groups.join()}]`) +
     (after === undefined ? '' : `,"after":"${after}"`) +
     (count === undefined ? '' : `,"count":${count}`) +

@@ -8,6 +8,8 @@ export class Best {
   beyond: Place | undefined;
   readonly #limit: number;
   readonly #places = new Map<number, Place>();
+  /** The result of `sorted`, until a place comes or goes. */
+  #sorted: [id: number, place: Place][] | undefined;
 
   constructor(limit: number) {
     this.#limit = limit;
@@ -20,16 +22,18 @@ export class Best {
   /** The place must not be beyond `bound`. */
   add(id: number, place: Place): void {
     this.#places.set(id, place);
+    this.#sorted = undefined;
     if (this.#places.size > (this.bound === undefined ? 1 : 2) * this.#limit) this.sorted();
   }
 
   /** `bound` stays, so the page may have fewer entries than the limit. */
   remove(id: number): void {
-    this.#places.delete(id);
+    if (this.#places.delete(id)) this.#sorted = undefined;
   }
 
   /** Also drops the places beyond the limit. */
-  sorted(): [id: number, place: Place][] {
+  sorted(): readonly (readonly [id: number, place: Place])[] {
+    if (this.#sorted !== undefined) return this.#sorted;
     const sorted: [number, Place][] = [];
     let isSorted = true;
     for (const each of this.#places) {
@@ -39,6 +43,7 @@ export class Best {
     if (!isSorted) sorted.sort((a, b) => (a[1].text < b[1].text ? -1 : 1));
     if (sorted.length > this.#limit) [this.bound, this.beyond] = [sorted[this.#limit - 1]![1], sorted[this.#limit]![1]];
     while (sorted.length > this.#limit) this.#places.delete(sorted.pop()![0]);
+    this.#sorted = sorted;
     return sorted;
   }
 }

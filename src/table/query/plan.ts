@@ -37,6 +37,8 @@ export function planOf(
   const cheapest = (clause: Clause, sortedBy: string | undefined, combinationsMax: number): Plan | undefined => {
     const plans: Plan[] = [];
     for (const index of built) {
+      const { name } = index.paths[0]!;
+      if (name !== sortedBy && !clause.conditions.some(({ path }) => path.name === name)) continue;
       const plan = planIn(index, clause.conditions, clause === filter && filter.isExact, sortedBy, combinationsMax);
       if (plan !== undefined) plans.push(plan);
     }

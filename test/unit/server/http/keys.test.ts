@@ -6,6 +6,7 @@ import { startReadyNode, type TestNode } from '../../../support/http-node.ts';
 import { HttpSocket } from '../../../support/http-socket.ts';
 
 const octets = { Accept: 'application/octet-stream' };
+const decoded = (text: string): Buffer => Buffer.from(percentDecode(text, 'key'), 'latin1');
 
 describe('keys and values', () => {
   let node: TestNode;
@@ -67,7 +68,7 @@ describe('keys and values', () => {
     it(`may be ${key}`, async () => {
       expect((await raw(key)).status).to.equal(404);
       await ask(node, 'PUT', `/rpc?key=${key}&value=${key}`);
-      expect((await raw(key)).body).to.deep.equal(percentDecode(key, 'key'));
+      expect((await raw(key)).body).to.deep.equal(decoded(key));
       await ask(node, 'DELETE', `/rpc?key=${key}`);
       expect((await raw(key)).status).to.equal(404);
     });
@@ -127,6 +128,11 @@ describe('keys and values', () => {
 });
 
 describe('percentDecode', () => {
+  it('refuses a percent sign without two hexadecimal digits, also as in %u0041', () => {
+    for (const text of ['%', 'a%4', '%4g', '%u0041', '%41%', '%%41', '%+1'])
+      expect(() => decoded(text), text).to.throw('two hexadecimal digits');
+  });
+
   it('is the inverse of percent-encoding, whichever bytes are encoded', () => {
     fc.assert(
       fc.property(fc.uint8Array(), fc.infiniteStream(fc.boolean()), (bytes, choices) => {
@@ -136,7 +142,7 @@ describe('percentDecode', () => {
           const digits = upper ? hex(byte).toUpperCase() : hex(byte);
           return mustBe || choices.next().value ? `%${digits}` : String.fromCharCode(byte);
         });
-        expect(percentDecode(encoded.join(''), 'key')).to.deep.equal(Buffer.from(bytes));
+        expect(decoded(encoded.join(''))).to.deep.equal(Buffer.from(bytes));
       }),
     );
   });
@@ -145,7 +151,7 @@ describe('percentDecode', () => {
     fc.assert(
       fc.property(fc.string({ unit: 'grapheme' }), (text) => {
         const encoded = new URLSearchParams({ key: text }).toString().slice('key='.length);
-        expect(percentDecode(encoded, 'key').toString('utf8')).to.equal(text);
+        expect(decoded(encoded).toString('utf8')).to.equal(text);
       }),
     );
   });
@@ -153,7 +159,7 @@ describe('percentDecode', () => {
   it('decodes as encodeURIComponent encodes', () => {
     fc.assert(
       fc.property(fc.string({ unit: 'grapheme' }), (text) => {
-        expect(percentDecode(encodeURIComponent(text), 'key').toString('utf8')).to.equal(text);
+        expect(decoded(encodeURIComponent(text)).toString('utf8')).to.equal(text);
       }),
     );
   });
