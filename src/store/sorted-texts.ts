@@ -1,7 +1,7 @@
 import type { IdSet } from './id-set.ts';
+import { Fences } from './texts/fences.ts';
 import { entryBytes, headBytes, LeafReader, longLength, writeEntry, writeHead } from './texts/leaf-format.ts';
 import { copyText, sharedLength, TextList } from './texts/text-list.ts';
-import { touchBytes } from './touch.ts';
 
 export { IdSet } from './id-set.ts';
 export { copyText, TextList } from './texts/text-list.ts';
@@ -9,7 +9,7 @@ export { TextSorter } from './texts/text-sorter.ts';
 
 const leafBytesMax = 1_024;
 /** The object of a leaf, its buffer and its fence. */
-const leafOverheadBytes = 200;
+const leafOverheadBytes = 230;
 /** Writing or loading a piece takes a millisecond or two. */
 const pieceBytes = 256 * 1024;
 
@@ -37,8 +37,7 @@ export class SortedTexts {
   readonly usualLeafBytes: number;
   readonly #leafBytes: number;
   #leaves: Leaf[] = [];
-  /** No text of a leaf sorts before its fence, and all of the previous leaf do. The first one is not used. */
-  #fences: string[] = [];
+  #fences = new Fences();
   #capacity = 0;
   /** For each byte, whether a text has begun with it. */
   readonly #initials = new Uint8Array(256);
@@ -172,7 +171,7 @@ export class SortedTexts {
         at = piece.writeUInt32LE(leaf.end, at);
         at += leaf.bytes.copy(piece, at, 0, leaf.end);
       }
-      next = this.#fences[end];
+      next = this.#fences.texts[end];
       yield piece;
     }
   }
@@ -197,14 +196,14 @@ export class SortedTexts {
     const reader = this.#reader;
     reader.readHead(stored, 0);
     const fence = stored.toString('latin1', reader.restStart, reader.restEnd);
-    if (fence < (this.#fences.at(-1) ?? '')) throw new Error('the leaves are out of order');
+    if (fence < (this.#fences.texts.at(-1) ?? '')) throw new Error('the leaves are out of order');
     this.#initials.fill(unknown);
     this.#insertLeaf(this.#leaves.length, fence, stored, stored.length);
   }
 
   clear(): void {
     this.#leaves = [];
-    this.#fences = [];
+    this.#fences = new Fences();
     this.#capacity = 0;
     this.#addedLeaf = -1;
   }
@@ -294,7 +293,7 @@ export class SortedTexts {
   #seek(text: Buffer, start: number, textEnd: number): boolean {
     const length = textEnd - start;
     const reader = this.#reader;
-    this.#leaf = this.#leafOf(text, start, length);
+    this.#leaf = this.#fences.leafOf(text, start, length);
     const { bytes, end } = this.#leaves[this.#leaf]!;
     let matched = 0;
     let at = 0;
@@ -306,8 +305,6 @@ export class SortedTexts {
         at = this.#addedEnd;
       }
     }
-    // Each entry tells where the next one is, so the search alone would wait for one cache line after the other.
-    touchBytes(bytes, at, end);
     let isFound = false;
     for (; at < end; at = reader.restEnd) {
       // Passes texts that equal the one before them up to and beyond the point at which that one was lower.
@@ -331,27 +328,6 @@ export class SortedTexts {
     this.#at = at;
     this.#sharedBefore = matched;
     return isFound;
-  }
-
-  /** A binary search. The fences between two others share with the text what both of those do, so it compares that only once. */
-  #leafOf(text: Buffer, start: number, length: number): number {
-    const fences = this.#fences;
-    let low = 0;
-    for (let high = fences.length, lowShared = 0, highShared = 0; high - low > 1; ) {
-      const middle = (low + high) >>> 1;
-      const fence = fences[middle]!;
-      const lengthMax = Math.min(fence.length, length);
-      let same = Math.min(lowShared, highShared);
-      while (same < lengthMax && fence.charCodeAt(same) === text[start + same]) same += 1;
-      if (same < lengthMax ? fence.charCodeAt(same) < text[start + same]! : same === fence.length) {
-        low = middle;
-        lowShared = same;
-      } else {
-        high = middle;
-        highShared = same;
-      }
-    }
-    return low;
   }
 
   /** Gives the bytes from `start` to `end` another size. The caller fills them. */
@@ -422,14 +398,14 @@ export class SortedTexts {
     const bytes = Buffer.allocUnsafeSlow(Math.max(capacity, stored.length));
     bytes.set(stored);
     this.#leaves.splice(number, 0, { bytes, end: stored.length });
-    this.#fences.splice(number, 0, fence);
+    this.#fences.insert(number, fence);
     this.#capacity += bytes.length;
     this.#addedLeaf = -1;
   }
 
   #removeLeaf(number: number): void {
     this.#capacity -= this.#leaves.splice(number, 1)[0]!.bytes.length;
-    this.#fences.splice(number, 1);
+    this.#fences.remove(number);
   }
 }
 

@@ -1,0 +1,57 @@
+/** A search seldom needs more of a fence than this. */
+const slotBytes = 24;
+
+/** No text of a leaf sorts before its fence, and all of the previous leaf do. The first one is not used. */
+export class Fences {
+  readonly texts: string[] = [];
+  /** For each fence, its length up to `slotBytes`, and its first bytes. The strings lie all over the heap, so each would miss the processor's cache. */
+  #slots = Buffer.alloc(0);
+
+  insert(number: number, fence: string): void {
+    const [at, end] = [number * slotBytes, this.texts.length * slotBytes];
+    if (end === this.#slots.length)
+      this.#slots = Buffer.concat([this.#slots], end + slotBytes * ((this.texts.length >> 2) + 1));
+    this.#slots.copyWithin(at + slotBytes, at, end);
+    this.#slots[at] = Math.min(fence.length, slotBytes);
+    this.#slots.write(fence, at + 1, slotBytes - 1, 'latin1');
+    this.texts.splice(number, 0, fence);
+  }
+
+  remove(number: number): void {
+    this.#slots.copyWithin(number * slotBytes, (number + 1) * slotBytes, this.texts.length * slotBytes);
+    this.texts.splice(number, 1);
+  }
+
+  /** A binary search. The fences between two others share with the text what both of those do, so it compares that only once. */
+  leafOf(text: Buffer, start: number, length: number): number {
+    const slots = this.#slots;
+    let low = 0;
+    for (let high = this.texts.length, lowShared = 0, highShared = 0; high - low > 1; ) {
+      const middle = (low + high) >>> 1;
+      const at = middle * slotBytes + 1;
+      let same = Math.min(lowShared, highShared);
+      let fenceLength = slots[at - 1]!;
+      let order = 0;
+      for (const end = Math.min(fenceLength, slotBytes - 1, length); same < end; same += 1) {
+        order = slots[at + same]! - text[start + same]!;
+        if (order !== 0) break;
+      }
+      if (order === 0 && fenceLength === slotBytes) {
+        const fence = this.texts[middle]!;
+        fenceLength = fence.length;
+        for (const end = Math.min(fenceLength, length); same < end; same += 1) {
+          order = fence.charCodeAt(same) - text[start + same]!;
+          if (order !== 0) break;
+        }
+      }
+      if (order === 0 ? same === fenceLength : order < 0) {
+        low = middle;
+        lowShared = same;
+      } else {
+        high = middle;
+        highShared = same;
+      }
+    }
+    return low;
+  }
+}
