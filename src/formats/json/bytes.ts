@@ -7,6 +7,8 @@ import { depthMax } from './depth.ts';
  *
  * Even in bytes that are not JSON, all functions must agree on where strings and brackets are. Then a walk through the items of a value
  * ends within that value. Otherwise it would go on into the next one, and the work could double with each.
+ *
+ * The loops over each byte have numbers in place of the names below, because V8 loads an exported constant at each use.
  */
 
 /** A JSON value in `bytes[start, end)`. */
@@ -64,8 +66,8 @@ function isSpace(byte: number): boolean {
 export function skipString(bytes: Buffer, start: number, end: number): number {
   for (let at = start + 1; at < end; at += 1) {
     const byte = bytes[at]!;
-    if (byte === quote) return at + 1;
-    if (byte === backslash) at += 1;
+    if (byte === 0x22) return at + 1;
+    if (byte === 0x5c) at += 1;
   }
   return end;
 }
@@ -83,9 +85,9 @@ export function skipValue(bytes: Buffer, start: number, end: number): number {
   // Brackets differ from braces in one bit.
   for (let at = start + 1, depth = 1; at < end; at += 1) {
     const byte = bytes[at]!;
-    if (byte === quote) at = skipString(bytes, at, end) - 1;
-    else if ((byte | 0x20) === openBrace) depth += 1;
-    else if ((byte | 0x20) === closeBrace && --depth === 0) return at + 1;
+    if (byte === 0x22) at = skipString(bytes, at, end) - 1;
+    else if ((byte | 0x20) === 0x7b) depth += 1;
+    else if ((byte | 0x20) === 0x7d && --depth === 0) return at + 1;
   }
   return end;
 }
@@ -121,7 +123,7 @@ export function findMember(bytes: Buffer, start: number, end: number, name: Buff
   for (let at = nameAt(bytes, firstItem(bytes, start, end)); at !== missing; ) {
     let same = 0;
     let next = bytes[at + 1];
-    while (same < length && next === name[same] && next !== backslash && next !== quote) {
+    while (same < length && next === name[same] && next !== 0x5c && next !== 0x22) {
       same += 1;
       next = bytes[at + 1 + same];
     }

@@ -1,4 +1,4 @@
-import { backslash, quote, skipSpace, skipString } from '../../formats/json/bytes.ts';
+import { skipSpace, skipString } from '../../formats/json/bytes.ts';
 import type { Write } from '../../table/api/table-api.ts';
 
 const tokensOf = (text: string): readonly Buffer[] => text.split(' ').map((token) => Buffer.from(token));
@@ -52,7 +52,7 @@ class BodyReader {
     return true;
   }
 
-  /** Reads a string from after its first quote. */
+  /** Reads a string from after its first quote. 0x22 is a quote and 0x5c a backslash, whose names would slow the loop down. */
   text(): Buffer | undefined {
     const body = this.#body;
     this.#texts ??= Buffer.allocUnsafe(body.length);
@@ -60,15 +60,15 @@ class BodyReader {
     const start = this.#textsEnd;
     for (let at = this.#at, end = start; at < body.length; at += 1) {
       let byte = body[at]!;
-      if (byte === quote) {
+      if (byte === 0x22) {
         this.#at = at + 1;
         this.#textsEnd = end;
         return texts.subarray(start, end);
       }
-      if (byte === backslash) {
+      if (byte === 0x5c) {
         at += 1;
         byte = body[at]!;
-        if (byte !== quote && byte !== backslash) return this.#parsed();
+        if (byte !== 0x22 && byte !== 0x5c) return this.#parsed();
       } else if (byte < 0x20) break;
       texts[end++] = byte;
     }
