@@ -52,13 +52,15 @@ export function rootOf(document: Document): Document {
   return documentInText(document, document.start) ?? document;
 }
 
-type ParsedName = Pick<Path, 'rowParts' | 'parts' | 'names' | 'rests' | 'indexes'>;
+type ParsedName = Pick<Path, 'name' | 'rowParts' | 'parts' | 'names' | 'rests' | 'indexes'>;
 
 /** Queries name the same few fields again and again. */
 const parsedNames = new Map<string, ParsedName>();
 const parsedNamesMax = 128;
 
-function parseName(name: string): ParsedName {
+function parseName(given: string): ParsedName {
+  // A part of a string would keep the whole request in memory.
+  const name = structuredClone(given);
   // A name such as `Order no.` is no path.
   const parts = /^\.|\.\.|\.$/.test(name) ? [name] : name.split('.', partsMax + 1);
   if (name.length > lengthMax || parts.length > partsMax) {
@@ -69,6 +71,7 @@ function parseName(name: string): ParsedName {
   if (name === '') throw invalid('The name of a field is empty.');
   if (/\p{Surrogate}/u.test(name)) throw invalid('The name of a field has half of a surrogate pair.');
   const parsed = {
+    name,
     rowParts: rowPartsOf(name),
     parts,
     names: parts.map((part) => Buffer.from(part)),
@@ -100,8 +103,8 @@ export class Path {
 
   /** Throws `parameter_invalid`. */
   constructor(name: string) {
-    this.name = name;
     const parsed = parsedNames.get(name) ?? parseName(name);
+    this.name = parsed.name;
     this.rowParts = parsed.rowParts;
     this.parts = parsed.parts;
     this.names = parsed.names;
