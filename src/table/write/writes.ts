@@ -254,7 +254,9 @@ export class Writes {
     if (needsOwner || this.#firstCalls.has(write.key)) {
       const call = new Call(writeOperation, [write], deadlineMs, write.author);
       call.onlyFollows = !needsOwner;
-      call.mayBeOvertaken = isExpiry(write) && write.onlyIf !== undefined;
+      // Another node may judge the condition before it has read a write that this one has sent straight to Kafka.
+      call.mayBeOvertaken =
+        isExpiry(write) && write.onlyIf !== undefined && this.#router.candidates(home)[0] === 'self';
       return this.#route(call).then(
         ({ records }) => this.#written(records[0]!, wait, start),
         needsOwner ? undefined : (error: unknown) => this.#withoutOwner(write, wait, start, error),

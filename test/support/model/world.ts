@@ -209,7 +209,7 @@ export class World {
     return this.model.get(row).value === undefined && this.recordsOf(row).every(isOld);
   }
 
-  /** Whether a node may refuse the row's texts. Connect's schemas are in the keys, so compaction or retention takes one away with its last key. */
+  /** Whether a node may refuse the row's texts. Connect's schemas are in the keys, so a node that starts knows only those of keys that it has. */
   mayLackSchemaOf(row: Row): boolean {
     if (this.keys.format !== 'connect') return false;
     const fieldsOf = ({ name }: Row): string => Object.keys(JSON.parse(name)).join();

@@ -45,6 +45,16 @@ describe('conditional writes', () => {
     ]);
   });
 
+  it('keep a plain write behind a first tombstone that another node writes, which might not have read it', async () => {
+    await start(2);
+    const [, node] = nodes as [OwnerNode, OwnerNode];
+    await node.table.write({ key: bytes('a'), value: bytes('old'), expiresAtMs: clock.nowMs() + 10 }, 'applied');
+    await until(() => valueAt(node, 'a') === undefined);
+    await Promise.all([node.table.removeExpired([bytes('a')]), put(node, 'a', 'new')]);
+    // After the new value, the tombstone would not have been written.
+    expect([topic.keys, valueAt(node, 'a')]).to.deep.equal([['a', 'a', 'a'], 'new']);
+  });
+
   it('are made only if the condition is true', async () => {
     await start(1);
     const [node] = nodes as [OwnerNode];
