@@ -11,7 +11,7 @@ import {
   stockBelow,
   topLimit,
 } from './query-databases.ts';
-import { brands, categories, type Product, productAt } from './query-documents.ts';
+import { brands, categories, type Product, productAt, productBatches } from './query-documents.ts';
 import { type ProductNode, type QueryStage, withProducts } from './query-stage.ts';
 import { writeRound } from './query-writes.ts';
 import { alternate, ratio } from './rounds.ts';
@@ -55,10 +55,9 @@ async function indexedReads({ documents, nodes: { JSON: node }, mongo, postgres 
   await rowsAt(node, { where: { brand: 'brand-0', stock: { $lt: stockBelow } }, count: true });
   await whenBuilt(node);
   const ours = { 'bitacora, GET': bitacoraAt(node.port, 'GET'), 'bitacora, POST': bitacoraAt(node.port, 'POST') };
-  const products = Array.from({ length: documents }, (_, i) => productAt(i));
   const measures: Measure[] = [];
-  for (const load of loadsOf(products)) {
-    measures.push(...(await compare(load, { ...ours, MongoDB, PostgreSQL }, products)));
+  for (const load of loadsOf(documents)) {
+    measures.push(...(await compare(load, { ...ours, MongoDB, PostgreSQL }, documents)));
   }
   const sizes = status.map(({ fields, bytes }): Measure => {
     const aim = fields[0] === 'ean' && { aim: { atMost: 20 } };
@@ -67,9 +66,10 @@ async function indexedReads({ documents, nodes: { JSON: node }, mongo, postgres 
   return [...measures, ...sizes];
 }
 
-export function loadsOf(products: readonly Product[]): Load[] {
+export function loadsOf(documents: number): Load[] {
   const aims = { MongoDB: { atLeast: 3 }, PostgreSQL: { atLeast: 1.2 } };
-  const asked = products.filter((_, i) => i % Math.ceil(products.length / 50_000) === 0);
+  const step = Math.ceil(documents / 50_000);
+  const asked = Array.from({ length: Math.ceil(documents / step) }, (_, i) => productAt(i * step));
   return [
     { title: 'one by ean', connections: 16, aims, questions: asked.map(({ ean }) => ({ kind: 'one', ean })) },
     {
@@ -87,15 +87,11 @@ export function loadsOf(products: readonly Product[]): Load[] {
   ];
 }
 
-async function compare(
-  load: Load,
-  databases: Readonly<Record<Name, Database>>,
-  products: readonly Product[],
-): Promise<Measure[]> {
+async function compare(load: Load, databases: Readonly<Record<Name, Database>>, documents: number): Promise<Measure[]> {
   const { title, connections, aims } = load;
   const runs = {} as Record<Name, () => Promise<number>>;
   for (const [name, database] of Object.entries(databases) as [Name, Database][]) {
-    await checkAnswers(name, database, load, products);
+    await checkAnswers(name, database, load, documents);
     runs[name] = await warmedUp(database, load);
   }
   const results = await alternate(rounds, runs);
@@ -136,28 +132,31 @@ export async function warmedUp(database: Database, { connections, questions }: L
   return () => loop(roundMs);
 }
 
-export async function checkAnswers(
-  name: string,
-  database: Database,
-  load: Load,
-  products: readonly Product[],
-): Promise<void> {
-  for (const question of load.questions.slice(-checkedQuestions)) await check(name, database, question, products);
+export async function checkAnswers(name: string, database: Database, load: Load, documents: number): Promise<void> {
+  for (const question of load.questions.slice(-checkedQuestions)) await check(name, database, question, documents);
+}
+
+const knownMatches = new WeakMap<Question, Product[]>();
+
+/** It keeps only the matches. With all products in its heap, this process would collect garbage for seconds during the rounds. */
+function matchesOf(question: Question, documents: number): readonly Product[] {
+  const isMatch = ({ ean, category, brand, stock }: Product): boolean => {
+    if (question.kind === 'one') return ean === question.ean;
+    return question.kind === 'top' ? category === question.category : brand === question.brand && stock < stockBelow;
+  };
+  if (!knownMatches.has(question)) {
+    const matches: Product[] = [];
+    for (const products of productBatches(documents, 1_000)) matches.push(...products.filter(isMatch));
+    knownMatches.set(question, matches);
+  }
+  return knownMatches.get(question)!;
 }
 
 /** Compares the keys in an answer with those that plain JavaScript finds. All three protocols carry them as ASCII. */
-async function check(
-  name: string,
-  database: Database,
-  question: Question,
-  products: readonly Product[],
-): Promise<void> {
+async function check(name: string, database: Database, question: Question, documents: number): Promise<void> {
   const answer = (await answerTo(database, database.request(question))).toString('latin1');
   const keys = [...new Set(answer.match(/SKU-[\da-f]{8}/g))];
-  const matches = products.filter(({ ean, category, brand, stock }) => {
-    if (question.kind === 'one') return ean === question.ean;
-    return question.kind === 'top' ? category === question.category : brand === question.brand && stock < stockBelow;
-  });
+  const matches = matchesOf(question, documents);
   const message = `${name} has a wrong answer to ${JSON.stringify(question)}: ${answer.slice(0, 1_000)}`;
   if (question.kind !== 'top') return deepStrictEqual(keys.sort(), matches.map(({ sku }) => sku).sort(), message);
   // Databases may order equal prices differently.

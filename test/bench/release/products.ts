@@ -1,4 +1,5 @@
 import { deepStrictEqual, notDeepStrictEqual } from 'node:assert/strict';
+import { execFileSync } from 'node:child_process';
 import { join } from 'node:path';
 import { Postgres } from '../../support/debezium/postgres.ts';
 import type { Measure } from '../bench.ts';
@@ -58,15 +59,16 @@ export async function* queriesPart(context: PartContext): AsyncGenerator<Measure
   const [nodes, PostgreSQL] = await both(nodesOf(context), startPostgres(context));
   const databases = { ...(await forBuilds((name) => bitacoraAt(nodes[name].port, 'GET'))), PostgreSQL };
   const ours = databases['this build'];
-  const products = Array.from({ length: rows }, (_, i) => productAt(i));
-  const [one, top] = loadsOf(products);
+  const [one, top] = loadsOf(rows);
+  // Otherwise the system writes the loaded data to disk during the rounds.
+  execFileSync('sync');
   for (const [load, aim] of [
     [one!, 1.2],
     [top!, 1],
   ] as const) {
     const runs: Record<string, () => Promise<number>> = {};
     for (const [name, database] of Object.entries(databases)) {
-      await checkAnswers(name, database, load, products);
+      await checkAnswers(name, database, load, rows);
       runs[name] = await warmedUp(database, load);
     }
     const question = load.questions[0]!;
@@ -75,7 +77,7 @@ export async function* queriesPart(context: PartContext): AsyncGenerator<Measure
     runs[bare] = await warmedUp(bitacoraAt(port, 'GET'), load);
     const rates = await alternate(shortRounds, runs);
     // A node may answer in another way after it has seen many queries.
-    await checkAnswers('this build', ours, load, products);
+    await checkAnswers('this build', ours, load, rows);
     yield against(load.title, rates, 'PostgreSQL', aim);
     if (!profileFolder) continue;
     const run = runs['this build']!;
