@@ -11,6 +11,7 @@ import { BitacoraError } from '../../runtime/errors.ts';
 import { nextTurn } from '../../runtime/turns.ts';
 import type { EntryCursor } from '../../store/entry-layout.ts';
 import type { Rows } from '../../store/rows.ts';
+import type { SortedTexts } from '../../store/sorted-texts.ts';
 import type { StoredValue } from '../../store/store.ts';
 import type { ColumnScan } from '../columns/column-scan.ts';
 import type { Columns } from '../columns/columns.ts';
@@ -19,8 +20,9 @@ import { documentIn, type FieldIndexes } from '../index/field-indexes.ts';
 import type { KeyIndex } from '../index/key-index.ts';
 import { notCaughtUp } from '../read/lookup.ts';
 import { indexAdvice, wantedIndexes } from './index-advice.ts';
+import { OwnEntries } from './own-entries.ts';
 import type { PagingIndex } from './paging-index.ts';
-import { areMany, isSorted, isWide, type Plan, planOf } from './plan.ts';
+import { areMany, isSorted, isWide, type Plan, planOf, type Stretch } from './plan.ts';
 import { privatePlanOf } from './private-plan.ts';
 import { type EveryRow, hasPrefix, hasRecordKeyOf, idWalk, type Walk } from './walks.ts';
 
@@ -89,6 +91,8 @@ export abstract class QueryRun<Result> implements EveryRow {
   protected passes: number;
   /** undefined: all keys. */
   readonly #prefixes: readonly Buffer[] | undefined;
+  /** Only with prefixes and an index. */
+  #own: OwnEntries | undefined;
   #scan: ColumnScan | undefined;
   #hasAskedForColumns = false;
   /** The plan is in `parts.paging`, of which clients need not know. */
@@ -185,7 +189,11 @@ export abstract class QueryRun<Result> implements EveryRow {
       const paths = [...this.query.filter.fields.map(({ path }) => path), ...this.read];
       this.reader.parts = paths.reduce((parts, { rowParts }) => parts | rowParts, 0);
     }
-    return this.walksOf(plan);
+    const walks = this.walksOf(plan);
+    if (plan === undefined || this.#prefixes === undefined) return walks;
+    const own = new OwnEntries(plan, this.#prefixes, this.parts, (bytes) => this.goesOn(bytes));
+    this.#own = own;
+    return walks.map((walk) => own.beside(walk));
   }
 
   #beginSlice(): void {
@@ -215,6 +223,10 @@ export abstract class QueryRun<Result> implements EveryRow {
     return this.#scan?.used.every(({ isBuilt }) => isBuilt) ?? false;
   }
 
+  textsOf(stretch: Stretch): SortedTexts {
+    return this.#own?.textsOf(stretch) ?? stretch.index.texts;
+  }
+
   /** Returns whether the slice goes on. See `Walk` for `first`. */
   protected examine(id: number, first?: string): boolean {
     const entry = this.rowOf(id);
@@ -229,7 +241,10 @@ export abstract class QueryRun<Result> implements EveryRow {
     const entry = rows.valueOf(id);
     if (entry === undefined || !(partitions?.has(entry.partition) ?? true) || !entry.isLive(this.#nowMs))
       return undefined;
-    if (!(this.#prefixes?.some((prefix) => hasPrefix(entry, prefix)) ?? true)) return undefined;
+    if (!(this.#prefixes?.some((prefix) => hasPrefix(entry, prefix)) ?? true)) {
+      this.#own?.passOther();
+      return undefined;
+    }
     if (!hasRecordKeyOf(this.query, entry)) return undefined;
     return keys?.respelled && keys.isSuperseded(Buffer.from(entry.keyText, 'latin1')) ? undefined : entry;
   }

@@ -4,7 +4,7 @@ import { hasRecordKey } from '../../formats/records/record-row.ts';
 import { shortText } from '../../formats/sort-text.ts';
 import type { EntryCursor } from '../../store/entry-layout.ts';
 import type { Rows } from '../../store/rows.ts';
-import type { Visited } from '../../store/sorted-texts.ts';
+import type { SortedTexts, Visited } from '../../store/sorted-texts.ts';
 import { idBytes } from '../index/field-index.ts';
 import type { Best } from './best.ts';
 import { entriesOf, type Plan, type Stretch } from './plan.ts';
@@ -30,6 +30,8 @@ export interface EveryRow {
   readonly examined: number;
   walkAll(): Walk;
   hasColumns(): boolean;
+  /** Where the entries of the stretch are now. That may change between two calls of a walk. */
+  textsOf(stretch: Stretch): SortedTexts;
 }
 
 /** Together they come to every key that may be on the page. */
@@ -50,7 +52,8 @@ export function walksOf(query: Query, plan: Plan | undefined, rows: Rows, best: 
   const walks: Walk[] = [];
   // Most indexes have entries in only one section. A row that enters another one during the query is examined as a change.
   for (const stretch of plan)
-    if (stretch.index.texts.mayBeginWith(stretch.from.charCodeAt(0))) walks.push(indexWalk(stretch, query, best));
+    if (stretch.index.texts.mayBeginWith(stretch.from.charCodeAt(0)))
+      walks.push(indexWalk(stretch, query, best, everyRow));
   if (!isPage) return walks;
   let entries: number | undefined;
   const size = (): number => (entries ??= entriesOf(plan));
@@ -72,7 +75,7 @@ function keyWalks({ prefixes, after }: Query, isByKey: boolean, rows: Rows, best
   );
 }
 
-function chained(walks: readonly Walk[]): Walk {
+export function chained(walks: readonly Walk[]): Walk {
   if (walks.length === 1) return walks[0]!;
   let done = 0;
   return (examine) => {
@@ -142,7 +145,7 @@ export function keyWalk(rows: Rows, prefix: Buffer, first: Buffer, hasEnough: (i
   };
 }
 
-function indexWalk(stretch: Stretch, { order, after }: Query, best: Best): Walk {
+function indexWalk(stretch: Stretch, { order, after }: Query, best: Best, everyRow: EveryRow): Walk {
   const { index, sortedAfter } = stretch;
   let { from, to } = stretch;
   const sorts = order.fields.length;
@@ -176,8 +179,9 @@ function indexWalk(stretch: Stretch, { order, after }: Query, best: Best): Walk 
       isDone = false;
       return false;
     };
-    if (descends) index.texts.walkDown(to, visit);
-    else index.texts.walkUp(from, visit);
+    const texts = everyRow.textsOf(stretch);
+    if (descends) texts.walkDown(to, visit);
+    else texts.walkUp(from, visit);
     return isDone;
   };
 }
