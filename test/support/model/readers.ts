@@ -78,10 +78,11 @@ function compareEntry(compare: Comparison, row: Row, entry: EntryJson): void {
 }
 
 /** Reads the rows by each of their texts, one request for each. */
-export async function getEach(compare: Comparison, doors: Doors, rows: readonly Row[]): Promise<void> {
-  for (const row of rows) {
-    for (const key of compare.textsOf(row)) {
-      compareEntry(compare, row, JSON.parse((await doors.http('GET', '/rpc', { query: { key } })).text));
+async function getEach({ world, compare }: Reading, doors: Doors): Promise<void> {
+  for (const row of world.keys.rows) {
+    for (const key of new Set([...row.texts, ...compare.textsOf(row)])) {
+      const entry: EntryJson = JSON.parse((await doors.http('GET', '/rpc', { query: { key } })).text);
+      if (entry.code !== 'parameter_invalid' || !world.mayLackSchemaOf(row)) compareEntry(compare, row, entry);
     }
   }
 }
@@ -151,7 +152,7 @@ function anySearch({ random }: World): { readonly part: string; readonly filter:
 const anyColor = ({ random }: World) => ({ color: random.pick(colors) });
 
 const nodeReaders: Readonly<Record<string, NodeReader>> = {
-  GET: ({ world, compare, doors }) => getEach(compare, doors, world.keys.rows),
+  GET: (reading) => getEach(reading, reading.doors),
   batch: ({ world, compare, doors }) => getInBatch(compare, doors, world.keys.rows),
   history: ({ world, number }) => compareHistories(world, number),
   scan: scan('bytes', false),
