@@ -64,6 +64,10 @@ export class SortedTexts {
     return this.#capacity + this.#leaves.length * leafOverheadBytes;
   }
 
+  has(text: string): boolean {
+    return this.#leaves.length > 0 && this.#seek(this.#bytesOf(text), 0, text.length);
+  }
+
   /** Returns false if the set has the text already. */
   add(text: string): boolean {
     return this.#add(this.#bytesOf(text), 0, text.length);

@@ -1,7 +1,7 @@
 import type { Format } from '../../formats/format.ts';
 import { DocumentReader } from '../../formats/query/documents.ts';
 import type { Rows } from '../../store/rows.ts';
-import { SortedTexts, TextList } from '../../store/sorted-texts.ts';
+import { SortedTexts, TextList, uint32Text } from '../../store/sorted-texts.ts';
 import { type FieldIndex, sections } from '../index/field-index.ts';
 import { documentIn } from '../index/field-indexes.ts';
 import type { Plan, Stretch } from './plan.ts';
@@ -9,8 +9,10 @@ import { chained, keyWalk, type Walk } from './walks.ts';
 
 /** Copying takes a turn after so many entries of others. */
 const turnEntries = 256;
-/** A row is worth so many of them, and one more for each `bytesPerEntry` that it has. */
-const [rowEntries, bytesPerEntry] = [4, 64];
+/** To copy an entry takes as long as to pass over so many. */
+const copyCost = 4;
+/** To read so many bytes of a row takes as long as to pass over one entry. */
+const bytesPerEntry = 64;
 const copyBytesMax = 2 * 1024 * 1024;
 
 interface Copy {
@@ -53,9 +55,8 @@ export class OwnEntries {
     this.#credit += 1;
   }
 
-  /** Only the index knows which rows lacked their schema when it read them. */
-  textsOf({ index, from }: Stretch): SortedTexts {
-    return this.#state === 'whole' && from !== sections.unindexed ? this.#copy!.texts.get(index)! : index.texts;
+  textsOf({ index }: Stretch): SortedTexts {
+    return this.#state === 'whole' ? this.#copy!.texts.get(index)! : index.texts;
   }
 
   /** The same walk, which takes turns with copying. */
@@ -80,27 +81,39 @@ export class OwnEntries {
 
   /** Returns whether the slice goes on. */
   #takeTurn(): boolean {
-    const { rows } = this.#parts;
     this.#copy ??= this.#newCopy();
-    const { texts, keys, reader, list } = this.#copy;
     let goesOn = true;
-    const isWhole = keys((id) => {
-      const entry = rows.valueOf(id);
-      const bytes = entry?.bytes ?? bytesPerEntry;
-      const document = entry === undefined ? 'not JSON' : documentIn(reader, entry);
-      let copied = 0;
-      for (const [index, each] of texts) {
-        each.addAll(index.writeEntries(document, id, list.clear()));
-        copied += each.bytes;
-      }
-      if (document === 'lacking' || copied > copyBytesMax) this.#state = 'given up';
-      this.#credit -= texts.size * (rowEntries + bytes / bytesPerEntry);
-      goesOn = this.#goesOn(texts.size * bytes);
+    const isWhole = this.#copy.keys((id) => {
+      const cost = this.#copyRow(id, this.#copy!);
+      this.#credit -= cost;
+      goesOn = this.#goesOn(cost * bytesPerEntry);
       return goesOn && this.#credit > 0 && this.#state === 'copying';
     });
     if (isWhole) this.#state = 'whole';
     else if (this.#state !== 'copying') this.#copy = undefined;
     return goesOn;
+  }
+
+  /** Returns the cost, in entries of others. */
+  #copyRow(id: number, { texts, reader, list }: Copy): number {
+    const entry = this.#parts.rows.valueOf(id);
+    if (entry === undefined) return 1;
+    const document = documentIn(reader, entry);
+    // Only the index knows whether the row lacked its schema when it was read.
+    const unindexed = reader.decodes ? sections.unindexed + uint32Text(id) : undefined;
+    let cost = 0;
+    let copiedBytes = 0;
+    for (const [index, copy] of texts) {
+      list.clear();
+      if (unindexed !== undefined && index.texts.has(unindexed)) list.pushString(unindexed);
+      else if (document === 'lacking') this.#state = 'given up';
+      else index.writeEntries(document, id, list);
+      copy.addAll(list);
+      cost += copyCost * Math.max(1, list.count) + entry.bytes / bytesPerEntry;
+      copiedBytes += copy.bytes;
+    }
+    if (copiedBytes > copyBytesMax) this.#state = 'given up';
+    return cost;
   }
 
   #newCopy(): Copy {

@@ -239,12 +239,12 @@ export abstract class QueryRun<Result> implements EveryRow {
   protected rowOf(id: number): EntryCursor | undefined {
     const { rows, partitions, keys } = this.parts;
     const entry = rows.valueOf(id);
-    if (entry === undefined || !(partitions?.has(entry.partition) ?? true) || !entry.isLive(this.#nowMs))
-      return undefined;
+    if (entry === undefined) return undefined;
     if (!(this.#prefixes?.some((prefix) => hasPrefix(entry, prefix)) ?? true)) {
       this.#own?.passOther();
       return undefined;
     }
+    if (!(partitions?.has(entry.partition) ?? true) || !entry.isLive(this.#nowMs)) return undefined;
     if (!hasRecordKeyOf(this.query, entry)) return undefined;
     return keys?.respelled && keys.isSuperseded(Buffer.from(entry.keyText, 'latin1')) ? undefined : entry;
   }

@@ -1,6 +1,7 @@
 import { expect } from 'chai';
 import { parseQuery, type Query, type QueryTexts, withinPrefixes } from '../../../src/formats/query/query.ts';
 import { nextTurn } from '../../../src/runtime/turns.ts';
+import { SortedTexts } from '../../../src/store/sorted-texts.ts';
 import type { QueryResult } from '../../../src/table/query/query-run.ts';
 import { Random } from '../../support/protocol/mutations.ts';
 import { QueryBench } from '../../support/query-bench.ts';
@@ -99,16 +100,39 @@ describe('a query with prefixes and an index', () => {
     }
   });
 
+  it('copies few entries if its rows have many each', async () => {
+    const items = Array.from({ length: 200 }, (_, i) => i);
+    const bench = await filled(allIds.slice(0, 8_000), (i) => J(isOwn(i) ? { c: items } : { c: 500 }));
+    const { addAll } = SortedTexts.prototype;
+    let copied = 0;
+    SortedTexts.prototype.addAll = function (list) {
+      copied += list.count;
+      addAll.call(this, list);
+    };
+    try {
+      expect((await bench.run(forOwner({ where: '{"c":500}', count: true }), {})).count).to.equal(0);
+    } finally {
+      SortedTexts.prototype.addAll = addAll;
+    }
+    expect(copied).to.be.within(1, 4_000);
+  });
+
   for (const when of ['the index', 'the query']) {
-    it(`finds the rows whose schema ${when} has lacked`, async () => {
-      const bench = await filled(allIds, (i) => (i === 7_741 ? 'L' : '') + J(rowOf(i)));
-      bench.schema.isHere = false;
-      if (when === 'the index') {
-        bench.write(keyOf(5_501), `L${J({ a: 1, b: 0 })}`);
-        bench.schema.isHere = true;
+    it(`finds the rows whose schema ${when} has lacked, and examines each once`, async () => {
+      const examined = [];
+      for (const ids of [ownIds, allIds]) {
+        const bench = await filled(ids, (i) => (i === 7_741 ? 'L' : '') + J(rowOf(i)));
+        bench.schema.isHere = false;
+        if (when === 'the index') {
+          bench.write(keyOf(5_501), `L${J({ a: 1, b: rowCount })}`);
+          bench.schema.isHere = true;
+        }
+        const query = forOwner({ where: '{"a":1}', sort: ['b'], limit: 1_000 });
+        const found = await bench.run(query, {});
+        expect(answerOf(found)).to.deep.equal(answerOf(await bench.askRows(query)));
+        examined.push(found.examined);
       }
-      const query = forOwner({ where: '{"a":1}', sort: ['b'], limit: 1_000 });
-      expect(answerOf(await bench.run(query, {}))).to.deep.equal(answerOf(await bench.askRows(query)));
+      expect(examined[1]).to.equal(examined[0]);
     });
   }
 });
