@@ -5,6 +5,7 @@ import { offsetFileName, snapshotSuffix } from './file-names.ts';
 import { GroupFlush } from './group-flush.ts';
 import { manifestFile, manifestText, replaceManifest } from './manifest.ts';
 import type { ProducerStates } from './producer-state.ts';
+import { syncTurns } from './read-handles.ts';
 import type { Segment } from './segment.ts';
 import { replaceFile, syncFolder } from './whole-file.ts';
 
@@ -45,7 +46,9 @@ export class LogDurability {
     this.#log = options.log;
     this.#snapshots = options.snapshots;
     const unsynced = options.log.segments.find(({ isSynced }) => !isSynced);
-    this.#flush = new GroupFlush(unsynced?.baseOffset ?? options.log.endOffset, () => this.#sync());
+    this.#flush = new GroupFlush(unsynced?.baseOffset ?? options.log.endOffset, () =>
+      syncTurns.take(() => this.#sync()),
+    );
   }
 
   /** Whether a flush has failed for good. */
@@ -129,8 +132,10 @@ export class LogDurability {
   }
 
   async #save(): Promise<void> {
-    await replaceManifest(join(this.#folder, manifestFile), () => this.#manifestText([]));
-    await this.#syncNames();
+    await syncTurns.take(async () => {
+      await replaceManifest(join(this.#folder, manifestFile), () => this.#manifestText([]));
+      await this.#syncNames();
+    });
     await this.#removeSnapshots();
   }
 

@@ -90,7 +90,34 @@ export class WriteHandles {
   }
 }
 
+/** Work that keeps one file open while it waits for the disk. Over the limit, it waits for its turn. */
+export class FileTurns {
+  #free: number;
+  readonly #waiting = new Set<() => void>();
+
+  constructor(atOnceMax: number) {
+    this.#free = atOnceMax;
+  }
+
+  /** `work` must not take another turn. */
+  async take<T>(work: () => Promise<T>): Promise<T> {
+    if (this.#free > 0) this.#free -= 1;
+    else await new Promise<void>((resolve) => this.#waiting.add(resolve));
+    try {
+      return await work();
+    } finally {
+      const [next] = this.#waiting;
+      if (next === undefined) this.#free += 1;
+      else {
+        this.#waiting.delete(next);
+        next();
+      }
+    }
+  }
+}
+
 // Shared by all partitions. The rest is for folders, indexes and the files of Node.js.
 const filesMax = filesWithin(descriptorLimit());
 export const readHandles = new ReadHandles(Math.min(256, Math.floor(filesMax / 4)));
 export const writeHandles = new WriteHandles(Math.floor(filesMax / 2));
+export const syncTurns = new FileTurns(Math.floor(filesMax / 16));

@@ -204,6 +204,11 @@ describe('the embedded broker with unruly clients', function () {
     expect(created.topics.filter(({ errorCode }) => errorCode !== 0)).to.deep.equal([]);
     for (let index = 0; index < 160; index += 1) await dial();
     for (const { name } of topics) await append(name, 0, 10);
-    expect(await isAnswered()).to.equal(true);
+    // After a stall, all logs are due to be forced to the disk at once.
+    broker.pause();
+    await sleep(1_200);
+    broker.resume();
+    for (const { name } of topics) await append(name, 0, 10);
+    expect(broker.output).not.to.include('EMFILE');
   });
 });
