@@ -282,7 +282,9 @@ describe('include', function () {
   it('waits for the schema of a new spelling in a list, or if it is linearizable', async () => {
     registry = await scriptedRegistry({ 'schemas/ids/1': registered(idRecord) });
     const customers = await table([[avroKey(1, 7), { v: 'old', id: 7 }]], { keyFormat: 'registry', indexes: ['id'] });
-    await start({ orders: await table({ o1: { customer_id: 7 } }), customers }, { SCHEMA_REGISTRY_URL: registry.url });
+    // Two of the reads wait until their time is over.
+    const environment = { SCHEMA_REGISTRY_URL: registry.url, READ_TIMEOUT_MS: '3000' };
+    await start({ orders: await table({ o1: { customer_id: 7 } }), customers }, environment);
     const list = () => get('o1', { all: { table: 'customers', on: { id: 'customer_id' } } });
     expect((await list()).included.all).to.have.length(1);
     registry.isDown = true;
@@ -340,16 +342,13 @@ describe('include', function () {
 
   it('ends a page early if its includes are large, and refuses an entry with too many characters', async () => {
     const big = (i: number) => [`k${i}`, { parent: 1, text: 'x'.repeat(500_000) }] as const;
-    await start(
-      {
-        orders: await table({ o1: { id: 1 }, o2: { id: 1 }, o3: { id: 1 } }),
-        lines: await table(
-          Array.from({ length: 20 }, (_, i) => big(i)),
-          { indexes: ['parent'] },
-        ),
-      },
-      { READ_TIMEOUT_MS: '60000' },
-    );
+    await start({
+      orders: await table({ o1: { id: 1 }, o2: { id: 1 }, o3: { id: 1 } }),
+      lines: await table(
+        Array.from({ length: 20 }, (_, i) => big(i)),
+        { indexes: ['parent'] },
+      ),
+    });
     const all = { table: 'lines', on: { parent: 'id' } };
     const first = await query({ include: { all } });
     const second = await query({ include: { all }, after: first.after });

@@ -41,7 +41,7 @@ describe(`a table of records, on ${kafkaName}`, function () {
 
   async function serve(settings: object = {}, environment: Record<string, string> = {}): Promise<NodeProcess> {
     const tables = { events: { topic, rows: 'records', ...settings } };
-    return (await nodes.start(tables, { READ_TIMEOUT_MS: '30000', ...environment })).ready();
+    return (await nodes.start(tables, environment)).ready();
   }
 
   const consumed = async () => (await rawRecords(kafka, topic)).map(entryOf);
@@ -204,9 +204,10 @@ describe(`a table of records, on ${kafkaName}`, function () {
     const node = await serve({ memoryMax: '1MiB' });
     const expectNewest = async () => {
       await node.until(async () => (await ask(node, { where: { n: count }, count: true })).count === 1);
-      const { entries, completeSince } = await ask(node, { fields: ['n'], limit: 10_000 });
-      const since = Date.parse(completeSince) - startMs;
-      const numbers = entries.map(({ value }: { value: { n: number } }) => value.n).filter((n: number) => n >= since);
+      // The rows may be more than a page holds.
+      const rows = await allRows(node, { fields: ['n'] });
+      const since = Date.parse((await ask(node, { count: true })).completeSince) - startMs;
+      const numbers = rows.map(({ value }) => value.n).filter((n) => n >= since);
       expect(numbers).to.have.length(count - since + 1);
       expect(numbers.length).to.be.above(500);
       await node.until(async () => (await ask(node, { count: true })).count < 1_400);

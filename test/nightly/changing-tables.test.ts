@@ -2,7 +2,13 @@ import { readdirSync } from 'node:fs';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { expect } from 'chai';
 import { onLinuxOnly, residentMib } from '../support/broker/process-use.ts';
-import { ConfiguredNodes, filledTopic, swapUnderReads, type TablesInFile } from '../support/configured-nodes.ts';
+import {
+  ConfiguredNodes,
+  filledTopic,
+  swapTimeoutMs,
+  swapUnderReads,
+  type TablesInFile,
+} from '../support/configured-nodes.ts';
 import { until } from '../support/conformance/until.ts';
 import { type Kafka, kafkaName, sharedKafka } from '../support/kafka/kafka.ts';
 import { NodeProcess } from '../support/node-process.ts';
@@ -27,6 +33,7 @@ describe(`tables that change while nodes run, on ${kafkaName}`, function () {
   it(`returns memory, open files and metrics after 200 tables were opened and closed ${rounds} times`, async function () {
     onLinuxOnly(this);
     const nodes = new ConfiguredNodes(kafka, NodeProcess);
+    nodes.readTimeoutMs = swapTimeoutMs;
     const first = { first: { topic: await filledTopic(kafka, 'v', 1) } };
     const many: TablesInFile = { ...first };
     for (let i = 0; i < 200; i += 1) many[`t${i}`] = { topic: await filledTopic(kafka, 'x'.repeat(1_000), 100) };

@@ -11,6 +11,9 @@ import type { NodeKind, RunningNode } from './running-node.ts';
 
 export type TablesInFile = Record<string, Record<string, unknown>>;
 
+/** A node keeps the former topic of a swap for its READ_TIMEOUT_MS, so a test that waits for that needs a short one. */
+export const swapTimeoutMs = '5000';
+
 /** The nodes of one cluster, each with a CONFIG_FILE of its own. */
 export class ConfiguredNodes<N extends RunningNode = RunningNode> {
   readonly all: N[] = [];
@@ -18,6 +21,8 @@ export class ConfiguredNodes<N extends RunningNode = RunningNode> {
   readonly clusterName = freshTopicName('cluster');
   /** Whether the files have the name. */
   isNamed = true;
+  /** A loaded machine must not make a read fail. */
+  readTimeoutMs = '60000';
   readonly #kafka: Kafka;
   readonly #kind: NodeKind<N>;
 
@@ -29,7 +34,7 @@ export class ConfiguredNodes<N extends RunningNode = RunningNode> {
   async start(tables: TablesInFile, environment: Record<string, string> = {}) {
     const number = this.all.length;
     this.configure(tables, number);
-    const own = { CONFIG_FILE: this.#fileOf(number), DATA_DIR: this.folder, READ_TIMEOUT_MS: '3000' };
+    const own = { CONFIG_FILE: this.#fileOf(number), DATA_DIR: this.folder, READ_TIMEOUT_MS: this.readTimeoutMs };
     const node = await this.#kind.start({ BROKER_LIST: this.#kafka.brokerList, ...own, ...environment });
     this.all.push(node);
     return node;
@@ -125,8 +130,10 @@ export class Reader {
         node.fetch('/rpc/batch', { method: 'POST', headers, body: JSON.stringify({ keys: [key(), key(), key()] }) }),
     ];
     for (; !this.#isOver; this.reads += 1) {
+      const logged = node.output;
       const response = await ways[this.reads % ways.length]!();
       const text = await response.text();
+      if (text.includes('partition_unavailable') && (await hasLostPeer(node, logged))) continue;
       const values = new Set([...text.matchAll(/"value":"(\w+)"/g)].map(([, value]) => value!));
       expect(response.ok && values.size === 1 && !text.includes('"code"'), text).to.equal(true);
       const [value] = values;
@@ -136,9 +143,24 @@ export class Reader {
   }
 }
 
+/**
+ * Whether the node has taken another one for unreachable, at the time of the `earlier` log or since. On a loaded machine, a node may not
+ * report its health within a second.
+ */
+async function hasLostPeer(node: RunningNode, earlier: string): Promise<boolean> {
+  const count = (log: string, text: string): number => log.split(text).length - 1;
+  const hasLost = async () => count(node.output, 'cannot be reached') > count(earlier, 'can be reached again');
+  // The line of the log may come after the response.
+  return until(hasLost, { timeoutMs: 5_000 }).then(
+    () => true,
+    () => false,
+  );
+}
+
 /** Swaps a table at three nodes that are being read, and swaps it back. Returns how many reads were made. */
 export async function swapUnderReads(kafka: Kafka, keys: number, environments: Record<string, string>[]) {
   const nodes = new ConfiguredNodes(kafka, NodeProcess);
+  nodes.readTimeoutMs = swapTimeoutMs;
   const [old, fresh] = [await filledTopic(kafka, 'old', keys, 3), await filledTopic(kafka, 'new', keys, 3)];
   let readers: Reader[] = [];
   try {

@@ -53,7 +53,7 @@ describe(`includes at the Avro port and in commands, with ${kafkaName}`, functio
       tables[name] = { topic, valueFormat: 'json', ...settings[name] };
     }
     nodes = new ConfiguredNodes(kafka, InProcessNode);
-    node = await (await nodes.start(tables, { READ_TIMEOUT_MS: '60000' })).ready();
+    node = await (await nodes.start(tables)).ready();
     await node.until(async () => (await node.fetch('/rpc/query?table=orders&include=customer,lines.product')).ok);
     db = await connect({ nodes: [`127.0.0.1:${node.avroPort}`], table: 'orders' });
   });

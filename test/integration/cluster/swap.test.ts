@@ -3,7 +3,14 @@ import { join } from 'node:path';
 import { expect } from 'chai';
 import { loadRecord } from '../../../src/kafka/side-topic.ts';
 import { AccessFile, tokenOf } from '../../support/access-file.ts';
-import { ConfiguredNodes, filledTopic, settledOn, swapUnderReads, tableAt } from '../../support/configured-nodes.ts';
+import {
+  ConfiguredNodes,
+  filledTopic,
+  settledOn,
+  swapTimeoutMs,
+  swapUnderReads,
+  tableAt,
+} from '../../support/configured-nodes.ts';
 import { until } from '../../support/conformance/until.ts';
 import { EventStream } from '../../support/event-stream.ts';
 import { InProcessNode } from '../../support/in-process-node.ts';
@@ -30,6 +37,7 @@ describe(`tables of a CONFIG_FILE that changes, on ${kafkaName}`, function () {
   beforeEach(async function () {
     kafka = await sharedKafka(this);
     nodes = new ConfiguredNodes(kafka, InProcessNode);
+    nodes.readTimeoutMs = swapTimeoutMs;
     [old, fresh] = [await filledTopic(kafka, 'old', 10), await filledTopic(kafka, 'new', 10)];
   });
   afterEach(() => nodes?.stop());
