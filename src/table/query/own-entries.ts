@@ -10,7 +10,9 @@ import { chained, keyWalk, type Walk } from './walks.ts';
 /** Copying takes a turn after so many entries of others. */
 const turnEntries = 256;
 /** To copy an entry takes as long as to pass over so many. */
-const copyCost = 4;
+const copyCost = 8;
+/** A copy is of use only if there are more entries of others than this for each of the query's own. */
+const othersPerOwn = 16;
 /** To read so many bytes of a row takes as long as to pass over one entry. */
 const bytesPerEntry = 64;
 const copyBytesMax = 2 * 1024 * 1024;
@@ -50,9 +52,9 @@ export class OwnEntries {
     this.#goesOn = goesOn;
   }
 
-  /** A walk has come to a key outside of the prefixes. */
-  passOther(): void {
-    this.#credit += 1;
+  /** A walk has come to a row. */
+  pass(isOwn: boolean): void {
+    this.#credit = isOwn ? Math.max(Math.min(this.#credit, 0), this.#credit - othersPerOwn) : this.#credit + 1;
   }
 
   textsOf({ index }: Stretch): SortedTexts {

@@ -240,11 +240,9 @@ export abstract class QueryRun<Result> implements EveryRow {
     const { rows, partitions, keys } = this.parts;
     const entry = rows.valueOf(id);
     if (entry === undefined) return undefined;
-    if (!(this.#prefixes?.some((prefix) => hasPrefix(entry, prefix)) ?? true)) {
-      this.#own?.passOther();
-      return undefined;
-    }
-    if (!(partitions?.has(entry.partition) ?? true) || !entry.isLive(this.#nowMs)) return undefined;
+    const isOwn = this.#prefixes?.some((prefix) => hasPrefix(entry, prefix)) ?? true;
+    this.#own?.pass(isOwn);
+    if (!isOwn || !(partitions?.has(entry.partition) ?? true) || !entry.isLive(this.#nowMs)) return undefined;
     if (!hasRecordKeyOf(this.query, entry)) return undefined;
     return keys?.respelled && keys.isSuperseded(Buffer.from(entry.keyText, 'latin1')) ? undefined : entry;
   }
