@@ -135,6 +135,7 @@ describe('a query with prefixes and an index', () => {
         bench.schema.isHere = false;
         if (when === 'the index') {
           bench.write(keyOf(5_501), `L${J({ a: 1, b: rowCount })}`);
+          bench.write(keyOf(5_503), `L${J({ a: 1, b: 0 })}`);
           bench.schema.isHere = true;
         }
         const query = forOwner({ where: '{"a":1}', sort: ['b'], limit: 1_000 });
