@@ -54,7 +54,7 @@ export class OwnEntries {
 
   /** A walk has come to a row. */
   pass(isOwn: boolean): void {
-    this.#credit = isOwn ? Math.max(Math.min(this.#credit, 0), this.#credit - othersPerOwn) : this.#credit + 1;
+    this.#credit += isOwn ? -othersPerOwn : 1;
   }
 
   textsOf({ index }: Stretch): SortedTexts {
