@@ -133,8 +133,12 @@ export class Reader {
       const logged = node.output;
       const response = await ways[this.reads % ways.length]!();
       const text = await response.text();
-      if (text.includes('partition_unavailable') && (await hasLostPeer(node, logged))) continue;
       const values = new Set([...text.matchAll(/"value":"(\w+)"/g)].map(([, value]) => value!));
+      if (values.size <= 1 && text.includes('partition_unavailable') && (await hasLostPeer(node, logged))) {
+        console.log(`      a read failed while a node could not be reached: ${text.slice(0, 200)}`);
+        await new Promise((resolve) => setTimeout(resolve, 500));
+        continue;
+      }
       expect(response.ok && values.size === 1 && !text.includes('"code"'), text).to.equal(true);
       const [value] = values;
       if (value !== this.seen.at(-1)) this.seen.push(value!);
