@@ -34,6 +34,37 @@ metadataApi.protocol = (version) => (wanted) => {
   return { ...call, response: { ...call.response, parse } };
 };
 
+type BrokerUse = (found: { readonly nodeId: string; readonly broker: unknown }) => Promise<unknown>;
+
+interface BrokerPool {
+  getNodeIds(): string[];
+  findBroker(wanted: { readonly nodeId: string }): Promise<unknown>;
+  withBroker(use: BrokerUse): Promise<unknown>;
+}
+
+// For a question that any broker can answer, kafkajs picks one by chance, and fails if that one is down.
+const { prototype: pool } = require('kafkajs/src/cluster/brokerPool') as { prototype: BrokerPool };
+const { withBroker } = pool;
+pool.withBroker = async function (this: BrokerPool, use: BrokerUse): Promise<unknown> {
+  const nodeIds = this.getNodeIds();
+  if (nodeIds.length < 2) return withBroker.call(this, use);
+  const first = Math.floor(Math.random() * nodeIds.length);
+  let refusal: Error | undefined;
+  for (const nodeId of [...nodeIds.slice(first), ...nodeIds.slice(0, first)]) {
+    const broker = await this.findBroker({ nodeId }).catch((error: Error) => {
+      if (error.name !== 'KafkaJSConnectionError') throw error;
+      refusal = error;
+    });
+    try {
+      if (broker !== undefined) return await use({ nodeId, broker });
+    } catch {
+      // As in kafkajs, the next broker is asked, and null means that none has answered.
+    }
+  }
+  if (refusal !== undefined) throw refusal;
+  return null;
+};
+
 const connectTimeoutMs = 10_000;
 const disconnectTimeoutMs = 1_000;
 const readyTriesMax = 40;

@@ -90,7 +90,7 @@ describe('bitacora topics, on brokers that learn of changes late', () => {
 
   afterEach(async () => {
     systemClock.monotonicMs = monotonicMs;
-    await Promise.all(brokers.map((broker) => broker.stop()));
+    await Promise.all([...new Set(brokers)].map((broker) => broker.stop()));
   });
 
   const kafka = () => ({ brokerList: brokers[0]!.hostPort });
@@ -150,8 +150,10 @@ describe('bitacora topics, on brokers that learn of changes late', () => {
     expect(shown).to.deep.equal([second, second]);
   });
 
-  it('does not wait for a broker that is down', async () => {
+  it('does not wait for brokers that are down, and asks one that is not', async () => {
     await brokers[1]!.stop();
+    // kafkajs picks one by chance.
+    brokers.push(...Array.from({ length: 60 }, () => brokers[1]!));
     expect(await notesOf('alter', '--config', 'segment.ms=2')).to.equal(changed);
   });
 
