@@ -8,10 +8,10 @@ const delayMsMax = 100;
 const growthMibMax = 64;
 
 /**
- * Runs an attack on a server in this process, and checks that the server keeps serving others: no turn of the event loop takes 100 ms,
+ * Runs an attack on a server in this process, and checks that the server keeps serving others: no turn of the event loop takes `turnMsMax`,
  * and memory grows by less than 64 MiB. A turn counts with its processor time at most, so that other processes don't matter.
  */
-export async function withstands(attack: () => Promise<void>): Promise<void> {
+export async function withstands(attack: () => Promise<void>, turnMsMax = delayMsMax): Promise<void> {
   // Otherwise the garbage of all tests before may be collected now, which takes longer than the attack.
   setFlagsFromString('--expose-gc');
   runInNewContext('gc')();
@@ -32,7 +32,7 @@ export async function withstands(attack: () => Promise<void>): Promise<void> {
   } finally {
     running = false;
   }
-  expectBounded(cost.longestTurnMs, (cost.memoryMax - memoryBefore) / 1024 / 1024);
+  expectBounded(cost.longestTurnMs, (cost.memoryMax - memoryBefore) / 1024 / 1024, turnMsMax);
 }
 
 /** A server in a process of its own. */
@@ -72,8 +72,8 @@ export async function processWithstands(
   expectBounded(cost.longestWaitMs, cost.memoryMax - memoryBefore - dataMib);
 }
 
-function expectBounded(delayMs: number, growthMib: number): void {
-  expect(delayMs, 'the longest delay of other clients, in ms').to.be.lessThan(delayMsMax);
+function expectBounded(delayMs: number, growthMib: number, msMax = delayMsMax): void {
+  expect(delayMs, 'the longest delay of other clients, in ms').to.be.lessThan(msMax);
   expect(growthMib, 'growth of memory, in MiB').to.be.lessThan(growthMibMax);
 }
 

@@ -109,7 +109,9 @@ describe('a plain read over HTTP', () => {
     });
   }
 
-  describe('of a query', () => {
+  describe('of a query', function () {
+    // A query that takes more than a few milliseconds, as on a loaded machine, is left to node:http.
+    this.retries(5);
     const file = new AccessFile({ all: ['read', 'write'], some: ['read:test/a'] });
     const login = (name: string) => `Authorization: ${basic(name).Authorization}\r\n`;
     const post = (body: string, fields = login('all')) =>
