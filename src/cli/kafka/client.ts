@@ -37,7 +37,7 @@ metadataApi.protocol = (version) => (wanted) => {
 type BrokerUse = (found: { readonly nodeId: string; readonly broker: unknown }) => Promise<unknown>;
 
 interface BrokerPool {
-  getNodeIds(): string[];
+  readonly brokers: Readonly<Record<string, { isConnected(): boolean }>>;
   findBroker(wanted: { readonly nodeId: string }): Promise<unknown>;
   withBroker(use: BrokerUse): Promise<unknown>;
 }
@@ -46,14 +46,16 @@ interface BrokerPool {
 const { prototype: pool } = require('kafkajs/src/cluster/brokerPool') as { prototype: BrokerPool };
 const { withBroker } = pool;
 pool.withBroker = async function (this: BrokerPool, use: BrokerUse): Promise<unknown> {
-  const nodeIds = this.getNodeIds();
+  const nodeIds = Object.keys(this.brokers);
   if (nodeIds.length < 2) return withBroker.call(this, use);
   const first = Math.floor(Math.random() * nodeIds.length);
+  // Each attempt at a broker that is down may take seconds.
+  const connected = nodeIds.filter((nodeId) => this.brokers[nodeId]!.isConnected());
   let refusal: Error | undefined;
-  for (const nodeId of [...nodeIds.slice(first), ...nodeIds.slice(0, first)]) {
+  for (const nodeId of new Set([...connected, ...nodeIds.slice(first), ...nodeIds.slice(0, first)])) {
     const broker = await this.findBroker({ nodeId }).catch((error: Error) => {
       if (error.name !== 'KafkaJSConnectionError') throw error;
-      refusal = error;
+      if (refusal === undefined || isLoginFault(error)) refusal = error;
     });
     try {
       if (broker !== undefined) return await use({ nodeId, broker });

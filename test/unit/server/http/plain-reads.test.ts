@@ -109,9 +109,9 @@ describe('a plain read over HTTP', () => {
     });
   }
 
-  describe('of a query', function () {
-    // A query that takes more than a few milliseconds, as on a loaded machine, is left to node:http.
-    this.retries(5);
+  describe('of a query', () => {
+    /** A query that takes more than a few milliseconds, as on a loaded machine, is left to node:http. */
+    const retries = 5;
     const file = new AccessFile({ all: ['read', 'write'], some: ['read:test/a'] });
     const login = (name: string) => `Authorization: ${basic(name).Authorization}\r\n`;
     const post = (body: string, fields = login('all')) =>
@@ -155,7 +155,7 @@ describe('a plain read over HTTP', () => {
       socket.end();
       await socket.closed();
       expect(seenByNodeHttp).to.equal(1);
-    });
+    }).retries(retries);
 
     for (const [what, request, status, isPlain] of requests) {
       it(`returns the same ${isPlain ? 'without' : 'as'} node:http for ${what}`, async () => {
@@ -163,7 +163,7 @@ describe('a plain read over HTTP', () => {
         const early = await responseTo(request, true, own);
         expect(early.text).to.equal(whole.text).and.include(`HTTP/1.1 ${status} `);
         expect(whole.seen - early.seen).to.equal(isPlain ? 1 : 0);
-      });
+      }).retries(isPlain ? retries : 0);
     }
   });
 
