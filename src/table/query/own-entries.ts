@@ -36,7 +36,7 @@ export class OwnEntries {
   readonly #goesOn: (bytes: number) => boolean;
   #copy: Copy | undefined;
   #state: 'copying' | 'whole' | 'given up' = 'copying';
-  /** Entries of others that no copying has answered yet. */
+  /** The work that copying may still take, in entries of others. Each one that a walk passes over adds to it. */
   #credit = 0;
 
   /** `goesOn` hears of work on a row with so many bytes, and tells whether the slice goes on. */

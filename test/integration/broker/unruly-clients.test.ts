@@ -210,5 +210,6 @@ describe('the embedded broker with unruly clients', function () {
     broker.resume();
     for (const { name } of topics) await append(name, 0, 10);
     expect(broker.output).not.to.include('EMFILE');
+    expect(await isAnswered()).to.equal(true);
   });
 });
