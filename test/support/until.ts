@@ -1,0 +1,34 @@
+// The one way in which tests wait for something that has no event.
+import { setTimeout as sleep } from 'node:timers/promises';
+
+const firstPauseMs = 2;
+const longestPauseMs = 150;
+/** The default is shorter than a test's own limit, so that the failure names what did not happen. */
+const defaultTimeoutMs = 45_000;
+
+export class WaitError extends Error {}
+
+export interface WaitOptions {
+  /** Says what is awaited. The default is the source text of the question. */
+  readonly what?: string | (() => string);
+  readonly timeoutMs?: number;
+}
+
+/** Asks until the answer is neither false nor undefined, and returns it. Rejects with a `WaitError` at the deadline. */
+export async function until<T>(
+  ask: () => T | false | undefined | Promise<T | false | undefined>,
+  { what = String(ask), timeoutMs = defaultTimeoutMs }: WaitOptions = {},
+): Promise<T> {
+  // Some tests replace `performance.now` and `Date.now`.
+  const startMs = process.uptime() * 1_000;
+  for (;;) {
+    const waitedMs = process.uptime() * 1_000 - startMs;
+    const answer = await ask();
+    if (answer !== undefined && answer !== false) return answer;
+    if (waitedMs > timeoutMs) {
+      throw new WaitError(`Waited ${timeoutMs} ms in vain for ${typeof what === 'string' ? what : what()}`);
+    }
+    // The pauses grow, because questions take processor time from the work that they wait for.
+    await sleep(Math.min(Math.max(firstPauseMs, waitedMs / 10), longestPauseMs));
+  }
+}
