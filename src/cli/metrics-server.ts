@@ -9,6 +9,7 @@ export interface Health {
 /** Serves `/metrics`, and `/health` if there is one, to whoever can connect. `health` is called before the metrics are read. */
 export function metricsServer(metrics: Metrics, health?: () => Promise<Health>): Server {
   return createServer((request, response) => {
+    response.setHeader('Cache-Control', 'no-cache');
     const answer = async (): Promise<void> => {
       const isKnown = request.url === '/metrics' || (request.url === '/health' && health !== undefined);
       if (!isKnown) return void response.writeHead(404).end();

@@ -41,7 +41,7 @@ import { moreOf } from './read.ts';
 import { RequestBorder } from './request-border.ts';
 import { type Durations, RequestMetrics } from './request-metrics.ts';
 import { RequestTurns } from './request-turns.ts';
-import { type FieldText, keepAliveTimeoutMs, ResponseWriter } from './response-writer.ts';
+import { type FieldText, keepAliveTimeoutMs, noCache, ResponseWriter } from './response-writer.ts';
 import { type Route, routes } from './routes.ts';
 import { StalledConnections } from './stalled-connections.ts';
 import { mayFailByTopic, tableProblem } from './table-problem.ts';
@@ -535,6 +535,6 @@ function refuseMalformed(error: NodeJS.ErrnoException, socket: Socket): void {
         ? ['request_timeout', 'The request did not arrive in time.']
         : ['request_malformed', 'The request is malformed HTTP/1.1.'];
   const { status, fields, body } = problemOf(code, detail);
-  const head = `HTTP/1.1 ${status} ${STATUS_CODES[status]}\r\nConnection: close\r\n${fields}`;
+  const head = `HTTP/1.1 ${status} ${STATUS_CODES[status]}\r\nConnection: close\r\n${fields}${noCache}`;
   socket.end(`${head}Content-Length: ${Buffer.byteLength(body)}\r\n\r\n${body}`, () => socket.destroy());
 }

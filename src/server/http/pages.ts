@@ -13,7 +13,8 @@ import { Query } from './parameters.ts';
 type Show = (api: ApiContext, response: ServerResponse, client: ClientTables) => void | Promise<void>;
 
 function page(path: string, id: string, needs: Need, summary: string, show: Show, result: Partial<PageResult> = {}) {
-  const handle: Operation['handle'] = ({ api, tables, response }) => show(api, response, tables);
+  const handle: Operation['handle'] = ({ api, tables, response }) =>
+    show(api, response.setHeader('Cache-Control', 'no-cache'), tables);
   const returns = { mediaType: 'application/json', statuses: { 200: summary }, ...result };
   const operation: Operation = { id, summary, needs, query: new Query({}), returns, errors: [], handle };
   return { [path]: { GET: operation } };

@@ -17,6 +17,12 @@ export interface ResponseWriterOptions {
 /** Longer than common load balancers keep idle connections (60 s), so that they close them and not the node. */
 export const keepAliveTimeoutMs = 65_000;
 
+/**
+ * Every response has this field. Without it, a proxy may return an old value or an old 404 (RFC 9111, 4.2.2). Unlike `no-store`,
+ * it lets a client keep a value and ask again with its ETag.
+ */
+export const noCache: FieldText = 'Cache-Control: no-cache\r\n';
+
 /** node:http sends longer responses: its cost does not matter beside their bytes. */
 const lengthMax = 16 * 1024;
 const statusLines = new Map<number, string>();
@@ -58,7 +64,7 @@ export class ResponseWriter {
   ): void {
     const isHead = request.method === 'HEAD';
     const length = body === undefined ? 0 : Buffer.byteLength(body);
-    const all = body === undefined ? fields : `${fields}Content-Length: ${length}\r\n`;
+    const all = body === undefined ? fields + noCache : `${fields}${noCache}Content-Length: ${length}\r\n`;
     const socket = freeSocket(request, response);
     if (socket === undefined || length > lengthMax) {
       response.writeHead(status, pairsOf(all));
@@ -74,7 +80,7 @@ export class ResponseWriter {
   /** Sends a response with a body to a request that node:http does not know of. */
   sendTo(socket: Socket, status: number, fields: FieldText, body: string | Buffer): void {
     const length = Buffer.byteLength(body);
-    this.#write(socket, status, `${fields}Content-Length: ${length}\r\n`, body, length);
+    this.#write(socket, status, `${fields}${noCache}Content-Length: ${length}\r\n`, body, length);
   }
 
   #write(socket: Socket, status: number, fields: FieldText, body: string | Buffer | undefined, length: number): void {

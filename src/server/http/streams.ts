@@ -18,7 +18,10 @@ export function acceptsEvents({ headers }: IncomingMessage): boolean {
 
 export function openStream({ request, response }: Call, contentType: string, more?: Record<string, string>): void {
   const fields = {
-    ...{ 'Content-Type': contentType, 'Cache-Control': 'no-store', Vary: 'Accept, Origin' },
+    'Content-Type': contentType,
+    // Without `no-transform`, a proxy that compresses holds events back.
+    'Cache-Control': 'no-store, no-transform',
+    Vary: 'Accept, Origin',
     // Without this, nginx holds events back until its buffer is full.
     'X-Accel-Buffering': 'no',
     ...more,

@@ -63,7 +63,9 @@ describe('an answer in one write', () => {
     socket.send(get('/'));
     expect(await socket.answer()).to.deep.include({ status: 200, body: 'body' });
     expect(writes).to.have.length(1);
-    expect(writes[0]).to.match(/^HTTP\/1\.1 200 OK\r\nA: b\r\nContent-Length: 4\r\nDate: .*\r\n\r\nbody$/s);
+    expect(writes[0]).to.match(
+      /^HTTP\/1\.1 200 OK\r\nA: b\r\nCache-Control: no-cache\r\nContent-Length: 4\r\nDate: .*\r\n\r\nbody$/s,
+    );
     socket.destroy();
   });
 
