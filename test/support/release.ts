@@ -1,4 +1,5 @@
 import { execFile } from 'node:child_process';
+import { readFile, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { fileURLToPath, pathToFileURL } from 'node:url';
 import { promisify } from 'node:util';
@@ -14,7 +15,7 @@ const root = fileURLToPath(new URL('../..', import.meta.url));
 const buildWithinMs = 600_000;
 
 /** The commits that users may run, oldest first. docs/UPGRADING.md has what is promised to them. */
-export const releases = ['42f3d97', '825b14c0'] as const;
+export const releases = ['42f3d97', '825b14c0', '5d5a4538'] as const;
 
 /** A built bitacora: an old one, or the one of this checkout. */
 export class Build {
@@ -47,7 +48,7 @@ export class Build {
     return stdout.toString();
   }
 
-  /** The same by the built program. */
+  /** Runs a command that must succeed as a process of the built program, and returns its output. */
   async commandProcess(argv: readonly string[], environment: Record<string, string> = {}): Promise<string> {
     const env = { PATH: process.env.PATH, HOME: process.env.HOME, ...environment };
     const running = run(process.execPath, [...this.program, ...argv], { env });
@@ -76,14 +77,39 @@ export function released(context: Context, commit: string = releases[0]): Promis
   return buildOf(commit);
 }
 
-/** Builds the commit from git on first use, with its own packages. */
+/**
+ * Builds the commit from git on first use. The build lies below this checkout's node_modules, so it finds the compiler and the packages there,
+ * and `npm ci` removes it. A release that needs other versions of packages installs its own.
+ */
 export async function buildOf(commit: string): Promise<Build> {
-  const folder = await keptFolder(`release-${commit}`, async (cwd) => {
-    await run('git', ['archive', '--output', join(cwd, 'release.tar'), commit], { cwd: root }).catch((cause) => {
+  const build = async (cwd: string): Promise<void> => {
+    const archive = ['archive', '--output', join(cwd, 'release.tar'), commit, ':!test', ':!docs'];
+    await run('git', archive, { cwd: root }).catch((cause) => {
       throw new Error(`This clone does not have the release ${commit}. Run "git fetch --unshallow".`, { cause });
     });
     await run('tar', ['-xf', 'release.tar'], { cwd });
-    await run('npm', ['ci', '--include=dev', '--no-audit', '--no-fund', '--prefer-offline'], { cwd });
-  });
-  return new Build(folder);
+    const installed = await packagesOf(root);
+    if ((await packagesOf(cwd)).some((each) => !installed.includes(each))) {
+      await run('npm', ['ci', '--omit=dev', '--ignore-scripts', '--no-audit', '--prefer-offline'], { cwd });
+    }
+    // The types were checked before the release.
+    const settings = JSON.parse(await readFile(join(cwd, 'tsconfig.build.json'), 'utf8'));
+    Object.assign(settings.compilerOptions, {
+      noCheck: true,
+      declaration: false,
+      sourceMap: false,
+      incremental: false,
+    });
+    await writeFile(join(cwd, 'tsconfig.build.json'), JSON.stringify(settings));
+    await run('npm', ['run', 'build'], { cwd });
+  };
+  return new Build(await keptFolder(`release-${commit}`, build, join(root, 'node_modules/.cache')));
+}
+
+/** The places and versions of the packages that the program in `folder` needs to run. */
+async function packagesOf(folder: string): Promise<string[]> {
+  const { packages } = JSON.parse(await readFile(join(folder, 'package-lock.json'), 'utf8'));
+  return Object.entries<{ version: string; dev?: true }>(packages)
+    .filter(([path, { dev }]) => path !== '' && !dev)
+    .map(([path, { version }]) => `${path}@${version}`);
 }

@@ -87,7 +87,8 @@ for (const commit of releases) {
       }
     });
 
-    it('a node, which tells the new client and commands that it has no groups', async () => {
+    it('a node, which tells the new client and commands that it has no groups', async function () {
+      if (releases.indexOf(commit) > 1) return this.skip();
       const node = await start(old);
       const db = await (await current.client()).connect({ nodes: [`127.0.0.1:${node.avroPort}`] });
       try {

@@ -10,8 +10,12 @@ export const fillTimeoutMs = 900_000;
 export const mocha: { runner?: { readonly currentRunnable?: Runnable | undefined } } = {};
 
 /** A folder of that name in the cache, filled by `fill` on first use. Only a whole one gets its name. The running test gets more time for that. */
-export async function keptFolder(name: string, fill: (folder: string) => Promise<void>): Promise<string> {
-  const cache = join(process.env.XDG_CACHE_HOME || join(homedir(), '.cache'), 'bitacora');
+export async function keptFolder(
+  name: string,
+  fill: (folder: string) => Promise<void>,
+  caches = process.env.XDG_CACHE_HOME || join(homedir(), '.cache'),
+): Promise<string> {
+  const cache = join(caches, 'bitacora');
   const folder = join(cache, name);
   if (await exists(folder)) return folder;
   const running = mocha.runner?.currentRunnable;
