@@ -1,7 +1,7 @@
 import { deepStrictEqual } from 'node:assert';
 import { connect } from 'node:net';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { waitFor } from '../support/model/wait.ts';
+import { until } from '../support/until.ts';
 import { built } from './built.ts';
 import { taskOf, tell } from './contender.ts';
 
@@ -112,7 +112,9 @@ async function checkResults(): Promise<void> {
     );
     const json = JSON.stringify(entries);
     const isEqual = ({ line }: Follower): boolean => JSON.stringify(JSON.parse(line).result.entries) === json;
-    await waitFor(`the clients of room ${room}`, () => followers.filter((each) => each.room === room).every(isEqual));
+    await until(() => followers.filter((each) => each.room === room).every(isEqual), {
+      what: `the clients of room ${room}`,
+    });
   }
 }
 
@@ -138,7 +140,7 @@ async function measure({ seconds, newsEvery }: LiveRequest): Promise<LiveRound> 
   const writeDelaysMs = await Promise.all(acknowledged);
   const tookSeconds = (performance.now() - startMs) / 1_000;
   const share = ((await liveSeconds()) - secondsBefore) / tookSeconds;
-  await waitFor('all results', () => followers.every(({ room, seen }) => seen === writesByRoom[room]!.length));
+  await until(() => followers.every(({ room, seen }) => seen === writesByRoom[room]!.length), { what: 'all results' });
   await checkResults();
   return {
     ...{ p50Ms: percentile(delaysMs, 0.5), p99Ms: percentile(delaysMs, 0.99) },
@@ -153,7 +155,7 @@ while (lastN < rows) {
 }
 while (followers.length < clients) {
   for (let room = 0; room < queries; room += 1) followers.push(follow(room));
-  await waitFor('the first results', () => followers.every(({ line }) => line !== ''));
+  await until(() => followers.every(({ line }) => line !== ''), { what: 'the first results' });
 }
 process.on('message', (request: LiveRequest) => {
   void measure(request).then(tell);

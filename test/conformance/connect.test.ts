@@ -4,11 +4,11 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import kafkajs, { type Admin } from 'kafkajs';
 import { conformance } from '../support/conformance/conformance.ts';
-import { until } from '../support/conformance/until.ts';
 import { kafkajsClient } from '../support/kafka/client.ts';
 import { briefJvmFlags, javaKafka, killServer, logExcerpt, spawnServer } from '../support/kafka/java.ts';
 import { orSkip } from '../support/kafka/kafka.ts';
 import { freshTopicName } from '../support/kafka/topics.ts';
+import { until } from '../support/until.ts';
 
 const { ConfigResourceTypes } = kafkajs;
 

@@ -12,9 +12,9 @@ import kafkajs, {
 import { conformance } from '../support/conformance/conformance.ts';
 import { plugCodecsIn } from '../support/conformance/kafkajs-codecs.ts';
 import { freshTopic } from '../support/conformance/topics.ts';
-import { until } from '../support/conformance/until.ts';
 import { kafkajsClient } from '../support/kafka/client.ts';
 import { freshTopicName, keepsOldRecords } from '../support/kafka/topics.ts';
+import { until } from '../support/until.ts';
 
 const { CompressionTypes, ConfigResourceTypes, Partitioners } = kafkajs;
 

@@ -10,9 +10,9 @@ import {
   platformaticKafka,
 } from '../support/conformance/platformatic.ts';
 import { freshTopic } from '../support/conformance/topics.ts';
-import { until } from '../support/conformance/until.ts';
 import { orSkip } from '../support/kafka/kafka.ts';
 import { freshTopicName, keepsOldRecords } from '../support/kafka/topics.ts';
+import { until } from '../support/until.ts';
 
 /** Of ListOffsets. */
 const latest = -1n;

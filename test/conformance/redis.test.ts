@@ -10,6 +10,7 @@ import { type Kafka, orSkip, sharedKafka } from '../support/kafka/kafka.ts';
 import { freePort } from '../support/kafka/ports.ts';
 import { freshTopicName } from '../support/kafka/topics.ts';
 import { NodeProcess } from '../support/node-process.ts';
+import { until } from '../support/until.ts';
 
 const lettuceFolder = new URL('../support/redis/lettuce/', import.meta.url);
 const lettuce = {
@@ -143,13 +144,13 @@ describe('client-side caches that follow CLIENT TRACKING, with writes at another
       for (let i = 0; i < 50; i += 1) {
         await writer.set('city', i);
         // The first node hears of the write some milliseconds later.
-        while ((await client.get('city')) !== `${i}`) await new Promise((resolve) => setTimeout(resolve, 1));
+        await until(async () => (await client.get('city')) === `${i}`);
       }
       const { missCount } = cache.stats();
       for (let i = 0; i < 100; i += 1) expect(await client.get('city')).to.equal('49');
       expect(cache.stats().missCount).to.be.at.most(missCount + 1);
       await writer.set('city', 'soon gone', 'PX', 300);
-      while ((await client.get('city')) !== null) await new Promise((resolve) => setTimeout(resolve, 20));
+      await until(async () => (await client.get('city')) === null);
     } finally {
       client.destroy();
     }

@@ -8,11 +8,11 @@ import kafkajs, { type Consumer, type Producer } from 'kafkajs';
 import { conformance } from '../support/conformance/conformance.ts';
 import { kafkaStreams, streamsJvmFlags } from '../support/conformance/global-table.ts';
 import { freshTopic } from '../support/conformance/topics.ts';
-import { until } from '../support/conformance/until.ts';
 import { kafkajsClient } from '../support/kafka/client.ts';
 import { type JavaProgram, killServer, spawnServer } from '../support/kafka/java.ts';
 import { orSkip } from '../support/kafka/kafka.ts';
 import { freshTopicName } from '../support/kafka/topics.ts';
+import { until } from '../support/until.ts';
 
 const wordCount = fileURLToPath(new URL('../support/conformance/streams/WordCount.java', import.meta.url));
 

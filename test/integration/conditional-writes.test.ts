@@ -5,6 +5,7 @@ import { type Kafka, sharedKafka } from '../support/kafka/kafka.ts';
 import { freshTopicName, rawRecords } from '../support/kafka/topics.ts';
 import { NodeProcess } from '../support/node-process.ts';
 import type { NodeKind, RunningNode } from '../support/running-node.ts';
+import { patiently, until } from '../support/until.ts';
 
 const partitions = 3;
 /** How often the lock is taken, and after how many times a node is killed. */
@@ -100,7 +101,7 @@ describe('conditional writes at three nodes', function () {
       }
     });
     for (let kills = 1; kills * holdsPerKill < holds; kills += 1) {
-      while (held.length < kills * holdsPerKill) await sleep(10);
+      await until(() => held.length >= kills * holdsPerKill, patiently);
       const at = kills % nodes.length;
       await (nodes[at] as NodeProcess).kill();
       nodes[at] = await start(NodeProcess);
@@ -123,7 +124,7 @@ describe('conditional writes at three nodes', function () {
         .filter(({ value, headers }) => value === null && headers?.['bitacora-expires-at'])
         .map(({ key }) => String(key));
     };
-    while ((await deleted()).length < 4) await sleep(200);
+    await until(async () => (await deleted()).length >= 4);
     expect((await deleted()).sort()).to.deep.equal(['a', 'b', 'c', 'd']);
     for (const node of nodes) expect((await node.fetch('/rpc?key=kept')).status).to.equal(200);
   });

@@ -9,6 +9,7 @@ import { ask } from '../support/http-client.ts';
 import { startReadyNode, type TestNode } from '../support/http-node.ts';
 import { orSkip } from '../support/kafka/kafka.ts';
 import { registered, type ScriptedRegistry, scriptedRegistry } from '../support/scripted-registry.ts';
+import { until } from '../support/until.ts';
 
 const value = '{"id":9007199254740993,"huge":1e400,"value":["\\"value\\":1",12.50]}';
 
@@ -50,7 +51,7 @@ for (const format of ['json', 'registry'] as const) {
     it('keep their digits in changes', async () => {
       await open('changes/test');
       // The page is connected from some moment on.
-      while ((await row('live').count()) === 0) await put('live', value);
+      await until(async () => (await row('live').count()) > 0, { pause: () => put('live', value) });
       expect(await shown('live')).to.equal(value);
     });
 

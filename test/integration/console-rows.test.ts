@@ -5,9 +5,10 @@ import { AccessFile, basic } from '../support/access-file.ts';
 import { expectAccessible } from '../support/accessible.ts';
 import { startBrowser } from '../support/browser.ts';
 import { ask } from '../support/http-client.ts';
-import { startReadyNode, type TestNode, until } from '../support/http-node.ts';
+import { startReadyNode, type TestNode } from '../support/http-node.ts';
 import { orSkip } from '../support/kafka/kafka.ts';
 import { batchOf, products } from '../support/products.ts';
+import { eventually } from '../support/until.ts';
 
 describe('rows in the console', function () {
   // Each action in the browser has its own deadline, and a test has many.
@@ -57,9 +58,7 @@ describe('rows in the console', function () {
   const expectKeys = async (expected: readonly { key: string }[]) => {
     const keys = expected.map(({ key }) => key);
     const shown = () => page.locator('tbody a').allTextContents();
-    const deadlineMs = Date.now() + 20_000;
-    await until(async () => String(await shown()) === String(keys) || Date.now() > deadlineMs);
-    expect(await shown()).to.deep.equal(keys);
+    await eventually(async () => expect(await shown()).to.deep.equal(keys));
   };
   const box = () => page.getByRole('searchbox', { name: 'Search text' });
   const card = (field: string) => page.getByRole('region', { name: `Values of ${field}` });

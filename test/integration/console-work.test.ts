@@ -10,10 +10,11 @@ import { AccessFile, basic, tokenOf } from '../support/access-file.ts';
 import { expectAccessible } from '../support/accessible.ts';
 import { startBrowser } from '../support/browser.ts';
 import { ask } from '../support/http-client.ts';
-import { HeldLog, startReadyNode, type TestNode, until } from '../support/http-node.ts';
+import { HeldLog, startReadyNode, type TestNode } from '../support/http-node.ts';
 import { orSkip } from '../support/kafka/kafka.ts';
 import { nodeOver, type Recorded } from '../support/schema-node.ts';
 import { registered, scriptedRegistry } from '../support/scripted-registry.ts';
+import { eventually } from '../support/until.ts';
 
 const ana = '{"zip":"004","id":9007199254740993,"price":1.50,"home":{"city":"Porto","geo":{"lat":41.15}},"ok":true}';
 const people: Recorded[] = [
@@ -61,12 +62,9 @@ describe('work in the console', function () {
   const put = (key: string, body: string) => ask(node, 'PUT', `/rpc?key=${key}`, { body, headers: basic('all') });
   const stored = async (key: string) =>
     (await ask(node, 'GET', `/rpc?key=${key}`, { headers: { Accept: 'text/plain' } })).text;
-  const eventually = async (read: () => Promise<unknown>, expected: unknown) => {
-    const deadlineMs = Date.now() + 30_000;
-    await until(async () => JSON.stringify(await read()) === JSON.stringify(expected) || Date.now() > deadlineMs);
-    expect(await read()).to.deep.equal(expected);
-  };
-  const expectTexts = (parts: Locator, expected: string[]) => eventually(() => parts.allTextContents(), expected);
+  const becomes = (read: () => Promise<unknown>, expected: unknown) =>
+    eventually(async () => expect(await read()).to.deep.equal(expected));
+  const expectTexts = (parts: Locator, expected: string[]) => becomes(() => parts.allTextContents(), expected);
   const expectKeys = (...keys: string[]) => expectTexts(page.locator('tbody a'), keys);
   const heads = () =>
     page.locator('thead th').evaluateAll((all) => all.map((each) => `${each.textContent} ${each.dataset.type}`.trim()));
@@ -88,20 +86,20 @@ describe('work in the console', function () {
     node = await nodeOver(people, 'json');
     await open('keys/test');
     const all = ['zip text', 'id number', 'price number', 'home.city text', 'home.geo.lat number', 'ok boolean'];
-    await eventually(heads, ['Key', ...all]);
+    await becomes(heads, ['Key', ...all]);
     await expectTexts(page.locator('tbody tr:first-child .number'), ['9007199254740993', '1.50', '41.15']);
     await button('home.city').click();
     await expectKeys('eu:2', "us:o'hare", 'eu:1');
     await button('Columns').click();
     await button('None').click();
-    await eventually(heads, ['Key', 'No column is chosen undefined']);
+    await becomes(heads, ['Key', 'No column is chosen undefined']);
     await page.getByRole('checkbox', { name: 'home.city' }).click();
-    await eventually(heads, ['Key', 'home.city text']);
+    await becomes(heads, ['Key', 'home.city text']);
     await page.getByRole('checkbox', { name: 'zip' }).click();
     await shows('Columns: 2 of 6');
     await expectAccessible(page);
     await page.reload();
-    await eventually(heads, ['Key', 'zip text', 'home.city text']);
+    await becomes(heads, ['Key', 'zip text', 'home.city text']);
     const [file] = await Promise.all([page.waitForEvent('download'), button('Download CSV').click()]);
     expect(await readFile(await file.path(), 'utf8')).to.equal(
       "_key,zip,home.city\neu:2,41001,\nus:o'hare,60666,Chicago\neu:1,004,Porto\n",
@@ -114,7 +112,7 @@ describe('work in the console', function () {
     await shows('Examined 3 rows for this page, without an index.');
     const bar = page.getByRole('searchbox', { name: 'Filter' });
     // No row matches, so the page has to read others for their fields.
-    await eventually(
+    await becomes(
       () => bar.fill('id>0 ho').then(() => page.getByRole('option').allTextContents()),
       ['home.city', 'home.geo.lat', 'home'],
     );
@@ -181,7 +179,7 @@ describe('work in the console', function () {
       const item = avsc.Type.forSchema(schema as avsc.Schema).toBuffer({ zip: '41001', price: Buffer.of(125) });
       node = await nodeOver([['a', Buffer.concat([framingOf({ id: 1 }), item])]], 'registry', { server });
       await open('keys/test');
-      await eventually(heads, ['Key', 'zip text', 'price number']);
+      await becomes(heads, ['Key', 'zip text', 'price number']);
       await button('Edit cells').click();
       await edit('price of a', '19.90');
       await save();

@@ -7,6 +7,7 @@ import { HeldLog, startNode } from '../support/http-node.ts';
 import { kafkaName, orSkip, ownKafka, sharedKafka } from '../support/kafka/kafka.ts';
 import { createTopic, freshTopicName } from '../support/kafka/topics.ts';
 import { NodeProcess } from '../support/node-process.ts';
+import { until } from '../support/until.ts';
 
 describe(`the console in Chromium, on ${kafkaName}`, function () {
   // Each action in the browser has its own deadline, and a test has many.
@@ -95,10 +96,11 @@ describe(`the console in Chromium, on ${kafkaName}`, function () {
     await shows('20,000', page.getByRole('row', { name: many }));
     await shows('Ready', page.getByRole('row', { name: nodes[1]!.url.slice(7) }));
     const shownCharts = page.getByRole('img', { name: /: .+ now, at most [\d.,]*[1-9]/ });
-    while ((await shownCharts.count()) < 4) {
+    const pause = async (): Promise<void> => {
       for (let i = 0; i < 5; i += 1) await nodes[0]!.fetch('/rpc?key=user:1');
       await nodes[0]!.fetch('/rpc?key=user:1&value=2', { method: 'PUT' });
-    }
+    };
+    await until(async () => (await shownCharts.count()) >= 4, { pause });
     await page.getByRole('img', { name: 'Reads: ' }).hover({ position: { x: 5, y: 30 } });
     await page.getByRole('img', { name: /^Reads: .+ ago, at most/ }).waitFor();
     expect(await link.evaluate((element) => element === element.ownerDocument.activeElement)).to.equal(true);
@@ -222,7 +224,7 @@ describe(`the console in Chromium, on ${kafkaName}`, function () {
     await shows('Waiting for changes.');
     // The page is connected from some moment on.
     const first = page.getByRole('link', { name: 'live:1' }).first();
-    while (!(await first.isVisible())) await put('live:1', 'a');
+    await until(() => first.isVisible(), { pause: () => put('live:1', 'a') });
     await nodes[1]!.fetch('/rpc?key=live:1', { method: 'DELETE' });
     await shows('deleted', page.getByRole('table'));
     await expectAccessible(page);

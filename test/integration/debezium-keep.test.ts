@@ -7,7 +7,7 @@ import { ShopNode } from '../support/debezium/shop/shop-node.ts';
 import { type TableName, tableNames } from '../support/debezium/shop/tables.ts';
 import { EventStream } from '../support/event-stream.ts';
 import { kafkaName, sharedKafka } from '../support/kafka/kafka.ts';
-import { ignoreTimeout, waitFor } from '../support/model/wait.ts';
+import { ignoreTimeout, until } from '../support/until.ts';
 
 interface Entry {
   readonly key: string;
@@ -133,7 +133,7 @@ describe(`a node with keep: rows beside one without, on recorded records of Debe
       const rows = rowsOf((await kept.ask<Page>('/rpc/query', { ...filter, limit: '1000' }))!.entries);
       expect(rows.size, 'rows').to.be.above(3);
       for (const { events } of watches[i]!) {
-        await waitFor('the last events', () => isDeepStrictEqual(rowsOf(events), rows)).catch(ignoreTimeout);
+        await until(() => isDeepStrictEqual(rowsOf(events), rows), { what: 'the last events' }).catch(ignoreTimeout);
         expect(rowsOf(events)).to.deep.equal(rows);
       }
       // A watch that falls behind may skip events, so only those that both have are compared.

@@ -5,6 +5,7 @@ import { kafkaName, type OwnKafka, ownKafka } from '../support/kafka/kafka.ts';
 import { createTopic, deleteTopic, freshTopicName, produceRaw, rawRecords } from '../support/kafka/topics.ts';
 import { NodeProcess } from '../support/node-process.ts';
 import { Random } from '../support/protocol/mutations.ts';
+import { patiently, until } from '../support/until.ts';
 
 const compacted = { config: { 'cleanup.policy': 'compact' } };
 
@@ -61,13 +62,13 @@ describe(`faults of ${kafkaName}`, () => {
     const succeeded = () => [...outcomes.values()].filter((status) => status === 200).length;
     for (let round = 0; round < 2; round += 1) {
       const before = succeeded();
-      while (succeeded() < before + 200) await sleep(10);
+      await until(() => succeeded() >= before + 200, patiently);
       await kafka.kill();
       await sleep(2_500);
       await kafka.start();
     }
     const before = succeeded();
-    while (succeeded() < before + 200) await sleep(10);
+    await until(() => succeeded() >= before + 200, patiently);
     running = false;
     await Promise.all(writers);
 
@@ -128,10 +129,10 @@ describe(`faults of ${kafkaName}`, () => {
       }
     };
     const writers = Array.from({ length: 150 }, (_, name) => writer(name));
-    while (![...statuses.values()].includes(200)) await sleep(10);
+    await until(() => [...statuses.values()].includes(200));
     kafka.pause();
     try {
-      while (![...statuses.values()].includes(503)) await sleep(10);
+      await until(() => [...statuses.values()].includes(503));
       expect((await node.fetch('/health/live')).status).to.equal(200);
     } finally {
       kafka.resume();

@@ -9,7 +9,7 @@ import { Cluster, type Environment } from '../support/model/cluster.ts';
 import { historyAt } from '../support/model/histories.ts';
 import { Stage } from '../support/model/stage.ts';
 import { Topic } from '../support/model/topic.ts';
-import { waitFor } from '../support/model/wait.ts';
+import { until } from '../support/until.ts';
 
 describe('the history of a key', function () {
   this.timeout(120_000);
@@ -62,7 +62,7 @@ describe('the history of a key', function () {
           if (`${key}` === 'k') read.unshift([Number(offset), value?.toString()]);
       },
     });
-    await waitFor('the consumer', () => read[0]?.[1] === 'v10').finally(() => consumer.disconnect());
+    await until(() => read[0]?.[1] === 'v10', { what: 'the consumer' }).finally(() => consumer.disconnect());
     const shown = async (limit: number) => {
       const { versions, mayBeCompacted } = await historyAt(cluster.doors(0), { key: 'k', limit });
       return [versions.map(({ offset, value }) => [offset, value]), mayBeCompacted];

@@ -10,9 +10,9 @@ import { wrapped } from '../support/connect-records.ts';
 import { InProcessNode } from '../support/in-process-node.ts';
 import { type Kafka, sharedKafka } from '../support/kafka/kafka.ts';
 import { createTopic, freshTopicName, produceRaw } from '../support/kafka/topics.ts';
-import { waitFor } from '../support/model/wait.ts';
 import type { RunningNode } from '../support/running-node.ts';
 import { registered, type ScriptedRegistry, scriptedRegistry } from '../support/scripted-registry.ts';
+import { until } from '../support/until.ts';
 
 // biome-ignore lint/suspicious/noExplicitAny: responses are compared as a whole.
 type Json = any;
@@ -295,7 +295,7 @@ describe('include', function () {
     expect((await list()).code, 'a list with both spellings').to.equal('schema_unavailable');
     registry.answers['schemas/ids/2'] = registered({ ...idRecord, doc: 'Another version' });
     registry.isDown = false;
-    await waitFor('the new row', async () => (await read()).included?.customer.v === 'new');
+    await until(async () => (await read()).included?.customer.v === 'new', { what: 'the new row' });
   });
 
   it('follows an item of an array by its number', async () => {
@@ -333,7 +333,7 @@ describe('include', function () {
     expect((await node.fetch('/rpc?table=lines&key=5&ttlMs=1', { method: 'PUT', body: '{"order_id":1}' })).ok).to.equal(
       true,
     );
-    await waitFor('the expiry', async () => (await node.fetch('/rpc?table=lines&key=5')).status === 404);
+    await until(async () => (await node.fetch('/rpc?table=lines&key=5')).status === 404, { what: 'the expiry' });
     expect(await includedIn({ include: { one: { table: 'lines', key: 'sku' }, lines } })).to.deep.equal([
       { one: null, lines: [] },
       { one: null, lines: [{ order_id: 2 }] },
@@ -435,14 +435,14 @@ describe('include', function () {
     await start({ orders: own });
     const late = freshTopicName('late');
     nodes.configure({ orders: { ...own, relations: { customer } }, customers: { topic: late, createTopic: false } });
-    await waitFor('the table', async () => (await tableAt(node, 'customers')) !== undefined);
+    await until(async () => (await tableAt(node, 'customers')) !== undefined, { what: 'the table' });
     for (const key of ['o1', 'o4']) expect((await get(key, 'customer')).code, key).to.equal('not_caught_up');
     expect(await tableAt(node, 'orders')).to.deep.include({ ready: true, relations: { customer } });
 
     nodes.configure({ orders: own });
-    await waitFor('its end', async () => (await tableAt(node, 'customers')) === undefined);
+    await until(async () => (await tableAt(node, 'customers')) === undefined, { what: 'its end' });
     nodes.configure({ orders: { ...own, relations: { customer } }, customers: await table({ a1: { name: 'Ada' } }) });
-    await waitFor('the row', async () => (await get('o1', 'customer')).included?.customer?.name === 'Ada');
+    await until(async () => (await get('o1', 'customer')).included?.customer?.name === 'Ada', { what: 'the row' });
     const seen = new Set<string>();
     let isOver = false;
     const reading = (async () => {
@@ -454,7 +454,7 @@ describe('include', function () {
     nodes.configure({ orders: own, customers, ...others });
     await settledOn([node], 'customers', customers.topic);
     nodes.configure({ orders: own });
-    await waitFor('the end of the table', () => seen.has('table_unknown'));
+    await until(() => seen.has('table_unknown'), { what: 'the end of the table' });
     isOver = true;
     await reading;
     expect([...seen]).to.deep.equal(['Ada', 'table_unknown']);

@@ -3,7 +3,6 @@ import { once } from 'node:events';
 import { mkdtemp, readFile, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { setTimeout as sleep } from 'node:timers/promises';
 import { fileURLToPath } from 'node:url';
 import { expect } from 'chai';
 import { parse, stringify } from 'yaml';
@@ -13,6 +12,7 @@ import { freePort } from '../support/kafka/ports.ts';
 import { freshTopicName } from '../support/kafka/topics.ts';
 import { Unavailable } from '../support/kafka/unavailable.ts';
 import { NodeProcess } from '../support/node-process.ts';
+import { until } from '../support/until.ts';
 
 interface Rule {
   readonly alert: string;
@@ -106,7 +106,7 @@ describe('the alerts and the dashboard, in Prometheus with two nodes', () => {
         (await seriesOf('rate(bitacora_http_request_duration_seconds_count{route="/rpc"}[10s]) > 0')) >= nodes.length
       );
     };
-    while (!(await areSeen().catch(() => false))) await sleep(500);
+    await until(() => areSeen().catch(() => false));
     for (const [title, expression] of queries) {
       const filled = expression
         .replaceAll('$node', nodes.map(({ port }) => `127.0.0.1:${port}`).join('|'))

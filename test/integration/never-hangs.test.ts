@@ -9,11 +9,11 @@ import { fileURLToPath } from 'node:url';
 import { expect } from 'chai';
 import { systemClock, withDeadline } from '../../src/runtime/clock.ts';
 import { program } from '../support/cli-process.ts';
-import { until } from '../support/conformance/until.ts';
 import { EmbeddedBroker } from '../support/kafka/embedded-broker.ts';
 import { freePort } from '../support/kafka/ports.ts';
 import { createTopic } from '../support/kafka/topics.ts';
 import { NodeProcess } from '../support/node-process.ts';
+import { until } from '../support/until.ts';
 
 const promisedMs = 15_000;
 const totals = fileURLToPath(new URL('../../examples/totals.js', import.meta.url));

@@ -3,7 +3,6 @@ import { expect } from 'chai';
 import type { GroupOffset } from '../../src/cli/kafka/groups.ts';
 import { stream } from '../../src/embed/embed.ts';
 import { outputOf } from '../support/cli-process.ts';
-import { until } from '../support/conformance/until.ts';
 import { freshTopicName, rawRecords } from '../support/kafka/topics.ts';
 import {
   describeConsumers,
@@ -12,6 +11,7 @@ import {
   jsonLines,
   type OwnedTopic,
 } from '../support/other-consumers.ts';
+import { until } from '../support/until.ts';
 
 function ownTools(owned: OwnedTopic): void {
   const recordsOf = async (topic: string): Promise<Histories> => {

@@ -1,10 +1,10 @@
 import { randomBytes } from 'node:crypto';
 import { expect } from 'chai';
-import { until } from '../support/conformance/until.ts';
 import { kafkaName, sharedKafka } from '../support/kafka/kafka.ts';
 import { setQuotas } from '../support/kafka/quotas.ts';
 import { freshTopicName } from '../support/kafka/topics.ts';
 import { NodeProcess } from '../support/node-process.ts';
+import { until } from '../support/until.ts';
 
 describe(`a node that exceeds a quota of ${kafkaName}`, () => {
   let node: NodeProcess | undefined;

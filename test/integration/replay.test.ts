@@ -7,16 +7,12 @@ import { kafkaTools } from '../support/kafka/tools.ts';
 import { createTopic, freshTopicName, produceRaw, rawRecords } from '../support/kafka/topics.ts';
 import { nodeInProcess } from '../support/node-in-process.ts';
 import { NodeProcess } from '../support/node-process.ts';
+import { until } from '../support/until.ts';
 
 const compacted = { 'cleanup.policy': 'compact' };
 
 async function untilReady(node: Node): Promise<void> {
-  while (!node.tables.first.status().ready) await sleep(20);
-}
-
-/** Asks again and again; the test's own time-out is the bound. */
-async function until(question: () => boolean | Promise<boolean>): Promise<void> {
-  while (!(await question())) await sleep(50);
+  await until(() => node.tables.first.status().ready);
 }
 
 describe('replay of a real topic', () => {

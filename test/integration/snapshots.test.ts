@@ -13,6 +13,7 @@ import { createTopic, freshTopicName, produceRaw, rawRecords } from '../support/
 import { NodeProcess } from '../support/node-process.ts';
 import { mutated, Random } from '../support/protocol/mutations.ts';
 import type { NodeKind, RunningNode } from '../support/running-node.ts';
+import { until } from '../support/until.ts';
 
 const partitions = 3;
 const keys = 120;
@@ -95,14 +96,14 @@ describe(`a node that starts again, on ${kafkaName}`, () => {
     };
     const node = await NodeProcess.start({ ...environment, SNAPSHOT_INTERVAL_MS: '3600000' });
     nodes.push(node);
-    while ((await node.status().catch(() => undefined))?.state !== 'degraded') await sleep(100);
+    await until(async () => (await node.status().catch(() => undefined))?.state === 'degraded');
     await expectAsLogged(node);
     const { reason } = await node.status();
     const [, path] = /"bitacora snapshot load ([^"]+)"/.exec(reason!)!;
     await outputOf(kafka, ['snapshot', 'load', path!]);
     await node.ready();
     // The node may have been ready before the last record was there.
-    while ((await node.tables())[0]!.keys < expected.size) await sleep(100);
+    await until(async () => (await node.tables())[0]!.keys >= expected.size);
     await expectAsLogged(node);
   });
 
@@ -196,7 +197,7 @@ describe(`a node that starts again, on ${kafkaName}`, () => {
       for (const [key, value] of acknowledged) expect(found.get(key), key).to.equal(value);
       const writing = Array.from({ length: 8 }, (_, client) => write(node, client, round));
       const enough = writes + 20 + random.below(400);
-      while (writes < enough) await sleep(2);
+      await until(() => writes >= enough);
       await node.kill();
       await Promise.all(writing);
       for (const name of await readdir(folder)) {

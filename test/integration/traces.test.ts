@@ -2,7 +2,6 @@ import { once } from 'node:events';
 import { createServer, type IncomingHttpHeaders, type Server } from 'node:http';
 import { type AddressInfo, connect as connectSocket } from 'node:net';
 import { buffer } from 'node:stream/consumers';
-import { setTimeout as sleep } from 'node:timers/promises';
 import { gunzipSync } from 'node:zlib';
 import { expect } from 'chai';
 import protobuf from 'protobufjs';
@@ -11,6 +10,7 @@ import { sharedKafka } from '../support/kafka/kafka.ts';
 import { freePort } from '../support/kafka/ports.ts';
 import { freshTopicName } from '../support/kafka/topics.ts';
 import { NodeProcess } from '../support/node-process.ts';
+import { until } from '../support/until.ts';
 
 /** The part of OpenTelemetry's trace_service.proto that the test looks at. */
 const { root } = protobuf.parse(`
@@ -103,7 +103,7 @@ describe('traces', () => {
       spans.find(
         (each) => each.service === service && each.name === name && each.traceId === (traceId ?? each.traceId),
       );
-    while (find() === undefined) await sleep(50);
+    await until(() => find() !== undefined);
     return find()!;
   }
 

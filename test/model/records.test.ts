@@ -15,9 +15,9 @@ import { LiveStream } from '../support/live-stream.ts';
 import { Cluster } from '../support/model/cluster.ts';
 import { forEachSeed } from '../support/model/seeds.ts';
 import type { Stage } from '../support/model/stage.ts';
-import { waitFor } from '../support/model/wait.ts';
 import { Random } from '../support/protocol/mutations.ts';
 import { allRows, ask, entryOf, keyAndValue, type RecordEntry } from '../support/records.ts';
+import { until } from '../support/until.ts';
 
 // The model of a table of records is what kafkajs reads from the topic. Each token must get from every way of reading what it would get
 // from a topic with only its records. The prefix `0` and the byte 0 begin the keys of rows, and must give no right to them.
@@ -81,9 +81,9 @@ async function run(
   async function compare(moment: string): Promise<RecordEntry[]> {
     const all = (await rawRecords(broker, topic)).map(entryOf);
     for (const number of cluster.numbers) {
-      await waitFor(
-        `the records ${moment}`,
+      await until(
         async () => (await ask(doorOf(number, 'app'), { count: true }).catch(() => ({}))).count === all.length,
+        { what: `the records ${moment}` },
       );
       for (const name of Object.keys(rights)) {
         const [door, own, at] = [doorOf(number, name), ownOf(name, all), `${moment}, ${name} at node ${number}`];

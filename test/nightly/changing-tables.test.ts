@@ -9,9 +9,9 @@ import {
   swapUnderReads,
   type TablesInFile,
 } from '../support/configured-nodes.ts';
-import { until } from '../support/conformance/until.ts';
 import { type Kafka, kafkaName, sharedKafka } from '../support/kafka/kafka.ts';
 import { NodeProcess } from '../support/node-process.ts';
+import { until } from '../support/until.ts';
 
 const rounds = Number(process.env.TABLE_ROUNDS ?? 50);
 const collector = `v8.setFlagsFromString('--expose-gc'); process.on('SIGUSR2', () => vm.runInNewContext('gc')());`;

@@ -1,4 +1,3 @@
-import { setTimeout as sleep } from 'node:timers/promises';
 import { expect } from 'chai';
 import { shellBlocks } from '../support/code-blocks.ts';
 import { faultSeed as seed } from '../support/faults/fault-run.ts';
@@ -6,6 +5,7 @@ import { longestPauses } from '../support/faults/history.ts';
 import { Stage } from '../support/faults/stage.ts';
 import { KafkaCluster } from '../support/kafka/cluster.ts';
 import { ComposeShell } from '../support/kafka/compose-shell.ts';
+import { patiently, until } from '../support/until.ts';
 
 describe(`the commands of docs/CLUSTER.md, FAULT_SEED=${seed}`, function () {
   this.timeout(1_800_000);
@@ -39,10 +39,10 @@ describe(`the commands of docs/CLUSTER.md, FAULT_SEED=${seed}`, function () {
       const before = workload.history.length;
       let output = await run();
       // The page says: repeat this.
-      while (output.includes('in progress')) {
-        await sleep(500);
+      const pause = async (): Promise<void> => {
         output = await run();
-      }
+      };
+      await until(() => !output.includes('in progress'), { ...patiently, pause });
       const { writesMs, readsMs } = longestPauses(workload.history.slice(before));
       const [last] = commands.split('\n').slice(-1);
       console.log(`      longest pause: writes ${writesMs} ms, reads ${readsMs} ms: ${last!.slice(0, 80)}`);

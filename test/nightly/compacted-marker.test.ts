@@ -1,10 +1,10 @@
 import { expect } from 'chai';
-import { until } from '../support/conformance/until.ts';
 import { batchEpochs } from '../support/kafka/epochs.ts';
 import { onKafkaOnly, ownKafka } from '../support/kafka/kafka.ts';
 import { createTopic, produceRaw, rawRecords } from '../support/kafka/topics.ts';
 import { makeKafkaLog } from '../support/kafka-log.ts';
 import { NodeProcess } from '../support/node-process.ts';
+import { until } from '../support/until.ts';
 
 const topic = 'compacted';
 const compactsAtOnce = {

@@ -1,9 +1,9 @@
 import { createHash } from 'node:crypto';
 import { writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
+import { setTimeout as sleep } from 'node:timers/promises';
 import { expect } from 'chai';
 import { codeBlocks, stepsOf } from '../support/code-blocks.ts';
-import { until } from '../support/conformance/until.ts';
 import { Changes, createTables, keyColumns, selects, type TableName, tableNames } from '../support/debezium/changes.ts';
 import { Connect, debeziumPlugin } from '../support/debezium/connect.ts';
 import { Postgres } from '../support/debezium/postgres.ts';
@@ -14,6 +14,7 @@ import { freshTopicName } from '../support/kafka/topics.ts';
 import { NodeProcess } from '../support/node-process.ts';
 import { Reader } from '../support/reader.ts';
 import { type Registry, startRegistry } from '../support/registry/registry.ts';
+import { eventually } from '../support/until.ts';
 
 type Row = Record<string, unknown>;
 
@@ -67,21 +68,9 @@ describe(`PostgreSQL, Debezium and Kafka Connect, on ${kafkaName}`, function () 
 
   const save = async (name: string, text: string) => writeFile(join(reader.folder, name), await reader.meant(text));
 
-  /** Repeats a check until it passes, since changes take a while to arrive. Throws its last failure at the deadline. */
-  async function eventually(check: () => Promise<unknown>, timeoutMs = 60_000): Promise<void> {
-    const deadlineMs = performance.now() + timeoutMs;
-    const passes = async (): Promise<boolean> => {
-      await connect!.check();
-      try {
-        await check();
-        return true;
-      } catch (error) {
-        if (performance.now() > deadlineMs) throw error;
-        return false;
-      }
-    };
-    await until(passes, { timeoutMs: Number.POSITIVE_INFINITY });
-  }
+  /** Repeats a check until it passes, since changes take a while to arrive. Fails at once if a connector has failed. */
+  const arrives = (check: () => Promise<unknown>, timeoutMs = 60_000): Promise<void> =>
+    eventually(check, { timeoutMs, pause: () => sleep(100).then(() => connect!.check()) });
 
   async function startConnect(files: readonly string[], topics: readonly string[]): Promise<void> {
     await save('worker.properties', workerSettings);
@@ -89,7 +78,7 @@ describe(`PostgreSQL, Debezium and Kafka Connect, on ${kafkaName}`, function () 
     const admin = kafkajsClient(kafka).admin();
     await admin.connect();
     try {
-      await eventually(async () => expect(await admin.listTopics()).to.include.members([...topics]), followTimeoutMs);
+      await arrives(async () => expect(await admin.listTopics()).to.include.members([...topics]), followTimeoutMs);
     } finally {
       await admin.disconnect();
     }
@@ -114,7 +103,7 @@ describe(`PostgreSQL, Debezium and Kafka Connect, on ${kafkaName}`, function () 
       for (const { command, output } of steps) {
         // Responses name the topics.
         const step = { command, output: await reader.meant(output!) };
-        await (command.startsWith('psql') ? reader.do(step) : eventually(() => reader.do(step)));
+        await (command.startsWith('psql') ? reader.do(step) : arrives(() => reader.do(step)));
       }
     }
 
@@ -126,7 +115,7 @@ describe(`PostgreSQL, Debezium and Kafka Connect, on ${kafkaName}`, function () 
     /** Runs the statements, and waits for the row to have these columns. */
     async function rowAfter(statements: string, id: number, columns: Row): Promise<Row> {
       await postgres.sql(statements);
-      await eventually(async () => expect(await row(id)).to.deep.include(columns));
+      await arrives(async () => expect(await row(id)).to.deep.include(columns));
       return (await row(id))!;
     }
 
@@ -252,7 +241,7 @@ describe(`PostgreSQL, Debezium and Kafka Connect, on ${kafkaName}`, function () 
         for (const table of tableNames) {
           const rows = await select(table);
           for (const format of formats) {
-            await eventually(() => checkScan(node, topicOf(format, table), table, rows), followTimeoutMs);
+            await arrives(() => checkScan(node, topicOf(format, table), table, rows), followTimeoutMs);
           }
         }
       };

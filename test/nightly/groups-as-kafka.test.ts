@@ -1,7 +1,6 @@
 import { strict as assert } from 'node:assert';
 import { once } from 'node:events';
 import { connect, type Socket } from 'node:net';
-import { setTimeout as delay } from 'node:timers/promises';
 import fc from 'fast-check';
 import type { GroupCoordinator } from '../../src/broker/groups/coordinator.ts';
 import { deleteGroups } from '../../src/broker/handlers/groups/delete-groups.ts';
@@ -25,6 +24,7 @@ import type { FakeClock } from '../support/fake-clock.ts';
 import { kafkajsClient } from '../support/kafka/client.ts';
 import { onKafkaOnly, sharedKafka } from '../support/kafka/kafka.ts';
 import { freshTopicName } from '../support/kafka/topics.ts';
+import { ignoreTimeout, until } from '../support/until.ts';
 import { CoordinatorRig } from '../unit/broker/groups/coordinator-rig.ts';
 import {
   type Ask,
@@ -111,15 +111,17 @@ async function take(ours: GroupTalk, theirs: GroupTalk, step: Step, clock: FakeC
   const expected = ours.said();
   const answer = async (): Promise<string[]> => {
     theirs.take(step);
-    await until(() => theirs.outstanding === ours.outstanding);
+    await until(() => theirs.outstanding === ours.outstanding, { timeoutMs: answerTimeoutMs }).catch(ignoreTimeout);
     return theirs.said();
   };
   let said = await answer();
   // What Kafka only looks up, it looks up in what its log has confirmed.
-  const deadlineMs = Date.now() + answerTimeoutMs;
-  while (GroupTalk.isLookUp(step) && said.join() !== expected.join() && Date.now() < deadlineMs) {
-    await delay(5);
+  const agrees = async (): Promise<boolean> => {
     said = await answer();
+    return said.join() === expected.join();
+  };
+  if (GroupTalk.isLookUp(step) && said.join() !== expected.join()) {
+    await until(agrees, { timeoutMs: answerTimeoutMs }).catch(ignoreTimeout);
   }
   assert.equal(inWords(expected, step), inWords(said, step));
 }
@@ -127,11 +129,6 @@ async function take(ours: GroupTalk, theirs: GroupTalk, step: Step, clock: FakeC
 /** Whole, where a comparison of lists would cut the lines short. */
 function inWords(said: readonly string[], step: object): string {
   return [`after ${JSON.stringify(step)}`, ...said].join('\n');
-}
-
-async function until(condition: () => boolean): Promise<void> {
-  const deadlineMs = Date.now() + answerTimeoutMs;
-  while (!condition() && Date.now() < deadlineMs) await delay(1);
 }
 
 /** A connection that asks one thing after the other. */
@@ -183,12 +180,11 @@ class KafkaConnection {
 
 /** Kafka makes the topic of its groups when somebody first looks for their coordinator, and reads each of its partitions then. */
 async function untilReady(connection: KafkaConnection, groupId: string): Promise<void> {
-  for (;;) {
+  await until(async () => {
     const group = { key: groupId, keyType: 0 };
     const found = await connection.ask('', findCoordinatorApi, 1, group);
     const asked = { groups: [groupId] };
     const { groups } = await connection.ask('', describeGroupsApi, 5, asked);
-    if (found.errorCode === 0 && groups[0]!.errorCode === 0) return;
-    await delay(20);
-  }
+    return found.errorCode === 0 && groups[0]!.errorCode === 0;
+  });
 }

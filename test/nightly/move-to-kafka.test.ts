@@ -2,7 +2,7 @@ import { createHash } from 'node:crypto';
 import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { setTimeout as sleep } from 'node:timers/promises';
+import { setImmediate as nextTurn, setTimeout as sleep } from 'node:timers/promises';
 import { expect } from 'chai';
 import kafkajs, { type Producer } from 'kafkajs';
 import { CliProcess, failureOf, outputOf, runCli } from '../support/cli-process.ts';
@@ -11,6 +11,7 @@ import { EmbeddedBroker } from '../support/kafka/embedded-broker.ts';
 import { type OwnKafka, ownKafka } from '../support/kafka/kafka.ts';
 import { createTopic, freshTopicName, produceRaw, rawRecords, withAdmin } from '../support/kafka/topics.ts';
 import { NodeProcess } from '../support/node-process.ts';
+import { patiently, until } from '../support/until.ts';
 
 const keys = 5_000;
 const writesPerSecond = 2_000;
@@ -52,7 +53,7 @@ class Load {
   /** Resolves when this many more are written. */
   async more(count: number): Promise<void> {
     const end = this.#written + count;
-    while (this.#written < end) await Promise.race([sleep(everyMs), this.#done]);
+    await until(() => this.#written >= end, { ...patiently, pause: () => Promise.race([sleep(everyMs), this.#done]) });
   }
 
   async stop(): Promise<void> {
@@ -208,7 +209,10 @@ describe('moving from the embedded broker to Kafka', function () {
     for (const place of places) {
       const killed = new CliProcess(target, ['import', '--verify', file]);
       const ended = killed.result();
-      while ((await countOf(target)) < place && killed.child.exitCode === null);
+      await until(async () => (await countOf(target)) >= place || killed.child.exitCode !== null, {
+        ...patiently,
+        pause: nextTurn,
+      });
       killed.child.kill('SIGKILL');
       await ended;
       reached.push(await countOf(target));
@@ -233,7 +237,7 @@ describe('moving from the embedded broker to Kafka', function () {
     expect(present).to.be.within(1, total - 1);
 
     await outputOf(source, ['topics', 'alter', topic, '--config', 'min.compaction.lag.ms=0']);
-    while ((await rawRecords(source, topic)).length === total) await sleep(everyMs);
+    await until(async () => (await rawRecords(source, topic)).length !== total);
     const compacted = await outputOf(source, ['export', '--topic', topic]);
     expect(await failureOf(target, ['import'], compacted)).to.include('was compacted since the last import');
     expect(await countOf(target)).to.equal(present);

@@ -8,7 +8,6 @@ import { promisify } from 'node:util';
 import { expect } from 'chai';
 import { json, openTable, replicate, stream } from '../../src/embed/embed.ts';
 import { runCli } from '../support/cli-process.ts';
-import { until } from '../support/conformance/until.ts';
 import { KafkaCluster } from '../support/kafka/cluster.ts';
 import { javaKafka } from '../support/kafka/java.ts';
 import { orSkip } from '../support/kafka/kafka.ts';
@@ -16,6 +15,7 @@ import { LocalBroker } from '../support/kafka/local-broker.ts';
 import { freePort } from '../support/kafka/ports.ts';
 import { createTopic, deleteTopic, freshTopicName, produceRaw, rawRecords } from '../support/kafka/topics.ts';
 import { changedProgram, NodeProcess } from '../support/node-process.ts';
+import { until } from '../support/until.ts';
 
 const policyPath = fileURLToPath(new URL('../support/kafka/ProviderPolicy.java', import.meta.url));
 const nodes: NodeProcess[] = [];

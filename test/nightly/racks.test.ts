@@ -1,10 +1,10 @@
 import { randomBytes } from 'node:crypto';
 import { expect } from 'chai';
 import kafkajs from 'kafkajs';
-import { until } from '../support/conformance/until.ts';
 import { type BrokerId, KafkaCluster } from '../support/kafka/cluster.ts';
 import { freshTopicName } from '../support/kafka/topics.ts';
 import { NodeProcess } from '../support/node-process.ts';
+import { until } from '../support/until.ts';
 
 const brokers = [1, 2, 3] as const;
 const valueBytes = 200_000;

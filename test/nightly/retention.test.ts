@@ -3,10 +3,10 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect } from 'chai';
 import { connect } from '../../src/client/client.ts';
-import { until } from '../support/conformance/until.ts';
 import { onKafkaOnly, ownKafka } from '../support/kafka/kafka.ts';
 import { createTopic, produceRaw, rawRecords, withAdmin } from '../support/kafka/topics.ts';
 import { NodeProcess } from '../support/node-process.ts';
+import { patiently, until } from '../support/until.ts';
 
 const partitions = 3;
 /** Kafka's smallest segment. Each round writes a little more than half of one to each partition. */
@@ -76,7 +76,8 @@ describe('retention that deletes segments', () => {
     };
     const writeUntilStartsMove = async (): Promise<void> => {
       const before = await starts();
-      while (!(await starts()).every((offset, partition) => offset > before[partition]!)) await write();
+      const haveMoved = async () => (await starts()).every((offset, partition) => offset > before[partition]!);
+      await until(haveMoved, { ...patiently, pause: write });
     };
     const scan = async (node: NodeProcess): Promise<Map<string, string>> => {
       const reader = await connect({ nodes: [`127.0.0.1:${node.avroPort}`] });

@@ -1,6 +1,5 @@
 import { once } from 'node:events';
 import { connect, type Socket } from 'node:net';
-import { setTimeout as delay } from 'node:timers/promises';
 import { expect } from 'chai';
 import fc from 'fast-check';
 import { addOffsetsToTxn } from '../../src/broker/handlers/txn/add-offsets-to-txn.ts';
@@ -27,9 +26,9 @@ import { kafkajsClient } from '../support/kafka/client.ts';
 import { runJava } from '../support/kafka/java-host.ts';
 import { ownKafka } from '../support/kafka/kafka.ts';
 import { freshTopicName } from '../support/kafka/topics.ts';
+import { until } from '../support/until.ts';
 import { TransactionRig, timeoutMs } from '../unit/broker/txn/transaction-rig.ts';
 
-const retryAfterMs = 2;
 const frameBytesMax = 100 * 1024 * 1024;
 
 type Ask = <Q extends Message, S extends Message>(
@@ -149,11 +148,10 @@ class Conversation {
 
   /** Repeats what is answered CONCURRENT_TRANSACTIONS, as clients do. */
   async hold(step: Step): Promise<string> {
-    for (;;) {
+    return until(async () => {
       const said = await this.#say(step);
-      if (!said.includes('CONCURRENT_TRANSACTIONS')) return said;
-      await delay(retryAfterMs);
-    }
+      return !said.includes('CONCURRENT_TRANSACTIONS') && said;
+    });
   }
 
   async #say(step: Step): Promise<string> {
@@ -268,16 +266,12 @@ async function withTransactionVersionOne(brokerList: string): Promise<void> {
 
 /** Kafka makes the topic of its transactions when somebody first looks for their coordinator. */
 async function untilReady(ask: Ask): Promise<void> {
-  for (;;) {
-    const body = { key: 'any', keyType: 1 };
-    const { errorCode } = await ask(findCoordinatorApi, 1, body);
-    if (errorCode === 0) {
-      const first = { transactionalId: freshTopicName('first'), transactionTimeoutMs: timeoutMs };
-      const init = await ask(initProducerIdApi, 1, first);
-      if (init.errorCode === 0) return;
-    }
-    await delay(100);
-  }
+  await until(async () => {
+    const { errorCode } = await ask(findCoordinatorApi, 1, { key: 'any', keyType: 1 });
+    if (errorCode !== 0) return false;
+    const first = { transactionalId: freshTopicName('first'), transactionTimeoutMs: timeoutMs };
+    return (await ask(initProducerIdApi, 1, first)).errorCode === 0;
+  });
 }
 
 function nameOf(errorCode: number): string {

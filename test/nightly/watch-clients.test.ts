@@ -9,9 +9,10 @@ import { findPeer, PeerServer } from '../bench/peers/peer-program.ts';
 import { run } from '../support/conformance/program.ts';
 import { pythonWith } from '../support/conformance/python.ts';
 import { ask } from '../support/http-client.ts';
-import { startReadyNode, type TestNode, until } from '../support/http-node.ts';
+import { startReadyNode, type TestNode } from '../support/http-node.ts';
 import { orSkip } from '../support/kafka/kafka.ts';
 import { Unavailable } from '../support/kafka/unavailable.ts';
+import { until } from '../support/until.ts';
 
 const pathOf = (file: string): string => fileURLToPath(new URL(`../support/watch-clients/${file}`, import.meta.url));
 

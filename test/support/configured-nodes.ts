@@ -3,11 +3,11 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect } from 'chai';
 import type { SwapStatus } from '../../src/server/tables.ts';
-import { until } from './conformance/until.ts';
 import type { Kafka } from './kafka/kafka.ts';
 import { createTopic, freshTopicName, produceRaw } from './kafka/topics.ts';
 import { NodeProcess, type TableStatus } from './node-process.ts';
 import type { NodeKind, RunningNode } from './running-node.ts';
+import { until } from './until.ts';
 
 export type TablesInFile = Record<string, Record<string, unknown>>;
 

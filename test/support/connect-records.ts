@@ -1,7 +1,8 @@
 import { type FormatName, tableFormat } from '../../src/formats/formats.ts';
 import type { SchemaRegistry } from '../../src/formats/registry.ts';
 import { ask } from './http-client.ts';
-import { HeldLog, startNode, until } from './http-node.ts';
+import { HeldLog, startNode } from './http-node.ts';
+import { until } from './until.ts';
 
 export type Pair = readonly [key: string | Buffer, value: string | Buffer];
 

@@ -1,6 +1,6 @@
 import { CliProcess } from './cli-process.ts';
-import { until } from './conformance/until.ts';
 import { type Answer, ask } from './http-client.ts';
+import { until } from './until.ts';
 
 export interface ShownTable {
   readonly table: string;

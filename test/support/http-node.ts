@@ -16,6 +16,7 @@ import { MemoryBudget } from '../../src/table/replica/memory-budget.ts';
 import type { Table } from '../../src/table/table.ts';
 import { MemoryLog } from './memory-log.ts';
 import { self, staticPeers } from './peers.ts';
+import { until } from './until.ts';
 
 /** A memory log whose answers and whose reading a test can hold back. */
 export class HeldLog extends MemoryLog {
@@ -195,11 +196,6 @@ export async function startReadyNode(options: NodeOptions = {}): Promise<TestNod
   return node;
 }
 
-/** Resolves when the condition holds; whoever waits in vain is ended by the test's own time limit. */
-export async function until(condition: () => boolean | Promise<boolean>): Promise<void> {
-  while (!(await condition())) await new Promise((resolve) => setTimeout(resolve, 2));
-}
-
 function listeningLogger(complaints: string[]): Logger {
   const quiet: LogFn = () => {};
   const note = (...parts: unknown[]) => void complaints.push(parts.map(textOf).join(' '));
@@ -212,3 +208,5 @@ function textOf(part: unknown): string {
   const { err } = part as { err?: unknown };
   return err === undefined ? JSON.stringify(part) : String(err);
 }
+
+export { until };

@@ -7,8 +7,8 @@ import { join } from 'node:path';
 import { fileURLToPath, pathToFileURL } from 'node:url';
 import { expect } from 'chai';
 import { runWell } from './conformance/program.ts';
-import { until } from './conformance/until.ts';
 import { freePort } from './kafka/ports.ts';
+import { until } from './until.ts';
 
 const root = fileURLToPath(new URL('../..', import.meta.url));
 export const installTimeoutMs = 600_000;

@@ -1,6 +1,6 @@
 import { type ClientRequest, type IncomingMessage, request } from 'node:http';
 import { createInterface } from 'node:readline';
-import { waitFor } from './model/wait.ts';
+import { until } from './until.ts';
 
 /** The body of a response to a query. */
 export interface LiveResult {
@@ -83,10 +83,13 @@ export class LiveStream {
   /** Resolves with the latest result of the query once the condition holds for it. */
   until(name: string, holds: (result: LiveResult) => boolean = () => true): Promise<LiveResult> {
     const what = () => `another result of "${name}" than ${JSON.stringify(this.eventsOf(name).at(-1))?.slice(0, 500)}`;
-    return waitFor(what, () => {
-      const result = this.latest(name);
-      return result !== undefined && holds(result) && result;
-    });
+    return until(
+      () => {
+        const result = this.latest(name);
+        return result !== undefined && holds(result) && result;
+      },
+      { what },
+    );
   }
 
   close(): void {

@@ -1,13 +1,10 @@
 import { randomUUID } from 'node:crypto';
-import { setTimeout as sleep } from 'node:timers/promises';
 import { expect } from 'chai';
 import type { Context } from 'mocha';
 import type { MembershipEvent } from '../../src/cluster/membership/member-set.ts';
 import type { Membership, Self } from '../../src/cluster/membership/membership.ts';
 import { FatalError } from '../../src/runtime/errors.ts';
-
-/** Shorter than any test may take, so that nothing runs on behind one that has failed. */
-const patienceMs = 50_000;
+import { until } from './until.ts';
 
 /** The nodes of each test. */
 export const contractIds = ['node-a.test:8082', '10.0.0.2:8083', '[fd00::3]:8084'] as const;
@@ -40,15 +37,6 @@ export interface MembershipRig {
   /** Calls `context.skip` where there can be no such registry. */
   prepare?(context: Context): Promise<void>;
   makeCluster(): Promise<MembershipCluster>;
-}
-
-/** Asks again and again until it is so, or for as long as any test may take. */
-export async function until(question: () => boolean | Promise<boolean>): Promise<void> {
-  const endMs = performance.now() + patienceMs;
-  while (!(await question())) {
-    if (performance.now() > endMs) throw new Error(`never came true: ${question}`);
-    await sleep(20);
-  }
 }
 
 /** A node as its membership sees it, with what was heard of it. */

@@ -1,7 +1,8 @@
 import { BSONRegExp, type Collection, Decimal128, Double, Long } from 'mongodb';
-import { type TestNode, until } from './http-node.ts';
+import type { TestNode } from './http-node.ts';
 import type { Random } from './protocol/mutations.ts';
 import { Digits, type Members, type RandomQueries, type Value } from './random-queries.ts';
+import { until } from './until.ts';
 
 export type Documents = Collection<{ _id: string }>;
 export type NumberType = (text: string) => unknown;

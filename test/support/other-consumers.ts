@@ -5,12 +5,12 @@ import { Partitioners } from 'kafkajs';
 import { GlobalTable, kafkaStreams } from './conformance/global-table.ts';
 import { runWell } from './conformance/program.ts';
 import { confluentKafka, pythonWith } from './conformance/python.ts';
-import { until } from './conformance/until.ts';
 import { InProcessNode } from './in-process-node.ts';
 import type { JavaProgram } from './kafka/java.ts';
 import { type Kafka, kafkaName, orSkip, sharedKafka } from './kafka/kafka.ts';
 import { createTopic, freshTopicName, rawRecords, withAdmin } from './kafka/topics.ts';
 import { nodeNumbers, type SettingsOf, ThreeNodes } from './three-nodes.ts';
+import { until } from './until.ts';
 
 const readTopic = fileURLToPath(new URL('./conformance/read_topic.py', import.meta.url));
 const partitions = [0, 1, 2];

@@ -2,6 +2,7 @@ import { runCli } from './cli-process.ts';
 import type { Kafka } from './kafka/kafka.ts';
 import { rawRecords } from './kafka/topics.ts';
 import type { RunningNode } from './running-node.ts';
+import { until } from './until.ts';
 
 type Reachable = Pick<Kafka, 'brokerList'>;
 
@@ -10,13 +11,12 @@ const oldPrefix = '\0bitacora/';
 /** Makes a conditional write, so that the key's partition gets an owner. */
 export async function createKey(node: RunningNode, key: string, table?: string): Promise<void> {
   const path = `/rpc?key=${key}&value=0${table === undefined ? '' : `&table=${table}`}`;
-  const deadline = AbortSignal.timeout(30_000);
-  for (;;) {
+  await until(async () => {
     const response = await node.fetch(path, { method: 'PUT', headers: { 'if-none-match': '*' } });
     const text = await response.text();
-    if (response.ok) return;
-    if (response.status !== 503 || deadline.aborted) throw new Error(`cannot create ${key}: ${text}`);
-  }
+    if (!response.ok && response.status !== 503) throw new Error(`cannot create ${key}: ${text}`);
+    return response.ok;
+  });
 }
 
 /** The keys of the records that nodes have written for each other into the topic and not deleted, without their prefix. */

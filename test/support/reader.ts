@@ -3,12 +3,12 @@ import { once } from 'node:events';
 import { mkdir, mkdtemp, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { setTimeout as sleep } from 'node:timers/promises';
 import { fileURLToPath } from 'node:url';
 import { expect } from 'chai';
 import { program } from './cli-process.ts';
 import type { Step } from './code-blocks.ts';
 import { freePort } from './kafka/ports.ts';
+import { until } from './until.ts';
 
 const examples = fileURLToPath(new URL('../../examples', import.meta.url));
 
@@ -65,7 +65,7 @@ export class Reader {
     for (const { running, expected } of this.#watches) {
       // These come if the later steps take 15 s.
       const events = () => running.output.replace(/^\{"event":"bookmark".*\n/gm, '');
-      while (linesOf(events()) < linesOf(expected) && running.child.exitCode === null) await sleep(30);
+      await until(() => linesOf(events()) >= linesOf(expected) || running.child.exitCode !== null);
       expect(await this.#shown(events())).to.equal(withoutChance(expected));
     }
   }
@@ -113,16 +113,17 @@ export class Reader {
     if (former !== undefined) await end(former, 'SIGINT');
     const server = await this.#spawn(text, Number(port));
     this.#servers.set(port, server);
-    while (!/ready: |listens at |#token=/.test(server.output)) {
+    await until(() => {
+      if (/ready: |listens at |#token=/.test(server.output)) return true;
       if (server.child.exitCode !== null) throw new Error(`${command} ended:\n${server.output}`);
-      await sleep(30);
-    }
+      return false;
+    });
   }
 
   async #watch(text: string, expected: string): Promise<void> {
     const running = await this.#spawn(text, apiPort);
     this.#watches.push({ running, expected });
-    while (running.output === '' && running.child.exitCode === null) await sleep(30);
+    await until(() => running.output !== '' || running.child.exitCode !== null);
   }
 
   async #spawn(text: string, port: number): Promise<Running> {

@@ -1,10 +1,10 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import { expect } from 'chai';
-import { until } from './conformance/until.ts';
 import type { Kafka } from './kafka/kafka.ts';
 import { createTopic, freshTopicName } from './kafka/topics.ts';
 import { NodeProcess } from './node-process.ts';
 import { nodeNumbers, type SettingsOf, ThreeNodes } from './three-nodes.ts';
+import { patiently, until } from './until.ts';
 
 const partitions = 6;
 const counters = ['a', 'b', 'c', 'd', 'e', 'f'].map((name) => `counter-${name}`);
@@ -93,7 +93,7 @@ class Load {
       await request().catch(async (error: Error) => {
         const restarting = this.#restarting;
         if (restarting !== node) this.failures.push(`at node ${node}, restarting ${restarting}: ${error.message}`);
-        while (this.#restarting === node && !this.#isStopped) await sleep(20);
+        await until(() => this.#restarting !== node || this.#isStopped, patiently);
       });
       // The load must leave a small machine the time to start a node.
       await sleep(5);

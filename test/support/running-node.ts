@@ -1,5 +1,5 @@
-import { pauseAfter } from './conformance/until.ts';
 import { freePort } from './kafka/ports.ts';
+import { patiently, until } from './until.ts';
 
 export interface ReadyStatus {
   readonly status: string;
@@ -84,13 +84,14 @@ export abstract class RunningNode {
     return this;
   }
 
-  /** Asks until the answer is true; an answer that cannot be had counts as false. The test's own time-out is the bound. */
+  /** Asks until the answer is true; an answer that cannot be had counts as false. */
   async until(question: () => Promise<boolean>): Promise<void> {
-    const startedAtMs = performance.now();
-    while (!(await question().catch(() => false))) {
+    const ask = async (): Promise<boolean> => {
+      if (await question().catch(() => false)) return true;
       if (this.hasEnded) throw new Error(`the node ended early:\n${this.output}`);
-      await pauseAfter(startedAtMs, 30);
-    }
+      return false;
+    };
+    await until(ask, { ...patiently, what: String(question) });
   }
 
   /** The value of a metric; `labels` as they stand in the text, e.g. `outcome="hit"`. */

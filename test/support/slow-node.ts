@@ -1,6 +1,6 @@
-import { until } from './conformance/until.ts';
 import { ask } from './http-client.ts';
 import { type NodeOptions, startReadyNode, type TestNode } from './http-node.ts';
+import { until } from './until.ts';
 
 /** A node whose monotonic clock moves only when it is read, by `stepMs`. So a test decides how long queries take. */
 export interface SlowNode extends TestNode {

@@ -1,7 +1,7 @@
 import { Redis } from 'ioredis';
-import { until } from './conformance/until.ts';
 import { freePort } from './kafka/ports.ts';
 import type { NodeKind, RunningNode } from './running-node.ts';
+import { until } from './until.ts';
 
 export const nodeNumbers = [0, 1, 2] as const;
 

@@ -12,12 +12,17 @@ export interface WaitOptions {
   /** Says what is awaited. The default is the source text of the question. */
   readonly what?: string | (() => string);
   readonly timeoutMs?: number;
+  /** Replaces the pause between two questions, for a test that drives a fake clock or goes turn by turn. */
+  readonly pause?: () => unknown;
 }
+
+/** The options for slow work of other processes, in tests whose own limit is longer than the default. */
+export const patiently: WaitOptions = { timeoutMs: 300_000 };
 
 /** Asks until the answer is neither false nor undefined, and returns it. Rejects with a `WaitError` at the deadline. */
 export async function until<T>(
   ask: () => T | false | undefined | Promise<T | false | undefined>,
-  { what = String(ask), timeoutMs = defaultTimeoutMs }: WaitOptions = {},
+  { what = String(ask), timeoutMs = defaultTimeoutMs, pause }: WaitOptions = {},
 ): Promise<T> {
   // Some tests replace `performance.now` and `Date.now`.
   const startMs = process.uptime() * 1_000;
@@ -29,6 +34,28 @@ export async function until<T>(
       throw new WaitError(`Waited ${timeoutMs} ms in vain for ${typeof what === 'string' ? what : what()}`);
     }
     // The pauses grow, because questions take processor time from the work that they wait for.
-    await sleep(Math.min(Math.max(firstPauseMs, waitedMs / 10), longestPauseMs));
+    await (pause ? pause() : sleep(Math.min(Math.max(firstPauseMs, waitedMs / 5), longestPauseMs)));
   }
+}
+
+/** Repeats assertions until they hold. Rejects with their last failure at the deadline. */
+export async function eventually(check: () => unknown, options: WaitOptions = {}): Promise<void> {
+  let failure: unknown;
+  const holds = async (): Promise<boolean> => {
+    try {
+      await check();
+      return true;
+    } catch (error) {
+      failure = error;
+      return false;
+    }
+  };
+  await until(holds, options).catch((error: unknown) => {
+    throw error instanceof WaitError ? failure : error;
+  });
+}
+
+/** A handler for `catch`, where a comparison follows that says more than the `WaitError` does. */
+export function ignoreTimeout(error: unknown): void {
+  if (!(error instanceof WaitError)) throw error;
 }

@@ -2,10 +2,10 @@ import { mkdtemp, readdir, readFile, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect } from 'chai';
-import { until } from '../../support/conformance/until.ts';
 import { freePort } from '../../support/kafka/ports.ts';
 import { createTopic } from '../../support/kafka/topics.ts';
 import { NodeProcess } from '../../support/node-process.ts';
+import { until } from '../../support/until.ts';
 
 const keys = Array.from({ length: 60 }, (_, i) => `key-${i + 10}`);
 const topic = 'flipped';

@@ -4,12 +4,12 @@ import { expect } from 'chai';
 import { CountingLoad, TransactionalLoad } from '../../support/broker/acknowledged-load.ts';
 import { dumpLogSegments } from '../../support/broker/dump-log-segments.ts';
 import { type Tear, tearTail } from '../../support/broker/torn-tail.ts';
-import { until } from '../../support/conformance/until.ts';
 import { kafkajsClient } from '../../support/kafka/client.ts';
 import { EmbeddedBroker } from '../../support/kafka/embedded-broker.ts';
 import { type KafkaTools, kafkaTools } from '../../support/kafka/tools.ts';
 import { createTopic, type RawRecord, rawRecords } from '../../support/kafka/topics.ts';
 import { Random } from '../../support/protocol/mutations.ts';
+import { until } from '../../support/until.ts';
 
 /** `CHAOS_ROUNDS=50` kills so often, `CHAOS_SEED=n` does it with what was random another time. */
 const rounds = Number(process.env.CHAOS_ROUNDS ?? 8);

@@ -9,10 +9,10 @@ import { produceApi } from '../../../src/kafka/protocol/messages/produce.ts';
 import { batchHeaderBytes, readHeader, walkRecords, writeBatch } from '../../../src/kafka/protocol/record-batch.ts';
 import { limitFileSize, needsFileSizeLimits } from '../../support/broker/file-size-limit.ts';
 import { WireClient } from '../../support/broker/wire-client.ts';
-import { until } from '../../support/conformance/until.ts';
 import { kafkajsClient } from '../../support/kafka/client.ts';
 import { EmbeddedBroker } from '../../support/kafka/embedded-broker.ts';
 import { createTopic } from '../../support/kafka/topics.ts';
+import { until } from '../../support/until.ts';
 
 const storageError = 56;
 const notCoordinator = 16;

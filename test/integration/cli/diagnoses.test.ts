@@ -12,12 +12,12 @@ import { systemClock } from '../../../src/runtime/clock.ts';
 import { AccessFile, tokenOf } from '../../support/access-file.ts';
 import { makeCertificate } from '../../support/broker/certificate.ts';
 import { runCli } from '../../support/cli-process.ts';
-import { until } from '../../support/conformance/until.ts';
 import { InProcessNode } from '../../support/in-process-node.ts';
 import { EmbeddedBroker } from '../../support/kafka/embedded-broker.ts';
 import { orSkip } from '../../support/kafka/kafka.ts';
 import { freePort } from '../../support/kafka/ports.ts';
 import { createTopic, produceRaw } from '../../support/kafka/topics.ts';
+import { until } from '../../support/until.ts';
 
 type Environment = Record<string, string>;
 

@@ -1,4 +1,3 @@
-import { setTimeout as sleep } from 'node:timers/promises';
 import { expect } from 'chai';
 import { partitioners } from '../../../src/kafka/partitioner.ts';
 import { CliProcess, outputOf, runCli } from '../../support/cli-process.ts';
@@ -10,6 +9,7 @@ import { createTopic, produceRaw } from '../../support/kafka/topics.ts';
 import { NodeProcess } from '../../support/node-process.ts';
 import type { NodeKind, RunningNode } from '../../support/running-node.ts';
 import { messagesOf } from '../../support/twelve-topics.ts';
+import { eventually, until } from '../../support/until.ts';
 
 interface Problem {
   readonly problem: string;
@@ -53,13 +53,12 @@ describe(`bitacora doctor, on ${kafkaName}`, () => {
 
   /** Asks until the nodes have heard of each other, and this is the only problem. */
   async function only(problem: RegExp, advice: RegExp, how: Parameters<typeof doctor> = []): Promise<void> {
-    const deadline = AbortSignal.timeout(20_000);
-    let problems = await doctor(...how);
-    const isIt = () => problems.length === 1 && problem.test(problems[0]!.problem);
-    while (!isIt() && !deadline.aborted) problems = await sleep(200).then(() => doctor(...how));
-    expect(problems.map((each) => each.problem)).to.have.length(1);
-    expect(problems[0]!.problem).to.match(problem);
-    expect(problems[0]!.advice).to.match(advice);
+    await eventually(async () => {
+      const problems = await doctor(...how);
+      expect(problems.map((each) => each.problem)).to.have.length(1);
+      expect(problems[0]!.problem).to.match(problem);
+      expect(problems[0]!.advice).to.match(advice);
+    });
   }
 
   it('names what is missing: a node and its topic', async () => {
@@ -84,9 +83,11 @@ describe(`bitacora doctor, on ${kafkaName}`, () => {
     await createTopic(kafka, 'logs', { config: { 'cleanup.policy': 'delete', 'max.message.bytes': '2000000' } });
     await start({ KAFKA_TOPIC: 'bitacora' });
     const argv = ['--kafka-topic', 'unwell,late,logs'];
-    let problems = await doctor(argv);
     // The node is ready a moment before others can hear of it.
-    while (problems.some(({ problem }) => problem.startsWith('No node'))) problems = await doctor(argv);
+    const problems = await until(async () => {
+      const found = await doctor(argv);
+      return !found.some(({ problem }) => problem.startsWith('No node')) && found;
+    });
     const settings = problems.map(({ problem }) => /[tT]opic "(\w+)" has ([\w.]+)=/.exec(problem)?.slice(1).join(' '));
     expect(settings).to.have.members([
       'unwell min.insync.replicas',

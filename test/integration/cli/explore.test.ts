@@ -13,15 +13,14 @@ import { tablesMax } from '../../../src/server/explore/open-tables.ts';
 import { options } from '../../../src/server/options.ts';
 import { AccessFile, tokenOf } from '../../support/access-file.ts';
 import { failureOf, outputOf, runCli } from '../../support/cli-process.ts';
-import { until } from '../../support/conformance/until.ts';
 import { Explored } from '../../support/explored.ts';
 import { ask } from '../../support/http-client.ts';
 import { EmbeddedBroker } from '../../support/kafka/embedded-broker.ts';
 import { kafkaName, type OwnKafka, ownKafka } from '../../support/kafka/kafka.ts';
 import { freePort } from '../../support/kafka/ports.ts';
 import { createTopic, deleteTopic, produceRaw, withAdmin } from '../../support/kafka/topics.ts';
-import { waitFor } from '../../support/model/wait.ts';
 import { NodeProcess } from '../../support/node-process.ts';
+import { until } from '../../support/until.ts';
 
 const compacted = { config: { 'cleanup.policy': 'compact' } };
 
@@ -253,7 +252,7 @@ describe(`bitacora explore, on ${kafkaName}`, function () {
     expect(newest.ready).to.equal(true);
     // The oldest records may still be leaving, to make room for the last batch.
     const size = async () => (await explored.tables()).find(({ table }) => table === 'huge')!.keys!;
-    await waitFor('the table to fit', async () => (await size()) <= 768);
+    await until(async () => (await size()) <= 768, { what: 'the table to fit' });
     expect(await size()).to.be.within(1, 768);
   });
 

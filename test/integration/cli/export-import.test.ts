@@ -1,6 +1,7 @@
 import { mkdtemp, readFile, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
+import { setImmediate as nextTurn } from 'node:timers/promises';
 import { fileURLToPath } from 'node:url';
 import { expect } from 'chai';
 import { ExportEncoder } from '../../../src/cli/export-format.ts';
@@ -16,6 +17,7 @@ import {
   produceRaw,
   rawRecords,
 } from '../../support/kafka/topics.ts';
+import { until } from '../../support/until.ts';
 
 const program = fileURLToPath(new URL('../../../dist/cli.js', import.meta.url));
 
@@ -53,7 +55,7 @@ describe(`bitacora export and import on ${kafkaName}`, function () {
   const importTo = (topic: string, ...argv: string[]) => runCli(kafka, ['import', '--topic', topic, ...argv]);
 
   const isCreated = async (topic: string): Promise<void> => {
-    while (!(await outputOf(kafka, ['topics', 'list'])).includes(topic));
+    await until(async () => (await outputOf(kafka, ['topics', 'list'])).includes(topic));
   };
 
   it('copy records and settings', async () => {
@@ -119,7 +121,7 @@ describe(`bitacora export and import on ${kafkaName}`, function () {
     const killed = new CliProcess(kafka, ['import', '--topic', target]);
     killed.child.stdin!.write(bytes.subarray(0, bytes.length / 2));
     await isCreated(target);
-    while ((await rawRecords(kafka, target)).length === 0);
+    await until(async () => (await rawRecords(kafka, target)).length > 0, { pause: nextTurn });
     killed.child.kill('SIGKILL');
     await killed.result();
     expect((await rawRecords(kafka, target)).length).to.be.lessThan(3_000);

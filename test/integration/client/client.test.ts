@@ -5,6 +5,7 @@ import { type Kafka, kafkaName, sharedKafka } from '../../support/kafka/kafka.ts
 import { createTopic, deleteTopic, freshTopicName, openTransaction, rawRecords } from '../../support/kafka/topics.ts';
 import { NodeProcess } from '../../support/node-process.ts';
 import type { NodeKind, RunningNode } from '../../support/running-node.ts';
+import { until } from '../../support/until.ts';
 
 const compacted = { config: { 'cleanup.policy': 'compact' } };
 /** Longer than any test. */
@@ -192,12 +193,10 @@ describe(`the client of nodes on ${kafkaName}`, function () {
         }
       }
     });
-    while (writers.some(({ acknowledged }) => acknowledged.length < 3))
-      await new Promise((resolve) => setTimeout(resolve, 5));
+    await until(() => writers.every(({ acknowledged }) => acknowledged.length >= 3));
     await fault();
     const after = writers.map(({ acknowledged }) => acknowledged.length);
-    while (writers.some(({ acknowledged }, i) => acknowledged.length < after[i]! + 3))
-      await new Promise((resolve) => setTimeout(resolve, 5));
+    await until(() => writers.every(({ acknowledged }, i) => acknowledged.length >= after[i]! + 3));
     isOver = true;
     await Promise.all(running);
     const inLog = (await rawRecords(kafka, topic)).map(({ value }) => value!.toString());

@@ -4,8 +4,9 @@ import { type Kafka, kafkaName, sharedKafka } from '../../support/kafka/kafka.ts
 import { createTopic, freshTopicName, produceRaw, rawRecords } from '../../support/kafka/topics.ts';
 import { makeKafkaLog } from '../../support/kafka-log.ts';
 import { logMembershipCluster } from '../../support/log-membership-rig.ts';
-import { membershipContract, until } from '../../support/membership-contract.ts';
+import { membershipContract } from '../../support/membership-contract.ts';
 import { NodeProcess } from '../../support/node-process.ts';
+import { until } from '../../support/until.ts';
 
 describe(`log membership on ${kafkaName}`, () => {
   let kafka: Kafka;

@@ -11,15 +11,14 @@ import {
   swapUnderReads,
   tableAt,
 } from '../../support/configured-nodes.ts';
-import { until } from '../../support/conformance/until.ts';
 import { EventStream } from '../../support/event-stream.ts';
 import { InProcessNode } from '../../support/in-process-node.ts';
 import { type Kafka, kafkaName, sharedKafka } from '../../support/kafka/kafka.ts';
 import { freePort } from '../../support/kafka/ports.ts';
 import { createTopic, freshTopicName, produceRaw, rawRecords, withAdmin } from '../../support/kafka/topics.ts';
-import { waitFor } from '../../support/model/wait.ts';
 import { RedisClient } from '../../support/redis/redis-rig.ts';
 import type { RunningNode } from '../../support/running-node.ts';
+import { until } from '../../support/until.ts';
 
 const json = async (response: Promise<Response>) => (await (await response).json()) as Record<string, unknown>;
 const get = (node: RunningNode, query = 'key=k0') => json(node.fetch(`/rpc?${query}`));
@@ -49,7 +48,7 @@ describe(`tables of a CONFIG_FILE that changes, on ${kafkaName}`, function () {
       (await rawRecords(kafka, `${nodes.clusterName}-members`)).some(({ key }) => String(key).includes('table/')),
     );
   const waitsFor = (node: RunningNode, reason: RegExp) =>
-    waitFor(`${reason}`, async () => reason.test((await node.status()).reason ?? ''));
+    until(async () => reason.test((await node.status()).reason ?? ''), { what: `${reason}` });
 
   it('are swapped and swapped back under reads, also with reader threads', async () => {
     await swapUnderReads(kafka, 5_000, [{}, { READ_THREADS: '1' }, {}]);

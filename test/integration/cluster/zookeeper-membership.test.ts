@@ -4,8 +4,9 @@ import { ZookeeperMembership } from '../../../src/cluster/membership/zookeeper/z
 import { systemClock } from '../../../src/runtime/clock.ts';
 import type { FatalError } from '../../../src/runtime/errors.ts';
 import { freePort } from '../../support/kafka/ports.ts';
-import { membershipContract, until, WatchedMember } from '../../support/membership-contract.ts';
+import { membershipContract, WatchedMember } from '../../support/membership-contract.ts';
 import { keepingLogger } from '../../support/replica-rig.ts';
+import { until } from '../../support/until.ts';
 import { CuttableProxy } from '../../support/zookeeper/cuttable-proxy.ts';
 import { RawClient } from '../../support/zookeeper/raw-client.ts';
 import { type OwnZookeeper, ownZookeeper } from '../../support/zookeeper/zookeeper.ts';

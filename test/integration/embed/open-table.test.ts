@@ -14,11 +14,11 @@ import {
   type TopicTable,
   UndecodableError,
 } from '../../../src/embed/embed.ts';
-import { until } from '../../support/conformance/until.ts';
 import { kafkaName, sharedKafka, type Kafka as TestKafka } from '../../support/kafka/kafka.ts';
 import { createTopic, freshTopicName, produceRaw } from '../../support/kafka/topics.ts';
 import { NodeProcess } from '../../support/node-process.ts';
 import { registered, scriptedRegistry } from '../../support/scripted-registry.ts';
+import { until } from '../../support/until.ts';
 
 interface Profile {
   readonly name: string;
@@ -97,7 +97,7 @@ describe(`openTable on ${kafkaName}`, () => {
     expect([here.get('gone'), here.get('none'), here.size]).to.deep.equal([undefined, undefined, 1]);
     const { partition, offset } = await here.put('1', { name: 'Eva' });
     expect(here.get('1')).to.deep.include({ value: { name: 'Eva' }, partition, offset });
-    while (there.get('1')?.value.name !== 'Eva') await sleep(10);
+    await until(() => there.get('1')?.value.name === 'Eva');
     await here.delete('1');
     expect(here.has('1')).to.equal(false);
   });
@@ -132,7 +132,7 @@ describe(`openTable on ${kafkaName}`, () => {
     expect(String(made.get('a')?.value)).to.equal('bytes');
     await profiles.put('1', { name: 'Ana' }, { ttlMs: 3_000 });
     expect(profiles.has('1')).to.equal(true);
-    while (profiles.has('1')) await sleep(10);
+    await until(() => !profiles.has('1'));
     await Promise.all([profiles.close(), made.close()]);
     expect(() => profiles.get('1')).to.throw('shutting_down');
   });

@@ -12,6 +12,7 @@ import { chain } from '../../support/embed/chain.mjs';
 import { type Kafka, kafkaName, sharedKafka } from '../../support/kafka/kafka.ts';
 import { createTopic, freshTopicName, rawRecords } from '../../support/kafka/topics.ts';
 import { Random } from '../../support/protocol/mutations.ts';
+import { until } from '../../support/until.ts';
 
 const seed = Number(process.env.FAULT_SEED ?? Date.now() % 2 ** 31);
 /** Of all members together. */
@@ -85,7 +86,7 @@ describe(`replicate on ${kafkaName}`, function () {
     let started = 0;
     const start = () => new Member(kafka, topic, `m${started++}`, results);
     members.push(start());
-    while (results.size === 0) await sleep(20);
+    await until(() => results.size !== 0);
     members.push(start(), start());
     while (results.size < proposalsMin) {
       await sleep(200 + random.below(1_000));

@@ -11,7 +11,6 @@ import {
   string,
   type Topology,
 } from '../../../src/embed/embed.ts';
-import { until } from '../../support/conformance/until.ts';
 import { type Kafka, kafkaName, sharedKafka } from '../../support/kafka/kafka.ts';
 import {
   abortedTransaction,
@@ -22,6 +21,7 @@ import {
   rawRecords,
   withAdmin,
 } from '../../support/kafka/topics.ts';
+import { until } from '../../support/until.ts';
 
 interface Order {
   readonly customer: string;

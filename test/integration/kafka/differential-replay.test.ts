@@ -11,6 +11,7 @@ import { type KafkaTools, kafkaTools } from '../../support/kafka/tools.ts';
 import { createTopic, freshTopicName, produceRaw, rawRecords, type TopicOptions } from '../../support/kafka/topics.ts';
 import { makeKafkaLog } from '../../support/kafka-log.ts';
 import { CollectingReader, type ReadRecord } from '../../support/read-log.ts';
+import { patiently, until } from '../../support/until.ts';
 import { readOnlyLog } from '../../support/wire/read-only-log.ts';
 
 const codecs = ['None', 'GZIP', 'Snappy', 'LZ4', 'ZSTD'] as const;
@@ -214,19 +215,20 @@ describe(`differential replay of ${kafkaName}`, () => {
       await sleep(150);
     }
     // Each further record closes the segment before it; the cleaner does the rest.
-    for (;;) {
+    const tick = async (): Promise<void> => {
       await produceRaw(kafka, topic, [{ key: 'tick', value: null }]);
       await sleep(200);
-      if ((await rawRecords(kafka, topic)).length < 40) break;
-    }
+    };
+    await tick();
+    await until(async () => (await rawRecords(kafka, topic)).length < 40, { ...patiently, pause: tick });
     // The cleaner goes on: only readings between two equal ones are of the same log.
     const tools = await kafkaTools(this);
-    for (;;) {
+    const readings = await until(async () => {
       const direct = await readDirectly(topic);
       const others = [await readByKafkajs(topic), await readByJava(tools, topic, 'read_committed', direct.length)];
-      if ((await readDirectly(topic)).join() !== direct.join()) continue;
-      return expect(others).to.deep.equal([direct, direct]);
-    }
+      return (await readDirectly(topic)).join() === direct.join() && { direct, others };
+    }, patiently);
+    expect(readings.others).to.deep.equal([readings.direct, readings.direct]);
   });
 });
 

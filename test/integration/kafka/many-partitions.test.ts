@@ -9,6 +9,7 @@ import { systemClock as clock } from '../../../src/runtime/clock.ts';
 import { kafkaName, sharedKafka } from '../../support/kafka/kafka.ts';
 import { createTopic, freshTopicName } from '../../support/kafka/topics.ts';
 import { silentLogger as logger } from '../../support/kafka-log.ts';
+import { until } from '../../support/until.ts';
 
 const numbers = Array.from({ length: 40 }, (_, partition) => partition);
 
@@ -49,20 +50,13 @@ describe(`fetch sessions: ${kafkaName}`, () => {
     const from = numbers.map(() => ({ offset: 0, leaderEpoch: -1 }));
     const options = { brokers, topic, topicId: undefined, groupId: undefined, from, handler, clock, logger };
     const reader = new TopicReader({ ...options, isolation: 'read_committed' }, stats);
-    const untilRead = async (count: number): Promise<void> => {
-      const deadlineMs = clock.monotonicMs() + 30_000;
-      while (offsets.flat().length < count) {
-        if (clock.monotonicMs() > deadlineMs) expect.fail(`the reader did not deliver ${count} records`);
-        await new Promise((resolve) => setTimeout(resolve, 2));
-      }
-    };
     try {
       await Promise.all(numbers.map(append));
-      await untilRead(numbers.length);
+      await until(() => offsets.flat().length >= numbers.length);
       const before = { ...stats };
       for (const partition of numbers) {
         await append(partition);
-        await untilRead(numbers.length + partition + 1);
+        await until(() => offsets.flat().length >= numbers.length + partition + 1);
       }
       expect(offsets).to.deep.equal(numbers.map(() => [0, 1]));
       // An answer that names all 40 partitions has 1,500 bytes.

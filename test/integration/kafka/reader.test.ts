@@ -9,6 +9,7 @@ import { type Kafka, kafkaName, sharedKafka } from '../../support/kafka/kafka.ts
 import { abortedTransaction, createTopic, freshTopicName, produceRaw } from '../../support/kafka/topics.ts';
 import { CollectingReader } from '../../support/read-log.ts';
 import { keepingLogger } from '../../support/replica-rig.ts';
+import { until } from '../../support/until.ts';
 import { readOnlyLog } from '../../support/wire/read-only-log.ts';
 
 const mebibyte = 1024 * 1024;
@@ -38,9 +39,6 @@ describe(`the topic reader on ${kafkaName}`, function () {
     reader = undefined;
   });
 
-  const until = async (condition: () => boolean): Promise<void> => {
-    while (!condition()) await sleep(20);
-  };
   const keys = (): string[] => reader!.records.map(({ key }) => `${key}`);
 
   it('reaches the end of a partition whose tail is an aborted transaction', async () => {
@@ -73,7 +71,7 @@ describe(`the topic reader on ${kafkaName}`, function () {
     reader = new CollectingReader(readOnlyLog(kafka, topic), [0]);
     await reader.reach([1]);
     await admin.deleteTopics({ topics: [topic] });
-    while ((await admin.listTopics()).includes(topic)) await sleep(50);
+    await until(async () => !(await admin.listTopics()).includes(topic));
     // A broker may go on with the deletion for a moment, and refuse the name until then.
     await createTopic(kafka, topic).catch(() => sleep(2_000).then(() => createTopic(kafka, topic)));
     await produceRaw(kafka, topic, [{ key: 'new', value: '2' }]);

@@ -1,12 +1,12 @@
 import { expect } from 'chai';
 import { apis } from '../../../src/kafka/connection/apis.ts';
 import type { Log } from '../../../src/kafka/log.ts';
-import { until } from '../../support/conformance/until.ts';
 import { brokersOf, fenced, send } from '../../support/kafka/epochs.ts';
 import { type Kafka, kafkaName, onKafkaOnly, ownKafka, sharedKafka } from '../../support/kafka/kafka.ts';
 import { createTopic, freshTopicName, openTransaction, produceRaw, rawRecords } from '../../support/kafka/topics.ts';
 import { makeKafkaLog } from '../../support/kafka-log.ts';
 import { NodeProcess } from '../../support/node-process.ts';
+import { until } from '../../support/until.ts';
 
 describe(`taking a partition over on ${kafkaName}`, () => {
   let kafka: Kafka;

@@ -19,6 +19,7 @@ import { type Kafka, kafkaName, orSkip, sharedKafka } from '../../support/kafka/
 import { freePort } from '../../support/kafka/ports.ts';
 import { createTopic, freshTopicName, produceRaw } from '../../support/kafka/topics.ts';
 import { silentLogger } from '../../support/kafka-log.ts';
+import { until } from '../../support/until.ts';
 
 function brokersOf(brokerList: string, security: { tls?: TlsSettings; sasl?: SaslSettings } = {}): Brokers {
   return new Brokers({
@@ -81,11 +82,13 @@ describe(`the wire client: ${kafkaName}`, () => {
 
   it('finds the coordinator of a group', async () => {
     // A broker that has just started takes a moment to create the topic that groups are kept in.
-    for (;;) {
+    const coordinator = await until(async () => {
       const found = await brokers.coordinator(freshTopicName('group')).catch((error: Error) => error);
-      if (typeof found === 'number') return expect((await brokers.node(found)).isClosed).to.equal(false);
+      if (typeof found === 'number') return found;
       expect(found.message).to.match(/COORDINATOR_(NOT_AVAILABLE|LOAD_IN_PROGRESS)/);
-    }
+      return false;
+    });
+    expect((await brokers.node(coordinator)).isClosed).to.equal(false);
   });
 
   it('takes an answer of several MiB whole, again and again, and questions meanwhile', async () => {

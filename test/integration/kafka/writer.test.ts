@@ -9,6 +9,7 @@ import { systemClock } from '../../../src/runtime/clock.ts';
 import { type Kafka, kafkaName, sharedKafka } from '../../support/kafka/kafka.ts';
 import { createTopic, freshTopicName, rawRecords } from '../../support/kafka/topics.ts';
 import { silentLogger } from '../../support/kafka-log.ts';
+import { until } from '../../support/until.ts';
 
 const record = (key: string, value: string | null = 'v'): AppendRecord => ({
   partition: 0,
@@ -41,7 +42,7 @@ describe(`the partition writer: ${kafkaName}`, () => {
     const writer = writerOf(0);
     expect((await writer.send([record('early')])).kind).to.equal('not-sent');
     await createTopic(kafka, topic);
-    while ((await writer.send([record('a'), record('b', null)])).kind !== 'appended');
+    await until(async () => (await writer.send([record('a'), record('b', null)])).kind === 'appended');
     expect(await writer.send([record('c', '')])).to.deep.equal({
       kind: 'appended',
       baseOffset: 2,

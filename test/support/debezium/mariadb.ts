@@ -3,10 +3,10 @@ import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir, userInfo } from 'node:os';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
-import { until } from '../conformance/until.ts';
 import { killServer, killWhenThisProcessDies } from '../kafka/java.ts';
 import { freePort } from '../kafka/ports.ts';
 import { Unavailable } from '../kafka/unavailable.ts';
+import { until } from '../until.ts';
 
 const run = promisify(execFile);
 const serverProgram = '/usr/sbin/mariadbd';

@@ -4,10 +4,10 @@ import { chown, mkdtemp, readdir, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
-import { until } from '../conformance/until.ts';
 import { killWhenThisProcessDies } from '../kafka/java.ts';
 import { freePort } from '../kafka/ports.ts';
 import { Unavailable } from '../kafka/unavailable.ts';
+import { until } from '../until.ts';
 
 const run = promisify(execFile);
 const debianFolder = '/usr/lib/postgresql';

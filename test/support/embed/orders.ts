@@ -1,9 +1,9 @@
-import { setTimeout as sleep } from 'node:timers/promises';
 import { isDeepStrictEqual } from 'node:util';
 import { json, Kafka, openTable, type TopicTable } from '../../../src/embed/embed.ts';
 import { partitioners } from '../../../src/kafka/partitioner.ts';
 import type { Reachable } from '../kafka/client.ts';
 import { Random } from '../protocol/mutations.ts';
+import { ignoreTimeout, until } from '../until.ts';
 
 const customers = 10_000;
 const together = 20_000;
@@ -45,13 +45,14 @@ export class Orders {
 
   /** The results that customers have in the table, as soon as they are right, or after `timeoutMs`. */
   async settled(table: TopicTable<number>, timeoutMs: number): Promise<Record<string, number>> {
-    const deadlineMs = performance.now() + timeoutMs;
-    for (;;) {
-      const found: Record<string, number> = {};
+    let found: Record<string, number> = {};
+    const areRight = async (): Promise<boolean> => {
+      found = {};
       for await (const [customer, { value }] of table.entries()) found[customer] = value;
-      if (performance.now() > deadlineMs || isDeepStrictEqual(found, this.spent)) return found;
-      await sleep(100);
-    }
+      return isDeepStrictEqual(found, this.spent);
+    };
+    await until(areRight, { timeoutMs }).catch(ignoreTimeout);
+    return found;
   }
 
   close(): Promise<void> {

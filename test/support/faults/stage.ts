@@ -8,6 +8,7 @@ import { freePort } from '../kafka/ports.ts';
 import { addPartitions, freshTopicName, rawRecords } from '../kafka/topics.ts';
 import { NodeProcess } from '../node-process.ts';
 import type { Build } from '../release.ts';
+import { patiently, until } from '../until.ts';
 import { brokenPromises, type LogRecord, type NodeState } from './checker.ts';
 import { noteCheckedWrites } from './fault-run.ts';
 import { isWrite, type Operation } from './history.ts';
@@ -16,7 +17,6 @@ import { Workload, type WorkloadOptions } from './workload.ts';
 
 const nodeCount = 3;
 const partitionsAtFirst = 3;
-const retryMs = 100;
 
 export interface StageOptions {
   readonly cluster: KafkaCluster;
@@ -155,7 +155,7 @@ export class Stage {
         }),
       );
     // It exists until the brokers have forgotten it.
-    while (!(await create())) await sleep(retryMs);
+    await until(create, patiently);
     await this.cluster.inSync(topic);
   }
 

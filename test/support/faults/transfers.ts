@@ -1,6 +1,7 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import { Redis } from 'ioredis';
 import { Random } from '../protocol/mutations.ts';
+import { patiently, until } from '../until.ts';
 import { outcomeOf } from './counters.ts';
 
 /** The keys of a bank have its name as their tag, so they share a partition. */
@@ -74,9 +75,9 @@ export class Transfers {
   async isServed(count = 3): Promise<void> {
     this.#served.clear();
     const pairs = this.#ports.length * banks.length;
-    while (!this.#isStopped && [...this.#served.values()].filter((each) => each >= count).length < pairs) {
-      await Promise.race([sleep(pauseMs), this.#working]);
-    }
+    const isServed = () => [...this.#served.values()].filter((each) => each >= count).length >= pairs;
+    const pause = () => Promise.race([sleep(pauseMs), this.#working]);
+    await until(() => this.#isStopped || isServed(), { ...patiently, pause });
   }
 
   async stop(): Promise<void> {

@@ -2,6 +2,7 @@ import { Agent } from 'node:http';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { ask, type Answer as HttpAnswer } from '../http-client.ts';
 import { Random } from '../protocol/mutations.ts';
+import { patiently, until } from '../until.ts';
 import { CounterClient, type CounterKind } from './counters.ts';
 import type { Answer, Operation, ReadConsistency } from './history.ts';
 
@@ -31,7 +32,6 @@ const pauseAfterFailureMs = 50;
 /** Keys that all clients use at the same time, replaced by others after so many steps: short histories are checked quickly. */
 const sharedKeys = 12;
 const sharedKeySteps = 25;
-const pollIntervalMs = 50;
 
 const burstSize = 10;
 /** All clients use the same few counters, and go on to others after so many bursts. */
@@ -97,17 +97,20 @@ export class Workload {
     const nodes = [...this.#options.nodes.keys()].filter((node) => !this.avoided.has(node));
     const missing = new Set(nodes.flatMap((node) => wanted.map((each) => `${node} ${each}`)));
     const sinceUs = nowUs();
-    for (let next = this.#history.length; missing.size > 0; await sleep(pollIntervalMs)) {
+    let next = this.#history.length;
+    const areAllSeen = (): boolean => {
       for (; next < this.#history.length; next += 1) {
         const operation = this.#history[next]!;
         if (operation.calledUs >= sinceUs) missing.delete(`${operation.node} ${name(operation)}`);
       }
-    }
+      return missing.size === 0;
+    };
+    await until(areAllSeen, { ...patiently, what: () => [...missing].join(', ') });
   }
 
   /** Resolves once so many values have been acknowledged. */
   async writes(count: number): Promise<void> {
-    while (this.written < count) await sleep(pollIntervalMs);
+    await until(() => this.written >= count, patiently);
   }
 
   /** Resolves with the history when every request has been answered. */

@@ -1,6 +1,6 @@
-import { setTimeout as sleep } from 'node:timers/promises';
 import type { Admin, KafkaConfig, PartitionMetadata } from 'kafkajs';
 import type { Context } from 'mocha';
+import { patiently, until } from '../until.ts';
 import { kafkajsClient, lacksLeader } from './client.ts';
 import { clusterFile, serverSettingsOf } from './compose.ts';
 import { runJava, tryJava } from './java-host.ts';
@@ -13,7 +13,6 @@ const brokerIds = [1, 2, 3] as const;
 /** In lists of controllers, such an address has an id before it and a disk's id behind. */
 const listedAddress = /,(?:\d+@)?((?:kafka|controller)\d:\d+)(?::[\w-]+)?/g;
 const serviceAddress = /\b(?:kafka|controller)\d:\d+\b/g;
-const pollIntervalMs = 100;
 /** The jars may have to be downloaded first. */
 const launchTimeoutMs = 300_000;
 
@@ -193,7 +192,10 @@ export class KafkaCluster {
 
   async #hasController(): Promise<void> {
     const args = ['--bootstrap-controller', this.controller.brokerList, 'describe', '--status'];
-    while ((await tryJava({ main: 'org.apache.kafka.tools.MetadataQuorumCommand' }, args)).exitCode !== 0);
+    await until(
+      async () => (await tryJava({ main: 'org.apache.kafka.tools.MetadataQuorumCommand' }, args)).exitCode === 0,
+      patiently,
+    );
   }
 
   async #findPort(service: string): Promise<void> {
@@ -219,6 +221,6 @@ export class KafkaCluster {
   /** Asks again and again until the answer is true; one that cannot be had counts as false. The test's time-out is the bound. */
   async #poll(question: (admin: Admin) => Promise<boolean>): Promise<void> {
     const config = { retry: { retries: 0 } };
-    while (!(await this.admin(question, config).catch(() => false))) await sleep(pollIntervalMs);
+    await until(() => this.admin(question, config).catch(() => false), patiently);
   }
 }

@@ -1,7 +1,7 @@
 import { randomUUID } from 'node:crypto';
 import { setTimeout as delay } from 'node:timers/promises';
 import { type Admin, type EachBatchPayload, type IHeaders, type Message, Partitioners } from 'kafkajs';
-import { until } from '../conformance/until.ts';
+import { until } from '../until.ts';
 import { kafkajsClient, type Reachable } from './client.ts';
 import { type Kafka, onTeardown } from './kafka.ts';
 

@@ -3,7 +3,7 @@ import { createInterface } from 'node:readline';
 import { Redis } from 'ioredis';
 import { type Client, connect } from '../../../src/client/client.ts';
 import { type Answer, ask, encodeBytes } from '../http-client.ts';
-import { waitFor } from './wait.ts';
+import { until } from '../until.ts';
 
 export interface Ports {
   readonly http: number;
@@ -55,12 +55,12 @@ export class Doors {
       ...(body && { body: JSON.stringify(body) }),
     };
     let last: Answer;
-    return waitFor(
-      () => `${method} ${target} to get more than ${last.text}`,
+    return until(
       async () => {
         last = await ask({ port: this.ports.http }, method, target, parts);
         return last.status !== 503 && last;
       },
+      { what: () => `${method} ${target} to get more than ${last.text}` },
     );
   }
 

@@ -1,9 +1,9 @@
 import { isDeepStrictEqual } from 'node:util';
 import { contentOf, type LiveResult, LiveStream } from '../live-stream.ts';
+import { ignoreTimeout, until } from '../until.ts';
 import type { Doors } from './doors.ts';
 import { liveQueries } from './links.ts';
 import { collected } from './readers.ts';
-import { ignoreTimeout, waitFor } from './wait.ts';
 import type { Library, World } from './world.ts';
 
 /** A node charges a run with all that this process does meanwhile, and then rests four times as long. On a loaded machine, that takes many seconds. */
@@ -115,7 +115,7 @@ export async function lastingDifferences(client: LiveClient): Promise<string[]> 
     differences = await client.differences();
     return differences.length === 0;
   };
-  await waitFor(client.name, isSettled, settleWithinMs).catch(ignoreTimeout);
+  await until(isSettled, { what: client.name, timeoutMs: settleWithinMs }).catch(ignoreTimeout);
   return differences;
 }
 

@@ -1,4 +1,5 @@
 import { Random } from '../protocol/mutations.ts';
+import { ignoreTimeout, until } from '../until.ts';
 import type { Query, WatchEvent } from './doors.ts';
 import { collected } from './readers.ts';
 import { type KeySpace, keySpaces, type RightsCase } from './rights-cases.ts';
@@ -20,7 +21,6 @@ import { comparable, difference, pages } from './rights-responses.ts';
 import { cities, foreignItems, items, linksOfTwins, recordsOfTwins, Twin, unkept } from './rights-tables.ts';
 import { shuffled } from './seeds.ts';
 import type { Stage } from './stage.ts';
-import { ignoreTimeout, waitFor } from './wait.ts';
 import { shownKey } from './world.ts';
 
 /** One watch, at both tables. */
@@ -175,7 +175,7 @@ class RightsRun {
       }
     }
     const isOpen = (heard: readonly WatchEvent[]) => heard.some(({ event }) => event === 'synced' || event === 'error');
-    await waitFor('the watches to begin', () => this.#watches.every(({ events }) => events.every(isOpen)));
+    await until(() => this.#watches.every(({ events }) => events.every(isOpen)), { what: 'the watches to begin' });
   }
 
   /** Checks that the token's writes change no row that it cannot spell with a prefix. */
@@ -257,7 +257,7 @@ class RightsRun {
     const haveHeard = (): boolean =>
       this.#watches.some(({ events }) => events[0]!.some(({ event, key }) => event === 'delete' && key === left));
     const areSettled = (): boolean => haveHeard() && this.#watches.every(areEqual);
-    await waitFor('the watches', areSettled, settleWithinMs).catch(ignoreTimeout);
+    await until(areSettled, { what: 'the watches', timeoutMs: settleWithinMs }).catch(ignoreTimeout);
     if (!haveHeard()) this.faults.push(`FAULT no watch has heard that ${left} was deleted`);
     for (const { name, events } of this.#watches) this.#compare(name, events.map(byKey));
   }

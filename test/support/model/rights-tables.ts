@@ -1,13 +1,13 @@
 import type { Message } from 'kafkajs';
 import { encodeBytes } from '../http-client.ts';
 import type { Random } from '../protocol/mutations.ts';
+import { until } from '../until.ts';
 import { Cluster } from './cluster.ts';
 import { hasIndexes } from './readers.ts';
 import type { KeySpace, RightsCase } from './rights-cases.ts';
 import { shuffled } from './seeds.ts';
 import type { Stage } from './stage.ts';
 import { Topic } from './topic.ts';
-import { waitFor } from './wait.ts';
 
 /** The items of the token's keys, by their part in a run. */
 export const items = {
@@ -154,7 +154,7 @@ export class Twin {
     await this.links.produce(links);
     await cluster.start(shard ? [0, 1] : [0]);
     for (const number of cluster.numbers) {
-      await waitFor('the indexes', () => hasIndexes(cluster.doors(number)));
+      await until(() => hasIndexes(cluster.doors(number)), { what: 'the indexes' });
     }
   }
 

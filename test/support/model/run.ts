@@ -1,4 +1,5 @@
 import { join } from 'node:path';
+import { ignoreTimeout, until } from '../until.ts';
 import { Comparison } from './comparison.ts';
 import { foreignPut, foreignSteps } from './foreign-steps.ts';
 import { compareIncludedKeys } from './includes.ts';
@@ -12,7 +13,6 @@ import { shuffled } from './seeds.ts';
 import type { Stage } from './stage.ts';
 import type { Step } from './step.ts';
 import { note, shown, type Value } from './value-kinds.ts';
-import { ignoreTimeout, waitFor } from './wait.ts';
 import { compareWatchers, type Watcher, watchLibrary, watchNode } from './watchers.ts';
 import { World } from './world.ts';
 
@@ -88,14 +88,15 @@ class Run {
     for (const row of rows.filter((each) => model.get(each).mayReturn)) await this.#takePlainStep(row);
     const isBuried = (row: Row): boolean => model.get(row).value !== undefined || world.keptValuesOf(row).length === 0;
     const areBuried = async (): Promise<boolean> => (await world.topic.read()) && rows.every(isBuried);
-    if (world.scenario.expiry) await waitFor('tombstones', areBuried, sweptWithinMs).catch(ignoreTimeout);
+    if (world.scenario.expiry)
+      await until(areBuried, { what: 'tombstones', timeoutMs: sweptWithinMs }).catch(ignoreTimeout);
   }
 
   /** Compares all watchers with the model, and all reads at the nodes with these numbers. */
   async check(moment: string, numbers = [this.#world.random.pick(this.#world.cluster.numbers)]): Promise<void> {
     const world = this.#world;
     await world.catchUp();
-    for (const number of numbers) await waitFor('the indexes', () => hasIndexes(world.cluster.doors(number)));
+    for (const number of numbers) await until(() => hasIndexes(world.cluster.doors(number)), { what: 'the indexes' });
     await readEverything(world, numbers);
     const watched = [...this.#watchers].map(([at, all]) =>
       compareWatchers(world, all, at === 'library' ? undefined : at),
@@ -112,10 +113,13 @@ class Run {
     await load(world, world.random.pick(world.rows), { toTopic: true, sync: false });
     world.serveTopic();
     for (const number of cluster.numbers) {
-      await waitFor(`node ${number} to swap`, async () => {
-        const { topic, swap } = await tableAt(cluster.doors(number));
-        return topic === world.topic.name && swap === undefined;
-      });
+      await until(
+        async () => {
+          const { topic, swap } = await tableAt(cluster.doors(number));
+          return topic === world.topic.name && swap === undefined;
+        },
+        { what: `node ${number} to swap` },
+      );
     }
     await this.#openLibrary();
     await this.check('after a swap');
@@ -147,7 +151,7 @@ class Run {
       for (const keptBy of cluster.numbers) compare.count((await tableAt(cluster.doors(keptBy))).keys, { keptBy });
       return wrongCounts === 0 && entries.every(({ partition, offset }) => offset >= starts[partition]!);
     };
-    await waitFor('old records to go', isGone, sweptWithinMs).catch(ignoreTimeout);
+    await until(isGone, { what: 'old records to go', timeoutMs: sweptWithinMs }).catch(ignoreTimeout);
     await this.check('after retention');
   }
 

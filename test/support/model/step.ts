@@ -1,7 +1,7 @@
+import { until } from '../until.ts';
 import type { Row } from './key-kinds.ts';
 import type { State } from './model.ts';
 import { shown, type Value } from './value-kinds.ts';
-import { waitFor } from './wait.ts';
 import { longTtlMs, shortTtlMs, type World } from './world.ts';
 import type { Write } from './writers.ts';
 
@@ -36,7 +36,7 @@ export function described({ value, ttlMs }: Write): string {
 /** Resolves when the values of these acknowledged writes have expired, if they do so soon. */
 export async function outlive(writes: readonly Write[]): Promise<void> {
   const endMs = Date.now() + shortTtlMs;
-  if (writes.some(({ ttlMs }) => ttlMs === shortTtlMs)) await waitFor('an expiry', () => Date.now() > endMs);
+  if (writes.some(({ ttlMs }) => ttlMs === shortTtlMs)) await until(() => Date.now() > endMs, { what: 'an expiry' });
 }
 
 /** Tells the model of acknowledged writes that take effect in their order. */

@@ -8,10 +8,10 @@ import { freePort } from '../kafka/ports.ts';
 import { createTopic, produceRaw, rawRecords } from '../kafka/topics.ts';
 import { NodeProcess } from '../node-process.ts';
 import { Random } from '../protocol/mutations.ts';
+import { until } from '../until.ts';
 import { shuffled } from './seeds.ts';
 import type { Stage } from './stage.ts';
 import { SwapHistory } from './swap-history.ts';
-import { waitFor } from './wait.ts';
 
 export interface SwapScenario {
   /** Whether nodes find each other by a list, and not by heartbeats. */
@@ -160,7 +160,10 @@ class SwapRun {
       const last = this.history.lastWrites.get(number);
       return last?.topic === topic && last.sentMs > sinceMs;
     };
-    await waitFor(`all nodes to take writes to ${topic}`, () => numbers.every(takesWrites), settleWithinMs);
+    await until(() => numbers.every(takesWrites), {
+      what: `all nodes to take writes to ${topic}`,
+      timeoutMs: settleWithinMs,
+    });
   }
 
   #note(event: string): void {

@@ -3,8 +3,8 @@ import type { Log } from '../../../src/kafka/log.ts';
 import { kafkajsClient } from '../kafka/client.ts';
 import { makeKafkaLog } from '../kafka-log.ts';
 import { CollectingReader, type ReadRecord } from '../read-log.ts';
+import { until } from '../until.ts';
 import type { Stage } from './stage.ts';
-import { waitFor } from './wait.ts';
 
 type Settings = Readonly<Record<string, string>>;
 
@@ -58,7 +58,9 @@ export class Topic {
     );
     const { positions } = this.#reader;
     const ends = await this.#log.highWatermarks();
-    await waitFor(`the end of ${this.name}`, () => ends.every((end, partition) => positions[partition]! >= end));
+    await until(() => ends.every((end, partition) => positions[partition]! >= end), {
+      what: `the end of ${this.name}`,
+    });
     return ends;
   }
 
@@ -74,14 +76,19 @@ export class Topic {
   /** Resolves when the broker has removed all overwritten records and all tombstones. */
   async compact(): Promise<void> {
     await this.#configure({ ...this.#settings, ...compactAtOnce });
-    await waitFor(`the compaction of ${this.name}`, async () => {
-      // The broker looks at a partition again only if it has new records.
-      const partitions = new Set(this.records.filter(({ value }) => value === null).map(({ partition }) => partition));
-      if (partitions.size === 0) return true;
-      await this.produce([...partitions].map((partition) => ({ key: Topic.filler, value: null, partition })));
-      await this.#readAgain();
-      return this.records.every(({ key, value }) => value !== null || key!.equals(Topic.filler));
-    });
+    await until(
+      async () => {
+        // The broker looks at a partition again only if it has new records.
+        const partitions = new Set(
+          this.records.filter(({ value }) => value === null).map(({ partition }) => partition),
+        );
+        if (partitions.size === 0) return true;
+        await this.produce([...partitions].map((partition) => ({ key: Topic.filler, value: null, partition })));
+        await this.#readAgain();
+        return this.records.every(({ key, value }) => value !== null || key!.equals(Topic.filler));
+      },
+      { what: `the compaction of ${this.name}` },
+    );
     await this.#configure(this.#settings);
   }
 

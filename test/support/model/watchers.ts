@@ -1,8 +1,8 @@
+import { ignoreTimeout, until } from '../until.ts';
 import { Comparison, type Selection } from './comparison.ts';
 import type { Row } from './key-kinds.ts';
 import { textOf } from './readers.ts';
 import type { Value } from './value-kinds.ts';
-import { ignoreTimeout, waitFor } from './wait.ts';
 import type { World } from './world.ts';
 
 const settleWithinMs = 8_000;
@@ -132,7 +132,9 @@ export async function compareWatchers(world: World, watchers: readonly Watcher[]
     watcher.compareWith(new Comparison(world, () => complaints++), watcher.kept);
     return watcher.failure !== undefined || (watcher.isSynced && complaints === 0);
   };
-  await waitFor('the watchers', () => watchers.every(isSettled), settleWithinMs).catch(ignoreTimeout);
+  await until(() => watchers.every(isSettled), { what: 'the watchers', timeoutMs: settleWithinMs }).catch(
+    ignoreTimeout,
+  );
   for (const watcher of watchers) {
     const failure = watcher.failure ?? (watcher.isSynced ? undefined : 'it has not got "synced"');
     if (failure === undefined) watcher.compareWith(Comparison.of(world, watcher.name, node), watcher.kept);

@@ -5,8 +5,8 @@ import { Access } from '../../../src/server/access/access.ts';
 import { RedisServer } from '../../../src/server/redis/redis-server.ts';
 import { Tables } from '../../../src/server/tables.ts';
 import type { Table } from '../../../src/table/table.ts';
-import { until } from '../http-node.ts';
 import { keepingLogger, ReplicaRig, testStore } from '../replica-rig.ts';
+import { until } from '../until.ts';
 
 export interface RedisRigOptions {
   readonly partitions?: number;

@@ -2,9 +2,9 @@ import { readFileSync } from 'node:fs';
 import { mkdtemp, readFile, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { setTimeout as delay } from 'node:timers/promises';
 import { fileURLToPath } from 'node:url';
 import { briefJvmFlags, javaProgram, killServer, logExcerpt, spawnServer } from '../kafka/java.ts';
+import { ignoreTimeout, until } from '../until.ts';
 
 const pomPath = fileURLToPath(new URL('pom.xml', import.meta.url));
 const version = /<registry\.version>(.+)<\/registry\.version>/.exec(readFileSync(pomPath, 'utf8'))![1]!;
@@ -32,12 +32,11 @@ export async function startRegistry(): Promise<Registry> {
     await killServer(server);
     await rm(folder, { recursive: true, force: true });
   };
-  const deadlineMs = Date.now() + startTimeoutMs;
-  while (server.exitCode === null && Date.now() < deadlineMs) {
-    const [, url] = /Listening on: (http:\S+)/.exec(await readFile(logPath, 'utf8')) ?? [];
-    if (url !== undefined) return { url: `${url}/apis/ccompat/v7`, stop };
-    await delay(100);
-  }
+  const address = async () => /Listening on: (http:\S+)/.exec(await readFile(logPath, 'utf8'))?.[1];
+  const isOver = async () => server.exitCode !== null || (await address()) !== undefined;
+  await until(isOver, { timeoutMs: startTimeoutMs }).catch(ignoreTimeout);
+  const url = await address();
+  if (url !== undefined) return { url: `${url}/apis/ccompat/v7`, stop };
   const log = await logExcerpt(logPath);
   await stop();
   throw new Error(`the registry did not start:\n${log}`);

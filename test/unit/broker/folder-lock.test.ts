@@ -8,8 +8,9 @@ import { Worker } from 'node:worker_threads';
 import { expect } from 'chai';
 import { FolderInUseError, FolderLock } from '../../../src/broker/folder-lock.ts';
 import { systemClock } from '../../../src/runtime/clock.ts';
-import { FakeClock, settled } from '../../support/fake-clock.ts';
+import { FakeClock } from '../../support/fake-clock.ts';
 import { typeScriptFlags, typeScriptLoader } from '../../support/typescript/flags.ts';
+import { until } from '../../support/until.ts';
 
 const lockFile = fileURLToPath(new URL('../../../src/broker/folder-lock.ts', import.meta.url));
 const clockFile = fileURLToPath(new URL('../../../src/runtime/clock.ts', import.meta.url));
@@ -99,7 +100,7 @@ describe('the lock of a data folder', () => {
     const path = join(folder, '.lock');
     const touchedMs = async () => Math.round((await stat(path)).mtimeMs);
     await clock.pass(5_000);
-    while ((await touchedMs()) !== clock.nowMs()) await settled();
+    await until(async () => (await touchedMs()) === clock.nowMs());
     const foreign = JSON.stringify({ pid: 1, started: '', host: 'another-machine', token: 'y' });
     await writeFile(path, foreign);
     const before = await touchedMs();

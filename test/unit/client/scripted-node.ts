@@ -1,6 +1,5 @@
 import { createHash } from 'node:crypto';
 import { createServer, type Server, type Socket } from 'node:net';
-import { setTimeout as sleep } from 'node:timers/promises';
 import avsc, { type Type } from 'avsc';
 import { FrameReader } from '../../../src/client/wire/frames.ts';
 import {
@@ -16,6 +15,7 @@ import {
 } from '../../../src/client/wire/protocol.ts';
 import { Walk } from '../../../src/formats/avro/bounds.ts';
 import { CheckedType } from '../../../src/formats/avro/checked-type.ts';
+import { until } from '../../support/until.ts';
 
 export const database = ownProtocol('database.avpr');
 const text = new CheckedType<string>(avsc.Type.forSchema('string'));
@@ -167,7 +167,7 @@ export class ScriptedNode {
 
   /** Resolves when there have been `count` calls. */
   async called(count: number): Promise<readonly ScriptedCall[]> {
-    while (this.calls.length < count) await sleep(2);
+    await until(() => this.calls.length >= count);
     return this.calls;
   }
 

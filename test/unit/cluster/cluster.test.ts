@@ -7,9 +7,9 @@ import { systemClock } from '../../../src/runtime/clock.ts';
 import { FatalError } from '../../../src/runtime/errors.ts';
 import { Metrics } from '../../../src/runtime/metrics.ts';
 import { FakeClock } from '../../support/fake-clock.ts';
-import { until } from '../../support/http-node.ts';
 import { keepingLogger } from '../../support/replica-rig.ts';
 import { answerText, ScriptedPeer } from '../../support/scripted-peer.ts';
+import { until } from '../../support/until.ts';
 
 const vitals = (node: string, more: Record<string, unknown> = {}) =>
   JSON.stringify({

@@ -6,8 +6,8 @@ import { expect } from 'chai';
 import { PeerHttp, PeerRequestError, urlOf } from '../../../src/cluster/peer.ts';
 import type { RawAnswer } from '../../../src/cluster/peer-answer.ts';
 import { FakeClock, settled } from '../../support/fake-clock.ts';
-import { until } from '../../support/http-node.ts';
 import { answerText, ScriptedPeer } from '../../support/scripted-peer.ts';
+import { until } from '../../support/until.ts';
 
 const timeoutMs = 250;
 const bodyBytesMax = 1_000;

@@ -7,9 +7,9 @@ import { isSigned, signatureScheme } from '../../../src/cluster/signature.ts';
 import { Metrics } from '../../../src/runtime/metrics.ts';
 import type { PeerAnswer } from '../../../src/table/peers.ts';
 import { FakeClock, settled } from '../../support/fake-clock.ts';
-import { until } from '../../support/http-node.ts';
 import { keepingLogger } from '../../support/replica-rig.ts';
 import { answerText, notFoundAnswer, ScriptedPeer, valueAnswer } from '../../support/scripted-peer.ts';
+import { until } from '../../support/until.ts';
 
 const timeoutMs = 250;
 const failuresToOpen = 5;

@@ -8,8 +8,8 @@ import { pino } from 'pino';
 import { tableFormat } from '../../../src/formats/formats.ts';
 import { SchemaRegistry } from '../../../src/formats/registry.ts';
 import { FakeClock } from '../../support/fake-clock.ts';
-import { until } from '../../support/http-node.ts';
 import { registered, type ScriptedRegistry, scriptedRegistry } from '../../support/scripted-registry.ts';
+import { until } from '../../support/until.ts';
 
 const record = (field: string, type: unknown = 'int') => ({
   type: 'record',

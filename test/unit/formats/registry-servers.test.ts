@@ -13,9 +13,9 @@ import { registryConnection, registryOptions } from '../../../src/server/registr
 import { renewedRegistry } from '../../../src/server/registry-renewal.ts';
 import { makeCertificate } from '../../support/broker/certificate.ts';
 import { FakeClock } from '../../support/fake-clock.ts';
-import { until } from '../../support/http-node.ts';
 import { orSkip } from '../../support/kafka/kafka.ts';
 import { registered, type ScriptedRegistry, scriptedRegistry } from '../../support/scripted-registry.ts';
+import { until } from '../../support/until.ts';
 
 const long = registered('"long"');
 const schemas = () => Object.fromEntries([1, 2, 3, 4].map((id) => [`schemas/ids/${id}`, long]));

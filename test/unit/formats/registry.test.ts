@@ -7,9 +7,9 @@ import { pino } from 'pino';
 import { type Answer, SchemaRegistry } from '../../../src/formats/registry.ts';
 import { makeCertificate } from '../../support/broker/certificate.ts';
 import { FakeClock } from '../../support/fake-clock.ts';
-import { until } from '../../support/http-node.ts';
 import { orSkip } from '../../support/kafka/kafka.ts';
 import { registered, type ScriptedRegistry, scriptedRegistry } from '../../support/scripted-registry.ts';
+import { until } from '../../support/until.ts';
 
 const long = registered('"long"');
 const seven = 'schemas/ids/7';

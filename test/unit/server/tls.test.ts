@@ -13,10 +13,11 @@ import { AccessFile, basic } from '../../support/access-file.ts';
 import { AvroRig } from '../../support/avro/avro-rig.ts';
 import { makeCertificate } from '../../support/broker/certificate.ts';
 import { FakeClock } from '../../support/fake-clock.ts';
-import { startReadyNode, type TestNode, until } from '../../support/http-node.ts';
+import { startReadyNode, type TestNode } from '../../support/http-node.ts';
 import { HttpSocket } from '../../support/http-socket.ts';
 import { orSkip } from '../../support/kafka/kafka.ts';
 import { keepingLogger } from '../../support/replica-rig.ts';
+import { until } from '../../support/until.ts';
 
 describe('a node that speaks TLS', () => {
   const clock = new FakeClock();

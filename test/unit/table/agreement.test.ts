@@ -4,9 +4,9 @@ import { BitacoraError } from '../../../src/runtime/errors.ts';
 import { addOperation as add } from '../../../src/server/redis/operations.ts';
 import { fenceKey, fenceValue, homesKey, homesValue } from '../../../src/table/write/old-records.ts';
 import { agreementRecord } from '../../../src/table/write/side-records.ts';
-import { until } from '../../support/conformance/until.ts';
 import { MemoryLog } from '../../support/memory-log.ts';
 import { type OwnerNode, ownerNodes } from '../../support/owner-rig.ts';
+import { until } from '../../support/until.ts';
 
 describe('the agreement of owners', () => {
   let topic: MemoryLog;

@@ -6,6 +6,7 @@ import { testCount } from '../../support/counts.ts';
 import { Random } from '../../support/protocol/mutations.ts';
 import { mebibyte, QueryBench } from '../../support/query-bench.ts';
 import { RandomQueries } from '../../support/random-queries.ts';
+import { until } from '../../support/until.ts';
 
 /** Asks random queries while rows change in every way that there is. */
 class Trial {
@@ -196,7 +197,7 @@ describe('columns', () => {
     bench.msPerLook = 1;
     const count = () => bench.ask({ where: '{"a":{"$lt":10}}', count: true }, { timeoutMs: 8 });
     expect((await faultOf(count())).detail).to.include('columns are being built');
-    while (!bench.columns.all[0]!.isBuilt) await nextTurn();
+    await until(() => bench.columns.all[0]!.isBuilt, { pause: nextTurn });
     expect((await count()).count).to.equal(10);
   });
 
@@ -219,8 +220,8 @@ describe('columns', () => {
     bench.columns.set(['a']);
     for (const round of [1, 2]) {
       await bench.fill(100, (a) => ({ a }));
-      if (round === 1) while (bench.columns.isPreparing) await nextTurn();
-      else while (!bench.columns.all[0]?.isBuilt) await nextTurn();
+      if (round === 1) await until(() => !bench.columns.isPreparing, { pause: nextTurn });
+      else await until(() => bench.columns.all[0]?.isBuilt, { pause: nextTurn });
       expect(bench.columns.all.map(({ path, isBuilt }) => [path.name, isBuilt])).to.deep.equal([['a', true]]);
       bench.store.clear();
       expect(bench.columns.bytes).to.equal(0);
@@ -274,7 +275,7 @@ describe('columns', () => {
       expect((await bench.ask({ where: '{"a":{"$contains":"EME 1390"}}', count: true })).count).to.equal(111);
       // The first query does not wait for the column.
       expect(bench.columns.all[0]!.isBuilt).to.equal(wasBuilt);
-      while (!bench.columns.all[0]!.isBuilt) await nextTurn();
+      await until(() => bench.columns.all[0]!.isBuilt, { pause: nextTurn });
     }
     const { entries } = await bench.ask({ sort: ['-a'], limit: 1 });
     expect(entries.map(([key]) => `${key}`)).to.deep.equal(['{"id":99999}']);

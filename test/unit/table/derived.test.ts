@@ -9,7 +9,6 @@ import { SchemaRegistry } from '../../../src/formats/registry.ts';
 import { framingOf } from '../../../src/formats/schema-id.ts';
 import type { TopicDescription } from '../../../src/kafka/log.ts';
 import { type Clock, systemClock } from '../../../src/runtime/clock.ts';
-import { until } from '../../support/conformance/until.ts';
 import { testCount } from '../../support/counts.ts';
 import { FakeClock } from '../../support/fake-clock.ts';
 import { ask } from '../../support/http-client.ts';
@@ -17,6 +16,7 @@ import { HeldLog, type NodeOptions, startReadyNode, type TestNode } from '../../
 import { silentLogger } from '../../support/kafka-log.ts';
 import { Random } from '../../support/protocol/mutations.ts';
 import { registered, type ScriptedRegistry, scriptedRegistry } from '../../support/scripted-registry.ts';
+import { until } from '../../support/until.ts';
 
 const record = (name: string, fields: Record<string, unknown>): object => ({
   type: 'record',

@@ -12,6 +12,7 @@ import { silentLogger } from '../../support/kafka-log.ts';
 import { PlainStore } from '../../support/plain-store.ts';
 import { Random } from '../../support/protocol/mutations.ts';
 import { RandomQueries } from '../../support/random-queries.ts';
+import { until } from '../../support/until.ts';
 
 const steps = 3_000;
 const keyCount = 150;
@@ -52,7 +53,7 @@ class Trial {
     if (choice < 880) this.#write(choice < 150);
     else if (choice < 930) store.sweep(this.#nowMs, random.pick([5, 500]));
     else if (choice < 950) await nextTurn();
-    else if (choice < 960) while (this.#indexes.backlog.size > 0) await nextTurn();
+    else if (choice < 960) await until(() => this.#indexes.backlog.size === 0, { pause: nextTurn });
     else if (choice < 985) this.#check();
     else if (choice < 994) this.#setIndexes();
     else if (choice < 999) {

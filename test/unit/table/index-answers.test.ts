@@ -1,12 +1,12 @@
 import { expect } from 'chai';
 import type { FormatName } from '../../../src/formats/formats.ts';
-import { until } from '../../support/conformance/until.ts';
 import { wrapped } from '../../support/connect-records.ts';
 import { testCount } from '../../support/counts.ts';
 import { ask } from '../../support/http-client.ts';
 import type { TestNode } from '../../support/http-node.ts';
 import { Random } from '../../support/protocol/mutations.ts';
 import { nodeOver, type Recorded, type SchemaNodeOptions } from '../../support/schema-node.ts';
+import { until } from '../../support/until.ts';
 
 const J = JSON.stringify;
 const long = 'x'.repeat(300);

@@ -6,8 +6,8 @@ import { ArenaStore } from '../../../src/store/arena-store.ts';
 import { keyHash } from '../../../src/store/key-hash.ts';
 import { FieldIndexes } from '../../../src/table/index/field-indexes.ts';
 import { EntryRun } from '../../../src/table/query/entry-run.ts';
-import { until } from '../../support/http-node.ts';
 import { silentLogger } from '../../support/kafka-log.ts';
+import { until } from '../../support/until.ts';
 
 describe('a batch that takes long to index', () => {
   let store: ArenaStore;

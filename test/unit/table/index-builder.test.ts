@@ -6,12 +6,12 @@ import { uint32Text } from '../../../src/store/sorted-texts.ts';
 import { FieldIndex } from '../../../src/table/index/field-index.ts';
 import { FieldIndexes } from '../../../src/table/index/field-indexes.ts';
 import { MemoryBudget } from '../../../src/table/replica/memory-budget.ts';
-import { until } from '../../support/conformance/until.ts';
 import { testCount } from '../../support/counts.ts';
 import { silentLogger } from '../../support/kafka-log.ts';
 import { Random } from '../../support/protocol/mutations.ts';
 import { QueryBench } from '../../support/query-bench.ts';
 import { RandomQueries } from '../../support/random-queries.ts';
+import { until } from '../../support/until.ts';
 
 /** The entries that snapshots of version 2 have, made from the sort texts that queries use. */
 function expectedEntries({ paths }: FieldIndex, document: Document): string[] {

@@ -10,10 +10,10 @@ import type { SnapshotFile } from '../../../src/store/snapshot/snapshot-file.ts'
 import { footerBytes, tailBytes } from '../../../src/store/snapshot/snapshot-format.ts';
 import { FieldIndexes, type IndexList } from '../../../src/table/index/field-indexes.ts';
 import { IndexKeeper } from '../../../src/table/index/index-keeper.ts';
-import { until } from '../../support/http-node.ts';
 import { PlainStore } from '../../support/plain-store.ts';
 import { Random } from '../../support/protocol/mutations.ts';
 import { nodeSizes, reach, SnapshotRig, subject } from '../../support/snapshot-rig.ts';
+import { until } from '../../support/until.ts';
 
 const never = new AbortController().signal;
 const framing = '\0\0\0\0\x07';

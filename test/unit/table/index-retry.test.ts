@@ -3,10 +3,10 @@ import { plain } from '../../../src/formats/format.ts';
 import { jsonLogger } from '../../../src/runtime/logger.ts';
 import { FieldIndexes } from '../../../src/table/index/field-indexes.ts';
 import { MemoryBudget } from '../../../src/table/replica/memory-budget.ts';
-import { until } from '../../support/conformance/until.ts';
 import { FakeClock } from '../../support/fake-clock.ts';
 import { PlainStore } from '../../support/plain-store.ts';
 import { testStore } from '../../support/replica-rig.ts';
+import { until } from '../../support/until.ts';
 
 describe('an index that was given up for lack of memory', () => {
   it('is tried again when there is more room, and only then', async () => {

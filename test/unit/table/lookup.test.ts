@@ -5,10 +5,10 @@ import { Metrics } from '../../../src/runtime/metrics.ts';
 import type { MissLookupPolicy } from '../../../src/table/read/lookup.ts';
 import { type Consistency, type Reading, Table } from '../../../src/table/table.ts';
 import { settled } from '../../support/fake-clock.ts';
-import { until } from '../../support/http-node.ts';
 import { staticPeers } from '../../support/peers.ts';
 import { keepingLogger, ReplicaRig } from '../../support/replica-rig.ts';
 import { type NodeAnswer, notFoundAnswer, ScriptedPeer, valueAnswer } from '../../support/scripted-peer.ts';
+import { until } from '../../support/until.ts';
 
 const timeoutMs = 250;
 const readTimeoutMs = 3_000;

@@ -3,10 +3,10 @@ import type { HeaderList, SendOutcome } from '../../../src/kafka/log.ts';
 import { BitacoraError } from '../../../src/runtime/errors.ts';
 import { addOperation as add } from '../../../src/server/redis/operations.ts';
 import type { Condition, Operation } from '../../../src/table/table.ts';
-import { until } from '../../support/conformance/until.ts';
 import type { FastClock } from '../../support/fast-clock.ts';
 import type { MemoryLog } from '../../support/memory-log.ts';
 import { type OwnerNode, ownerNodes } from '../../support/owner-rig.ts';
+import { until } from '../../support/until.ts';
 
 describe('operations at the owner', () => {
   let topic: MemoryLog;

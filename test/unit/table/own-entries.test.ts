@@ -5,6 +5,7 @@ import { SortedTexts } from '../../../src/store/sorted-texts.ts';
 import type { QueryResult } from '../../../src/table/query/query-run.ts';
 import { Random } from '../../support/protocol/mutations.ts';
 import { QueryBench } from '../../support/query-bench.ts';
+import { until } from '../../support/until.ts';
 
 const J = JSON.stringify;
 const rowCount = 24_000;
@@ -43,7 +44,7 @@ describe('a query with prefixes and an index', () => {
     bench.indexes.set([['a', 'b'], ['c']]);
     for (const i of ids) bench.write(keyOf(i), textOf(i));
     await bench.begin();
-    while (!bench.indexes.all.every(({ isBuilt }) => isBuilt)) await nextTurn();
+    await until(() => bench.indexes.all.every(({ isBuilt }) => isBuilt), { pause: nextTurn });
     return bench;
   }
   const allIds = Array.from({ length: rowCount }, (_, i) => i);

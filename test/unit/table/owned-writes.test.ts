@@ -4,11 +4,11 @@ import { BitacoraError, ownerChanged } from '../../../src/runtime/errors.ts';
 import { TableApi } from '../../../src/table/api/table-api.ts';
 import type { Condition, Written } from '../../../src/table/table.ts';
 import { KeyWatch } from '../../../src/table/write/first-records.ts';
-import { until } from '../../support/conformance/until.ts';
 import type { FastClock } from '../../support/fast-clock.ts';
 import { MemoryLog } from '../../support/memory-log.ts';
 import { OwnerNode, ownerNodes, writeTimeoutMs } from '../../support/owner-rig.ts';
 import { SteeredLog } from '../../support/steered-log.ts';
+import { until } from '../../support/until.ts';
 
 describe('conditional writes', () => {
   let topic: MemoryLog;
@@ -286,7 +286,7 @@ describe('conditional writes', () => {
     await late.log.holdReader();
     nodes.push(late);
     await late.table.run();
-    while (late.replica.partitions === undefined) await new Promise((resolve) => setTimeout(resolve, 1));
+    await until(() => late.replica.partitions !== undefined);
     expect(await outcome(put(late, 'a', '1', 'absent'))).to.equal('not_caught_up');
     const calls = [{ name: 'write', args: [{ key: bytes('a'), value: bytes('1') }] }];
     const call = { topic: '-/topic', partition: 0, calls, timeoutMs: writeTimeoutMs };
@@ -370,7 +370,7 @@ describe('conditional writes', () => {
       }
     };
     const isWrittenAgain = () => (node.table.store.get(bytes(here), clock.nowMs())?.offset ?? 0) > overtaken;
-    while (!isWrittenAgain()) await new Promise((resolve) => setTimeout(resolve, 5));
+    await until(isWrittenAgain);
     expect(valueAt(node, here)).to.equal('newer');
   });
 
@@ -389,7 +389,7 @@ describe('conditional writes', () => {
     const early = outcome(put(second, 'a', '2'));
     const late = outcome(put(second, 'b', '2'));
     const endMs = clock.monotonicMs() + writeTimeoutMs;
-    while (clock.monotonicMs() <= endMs) await new Promise((resolve) => setTimeout(resolve, 5));
+    await until(() => clock.monotonicMs() > endMs);
     release();
     expect([await early, await late]).to.deep.equal(['written', 'overloaded']);
     expect(valueAt(first, 'b')).to.equal(undefined);
@@ -405,7 +405,7 @@ describe('conditional writes', () => {
       const ends = await latestEnds(only);
       log.down = true;
       log.loseLineage('the topic was made anew');
-      while (replica.partitions !== undefined) await new Promise((resolve) => setTimeout(resolve, 1));
+      await until(() => replica.partitions === undefined);
       log.down = false;
       return ends;
     };

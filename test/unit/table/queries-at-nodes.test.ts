@@ -4,11 +4,11 @@ import { parseQuery, type QueryTexts } from '../../../src/formats/query/query.ts
 import { partitioners } from '../../../src/kafka/partitioner.ts';
 import type { BitacoraError } from '../../../src/runtime/errors.ts';
 import { isTurnDue, nextTurn } from '../../../src/runtime/turns.ts';
-import { until } from '../../support/conformance/until.ts';
 import { testCount } from '../../support/counts.ts';
 import { FakeClock } from '../../support/fake-clock.ts';
 import { Random } from '../../support/protocol/mutations.ts';
 import { type ShardNode, shardNodes } from '../../support/shard-rig.ts';
+import { until } from '../../support/until.ts';
 
 const partitions = 6;
 const linearizable = { level: 'linearizable' } as const;
@@ -94,7 +94,7 @@ describe('queries at nodes that keep a part of the table each', () => {
       examined.push(result.examined);
       query = { ...query, after: result.after };
       // Builds of indexes go on in turns.
-      while (isTurnDue()) await nextTurn();
+      await until(() => !isTurnDue(), { pause: nextTurn });
     }
     expect(examined[1]).to.be.at.least(rowCount);
     expect(Math.max(...examined.slice(-nodes.length))).to.be.below(1_000);

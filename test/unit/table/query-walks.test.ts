@@ -4,6 +4,7 @@ import { nextTurn } from '../../../src/runtime/turns.ts';
 import type { QueryResult } from '../../../src/table/query/query-run.ts';
 import { Random } from '../../support/protocol/mutations.ts';
 import { QueryBench } from '../../support/query-bench.ts';
+import { until } from '../../support/until.ts';
 
 const rowCount = 24_000;
 const keyOf = (i: number): string => `{"id":${i}}`;
@@ -16,7 +17,7 @@ describe('the walks of a query', () => {
     bench = new QueryBench();
     bench.indexes.set(indexes);
     await bench.fill(rowCount, (i) => ({ a: (i * 7_919) % 1_000, b: (i * 31) % rowCount, last: String(i) >= '8' }));
-    while (!bench.indexes.all.every(({ isBuilt }) => isBuilt)) await nextTurn();
+    await until(() => bench.indexes.all.every(({ isBuilt }) => isBuilt), { pause: nextTurn });
   }
 
   /** Compares the page with that of a pass over all rows. */
@@ -64,7 +65,7 @@ describe('the walks of a query', () => {
     bench.indexes.set([['key']]);
     // The text covers the bytes at which a record has its key.
     await bench.fill(rowCount, (i) => ({ key: (String(i) >= '96' ? 'o' : 'x').repeat(80) }));
-    while (!bench.indexes.all[0]!.isBuilt) await nextTurn();
+    await until(() => bench.indexes.all[0]!.isBuilt, { pause: nextTurn });
     const query = {
       ...parseQuery({ where: '{"key":{"$prefix":"o"}}' }),
       recordKeys: [Buffer.from('o')],
@@ -121,10 +122,11 @@ describe('the walks of a query', () => {
       const { after } = await checked(query);
       const random = new Random(1);
       bench.msPerLook = 6;
-      while (bench.parts.paging!.forPage('b') === undefined) {
+      const pause = async (): Promise<void> => {
         bench.write(keyOf(random.below(rowCount)), JSON.stringify({ b: 110 + random.below(50) }));
         await nextTurn();
-      }
+      };
+      await until(() => bench.parts.paging!.forPage('b'), { pause });
       bench.msPerLook = 0;
       expect((await checked({ ...query, after })).examined).to.be.below(1_000);
     });

@@ -6,6 +6,7 @@ import type { Consistency, Reading, Table } from '../../../src/table/table.ts';
 import { settled } from '../../support/fake-clock.ts';
 import { rejection } from '../../support/log-contract.ts';
 import { ReplicaRig } from '../../support/replica-rig.ts';
+import { until } from '../../support/until.ts';
 
 const readTimeoutMs = 3_000;
 
@@ -454,7 +455,7 @@ describe('reading from the database', () => {
       void reading.then((all) => {
         answers = told(all).map((each) => each ?? 'nothing');
       });
-      while (answers === undefined) await rig.clock.pass(readTimeoutMs);
+      await until(() => answers !== undefined, { pause: () => rig.clock.pass(readTimeoutMs) });
       expect(answers).to.deep.equal(names.map(() => 'position_not_reached'));
     });
   });

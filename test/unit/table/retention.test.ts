@@ -15,6 +15,7 @@ import { settled } from '../../support/fake-clock.ts';
 import { MemoryLog } from '../../support/memory-log.ts';
 import { maxMessageBytes, ReplicaRig, type ReplicaRigOptions, testStore } from '../../support/replica-rig.ts';
 import { SteeredLog } from '../../support/steered-log.ts';
+import { until } from '../../support/until.ts';
 
 const lookMs = 2_000;
 const guardMs = 62_000;
@@ -64,7 +65,7 @@ describe('a table whose topic loses its oldest records', () => {
     await settled();
     rig.log.starts = starts;
     const asked = rig.log.asked.ends;
-    while (rig.log.asked.ends < asked + 2) await rig.clock.pass(lookMs);
+    await until(() => rig.log.asked.ends >= asked + 2, { pause: () => rig.clock.pass(lookMs) });
   }
 
   async function readAll({ table }: Node, after: WatchRequest['after'], limit = 100) {
@@ -229,7 +230,7 @@ describe('a table whose topic loses its oldest records', () => {
           } else await watch(nodes[each.node]!, each.limit);
         }
         for (const each of nodes) await deleteBefore(each, [...starts]);
-        while (!(await watch(nodes[0]!, 2)));
+        await until(() => watch(nodes[0]!, 2));
         for (const key of ['a', 'b', 'c', 'd']) {
           const kept = log.filter((record) => record.key === key && record.offset >= starts[record.partition]!);
           const copies = [0, 1].flatMap((i) => kept.findLast((record) => record.partition === i) ?? []);

@@ -9,12 +9,12 @@ import { partitioners } from '../../../src/kafka/partitioner.ts';
 import { systemClock } from '../../../src/runtime/clock.ts';
 import { addOperation } from '../../../src/server/redis/operations.ts';
 import { TableApi } from '../../../src/table/api/table-api.ts';
-import { until } from '../../support/conformance/until.ts';
 import { testCount } from '../../support/counts.ts';
 import { type NodeOptions, startReadyNode, type TestNode } from '../../support/http-node.ts';
 import { silentLogger } from '../../support/kafka-log.ts';
 import { Random } from '../../support/protocol/mutations.ts';
 import { registered, scriptedRegistry } from '../../support/scripted-registry.ts';
+import { until } from '../../support/until.ts';
 
 const linearizable = { level: 'linearizable' } as const;
 const [a, b, c] = ['{"x":1,"y":2}', '{"y":2,"x":1}', '{"x": 1, "y": 2}'];

@@ -5,11 +5,11 @@ import type { BitacoraError } from '../../../src/runtime/errors.ts';
 import { TableApi } from '../../../src/table/api/table-api.ts';
 import type { Condition, Table } from '../../../src/table/table.ts';
 import type { Writes } from '../../../src/table/write/writes.ts';
-import { until } from '../../support/conformance/until.ts';
 import { testCount } from '../../support/counts.ts';
 import type { MemoryLog } from '../../support/memory-log.ts';
 import { Random } from '../../support/protocol/mutations.ts';
 import { type ShardNode, shardNodes } from '../../support/shard-rig.ts';
+import { until } from '../../support/until.ts';
 
 const partitions = 6;
 const linearizable = { level: 'linearizable' } as const;

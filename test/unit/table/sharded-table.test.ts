@@ -7,6 +7,7 @@ import type { Consistency, KeyRange, Table } from '../../../src/table/table.ts';
 import { FakeClock } from '../../support/fake-clock.ts';
 import { MemoryLog } from '../../support/memory-log.ts';
 import { ShardNode, shardNodes } from '../../support/shard-rig.ts';
+import { until } from '../../support/until.ts';
 
 const partitions = 6;
 const applied = { wait: 'applied' } as const;
@@ -194,8 +195,7 @@ describe('a table of which each node keeps a part', function () {
           topic.appendForeign(partition, Buffer.from(`new-${partition}`), Buffer.from('1'), Date.now());
         }
         const isKnown = async (node: ShardNode) => (await scanAll(node, { prefix: Buffer.from('new') })).length === 3;
-        for (const node of nodes)
-          while (!(await isKnown(node))) await new Promise((resolve) => setTimeout(resolve, 20));
+        for (const node of nodes) await until(() => isKnown(node));
         for (const key of keys) await nodes[1]!.table.put(key, Buffer.from('2'), applied);
         for (const key of keys) expect(await readAll(key)).to.deep.equal(['2', '2', '2']);
       });

@@ -22,6 +22,7 @@ import { rejection } from '../../support/log-contract.ts';
 import { MemoryLog } from '../../support/memory-log.ts';
 import { keepingLogger, maxMessageBytes } from '../../support/replica-rig.ts';
 import { SteeredLog } from '../../support/steered-log.ts';
+import { until } from '../../support/until.ts';
 
 const retentionMs = 86_400_000;
 const intervalMs = 300_000;
@@ -146,11 +147,6 @@ describe('snapshots of a replica', () => {
   const write = (key: string, value: string | null): void => {
     log.inner.appendForeign(0, Buffer.from(key), value === null ? null : Buffer.from(value), clock.nowMs());
   };
-
-  /** Reading and writing files takes turns of the event loop, and time that is not the clock's. */
-  async function until(isTrue: () => boolean | Promise<boolean>): Promise<void> {
-    while (!(await isTrue())) await sleep(2);
-  }
 
   async function start(options: NodeOptions = {}): Promise<Run> {
     const run = new Run(snapshot(), log, clock, options);

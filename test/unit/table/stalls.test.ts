@@ -8,8 +8,8 @@ import { parseQuery } from '../../../src/formats/query/query.ts';
 import { nextTurn } from '../../../src/runtime/turns.ts';
 import { TableApi } from '../../../src/table/api/table-api.ts';
 import { LiveQuery } from '../../../src/table/watch/live-query.ts';
-import { until } from '../../support/conformance/until.ts';
 import { startReadyNode, type TestNode } from '../../support/http-node.ts';
+import { until } from '../../support/until.ts';
 
 const linearizable = { level: 'linearizable' } as const;
 const local = { level: 'local' } as const;

@@ -7,8 +7,8 @@ import { expect } from 'chai';
 import { type ErrorCode, errorTable } from '../../../src/runtime/errors.ts';
 import { backOff } from '../../../src/web/connection.ts';
 import { connect, DatabaseError } from '../../../src/web/web.ts';
-import { until } from '../../support/conformance/until.ts';
 import { freePort } from '../../support/kafka/ports.ts';
+import { until } from '../../support/until.ts';
 
 type Reply = (response: ServerResponse) => void;
 

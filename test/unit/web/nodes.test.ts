@@ -2,11 +2,11 @@ import { expect } from 'chai';
 import type { FormatName } from '../../../src/formats/formats.ts';
 import { connect, type DatabaseError, type Decimal, ExactNumber } from '../../../src/web/web.ts';
 import { AccessFile, linesOf, tokenOf } from '../../support/access-file.ts';
-import { until } from '../../support/conformance/until.ts';
 import { startReadyNode, type TestNode } from '../../support/http-node.ts';
 import { freePort } from '../../support/kafka/ports.ts';
 import { nodeOver } from '../../support/schema-node.ts';
 import { registered, scriptedRegistry } from '../../support/scripted-registry.ts';
+import { until } from '../../support/until.ts';
 
 interface Product {
   name: string;

@@ -14,9 +14,9 @@ import {
   Timestamp,
   UUID,
 } from 'mongodb';
-import { until } from '../../conformance/until.ts';
 import { Mongod } from '../../mongod.ts';
 import type { Random } from '../../protocol/mutations.ts';
+import { until } from '../../until.ts';
 import { doubles, longDecimals, longs, prices, words } from './columns.ts';
 import { type Answered, type Answers, type Database, lastNote, type Row, type Source } from './database.ts';
 import { type Change, planChanges, valueIn } from './plan.ts';

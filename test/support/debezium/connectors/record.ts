@@ -1,10 +1,10 @@
 import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { until } from '../../conformance/until.ts';
 import type { Kafka } from '../../kafka/kafka.ts';
 import { createTopic, freshTopicName, rawRecords, withAdmin } from '../../kafka/topics.ts';
 import { Random } from '../../protocol/mutations.ts';
+import { until } from '../../until.ts';
 import { Connect, connectorsPlugin } from '../connect.ts';
 import { type Answers, type Database, lastNote, type Source } from './database.ts';
 import type { RecordedTopic, Recording } from './recording.ts';

@@ -1,7 +1,7 @@
 import { isDeepStrictEqual } from 'node:util';
 import { expect } from 'chai';
 import { type LiveEvent, LiveStream } from '../../live-stream.ts';
-import { ignoreTimeout, waitFor } from '../../model/wait.ts';
+import { ignoreTimeout, until } from '../../until.ts';
 import type { Answer, Entry } from './answers.ts';
 import type { Question } from './questions.ts';
 import type { Selection } from './relations.ts';
@@ -150,7 +150,8 @@ class LiveResults {
         return event !== undefined && verdicts.get(event);
       });
     // One difference fails the test, so later rounds need not wait.
-    if (!this.#hasDiffered) await waitFor('live results', areEqual, settleWithinMs).catch(ignoreTimeout);
+    if (!this.#hasDiffered)
+      await until(areEqual, { what: 'live results', timeoutMs: settleWithinMs }).catch(ignoreTimeout);
     this.#hasDiffered ||= !areEqual();
     return liveAnswers.map((_, i) => shown(i));
   }

@@ -1,10 +1,10 @@
 import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { until } from '../../conformance/until.ts';
 import type { Kafka } from '../../kafka/kafka.ts';
 import { rawRecords, withAdmin } from '../../kafka/topics.ts';
 import { Random } from '../../protocol/mutations.ts';
+import { until } from '../../until.ts';
 import { Connect, debeziumPlugin } from '../connect.ts';
 import { Postgres } from '../postgres.ts';
 import { type Answer, answersOf } from './answers.ts';

@@ -2,7 +2,7 @@ import { mkdtemp, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { InProcessNode } from '../../in-process-node.ts';
-import { waitFor } from '../../model/wait.ts';
+import { until } from '../../until.ts';
 import type { Row } from './answers.ts';
 import { indexes, relations } from './relations.ts';
 import { type ByTable, byTable, type Shop } from './shop.ts';
@@ -57,13 +57,16 @@ export class ShopNode {
   }
 
   async applied(recordCounts: ByTable<number>): Promise<void> {
-    await waitFor(`the node to apply ${JSON.stringify(recordCounts)}`, async () => {
-      const { partitions } = await this.node.status();
-      const applied = byTable((name) =>
-        partitions.reduce((sum, { table, position }) => sum + (table === name ? position : 0), 0),
-      );
-      return tableNames.every((table) => applied[table] === recordCounts[table]);
-    });
+    await until(
+      async () => {
+        const { partitions } = await this.node.status();
+        const applied = byTable((name) =>
+          partitions.reduce((sum, { table, position }) => sum + (table === name ? position : 0), 0),
+        );
+        return tableNames.every((table) => applied[table] === recordCounts[table]);
+      },
+      { what: `the node to apply ${JSON.stringify(recordCounts)}` },
+    );
   }
 
   async stop(): Promise<void> {

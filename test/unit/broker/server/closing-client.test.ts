@@ -9,6 +9,7 @@ import { createLogger } from '../../../../src/runtime/logger.ts';
 import { brokerAccess } from '../../../support/broker/access.ts';
 import { requestFrame, withLength } from '../../../support/broker/wire-client.ts';
 import { FakeClock, settled } from '../../../support/fake-clock.ts';
+import { until } from '../../../support/until.ts';
 
 describe('a client that goes while its first request is carried out', () => {
   const logger = createLogger('silent', { terminal: false });
@@ -49,10 +50,10 @@ describe('a client that goes while its first request is carried out', () => {
     await once(socket, 'connect');
     const frame = withLength(requestFrame(listGroupsApi.request, {}, { version: 1 }));
     socket.write(Buffer.concat(Array.from({ length: 31 }, () => frame)));
-    while (server.stats.requests === 0) await settled();
+    await until(() => server.stats.requests !== 0);
     if (leave === 'in order') socket.end();
     else socket.resetAndDestroy();
-    while (server.connections > 0) await settled();
+    await until(() => server.connections === 0);
     goOn();
     await settled();
   }

@@ -10,7 +10,8 @@ import { createLogger } from '../../../../src/runtime/logger.ts';
 import { AccessFile, tokenOf } from '../../../support/access-file.ts';
 import { brokerAccess } from '../../../support/broker/access.ts';
 import { readResponse, requestFrame, WireClient } from '../../../support/broker/wire-client.ts';
-import { FakeClock, settled } from '../../../support/fake-clock.ts';
+import { FakeClock } from '../../../support/fake-clock.ts';
+import { until } from '../../../support/until.ts';
 
 const patienceMs = 20_000;
 
@@ -47,7 +48,7 @@ describe('a login', () => {
   const shakeHands = (version: number) => client.ask(saslHandshakeApi, { mechanism: 'PLAIN' }, { version });
 
   async function untilItIsDelayed(): Promise<void> {
-    while (clock.pending === 0) await settled();
+    await until(() => clock.pending !== 0);
   }
 
   it('with a wrong password is answered late, and costs the connection', async () => {

@@ -9,6 +9,7 @@ import { WireWriter } from '../../../../src/kafka/protocol/wire.ts';
 import { createLogger } from '../../../../src/runtime/logger.ts';
 import { brokerAccess } from '../../../support/broker/access.ts';
 import { FakeClock } from '../../../support/fake-clock.ts';
+import { until } from '../../../support/until.ts';
 
 describe('a connection that is throttled', () => {
   const logger = createLogger('silent', { terminal: false });
@@ -92,7 +93,7 @@ describe('a connection that is throttled', () => {
     await arrived();
     expect(clock.pending).to.equal(1);
     socket.destroy();
-    while (server.connections > 0) await new Promise((resolve) => setImmediate(resolve));
+    await until(() => server.connections === 0);
     expect(clock.pending).to.equal(0);
     expect(server.stats.requests).to.equal(2);
   });

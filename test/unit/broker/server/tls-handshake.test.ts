@@ -12,6 +12,7 @@ import { Faults } from '../../../../src/broker/server/faults.ts';
 import { systemClock } from '../../../../src/runtime/clock.ts';
 import { createLogger } from '../../../../src/runtime/logger.ts';
 import { brokerAccess } from '../../../support/broker/access.ts';
+import { until } from '../../../support/until.ts';
 
 async function selfSigned(): Promise<TlsMaterial> {
   const folder = await mkdtemp(join(tmpdir(), 'bitacora-tls-'));
@@ -65,13 +66,9 @@ describe('a client of a TLS listener that says nothing', function () {
     return socket;
   }
 
-  async function untilThereAre(connections: number): Promise<void> {
-    while (server.connections !== connections) await new Promise((resolve) => setImmediate(resolve));
-  }
-
   it('counts as one that is connected: others are turned away, and the server stops in spite of it', async () => {
     const silent = [await dial(), await dial()];
-    await untilThereAre(2);
+    await until(() => server.connections === 2);
     const ends = silent.map((socket) => once(socket, 'close'));
     await once(await dial(), 'close');
     expect(server.connections).to.equal(2);
@@ -81,16 +78,16 @@ describe('a client of a TLS listener that says nothing', function () {
 
   it('is cut off when the time for its handshake is over', async () => {
     await once(await dial(), 'close');
-    await untilThereAre(0);
+    await until(() => server.connections === 0);
     expect(server.stats.refused).to.equal(1);
   });
 
   it('is one connection with what follows its handshake, and is no longer counted once it has gone', async () => {
     const socket = connectTls({ port, host: '127.0.0.1', ca: tls.cert, checkServerIdentity: () => undefined });
     await once(socket, 'secureConnect');
-    await untilThereAre(1);
+    await until(() => server.connections === 1);
     socket.end();
-    await untilThereAre(0);
+    await until(() => server.connections === 0);
     expect(server.stats.refused).to.equal(0);
   });
 });

@@ -1,4 +1,3 @@
-import { setTimeout as sleep } from 'node:timers/promises';
 import { expect } from 'chai';
 import { apis } from '../../../../src/kafka/connection/apis.ts';
 import { Brokers } from '../../../../src/kafka/connection/brokers.ts';
@@ -8,6 +7,7 @@ import { noUuid } from '../../../../src/kafka/protocol/schema.ts';
 import { systemClock } from '../../../../src/runtime/clock.ts';
 import { createLogger } from '../../../../src/runtime/logger.ts';
 import { SkippingClock } from '../../../support/skipping-clock.ts';
+import { until } from '../../../support/until.ts';
 import { ScriptedBroker } from '../../../support/wire/scripted-broker.ts';
 
 const topicId = 'a52ddd4c-3b1f-4d6f-9d2e-1a2b3c4d5e6f';
@@ -168,7 +168,7 @@ describe('the brokers of a cluster', () => {
     tell(1, 4);
     expect(await leader()).to.equal(2);
     // When nobody has spoken of the newer one for a while, it is no single broker that lags.
-    while ((await leader()) === 2) await sleep(20);
+    await until(async () => (await leader()) !== 2);
   });
 
   it('say that a login is refused rather than that others are away', async () => {
@@ -248,7 +248,7 @@ describe('the brokers of a cluster', () => {
     brokers.close();
     expect((await waiting).kind).to.equal('closed');
     expect((await opening).kind).to.equal('closed');
-    while (first.open + second.open > 0) await new Promise((resolve) => setImmediate(resolve));
+    await until(() => first.open + second.open === 0);
     const before = first.connections + second.connections;
     expect((await failureOf(brokers.metadata('t'))).kind).to.equal('closed');
     expect((await failureOf(brokers.node(1))).kind).to.equal('closed');

@@ -6,7 +6,8 @@ import { BrokerConnection, type ConnectionOptions } from '../../../../src/kafka/
 import { kafkaErrors } from '../../../../src/kafka/protocol/errors.ts';
 import { writeResponse } from '../../../../src/kafka/protocol/frames.ts';
 import { systemClock } from '../../../../src/runtime/clock.ts';
-import { FakeClock, settled } from '../../../support/fake-clock.ts';
+import { FakeClock } from '../../../support/fake-clock.ts';
+import { until } from '../../../support/until.ts';
 import { ScriptedBroker } from '../../../support/wire/scripted-broker.ts';
 
 const options: ConnectionOptions = {
@@ -251,14 +252,14 @@ describe('a connection to a broker', () => {
     const arrives = async (bytes: Buffer): Promise<void> => {
       const before = reads;
       socket!.write(bytes);
-      while (reads === before) await settled();
+      await until(() => reads !== before);
     };
     const ask = () => {
       socket = undefined;
       return connection.request(apis.metadata, metadata, { timeoutMs, isLarge: true });
     };
     const first = ask();
-    while (socket === undefined) await settled();
+    await until(() => socket !== undefined);
     for (let at = 0; at < answer.length; at += 300) {
       await clock.pass(700);
       await arrives(answer.subarray(at, at + 300));
@@ -266,7 +267,7 @@ describe('a connection to a broker', () => {
     expect((await first).clusterId).to.have.length(1_000);
 
     const second = failureOf(ask());
-    while (socket === undefined) await settled();
+    await until(() => socket !== undefined);
     await arrives(answer.subarray(0, 300));
     await clock.pass(1_000);
     expect((await second).kind).to.equal('timed-out');
@@ -276,7 +277,7 @@ describe('a connection to a broker', () => {
   it('is over when the broker ends it, though nobody waits for an answer', async () => {
     const connection = await open();
     broker.hangUp();
-    while (!connection.isClosed) await new Promise((resolve) => setImmediate(resolve));
+    await until(() => connection.isClosed);
     expect((await failureOf(connection.request(apis.metadata, metadata))).kind).to.equal('closed');
   });
 

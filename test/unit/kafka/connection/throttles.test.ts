@@ -4,9 +4,9 @@ import { apis } from '../../../../src/kafka/connection/apis.ts';
 import type { Log } from '../../../../src/kafka/log.ts';
 import type { BitacoraError } from '../../../../src/runtime/errors.ts';
 import { Metrics } from '../../../../src/runtime/metrics.ts';
-import { until } from '../../../support/conformance/until.ts';
 import { FakeClock } from '../../../support/fake-clock.ts';
 import { keepingLogger } from '../../../support/replica-rig.ts';
+import { until } from '../../../support/until.ts';
 import { ScriptedBroker } from '../../../support/wire/scripted-broker.ts';
 
 describe('a client that Kafka throttles', function () {

@@ -4,10 +4,10 @@ import { Brokers } from '../../../../src/kafka/connection/brokers.ts';
 import { kafkaErrors } from '../../../../src/kafka/protocol/errors.ts';
 import { ReaderStats, TopicReader } from '../../../../src/kafka/read/reader.ts';
 import { type Clock, systemClock } from '../../../../src/runtime/clock.ts';
-import { until } from '../../../support/conformance/until.ts';
 import { CollectingReader } from '../../../support/read-log.ts';
 import { keepingLogger } from '../../../support/replica-rig.ts';
 import { SkippingClock } from '../../../support/skipping-clock.ts';
+import { until } from '../../../support/until.ts';
 import { ScriptedCluster, type ScriptedPartition } from '../../../support/wire/scripted-cluster.ts';
 
 const skipping = new SkippingClock(20);

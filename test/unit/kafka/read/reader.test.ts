@@ -16,6 +16,7 @@ import { Metrics } from '../../../../src/runtime/metrics.ts';
 import { CollectingReader } from '../../../support/read-log.ts';
 import { keepingLogger } from '../../../support/replica-rig.ts';
 import { SkippingClock } from '../../../support/skipping-clock.ts';
+import { until } from '../../../support/until.ts';
 import { ScriptedCluster } from '../../../support/wire/scripted-cluster.ts';
 
 const record = (key: string) => ({ key: Buffer.from(key), value: Buffer.from(key), timestampMs: 1 });
@@ -93,9 +94,6 @@ describe('the topic reader', () => {
     return reader;
   }
 
-  const until = async (condition: () => boolean): Promise<void> => {
-    while (!condition()) await sleep(5);
-  };
   const fetchOffsets = (): number[] =>
     cluster.brokers
       .flatMap((broker) => broker.asked(apis.fetch))
@@ -459,7 +457,7 @@ describe('the topic reader', () => {
     const [log] = cluster.partitions;
     log!.put('a');
     // The first record is delivered only after the loss. That must not count as the return.
-    read([0], { beforeBatch: () => until(() => stats.restarts >= 1) });
+    read([0], { beforeBatch: async () => void (await until(() => stats.restarts >= 1)) });
     await until(() => stats.fetches >= 1);
     await cluster.brokers[0]!.stop();
     await reader!.reach([1]);

@@ -6,6 +6,7 @@ import { hasSoundCrc } from '../../../../src/kafka/protocol/record-batch.ts';
 import { PartitionWriter } from '../../../../src/kafka/write/writer.ts';
 import { systemClock } from '../../../../src/runtime/clock.ts';
 import { createLogger } from '../../../../src/runtime/logger.ts';
+import { until } from '../../../support/until.ts';
 import { ScriptedBroker } from '../../../support/wire/scripted-broker.ts';
 
 const partitionCount = 100;
@@ -54,14 +55,6 @@ describe('the connections that writers share', () => {
   };
   const produced = () => broker.requests.filter(({ api }) => api === apis.produce);
 
-  async function untilProduced(count: number): Promise<void> {
-    const deadlineMs = performance.now() + 20_000;
-    while (produced().length < count) {
-      if (performance.now() > deadlineMs) expect.fail(`the broker did not get ${count} Produce requests`);
-      await new Promise((resolve) => setTimeout(resolve, 2));
-    }
-  }
-
   it('sends the batches of all topics in few requests, and tells each its own offset', async () => {
     const numbers = Array.from({ length: partitionCount }, (_, partition) => partition);
     const sends = ['a', 'b'].flatMap((topic) => numbers.map((each) => writerOf(each, topic).send(record(2_000))));
@@ -91,7 +84,7 @@ describe('the connections that writers share', () => {
     for (let partition = 0; partition < 20; partition += 1) {
       faults.set(partition, 'hangs');
       sends.push(writerOf(partition, partition % 2 === 0 ? 'a' : 'b').send(record()));
-      await untilProduced(Math.min(partition + 1, 6));
+      await until(() => produced().length >= Math.min(partition + 1, 6));
     }
     await new Promise((resolve) => setTimeout(resolve, 200));
     expect(new Set(produced().map(({ socket }) => socket)).size).to.equal(6);

@@ -8,6 +8,7 @@ import { hasSoundCrc, readHeader, recordBytes, walkRecords } from '../../../../s
 import { PartitionWriter, sequenceAfter } from '../../../../src/kafka/write/writer.ts';
 import { createLogger } from '../../../../src/runtime/logger.ts';
 import { SkippingClock } from '../../../support/skipping-clock.ts';
+import { until } from '../../../support/until.ts';
 import { ScriptedBroker } from '../../../support/wire/scripted-broker.ts';
 
 const topic = 't';
@@ -277,7 +278,7 @@ describe('the partition writer', () => {
     await writer.send([record('before')]);
     first.hangUp();
     await Promise.all([first.stop(), second.stop()]);
-    while ((await writer.send([record('a')])).kind !== 'not-sent');
+    await until(async () => (await writer.send([record('a')])).kind === 'not-sent');
     expect((await writer.send([record('a')])).kind).to.equal('not-sent');
     await writer.probe().then(
       () => expect.fail('nobody is there'),
@@ -340,10 +341,10 @@ describe('the partition writer', () => {
     }));
     first.on(apis.produce, () => undefined);
     const waiting = writer.send([record('c')]);
-    while (first.asked(apis.produce).length < 3) await new Promise((resolve) => setImmediate(resolve));
+    await until(() => first.asked(apis.produce).length >= 3);
     const third = new PartitionWriter({ brokers, topic, partition: 4, requestTimeoutMs: 10_000 });
     const beside = third.send([record('d')]);
-    while (first.asked(apis.produce).length < 4) await new Promise((resolve) => setImmediate(resolve));
+    await until(() => first.asked(apis.produce).length >= 4);
     const [earlier, later] = first.requests.filter(({ api }) => api === apis.produce).slice(2);
     expect(later!.socket).to.not.equal(earlier!.socket);
     brokers.close();

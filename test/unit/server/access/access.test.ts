@@ -7,9 +7,10 @@ import { Tables } from '../../../../src/server/tables.ts';
 import { AccessFile, basic, linesOf, tokenOf } from '../../../support/access-file.ts';
 import { FakeClock } from '../../../support/fake-clock.ts';
 import { ask } from '../../../support/http-client.ts';
-import { startReadyNode, type TestNode, until } from '../../../support/http-node.ts';
+import { startReadyNode, type TestNode } from '../../../support/http-node.ts';
 import { self } from '../../../support/peers.ts';
 import { keepingLogger } from '../../../support/replica-rig.ts';
+import { until } from '../../../support/until.ts';
 
 const clusterSecret = 'a secret of all nodes';
 

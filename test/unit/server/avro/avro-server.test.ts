@@ -4,8 +4,8 @@ import { Metrics } from '../../../../src/runtime/metrics.ts';
 import { AvroServer } from '../../../../src/server/avro/avro-server.ts';
 import { Tables } from '../../../../src/server/tables.ts';
 import { AvroRig } from '../../../support/avro/avro-rig.ts';
-import { until } from '../../../support/http-node.ts';
 import { silentLogger } from '../../../support/kafka-log.ts';
+import { until } from '../../../support/until.ts';
 
 const key = Buffer.from('k');
 const value = Buffer.from('v');
@@ -111,7 +111,7 @@ describe('the Avro server', () => {
     void done.then(() => {
       isDone = true;
     });
-    while (!isDone) await rig.replica.clock.pass(1_000);
+    await until(() => isDone, { pause: () => rig.replica.clock.pass(1_000) });
   }
 
   it('closes every connection when it stops', async () => {

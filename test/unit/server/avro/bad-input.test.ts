@@ -1,7 +1,7 @@
 import { expect } from 'chai';
 import { callNamed, framed, handshake, int32, lengthPrefixed, long } from '../../../support/avro/avro-bytes.ts';
 import { AvroRig, databaseProtocol, originalProtocol } from '../../../support/avro/avro-rig.ts';
-import { until } from '../../../support/http-node.ts';
+import { until } from '../../../support/until.ts';
 
 const bytes = (text: string) => Buffer.from(text);
 const ping = Buffer.from([0, 0]);

@@ -2,7 +2,7 @@ import { expect } from 'chai';
 import { type ClientProtocol, framed, handshakeAnswerIn, long } from '../../../support/avro/avro-bytes.ts';
 import { type AvroClient, AvroRig, databaseProtocol, originalProtocol } from '../../../support/avro/avro-rig.ts';
 import { settled } from '../../../support/fake-clock.ts';
-import { until } from '../../../support/http-node.ts';
+import { until } from '../../../support/until.ts';
 
 const bytes = (text: string) => Buffer.from(text);
 const valueBytesMax = 1024 * 1024;
@@ -153,8 +153,7 @@ describe('a connection of the Avro socket', () => {
       void client.next().then((next) => {
         answer = next;
       });
-      while (answer === undefined) await rig.replica.clock.pass(100);
-      return answer.error;
+      return (await until(() => answer, { pause: () => rig.replica.clock.pass(100) })).error;
     };
 
     it('reports that the node has not reached a session’s position in time', async () => {

@@ -5,7 +5,7 @@ import { type ClientProtocol, framed, int32 } from '../../../support/avro/avro-b
 import { AvroRig, originalProtocol } from '../../../support/avro/avro-rig.ts';
 import { ConnectionRig, framesIn, type ScriptedSocket } from '../../../support/avro/connection-rig.ts';
 import { settled } from '../../../support/fake-clock.ts';
-import { until } from '../../../support/http-node.ts';
+import { until } from '../../../support/until.ts';
 
 const bytes = (text: string) => Buffer.from(text);
 const mib = 1024 * 1024;
@@ -303,10 +303,11 @@ describe('a busy connection of the Avro socket', () => {
       const asked = 100;
       for (let i = 0; i < asked; i += 1) silent.send('get', { key: bytes('k') });
       await until(async () => ((await rig.calls('get', 'ok')) ?? 0) >= 4);
-      while ((await rig.closings('not_reading')) === undefined) {
+      const pause = async (): Promise<void> => {
         await rig.replica.clock.pass(5_000);
         expect(await healthy.value('multiGet', { keys: [bytes('none')] })).to.have.length(1);
-      }
+      };
+      await until(() => rig.closings('not_reading'), { pause });
       // The kernel's buffers are not the node's memory.
       expect(await rig.calls('get', 'ok')).to.be.lessThan(asked / 2);
     } finally {

@@ -6,7 +6,7 @@ import { framed } from '../../../support/avro/avro-bytes.ts';
 import { AvroRig, originalProtocol } from '../../../support/avro/avro-rig.ts';
 import { ConnectionRig, framesIn } from '../../../support/avro/connection-rig.ts';
 import { settled } from '../../../support/fake-clock.ts';
-import { until } from '../../../support/http-node.ts';
+import { until } from '../../../support/until.ts';
 
 const ping = Buffer.from([0, 0]);
 const opening = framed(0, originalProtocol.opening(), ping);
@@ -176,12 +176,13 @@ describe('a connection of the Avro socket is closed', () => {
     const { socket } = await shaken(rig);
     socket.isRead = false;
     await socket.send(Buffer.concat(Array.from({ length: 40 }, (_, i) => get(i + 1))));
-    while (framesIn(socket.received).length < 41) {
+    const pause = async (): Promise<void> => {
       await rig.pass(rig.limits.messageTimeoutMs / 2);
       expect(await rig.closings()).to.deep.equal({});
       socket.takeOne();
       await settled();
-    }
+    };
+    await until(() => framesIn(socket.received).length >= 41, { pause });
   });
 
   it('not at once when the client was late to read its responses and is silent after that', async () => {

@@ -1,6 +1,6 @@
 import { expect } from 'chai';
 import { type AvroClient, AvroRig } from '../../../support/avro/avro-rig.ts';
-import { settled } from '../../../support/fake-clock.ts';
+import { until } from '../../../support/until.ts';
 
 interface Page {
   readonly changes: readonly {
@@ -33,7 +33,7 @@ describe('watch on the Avro socket', () => {
     rig = await AvroRig.start({ ordered: true });
     client = await rig.client();
     const isReady = async () => (await client.call('watch', request)).error === undefined;
-    while (!(await isReady()));
+    await until(isReady);
   });
 
   afterEach(async () => {
@@ -108,9 +108,9 @@ describe('watch on the Avro socket', () => {
     }
     expect(ended).to.equal(0);
     client.socket.destroy();
-    while (ended < 1) await settled();
+    await until(() => ended >= 1);
     second.socket.end();
-    while (ended < 2) await settled();
+    await until(() => ended >= 2);
   });
 
   it('refuses invalid requests and positions of another topic', async () => {

@@ -3,9 +3,10 @@ import { BitacoraError } from '../../../../src/runtime/errors.ts';
 import { batchValueBytesMax } from '../../../../src/server/http/batch.ts';
 import { batchKeysMax } from '../../../../src/server/http/batch-body.ts';
 import { type Answer, ask } from '../../../support/http-client.ts';
-import { HeldLog, startNode, startReadyNode, type TestNode, until } from '../../../support/http-node.ts';
+import { HeldLog, startNode, startReadyNode, type TestNode } from '../../../support/http-node.ts';
 import { HttpSocket } from '../../../support/http-socket.ts';
 import { TurnCounter } from '../../../support/turn-counter.ts';
+import { until } from '../../../support/until.ts';
 
 interface Batch {
   readonly values: readonly Record<string, unknown>[];

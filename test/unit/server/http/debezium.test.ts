@@ -5,12 +5,13 @@ import { protobufCodec } from '../../../../src/formats/protobuf/codec.ts';
 import { SchemaRegistry } from '../../../../src/formats/registry.ts';
 import { framingOf } from '../../../../src/formats/schema-id.ts';
 import { ask } from '../../../support/http-client.ts';
-import { HeldLog, startNode, type TestNode, until } from '../../../support/http-node.ts';
+import { HeldLog, startNode, type TestNode } from '../../../support/http-node.ts';
 import { silentLogger } from '../../../support/kafka-log.ts';
 import { RedisRig } from '../../../support/redis/redis-rig.ts';
 import { type Recorded, recorded } from '../../../support/schema-node.ts';
 import { registered, scriptedRegistry } from '../../../support/scripted-registry.ts';
 import { SkippingClock } from '../../../support/skipping-clock.ts';
+import { until } from '../../../support/until.ts';
 
 describe('the topics of Kafka Connect and Debezium', () => {
   let node: TestNode;

@@ -7,8 +7,9 @@ import { type FormatName, tableFormat } from '../../../../src/formats/formats.ts
 import { SchemaRegistry } from '../../../../src/formats/registry.ts';
 import { systemClock } from '../../../../src/runtime/clock.ts';
 import { ask, type RequestParts } from '../../../support/http-client.ts';
-import { startReadyNode, type TestNode, until } from '../../../support/http-node.ts';
+import { startReadyNode, type TestNode } from '../../../support/http-node.ts';
 import { registered, type ScriptedRegistry, scriptedRegistry } from '../../../support/scripted-registry.ts';
+import { until } from '../../../support/until.ts';
 
 const user = { type: 'record', name: 'User', fields: [{ name: 'age', type: 'int' }] };
 const proto = 'syntax = "proto3"; message A { message B { int32 n = 1; } } message C { string s = 1; }';

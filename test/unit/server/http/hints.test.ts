@@ -4,8 +4,9 @@ import type { Hint } from '../../../../src/formats/query/hints/field-check.ts';
 import { AccessFile, basic } from '../../../support/access-file.ts';
 import { runCli } from '../../../support/cli-process.ts';
 import { ask } from '../../../support/http-client.ts';
-import { type NodeOptions, startReadyNode, type TestNode, until } from '../../../support/http-node.ts';
+import { type NodeOptions, startReadyNode, type TestNode } from '../../../support/http-node.ts';
 import { nodeOver } from '../../../support/schema-node.ts';
+import { until } from '../../../support/until.ts';
 
 describe('the hints of a query without a match', () => {
   let node: TestNode;

@@ -4,7 +4,7 @@ import { AccessFile, basic } from '../../../support/access-file.ts';
 import { ask } from '../../../support/http-client.ts';
 import { HeldLog, type NodeOptions, startReadyNode, type TestNode } from '../../../support/http-node.ts';
 import { LiveStream } from '../../../support/live-stream.ts';
-import { waitFor } from '../../../support/model/wait.ts';
+import { until } from '../../../support/until.ts';
 
 const J = JSON.stringify;
 const customer = { table: 'customers', key: 'customer' };
@@ -39,7 +39,7 @@ describe('includes over HTTP', () => {
 
   async function produce({ log, table }: TestNode, key: string, value: object): Promise<void> {
     const { offset } = log.appendForeign(0, Buffer.from(key), Buffer.from(J(value)), 1_600_000_000_000);
-    await waitFor('the record', () => table.positions[0] === offset + 1);
+    await until(() => table.positions[0] === offset + 1, { what: 'the record' });
   }
 
   async function start(options: NodeOptions = {}): Promise<void> {
@@ -64,7 +64,7 @@ describe('includes over HTTP', () => {
       return after(delayMs, callback);
     };
     const result = read();
-    await waitFor('the wait for the index', () => isWaiting);
+    await until(() => isWaiting, { what: 'the wait for the index' });
     await meanwhile();
     table.indexes!.begin();
     return result;
@@ -129,7 +129,7 @@ describe('includes over HTTP', () => {
     const reachEnd = customers.table.reachEnd.bind(customers.table);
     customers.table.reachEnd = () => new Promise<void>((resolve) => (release = resolve)).then(reachEnd);
     const answer = get('&consistency=linearizable');
-    await waitFor('the wait for the customers', () => release !== undefined);
+    await until(() => release !== undefined, { what: 'the wait for the customers' });
     await ask(orders, 'GET', '/rpc?key=o1&consistency=linearizable');
     await produce(orders, 'o1', { id: 1, customer: 'c' });
     release!();

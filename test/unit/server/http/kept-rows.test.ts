@@ -3,13 +3,13 @@ import { avroCodec } from '../../../../src/formats/avro/codec.ts';
 import { type FormatName, tableFormat } from '../../../../src/formats/formats.ts';
 import { protobufCodec } from '../../../../src/formats/protobuf/codec.ts';
 import { framingOf } from '../../../../src/formats/schema-id.ts';
-import { until } from '../../../support/conformance/until.ts';
 import { wrapped } from '../../../support/connect-records.ts';
 import { ask } from '../../../support/http-client.ts';
 import { HeldLog, startNode, type TestNode } from '../../../support/http-node.ts';
 import { RedisRig } from '../../../support/redis/redis-rig.ts';
 import { nodeOver, type Recorded, recorded, type SchemaNodeOptions } from '../../../support/schema-node.ts';
 import { registered, type ScriptedRegistry, scriptedRegistry } from '../../../support/scripted-registry.ts';
+import { until } from '../../../support/until.ts';
 
 const J = JSON.stringify;
 const framed = (id: number, data: Buffer | string): Buffer => Buffer.concat([framingOf({ id }), Buffer.from(data)]);

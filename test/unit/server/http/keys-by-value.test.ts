@@ -8,10 +8,11 @@ import { TableApi } from '../../../../src/table/api/table-api.ts';
 import type { WatchRequest } from '../../../../src/table/table.ts';
 import { EventStream } from '../../../support/event-stream.ts';
 import { ask } from '../../../support/http-client.ts';
-import { HeldLog, type NodeOptions, startNode, type TestNode, until } from '../../../support/http-node.ts';
+import { HeldLog, type NodeOptions, startNode, type TestNode } from '../../../support/http-node.ts';
 import { silentLogger } from '../../../support/kafka-log.ts';
 import { registered, type ScriptedRegistry, scriptedRegistry } from '../../../support/scripted-registry.ts';
 import { SkippingClock } from '../../../support/skipping-clock.ts';
+import { until } from '../../../support/until.ts';
 
 const record = (...fields: object[]) => ({ type: 'record', name: 'Key', fields });
 const schemas: Record<number, unknown> = {

@@ -8,8 +8,9 @@ import { readBody, valueLimit } from '../../../../src/server/http/body.ts';
 import { TableApi } from '../../../../src/table/api/table-api.ts';
 import type { ConsistentReads } from '../../../../src/table/read/consistent-reads.ts';
 import { EventStream } from '../../../support/event-stream.ts';
-import { startReadyNode, type TestNode, until } from '../../../support/http-node.ts';
+import { startReadyNode, type TestNode } from '../../../support/http-node.ts';
 import { TurnCounter } from '../../../support/turn-counter.ts';
+import { until } from '../../../support/until.ts';
 
 const keys = Array.from({ length: 40 }, (_, i) => `k${String(i).padStart(2, '0')}`);
 

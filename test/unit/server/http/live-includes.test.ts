@@ -10,7 +10,7 @@ import { ask } from '../../../support/http-client.ts';
 import { HeldLog, type NodeOptions, startNode, startReadyNode, type TestNode } from '../../../support/http-node.ts';
 import { silentLogger } from '../../../support/kafka-log.ts';
 import { type LiveResult, LiveStream, type LiveStreamOptions } from '../../../support/live-stream.ts';
-import { waitFor } from '../../../support/model/wait.ts';
+import { until } from '../../../support/until.ts';
 
 const customer = { table: 'customers', key: 'customer' };
 const lines = { table: 'lines', on: { order: 'id' }, fields: ['n'] };
@@ -61,7 +61,7 @@ describe('POST /rpc/live with includes', () => {
   async function produce({ log, table }: TestNode, key: string | Buffer, value: object | null): Promise<void> {
     timeMs += 1;
     const { offset } = log.appendForeign(0, Buffer.from(key), value && Buffer.from(JSON.stringify(value)), timeMs);
-    await waitFor('the record', () => table.store.state(Buffer.from(key), 0)?.record.offset === offset);
+    await until(() => table.store.state(Buffer.from(key), 0)?.record.offset === offset, { what: 'the record' });
   }
 
   /** A machine that stalls in the middle of a write must not make the node give up sifting. */
@@ -176,7 +176,7 @@ describe('POST /rpc/live with includes', () => {
     await produce(children, 'l1', { order: 3, shop: 'a' });
     await produce(children, 'l1', { order: 1, shop: 'b' });
     await produce(customers, '{"id":1}', { name: 'Ada', age: 36 });
-    await waitFor('the run', () => runs.length > 0);
+    await until(() => runs.length > 0, { what: 'the run' });
     await produce(children, 'l2', { order: 2, shop: 'a', n: 1 });
     await shows(stream, 'two', { customer: null, lines: [{ n: 1 }] });
     expect(runs).to.deep.equal(['o1', 'o2']);
@@ -195,7 +195,7 @@ describe('POST /rpc/live with includes', () => {
       return result;
     };
     const stream = await open({ q: { include: { customer, lines } } });
-    await waitFor('the run', () => release !== undefined);
+    await until(() => release !== undefined, { what: 'the run' });
     await produce(customers, 'c', { v: 1 });
     release!();
     await shows(stream, 'q', { customer: { v: 1 }, lines: [] });
@@ -224,7 +224,7 @@ describe('POST /rpc/live with includes', () => {
     orders = await startOne('orders', { otherTables: [late.table] });
     await produce(orders, 'o1', { customer: 'c' });
     const stream = await open({ q: { include: { customer } } });
-    await waitFor('the error', () => stream.events.length > 0);
+    await until(() => stream.events.length > 0, { what: 'the error' });
     log.release();
     await shows(stream, 'q', { customer: { v: 1 } });
     expect(stream.events.map(({ error }) => error?.code)).to.deep.equal(['not_caught_up', undefined]);
@@ -255,7 +255,7 @@ describe('POST /rpc/live with includes', () => {
       const [stream, other] = [await open({ q: { include: ['lines'] } }), await open({ q: {} })];
       await stream.until('q');
       end();
-      await waitFor('the end', () => stream.hasEnded, 8_000);
+      await until(() => stream.hasEnded, { what: 'the end', timeoutMs: 8_000 });
       expect([stream.response.complete, other.hasEnded]).to.deep.equal([true, false]);
     });
   }
@@ -274,14 +274,13 @@ describe('POST /rpc/live with includes', () => {
     await produce(customers, 'b', { v: 1 });
     await shows(all, 'q', { customer: null }, { customer: { v: 1 } });
     file.write(linesOf({ all: ['read'], first: ['read'], second: few }));
-    await waitFor(
-      'the new rights',
-      async () => (await ask(orders, 'GET', '/tables', { headers: basic('none') })).status === 401,
-    );
+    await until(async () => (await ask(orders, 'GET', '/tables', { headers: basic('none') })).status === 401, {
+      what: 'the new rights',
+    });
     for (const v of [1, 2]) {
       await produce(customers, 'a', { v });
       await shows(second, 'q', { customer: { v } }, { customer: null });
-      await waitFor('the end', () => first.hasEnded);
+      await until(() => first.hasEnded, { what: 'the end' });
     }
     expect([first.events.length, second.events.length]).to.deep.equal([1, 3]);
   });
@@ -307,10 +306,13 @@ describe('POST /rpc/live with includes', () => {
       return subscription;
     };
     const a = await subscribe('a');
-    expect(await waitFor('a result', () => a.take())).to.have.property('page');
+    expect(await until(() => a.take(), { what: 'a result' })).to.have.property('page');
     const b = await subscribe('b');
-    expect(await waitFor('an error', () => b.take())).to.have.nested.property('error.code', 'too_many_live_queries');
+    expect(await until(() => b.take(), { what: 'an error' })).to.have.nested.property(
+      'error.code',
+      'too_many_live_queries',
+    );
     a.close();
-    expect(await waitFor('a result', () => b.take())).to.have.property('page');
+    expect(await until(() => b.take(), { what: 'a result' })).to.have.property('page');
   });
 });

@@ -6,10 +6,11 @@ import { framingOf } from '../../../../src/formats/schema-id.ts';
 import { AccessFile, tokenOf } from '../../../support/access-file.ts';
 import { EventStream } from '../../../support/event-stream.ts';
 import { ask } from '../../../support/http-client.ts';
-import { HeldLog, type NodeOptions, startReadyNode, type TestNode, until } from '../../../support/http-node.ts';
+import { HeldLog, type NodeOptions, startReadyNode, type TestNode } from '../../../support/http-node.ts';
 import { silentLogger } from '../../../support/kafka-log.ts';
 import { registered, scriptedRegistry } from '../../../support/scripted-registry.ts';
 import { SkippingClock } from '../../../support/skipping-clock.ts';
+import { until } from '../../../support/until.ts';
 
 describe('GET /rpc/watch with where and fields', () => {
   const ends: (() => unknown)[] = [];

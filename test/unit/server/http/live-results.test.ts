@@ -8,7 +8,7 @@ import { ask } from '../../../support/http-client.ts';
 import { HeldLog, type NodeOptions, startReadyNode, type TestNode } from '../../../support/http-node.ts';
 import { silentLogger } from '../../../support/kafka-log.ts';
 import { contentOf, type LiveResult, LiveStream, type LiveStreamOptions } from '../../../support/live-stream.ts';
-import { waitFor } from '../../../support/model/wait.ts';
+import { until } from '../../../support/until.ts';
 
 const keysOf = ({ entries }: LiveResult): string => entries.map(({ key }) => key).join();
 const has = (keys: string) => (result: LiveResult) => keysOf(result) === keys;
@@ -38,7 +38,7 @@ describe('POST /rpc/live', () => {
     timeMs += 1;
     const bytes = value === null ? null : Buffer.from(typeof value === 'string' ? value : JSON.stringify(value));
     const { offset } = log.appendForeign(0, Buffer.from(key), bytes, timeMs);
-    await waitFor('the record', () => node.table.store.state(Buffer.from(key), 0)?.record.offset === offset);
+    await until(() => node.table.store.state(Buffer.from(key), 0)?.record.offset === offset, { what: 'the record' });
   }
 
   async function metric(name: string): Promise<number> {
@@ -96,7 +96,7 @@ describe('POST /rpc/live', () => {
     const events = await open({ 'a"\n': { count: true } }, { headers: { Accept: 'text/event-stream' } });
     const lines = await open({ a: { count: true } });
     await events.until('a"\n', counts(0));
-    await waitFor('heartbeats', () => events.lines.includes(':') && lines.lines.includes(''));
+    await until(() => events.lines.includes(':') && lines.lines.includes(''), { what: 'heartbeats' });
     expect(events.response.headers['content-type']).to.equal('text/event-stream');
     expect(events.lines[events.lines.findIndex((line) => line.startsWith('data: {')) + 1]).to.equal('');
   });
@@ -126,7 +126,9 @@ describe('POST /rpc/live', () => {
     await streams[1]!.until('other', has('a'));
     expect(runs).to.equal(1);
     for (const stream of streams) stream.close();
-    await waitFor('the queries to go', async () => (await metric('live_queries')) + (await metric('watchers')) === 0);
+    await until(async () => (await metric('live_queries')) + (await metric('watchers')) === 0, {
+      what: 'the queries to go',
+    });
   });
 
   it('does not run for a match far beyond its page, but for the one that makes the page not the last', async () => {
@@ -153,7 +155,7 @@ describe('POST /rpc/live', () => {
     let release: (() => void) | undefined;
     intercept({ after: () => release ?? new Promise<void>((resolve) => (release = resolve)) });
     const first = await open({ count: { count: true } });
-    await waitFor('the run', () => release !== undefined);
+    await until(() => release !== undefined, { what: 'the run' });
     await produce('a', {});
     const second = await open({ count: { count: true } });
     release!();
@@ -169,7 +171,7 @@ describe('POST /rpc/live', () => {
     let release: (() => void) | undefined;
     intercept({ after: () => release ?? new Promise<void>((resolve) => (release = resolve)) });
     await produce('a', { n: 2 });
-    await waitFor('the run', () => release !== undefined);
+    await until(() => release !== undefined, { what: 'the run' });
     const second = await open({ count: { count: true } });
     release!();
     await second.until('count', counts(1));
@@ -232,7 +234,7 @@ describe('POST /rpc/live', () => {
     await produce('a', { n: 1 });
     await produce('b', {});
     await stream.until('other', has('b'));
-    await waitFor('the next result', () => stream.eventsOf('failing').length === 3);
+    await until(() => stream.eventsOf('failing').length === 3, { what: 'the next result' });
     const outcomes = stream
       .eventsOf('failing')
       .map(({ result, error }) => result?.count ?? `${error!.status} ${error!.code}`);
@@ -281,7 +283,7 @@ describe('POST /rpc/live', () => {
       open({ q: {} }, { parameters: 'consistency=linearizable' }),
       open({ q: {} }, { parameters: 'consistency=session', headers: { 'Bitacora-Position': '0:1' } }),
     ];
-    await waitFor('the requests', async () => (await metric('watchers')) === 3);
+    await until(async () => (await metric('watchers')) === 3, { what: 'the requests' });
     log.release();
     for (const stream of await Promise.all(opening)) {
       await stream.until('q');
@@ -298,7 +300,7 @@ describe('POST /rpc/live', () => {
       const stream = await open({ q: {} });
       await stream.until('q');
       await end();
-      await waitFor('the end', () => stream.hasEnded, 8_000);
+      await until(() => stream.hasEnded, { what: 'the end', timeoutMs: 8_000 });
       expect(stream.response.complete).to.equal(true);
     });
   }
@@ -317,14 +319,13 @@ describe('POST /rpc/live', () => {
     await produce('a2', {});
     await Promise.all([a.until('q', has('a1,a2')), b.until('q', has('b1'))]);
     file.write(linesOf({ all: ['read', 'write'], a: ['read:test/a1'] }));
-    await waitFor(
-      'the new rights',
-      async () => (await ask(node, 'GET', '/tables', { headers: basic('b') })).status === 401,
-    );
+    await until(async () => (await ask(node, 'GET', '/tables', { headers: basic('b') })).status === 401, {
+      what: 'the new rights',
+    });
     await produce('a3', {});
     await produce('b2', {});
     await all.until('q', has('a1,a2,a3,b1,b2'));
-    await waitFor('the ends', () => a.hasEnded && b.hasEnded);
+    await until(() => a.hasEnded && b.hasEnded, { what: 'the ends' });
     expect([a, b].map(({ events }) => events.map(({ result }) => keysOf(result!)))).to.deep.equal([
       ['a1', 'a1,a2'],
       ['', 'b1'],
@@ -382,14 +383,17 @@ describe('POST /rpc/live', () => {
     };
     const refusal = (prefix: string) => subscribe(prefix).catch(({ message }) => message);
     const a = await subscribe('a');
-    expect(await waitFor('a result', () => a.take())).to.have.property('page');
+    expect(await until(() => a.take(), { what: 'a result' })).to.have.property('page');
     expect(await refusal('p'.repeat(1_000))).to.match(/^too_many_live_queries: .*texts/);
     const b = await subscribe('b');
-    expect(await waitFor('an error', () => b.take())).to.have.nested.property('error.code', 'too_many_live_queries');
+    expect(await until(() => b.take(), { what: 'an error' })).to.have.nested.property(
+      'error.code',
+      'too_many_live_queries',
+    );
     expect(await refusal('c')).to.match(/^too_many_live_queries: .*2 different/);
     (await subscribe('a')).close();
     a.close();
-    expect(await waitFor('a result', () => b.take())).to.have.property('page');
+    expect(await until(() => b.take(), { what: 'a result' })).to.have.property('page');
     await subscribe('c');
   });
 });

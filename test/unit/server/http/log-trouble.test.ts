@@ -1,8 +1,9 @@
 import { expect } from 'chai';
 import { BitacoraError, type ErrorCode, errorTable } from '../../../../src/runtime/errors.ts';
 import { type Answer, ask } from '../../../support/http-client.ts';
-import { HeldLog, startNode, startReadyNode, type TestNode, until } from '../../../support/http-node.ts';
+import { HeldLog, startNode, startReadyNode, type TestNode } from '../../../support/http-node.ts';
 import { HttpSocket } from '../../../support/http-socket.ts';
+import { until } from '../../../support/until.ts';
 
 describe('a request that the log fails', () => {
   let node: TestNode;

@@ -1,7 +1,8 @@
 import { expect } from 'chai';
 import { ask } from '../../../support/http-client.ts';
-import { HeldLog, startNode, startReadyNode, type TestNode, until } from '../../../support/http-node.ts';
+import { HeldLog, startNode, startReadyNode, type TestNode } from '../../../support/http-node.ts';
 import { notFoundAnswer, ScriptedPeer, valueAnswer } from '../../../support/scripted-peer.ts';
+import { until } from '../../../support/until.ts';
 
 describe('a read that a peer answers', () => {
   let peer: ScriptedPeer;

@@ -1,7 +1,8 @@
 import { expect } from 'chai';
 import { MemoryBudget } from '../../../../src/table/replica/memory-budget.ts';
 import { ask } from '../../../support/http-client.ts';
-import { HeldLog, startNode, startReadyNode, type TestNode, until } from '../../../support/http-node.ts';
+import { HeldLog, startNode, startReadyNode, type TestNode } from '../../../support/http-node.ts';
+import { until } from '../../../support/until.ts';
 
 const mebibyte = 1024 * 1024;
 const value = Buffer.alloc(mebibyte, 'v');

@@ -8,11 +8,11 @@ import { PlainReads } from '../../../../src/server/http/plain-reads.ts';
 import { keepAliveTimeoutMs, ResponseWriter } from '../../../../src/server/http/response-writer.ts';
 import { WebGuard } from '../../../../src/server/http/web-guard.ts';
 import { AccessFile, basic } from '../../../support/access-file.ts';
-import { until } from '../../../support/conformance/until.ts';
 import { FakeClock, settled } from '../../../support/fake-clock.ts';
 import { ask } from '../../../support/http-client.ts';
 import { startReadyNode, type TestNode } from '../../../support/http-node.ts';
 import { HttpSocket } from '../../../support/http-socket.ts';
+import { until } from '../../../support/until.ts';
 
 const get = (target: string, fields = '') => `GET ${target} HTTP/1.1\r\nHost: x\r\n${fields}\r\n`;
 
@@ -303,7 +303,7 @@ describe('the response to a short query', () => {
   }
 
   it('leaves at the end of the turn', async () => {
-    while (isTurnDue()) await nextTurn();
+    await until(() => !isTurnDue(), { pause: nextTurn });
     const socket = asked();
     expect(socket.read()).to.equal(null);
     await settled();

@@ -6,7 +6,8 @@ import { MemoryBudget } from '../../../../src/table/replica/memory-budget.ts';
 import { AccessFile, tokenOf } from '../../../support/access-file.ts';
 import { testCount } from '../../../support/counts.ts';
 import { ask } from '../../../support/http-client.ts';
-import { type NodeOptions, startReadyNode, type TestNode, until } from '../../../support/http-node.ts';
+import { type NodeOptions, startReadyNode, type TestNode } from '../../../support/http-node.ts';
+import { until } from '../../../support/until.ts';
 
 interface Page {
   readonly entries: { key: string; value: unknown }[];

@@ -1,7 +1,8 @@
 import { expect } from 'chai';
 import { BitacoraError } from '../../../../src/runtime/errors.ts';
 import { AccessFile, basic } from '../../../support/access-file.ts';
-import { startReadyNode, type TestNode, until } from '../../../support/http-node.ts';
+import { startReadyNode, type TestNode } from '../../../support/http-node.ts';
+import { until } from '../../../support/until.ts';
 
 describe('record headers over HTTP', () => {
   let node: TestNode;

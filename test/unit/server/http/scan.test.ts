@@ -2,14 +2,8 @@ import { Ajv2020 } from 'ajv/dist/2020.js';
 import { expect } from 'chai';
 import { openApi } from '../../../../src/server/http/openapi.ts';
 import { type Answer, ask, encodeBytes } from '../../../support/http-client.ts';
-import {
-  HeldLog,
-  type NodeOptions,
-  startNode,
-  startReadyNode,
-  type TestNode,
-  until,
-} from '../../../support/http-node.ts';
+import { HeldLog, type NodeOptions, startNode, startReadyNode, type TestNode } from '../../../support/http-node.ts';
+import { until } from '../../../support/until.ts';
 
 interface Page {
   readonly entries: readonly Record<string, unknown>[];

@@ -10,7 +10,8 @@ import { zeroCounters } from '../../../../src/table/replica/apply.ts';
 import { SkippedRecords } from '../../../../src/table/replica/skipped.ts';
 import { AccessFile, basic } from '../../../support/access-file.ts';
 import { ask } from '../../../support/http-client.ts';
-import { HeldLog, type NodeOptions, startReadyNode, type TestNode, until } from '../../../support/http-node.ts';
+import { HeldLog, type NodeOptions, startReadyNode, type TestNode } from '../../../support/http-node.ts';
+import { until } from '../../../support/until.ts';
 
 describe('records that a node skips', () => {
   let node: TestNode;

@@ -5,10 +5,10 @@ import { LiveResults, TableApi } from '../../../../src/table/api/table-api.ts';
 import type { SlowQuery } from '../../../../src/table/query/query-log.ts';
 import { AccessFile, basic } from '../../../support/access-file.ts';
 import { runCli } from '../../../support/cli-process.ts';
-import { until } from '../../../support/conformance/until.ts';
 import { ask } from '../../../support/http-client.ts';
 import { silentLogger } from '../../../support/kafka-log.ts';
 import { type SlowNode, slowRows, startSlowNode } from '../../../support/slow-node.ts';
+import { until } from '../../../support/until.ts';
 
 type Result = { index: string | null; examined: number; after?: string; code?: string };
 

@@ -6,8 +6,9 @@ import { HttpServer } from '../../../../src/server/http/http-server.ts';
 import { Tables } from '../../../../src/server/tables.ts';
 import { FakeClock } from '../../../support/fake-clock.ts';
 import { ask } from '../../../support/http-client.ts';
-import { startReadyNode, type TestNode, until, version } from '../../../support/http-node.ts';
+import { startReadyNode, type TestNode, version } from '../../../support/http-node.ts';
 import { self } from '../../../support/peers.ts';
+import { until } from '../../../support/until.ts';
 
 const valueBytes = 1024 * 1024;
 /** More than the system takes for a client that does not read. */

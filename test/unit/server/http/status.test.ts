@@ -3,9 +3,10 @@ import { connect } from 'node:net';
 import { expect } from 'chai';
 import { FatalError } from '../../../../src/runtime/errors.ts';
 import { type Answer, ask } from '../../../support/http-client.ts';
-import { HeldLog, startNode, startReadyNode, type TestNode, until } from '../../../support/http-node.ts';
+import { HeldLog, startNode, startReadyNode, type TestNode } from '../../../support/http-node.ts';
 import { HttpSocket } from '../../../support/http-socket.ts';
 import { self } from '../../../support/peers.ts';
+import { until } from '../../../support/until.ts';
 
 describe('/health, /cluster and /metrics', () => {
   let node: TestNode;

@@ -4,9 +4,10 @@ import protobuf from 'protobufjs';
 import type { FormatName } from '../../../../src/formats/formats.ts';
 import { framingOf } from '../../../../src/formats/schema-id.ts';
 import { ask } from '../../../support/http-client.ts';
-import { type TestNode, until } from '../../../support/http-node.ts';
+import type { TestNode } from '../../../support/http-node.ts';
 import { nodeOver, type Recorded, recorded } from '../../../support/schema-node.ts';
 import { registered, type ScriptedRegistry, scriptedRegistry } from '../../../support/scripted-registry.ts';
+import { until } from '../../../support/until.ts';
 
 /** The JSON of a filter, or a field to sort by, and the keys to expect. */
 type Case = readonly [query: string, keys: string];

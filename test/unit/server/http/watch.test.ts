@@ -5,8 +5,9 @@ import { plain } from '../../../../src/formats/format.ts';
 import { AccessFile, basic, linesOf } from '../../../support/access-file.ts';
 import { EventStream } from '../../../support/event-stream.ts';
 import { ask } from '../../../support/http-client.ts';
-import { type NodeOptions, startReadyNode, type TestNode, until } from '../../../support/http-node.ts';
+import { type NodeOptions, startReadyNode, type TestNode } from '../../../support/http-node.ts';
 import { HttpSocket } from '../../../support/http-socket.ts';
+import { until } from '../../../support/until.ts';
 
 describe('GET /rpc/watch', () => {
   const nodes: TestNode[] = [];

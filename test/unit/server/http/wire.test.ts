@@ -1,8 +1,9 @@
 import { expect } from 'chai';
 import { errorTable } from '../../../../src/runtime/errors.ts';
 import { ask } from '../../../support/http-client.ts';
-import { startReadyNode, type TestNode, until } from '../../../support/http-node.ts';
+import { startReadyNode, type TestNode } from '../../../support/http-node.ts';
 import { HttpSocket, type RawAnswer } from '../../../support/http-socket.ts';
+import { until } from '../../../support/until.ts';
 
 /** As the server has them: a key of the greatest length percent-encoded, with room for the rest. */
 const targetBytesMax = 65_536 * 3 + 16 * 1024;

@@ -1,6 +1,7 @@
 import { expect } from 'chai';
 import { type Answer, ask } from '../../../support/http-client.ts';
-import { HeldLog, startNode, startReadyNode, type TestNode, until } from '../../../support/http-node.ts';
+import { HeldLog, startNode, startReadyNode, type TestNode } from '../../../support/http-node.ts';
+import { until } from '../../../support/until.ts';
 
 describe('PUT, POST and DELETE /rpc', () => {
   let node: TestNode;

@@ -1,6 +1,6 @@
 import { expect } from 'chai';
-import { until } from '../../../support/http-node.ts';
 import { commandOf, type RedisClient, RedisRig } from '../../../support/redis/redis-rig.ts';
+import { until } from '../../../support/until.ts';
 
 describe('a connection of a Redis client', () => {
   let rig: RedisRig;
@@ -153,10 +153,11 @@ describe('a connection of a Redis client', () => {
     const slow = await rig.client();
     slow.socket.write('*2\r\n$3\r\nGET');
     await until(async () => /^bitacora_redis_connections 2$/m.test(await rig.metrics.text()));
-    while (!slow.isClosed) {
+    const pause = async (): Promise<void> => {
       await client.ask('PING');
       await rig.replica.clock.pass(10_000);
-    }
+    };
+    await until(() => slow.isClosed, { pause });
     await until(async () => {
       await rig.replica.clock.pass(10_000);
       return client.isClosed;

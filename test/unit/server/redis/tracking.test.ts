@@ -2,8 +2,8 @@ import { expect } from 'chai';
 import { Tracker, Tracking, type TrackingOptions } from '../../../../src/server/redis/tracking.ts';
 import type { ChangeListener } from '../../../../src/table/table.ts';
 import { AccessFile, tokenOf } from '../../../support/access-file.ts';
-import { until } from '../../../support/http-node.ts';
 import { commandOf, type RedisClient, RedisRig } from '../../../support/redis/redis-rig.ts';
+import { until } from '../../../support/until.ts';
 
 const all = '>2\r\n$10\r\ninvalidate\r\n_\r\n';
 const invalid = (...keys: string[]) =>

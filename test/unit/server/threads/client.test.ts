@@ -7,7 +7,7 @@ import { Duplex } from 'node:stream';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { expect } from 'chai';
 import { Client } from '../../../../src/server/threads/client.ts';
-import { until } from '../../../support/conformance/until.ts';
+import { until } from '../../../support/until.ts';
 
 describe('the client of a reader thread, after the main thread has closed', () => {
   let folder: string;

@@ -2,8 +2,9 @@ import { once } from 'node:events';
 import { type AddressInfo, createServer, type Socket } from 'node:net';
 import { expect } from 'chai';
 import { Tunnel } from '../../../../src/server/threads/tunnel.ts';
-import { startReadyNode, until } from '../../../support/http-node.ts';
+import { startReadyNode } from '../../../support/http-node.ts';
 import { HttpSocket } from '../../../support/http-socket.ts';
+import { until } from '../../../support/until.ts';
 
 describe('a tunnel to the HTTP server', () => {
   it('has a time limit whenever the reader thread cannot tell that it is idle', async () => {

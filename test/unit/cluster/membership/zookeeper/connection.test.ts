@@ -3,7 +3,7 @@ import { expect } from 'chai';
 import fc from 'fast-check';
 import { Connection, ZookeeperError } from '../../../../../src/cluster/membership/zookeeper/connection.ts';
 import { FakeClock } from '../../../../support/fake-clock.ts';
-import { until } from '../../../../support/membership-contract.ts';
+import { until } from '../../../../support/until.ts';
 import {
   type Asked,
   int,

@@ -3,8 +3,8 @@ import { ZookeeperMembership } from '../../../../../src/cluster/membership/zooke
 import { entrySignature } from '../../../../../src/cluster/signature.ts';
 import { FakeClock, settled } from '../../../../support/fake-clock.ts';
 import { freePort } from '../../../../support/kafka/ports.ts';
-import { until } from '../../../../support/membership-contract.ts';
 import { keepingLogger } from '../../../../support/replica-rig.ts';
+import { until } from '../../../../support/until.ts';
 import {
   type Asked,
   int,
