@@ -19,10 +19,8 @@ import { NodeProcess } from '../support/node-process.ts';
 const mebibyte = 1024 * 1024;
 const gzip = 1;
 
-describe('an attack', function () {
+describe('an attack [limits]', function () {
   this.timeout(120_000);
-  // Another process may be what was slow.
-  this.retries(2);
   let broker: EmbeddedBroker;
   const nodes: NodeProcess[] = [];
   const sockets: Socket[] = [];

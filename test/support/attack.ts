@@ -3,15 +3,17 @@ import { setFlagsFromString } from 'node:v8';
 import { runInNewContext } from 'node:vm';
 import { expect } from 'chai';
 import { mainThreadCpuMs, residentMib } from './broker/process-use.ts';
+import { checksLimits } from './limits.ts';
 
 const delayMsMax = 100;
 const growthMibMax = 64;
 
 /**
- * Runs an attack on a server in this process, and checks that the server keeps serving others: no turn of the event loop takes `turnMsMax`,
- * and memory grows by less than 64 MiB. A turn counts with its processor time at most, so that other processes don't matter.
+ * Runs an attack on a server in this process. With `checksLimits`, it checks that no turn of the event loop takes 100 ms,
+ * and that memory grows by less than 64 MiB. A turn counts with its processor time at most, so that other processes don't matter.
  */
-export async function withstands(attack: () => Promise<void>, turnMsMax = delayMsMax): Promise<void> {
+export async function withstands(attack: () => Promise<void>): Promise<void> {
+  if (!checksLimits) return attack();
   // Otherwise the garbage of all tests before may be collected now, which takes longer than the attack.
   setFlagsFromString('--expose-gc');
   runInNewContext('gc')();
@@ -32,7 +34,7 @@ export async function withstands(attack: () => Promise<void>, turnMsMax = delayM
   } finally {
     running = false;
   }
-  expectBounded(cost.longestTurnMs, (cost.memoryMax - memoryBefore) / 1024 / 1024, turnMsMax);
+  expectBounded(cost.longestTurnMs, (cost.memoryMax - memoryBefore) / 1024 / 1024);
 }
 
 /** A server in a process of its own. */
@@ -44,7 +46,7 @@ export interface AttackedProcess {
   readonly dataMib?: number;
 }
 
-/** The same for a server in another process: no other client waits while it works for 100 ms. */
+/** Runs an attack on a server in another process, which must answer each ping meanwhile. With `checksLimits`, the limits of `withstands` hold too. */
 export async function processWithstands(
   { pid, ping, dataMib = 0 }: AttackedProcess,
   attack: () => Promise<void>,
@@ -69,11 +71,11 @@ export async function processWithstands(
     isRunning = false;
   }
   await watching;
-  expectBounded(cost.longestWaitMs, cost.memoryMax - memoryBefore - dataMib);
+  if (checksLimits) expectBounded(cost.longestWaitMs, cost.memoryMax - memoryBefore - dataMib);
 }
 
-function expectBounded(delayMs: number, growthMib: number, msMax = delayMsMax): void {
-  expect(delayMs, 'the longest delay of other clients, in ms').to.be.lessThan(msMax);
+function expectBounded(delayMs: number, growthMib: number): void {
+  expect(delayMs, 'the longest delay of other clients, in ms').to.be.lessThan(delayMsMax);
   expect(growthMib, 'growth of memory, in MiB').to.be.lessThan(growthMibMax);
 }
 

@@ -1,5 +1,6 @@
 import { expect } from 'chai';
 import { testCount } from './counts.ts';
+import { checksLimits } from './limits.ts';
 import { Random } from './protocol/mutations.ts';
 
 /** Processor time that one input may take at most: a thousand times what it usually takes. */
@@ -15,7 +16,7 @@ export function fuzzCount(usual: number): number {
 
 /**
  * Runs `act` once for each seed. It may throw what `isRefusal` knows; any other error ends the test with the seed that repeats it.
- * Fails as well if some input takes too much processor time.
+ * With `checksLimits`, it also fails if some input takes too much processor time.
  */
 export async function eachSeed(
   count: number,
@@ -29,22 +30,39 @@ export async function eachSeed(
       if (!isRefusal(error)) throw new Error(`with FUZZ_SEED=${seed} FUZZ_COUNT=1: ${error}`, { cause: error });
     }
   };
-  let slowest = { seed: firstFuzzSeed, ms: 0 };
-  for (let seed = firstFuzzSeed; seed < firstFuzzSeed + count; seed += 1) {
+  const slowest = new SlowestSeed(attempt);
+  for (let seed = firstFuzzSeed; seed < firstFuzzSeed + count; seed += 1) await slowest.run(seed);
+  await slowest.expectWithin(inputCpuMsMax);
+}
+
+/** Runs inputs by their seeds, and remembers the one that took longest. */
+export class SlowestSeed {
+  readonly #act: (seed: number) => Promise<void>;
+  #slowest = { seed: 0, ms: -1 };
+
+  constructor(act: (seed: number) => Promise<void>) {
+    this.#act = act;
+  }
+
+  async run(seed: number): Promise<void> {
     const startMs = performance.now();
-    await attempt(seed);
+    await this.#act(seed);
     const ms = performance.now() - startMs;
-    if (ms > slowest.ms) slowest = { seed, ms };
+    if (ms > this.#slowest.ms) this.#slowest = { seed, ms };
   }
-  // Other processes may slow down one run, but not the best of several.
-  const cpuMs: number[] = [];
-  for (let round = 0; round < 5; round += 1) {
-    const before = process.cpuUsage();
-    await attempt(slowest.seed);
-    const { user, system } = process.cpuUsage(before);
-    cpuMs.push((user + system) / 1000);
+
+  /** With `checksLimits`, runs the slowest input again, and limits its processor time. */
+  async expectWithin(cpuMsMax: number): Promise<void> {
+    if (!checksLimits) return;
+    const { seed } = this.#slowest;
+    // Other processes may slow down one run, but not the best of several.
+    const cpuMs: number[] = [];
+    for (let round = 0; round < 5; round += 1) {
+      const before = process.cpuUsage();
+      await this.#act(seed);
+      const { user, system } = process.cpuUsage(before);
+      cpuMs.push((user + system) / 1000);
+    }
+    expect(Math.min(...cpuMs), `processor time in ms of FUZZ_SEED=${seed} FUZZ_COUNT=1`).to.be.below(cpuMsMax);
   }
-  expect(Math.min(...cpuMs), `processor time in ms of FUZZ_SEED=${slowest.seed} FUZZ_COUNT=1`).to.be.below(
-    inputCpuMsMax,
-  );
 }

@@ -6,6 +6,7 @@ import { type Client, connect } from '../../../src/client/client.ts';
 import type { AllAsked, AskAll, Held, HoldTask } from '../../support/avro/hold-connections.ts';
 import { type Kafka, kafkaName, sharedKafka } from '../../support/kafka/kafka.ts';
 import { freshTopicName } from '../../support/kafka/topics.ts';
+import { checksLimits } from '../../support/limits.ts';
 import { NodeProcess } from '../../support/node-process.ts';
 
 const holder = fileURLToPath(new URL('../../support/avro/hold-connections.ts', import.meta.url));
@@ -41,7 +42,7 @@ describe(`${connections.toLocaleString('en-US')} idle Avro connections to a node
     await node?.kill();
   });
 
-  it('stay alive while another process makes calls, and take little memory', async function () {
+  it('stay alive while another process makes calls, and take little memory [limits]', async function () {
     this.timeout(180_000);
     const environment = { BROKER_LIST: kafka.brokerList, KAFKA_TOPIC: freshTopicName('idle') };
     node = await (await NodeProcess.start(environment)).ready();
@@ -60,7 +61,7 @@ describe(`${connections.toLocaleString('en-US')} idle Avro connections to a node
       expect(entry?.value.toString()).to.equal(String(i - (i % 20)));
     }
     const bytes = (await node.metric('process_resident_memory_bytes')) - bytesBefore;
-    expect(bytes / connections).to.be.below(connectionBytesMax);
+    if (checksLimits) expect(bytes / connections).to.be.below(connectionBytesMax);
 
     held.send({ key: 'there' } satisfies AskAll);
     expect(await told<AllAsked>(held)).to.deep.equal({ answersByValue: { value: connections }, lost: 0 });

@@ -6,6 +6,7 @@ import { type FuzzResult, fuzz } from '../../support/broker/fuzz-run.ts';
 import { onLinuxOnly } from '../../support/broker/process-use.ts';
 import { EmbeddedBroker } from '../../support/kafka/embedded-broker.ts';
 import { createTopic } from '../../support/kafka/topics.ts';
+import { checksLimits } from '../../support/limits.ts';
 
 /** `FUZZ_COUNT=1000000` sends so many frames, `FUZZ_SEED=n` begins with another seed: each frame has a seed of its own, counted up. */
 const count = Number(process.env.FUZZ_COUNT ?? 20_000);
@@ -59,9 +60,10 @@ describe('the embedded broker under mutated frames', function () {
     expect(metrics).to.match(/^bitacora_broker_cleaning_failures_total 0$/m);
   });
 
-  it('keeps its memory within bounds', () => {
-    expect(result.residentMibMax).to.be.above(0).and.below(residentMibMax);
-  });
+  if (checksLimits)
+    it('keeps its memory within bounds [limits]', () => {
+      expect(result.residentMibMax).to.be.above(0).and.below(residentMibMax);
+    });
 
   it('ends in order, and starts again on what it has taken', async () => {
     await broker.shutDown();

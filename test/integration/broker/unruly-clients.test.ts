@@ -11,6 +11,7 @@ import { requestFrame, WireClient, withLength } from '../../support/broker/wire-
 import { until } from '../../support/conformance/until.ts';
 import { EmbeddedBroker } from '../../support/kafka/embedded-broker.ts';
 import { createTopic } from '../../support/kafka/topics.ts';
+import { checksLimits } from '../../support/limits.ts';
 
 const fetchVersion = 12;
 
@@ -41,6 +42,17 @@ describe('the embedded broker with unruly clients', function () {
 
   const memory = () => residentMib(broker.pid!);
   const isAnswered = async () => (await client.ask(apiVersionsApi, {}, { version: 0 })).errorCode === 0;
+
+  /** Samples the broker's memory while it answers another client. */
+  async function mostMemory(samples: number): Promise<number> {
+    let most = 0;
+    for (let left = samples; left > 0; left -= 1) {
+      expect(await isAnswered()).to.equal(true);
+      most = Math.max(most, memory());
+      await sleep(50);
+    }
+    return most;
+  }
 
   async function metric(name: string): Promise<number> {
     const port = /metrics at http:\/\/127\.0\.0\.1:(\d+)\/metrics/.exec(broker.output)?.[1];
@@ -80,7 +92,7 @@ describe('the embedded broker with unruly clients', function () {
     ],
   });
 
-  it('holds no more than so much for clients that ask for a lot and read nothing of it', async () => {
+  it('holds no more than so much for clients that ask for a lot and read nothing of it [limits]', async () => {
     const partitions = 4;
     await createTopic(broker, 'large', { partitions });
     for (let partition = 0; partition < partitions; partition += 1) {
@@ -94,13 +106,9 @@ describe('the embedded broker with unruly clients', function () {
       socket.pause();
       socket.write(Buffer.concat(Array.from({ length: 100 }, () => frame)));
     }
-    let most = 0;
-    for (let round = 0; round < 40; round += 1) {
-      expect(await isAnswered()).to.equal(true);
-      most = Math.max(most, memory() - before);
-      await sleep(50);
-    }
-    expect(most, 'MiB').to.be.below(500);
+    await until(async () => slow.every(({ socket }) => socket.bytesRead > 0) || undefined);
+    expect(await isAnswered()).to.equal(true);
+    if (checksLimits) expect((await mostMemory(40)) - before, 'MiB').to.be.below(500);
     // Others get a little meanwhile, and all that they ask for once those are gone.
     expect(await fetchedBytes(wanted)).to.be.above(1_000_000);
     for (const each of slow) each.end();
@@ -125,19 +133,17 @@ describe('the embedded broker with unruly clients', function () {
     expect(await metric('faults_total')).to.equal(0);
   });
 
-  it('takes memory for what has come, not for what is announced', async () => {
+  it('takes memory for what has come, not for what is announced [limits]', async () => {
     const before = memory();
     const announced = Buffer.alloc(1_000);
     announced.writeInt32BE(16_000_000);
     for (let index = 0; index < 500; index += 1) (await dial()).socket.write(announced);
     await until(async () => ((await metric('connections')) > 500 ? true : undefined));
     expect(await isAnswered()).to.equal(true);
-    expect(memory() - before, 'MiB').to.be.below(100);
+    if (checksLimits) expect(memory() - before, 'MiB').to.be.below(100);
   });
 
-  it('takes little memory for requests that never end, and closes their connections one after the other', async function () {
-    // It depends a little on when garbage is collected.
-    this.retries(2);
+  it('takes little memory for requests that never end, and closes their connections one after the other [limits]', async () => {
     const unfinished = Buffer.alloc(15_500_000);
     unfinished.writeInt32BE(16_000_000);
     await createTopic(broker, 'written');
@@ -150,31 +156,26 @@ describe('the embedded broker with unruly clients', function () {
       await append('written', 0, 1_000_000);
       most = Math.max(most, memory() - before);
     }
-    expect(most, 'MiB').to.be.below(64);
+    if (checksLimits) expect(most, 'MiB').to.be.below(64);
   });
 
-  it('leaves with the system what is sent while an earlier request waits', async () => {
-    await createTopic(broker, 'quiet');
-    const before = memory();
-    const wait = fetchOf('quiet', 1, { maxWaitMs: 30_000, minBytes: 1, maxBytes: 1_000 });
-    const parked = withLength(requestFrame(fetchApi.request, wait, { version: fetchVersion }));
-    const topicData = [{ name: 'quiet', partitionData: [{ index: 0, records: Buffer.alloc(1_000_000) }] }];
-    const large = withLength(
-      requestFrame(produceApi.request, { acks: 1, timeoutMs: 1_000, topicData }, { version: 9 }),
-    );
-    for (let index = 0; index < 30; index += 1) {
-      const { socket } = await dial();
-      socket.write(parked);
-      for (let left = 40; left > 0; left -= 1) socket.write(large);
-    }
-    let most = 0;
-    for (let round = 0; round < 20; round += 1) {
-      expect(await isAnswered()).to.equal(true);
-      most = Math.max(most, memory() - before);
-      await sleep(50);
-    }
-    expect(most, 'MiB').to.be.below(300);
-  });
+  if (checksLimits)
+    it('leaves with the system what is sent while an earlier request waits [limits]', async () => {
+      await createTopic(broker, 'quiet');
+      const before = memory();
+      const wait = fetchOf('quiet', 1, { maxWaitMs: 30_000, minBytes: 1, maxBytes: 1_000 });
+      const parked = withLength(requestFrame(fetchApi.request, wait, { version: fetchVersion }));
+      const topicData = [{ name: 'quiet', partitionData: [{ index: 0, records: Buffer.alloc(1_000_000) }] }];
+      const large = withLength(
+        requestFrame(produceApi.request, { acks: 1, timeoutMs: 1_000, topicData }, { version: 9 }),
+      );
+      for (let index = 0; index < 30; index += 1) {
+        const { socket } = await dial();
+        socket.write(parked);
+        for (let left = 40; left > 0; left -= 1) socket.write(large);
+      }
+      expect((await mostMemory(20)) - before, 'MiB').to.be.below(300);
+    });
 
   it('wakes fetches that wait for many partitions, and lets appends through meanwhile', async () => {
     const partitions = 200;

@@ -27,7 +27,7 @@ const newReader = () =>
   tableFormat({ topic: 't', key: 'auto', value: 'connect', registry: undefined }).value.documents!;
 
 describe("the reader of Connect's JSON", () => {
-  it('makes JSON of exactly what JSON.parse takes, whether or not it has met the schema before', () =>
+  it('makes JSON of exactly what JSON.parse takes, whether or not it has met the schema before [limits]', () =>
     eachSeed(fuzzCount(5_000), (random) => {
       const opening = `{"schema":${JSON.stringify(randomSchema(random))},"payload":`;
       const rest = `${randomJson(random, 2)}}`;

@@ -16,8 +16,6 @@ import { withstands } from '../../../support/attack.ts';
 import { requestFrame, WireClient } from '../../../support/broker/wire-client.ts';
 
 const many = 30_000;
-/** A request is read in one turn, and its response is written in one. For CreateTopics, that takes about 100 ms on a slow machine. */
-const turnMsMax: Readonly<Record<string, number>> = { CreateTopics: 250 };
 const partitions = Array.from({ length: many }, (_, partition) => ({ partition, partitionIndex: partition }));
 const attacks = {
   CreateTopics: requestFrame(
@@ -72,12 +70,11 @@ describe('a request of many small parts', () => {
   });
 
   for (const [name, frame] of Object.entries(attacks)) {
-    it(`does not hold up other clients (${name}, ${Math.round(frame.length / 1024)} KB)`, async function () {
-      this.retries(2);
+    it(`does not hold up other clients (${name}, ${Math.round(frame.length / 1024)} KB) [limits]`, async () => {
       await withstands(async () => {
         client.send(frame);
         expect(await client.next(50_000)).not.to.equal(undefined);
-      }, turnMsMax[name]);
+      });
     });
   }
 

@@ -41,7 +41,7 @@ describe('a changed segment', function () {
 
   const anySegment = (random: Random): Buffer => changed([...plain, random.pick(packed)], random);
 
-  it('is read up to the first batch that is damaged', async () => {
+  it('is read up to the first batch that is damaged [limits]', async () => {
     const file = openSync(join(folder, 'changed'), 'w+');
     let whole = 0;
     await eachSeed(count, async (random) => {
@@ -68,7 +68,7 @@ describe('a changed segment', function () {
     writeFileSync(join(folder, name), anySegment(random));
   }
 
-  it('is cut there when its log is opened, which then can be read, compacted and written to', async () => {
+  it('is cut there when its log is opened, which then can be read, compacted and written to [limits]', async () => {
     const options = { folder, config: compacted, clock: rig.clock, logger: quiet, leaderEpoch: 0 };
     await eachSeed(Math.ceil(count / 100), async (random) => {
       write(random);

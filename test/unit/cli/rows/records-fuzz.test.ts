@@ -38,7 +38,7 @@ for (const quotes of quoteStyles)
   describe(`the reader of CSV with --quotes ${quotes}`, () => {
     const header = { delimiter: ',', quotes, cells: [], width: 0, offset: 0, line: 1 };
 
-    it('returns the cells that were written, and its verdict does not depend on where the chunks end', () =>
+    it('returns the cells that were written, and its verdict does not depend on where the chunks end [limits]', () =>
       eachSeed(fuzzCount(3_000), async (random) => {
         const records: CsvRecord[] = [];
         let text = '';
@@ -69,7 +69,7 @@ for (const quotes of quoteStyles)
   });
 
 describe('the reader of an array of objects', () => {
-  it('finds the objects that JSON.parse finds, and its verdict does not depend on where the chunks end', () =>
+  it('finds the objects that JSON.parse finds, and its verdict does not depend on where the chunks end [limits]', () =>
     eachSeed(fuzzCount(3_000), async (random) => {
       const text = `[${Array.from({ length: random.below(3) }, () => `{"a":${randomJson(random, 1)}}`)}]`;
       const given = damaged(text, random, [...'[]{},"\\\n']);

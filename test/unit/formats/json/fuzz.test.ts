@@ -45,7 +45,7 @@ function rebuilt(json: string): unknown {
 }
 
 describe('the scanner of bytes', () => {
-  it('takes for JSON what JSON.parse takes, also between other bytes', () =>
+  it('takes for JSON what JSON.parse takes, also between other bytes [limits]', () =>
     eachSeed(fuzzCount(20_000), (random) => {
       const value = Buffer.from(damaged(randomJson(random), random));
       if (value.length > 0 && random.below(10) === 0) value[random.below(value.length)] = random.below(256);
@@ -56,7 +56,7 @@ describe('the scanner of bytes', () => {
       strictEqual(attempt(() => jsonText(value)) !== undefined, isJson, `${value}`);
     }));
 
-  it('finds the fields that JSON.parse finds', () =>
+  it('finds the fields that JSON.parse finds [limits]', () =>
     eachSeed(fuzzCount(10_000), (random) => {
       // JSON.parse would round the long number, and put the name "0" first.
       const json = `{"b":${randomJson(random, 2)},"a":${randomJson(random, 2)}}`.replace(
@@ -71,7 +71,7 @@ describe('the scanner of bytes', () => {
       deepStrictEqual(found, expected, json);
     }));
 
-  it('reads each byte only a few times, whatever the bytes are', () =>
+  it('reads each byte only a few times, whatever the bytes are [limits]', () =>
     eachSeed(fuzzCount(10_000), (random) => {
       random.pick(examinations)(meteredDocument(`{"a":${repeated(random)}}`, 20));
     }));
@@ -104,7 +104,7 @@ describe('the scanner of bytes', () => {
 });
 
 describe('the scanner of text', () => {
-  it('finds the parts that JSON.parse finds', () =>
+  it('finds the parts that JSON.parse finds [limits]', () =>
     eachSeed(fuzzCount(10_000), (random) => {
       const json = randomJson(random);
       const value = JSON.parse(json);
@@ -118,7 +118,7 @@ describe('the scanner of text', () => {
       );
     }));
 
-  it('reads each character only a few times, whatever the text is', () =>
+  it('reads each character only a few times, whatever the text is [limits]', () =>
     eachSeed(fuzzCount(10_000), (random) => {
       const json = `{"a":${repeated(random)}}`;
       const read = random.pick([itemsOf, membersOf, compact, (text: string) => projection.of(text)]);
@@ -141,7 +141,7 @@ describe('the sort text of a key', () => {
   const reversed = (_: string, value: unknown): unknown =>
     value?.constructor === Object ? Object.fromEntries(Object.entries(value).reverse()) : value;
 
-  it('is equal where JSON.parse returns equal values, and has the order of numbers and of strings', () =>
+  it('is equal where JSON.parse returns equal values, and has the order of numbers and of strings [limits]', () =>
     eachSeed(fuzzCount(5_000), (random) => {
       const jsons = [3, 2].map((levels) =>
         randomJson(random, random.below(levels)).replaceAll('9007199254740993', '7'),

@@ -20,7 +20,7 @@ describe('a connection to a broker that says anything', function () {
 
   after(() => broker.stop());
 
-  it('gives an answer or says what is wrong, for every request', async () => {
+  it('gives an answer or says what is wrong, for every request [limits]', async () => {
     const answer = {
       brokers: [{ nodeId: 1, host: 'broker-1', port: 9_092 }],
       clusterId: 'cluster',

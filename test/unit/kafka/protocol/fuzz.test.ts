@@ -22,7 +22,7 @@ const isRefusal = (error: unknown) => error instanceof WireError || error instan
 describe('mutated frames', function () {
   this.timeout(60_000 + count * 2);
 
-  it('of requests are read or refused, however they arrive, and what is read can be written again', async () => {
+  it('of requests are read or refused, however they arrive, and what is read can be written again [limits]', async () => {
     await eachSeed(
       count,
       (random) => {
@@ -33,7 +33,7 @@ describe('mutated frames', function () {
     );
   });
 
-  it('of responses are read or refused, and what is read can be written again', async () => {
+  it('of responses are read or refused, and what is read can be written again [limits]', async () => {
     await eachSeed(
       count,
       (random) => {
@@ -44,7 +44,7 @@ describe('mutated frames', function () {
     );
   });
 
-  it('of record batches are read or refused, whatever their CRC', async () => {
+  it('of record batches are read or refused, whatever their CRC [limits]', async () => {
     await eachSeed(
       count,
       async (random) => {

@@ -199,8 +199,7 @@ describe('the columns of a batch', () => {
     expect(() => slicesOf(bytesOf(batch), readHeader(batch))).to.throw(WireError, 'its batch ends at 4');
   });
 
-  it('pass over the headers of a record that has too many, and go on with the next record', async function () {
-    this.retries(2);
+  it('pass over the headers of a record that has too many, and go on with the next record [limits]', async () => {
     const many = Buffer.alloc(60_000_000);
     const count = new WireWriter();
     count.varint(30_000_000 - 2);

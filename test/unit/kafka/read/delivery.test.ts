@@ -76,7 +76,7 @@ describe('what was fetched', () => {
     expect(cursor.readEpoch).to.equal(3);
   });
 
-  it('is handed on or refused, in order and by a typed error, whatever the bytes are', async function () {
+  it('is handed on or refused, in order and by a typed error, whatever the bytes are [limits]', async function () {
     this.timeout(60_000 + count * 2);
     const log = goldenLog();
     const reasons = new Map<string, number>();

@@ -20,7 +20,7 @@ function written(text: string, random: Random): string {
 }
 
 describe('the reader of client.properties', () => {
-  it('returns the settings that were written, and reads any other text as settings of its own lines', () =>
+  it('returns the settings that were written, and reads any other text as settings of its own lines [limits]', () =>
     eachSeed(fuzzCount(10_000), (random) => {
       const word = (): string => damaged('a', random, characters);
       const pairs = Array.from({ length: 1 + random.below(3) }, () => [`n${word()}`, `v${word()}v`] as const);
@@ -41,7 +41,7 @@ describe('the reader of client.properties', () => {
       );
     }));
 
-  it('returns the password of sasl.jaas.config, and nothing if the line is cut off', () =>
+  it('returns the password of sasl.jaas.config, and nothing if the line is cut off [limits]', () =>
     eachSeed(fuzzCount(10_000), (random) => {
       const password = damaged('p', random, characters);
       const text = `org.PlainLoginModule required username=a password=${JSON.stringify(password)};`;

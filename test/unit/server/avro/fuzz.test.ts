@@ -1,4 +1,3 @@
-import { expect } from 'chai';
 import { databaseMessages, originalMessages } from '../../../../src/server/avro/messages.ts';
 import { Tables } from '../../../../src/server/tables.ts';
 import {
@@ -13,6 +12,7 @@ import { databaseProtocol, originalProtocol } from '../../../support/avro/avro-r
 import { ConnectionRig, framesIn, type ScriptedSocket } from '../../../support/avro/connection-rig.ts';
 import { testCount } from '../../../support/counts.ts';
 import { settled } from '../../../support/fake-clock.ts';
+import { SlowestSeed } from '../../../support/fuzz.ts';
 import { mutated, Random } from '../../../support/protocol/mutations.ts';
 import { ReplicaRig } from '../../../support/replica-rig.ts';
 
@@ -196,8 +196,7 @@ class FuzzedNode {
 describe('mutated streams of Avro frames', function () {
   this.timeout(60_000 + 10 * count);
 
-  it('are answered, refused or closed, while another client is always answered', async () => {
-    let slowest = { seed: firstSeed, ms: 0 };
+  it('are answered, refused or closed, while another client is always answered [limits]', async () => {
     let node = new FuzzedNode();
     await node.run();
     const act = async (seed: number): Promise<void> => {
@@ -210,6 +209,7 @@ describe('mutated streams of Avro frames', function () {
         throw new Error(`with FUZZ_SEED=${seed} FUZZ_COUNT=1: ${error}`, { cause: error });
       }
     };
+    const slowest = new SlowestSeed(act);
     for (let done = 0; done < count; done += 1) {
       const seed = firstSeed + done;
       if (done % streamsOfRoundMax === 0 && done > 0) {
@@ -217,23 +217,9 @@ describe('mutated streams of Avro frames', function () {
         node = new FuzzedNode();
         await node.run();
       }
-      const startMs = performance.now();
-      await act(seed);
-      const ms = performance.now() - startMs;
-      if (ms > slowest.ms) slowest = { seed, ms };
+      await slowest.run(seed);
     }
     await node.ask();
-    // Other processes may slow down one run, but not the best of several.
-    const cpuMs: number[] = [];
-    for (let round = 0; round < 5; round += 1) {
-      const before = process.cpuUsage();
-      await act(slowest.seed);
-      const { user, system } = process.cpuUsage(before);
-      cpuMs.push((user + system) / 1000);
-    }
-    await node.stop();
-    expect(Math.min(...cpuMs), `processor time in ms of FUZZ_SEED=${slowest.seed} FUZZ_COUNT=1`).to.be.below(
-      streamCpuMsMax,
-    );
+    await slowest.expectWithin(streamCpuMsMax).finally(() => node.stop());
   });
 });

@@ -124,7 +124,7 @@ describe('whatever a client sends', () => {
     );
   });
 
-  it('as requests that are almost right: each answer is HTTP and of the table', async function () {
+  it('as requests that are almost right: each answer is HTTP and of the table [limits]', async function () {
     this.timeout(60_000 + count * 4);
     const server = await serverOf(node);
     /** Without a network, which would take most of the time of a million requests. */

@@ -22,8 +22,7 @@ describe('pipelined requests', () => {
   after(() => node.stop());
 
   for (const method of ['GET', 'HEAD']) {
-    it(`do not hold up other clients, whatever they cost (${method})`, async function () {
-      this.retries(2);
+    it(`do not hold up other clients, whatever they cost (${method}) [limits]`, async () => {
       await withstands(async () => {
         const socket = connect({ host: '127.0.0.1', port: node.port });
         const request = get('/rpc?key=large').replace('GET', method);

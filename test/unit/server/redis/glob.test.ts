@@ -44,7 +44,7 @@ describe('patterns of Redis', () => {
     });
   }
 
-  it('match what a regular expression matches', () =>
+  it('match what a regular expression matches [limits]', () =>
     eachSeed(fuzzCount(10_000), (random) => {
       const chosen = Array.from({ length: random.below(7) }, () => random.pick(parts));
       const [pattern, source, fitting] = [0, 1, 2].map((i) => chosen.map((part) => part[i]).join(''));

@@ -25,7 +25,7 @@ describe('a changed snapshot', function () {
   before(() => rig.open());
   after(() => rig.close());
 
-  it('is refused, or restored to a store that can be read, also if its checksums are right', async () => {
+  it('is refused, or restored to a store that can be read, also if its checksums are right [limits]', async () => {
     const filled = rig.filled('a');
     while (!filled.store.buildIndex());
     await filled.file.write(subject, reach, never);
