@@ -32,7 +32,7 @@ export type Reach = 'unknown' | 'reachable' | 'unreachable' | 'misaddressed';
 export type RequestOutcome = 'answered' | Refusal | RequestFault | 'breaker_open';
 
 export interface PeerOptions {
-  /** For each question for a key, from the queue to the last byte. */
+  /** For each question for a key, from the queue to the last byte. A health check gets as long, and at least a second. */
   readonly timeoutMs: number;
   readonly valueBytesMax: number;
   /** Whether nodes speak TLS. */
@@ -48,7 +48,7 @@ export interface PeerOptions {
 }
 
 export const healthEveryMs = 2_000;
-export const healthTimeoutMs = 1_000;
+const healthTimeoutMsMin = 1_000;
 /** However many requests wait for a peer, it is not asked more often how it is. */
 const healthPauseMsMin = 100;
 /** Extra time for the owner's response, which comes at the deadline if the outcome of a write is unknown. */
@@ -72,6 +72,7 @@ export class Peer implements AskedPeer, Holder {
   clockAheadMs = Number.NaN;
   readonly #options: PeerOptions;
   readonly #http: PeerHttp;
+  readonly #healthTimeoutMs: number;
   readonly #breaker = new Breaker();
   /** The forwarded requests in progress, by the function that gives each up. */
   readonly #writes = new Map<() => void, Promise<unknown>>();
@@ -85,7 +86,8 @@ export class Peer implements AskedPeer, Holder {
   constructor(id: string, options: PeerOptions) {
     this.id = id;
     this.#options = options;
-    this.#http = new PeerHttp(urlOf(id, options.tls), Math.max(options.timeoutMs, healthTimeoutMs), options.clock);
+    this.#healthTimeoutMs = Math.max(options.timeoutMs, healthTimeoutMsMin);
+    this.#http = new PeerHttp(urlOf(id, options.tls), this.#healthTimeoutMs, options.clock);
   }
 
   /**
@@ -258,7 +260,7 @@ export class Peer implements AskedPeer, Holder {
     const { clock } = this.#options;
     this.#checkedAtMs = undefined;
     try {
-      const { dateMs, ...health } = await askHealth(this.#http);
+      const { dateMs, ...health } = await this.#askTwice();
       if (canonicalHostPort(health.node) === this.id) {
         this.health = health;
         const named = [...(health.named?.values() ?? [])];
@@ -277,6 +279,16 @@ export class Peer implements AskedPeer, Holder {
     }
     this.#checkedAtMs = clock.monotonicMs();
     if (!this.#isClosed) this.#cancelCheck = clock.after(healthEveryMs, () => void this.#check());
+  }
+
+  /** One check may fail because a machine is busy, or an idle connection has ended. So only two in a row make a peer unreachable. */
+  async #askTwice(): Promise<TimedHealth> {
+    try {
+      return await askHealth(this.#http, this.#healthTimeoutMs);
+    } catch (error) {
+      if (this.reach === 'unreachable') throw error;
+      return askHealth(this.#http, this.#healthTimeoutMs);
+    }
   }
 
   #become(reach: Reach, trouble?: string): void {
@@ -302,7 +314,7 @@ export function percentEncode(bytes: Buffer): string {
 const healthBytesMax = 4 * 1024 * 1024;
 
 /** Rejects with a `PeerRequestError`, also if what responds is not a node. */
-export async function askHealth(http: Pick<PeerHttp, 'send'>, timeoutMs = healthTimeoutMs): Promise<TimedHealth> {
+export async function askHealth(http: Pick<PeerHttp, 'send'>, timeoutMs = healthTimeoutMsMin): Promise<TimedHealth> {
   const { body, status, headers } = await http.send({
     path: '/health/ready',
     accept: 'application/json',
@@ -429,7 +441,7 @@ export class PeerHttp {
         reject(new PeerRequestError('overloaded', message, { isSent: false }));
       } else {
         const exchange = new Exchange(request, resolve, reject);
-        const cancel = this.#clock.after(request.timeoutMs, () => {
+        const cancel = afterTimeout(this.#clock, request.timeoutMs, () => {
           const at = this.#waiting.indexOf(exchange);
           if (at >= 0) this.#waiting.splice(at, 1);
           // A request that was never sent says nothing about the peer.
@@ -473,6 +485,23 @@ export class PeerHttp {
       }
     }
   }
+}
+
+/** A timer that is this late shows that this node has stood still. */
+const stalledMs = 100;
+const afterStallMsMax = 1_000;
+
+/**
+ * Like `Clock.after`, but waits once more if this node has stood still. Timers run before sockets are read, so a node that wakes up would
+ * blame the peer for a response that has long arrived, or for a request that has not left yet.
+ */
+function afterTimeout(clock: Clock, timeoutMs: number, callback: () => void): () => void {
+  const dueMs = clock.monotonicMs() + timeoutMs;
+  let cancel = clock.after(timeoutMs, () => {
+    if (clock.monotonicMs() - dueMs < stalledMs) callback();
+    else cancel = clock.after(Math.min(timeoutMs, afterStallMsMax), callback);
+  });
+  return () => cancel();
 }
 
 const closedMessage = 'the connections to the peer are closed';
