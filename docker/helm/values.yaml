@@ -1,5 +1,5 @@
 # Build the image with docker/Dockerfile, and push it to a registry that your cluster can read.
-image: bitacora:0.2.0
+image: bitacora:0.3.0
 # Secret with the login to this registry.
 imagePullSecret: ""
 
