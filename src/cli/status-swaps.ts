@@ -99,7 +99,7 @@ export function swapText({ table, topic: target, nodes }: Swap): string {
   const title =
     target === undefined
       ? `Nodes serve table "${table}" from different topics.`
-      : `Table "${table}" is switching to topic "${target}". Nodes that have switched: ${done} of ${nodes.length}.`;
+      : `Table "${table}" is switching to topic "${target}". Nodes that have switched: ${done} of ${nodes.length}. It takes no writes meanwhile.`;
   const rows = nodes.map(({ id, topic, switched, state = 'waiting', reason }) => {
     const why = state === 'waiting' && reason !== undefined ? `: ${printable(reason)}` : '';
     return [id, topic, switched === undefined ? undefined : switched ? 'switched' : `${state}${why}`];

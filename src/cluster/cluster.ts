@@ -95,6 +95,8 @@ export class Cluster implements Service, Peers {
   /** By topic, until a peer says something new: every read needs them. */
   readonly #holders = new Map<string, readonly Peer[]>();
   #isRunning = false;
+  /** A node waits for the registry only once, so that one that stays away does not delay later writes. */
+  #hasWaitedForList = false;
   #saidFull = false;
   #saidUnauthorized = false;
   #saidClockIsOff = false;
@@ -242,15 +244,21 @@ export class Cluster implements Service, Peers {
     return standings;
   }
 
-  /** Asks all other nodes how they are now. Resolves with false if the registry has neither listed them nor refused to. */
-  async askAll(): Promise<boolean> {
+  /** The other nodes that serve the topic as this table, whatever their SHARD is. */
+  serving(name: string, topic: string): readonly string[] {
+    return [...this.#peers.values()]
+      .filter(({ health }) => health?.named?.get(name)?.topic === topic)
+      .map(({ id }) => id);
+  }
+
+  /** Asks all other nodes how they are now. */
+  async askAll(): Promise<void> {
     const { membership, clock } = this.#options;
     const isListed = (): boolean => membership.members.isListed || membership.refusal !== undefined;
-    for (let leftMs = listedWithinMs; leftMs > 0 && !isListed(); leftMs -= listedLookEveryMs)
+    for (let leftMs = listedWithinMs; leftMs > 0 && !this.#hasWaitedForList && !isListed(); leftMs -= listedLookEveryMs)
       await pause(clock, listedLookEveryMs);
-    const wasListed = isListed();
+    this.#hasWaitedForList = true;
     await Promise.all([...this.#peers.values()].map((peer) => peer.checkAnew()));
-    return wasListed;
   }
 
   /** Whether the registry refuses this node, so that others do not find it. */

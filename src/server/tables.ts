@@ -29,11 +29,18 @@ export interface TableChanges {
   /** Whether the table was opened after the start, and has not been ready yet. */
   isLate(table: Table): boolean;
   swapOf(name: string): SwapStatus | undefined;
+  /** Why the table takes no writes although its settings allow them; undefined: it takes them. */
+  whyNoWrites(name: string): string | undefined;
   /** The topic that this node is going to switch the table to. */
   nextOf(name: string): string | undefined;
 }
 
-const unchanging: TableChanges = { isLate: () => false, swapOf: () => undefined, nextOf: () => undefined };
+const unchanging: TableChanges = {
+  isLate: () => false,
+  swapOf: () => undefined,
+  whyNoWrites: () => undefined,
+  nextOf: () => undefined,
+};
 
 /** The tables of a node, by their names. */
 export class Tables implements ClientTables {

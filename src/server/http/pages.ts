@@ -79,6 +79,10 @@ function showReady({ tables, cluster, identity, mode, isShuttingDown }: ApiConte
     const swap = tables.changes.swapOf(name);
     return swap === undefined ? [] : [{ table: name, topic: swap.topic, state: swap.state, reason: swap.reason }];
   });
+  const stopped = tables.all.flatMap(({ name, isReadOnly }) => {
+    const reason = isReadOnly ? undefined : tables.changes.whyNoWrites(name);
+    return reason === undefined ? [] : [{ table: name, reason }];
+  });
   if (!serves) response.setHeader('Retry-After', '1');
   const shown = {
     status: serves ? 'ready' : 'not ready',
@@ -96,6 +100,7 @@ function showReady({ tables, cluster, identity, mode, isShuttingDown }: ApiConte
     readOnly: tables.all.every(({ isReadOnly }) => isReadOnly) || undefined,
     tables: Object.fromEntries(tables.all.map((table) => [table.name, standingOf(table, tables)])),
     swaps: swaps.length === 0 ? undefined : swaps,
+    writesStopped: stopped.length === 0 ? undefined : stopped,
     ...shardOf(tables),
   };
   sendJson(response, shown, serves ? 200 : 503);

@@ -3,12 +3,13 @@ import { type Clock, pause } from '../../runtime/clock.ts';
 import { BitacoraError } from '../../runtime/errors.ts';
 import type { TopicChoice } from '../../table/write/side-records.ts';
 import type { CatchUp } from './catch-up.ts';
+import { OwnEntry, type OwnEntryOptions } from './own-entry.ts';
 import type { Register } from './register.ts';
 
-export interface HandoverOptions {
+export interface HandoverOptions extends OwnEntryOptions {
   readonly register: Pick<Register, 'isKept' | 'of' | 'refresh' | 'write'>;
   readonly catchUp: Pick<CatchUp, 'pending' | 'attempted'>;
-  readonly cluster: Pick<Cluster, 'ownId' | 'standings' | 'askAll' | 'unheard' | 'isUnlisted'>;
+  readonly cluster: Pick<Cluster, 'ownId' | 'standings' | 'serving' | 'askAll' | 'unheard' | 'isUnlisted'>;
   readonly clock: Clock;
 }
 
@@ -26,12 +27,16 @@ interface Move {
   atMs?: number;
   /** Whether all other nodes have been asked since they must have read it. */
   isHeard?: boolean;
+  /** Whether the announcement is the first record of this node's cluster, beside those of other clusters. */
+  isFirst?: boolean;
 }
 
 /** A node that runs has read a new record long before this time is over, and one that did not run reads it before its next write. */
 export const noticeMs = 2_000;
 /** A changed file may take a minute to reach all nodes. Until then, one that has switched and is gone may only be restarting. */
 export const abandonedAfterMs = 120_000;
+/** A node of the same cluster stops its writes within seconds of a node's start with another topic. */
+export const noticedWithinMs = 10_000;
 const retryMs = 500;
 
 export function missingTopic(topic: string): string {
@@ -48,22 +53,31 @@ export class Handover {
   readonly #name: string;
   readonly #options: HandoverOptions;
   readonly #situation: Situation;
+  readonly #entry: OwnEntry;
   #topic: string;
   /** The topic that the node has begun to serve. */
   #served: string | undefined;
   #move: Move | undefined;
   #hasAsked = false;
   #missingSinceMs: number | undefined;
+  /** Since when a node that this one reaches has gone on taking writes to another topic. */
+  #unnoticedSinceMs: number | undefined;
   #isBusy = false;
   /** Since when the register names a topic that no running node has. */
   #orphanedSinceMs: number | undefined;
 
   constructor(name: string, topic: string, options: HandoverOptions, situation: Situation) {
     [this.#name, this.#topic, this.#options, this.#situation] = [name, topic, options, situation];
+    this.#entry = new OwnEntry(name, options, () => ({ wanted: this.#topic, served: this.#served }));
   }
 
   get choice(): TopicChoice | undefined {
-    return this.#options.register.of(this.#name);
+    return this.#entry.choice;
+  }
+
+  /** See `OwnEntry.noteForeignRecords`. */
+  noteForeignRecords(): boolean {
+    return this.#entry.noteForeignRecords();
   }
 
   /** The file names this topic now. */
@@ -98,25 +112,28 @@ export class Handover {
     await Promise.all([catchUp.attempted(), mustAsk && cluster.askAll()]);
     this.#hasAsked ||= mustAsk;
     const { choice } = this;
-    if (this.#isSettledOn(topic)) return undefined;
+    if (this.#isSettledOn(topic) && !this.#move?.isFirst) return undefined;
     this.isSwap ||= choice?.from !== undefined || this.#others.some((other) => other.topic !== topic);
     // The file of this node has not changed yet. Only a node that has announced the swap takes it back by a restart.
     const isBehind = choice?.from === topic && choice.topic !== topic && choice.node !== cluster.ownId;
     if (isBehind && this.#move === undefined) return exists ? undefined : missingTopic(topic);
-    if (!this.isSwap && choice === undefined) return undefined;
-    if (!this.isSwap && !exists) return this.#whyNotCreate(choice!);
+    // The record of another cluster may prove to be this node's own, if its nodes were only slow to respond.
+    const last = choice ?? register.of(this.#name).at(-1);
+    if (!this.isSwap && last === undefined) return undefined;
+    if (!this.isSwap && !exists) return this.#whyNotCreate(last!);
     this.#move ??= {};
     return exists ? this.whyNotServe() : missingTopic(topic);
   }
 
   /** Why the node must not begin to serve the wanted topic; undefined: it may. */
   whyNotServe(): string | undefined {
-    const isKnown = this.#move?.isHeard === true && !this.#isWrittenElsewhere;
+    const isKnown = this.#move?.isHeard === true && !this.#isWithdrawn && this.#unnamed === undefined;
     if (!isKnown || this.#options.catchUp.pending() !== undefined) return 'the other nodes are learning of the swap';
     // Others could never learn of it, and it has no other topic to serve.
     if (this.#served === undefined && this.#options.cluster.isUnlisted) return undefined;
     // It would acknowledge writes to the old topic while readers see the new one here.
-    const unaware = this.#others.find(({ topic, takesWrites }) => takesWrites && topic !== this.#topic);
+    const counted = this.#served !== undefined || this.#awaitsNotice() ? this.#others : this.#entry.colleagues;
+    const unaware = counted.find(({ topic, takesWrites }) => takesWrites && topic !== this.#topic);
     return unaware && `node ${unaware.id} has not learned of the swap yet`;
   }
 
@@ -127,11 +144,11 @@ export class Handover {
 
   /** Takes the next step, if one is due. */
   advance(): void {
-    const { catchUp, cluster, clock } = this.#options;
+    const { catchUp, clock } = this.#options;
     const isCurrent = catchUp.pending() === undefined;
     const isAgreed = isCurrent && this.#served === this.#topic && this.#situation.isAgreed();
     // A node that runs but does not respond may have the recorded topic.
-    const isOrphaned = isAgreed && (this.choice?.topic ?? this.#topic) !== this.#topic && cluster.unheard.length === 0;
+    const isOrphaned = isAgreed && (this.choice?.topic ?? this.#topic) !== this.#topic && !this.#entry.hasUnheard;
     this.#orphanedSinceMs = isOrphaned ? (this.#orphanedSinceMs ?? clock.monotonicMs()) : undefined;
     const step = isCurrent && !this.#isBusy ? this.#nextStep(isAgreed) : undefined;
     if (step === undefined) return;
@@ -152,8 +169,7 @@ export class Handover {
     this.#missingSinceMs ??= clock.monotonicMs();
     const hasWaited = clock.monotonicMs() - this.#missingSinceMs > noticeMs;
     if (hasWaited) await cluster.askAll();
-    const isAlone =
-      hasWaited && cluster.unheard.length === 0 && this.#others.every(({ topic }) => topic === this.#topic);
+    const isAlone = hasWaited && !this.#entry.hasUnheard && this.#others.every(({ topic }) => topic === this.#topic);
     return isAlone ? undefined : `${missingTopic(this.#topic)}, and another node may still serve "${former}"`;
   }
 
@@ -162,12 +178,14 @@ export class Handover {
     const { choice } = this;
     const nowMs = clock.monotonicMs();
     const isComing = this.#served !== this.#topic;
-    const isTakenBack = isComing && this.#move?.atMs !== undefined && this.#isWrittenElsewhere;
+    const isTakenBack = isComing && this.#move?.atMs !== undefined && this.#isWithdrawn;
     if (isTakenBack || nowMs - (this.#orphanedSinceMs ?? nowMs) > abandonedAfterMs) this.#move = {};
     const move = this.#move;
     if (move !== undefined && move.atMs === undefined) return this.#announce(move);
     if (isComing) {
-      const waitMs = register.isKept && !this.#isSettledOn(this.#topic) ? noticeMs : 0;
+      const unnamed = this.#unnamed;
+      if (unnamed !== undefined) return this.#write(choice!.from ?? unnamed.topic);
+      const waitMs = register.isKept && (move?.isFirst || !this.#isSettledOn(this.#topic)) ? noticeMs : 0;
       return move !== undefined && !move.isHeard && nowMs >= move.atMs! + waitMs ? this.#hear(move) : undefined;
     }
     if (!isAgreed || !register.isKept) return undefined;
@@ -176,13 +194,19 @@ export class Handover {
   }
 
   async #announce(move: Move): Promise<void> {
-    const { register, clock } = this.#options;
+    const { register, cluster, clock } = this.#options;
+    if (this.#awaitsNotice()) {
+      await Promise.all([cluster.askAll(), pause(clock, retryMs)]);
+      return;
+    }
     await register.refresh();
     const { choice } = this;
     if (move !== this.#move) return;
     if (register.isKept && choice?.topic !== this.#topic) {
-      const former = this.#served ?? this.#others.find(({ topic }) => topic !== this.#topic)?.topic;
-      await this.#write(choice?.from ?? choice?.topic ?? former ?? this.#topic);
+      const former = this.#served ?? this.#entry.colleagues.find(({ topic }) => topic !== this.#topic)?.topic;
+      const from = choice?.from ?? choice?.topic ?? former;
+      move.isFirst = from === undefined;
+      await this.#write(from);
     }
     move.atMs = clock.monotonicMs();
   }
@@ -201,8 +225,31 @@ export class Handover {
   }
 
   #write(from: string | undefined): Promise<void> {
-    const { register, cluster } = this.#options;
-    return register.write(this.#name, { topic: this.#topic, from, node: cluster.ownId });
+    return this.#options.register.write(this.#name, this.#entry.next(from));
+  }
+
+  /**
+   * Whether this node is starting, and waits for another one to react to its topic. A node that does not react in time cannot reach this
+   * one, so it belongs to another cluster, whose writes must go on.
+   */
+  #awaitsNotice(): boolean {
+    const { cluster, clock } = this.#options;
+    if (this.#served !== undefined || cluster.isUnlisted) return false;
+    if (this.#entry.colleagues.length === this.#others.length) return false;
+    this.#unnoticedSinceMs ??= clock.monotonicMs();
+    return clock.monotonicMs() - this.#unnoticedSinceMs < noticedWithinMs;
+  }
+
+  /** A node with another topic that this node has met only after its announcement. After a restart, that node would not heed the record. */
+  get #unnamed(): Standing | undefined {
+    const { choice } = this;
+    if (this.#move?.atMs === undefined || choice?.node !== this.#options.cluster.ownId) return undefined;
+    return this.#entry.colleagues.find(({ id, topic }) => topic !== this.#topic && !choice.nodes.includes(id));
+  }
+
+  /** Whether the register lacks an announcement, because a node has taken the swap back or another cluster has overwritten it. */
+  get #isWithdrawn(): boolean {
+    return this.#isWrittenElsewhere || (this.#options.register.isKept && this.choice === undefined);
   }
 
   #isSettledOn(topic: string): boolean {

@@ -1,4 +1,4 @@
-import type { Clock } from '../../runtime/clock.ts';
+import { type Clock, pause } from '../../runtime/clock.ts';
 import { BitacoraError, FatalError } from '../../runtime/errors.ts';
 import type { Service } from '../../runtime/lifecycle.ts';
 import type { Logger } from '../../runtime/logger.ts';
@@ -32,16 +32,16 @@ export interface TableKeeperOptions {
 }
 
 const advanceEveryMs = 100;
+/** A node that was frozen needs this long to see in the registry who has joined meanwhile. */
+const relistedWithinMs = 1_000;
 
 const notServed = new BitacoraError(
   'swap_in_progress',
   'This node does not serve that topic as a table now. Nothing was written.',
 );
 const readOnly = new BitacoraError('read_only', 'This table takes no writes (readOnly in CONFIG_FILE).');
-const unlisted = new BitacoraError(
-  'not_caught_up',
-  'The node has not found the other nodes yet, so it cannot tell whether they have changed the topic of this table. Nothing was written. With CLUSTER_NAME set, it would learn that from Kafka.',
-);
+const uninformed =
+  'The node cannot read the topic CLUSTER_NAME-members, so it cannot tell whether a table has been swapped. It keeps trying; check Kafka.';
 
 /** Opens, closes and swaps the tables of a node, so that they are as its configuration says. */
 export class TableKeeper implements Service {
@@ -58,6 +58,9 @@ export class TableKeeper implements Service {
   readonly #closing = new Map<string, Promise<void>>();
   #cancel: () => void = () => {};
   #isStopped = false;
+  #hasLearned = false;
+  /** Why the node cannot learn of swaps, and so takes no writes; undefined: it can. */
+  #whyUninformed: string | undefined;
   /** Whether the tables of the start are still being read side by side. */
   #isStarting = true;
 
@@ -80,6 +83,7 @@ export class TableKeeper implements Service {
     this.tables = new Tables(this.#served, {
       isLate: (table) => this.#late.has(table),
       swapOf: (name) => this.#slots.get(name)?.status,
+      whyNoWrites: (name) => this.#slots.get(name)?.whyNoWrites ?? this.#whyUninformed,
       nextOf: (name) => this.#slots.get(name)?.next,
     });
   }
@@ -149,9 +153,20 @@ export class TableKeeper implements Service {
 
   /** Learns which topics the other nodes have. Rejects with a `BitacoraError`. */
   async #learn(register: Register): Promise<void> {
-    await register.refresh();
-    const isRecorded = [...this.#slots.values()].every(({ wasServed }) => wasServed);
-    if (!isRecorded && !(await this.#options.cluster.askAll()) && !register.isKept) throw unlisted;
+    const { cluster, clock, logger } = this.#options;
+    await register.refresh().catch((error: unknown) => {
+      if (error instanceof BitacoraError && this.#whyUninformed === undefined && !this.#isStopped) {
+        this.#whyUninformed = uninformed;
+        logger.warn(`no table takes writes. ${uninformed}`);
+      }
+      throw error;
+    });
+    const slots = [...this.#slots.values()];
+    const hasNews = slots.filter((slot) => slot.noteForeignRecords()).length > 0;
+    if (hasNews && this.#hasLearned) await pause(clock, relistedWithinMs);
+    if (hasNews || !slots.every(({ wasServed }) => wasServed)) await cluster.askAll();
+    if (this.#whyUninformed !== undefined) logger.info('the node can tell again whether a table has been swapped');
+    [this.#hasLearned, this.#whyUninformed] = [true, undefined];
     for (const slot of this.#slots.values()) slot.judge();
   }
 

@@ -43,8 +43,9 @@ export class Register {
     return this.#side !== undefined && this.#side.refusal === undefined;
   }
 
-  of(table: string): TopicChoice | undefined {
-    return this.isKept ? this.#side!.records.tables.get(this.#keyOf(table)) : undefined;
+  /** The last record of each cluster that has a table of this name, the latest last. */
+  of(table: string): readonly TopicChoice[] {
+    return (this.isKept && this.#side!.records.tables.get(this.#keyOf(table))) || [];
   }
 
   /** Resolves when `of` has all that was recorded before the call. Rejects with `log_unavailable`. */

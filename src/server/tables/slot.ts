@@ -34,7 +34,9 @@ export interface SlotHost {
 export class Slot {
   readonly name: string;
   serving: Reading;
-  /** Why writes are refused; undefined: there is no swap. */
+  /** Why writes are refused, as text for users; undefined: there is no swap. */
+  whyNoWrites: string | undefined;
+  /** The response to a write while `whyNoWrites` is set. */
   refusal: BitacoraError | undefined;
   readonly #host: SlotHost;
   readonly #handover: Handover | undefined;
@@ -64,6 +66,11 @@ export class Slot {
   /** Whether some node of the cluster has served the table before. */
   get wasServed(): boolean {
     return this.#handover?.choice !== undefined;
+  }
+
+  /** Returns whether a node that this one has not met has written a record for the table since the last call. */
+  noteForeignRecords(): boolean {
+    return this.#handover?.noteForeignRecords() ?? false;
   }
 
   get isLoading(): boolean {
@@ -210,34 +217,31 @@ export class Slot {
   judge(): void {
     const { name } = this;
     this.#others = this.#host.standings(name);
-    const why = this.#whyNoWrites();
-    if (why === undefined) {
-      if (this.refusal !== undefined)
-        this.#host.logger.info(`all nodes serve topic "${this.serving.table.topic}" as table "${name}"`);
-      this.refusal = undefined;
-      return;
-    }
-    const detail = `${why}. Nothing was written.`;
-    if (detail !== this.refusal?.detail) this.refusal = new BitacoraError('swap_in_progress', detail);
+    const why = this.#findWhyNoWrites();
+    if (why === this.whyNoWrites) return;
+    this.whyNoWrites = why;
+    this.refusal = why === undefined ? undefined : new BitacoraError('swap_in_progress', `${why} Nothing was written.`);
+    const { logger } = this.#host;
+    if (why === undefined) logger.info(`all nodes serve topic "${this.serving.table.topic}" as table "${name}"`);
+    else if (!this.serving.settings.readOnly) logger.warn(`table "${name}" takes no writes. ${why}`);
   }
 
-  #whyNoWrites(): string | undefined {
+  #findWhyNoWrites(): string | undefined {
     const { name, next } = this;
     const { topic } = this.serving.table;
     const until = 'Writes are taken again when all nodes serve the same topic';
-    if (next !== undefined) return `This node is going to switch table "${name}" to topic "${next}". ${until}`;
+    const orSeparate = 'If that node belongs to another cluster, give each cluster a clusterName of its own.';
+    if (next !== undefined) return `This node is going to switch table "${name}" to topic "${next}". ${until}.`;
     const other = this.#dissenter;
     if (other !== undefined) {
       const verb = other.next === undefined ? 'serves' : 'is going to serve';
-      return `Node ${other.id} ${verb} topic "${other.next ?? other.topic}" as table "${name}". ${until}`;
+      return `Node ${other.id} ${verb} topic "${other.next ?? other.topic}" as table "${name}". ${until}. ${orSeparate}`;
     }
     const recorded = this.#handover?.objection(topic);
     if (recorded === undefined) return undefined;
-    const orGone =
-      recorded.topic === topic
-        ? ''
-        : `, or ${abandonedAfterMs / 60_000} minutes after the last node with that topic has gone`;
-    return `Node ${recorded.node} has changed table "${name}" to topic "${recorded.topic}". ${until}${orGone}`;
+    const changed = `Node ${recorded.node} has changed table "${name}" to topic "${recorded.topic}". ${until}`;
+    if (recorded.topic === topic) return `${changed}.`;
+    return `${changed}, or ${abandonedAfterMs / 60_000} minutes after the last node with that topic has gone. ${orSeparate}`;
   }
 
   #progressOf(incoming: Reading): Pick<SwapStatus, 'state' | 'reason' | 'progress'> {

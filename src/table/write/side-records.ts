@@ -7,7 +7,9 @@ import { type AgreedHomes, type Fence, isCount, parseFence, parseHomes, parseObj
 const formatVersion = 1;
 /** A topic that is recreated again and again leaves records under each of its ids. */
 const topicIdsMax = 100;
-const tablesMax = 10_000;
+const entriesMax = 10_000;
+/** A record names at most this many nodes, which is as many as a cluster can have. */
+export const choiceNodesMax = 257;
 const tablePrefix = `${sideKeyPrefix}table/`;
 
 /** One version of the agreement on the homes of keys. */
@@ -46,6 +48,10 @@ export interface TopicChoice {
   readonly from: string | undefined;
   /** The node that wrote the record. */
   readonly node: string;
+  /** The nodes that the writer counts among its cluster, itself included. A record of 0.2.0 has only the writer. */
+  readonly nodes: readonly string[];
+  /** Each cluster that shares the topic has an entry of its own for a table. Release 0.2.0 knows only entry 0. */
+  readonly entry: number;
 }
 
 /** The state of a side topic. It ignores records that no node would write. */
@@ -55,8 +61,9 @@ export class SideRecords {
   /** Whether a later release has written records that this one cannot read. */
   hasNewer = false;
   load: LoadMark | undefined;
-  /** Only the topic of a cluster has these. */
-  readonly tables = new Map<string, TopicChoice>();
+  /** By table, the last record of each entry, the latest last. Only the topic of a cluster has these. */
+  readonly tables = new Map<string, readonly TopicChoice[]>();
+  #entryCount = 0;
   readonly #byTopicId = new Map<string, TableSide>();
 
   get isEmpty(): boolean {
@@ -88,13 +95,19 @@ export class SideRecords {
     if (owner !== undefined) side.owners.set(Number(number), laterOwner(side.owners.get(Number(number)), owner));
   }
 
-  #chosen(table: string, { version, topic, from, node }: Readonly<Record<string, unknown>>): void {
-    const before = this.tables.get(table);
+  #chosen(key: string, { version, topic, from, node, nodes }: Readonly<Record<string, unknown>>): void {
+    const [, table = key, number = 0] = /^(.*)#([1-9]\d{0,8})$/.exec(key) ?? [];
+    const entry = Number(number);
+    const choices = this.tables.get(table) ?? [];
+    const before = choices.find((each) => each.entry === entry);
     if (version !== formatVersion || !isName(topic) || !isName(node) || !(from === undefined || isName(from))) return;
-    if (before === undefined && this.tables.size >= tablesMax) return;
+    if (before === undefined && this.#entryCount >= entriesMax) return;
+    if (before === undefined) this.#entryCount += 1;
     // A record that changes the topic begins a swap, even if its node had not read the one before.
     const former = before?.topic === topic ? undefined : (before?.from ?? before?.topic);
-    this.tables.set(table, { topic, from: from ?? former, node });
+    const named = Array.isArray(nodes) ? nodes.filter(isName).slice(0, choiceNodesMax) : [];
+    const choice = { topic, from: from ?? former, node, nodes: [...new Set([node, ...named])], entry };
+    this.tables.set(table, [...choices.filter((each) => each !== before), choice]);
   }
 
   #sideOf(topicId: string): TableSide {
@@ -149,8 +162,8 @@ export function ownerRecord(
   return recordOf(`owner/${topicId ?? '-'}/${partition}`, { producerId, producerEpoch, node });
 }
 
-export function tableRecord(table: string, { topic, from, node }: TopicChoice): SideRecord {
-  return recordOf(`table/${table}`, { topic, from, node });
+export function tableRecord(table: string, { topic, from, node, nodes, entry }: TopicChoice): SideRecord {
+  return recordOf(`table/${table}${entry === 0 ? '' : `#${entry}`}`, { topic, from, node, nodes });
 }
 
 function recordOf(key: string, fields: object): SideRecord {

@@ -25,7 +25,7 @@ describe('swaps in bitacora status', () => {
     );
     expect(text).to.match(/^All is well/);
     expect(text.split('\n').slice(-5)).to.deep.equal([
-      'Table "prices" is switching to topic "new". Nodes that have switched: 1 of 3.',
+      'Table "prices" is switching to topic "new". Nodes that have switched: 1 of 3. It takes no writes meanwhile.',
       'NODE SERVES TOPIC SWAP',
       'a:1 new switched',
       'b:1 old reading',

@@ -11,12 +11,23 @@ describe('a node whose topic another one has left', () => {
   let handover: Handover;
 
   beforeEach(() => {
-    [clock, unheard, choice] = [new FakeClock(), [], { topic: 'new', from: 'old', node: 'other:1' }];
+    [clock, unheard, choice] = [
+      new FakeClock(),
+      [],
+      { topic: 'new', from: 'old', node: 'other:1', nodes: ['other:1', 'own:1'], entry: 0 },
+    ];
     const write = async (_: string, written: TopicChoice): Promise<void> => {
       choice = written;
     };
-    const register = { isKept: true, of: () => choice, refresh: async () => {}, write };
-    const cluster = { ownId: 'own:1', standings: () => [], askAll: async () => true, unheard, isUnlisted: false };
+    const register = { isKept: true, of: () => [choice], refresh: async () => {}, write };
+    const cluster = {
+      ownId: 'own:1',
+      standings: () => [],
+      serving: () => [],
+      askAll: async () => {},
+      unheard,
+      isUnlisted: false,
+    };
     const catchUp = { pending: () => undefined, attempted: async () => {} };
     const situation = { isAgreed: () => true, isLoaded: () => true };
     handover = new Handover('rows', 'old', { register, cluster, catchUp, clock }, situation);

@@ -14,11 +14,18 @@ describe('a table whose new topic has been read', () => {
       const { topic } = settings;
       const calls = { status: () => ({ state: 'serving', ready: true }), withdraw: nothing, offer: nothing };
       const table = { topic, isReadyHere: true, rowCount: 0, indexes: { status: [index] }, ...calls };
-      return { table, fits: () => true, adopt: nothing, isWhole: async () => true } as unknown as Reading;
+      return { table, settings, fits: () => true, adopt: nothing, isWhole: async () => true } as unknown as Reading;
     };
     const handover = {
-      register: { isKept: false, of: () => undefined, refresh: async () => {}, write: async () => {} },
-      cluster: { ownId: 'own:1', standings: () => [], askAll: async () => true, unheard: [], isUnlisted: false },
+      register: { isKept: false, of: () => [], refresh: async () => {}, write: async () => {} },
+      cluster: {
+        ownId: 'own:1',
+        standings: () => [],
+        serving: () => [],
+        askAll: async () => {},
+        unheard: [],
+        isUnlisted: false,
+      },
       catchUp: { pending: () => undefined, attempted: async () => {} },
       clock,
     };

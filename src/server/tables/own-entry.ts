@@ -1,0 +1,122 @@
+import type { Cluster, Standing } from '../../cluster/cluster.ts';
+import type { Clock } from '../../runtime/clock.ts';
+import { choiceNodesMax, type TopicChoice } from '../../table/write/side-records.ts';
+import type { Register } from './register.ts';
+
+export interface OwnEntryOptions {
+  readonly register: Pick<Register, 'of'>;
+  readonly cluster: Pick<Cluster, 'ownId' | 'standings' | 'serving' | 'unheard'>;
+  readonly clock: Clock;
+}
+
+/** The topics of a table at this node. */
+interface Topics {
+  /** The topic that the file names. */
+  readonly wanted: string;
+  /** The topic that the node has begun to serve. */
+  readonly served: string | undefined;
+}
+
+/** The address of a node that has been gone for this long may belong to a node of another cluster by now. */
+export const forgottenAfterMs = 600_000;
+
+/**
+ * Tells which of the register's records for a table is that of this node's cluster. Several clusters may have the same name, so a cluster
+ * consists of the nodes that have met. See docs/adr/0038-clusters-that-share-a-name.md.
+ */
+export class OwnEntry {
+  readonly #name: string;
+  readonly #options: OwnEntryOptions;
+  readonly #topics: () => Topics;
+  /** The nodes that this one has met, each with the time at which it last saw them. */
+  readonly #metAtMs = new Map<string, number>();
+  /** The records that have named this node or a node of its cluster. */
+  readonly #own = new WeakSet<TopicChoice>();
+  readonly #noted = new WeakSet<TopicChoice>();
+  /** The record that the node heeds only because of its topics. It may be that of nodes that have all been replaced. */
+  #presumed: TopicChoice | undefined;
+
+  constructor(name: string, options: OwnEntryOptions, topics: () => Topics) {
+    [this.#name, this.#options, this.#topics] = [name, options, topics];
+  }
+
+  /** The record that this node heeds; undefined: its cluster has none. */
+  get choice(): TopicChoice | undefined {
+    return this.#look().choice;
+  }
+
+  /** The other nodes that have the table and belong to this cluster. */
+  get colleagues(): readonly Standing[] {
+    return this.#look().colleagues;
+  }
+
+  /** Whether a node that may belong to this cluster has announced itself, and does not respond. */
+  get hasUnheard(): boolean {
+    const { choice, known } = this.#look();
+    return this.#options.cluster.unheard.some((id) => known.has(id) || choice?.nodes.includes(id));
+  }
+
+  /** Returns whether a record has come since the last call that would replace `choice` if this node met one of its nodes. */
+  noteForeignRecords(): boolean {
+    const { choice } = this.#look();
+    const records = this.#options.register.of(this.#name);
+    const later = records.slice(choice === undefined ? 0 : records.indexOf(choice) + 1);
+    const unnoted = later.filter((record) => !this.#noted.has(record));
+    for (const record of unnoted) this.#noted.add(record);
+    return unnoted.length > 0;
+  }
+
+  /** The record that gives the table the wanted topic. */
+  next(from: string | undefined): TopicChoice {
+    const { register, cluster } = this.#options;
+    const { choice, known, colleagues } = this.#look();
+    const present = [...cluster.standings(this.#name).map(({ id }) => id), ...cluster.unheard];
+    const isFree = (record: TopicChoice) => this.#own.has(record) || !record.nodes.some((id) => present.includes(id));
+    const used = new Set(register.of(this.#name).map(({ entry }) => entry));
+    let entry = 0;
+    if (choice !== undefined && isFree(choice)) entry = choice.entry;
+    else while (used.has(entry)) entry += 1;
+    // A swap also binds the nodes that are down. The record that ends it drops them, so that the list does not grow.
+    const bound = from === undefined ? present.filter((id) => known.has(id)) : known;
+    const nodes = [...new Set([cluster.ownId, ...colleagues.map(({ id }) => id), ...bound])].slice(0, choiceNodesMax);
+    return { topic: this.#topics().wanted, from, node: cluster.ownId, nodes, entry };
+  }
+
+  #look(): { choice: TopicChoice | undefined; known: ReadonlySet<string>; colleagues: readonly Standing[] } {
+    const { register, cluster } = this.#options;
+    const standings = cluster.standings(this.#name);
+    const records = register.of(this.#name);
+    this.#meet(standings);
+    const known = new Set([cluster.ownId, ...this.#metAtMs.keys()]);
+    let own: TopicChoice | undefined;
+    for (const record of records) {
+      if (!this.#own.has(record) && !record.nodes.some((id) => known.has(id))) continue;
+      this.#own.add(record);
+      own = record;
+      for (const id of record.nodes) known.add(id);
+    }
+    const colleagues = standings.filter(({ id }) => known.has(id));
+    // A node that serves presumes no further records. If their writers ran beside it and never met it, they are another cluster.
+    if (this.#topics().served === undefined) this.#presumed = this.#presume(records, colleagues);
+    return { choice: own ?? records.find((record) => record === this.#presumed), known, colleagues };
+  }
+
+  #meet(standings: readonly Standing[]): void {
+    const { cluster, clock } = this.#options;
+    const { wanted, served = wanted } = this.#topics();
+    const nowMs = clock.monotonicMs();
+    // A node that takes writes to another topic has not met this one, or it would have stopped.
+    for (const { id, takesWrites } of standings) if (!takesWrites) this.#metAtMs.set(id, nowMs);
+    for (const id of cluster.serving(this.#name, served)) this.#metAtMs.set(id, nowMs);
+    for (const [id, atMs] of this.#metAtMs) if (nowMs - atMs > forgottenAfterMs) this.#metAtMs.delete(id);
+  }
+
+  #presume(records: readonly TopicChoice[], colleagues: readonly Standing[]): TopicChoice | undefined {
+    const topics = new Set([this.#topics().wanted, ...colleagues.map(({ topic }) => topic)]);
+    // A cluster that takes writes is in no swap.
+    const maySwap = !colleagues.some(({ takesWrites }) => takesWrites);
+    return records.findLast(({ topic, from }) =>
+      from === undefined ? topics.has(topic) : maySwap && (topics.has(topic) || topics.has(from)),
+    );
+  }
+}
