@@ -10,8 +10,9 @@ import { orSkip } from '../support/kafka/kafka.ts';
 import { Random } from '../support/protocol/mutations.ts';
 import { nodeOver } from '../support/schema-node.ts';
 import { registered, type ScriptedRegistry, scriptedRegistry } from '../support/scripted-registry.ts';
+import { seedOf } from '../support/seeds.ts';
 
-const firstSeed = Number(process.env.QUERY_SEED ?? 1);
+const firstSeed = seedOf('QUERY_SEED');
 const runs = Number(process.env.QUERY_RUNS ?? 1);
 const keyCount = 1_500;
 

@@ -9,8 +9,9 @@ import { GroupTrial } from '../support/mongo-groups.ts';
 import { Mongod } from '../support/mongod.ts';
 import { Random } from '../support/protocol/mutations.ts';
 import { type Members, RandomQueries } from '../support/random-queries.ts';
+import { seedOf } from '../support/seeds.ts';
 
-const firstSeed = Number(process.env.QUERY_SEED ?? 1);
+const firstSeed = seedOf('QUERY_SEED');
 const runs = Number(process.env.QUERY_RUNS ?? 20);
 const queriesPerRound = 25;
 const groupsPerRound = 10;

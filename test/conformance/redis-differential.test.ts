@@ -1,13 +1,14 @@
 import { createHash } from 'node:crypto';
 import { expect } from 'chai';
-import fc from 'fast-check';
 import { commandGroups } from '../../src/server/redis/commands.ts';
 import { findRedis, Redis } from '../bench/peers/redis.ts';
+import fc from '../support/fast-check.ts';
 import { orSkip } from '../support/kafka/kafka.ts';
 import { Unavailable } from '../support/kafka/unavailable.ts';
 import { commandOf, RedisClient, RedisRig } from '../support/redis/redis-rig.ts';
+import { seedOf } from '../support/seeds.ts';
 
-const seed = Number(process.env.REDIS_SEED ?? 1);
+const seed = seedOf('REDIS_SEED');
 const numRuns = Number(process.env.REDIS_RUNS ?? 150);
 
 const one = (...texts: string[]) => fc.constantFrom(...texts).map((text) => [text]);

@@ -1,11 +1,12 @@
 import { expect } from 'chai';
-import fc from 'fast-check';
 import { findRedis, Redis } from '../bench/peers/redis.ts';
+import fc from '../support/fast-check.ts';
 import { orSkip } from '../support/kafka/kafka.ts';
 import { Unavailable } from '../support/kafka/unavailable.ts';
 import { RedisClient, RedisRig } from '../support/redis/redis-rig.ts';
+import { seedOf } from '../support/seeds.ts';
 
-const seed = Number(process.env.REDIS_SEED ?? 1);
+const seed = seedOf('REDIS_SEED');
 const numRuns = Number(process.env.REDIS_RUNS ?? 150);
 
 const one = (...texts: string[]) => fc.constantFrom(...texts);

@@ -3,10 +3,11 @@ import { expect } from 'chai';
 import { ask } from '../support/http-client.ts';
 import { startReadyNode, type TestNode } from '../support/http-node.ts';
 import { Random } from '../support/protocol/mutations.ts';
+import { seedOf } from '../support/seeds.ts';
 
 // ICU's collation judges which texts differ only in case and accents. mongodb.test.ts judges `$contains` on arrays and paths.
 
-const firstSeed = Number(process.env.QUERY_SEED ?? 1);
+const firstSeed = seedOf('QUERY_SEED');
 const runs = Number(process.env.QUERY_RUNS ?? 3);
 const collator = new Intl.Collator('en', { sensitivity: 'base' });
 

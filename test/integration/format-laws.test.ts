@@ -19,8 +19,9 @@ import {
   type Serializers,
   type Source,
 } from '../support/laws/serializers.ts';
+import { seedOf } from '../support/seeds.ts';
 
-const firstSeed = Number(process.env.LAWS_SEED ?? 1);
+const firstSeed = seedOf('LAWS_SEED');
 const runs = Number(process.env.LAWS_RUNS ?? 2);
 const partitions = 3;
 const maxMessageBytes = 1_000_000;

@@ -1,4 +1,3 @@
-import { randomBytes } from 'node:crypto';
 import { mkdir, symlink, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
@@ -13,6 +12,7 @@ import { freePort } from '../support/kafka/ports.ts';
 import { createTopic, freshTopicName, produceRaw } from '../support/kafka/topics.ts';
 import { Reader } from '../support/reader.ts';
 import { registered, type ScriptedRegistry, scriptedRegistry } from '../support/scripted-registry.ts';
+import { seededBytes } from '../support/seeds.ts';
 
 const root = fileURLToPath(new URL('../../', import.meta.url));
 const step = (command: string): Step => ({ command, output: undefined });
@@ -57,7 +57,7 @@ describe('the commands of', function () {
 
   for (const page of ['docs/RECIPES.md', 'docs/CLI.md', 'docs/OPERATIONS.md', 'docs/UPGRADING.md']) {
     it(page, async () => {
-      await writeFile(join(reader.folder, 'photo.jpg'), randomBytes(3_000));
+      await writeFile(join(reader.folder, 'photo.jpg'), seededBytes(3_000));
       await reader.follow([step('npm start'), ...stepsOf(page)]);
     });
   }

@@ -14,12 +14,13 @@ import { freshTopicName } from '../support/kafka/topics.ts';
 import { NodeProcess } from '../support/node-process.ts';
 import { Reader } from '../support/reader.ts';
 import { type Registry, startRegistry } from '../support/registry/registry.ts';
+import { seedOf } from '../support/seeds.ts';
 import { eventually } from '../support/until.ts';
 
 type Row = Record<string, unknown>;
 
 const page = 'docs/POSTGRESQL.md';
-const seed = Number(process.env.DEBEZIUM_SEED ?? 1);
+const seed = seedOf('DEBEZIUM_SEED');
 const followTimeoutMs = 400_000;
 const lookUpsAtOnce = 32;
 

@@ -1,7 +1,6 @@
 import { strict as assert } from 'node:assert';
 import { once } from 'node:events';
 import { connect, type Socket } from 'node:net';
-import fc from 'fast-check';
 import type { GroupCoordinator } from '../../src/broker/groups/coordinator.ts';
 import { deleteGroups } from '../../src/broker/handlers/groups/delete-groups.ts';
 import { describeGroups } from '../../src/broker/handlers/groups/describe-groups.ts';
@@ -21,6 +20,7 @@ import { includesVersion } from '../../src/kafka/protocol/schema.ts';
 import { WireWriter } from '../../src/kafka/protocol/wire.ts';
 import { askHandler } from '../support/broker/ask-handler.ts';
 import type { FakeClock } from '../support/fake-clock.ts';
+import fc from '../support/fast-check.ts';
 import { kafkajsClient } from '../support/kafka/client.ts';
 import { onKafkaOnly, sharedKafka } from '../support/kafka/kafka.ts';
 import { freshTopicName } from '../support/kafka/topics.ts';

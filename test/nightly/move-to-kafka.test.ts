@@ -11,6 +11,8 @@ import { EmbeddedBroker } from '../support/kafka/embedded-broker.ts';
 import { type OwnKafka, ownKafka } from '../support/kafka/kafka.ts';
 import { createTopic, freshTopicName, produceRaw, rawRecords, withAdmin } from '../support/kafka/topics.ts';
 import { NodeProcess } from '../support/node-process.ts';
+import { Random } from '../support/protocol/mutations.ts';
+import { testSeed } from '../support/seeds.ts';
 import { patiently, until } from '../support/until.ts';
 
 const keys = 5_000;
@@ -141,7 +143,8 @@ describe('moving from the embedded broker to Kafka', function () {
     const operator = restarts();
     /** Resolves when the copy lacks no more than what was written meanwhile. */
     const copied = async (): Promise<void> => {
-      for (let written = load.written; (await countOf(target)) < written; await sleep(everyMs));
+      const { written } = load;
+      await until(async () => (await countOf(target)) >= written, patiently);
     };
     const restart = async (broker: EmbeddedBroker | OwnKafka): Promise<void> => {
       await broker.kill();
@@ -155,7 +158,8 @@ describe('moving from the embedded broker to Kafka', function () {
       () => pipe.writer.child.kill('SIGKILL'),
     ];
     for (const kill of kills) {
-      for (const before = await countOf(target); (await countOf(target)) <= before; await sleep(everyMs));
+      const before = await countOf(target);
+      await until(async () => (await countOf(target)) > before, patiently);
       await kill();
       await load.more(writesPerSecond);
     }
@@ -204,7 +208,8 @@ describe('moving from the embedded broker to Kafka', function () {
     }
     const file = join(folder, topic);
     await outputOf(source, ['export', '--topic', topic, file]);
-    const places = Array.from({ length: 6 }, () => Math.floor(Math.random() * total)).sort((a, b) => a - b);
+    const random = new Random(testSeed);
+    const places = Array.from({ length: 6 }, () => random.below(total)).sort((a, b) => a - b);
     const reached: number[] = [];
     for (const place of places) {
       const killed = new CliProcess(target, ['import', '--verify', file]);

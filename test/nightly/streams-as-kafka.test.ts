@@ -11,8 +11,9 @@ import { killServer } from '../support/kafka/java.ts';
 import { type Kafka, sharedKafka } from '../support/kafka/kafka.ts';
 import { createTopic, freshTopicName } from '../support/kafka/topics.ts';
 import { Random } from '../support/protocol/mutations.ts';
+import { seedOf } from '../support/seeds.ts';
 
-const firstSeed = Number(process.env.FAULT_SEED ?? 1);
+const firstSeed = seedOf('FAULT_SEED');
 const seeds = Number(process.env.FAULT_SEEDS ?? 10);
 const count = Number(process.env.FAULT_VALUES ?? 1_000_000);
 const partitions = 4;

@@ -1,7 +1,6 @@
 import { once } from 'node:events';
 import { connect, type Socket } from 'node:net';
 import { expect } from 'chai';
-import fc from 'fast-check';
 import { addOffsetsToTxn } from '../../src/broker/handlers/txn/add-offsets-to-txn.ts';
 import { addPartitionsToTxn } from '../../src/broker/handlers/txn/add-partitions-to-txn.ts';
 import { endTxn } from '../../src/broker/handlers/txn/end-txn.ts';
@@ -22,6 +21,7 @@ import {
 } from '../../src/kafka/protocol/schema.ts';
 import { WireWriter } from '../../src/kafka/protocol/wire.ts';
 import { askHandler } from '../support/broker/ask-handler.ts';
+import fc from '../support/fast-check.ts';
 import { kafkajsClient } from '../support/kafka/client.ts';
 import { runJava } from '../support/kafka/java-host.ts';
 import { ownKafka } from '../support/kafka/kafka.ts';

@@ -6,7 +6,9 @@ import type { SwapStatus } from '../../src/server/tables.ts';
 import type { Kafka } from './kafka/kafka.ts';
 import { createTopic, freshTopicName, produceRaw } from './kafka/topics.ts';
 import { NodeProcess, type TableStatus } from './node-process.ts';
+import { Random } from './protocol/mutations.ts';
 import type { NodeKind, RunningNode } from './running-node.ts';
+import { testSeed } from './seeds.ts';
 import { until } from './until.ts';
 
 export type TablesInFile = Record<string, Record<string, unknown>>;
@@ -119,7 +121,8 @@ export class Reader {
   }
 
   async #read(node: RunningNode, keys: number, pauseMs: number): Promise<void> {
-    const key = () => `k${Math.floor(Math.random() * keys)}`;
+    const random = new Random(testSeed);
+    const key = () => `k${random.below(keys)}`;
     const headers = { 'Content-Type': 'application/json' };
     const ways = [
       () => node.fetch(`/rpc?key=${key()}`),

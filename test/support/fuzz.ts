@@ -2,12 +2,13 @@ import { expect } from 'chai';
 import { testCount } from './counts.ts';
 import { checksLimits } from './limits.ts';
 import { Random } from './protocol/mutations.ts';
+import { seedOf } from './seeds.ts';
 
 /** Processor time that one input may take at most: a thousand times what it usually takes. */
 const inputCpuMsMax = 50;
 
 /** The first seed of a run. Each input has a seed of its own, counted up from it. */
-export const firstFuzzSeed = Number(process.env.FUZZ_SEED ?? Date.now() % 2 ** 31);
+export const firstFuzzSeed = seedOf('FUZZ_SEED');
 
 /** How many inputs a fuzz test tries: `FUZZ_COUNT`, or `usual` for a test on every change. */
 export function fuzzCount(usual: number): number {

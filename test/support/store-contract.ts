@@ -1,6 +1,6 @@
 import { expect } from 'chai';
-import fc from 'fast-check';
 import type { Store, StoredValue } from '../../src/store/store.ts';
+import fc from './fast-check.ts';
 import { PlainStore } from './plain-store.ts';
 import { type SeenValue, StoreModel } from './store-model.ts';
 

@@ -7,10 +7,11 @@ import { onLinuxOnly } from '../../support/broker/process-use.ts';
 import { EmbeddedBroker } from '../../support/kafka/embedded-broker.ts';
 import { createTopic } from '../../support/kafka/topics.ts';
 import { checksLimits } from '../../support/limits.ts';
+import { seedOf } from '../../support/seeds.ts';
 
 /** `FUZZ_COUNT=1000000` sends so many frames, `FUZZ_SEED=n` begins with another seed: each frame has a seed of its own, counted up. */
 const count = Number(process.env.FUZZ_COUNT ?? 20_000);
-const firstSeed = Number(process.env.FUZZ_SEED ?? Date.now() % 2 ** 30);
+const firstSeed = seedOf('FUZZ_SEED');
 /** Some five times what a broker has that was asked sound things only. */
 const residentMibMax = 700;
 

@@ -9,11 +9,12 @@ import { EmbeddedBroker } from '../../support/kafka/embedded-broker.ts';
 import { type KafkaTools, kafkaTools } from '../../support/kafka/tools.ts';
 import { createTopic, type RawRecord, rawRecords } from '../../support/kafka/topics.ts';
 import { Random } from '../../support/protocol/mutations.ts';
+import { seedOf } from '../../support/seeds.ts';
 import { until } from '../../support/until.ts';
 
 /** `CHAOS_ROUNDS=50` kills so often, `CHAOS_SEED=n` does it with what was random another time. */
 const rounds = Number(process.env.CHAOS_ROUNDS ?? 8);
-const seed = Number(process.env.CHAOS_SEED ?? Date.now() % 2 ** 30);
+const seed = seedOf('CHAOS_SEED');
 
 const keys = 40;
 const partitions = 2;

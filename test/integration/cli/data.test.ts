@@ -1,4 +1,3 @@
-import { randomBytes } from 'node:crypto';
 import { once } from 'node:events';
 import { expect } from 'chai';
 import { AccessFile, tokenOf } from '../../support/access-file.ts';
@@ -6,6 +5,7 @@ import { CliProcess, type CliResult, runCli } from '../../support/cli-process.ts
 import { type Kafka, kafkaName, sharedKafka } from '../../support/kafka/kafka.ts';
 import { createTopic, freshTopicName, produceRaw } from '../../support/kafka/topics.ts';
 import { NodeProcess } from '../../support/node-process.ts';
+import { seededBytes } from '../../support/seeds.ts';
 
 describe(`bitacora get, set, delete, scan and watch with ${kafkaName}`, function () {
   this.timeout(120_000);
@@ -62,7 +62,7 @@ describe(`bitacora get, set, delete, scan and watch with ${kafkaName}`, function
   it('get prints the bytes that set has got, and fails with 1 if there are none', async () => {
     expect(await printed('set', 'city', 'Sevilla')).to.equal('');
     expect(await printed('get', 'city')).to.equal('Sevilla');
-    const bytes = randomBytes(100_000);
+    const bytes = seededBytes(100_000);
     for (const argv of [
       ['set', 'photo'],
       ['set', 'photo', '-'],

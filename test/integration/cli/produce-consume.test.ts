@@ -1,4 +1,3 @@
-import { randomBytes } from 'node:crypto';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { expect } from 'chai';
 import { CliProcess, failureOf, outputOf, runCli } from '../../support/cli-process.ts';
@@ -12,6 +11,7 @@ import {
   produceRaw,
   rawRecords,
 } from '../../support/kafka/topics.ts';
+import { seededBytes } from '../../support/seeds.ts';
 
 describe(`bitacora produce and consume on ${kafkaName}`, function () {
   this.timeout(120_000);
@@ -101,7 +101,7 @@ describe(`bitacora produce and consume on ${kafkaName}`, function () {
   });
 
   it('carry any bytes as one value', async () => {
-    const bytes = randomBytes(300_000);
+    const bytes = seededBytes(300_000);
     await produce(['--whole', '--key', 'photo'], bytes);
     const { stdout } = await runCli(kafka, ['consume', topic, '--from-beginning', '--exit']);
     expect(stdout.equals(Buffer.concat([bytes, Buffer.from('\n')]))).to.equal(true);

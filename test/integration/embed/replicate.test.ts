@@ -12,9 +12,10 @@ import { chain } from '../../support/embed/chain.mjs';
 import { type Kafka, kafkaName, sharedKafka } from '../../support/kafka/kafka.ts';
 import { createTopic, freshTopicName, rawRecords } from '../../support/kafka/topics.ts';
 import { Random } from '../../support/protocol/mutations.ts';
+import { seedOf } from '../../support/seeds.ts';
 import { until } from '../../support/until.ts';
 
-const seed = Number(process.env.FAULT_SEED ?? Date.now() % 2 ** 31);
+const seed = seedOf('FAULT_SEED');
 /** Of all members together. */
 const proposalsMin = Number(process.env.FAULT_VALUES ?? 2_000);
 const program = fileURLToPath(new URL('../../support/embed/member.mjs', import.meta.url));

@@ -7,8 +7,9 @@ import { killServer } from '../../support/kafka/java.ts';
 import { type Kafka, kafkaName, sharedKafka } from '../../support/kafka/kafka.ts';
 import { createTopic, freshTopicName } from '../../support/kafka/topics.ts';
 import { Random } from '../../support/protocol/mutations.ts';
+import { seedOf } from '../../support/seeds.ts';
 
-const seed = Number(process.env.FAULT_SEED ?? Date.now() % 2 ** 31);
+const seed = seedOf('FAULT_SEED');
 const ordersMin = Number(process.env.FAULT_VALUES ?? 40_000);
 const rounds = 8;
 /** Longer than the group waits for a heartbeat. */

@@ -1,4 +1,3 @@
-import { randomBytes } from 'node:crypto';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { expect } from 'chai';
 import type { Admin } from 'kafkajs';
@@ -9,6 +8,7 @@ import { type Kafka, kafkaName, sharedKafka } from '../../support/kafka/kafka.ts
 import { abortedTransaction, createTopic, freshTopicName, produceRaw } from '../../support/kafka/topics.ts';
 import { CollectingReader } from '../../support/read-log.ts';
 import { keepingLogger } from '../../support/replica-rig.ts';
+import { seededBytes } from '../../support/seeds.ts';
 import { until } from '../../support/until.ts';
 import { readOnlyLog } from '../../support/wire/read-only-log.ts';
 
@@ -53,7 +53,7 @@ describe(`the topic reader on ${kafkaName}`, function () {
 
   it('fetches batches that are larger than its fetches, beside others', async () => {
     await createTopic(kafka, topic, { partitions: 3, config: { 'max.message.bytes': String(16 * mebibyte) } });
-    const large = randomBytes(9 * mebibyte);
+    const large = seededBytes(9 * mebibyte);
     for (const partition of [0, 1, 2]) {
       await produceRaw(kafka, topic, [{ key: `small ${partition}`, value: 'v', partition }]);
       await produceRaw(kafka, topic, [{ key: `large ${partition}`, value: large, partition }]);

@@ -1,8 +1,9 @@
 import { appendFileSync } from 'node:fs';
 import type { Context } from 'mocha';
+import { seedOf } from '../seeds.ts';
 
-/** `FAULT_SEED=n` repeats what was random another time. */
-export const faultSeed = Number(process.env.FAULT_SEED ?? Date.now() % 2 ** 30);
+/** The seed of the tests that inject faults. */
+export const faultSeed = seedOf('FAULT_SEED');
 
 /** What became of one test, as a line of the file `FAULT_OUTCOMES`. */
 export interface TestOutcome {

@@ -1,4 +1,5 @@
 import type { Random } from '../protocol/mutations.ts';
+import { seedOf } from '../seeds.ts';
 import { Stage } from './stage.ts';
 
 export interface SeededTests<S> {
@@ -20,7 +21,7 @@ function titleOf(scenario: object): string {
 
 /** Declares a test for each seed. MODEL_SEED is the first seed and MODEL_RUNS their number; by default, each scenario runs once. */
 export function forEachSeed<S extends object>({ scenarios, run }: SeededTests<S>): void {
-  const first = Number(process.env.MODEL_SEED ?? 0);
+  const first = seedOf('MODEL_SEED', 0);
   const seeds = Array.from({ length: Number(process.env.MODEL_RUNS ?? scenarios.length) }, (_, i) => first + i);
   const scenarioOf = (seed: number): S => scenarios[seed % scenarios.length]!;
   const started = new Map<number, Promise<readonly string[]>>();

@@ -1,5 +1,4 @@
 import { expect } from 'chai';
-import fc from 'fast-check';
 import {
   doubtAbout,
   type LineRules,
@@ -9,6 +8,7 @@ import {
   wholeRecord,
 } from '../../../src/cli/record-input.ts';
 import { FatalError } from '../../../src/runtime/errors.ts';
+import fc from '../../support/fast-check.ts';
 
 const rules: LineRules = {
   format: 'line',

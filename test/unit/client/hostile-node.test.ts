@@ -1,9 +1,9 @@
-import { randomBytes } from 'node:crypto';
 import type { Socket } from 'node:net';
 import { expect } from 'chai';
 import { type Client, connect } from '../../../src/client/client.ts';
 import type { HandshakeResponse } from '../../../src/client/wire/protocol.ts';
 import { useQuietTime } from '../../support/quiet-time.ts';
+import { seededBytes } from '../../support/seeds.ts';
 import { faultOf } from './fault.ts';
 import { database, framed, otherProtocol, type ScriptedCall, ScriptedNode } from './scripted-node.ts';
 
@@ -37,7 +37,7 @@ describe('a client of a hostile node', () => {
     'closes at once': [(socket) => void socket.end(), 'the node closed the connection'],
     'resets at once': [(socket) => void socket.resetAndDestroy(), 'ECONNRESET'],
     'sends noise': [
-      (socket) => void socket.write(Buffer.concat([Buffer.from('ffffffff', 'hex'), randomBytes(100)])),
+      (socket) => void socket.write(Buffer.concat([Buffer.from('ffffffff', 'hex'), seededBytes(100)])),
       'invalid response: a connection begins with serial -1',
     ],
     'announces a huge number of buffers': [

@@ -1,6 +1,6 @@
 import { expect } from 'chai';
-import fc from 'fast-check';
 import { Client, DatabaseError } from '../../../src/client/client.ts';
+import fc from '../../support/fast-check.ts';
 import { type ScriptedCall, ScriptedNode } from './scripted-node.ts';
 
 /** What a node does with a call. */

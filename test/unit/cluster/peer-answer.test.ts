@@ -1,7 +1,7 @@
 import { expect } from 'chai';
-import fc from 'fast-check';
 import { answerFields, parseAnswer, type RawAnswer } from '../../../src/cluster/peer-answer.ts';
 import { type Peeked, type PeerAnswer, topicName } from '../../../src/table/peers.ts';
+import fc from '../../support/fast-check.ts';
 
 type Headers = Record<string, string | string[] | undefined>;
 

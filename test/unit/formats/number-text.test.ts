@@ -1,6 +1,6 @@
 import { expect } from 'chai';
-import fc from 'fast-check';
 import { numberText, plainNumberText } from '../../../src/formats/sort-text.ts';
+import fc from '../../support/fast-check.ts';
 
 describe('the sort text of a number in bytes', () => {
   const textOf = (number: string) => plainNumberText(Buffer.from(`7${number}7`), 1, number.length + 1);
@@ -8,7 +8,7 @@ describe('the sort text of a number in bytes', () => {
   it('equals that of the number as text', () => {
     const numbers = fc.stringMatching(/^-?(0|[19][0019]{0,20})(\.[0059]{1,20})?$/);
     const isEqual = (number: string) => void expect(textOf(number)).to.equal(numberText(number));
-    fc.assert(fc.property(numbers, isEqual), { seed: 1, numRuns: 3_000 });
+    fc.assert(fc.property(numbers, isEqual), { numRuns: 3_000 });
   });
 
   it('leaves exponents and long numbers to the general way', () => {

@@ -16,6 +16,7 @@ import { HeldLog, type NodeOptions, startReadyNode, type TestNode } from '../../
 import { silentLogger } from '../../support/kafka-log.ts';
 import { Random } from '../../support/protocol/mutations.ts';
 import { registered, type ScriptedRegistry, scriptedRegistry } from '../../support/scripted-registry.ts';
+import { seedOf } from '../../support/seeds.ts';
 import { until } from '../../support/until.ts';
 
 const record = (name: string, fields: Record<string, unknown>): object => ({
@@ -179,7 +180,7 @@ describe('a node that ran through, one from a snapshot and a new one', function 
     });
   }
 
-  const seeds = DERIVED_SEED ? [Number(DERIVED_SEED)] : Array.from({ length: Number(DERIVED_RUNS) }, (_, i) => i + 1);
+  const seeds = Array.from({ length: DERIVED_SEED ? 1 : Number(DERIVED_RUNS) }, (_, i) => seedOf('DERIVED_SEED') + i);
   for (const seed of seeds) {
     for (const value of ['debezium', 'registry'] as const) {
       it(`give the same answers with ${value}, whatever changed meanwhile (DERIVED_SEED=${seed})`, () =>

@@ -1,9 +1,9 @@
 import { setFlagsFromString } from 'node:v8';
 import { runInNewContext } from 'node:vm';
 import { expect } from 'chai';
-import fc from 'fast-check';
 import { OffsetWaits } from '../../../src/table/replica/offset-waits.ts';
 import { FakeClock, settled } from '../../support/fake-clock.ts';
+import fc from '../../support/fast-check.ts';
 
 describe('offset waits', () => {
   let clock: FakeClock;

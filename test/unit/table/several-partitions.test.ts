@@ -6,10 +6,11 @@ import { settled } from '../../support/fake-clock.ts';
 import { MemoryLog } from '../../support/memory-log.ts';
 import { CollectingReader } from '../../support/read-log.ts';
 import { maxMessageBytes, ReplicaRig } from '../../support/replica-rig.ts';
+import { seedOf } from '../../support/seeds.ts';
 
 /** One takes as long as 500 frames of other tests. */
 const seeds = Math.ceil(Number(process.env.FUZZ_COUNT ?? testCount(20_000)) / 500);
-const firstSeed = Number(process.env.FUZZ_SEED ?? 1);
+const firstSeed = seedOf('FUZZ_SEED');
 const steps = 60;
 const keys = ['a', 'b', 'c', 'd'];
 

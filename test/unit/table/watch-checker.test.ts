@@ -1,9 +1,10 @@
 import { expect } from 'chai';
 import { testCount } from '../../support/counts.ts';
+import { seedOf } from '../../support/seeds.ts';
 import { type CheckedNode, checkWatches, type WatchRun } from '../../support/watch-checker.ts';
 
 /** `WATCH_SEED=n` repeats a run. The table of faults counts on by `FAULT_SEED`. */
-const first = Number(process.env.WATCH_SEED ?? process.env.FAULT_SEED ?? 1);
+const first = seedOf(process.env.WATCH_SEED ? 'WATCH_SEED' : 'FAULT_SEED');
 const count = process.env.WATCH_SEED === undefined ? Number(process.env.WATCH_RUNS ?? testCount(4)) : 1;
 const steps = 400;
 /** A watcher lacks a key, or has another value than the log. */

@@ -1,7 +1,7 @@
 import { strict as assert } from 'node:assert';
-import fc from 'fast-check';
 import { Group } from '../../../../src/broker/groups/group.ts';
 import type { JoinReply, LogState, MemberIdentity } from '../../../../src/broker/groups/group-messages.ts';
+import fc from '../../../support/fast-check.ts';
 
 type Written = Parameters<LogState>[1];
 

@@ -1,8 +1,8 @@
 import { expect } from 'chai';
-import fc from 'fast-check';
 import type { JoinReply } from '../../../../src/broker/groups/group-messages.ts';
 import { testCount } from '../../../support/counts.ts';
 import { settled } from '../../../support/fake-clock.ts';
+import fc from '../../../support/fast-check.ts';
 import { CoordinatorRig } from './coordinator-rig.ts';
 
 type Step =

@@ -1,9 +1,9 @@
 import { readdir, rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { expect } from 'chai';
-import fc from 'fast-check';
 import type { PartitionLog } from '../../../../src/broker/storage/partition-log.ts';
 import { testCount } from '../../../support/counts.ts';
+import fc from '../../../support/fast-check.ts';
 import { gzipped } from './compressed.ts';
 import { batchOf, compacted, type Found, headersOf, LogRig, recordsOf } from './log-rig.ts';
 

@@ -1,7 +1,7 @@
 import { expect } from 'chai';
-import fc from 'fast-check';
 import { ProducerIds } from '../../../../src/broker/txn/producer-ids.ts';
 import { KafkaError } from '../../../../src/kafka/protocol/errors.ts';
+import fc from '../../../support/fast-check.ts';
 
 describe('producer ids', () => {
   it('are reserved a thousand at a time, before the first of them is given away', async () => {

@@ -1,5 +1,5 @@
 import { expect } from 'chai';
-import fc from 'fast-check';
+import fc from '../../../support/fast-check.ts';
 import type { Refusal } from './scripted-log.ts';
 import { History, partitionNames, type Step, transactionalIds } from './transaction-history.ts';
 

@@ -1,5 +1,4 @@
 import { expect } from 'chai';
-import fc from 'fast-check';
 import {
   type Frame,
   FrameError,
@@ -8,6 +7,7 @@ import {
   writeFrameHead,
 } from '../../../../src/client/wire/frames.ts';
 import { framed, int32 } from '../../../support/avro/avro-bytes.ts';
+import fc from '../../../support/fast-check.ts';
 
 const bodyBytesMax = 10_000;
 const buffersMax = 11;

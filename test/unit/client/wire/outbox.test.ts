@@ -2,9 +2,9 @@ import { once } from 'node:events';
 import { type AddressInfo, connect, createServer, type Server, type Socket } from 'node:net';
 import avsc from 'avsc';
 import { expect } from 'chai';
-import fc from 'fast-check';
 import { FrameReader } from '../../../../src/client/wire/frames.ts';
 import { Outbox, Slab } from '../../../../src/client/wire/outbox.ts';
+import fc from '../../../support/fast-check.ts';
 
 const bytesType = avsc.Type.forSchema('bytes');
 const bodyBytesMax = 1_048_576;

@@ -1,8 +1,8 @@
 import { expect } from 'chai';
-import fc from 'fast-check';
 import { foreignProtocol, ownProtocol, protocolTextBytesMax } from '../../../../src/client/wire/protocol.ts';
 import { SchemaRefusedError } from '../../../../src/formats/avro/bounds.ts';
 import { md5, ownJson } from '../../../support/avro/avro-bytes.ts';
+import fc from '../../../support/fast-check.ts';
 
 const record = (name: string, fields: object[] = []) => ({ type: 'record', name, fields });
 const protocol = (parts: object) => JSON.stringify({ protocol: 'P', ...parts });

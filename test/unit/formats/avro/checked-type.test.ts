@@ -1,10 +1,10 @@
 import avsc, { type Schema } from 'avsc';
 import { expect } from 'chai';
-import fc from 'fast-check';
 import { MalformedError, SchemaRefusedError, Walk } from '../../../../src/formats/avro/bounds.ts';
 import { CheckedType } from '../../../../src/formats/avro/checked-type.ts';
 import { lengthPrefixed, long } from '../../../support/avro/avro-bytes.ts';
 import { schemas } from '../../../support/avro/schemas.ts';
+import fc from '../../../support/fast-check.ts';
 
 const typeOf = (schema: unknown) => avsc.Type.forSchema(schema as Schema);
 const record = (...fields: object[]) => typeOf({ type: 'record', name: 'R', fields });

@@ -1,10 +1,10 @@
 import avsc, { type Schema } from 'avsc';
 import { expect } from 'chai';
-import fc from 'fast-check';
 import { MalformedError, SchemaRefusedError } from '../../../../src/formats/avro/bounds.ts';
 import { avroCodec } from '../../../../src/formats/avro/codec.ts';
 import { MismatchError } from '../../../../src/formats/codec.ts';
 import { schemas } from '../../../support/avro/schemas.ts';
+import fc from '../../../support/fast-check.ts';
 
 const codecOf = (schema: unknown, ...references: unknown[]) =>
   avroCodec(

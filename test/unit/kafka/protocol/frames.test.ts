@@ -1,10 +1,10 @@
 import { expect } from 'chai';
-import fc from 'fast-check';
 import { BufferPool } from '../../../../src/kafka/protocol/buffer-pool.ts';
 import { FrameReader } from '../../../../src/kafka/protocol/frames.ts';
 import { WireError } from '../../../../src/kafka/protocol/wire.ts';
 import { withLength } from '../../../support/broker/wire-client.ts';
 import { FakeClock } from '../../../support/fake-clock.ts';
+import fc from '../../../support/fast-check.ts';
 
 const mebibyte = 1024 * 1024;
 const frameBytesMax = 4 * mebibyte;

@@ -1,5 +1,4 @@
 import { expect } from 'chai';
-import fc from 'fast-check';
 import {
   announcedBytes,
   assignAppendTime,
@@ -14,6 +13,7 @@ import {
   writeBatch,
 } from '../../../../src/kafka/protocol/record-batch.ts';
 import { WireError, WireReader, WireWriter } from '../../../../src/kafka/protocol/wire.ts';
+import fc from '../../../support/fast-check.ts';
 import { type BatchCase, batchCases, forKafka, lastDeltaOf } from '../../../support/protocol/batch-cases.ts';
 import { goldenBatches } from '../../../support/protocol/golden.ts';
 import { mutated, Random } from '../../../support/protocol/mutations.ts';

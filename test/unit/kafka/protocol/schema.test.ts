@@ -1,5 +1,4 @@
 import { expect } from 'chai';
-import fc from 'fast-check';
 import { fetchApi } from '../../../../src/kafka/protocol/messages/fetch.ts';
 import {
   arrayOf,
@@ -17,6 +16,7 @@ import {
   versionRange,
 } from '../../../../src/kafka/protocol/schema.ts';
 import { elementsMax, WireError, WireWriter } from '../../../../src/kafka/protocol/wire.ts';
+import fc from '../../../support/fast-check.ts';
 
 const sample = message(
   'Sample',

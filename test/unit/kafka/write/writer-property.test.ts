@@ -1,5 +1,4 @@
 import { strict as assert } from 'node:assert';
-import fc from 'fast-check';
 import { apis } from '../../../../src/kafka/connection/apis.ts';
 import { Brokers } from '../../../../src/kafka/connection/brokers.ts';
 import { type KafkaErrorName, kafkaErrors } from '../../../../src/kafka/protocol/errors.ts';
@@ -9,6 +8,7 @@ import { PartitionWriter } from '../../../../src/kafka/write/writer.ts';
 import { systemClock } from '../../../../src/runtime/clock.ts';
 import { BitacoraError } from '../../../../src/runtime/errors.ts';
 import { createLogger } from '../../../../src/runtime/logger.ts';
+import fc from '../../../support/fast-check.ts';
 import { SkippingClock } from '../../../support/skipping-clock.ts';
 import { ScriptedBroker } from '../../../support/wire/scripted-broker.ts';
 

@@ -1,4 +1,3 @@
-import { randomBytes } from 'node:crypto';
 import { expect } from 'chai';
 import { apis } from '../../../../src/kafka/connection/apis.ts';
 import { Brokers } from '../../../../src/kafka/connection/brokers.ts';
@@ -7,6 +6,7 @@ import { type KafkaErrorName, kafkaErrors } from '../../../../src/kafka/protocol
 import { hasSoundCrc, readHeader, recordBytes, walkRecords } from '../../../../src/kafka/protocol/record-batch.ts';
 import { PartitionWriter, sequenceAfter } from '../../../../src/kafka/write/writer.ts';
 import { createLogger } from '../../../../src/runtime/logger.ts';
+import { seededBytes } from '../../../support/seeds.ts';
 import { SkippingClock } from '../../../support/skipping-clock.ts';
 import { until } from '../../../support/until.ts';
 import { ScriptedBroker } from '../../../support/wire/scripted-broker.ts';
@@ -135,7 +135,7 @@ describe('the partition writer', () => {
       writer = new PartitionWriter({ brokers, topic, partition: 3, requestTimeoutMs: 60_000, compression, onAppended });
       await writer.send([record('small', 'v'.repeat(1_000)), record('gone', null)]);
       await writer.send([record('large', 'v'.repeat(500_000))]);
-      await writer.send([{ ...record('random'), value: randomBytes(100) }]);
+      await writer.send([{ ...record('random'), value: seededBytes(100) }]);
       const sent = first.asked(apis.produce).map(({ topicData }) => topicData[0]!.partitionData[0]!.records!);
       expect(sent.map((bytes) => readHeader(bytes).codec)).to.deep.equal([compression, compression, undefined]);
       expect(sent.map((bytes) => readHeader(bytes).baseSequence)).to.deep.equal([0, 2, 3]);

@@ -1,5 +1,4 @@
 import { expect } from 'chai';
-import fc from 'fast-check';
 import { ownProtocol } from '../../../../src/client/wire/protocol.ts';
 import { BitacoraError, errorTable } from '../../../../src/runtime/errors.ts';
 import {
@@ -20,6 +19,7 @@ import {
   type ScanPage,
   type StoredValue,
 } from '../../../../src/table/table.ts';
+import fc from '../../../support/fast-check.ts';
 
 const { responseType } = ownProtocol('database.avpr').messages.get('get')!;
 const numbers = fc

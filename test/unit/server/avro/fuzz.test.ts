@@ -15,13 +15,14 @@ import { settled } from '../../../support/fake-clock.ts';
 import { SlowestSeed } from '../../../support/fuzz.ts';
 import { mutated, Random } from '../../../support/protocol/mutations.ts';
 import { ReplicaRig } from '../../../support/replica-rig.ts';
+import { seedOf } from '../../../support/seeds.ts';
 
 /**
  * `FUZZ_COUNT=400000` sends so many changed streams of two or three frames, a million in all, each stream on a connection of its own; `FUZZ_SEED=n` begins with another
  * seed: each stream has a seed of its own, counted up from the first, so that `FUZZ_SEED=n FUZZ_COUNT=1` does one again.
  */
 const count = Number(process.env.FUZZ_COUNT ?? testCount(5_000));
-const firstSeed = Number(process.env.FUZZ_SEED ?? Date.now() % 2 ** 31);
+const firstSeed = seedOf('FUZZ_SEED');
 /** The most processor time that one stream may take: a hundred times as much as usual. */
 const streamCpuMsMax = 50;
 /** Then a new database is made, because its log keeps everything. */

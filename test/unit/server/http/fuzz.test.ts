@@ -1,14 +1,15 @@
 import { subscribe, unsubscribe } from 'node:diagnostics_channel';
 import type { Server } from 'node:http';
 import { expect } from 'chai';
-import fc from 'fast-check';
 import { errorTable } from '../../../../src/runtime/errors.ts';
 import { duplexPair } from '../../../support/duplex-pair.ts';
+import fc from '../../../support/fast-check.ts';
 import { eachSeed, fuzzCount } from '../../../support/fuzz.ts';
 import { ask } from '../../../support/http-client.ts';
-import { startReadyNode, type TestNode, until } from '../../../support/http-node.ts';
+import { startReadyNode, type TestNode } from '../../../support/http-node.ts';
 import { HttpSocket, type RawAnswer } from '../../../support/http-socket.ts';
 import { mutated } from '../../../support/protocol/mutations.ts';
+import { until } from '../../../support/until.ts';
 
 const printable = Array.from({ length: 0x5e }, (_, i) => String.fromCharCode(0x21 + i));
 const statuses = new Set<number>([200, 304, ...Object.values(errorTable).map(({ status }) => status)]);

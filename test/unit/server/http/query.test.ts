@@ -1,10 +1,10 @@
 import { expect } from 'chai';
-import fc from 'fast-check';
 import { documentOf, isValid } from '../../../../src/formats/json/bytes.ts';
 import { parseQuery } from '../../../../src/formats/query/query.ts';
 import { MemoryBudget } from '../../../../src/table/replica/memory-budget.ts';
 import { AccessFile, tokenOf } from '../../../support/access-file.ts';
 import { testCount } from '../../../support/counts.ts';
+import fc from '../../../support/fast-check.ts';
 import { ask } from '../../../support/http-client.ts';
 import { type NodeOptions, startReadyNode, type TestNode } from '../../../support/http-node.ts';
 import { until } from '../../../support/until.ts';
@@ -108,7 +108,7 @@ describe('/rpc/query', () => {
       }
     };
     const agrees = fc.property(texts, (text) => isValid(documentOf(text)) === parses(text));
-    fc.assert(agrees, { numRuns: testCount(50_000), seed: 1 });
+    fc.assert(agrees, { numRuns: testCount(50_000) });
   });
 
   it('examines little more than the page with an index, and pages as without it', async () => {

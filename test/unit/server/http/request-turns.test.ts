@@ -7,8 +7,9 @@ import { systemClock } from '../../../../src/runtime/clock.ts';
 import { RequestTurns } from '../../../../src/server/http/request-turns.ts';
 import { withstands } from '../../../support/attack.ts';
 import { ask } from '../../../support/http-client.ts';
-import { startReadyNode, type TestNode, until } from '../../../support/http-node.ts';
+import { startReadyNode, type TestNode } from '../../../support/http-node.ts';
 import { HttpSocket } from '../../../support/http-socket.ts';
+import { until } from '../../../support/until.ts';
 
 const valueBytes = 1024 * 1024;
 const get = (path: string): string => `GET ${path} HTTP/1.1\r\nHost: x\r\n\r\n`;

@@ -1,8 +1,8 @@
 import { once } from 'node:events';
 import { expect } from 'chai';
-import fc from 'fast-check';
 import { Connection, ZookeeperError } from '../../../../../src/cluster/membership/zookeeper/connection.ts';
 import { FakeClock } from '../../../../support/fake-clock.ts';
+import fc from '../../../../support/fast-check.ts';
 import { until } from '../../../../support/until.ts';
 import {
   type Asked,

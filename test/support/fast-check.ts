@@ -1,0 +1,7 @@
+// Tests import fast-check from here, so that its draws follow `TEST_SEED`.
+import fc from 'fast-check';
+import { testSeed } from './seeds.ts';
+
+fc.configureGlobal({ seed: testSeed });
+
+export default fc;
