@@ -9,11 +9,24 @@ const busyMsMax = 40;
 const restPart = 0.1;
 /** Work seems to take very long if the process was frozen meanwhile. */
 const restMsMax = 100;
+/** A write takes several round trips to Kafka, which do not fit into a rest. So after a script of this length, writes get as much time as it has taken. */
+const slowScriptMs = 200;
+const writesTurnMsMax = 1_000;
 
 /** The work in this turn of the event loop; undefined: there was none. */
 let busyMs: number | undefined;
 let rest: Promise<void> | undefined;
 let lastInLine = Promise.resolve();
+/** Until this time, by `performance.now()`, a write may be under way. */
+let writesEndMs = 0;
+let writesTurn: Promise<void> | undefined;
+/** Scripts have a line of their own, so that writes do not wait behind them. */
+let lastScript = Promise.resolve();
+
+/** A write begins, and may take this long. */
+export function expectWrite(timeoutMs: number): void {
+  writesEndMs = Math.max(writesEndMs, performance.now() + timeoutMs);
+}
 
 export function isResting(): boolean {
   return rest !== undefined;
@@ -37,9 +50,31 @@ export function asLongWork<Result>(work: () => Result): Result {
   }
 }
 
-/** Like `asLongWork`, but waits for the end of a rest. */
-export function whenRested<Result>(work: () => Result): Result | Promise<Result> {
-  return afterRest()?.then(() => asLongWork(work)) ?? asLongWork(work);
+/** Like `asLongWork`, for a script that writes nothing. It waits for the end of a rest, and of the turn of writes. */
+export function whenRested<Result>(script: () => Result): Result | Promise<Result> {
+  if (rest === undefined && afterWrites() === undefined) return runScript(script);
+  lastScript = lastScript.then(nextTurn).then(afterRest).then(afterWrites);
+  return lastScript.then(() => runScript(script));
+}
+
+function afterWrites(): Promise<void> | undefined {
+  return writesTurn !== undefined && performance.now() < writesEndMs ? writesTurn : undefined;
+}
+
+function runScript<Result>(script: () => Result): Result {
+  const beganMs = performance.now();
+  try {
+    return script();
+  } finally {
+    const workMs = performance.now() - beganMs;
+    count(workMs);
+    if (workMs >= slowScriptMs) {
+      const latest: Promise<void> = sleep(Math.min(writesTurnMsMax, workMs)).then(() => {
+        if (writesTurn === latest) writesTurn = undefined;
+      });
+      writesTurn = latest;
+    }
+  }
 }
 
 function count(workMs: number): void {

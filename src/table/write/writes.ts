@@ -1,9 +1,10 @@
 import { plain, type TableFormat } from '../../formats/format.ts';
 import type { Appended, Log } from '../../kafka/log.ts';
 import { membersSuffix } from '../../runtime/access.ts';
-import type { Clock } from '../../runtime/clock.ts';
+import { type Clock, withDeadline } from '../../runtime/clock.ts';
 import { BitacoraError, type ErrorCode } from '../../runtime/errors.ts';
 import type { Logger } from '../../runtime/logger.ts';
+import { expectWrite } from '../../runtime/long-work.ts';
 import { isTracing, traced } from '../../runtime/tracing.ts';
 import { rankMs } from '../../store/copies.ts';
 import type { KeyCopy, Store } from '../../store/store.ts';
@@ -241,12 +242,12 @@ export class Writes {
   }
 
   /** Throws or rejects. */
-  write(write: OwnedWrite, wait: Wait): Promise<Written> {
+  write(write: OwnedWrite, wait: Wait, notAfterMs?: number): Promise<Written> {
     const { log, replica, homes, clock } = this.#options;
-    const deadlineMs = this.#begin();
+    const deadlineMs = this.#begin(notAfterMs);
     checkWrite(write, this.#options);
     const held = this.#options.holdWrites?.() ?? (this.#side.isKnown ? undefined : this.#side.refresh());
-    if (held !== undefined) return held.then(() => this.write(write, wait));
+    if (held !== undefined) return this.#released(held, deadlineMs).then(() => this.write(write, wait, deadlineMs));
     const home = homes.of(write.key, replica.partitions!);
     this.#checkHere(write, home);
     const start = this.#startAt(home, deadlineMs, write.author);
@@ -263,7 +264,7 @@ export class Writes {
       );
     }
     const record = this.#recordOf(write, home, clock.nowMs());
-    return log.append(record).then((appended) => this.#appended(record, appended, wait, start));
+    return log.append(record, notAfterMs).then((appended) => this.#appended(record, appended, wait, start));
   }
 
   /** A plain write has waited behind a first condition in vain. It goes straight to Kafka if that is safe, or fails with `error`. */
@@ -346,12 +347,15 @@ export class Writes {
     args: Args,
     wait: Wait,
     author?: string,
+    notAfterMs?: number,
   ): Promise<Executed<Result>> {
-    const call = new Call(operation, args, this.#begin(), author);
+    const deadlineMs = this.#begin(notAfterMs);
+    const call = new Call(operation, args, deadlineMs, author);
     for (const key of call.keys) checkWrittenKey(key);
     const { homes, replica, holdWrites } = this.#options;
     const held = holdWrites?.();
-    if (held !== undefined) return held.then(() => this.execute(operation, args, wait, author));
+    if (held !== undefined)
+      return this.#released(held, deadlineMs).then(() => this.execute(operation, args, wait, author, deadlineMs));
     const start = this.#startAt(homes.of(call.keys[0]!, replica.partitions!), call.deadlineMs, author);
     return this.#route(call).then(({ result, records }) => {
       const seen = this.#afterAppend(records, wait, start);
@@ -361,11 +365,16 @@ export class Writes {
   }
 
   /** Runs the calls that another node has forwarded. `guard` throws if the sender may not use the keys. */
-  runForwarded(request: OwnerCall, guard?: (keys: OperationKeys) => void): Promise<readonly CallOutcome[]> {
+  runForwarded(
+    request: OwnerCall,
+    guard?: (keys: OperationKeys) => void,
+    notAfterMs?: number,
+  ): Promise<readonly CallOutcome[]> {
     const { replica, clock } = this.#options;
-    const deadlineMs = Math.min(this.#begin(), clock.monotonicMs() + request.timeoutMs);
+    const deadlineMs = Math.min(this.#begin(notAfterMs), clock.monotonicMs() + request.timeoutMs);
     const held = this.#options.holdWrites?.();
-    if (held !== undefined) return held.then(() => this.runForwarded(request, guard));
+    if (held !== undefined)
+      return this.#released(held, deadlineMs).then(() => this.runForwarded(request, guard, deadlineMs));
     const topic = topicName(replica.topic!);
     if (topic !== request.topic) {
       throw new BitacoraError('topic_unusable', `This node serves ${topic}, not ${request.topic}.`);
@@ -387,14 +396,27 @@ export class Writes {
   }
 
   async rehome(request: RehomeRequest): Promise<Rehomed> {
-    this.#begin();
-    await this.#options.holdWrites?.();
+    const deadlineMs = this.#begin();
+    const held = this.#options.holdWrites?.();
+    if (held !== undefined) await this.#released(held, deadlineMs);
     this.#begin();
     return rehome({ ...this.#options, agreement: this.#agreement }, request);
   }
 
-  /** Throws unless the table takes writes. Returns the deadline of one that begins now. */
-  #begin(): number {
+  /** Resolves when the hold on a write ends, or rejects shortly before its deadline. With less time, a sure failure would often become an unknown outcome. */
+  async #released(held: Promise<void>, deadlineMs: number): Promise<void> {
+    const { clock } = this.#options;
+    const waitMs = 0.9 * (deadlineMs - clock.monotonicMs());
+    const ended = held.then(() => true);
+    // After a pause of the process, the end of the hold may be noticed before the timer.
+    if ((await withDeadline(ended, Math.max(0, waitMs), clock)) && clock.monotonicMs() < deadlineMs) return;
+    const detail =
+      'The node did not learn in time from Kafka what other nodes have done. Nothing was written. Try again later.';
+    throw new BitacoraError('log_unavailable', detail);
+  }
+
+  /** Throws unless the table takes writes. Returns the deadline of one that begins now. A write that was held keeps its own, `notAfterMs`. */
+  #begin(notAfterMs?: number): number {
     const { refuseWrites, replica, clock, writeTimeoutMs } = this.#options;
     if (this.#options.format?.deletions !== undefined) {
       throw new BitacoraError(
@@ -411,7 +433,8 @@ export class Writes {
     const { refusal } = replica;
     if (refusal !== undefined) throw new BitacoraError('topic_unusable', `The node refuses writes: ${refusal}.`);
     checkTopic(replica);
-    return clock.monotonicMs() + writeTimeoutMs;
+    expectWrite(writeTimeoutMs);
+    return notAfterMs ?? clock.monotonicMs() + writeTimeoutMs;
   }
 
   /** Throws if this node cannot make the write now, whoever owns its partition. `roomBytes` are known to be free. */
