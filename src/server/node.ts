@@ -133,8 +133,8 @@ export function createNode(
   const shared = { tables, tls, access, host, http, clock, logger, metrics };
   const avro = new AvroServer({ ...shared, port: config.avroPort });
   const { redisPort: port, redisSplitTransactions: splitsTransactions, redisAllowFlush: allowsFlush } = config;
-  const redis =
-    port === undefined ? undefined : new RedisServer({ ...shared, hasThreads, port, splitsTransactions, allowsFlush });
+  const ofRedis = { splitsTransactions, allowsFlush, transactionMsMax: config.redisTransactionMaxMs };
+  const redis = port === undefined ? undefined : new RedisServer({ ...shared, ...ofRedis, hasThreads, port });
   const threads = hasThreads
     ? new ReaderThreads({
         ...{ threads: config.readThreads, host, httpPort: apiPort, redisPort: config.redisPort },

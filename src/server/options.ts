@@ -129,6 +129,12 @@ export const options = {
     default: 'false',
     help: 'Let MULTI without WATCH have keys in several partitions. It is then atomic only in each partition, which is enough for caches that use it as a pipeline.',
   },
+  redisTransactionMaxMs: {
+    env: 'REDIS_TRANSACTION_MAX_MS',
+    type: milliseconds(100, 3_600_000),
+    default: '1000',
+    help: 'How long a Redis transaction that writes, or a script, may run. The main thread does nothing else meanwhile. One that writes runs at the owner of its keys, so give all nodes the same value.',
+  },
   redisAllowFlush: {
     env: 'REDIS_ALLOW_FLUSH',
     type: boolean,

@@ -204,14 +204,14 @@ describe('a rule holds at every door', () => {
       .and.not.have.any.keys('startedFrom', 'memoryBytes');
   });
 
-  it('lets only an administrator drop the scripts of others', async () => {
-    await start([], {}, { app: ['read', 'write'], monitoring: [], ana: ['admin'] });
-    const [app, monitoring, ana] = ['app', 'monitoring', 'ana'].map((name) => cluster!.doors(0, name).redis);
+  it('lets only a client that may run scripts load or drop them', async () => {
+    await start([], {}, { app: ['read', 'write'], monitoring: [] });
+    const [app, monitoring] = ['app', 'monitoring'].map((name) => cluster!.doors(0, name).redis);
     const hash = (await app!.script('LOAD', 'return 1')) as string;
-    const refused = [monitoring!.script('FLUSH'), monitoring!.script('LOAD', 'return 2'), app!.script('FLUSH')];
+    const refused = [monitoring!.script('FLUSH'), monitoring!.script('LOAD', 'return 2')];
     for (const error of await Promise.all(refused.map(failureOf))) expect(String(error)).to.include('NOPERM');
     expect(await app!.evalsha(hash, 0)).to.equal(1);
-    await ana!.script('FLUSH');
+    await app!.script('FLUSH');
     expect(await app!.script('EXISTS', hash)).to.deep.equal([0]);
   });
 

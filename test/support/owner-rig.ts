@@ -50,7 +50,7 @@ export class OwnerNode {
       topic: 'topic',
       replica: this.replica,
       missLookup: 'never',
-      operations: redisOperations,
+      operations: redisOperations(),
       peers: this.#peers(nodes),
     });
   }

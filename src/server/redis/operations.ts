@@ -7,7 +7,7 @@ import { applyRequest, dataCommands } from './data/data-commands.ts';
 import { wrongType } from './data/hash-record.ts';
 import type { Item } from './data/item.ts';
 import { type ExpiryChange, expiryConditions, setExpiry } from './data/keys.ts';
-import { distinct, Keyspace, Refusal, transactionMsMax, valuesBytesMax } from './data/keyspace.ts';
+import { defaultTransactionMsMax, distinct, Keyspace, Refusal, tooSlow, valuesBytesMax } from './data/keyspace.ts';
 import { overflow } from './data/numbers.ts';
 import { add, type Swap, type Swapped, swap } from './data/strings.ts';
 import { evalCommands } from './lua/eval.ts';
@@ -36,36 +36,40 @@ export interface Run {
 
 const runnable = new Map([...dataCommands, ...evalCommands.map((command) => [command.name, command] as const)]);
 
-/** Any commands, as one transaction. Returns their replies as they are sent; null: a watched key has changed. */
-export const runOperation: Operation<Run, readonly Buffer[] | null> = {
-  name: 'redis.run',
-  keys: declaredBy,
-  keepsHeaders: () => true,
-  accepts(args) {
-    const { commands, watched, version } = (args ?? {}) as Run;
-    const isCommand = (each: Run['commands'][number]): boolean => {
-      const [name, list] = Array.isArray(each) ? each : [];
-      const command = runnable.get(name!);
-      return command !== undefined && Array.isArray(list) && list.every(Buffer.isBuffer) && fits(command, list);
-    };
-    if (!Array.isArray(commands) || !commands.every(isCommand) || (version !== 2 && version !== 3)) return false;
-    return Array.isArray(watched) && watched.every(isKeyed) && allOf(declaredBy(args as Run)).length > 0;
-  },
-  run(transaction, run) {
-    if (run.watched.some((watched) => hasChanged(transaction, watched))) return null;
-    return within(transaction, allOf(declaredBy(run)), (keys) => {
-      const apply = applier(keys, run.commands.length);
-      const isLate = run.commands.length > 1 ? timeLimit(keys) : undefined;
-      return requestsOf(run).map((request, i) => {
-        if (i > 0 && isLate!()) {
-          throw new Refusal(`The transaction ran for more than ${transactionMsMax} ms. Send fewer commands in each.`);
-        }
-        // A reply is copied at once, because a short part of a string keeps all of it in memory.
-        return Buffer.from(encodeReply(apply(request), run.version), 'latin1');
-      });
-    });
-  },
-};
+/** Runs any commands as one transaction. The operation returns their replies as they are sent; null: a watched key has changed. */
+export function runOperationOf(msMax = defaultTransactionMsMax): Operation<Run, readonly Buffer[] | null> {
+  return {
+    name: 'redis.run',
+    keys: declaredBy,
+    keepsHeaders: () => true,
+    accepts: isRun,
+    run(transaction, run) {
+      if (run.watched.some((watched) => hasChanged(transaction, watched))) return null;
+      return within(transaction, allOf(declaredBy(run)), (keys) => applyAll(keys, run), msMax);
+    },
+  };
+}
+
+function isRun(args: unknown): boolean {
+  const { commands, watched, version } = (args ?? {}) as Run;
+  const isCommand = (each: Run['commands'][number]): boolean => {
+    const [name, list] = Array.isArray(each) ? each : [];
+    const command = runnable.get(name!);
+    return command !== undefined && Array.isArray(list) && list.every(Buffer.isBuffer) && fits(command, list);
+  };
+  if (!Array.isArray(commands) || !commands.every(isCommand) || (version !== 2 && version !== 3)) return false;
+  return Array.isArray(watched) && watched.every(isKeyed) && allOf(declaredBy(args as Run)).length > 0;
+}
+
+function applyAll(keys: Keyspace, run: Run): Buffer[] {
+  const apply = applier(keys, run.commands.length);
+  const isLate = run.commands.length > 1 ? timeLimit(keys) : undefined;
+  return requestsOf(run).map((request, i) => {
+    if (i > 0 && isLate!()) throw tooSlow('transaction', keys.msMax);
+    // A reply is copied at once, because a short part of a string keeps all of it in memory.
+    return Buffer.from(encodeReply(apply(request), run.version), 'latin1');
+  });
+}
 
 // Nodes of earlier releases know only the three operations below. The commands that they had use these, so they work during an upgrade.
 
@@ -121,7 +125,9 @@ export const expiryOperation: Operation<ExpiryChange, boolean> = {
   run: (transaction, change) => within(transaction, [change.key], (keys) => setExpiry(keys, change)),
 };
 
-export const redisOperations: readonly Operation[] = [runOperation, addOperation, swapOperation, expiryOperation];
+export function redisOperations(transactionMsMax?: number): readonly Operation[] {
+  return [runOperationOf(transactionMsMax), addOperation, swapOperation, expiryOperation];
+}
 
 /** Returns a function that runs each of `count` commands. It throws a `Refusal` once their replies are too large. */
 export function applier(keys: Keyspace, count: number): (request: Request) => Reply {
@@ -142,13 +148,13 @@ export function refused({ message }: Refusal): BitacoraError {
 
 /** Returns whether a transaction has used up its time. On a busy machine, the clock alone would end ordinary ones. */
 function timeLimit(keys: Keyspace): () => boolean {
-  const endMs = performance.now() + transactionMsMax;
+  const endMs = performance.now() + keys.msMax;
   const before = process.cpuUsage();
   return () => {
     // The first script sets a later end.
     if (performance.now() <= (keys.endMs ?? endMs)) return false;
     const { user, system } = process.cpuUsage(before);
-    return (user + system) / 1_000 > transactionMsMax;
+    return (user + system) / 1_000 > keys.msMax;
   };
 }
 
@@ -157,9 +163,10 @@ function within<Result>(
   transaction: Transaction,
   declared: readonly Buffer[],
   work: (keys: Keyspace) => Result,
+  msMax?: number,
 ): Result {
   try {
-    const keys = new Keyspace(declared, readerOf(transaction, declared), transaction.nowMs);
+    const keys = new Keyspace(declared, readerOf(transaction, declared), transaction.nowMs, msMax);
     const result = work(keys);
     const { writes } = keys;
     if (writes.length > 1) checkGroup(writes, { valueBytesMax: Number.POSITIVE_INFINITY });
@@ -170,26 +177,32 @@ function within<Result>(
   }
 }
 
-/** Many values may not fit into memory together, and commands such as DEL need none. So each is copied when a command needs its bytes. */
+/**
+ * Many values may not fit into memory together, and commands such as DEL need none. So each is copied when a command needs its bytes,
+ * and the copies are dropped when they take too much. The table does not change while a transaction runs.
+ */
 function readerOf(transaction: Transaction, declared: readonly Buffer[]): (key: Buffer) => Item | undefined {
   if (declared.length <= 2) return (key) => transaction.get(key);
+  const copies = new Map<Buffer, string>();
   let bytes = 0;
-  const read = (key: Buffer): string => {
+  const copy = (key: Buffer): string => {
+    if (bytes > valuesBytesMax) {
+      copies.clear();
+      bytes = 0;
+    }
     const { latin1 } = transaction.get(key)!;
+    copies.set(key, latin1);
     bytes += latin1.length;
-    if (bytes <= valuesBytesMax) return latin1;
-    throw new Refusal(`The values that are read have more than ${valuesBytesMax} bytes. Use fewer keys at once.`);
+    return latin1;
   };
   return (key) => {
     const found = transaction.get(key, false);
     if (found === undefined) return undefined;
-    let latin1: string | undefined;
     return {
       expiresAtMs: found.expiresAtMs,
       contentType: found.contentType,
       get latin1(): string {
-        latin1 ??= read(key);
-        return latin1;
+        return copies.get(key) ?? copy(key);
       },
     };
   };

@@ -24,7 +24,7 @@ export class RedisServer extends SocketServer<Connection> {
 
   constructor(options: RedisServerOptions) {
     super('Redis server', 'REDIS_PORT', options);
-    const { tables, access, http, clock, logger, metrics, splitsTransactions, allowsFlush } = options;
+    const { tables, access, http, clock, logger, metrics, splitsTransactions, allowsFlush, transactionMsMax } = options;
     const { valueBytesMax } = tables.first;
     const use = () => ({ clients: this.#clients, accepted: this.#accepted, commands: this.#commands });
     this.#shared = {
@@ -42,7 +42,7 @@ export class RedisServer extends SocketServer<Connection> {
       shared: new Shared(
         clock,
         { listen: (prefix, listener) => tables.first.listen(prefix, listener) },
-        { splitsTransactions, allowsFlush, use },
+        { splitsTransactions, allowsFlush, transactionMsMax, use },
       ),
       counts: new Float64Array(served.length),
     };

@@ -7,8 +7,8 @@ import { togetherMax } from '../../table/write/write-checks.ts';
 import { type Call, type Command, keysOf, linearizable, local, nameOf, type Request } from './command.ts';
 import { isHash } from './data/hash-record.ts';
 import type { Item } from './data/item.ts';
-import { distinct, Keyspace, Refusal, transactionMsMax, valuesBytesMax } from './data/keyspace.ts';
-import { applier, runOperation, type Watched } from './operations.ts';
+import { distinct, Keyspace, Refusal, valuesBytesMax } from './data/keyspace.ts';
+import { applier, type Watched } from './operations.ts';
 import { Encoded, ErrorReply, encodeReply, type Reply } from './resp.ts';
 
 const nothingWatched: readonly Watched[] = [];
@@ -23,7 +23,11 @@ export function runAlone(call: Call, command: Command): Reply | Promise<Reply> {
   }
   // Most reads need no promise, which would take longer than the read.
   const reply = (item: Item | undefined): Reply | Promise<Reply> => {
-    const apply = (): Reply => applier(new Keyspace(keys, () => item, call.shared.clock.nowMs()), 1)(request);
+    const apply = (): Reply =>
+      applier(
+        keyspaceOf(call, keys, () => item),
+        1,
+      )(request);
     return isScript(request) ? whenRested(apply) : apply();
   };
   if (keys.length === 0) return reply(undefined);
@@ -40,6 +44,7 @@ export async function runTogether(
   watched: readonly Watched[],
 ): Promise<readonly Reply[] | undefined> {
   const { table, session } = call;
+  const { runOperation } = call.shared;
   if (watched.length === 0 && !requests.some(isWrite)) return readTogether(call, requests);
   const commands = requests.map(({ command, args }) => [command.name, args] as const);
   const run = { commands, watched, version: session.version };
@@ -97,13 +102,21 @@ async function readTogether(call: Call, requests: readonly Request[]): Promise<r
     const isRow = rows.size > 0 && rows.has(key.toString('latin1'));
     items.set(key, isRow ? await asRow(call, key, reading.found) : reading.found);
   }
-  return applyInSteps(new Keyspace(keys, (key) => items.get(key), call.shared.clock.nowMs()), requests, call);
+  return applyInSteps(
+    keyspaceOf(call, keys, (key) => items.get(key)),
+    requests,
+    call,
+  );
+}
+
+function keyspaceOf({ shared }: Call, keys: readonly Buffer[], read: (key: Buffer) => Item | undefined): Keyspace {
+  return new Keyspace(keys, read, shared.clock.nowMs(), shared.transactionMsMax);
 }
 
 /** The values are copies of one moment, so other requests may run between the commands. */
 async function applyInSteps(keys: Keyspace, requests: readonly Request[], { session }: Call): Promise<Reply[]> {
   const apply = applier(keys, requests.length);
-  let scriptsLeftMs = transactionMsMax;
+  let scriptsLeftMs = keys.msMax;
   const applyScript = (request: Request): Reply => {
     keys.endMs = performance.now() + scriptsLeftMs;
     const reply = apply(request);

@@ -68,18 +68,21 @@ function hashOf(text: Buffer): string {
   return text.toString('latin1', 0, 41).toLowerCase();
 }
 
-function script({ args: [subcommand, ...args], shared: { scripts }, table }: Call): Reply | Promise<Reply> {
+function script({
+  args: [subcommand, ...args],
+  shared: { scripts, transactionMsMax: msMax },
+  table,
+}: Call): Reply | Promise<Reply> {
   const name = nameOf(subcommand!);
-  // All clients share the scripts, and enough new ones push the others out.
-  if (name === 'flush') table.checkRight('admin');
-  else if (name === 'load') table.checkRight('read', 'write');
+  // All clients share the scripts. A client that may run scripts can push the others out with new ones, so it may drop them too.
+  if (name === 'flush' || name === 'load') table.checkRight('read', 'write');
   if (name === 'load') {
     if (args.length !== 1) return wrongCount('script|load');
     const flags = flagsOf(args[0]!);
     if (flags instanceof ErrorReply) return flags;
     const source = args[0]!;
     return whenRested(
-      () => runScript({ source, limit: { endMs: undefined }, call: () => null }) ?? scripts.add(source),
+      () => runScript({ source, limit: { msMax, endMs: undefined }, call: () => null }) ?? scripts.add(source),
     );
   }
   if (name === 'exists') {

@@ -1,6 +1,8 @@
 import { randomInt } from 'node:crypto';
 import type { Clock } from '../../runtime/clock.ts';
 import type { Table } from '../../table/table.ts';
+import { defaultTransactionMsMax } from './data/keyspace.ts';
+import { runOperationOf } from './operations.ts';
 import { Scripts } from './scripts.ts';
 import { Tracker } from './tracking.ts';
 
@@ -9,6 +11,8 @@ export interface SharedOptions {
   readonly splitsTransactions: boolean;
   /** FLUSHDB works on any topic. */
   readonly allowsFlush: boolean;
+  /** REDIS_TRANSACTION_MAX_MS. */
+  readonly transactionMsMax?: number | undefined;
   /** How clients have used the port. `commands`: how often each was sent, by name. */
   use(): { readonly clients: number; readonly accepted: number; readonly commands: ReadonlyMap<string, number> };
 }
@@ -20,9 +24,13 @@ export class Shared {
   readonly scripts = new Scripts();
   readonly tracker: Tracker;
   readonly options: SharedOptions;
+  readonly transactionMsMax: number;
+  readonly runOperation: ReturnType<typeof runOperationOf>;
 
   constructor(clock: Clock, table: Pick<Table, 'listen'>, options: SharedOptions) {
     this.options = options;
+    this.transactionMsMax = options.transactionMsMax ?? defaultTransactionMsMax;
+    this.runOperation = runOperationOf(this.transactionMsMax);
     this.clock = clock;
     this.tracker = new Tracker(table);
   }

@@ -65,6 +65,7 @@ const samples: Readonly<Record<OptionName, { text: string; value: unknown; bad: 
   readThreads: { text: '1', value: 1, bad: ['-1', '65', 'all'] },
   redisPort: { text: '6379', value: 6_379, bad: ['0', '65536', 'on'] },
   redisSplitTransactions: { text: 'true', value: true, bad: ['some'] },
+  redisTransactionMaxMs: { text: '5000', value: 5_000, bad: ['0', 'long'] },
   redisAllowFlush: { text: 'true', value: true, bad: ['some'] },
   apiTlsCertFile: { text: '', value: undefined, bad: [] },
   apiTlsKeyFile: { text: '', value: undefined, bad: [] },

@@ -1,5 +1,5 @@
 import { expect } from 'chai';
-import { runOperation } from '../../../src/server/redis/operations.ts';
+import { runOperationOf } from '../../../src/server/redis/operations.ts';
 import { Call } from '../../../src/table/write/call.ts';
 import { runForOldOwner } from '../../../src/table/write/old-owners.ts';
 import type { WriteGroup } from '../../../src/table/write/operation.ts';
@@ -15,7 +15,7 @@ describe('an operation for an owner of release 0.1.0', () => {
       sent.push(...(args as WriteGroup).map(({ key, onlyIf }) => `${key} if ${onlyIf}`));
       return { result: undefined, records: [] };
     };
-    const call = new Call(runOperation, { commands, watched: [], version: 2 }, 0);
+    const call = new Call(runOperationOf(), { commands, watched: [], version: 2 }, 0);
     return runForOldOwner(call, { read: async () => undefined, write, isLate: () => false }).then(() => sent, String);
   }
 

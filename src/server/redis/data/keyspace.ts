@@ -6,6 +6,10 @@ import type { Item } from './item.ts';
 /** Ends a whole transaction or script, which then writes nothing. Scripts cannot catch it. */
 export class Refusal extends Error {}
 
+export function tooSlow(what: 'script' | 'transaction', msMax: number): Refusal {
+  return new Refusal(`The ${what} ran for more than ${msMax} ms. Do less in each, or raise REDIS_TRANSACTION_MAX_MS.`);
+}
+
 interface Slot {
   readonly key: Buffer;
   isRead: boolean;
@@ -24,9 +28,9 @@ interface Slot {
   isReplaced: boolean;
 }
 
-/** For a transaction that writes, and for the scripts of one that reads. Nothing else runs on the node meanwhile. */
-export const transactionMsMax = 1_000;
-/** Limits the values that a transaction reads, and those that it writes. */
+/** Limits a transaction that writes, and the scripts of one that reads. Nothing else runs on the node meanwhile. */
+export const defaultTransactionMsMax = 1_000;
+/** Limits the values that a transaction holds at one time: those that it has read, and those that it will write. */
 export const valuesBytesMax = 4 * resultBytesMax;
 /** Parsed JSON can take twenty times the memory of its text. */
 const parsedBytesMax = 4 * 1024 * 1024;
@@ -35,6 +39,7 @@ const undeclared = new ErrorReply('ERR The script uses a key that is not in KEYS
 /** Some keys as commands see them. It collects their changes, so that each key gets one record however often it changes. */
 export class Keyspace {
   readonly nowMs: number;
+  readonly msMax: number;
   /** When the commands have used up their time, by `performance.now()`; undefined: it has not begun. */
   endMs: number | undefined;
   readonly #slots: readonly Slot[];
@@ -45,9 +50,17 @@ export class Keyspace {
   #allowed: ReadonlySet<Slot> | undefined;
   #writtenBytes = 0;
   #parsedBytes = 0;
+  /** The most that the texts can take from which edited hashes were parsed. */
+  #sourceBytes = 0;
 
-  constructor(keys: readonly Buffer[], read: (key: Buffer) => Item | undefined, nowMs: number) {
+  constructor(
+    keys: readonly Buffer[],
+    read: (key: Buffer) => Item | undefined,
+    nowMs: number,
+    msMax = defaultTransactionMsMax,
+  ) {
     this.nowMs = nowMs;
+    this.msMax = msMax;
     this.#read = read;
     this.#slots = distinct(keys).map((key) => ({
       key,
@@ -85,6 +98,8 @@ export class Keyspace {
       for (const other of this.#slots) if (!other.isEdited) other.fields = undefined;
       this.#parsedBytes = 0;
     }
+    if (this.#sourceBytes > valuesBytesMax || this.#writtenBytes > valuesBytesMax / 2) this.#packEdited();
+    this.#sourceBytes += bytes;
     this.#parsedBytes += bytes;
     slot.fields = new Fields(slot.item);
     return slot.fields;
@@ -141,6 +156,15 @@ export class Keyspace {
       } else if (stored !== undefined) writes.push({ key, value: null });
     }
     return writes;
+  }
+
+  /** Turns the edited hashes into texts of their own. Parsed fields take more memory, and keep the whole text that they came from. */
+  #packEdited(): void {
+    for (const slot of this.#slots) {
+      const { item, fields, isEdited } = slot;
+      if (isEdited) this.#set(slot, { ...item!, latin1: Buffer.from(fields!.latin1, 'latin1').toString('latin1') });
+    }
+    this.#sourceBytes = 0;
   }
 
   /** `edited` stands for the bytes of the item. */

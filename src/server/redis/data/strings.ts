@@ -2,9 +2,8 @@ import { resultBytesMax } from '../../../table/write/operation.ts';
 import { allKeys, always, type Command, nameOf, ok, oneKey, syntaxError, wrongCount } from '../command.ts';
 import { ErrorReply, type Reply } from '../resp.ts';
 import { isHash, stringOf } from './hash-record.ts';
-import type { Item } from './item.ts';
 import { invalidTime, type TimeForm, timeOf } from './keys.ts';
-import type { Keyspace } from './keyspace.ts';
+import { type Keyspace, Refusal, valuesBytesMax } from './keyspace.ts';
 import { decimalOf, decimalText, integerOf, isInt64, sumOf } from './numbers.ts';
 
 type Args = readonly Buffer[];
@@ -55,7 +54,7 @@ const pairs = { arity: -3, needs: 'write', keys: [1, -1, 2], isWriteOnly: always
 
 export const stringCommands: readonly Command[] = [
   { name: 'get', arity: 2, ...reads, apply: (keys, [key]) => stringOf(keys.get(key!)) ?? null },
-  { name: 'mget', arity: -2, ...reads, keys: allKeys, apply: (keys, args) => args.map((key) => textOf(keys.get(key))) },
+  { name: 'mget', arity: -2, ...reads, keys: allKeys, apply: mget },
   { name: 'strlen', arity: 2, ...reads, apply: (keys, [key]) => stringOf(keys.get(key!))?.length ?? 0 },
   { name: 'getrange', arity: 4, ...reads, apply: getrange },
   { name: 'substr', arity: 4, ...reads, apply: getrange },
@@ -80,8 +79,16 @@ export const stringCommands: readonly Command[] = [
   { name: 'incrbyfloat', arity: 3, ...writes, apply: incrbyfloat },
 ];
 
-function textOf(item: Item | undefined): string | null {
-  return item === undefined || isHash(item) ? null : item.latin1;
+/** No other command holds many values at once. */
+function mget(keys: Keyspace, args: Args): Reply {
+  let bytes = 0;
+  return args.map((key) => {
+    const item = keys.get(key);
+    const text = item === undefined || isHash(item) ? null : item.latin1;
+    bytes += text?.length ?? 0;
+    if (bytes <= valuesBytesMax) return text;
+    throw new Refusal(`The values of MGET have more than ${valuesBytesMax} bytes: ask for fewer keys.`);
+  });
 }
 
 function getrange(keys: Keyspace, [key, from, to]: Args): Reply {

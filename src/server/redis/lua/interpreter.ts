@@ -1,7 +1,7 @@
 import { createHash } from 'node:crypto';
 import { resultBytesMax } from '../../../table/write/operation.ts';
 import { fromUtf8, toUtf8 } from '../data/hash-record.ts';
-import { Refusal, transactionMsMax } from '../data/keyspace.ts';
+import { Refusal, valuesBytesMax } from '../data/keyspace.ts';
 import { ErrorReply, flat, type Reply, Status } from '../resp.ts';
 import { cjsonDecode } from './cjson-decode.ts';
 import { longOf, wrappers } from './long-integers.ts';
@@ -14,7 +14,7 @@ export interface ScriptRun {
   /** undefined: only compile the script. */
   readonly input?: { readonly keys: readonly Buffer[]; readonly args: readonly Buffer[] };
   /** Its time may have begun with an earlier script. */
-  readonly limit: { endMs: number | undefined };
+  readonly limit: { readonly msMax: number; endMs: number | undefined };
   /** Runs `redis.call`. */
   call(args: readonly Buffer[]): Reply;
 }
@@ -77,7 +77,8 @@ class Interpreter {
 
   run({ source, input, limit, call }: ScriptRun): Reply {
     const [api, state] = [this.#api, this.#state];
-    limit.endMs ??= performance.now() + transactionMsMax;
+    limit.endMs ??= performance.now() + limit.msMax;
+    this.#machine.msMax = limit.msMax;
     this.#machine.endMs = limit.endMs;
     this.#random.forgetSeed();
     this.#call = call;
@@ -119,7 +120,7 @@ class Interpreter {
       const type = api.lua_type(state, i);
       // Lua holds a string once, however often it is passed, but each argument here is a copy.
       if (type === types.string) bytes += this.#machine.lengthAt(state, i);
-      if (bytes > resultBytesMax) throw new Refusal(`A command of the script has more than ${resultBytesMax} bytes.`);
+      if (bytes > valuesBytesMax) throw new Refusal(`A command of the script has more than ${valuesBytesMax} bytes.`);
       if (type === types.string) args.push(this.#machine.bytesAt(state, i));
       else if (type === types.number) args.push(Buffer.from(argumentOf(api.lua_tonumber(state, i))));
     }

@@ -1,6 +1,6 @@
 import { readFileSync } from 'node:fs';
 import { createRequire } from 'node:module';
-import { Refusal, transactionMsMax } from '../data/keyspace.ts';
+import { Refusal, tooSlow } from '../data/keyspace.ts';
 import { metered } from './metering.ts';
 
 export const memoryBytesMax = 64 * 1024 * 1024;
@@ -60,6 +60,8 @@ export class Machine {
   readonly api: Api;
   /** By `performance.now()`. After that, whatever runs throws a `Refusal`, which `pcall` does not catch. */
   endMs = Number.POSITIVE_INFINITY;
+  /** The limit that `endMs` comes from, for the error. */
+  msMax = 0;
   readonly #scratch: number;
   #bytes = Buffer.alloc(0);
 
@@ -176,7 +178,7 @@ export class Machine {
 
   /** A loop that does not call Lua must call this. */
   checkTime(): void {
-    if (performance.now() > this.endMs) throw new Refusal(`The script ran for more than ${transactionMsMax} ms.`);
+    if (performance.now() > this.endMs) throw tooSlow('script', this.msMax);
   }
 
   #protected(index: number, a: number, b: number): void {

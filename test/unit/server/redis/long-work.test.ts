@@ -1,8 +1,8 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import { expect } from 'chai';
-import { afterRest, asLongWork } from '../../../../src/runtime/long-work.ts';
-import { Fields } from '../../../../src/server/redis/data/hash-record.ts';
-import { runOperation } from '../../../../src/server/redis/operations.ts';
+import { afterRest, asLongWork, expectWrite, whenRested } from '../../../../src/runtime/long-work.ts';
+import { Fields, hashType } from '../../../../src/server/redis/data/hash-record.ts';
+import { runOperationOf } from '../../../../src/server/redis/operations.ts';
 import type { Transaction } from '../../../../src/table/table.ts';
 import { settled } from '../../../support/fake-clock.ts';
 import { commandOf, RedisRig } from '../../../support/redis/redis-rig.ts';
@@ -96,6 +96,21 @@ describe('long work on the Redis port', () => {
     expect(await Promise.race([afterRest()!.then(() => 'rested'), late])).to.equal('rested');
   });
 
+  it('lets a write make its round trips between two slow scripts', async () => {
+    let nowMs = performance.now();
+    replace(performance, 'now', { value: () => nowMs });
+    const order: string[] = [];
+    await whenRested(() => (nowMs += 300));
+    const script = whenRested(() => order.push('script'));
+    // The write has arrived during the first script. It needs more than the rest of 30 ms, and timers fire in order.
+    expectWrite(1_000);
+    await sleep(100);
+    await afterRest();
+    order.push('write');
+    await script;
+    expect(order).to.deep.equal(['write', 'script']);
+  });
+
   it('stops a script within string.format', async () => {
     const client = await (await start()).client();
     await client.ask('EVAL', 'return 1', 0);
@@ -115,13 +130,13 @@ describe('long work on the Redis port', () => {
 
   describe('in a transaction that writes', () => {
     /** Every key has the value. Returns how often that was copied. */
-    function run(commands: readonly Words[], latin1?: string): number {
+    function run(commands: readonly Words[], latin1?: string, msMax?: number, contentType?: string): number {
       let copies = 0;
       const get = (_: Buffer, withValue = true) => {
         if (withValue) copies += 1;
-        return latin1 === undefined ? undefined : { latin1 };
+        return latin1 === undefined ? undefined : { latin1, contentType };
       };
-      runOperation.run({ nowMs: 0, get, write: () => {} } as unknown as Transaction, {
+      runOperationOf(msMax).run({ nowMs: 0, get, write: () => {} } as unknown as Transaction, {
         commands: commands.map(([name, ...args]) => [String(name), args.map((arg) => Buffer.from(String(arg)))]),
         watched: [],
         version: 2,
@@ -146,14 +161,37 @@ describe('long work on the Redis port', () => {
     it('copies only the values that it needs, and no more than fit into memory', () => {
       const value = 'x'.repeat(1024 * 1024);
       expect(run([['del', ...keys]], value)).to.equal(0);
-      const lengths = keys.map((key) => ['strlen', key]);
-      expect(() => run(lengths, value)).to.throw(/values that are read have more than/);
+      const measure = (some: readonly string[]) =>
+        run(
+          [...some, ...some].map((key) => ['strlen', key]),
+          value,
+          60_000,
+        );
+      expect(measure(keys.slice(0, 50))).to.equal(50);
+      // The copies of the first round do not fit, so the second round makes them again.
+      expect(measure(keys)).to.equal(200);
+      expect(() => run([['mget', ...keys]], value)).to.throw(/values of MGET have more than/);
+    });
+
+    it('counts a hash that it no longer holds parsed by its text', () => {
+      // Each field of a parsed hash counts for 64 more bytes, so all of these together would be too large.
+      replace(Fields.prototype, 'size', { get: () => 100_000 });
+      const hash = `{"f":"${'x'.repeat(1024 * 1024)}"}`;
+      const edits = keys.slice(0, 12).map((key) => ['hset', key, 'f', 1]);
+      expect(() => run(edits, hash, 60_000, hashType)).not.to.throw();
     });
 
     it('stops after the time of a script', () => {
       slowDown();
       replace(process, 'cpuUsage', { value: () => ({ user: 1_000_000, system: 1 }) });
       expect(() => run(keys.map((key) => ['set', key, 1]))).to.throw(/transaction ran for more than 1000 ms/);
+      expect(() =>
+        run(
+          keys.map((key) => ['set', key, 1]),
+          undefined,
+          60_000,
+        ),
+      ).not.to.throw();
     });
 
     it('does not count the time in which a busy machine ran other programs', () => {

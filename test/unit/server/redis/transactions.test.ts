@@ -156,7 +156,7 @@ describe('Redis transactions, scripts and hashes', () => {
     'while true do string.rep("", 2 ^ 31 - 1) end': /ran for more than/,
     'local s = ("x"):rep(1e3):rep(5e3) while true do local _ = s .. s end': /bytes of memory|ran for more than/,
     'coroutine.wrap(function() while true do redis.pcall("get", KEYS[1]) end end)()': /ran for more than/,
-    'local s, t = ("x"):rep(1e3):rep(1e3), {} for i = 1, 20 do t[i] = s end redis.pcall("ping", unpack(t))':
+    'local s, t = ("x"):rep(1e3):rep(1e3), {} for i = 1, 70 do t[i] = s end redis.pcall("ping", unpack(t))':
       /command of the script has more than/,
     'redis.call("set", KEYS[1], ("x"):rep(1e3):rep(5e3)) redis.pcall("hlen", KEYS[1])': /cannot be read as a hash/,
     'local t = {} t[1] = t return t': /nested more than/,
