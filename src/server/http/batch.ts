@@ -6,23 +6,19 @@ import type { Consistency, Reading, Wait, Written } from '../../table/table.ts';
 import { explainVersion, foreignVersion, namedTopic } from '../other-topic.ts';
 import { parseBatch } from './batch-body.ts';
 import { refuseCondition } from './conditions.ts';
-import { isJson, jsonEntry, LongList, prepareEntries } from './json.ts';
+import { isJson, jsonEntry, prepareEntries } from './json.ts';
+import { LongResponse } from './long-response.ts';
 import type { Call } from './operation.ts';
 import { consistencyOf } from './read.ts';
 import { ageFields, formatPositions, positionField } from './session-position.ts';
+import { explained } from './table-problem.ts';
 import { writtenJson } from './write.ts';
 
 /** This many keys become JSON in one turn at most. */
 const stepKeys = 128;
 /** Values in one response. */
 export const batchValueBytesMax = 4 * 1024 * 1024;
-/** Values without a schema stay below this, even if each byte needs an escape. */
-const responseLengthMax = 32 * 1024 * 1024;
 
-const tooLong = new BitacoraError(
-  'answer_too_large',
-  `One response holds about ${responseLengthMax} characters of JSON; request the remaining keys again.`,
-);
 const notFound = new BitacoraError('key_not_found', 'No value is stored under this key.');
 
 interface BatchValues {
@@ -33,7 +29,7 @@ interface BatchValues {
 
 /** `POST /rpc/batch`: makes the writes, then reads the keys. Each succeeds or fails by itself, unless the writes are atomic. */
 export async function runBatch(call: Call<BatchValues>): Promise<void> {
-  const { api, table, values, body, request, response } = call;
+  const { table, values, body, request } = call;
   const consistency = consistencyOf(values.consistency, request, table);
   checkType(request.headers['content-type']);
   refuseCondition(request);
@@ -44,7 +40,12 @@ export async function runBatch(call: Call<BatchValues>): Promise<void> {
   // A key that is refused must not leave the writes made.
   else if (writes.length > 0 && keys.length > 0) await table.checkKeys(keys);
   const written = dryRun || writes.length === 0 ? [] : await write(table, writes, values);
-  const found = await table.getMany(keys, consistency, batchValueBytesMax);
+  const found = await table.getMany(keys, consistency, batchValueBytesMax).catch((error: unknown) => {
+    // An error for the whole request would say that nothing was written.
+    if (written.length === 0 || !(error instanceof BitacoraError)) throw error;
+    const reading = explained(error, request, table);
+    return keys.map((): EachFound => ({ key: undefined, reading }));
+  });
   const positions = new Map<number, number>();
   const outcomes = written.map((each, i) => {
     const { key, onlyIf } = writes[i]!;
@@ -59,21 +60,25 @@ export async function runBatch(call: Call<BatchValues>): Promise<void> {
     saw(positions, each.partition, each.offset + 1);
     return writtenJson(table, each);
   });
-  const json = new LongList(`{${written.length === 0 ? '' : `"written":[${outcomes.join()}],`}"values":[`, ',');
   let tooLarge: BitacoraError | undefined;
-  const resultJson = ({ key, reading }: EachFound, given: Key): string => {
+  const results = found.map(({ key, reading }): EachFound => {
     // The client continues from the first key that does not fit.
     if (reading instanceof BitacoraError && reading.code === 'answer_too_large') tooLarge = reading;
-    else if (json.length >= responseLengthMax) tooLarge ??= tooLong;
     const result = tooLarge ?? reading;
-    if (result instanceof BitacoraError) return jsonProblem(format, key, given, result);
-    saw(positions, result.partition, result.position);
-    if (result.found === undefined) return jsonProblem(format, key, given, notFound);
-    return jsonEntry(format, key!, result.found, { source: result.source, topic });
+    if (!(result instanceof BitacoraError)) saw(positions, result.partition, result.position);
+    return { key, reading: result };
+  });
+  const position = formatPositions(positions, topic);
+  const opening = `{${written.length === 0 ? '' : `"written":[${outcomes.join()}],`}"values":[`;
+  const json = new LongResponse(call, positionField(position) + ageFields(table), opening);
+  const resultJson = ({ key, reading }: EachFound, given: Key): string => {
+    if (reading instanceof BitacoraError) return jsonProblem(format, key, given, reading);
+    if (reading.found === undefined) return jsonProblem(format, key, given, notFound);
+    return jsonEntry(format, key!, reading.found, { source: reading.source, topic });
   };
   for (let from = 0; from < keys.length; from += stepKeys) {
     if (from > 0) await nextTurn();
-    const step = found.slice(from, from + stepKeys);
+    const step = results.slice(from, from + stepKeys);
     await prepareEntries(
       format,
       step.flatMap(({ key, reading }) =>
@@ -82,9 +87,7 @@ export async function runBatch(call: Call<BatchValues>): Promise<void> {
     );
     await json.add(step, (each, i) => resultJson(each, keys[from + i]!));
   }
-  const position = formatPositions(positions, topic);
-  const fields = `Content-Type: application/json; charset=utf-8\r\n${positionField(position)}${ageFields(table)}`;
-  api.responses.send(request, response, 200, fields, json.end(`],"position":"${position}"}\n`));
+  json.send(`],"position":"${position}"}\n`);
 }
 
 function saw(positions: Map<number, number>, partition: number, position: number): void {

@@ -128,9 +128,13 @@ export class LongList {
       if (this.#text.length < pieceLength) continue;
       this.#pieces.push(Buffer.from(this.#text));
       this.#text = '';
+      await this.passOn?.(this.#pieces);
     }
     return added;
   }
+
+  /** Is called after each new piece. The pieces that it removes are no part of what `end` returns. */
+  protected passOn?(pieces: Buffer[]): Promise<void>;
 
   end(closing: string): Buffer {
     const last = Buffer.from(this.#text + closing);

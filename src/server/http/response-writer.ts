@@ -77,6 +77,11 @@ export class ResponseWriter {
     else finishWhenWritten(socket, response);
   }
 
+  /** Begins a response whose length is not known. The caller writes the body. */
+  open(response: ServerResponse, status: number, fields: FieldText): void {
+    response.writeHead(status, pairsOf(fields + noCache));
+  }
+
   /** Sends a response with a body to a request that node:http does not know of. */
   sendTo(socket: Socket, status: number, fields: FieldText, body: string | Buffer): void {
     const length = Buffer.byteLength(body);

@@ -1,12 +1,14 @@
 import { bytesMember } from '../../formats/format.ts';
-import type { Consistency } from '../../table/table.ts';
+import { nextTurn } from '../../runtime/turns.ts';
+import type { Consistency, ScanPage } from '../../table/table.ts';
 import { namedTopic } from '../other-topic.ts';
-import { jsonEntry, LongList, prepareEntries } from './json.ts';
+import { jsonEntry, prepareEntries } from './json.ts';
+import { LongResponse } from './long-response.ts';
 import type { Call } from './operation.ts';
 import { consistencyOf } from './read.ts';
 import { ageFields, formatAllPositions, positionField, sinceMember } from './session-position.ts';
 
-/** Decoded values may be much larger than the stored ones, whose size ends a response too. */
+/** A response gets no further page after this much JSON. Decoded values may be much larger than the stored ones. */
 const responseLengthMax = 16 * 1024 * 1024;
 
 interface ScanValues {
@@ -22,32 +24,30 @@ interface ScanValues {
 }
 
 /** `GET /rpc/scan`. Each page of the store becomes JSON in a turn of its own, so that a long scan does not delay other requests. */
-export async function scanKeys({ api, table, values, request, response }: Call<ScanValues>): Promise<void> {
+export async function scanKeys(call: Call<ScanValues>): Promise<void> {
+  const { table, values, request } = call;
   const { format } = table;
   const topic = namedTopic(table);
   const consistency = consistencyOf(values.consistency, request, table);
   const scan = await (values.where === undefined
     ? table.scanRows(values, consistency)
     : table.scanMatches(values, values.where, consistency));
-  const json = new LongList('{"entries":[', ',');
+  // The header has the position, which is known only after the last page.
+  const pages: ScanPage[] = [];
+  for await (const page of scan.pages()) pages.push(page);
+  const position = formatAllPositions(scan.positions, topic);
+  const json = new LongResponse(call, positionField(position) + ageFields(table), '{"entries":[');
   const { keysOnly } = values;
   let after: Buffer | undefined;
-  for await (const page of scan.pages()) {
-    const { entries } = page;
-    await prepareEntries(format, entries);
-    const added = await json.add(
-      entries,
-      ([key, stored]) => jsonEntry(format, key, stored, { keysOnly, topic }),
-      responseLengthMax,
-    );
-    after = added < entries.length ? entries[added - 1]![0] : page.after;
+  for (const page of pages) {
+    if (page !== pages[0]) await nextTurn();
+    await prepareEntries(format, page.entries);
+    await json.add(page.entries, ([key, stored]) => jsonEntry(format, key, stored, { keysOnly, topic }));
+    after = page.after;
     if (json.length >= responseLengthMax) break;
   }
-  const position = formatAllPositions(scan.positions, topic);
   // The client sends it back as it is, so it is bytes in every format.
   const next = after === undefined ? '' : `,${bytesMember('after', after.toString('latin1'))}`;
   const notJson = 'notJson' in scan && scan.notJson > 0 ? `,"notJson":${scan.notJson}` : '';
-  const body = json.end(`]${next},"position":"${position}"${notJson}${sinceMember(table)}}\n`);
-  const fields = `Content-Type: application/json; charset=utf-8\r\n${positionField(position)}${ageFields(table)}`;
-  api.responses.send(request, response, 200, fields, body);
+  json.send(`]${next},"position":"${position}"${notJson}${sinceMember(table)}}\n`);
 }

@@ -23,7 +23,8 @@ export function tableProblem(
   return { status, fields: fields + positionField(formatPositions(ends ?? [], topic)) + version, body };
 }
 
-function explained(error: BitacoraError, request: IncomingMessage, table: TableNames): BitacoraError {
+/** Gives an error its real reason if the request's headers name another topic. */
+export function explained(error: BitacoraError, request: IncomingMessage, table: TableNames): BitacoraError {
   if (error.code === 'condition_failed' && hasForeignVersion(request, table)) return explainVersion(error, table);
   const positions = request.headers['bitacora-position'];
   return positions !== undefined && hasForeignPosition(String(positions), table)

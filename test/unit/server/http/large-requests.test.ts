@@ -95,16 +95,16 @@ describe('a large request', () => {
     expect(turns.most).to.be.within(1, 3);
   });
 
-  it('ends a scan and a batch whose values swell when they are decoded', async () => {
+  it('returns a whole page of a scan, and a whole batch, whose values swell when they are decoded', async () => {
     await start();
     await fill();
     const swollen = `"value":"${'v'.repeat(1024 * 1024)}"`;
     node.table.format.value.members = () => swollen;
     const { entries, after } = await send('/rpc/scan');
-    expect(entries.map(({ key }) => key)).to.deep.equal(keys.slice(0, 16));
-    expect(after).to.equal(keys[15]);
+    expect(entries.map(({ key }) => key)).to.deep.equal(keys);
+    expect(after).to.equal(undefined);
     const { values } = await send('/rpc/batch', { keys });
-    expect(values.map(({ code }) => code)).to.deep.equal(keys.map((_, i) => (i < 32 ? undefined : 'answer_too_large')));
+    expect(values.map(({ code }) => code)).to.deep.equal(keys.map(() => undefined));
   });
 
   it('encodes the values of a batch in several turns', async () => {
