@@ -5,6 +5,7 @@ import { dispatch, withDefault } from './cli/dispatch.ts';
 import { Output } from './cli/output.ts';
 import { startCommand } from './cli/start-command.ts';
 import { FatalError } from './runtime/errors.ts';
+import { stopSignals } from './runtime/process-end.ts';
 import { printableLines } from './runtime/terminal-text.ts';
 
 // Data files hold all keys and values: only their owner may read them.
@@ -15,10 +16,10 @@ function interrupted(): AbortSignal {
   const controller = new AbortController();
   const abort = (): void => {
     // Without a listener, the next signal ends the process.
-    process.off('SIGINT', abort).off('SIGTERM', abort);
+    for (const signal of stopSignals) process.off(signal, abort);
     controller.abort();
   };
-  process.on('SIGINT', abort).on('SIGTERM', abort);
+  for (const signal of stopSignals) process.on(signal, abort);
   return controller.signal;
 }
 

@@ -1,10 +1,12 @@
 import { randomBytes } from 'node:crypto';
-import { link, readFile, rm, stat, utimes, writeFile } from 'node:fs/promises';
+import { readFile, rm, stat, utimes, writeFile } from 'node:fs/promises';
 import { hostname } from 'node:os';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { Clock } from '../runtime/clock.ts';
 import { FatalError } from '../runtime/errors.ts';
+import { hasCode, linkOrCopy } from '../runtime/files.ts';
+import { ageMsOf, startTicksOf } from './process-start.ts';
 
 /** Another broker uses the folder, in this process or another one. */
 export class FolderInUseError extends FatalError {}
@@ -16,6 +18,8 @@ const touchEveryMs = 5_000;
 const untouchedStaleMs = 30_000;
 /** Removing a dead owner's lock takes less than this, unless the remover was killed. */
 const burialMaxMs = 5_000;
+/** Systems tell the age of a process in whole seconds, and FAT keeps times in steps of two. */
+const ageErrorMs = 5_000;
 const retryMs = 50;
 /** Together longer than `burialMaxMs`. */
 const attemptsMax = 200;
@@ -43,11 +47,13 @@ interface Owner {
 export class FolderLock {
   readonly #path: string;
   readonly #owner: Owner;
+  readonly #takenAtMs: number;
   #stopTouching: () => void;
 
   private constructor(path: string, owner: Owner, clock: Clock) {
     this.#path = path;
     this.#owner = owner;
+    this.#takenAtMs = clock.nowMs();
     const touch = (): void => {
       // One missed touch does no harm.
       this.#touch(clock).catch(() => {});
@@ -62,7 +68,7 @@ export class FolderLock {
    */
   static async take(folder: string, clock: Clock, token = newLockToken()): Promise<FolderLock> {
     const path = join(folder, '.lock');
-    const owner = { pid: process.pid, started: await startOf(process.pid), host: hostname(), token };
+    const owner = { pid: process.pid, started: await startTicksOf(process.pid), host: hostname(), token };
     const own = `${path}.${owner.token}`;
     await writeFile(own, `${JSON.stringify(owner)}\n`);
     try {
@@ -72,7 +78,7 @@ export class FolderLock {
         if (other !== undefined && (await isAlive(other, { self: owner, path, clock }))) {
           throw new FolderInUseError(
             `${folder} is in use by process ${other.pid}${other.host === owner.host ? '' : ` on ${other.host}`}: ` +
-              'stop it, or use another data folder',
+              `stop it, or use another data folder${other.started === '' ? `. If it is no broker, delete ${path}` : ''}`,
           );
         }
         if (!(await buried(path, other))) await sleep(retryMs);
@@ -89,7 +95,8 @@ export class FolderLock {
   }
 
   async #touch(clock: Clock): Promise<void> {
-    const now = new Date(clock.nowMs());
+    // If the clock is set back, the lock must not seem older than this process.
+    const now = new Date(Math.max(clock.nowMs(), this.#takenAtMs));
     if (await this.#isOurs()) await utimes(this.#path, now, now);
   }
 
@@ -105,11 +112,10 @@ export const newLockToken = (): string => randomBytes(8).toString('hex');
 /** false: `to` exists, or `from` does not. */
 async function linked(from: string, to: string): Promise<boolean> {
   try {
-    await link(from, to);
+    await linkOrCopy(from, to);
     return true;
   } catch (error) {
-    const { code } = error as NodeJS.ErrnoException;
-    if (code === 'EEXIST' || code === 'ENOENT') return false;
+    if (hasCode(error, 'EEXIST', 'ENOENT')) return false;
     throw error;
   }
 }
@@ -131,31 +137,25 @@ async function isAlive(
   { self, path, clock }: { self: Owner; path: string; clock: Clock },
 ): Promise<boolean> {
   if (owner.token === self.token) return false;
-  const isOfThisProcess = owner.pid === self.pid && owner.started === self.started;
-  // Without a start time, the owner may be an earlier process with the same id.
-  if (owner.host !== self.host || (isOfThisProcess && self.started === '')) {
-    const { mtimeMs } = await stat(path).catch(() => ({ mtimeMs: 0 }));
-    return clock.nowMs() - mtimeMs < untouchedStaleMs;
-  }
-  if (isOfThisProcess) return true;
+  const untouchedMs = async () => clock.nowMs() - (await stat(path).catch(() => ({ mtimeMs: 0 }))).mtimeMs;
+  if (owner.host !== self.host) return (await untouchedMs()) < untouchedStaleMs;
   try {
     process.kill(owner.pid, 0);
   } catch (error) {
     // EPERM: the process exists and belongs to another user.
-    if ((error as NodeJS.ErrnoException).code === 'ESRCH') return false;
+    if (hasCode(error, 'ESRCH')) return false;
   }
-  return owner.started === '' || owner.started === (await startOf(owner.pid));
+  const started = await startTicksOf(owner.pid);
+  if (owner.started !== '' && started !== '') return owner.started === started;
+  // An owner that is suspended does not touch its lock either. But a process that began after the last touch cannot be the owner.
+  const sinceTouchMs = await untouchedMs();
+  return sinceTouchMs < untouchedStaleMs || sinceTouchMs < (await ageMsOf(owner.pid)) + ageErrorMs;
 }
 
-/** In clock ticks since boot: field 22 of Linux's /proc/PID/stat. Empty on other systems. */
-async function startOf(pid: number): Promise<string> {
-  try {
-    const text = await readFile(`/proc/${pid}/stat`, 'utf8');
-    // Field 2 is a name in parentheses, which may contain anything.
-    return text.slice(text.lastIndexOf(')') + 2).split(' ')[19] ?? '';
-  } catch {
-    return '';
-  }
+/** Whether the file is empty and new. Without hard links, a lock is so while its owner creates it. */
+async function isBeingCreated(path: string): Promise<boolean> {
+  const found = await stat(path).catch(() => undefined);
+  return found?.size === 0 && Date.now() - found.mtimeMs < burialMaxMs;
 }
 
 /** false: another broker is removing the lock, or has replaced it. */
@@ -167,7 +167,9 @@ async function buried(path: string, dead: Owner | undefined): Promise<boolean> {
     if (Date.now() - ctimeMs > burialMaxMs) await rm(grave, { force: true });
     return false;
   }
-  const isSame = (await ownerOf(grave))?.token === dead?.token;
+  const isOfDead = async (file: string) => (await ownerOf(file))?.token === dead?.token;
+  // Without hard links, the grave is a copy, which may have been made of the next owner's incomplete lock.
+  const isSame = (await isOfDead(grave)) && !(await isBeingCreated(path)) && (await isOfDead(path));
   if (isSame) await rm(path, { force: true });
   await rm(grave, { force: true });
   return isSame;

@@ -1,11 +1,12 @@
 import { randomBytes } from 'node:crypto';
-import { readFile, rename, writeFile } from 'node:fs/promises';
+import { readFile, writeFile } from 'node:fs/promises';
 import { Follower } from '../kafka/follow/follower.ts';
 import { recognize } from '../kafka/follow/landmarks.ts';
 import type { Lineage, Opening, ResumePoint } from '../kafka/follow/lineage.ts';
 import type { Log, RecordSlices } from '../kafka/log.ts';
 import { pause, systemClock } from '../runtime/clock.ts';
 import { BitacoraError, FatalError, outcomeUnknown, rootMessage } from '../runtime/errors.ts';
+import { move } from '../runtime/files.ts';
 import { Kafka, type KafkaOptions, noAnswer, whileOpen } from './kafka.ts';
 import { Openable, whenOpen } from './openable.ts';
 import { asBuffer, type Format, json } from './value-formats.ts';
@@ -248,7 +249,7 @@ export class Replicated<M extends Machine> extends Openable {
       try {
         const content = Buffer.concat([Buffer.from(`${JSON.stringify(header)}\n`), this.#machine.snapshot!()]);
         await writeFile(`${snapshotPath}.new`, content, { flush: true });
-        await rename(`${snapshotPath}.new`, snapshotPath);
+        await move(`${snapshotPath}.new`, snapshotPath);
         this.#savedPosition = position;
       } catch (error) {
         this.#kafka.logger.warn(`could not write the snapshot ${snapshotPath}: ${rootMessage(error)}`);

@@ -5,6 +5,10 @@ import { standardOutput } from './log-output.ts';
 const endWithinMs = 14_000;
 const lookEveryMs = 20;
 
+/** The signals that ask a process to stop. Windows sends no SIGTERM, but SIGBREAK for Ctrl-Break, and SIGHUP when the console is closed. */
+export const stopSignals: readonly NodeJS.Signals[] =
+  process.platform === 'win32' ? ['SIGINT', 'SIGBREAK', 'SIGHUP'] : ['SIGINT', 'SIGTERM'];
+
 /** Ends the process after `timeoutMs`, unless it has ended by then. The timer does not keep it alive. */
 export function limitStopping(timeoutMs = endWithinMs): NodeJS.Timeout {
   return setTimeout(() => {

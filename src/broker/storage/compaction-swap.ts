@@ -1,5 +1,6 @@
-import { readdir, rename, rm, stat } from 'node:fs/promises';
+import { readdir, rm, stat } from 'node:fs/promises';
 import { join } from 'node:path';
+import { move } from '../../runtime/files.ts';
 import { scanBatches } from './batch-scan.ts';
 import { cleanedSuffix, logSuffix, offsetFileName, offsetsInNames, swapSuffix } from './file-names.ts';
 import { readHandles } from './read-handles.ts';
@@ -30,7 +31,7 @@ export async function finishSwap(folder: string): Promise<void> {
   for (const base of offsetsInNames(names, logSuffix)) {
     if (base >= swaps[0]! && base < endOffset) await rm(pathOf(folder, base));
   }
-  for (const base of swaps) await rename(pathOf(folder, base, swapSuffix), pathOf(folder, base));
+  for (const base of swaps) await move(pathOf(folder, base, swapSuffix), pathOf(folder, base));
 }
 
 function pathOf(folder: string, base: number, suffix = ''): string {

@@ -1,5 +1,6 @@
 import { rm } from 'node:fs/promises';
 import { join } from 'node:path';
+import { syncFolder } from '../../runtime/files.ts';
 import type { Logger } from '../../runtime/logger.ts';
 import { offsetFileName, snapshotSuffix } from './file-names.ts';
 import { GroupFlush } from './group-flush.ts';
@@ -7,7 +8,7 @@ import { manifestFile, manifestText, replaceManifest } from './manifest.ts';
 import type { ProducerStates } from './producer-state.ts';
 import { syncTurns } from './read-handles.ts';
 import type { Segment } from './segment.ts';
-import { replaceFile, syncFolder } from './whole-file.ts';
+import { replaceFile } from './whole-file.ts';
 
 /** The current state of the log. */
 export interface ChangingLog {

@@ -1,6 +1,6 @@
-import { renameSync } from 'node:fs';
 import { readFile } from 'node:fs/promises';
 import { crc32c } from '../../runtime/crc32c.ts';
+import { moveSync } from '../../runtime/files.ts';
 import type { IndexChecksums, SegmentFacts } from './segment.ts';
 import { writeSynced } from './whole-file.ts';
 
@@ -45,7 +45,7 @@ export async function replaceManifest(path: string, textOf: () => string): Promi
     const text = textOf();
     await writeSynced(`${path}.new.tmp`, text);
     if (text !== textOf()) continue;
-    renameSync(`${path}.new.tmp`, path);
+    moveSync(`${path}.new.tmp`, path);
     return;
   }
 }

@@ -1,9 +1,10 @@
 import { unlink } from 'node:fs';
-import { mkdir, rename, rm } from 'node:fs/promises';
+import { mkdir, rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { KafkaError } from '../../kafka/protocol/errors.ts';
 import { assignAppendTime, assignOffset, type BatchHeader } from '../../kafka/protocol/record-batch.ts';
 import type { Clock } from '../../runtime/clock.ts';
+import { move } from '../../runtime/files.ts';
 import type { Logger } from '../../runtime/logger.ts';
 import { checkBatch, checkCompressedRecords, checkOwnBatch } from './batch-validation.ts';
 import { type CompactionResult, compactSegments, isDirtyEnough, type Swapped } from './compaction.ts';
@@ -348,7 +349,7 @@ export class PartitionLog {
     await this.#stop();
     for (const segment of this.#segments) segment.release();
     const { folder } = this.#options;
-    if (aside !== undefined) await rename(folder, aside);
+    if (aside !== undefined) await move(folder, aside);
     await rm(aside ?? folder, { recursive: true, force: true });
   }
 

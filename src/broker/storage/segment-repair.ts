@@ -1,10 +1,11 @@
-import { copyFile, link, open, readFile, rename, rm } from 'node:fs/promises';
+import { open, readFile, rm } from 'node:fs/promises';
 import { dirname } from 'node:path';
 import { announcedBytes, batchHeaderBytes, hasSoundCrc } from '../../kafka/protocol/record-batch.ts';
+import { linkOrCopy, move, syncFolder } from '../../runtime/files.ts';
 import { scanBatches } from './batch-scan.ts';
 import { baseOffsetAt, soundLastOffset } from './damage.ts';
 import type { SegmentFacts } from './segment.ts';
-import { syncFolder, writeSynced } from './whole-file.ts';
+import { writeSynced } from './whole-file.ts';
 
 /** Follows `.log` in the name of the file as it was before its repair. */
 export const damagedSuffix = '.damaged';
@@ -45,9 +46,8 @@ export async function dropDamagedBatches(path: string, facts: SegmentFacts): Pro
   await writeSynced(`${path}.tmp`, bytes.subarray(0, length));
   const original = `${path}${damagedSuffix}`;
   await rm(original, { force: true });
-  // Some file systems have no links. A copy takes longer and needs room.
-  await link(path, original).catch(() => copyFile(path, original));
-  await rename(`${path}.tmp`, path);
+  await linkOrCopy(path, original);
+  await move(`${path}.tmp`, path);
   await syncFolder(dirname(path));
   return bytes.length - length;
 }

@@ -5,7 +5,6 @@ import {
   ftruncateSync,
   openSync,
   readFileSync,
-  renameSync,
   rmSync,
   writeFileSync,
   writeSync,
@@ -15,6 +14,7 @@ import { join } from 'node:path';
 import { promisify } from 'node:util';
 import type { BatchHeader } from '../../kafka/protocol/record-batch.ts';
 import { crc32c } from '../../runtime/crc32c.ts';
+import { moveSync } from '../../runtime/files.ts';
 import { type AbortedTransaction, readAborted, writeAborted } from './aborted-transactions.ts';
 import { scanBatches } from './batch-scan.ts';
 import {
@@ -262,7 +262,7 @@ export class Segment implements SegmentFacts {
   }
 
   rename(suffix: string): void {
-    renameSync(this.logPath, this.#path(`${logSuffix}${suffix}`));
+    moveSync(this.logPath, this.#path(`${logSuffix}${suffix}`));
     this.#suffix = suffix;
   }
 

@@ -1,5 +1,6 @@
-import { closeSync, fsyncSync, openSync, renameSync, writeFileSync } from 'node:fs';
+import { closeSync, fsyncSync, openSync, writeFileSync } from 'node:fs';
 import { open } from 'node:fs/promises';
+import { moveSync } from '../../runtime/files.ts';
 
 const unfinishedSuffix = '.tmp';
 
@@ -12,7 +13,7 @@ export function replaceFile(path: string, content: Buffer | string, { isSynced =
   } finally {
     closeSync(fd);
   }
-  renameSync(`${path}${unfinishedSuffix}`, path);
+  moveSync(`${path}${unfinishedSuffix}`, path);
 }
 
 /** Writes a file and forces it to the disk. */
@@ -20,16 +21,6 @@ export async function writeSynced(path: string, content: Buffer | string): Promi
   const handle = await open(path, 'w');
   try {
     await handle.writeFile(content);
-    await handle.sync();
-  } finally {
-    await handle.close();
-  }
-}
-
-/** Forces new, changed and removed names in a folder to the disk. */
-export async function syncFolder(path: string): Promise<void> {
-  const handle = await open(path, 'r');
-  try {
     await handle.sync();
   } finally {
     await handle.close();

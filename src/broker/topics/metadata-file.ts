@@ -1,9 +1,10 @@
 import { randomBytes, randomUUID } from 'node:crypto';
-import { readFile, rename } from 'node:fs/promises';
+import { readFile } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import { FatalError } from '../../runtime/errors.ts';
+import { move, syncFolder } from '../../runtime/files.ts';
 import { type EntityQuotas, entityTypes, quotaKeys } from '../quotas/quota-table.ts';
-import { syncFolder, writeSynced } from '../storage/whole-file.ts';
+import { writeSynced } from '../storage/whole-file.ts';
 import { isTopicName } from './topic-name.ts';
 
 /** Everything the broker stores besides records. */
@@ -68,7 +69,7 @@ export async function writeMetadata(folder: string, metadata: Metadata): Promise
   const path = join(folder, fileName);
   const next = `${path}.new`;
   await writeSynced(next, `${JSON.stringify({ format, ...metadata }, undefined, 2)}\n`);
-  await rename(next, path);
+  await move(next, path);
   await syncFolder(dirname(path));
 }
 

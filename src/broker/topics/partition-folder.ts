@@ -1,6 +1,7 @@
 import { randomBytes } from 'node:crypto';
-import { readdir, readFile, rename, rm, stat } from 'node:fs/promises';
+import { readdir, readFile, rm, stat } from 'node:fs/promises';
 import { join } from 'node:path';
+import { move } from '../../runtime/files.ts';
 import { replaceFile } from '../storage/whole-file.ts';
 
 const topicIdFile = 'partition.metadata';
@@ -55,7 +56,7 @@ export async function removeDeletedFolders(folder: string, deletedIds: readonly 
       const path = join(folder, name);
       if (!deletedIds.includes((await topicIdIn(path)) ?? '')) continue;
       const [, topic = '', partition] = /^(.+)-(\d+)$/.exec(name)!;
-      await rename(path, join(folder, asideFolder(topic, Number(partition), 'delete')));
+      await move(path, join(folder, asideFolder(topic, Number(partition), 'delete')));
     }
   }
   for (const name of await readdir(folder)) {

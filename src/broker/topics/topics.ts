@@ -1,14 +1,14 @@
-import { mkdir, rename, rm } from 'node:fs/promises';
+import { mkdir, rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { KafkaError } from '../../kafka/protocol/errors.ts';
 import type { Clock } from '../../runtime/clock.ts';
 import { FatalError } from '../../runtime/errors.ts';
+import { move, syncFolder } from '../../runtime/files.ts';
 import type { Logger } from '../../runtime/logger.ts';
 import type { EntityQuotas } from '../quotas/quota-table.ts';
 import type { FlushPolicy } from '../storage/log-types.ts';
 import { PartitionLog } from '../storage/partition-log.ts';
 import { lostRecords } from '../storage/recovery.ts';
-import { syncFolder } from '../storage/whole-file.ts';
 import {
   type Metadata,
   newMetadata,
@@ -384,7 +384,7 @@ export class Topics {
     if (isOfAnother) {
       const aside = join(this.#options.folder, asideFolder(name, partition, 'stray'));
       logger.warn({ folder, aside }, 'Moved a folder aside that belongs to another topic');
-      await rename(folder, aside);
+      await move(folder, aside);
     } else if (owner === undefined && which === 'existing') {
       if (!acceptsDataLoss) throw lostRecords(`${folder} is missing`);
       logger.error({ topic: name, partition }, 'The folder of a partition is missing; the partition starts empty');

@@ -1,6 +1,7 @@
 import { createHash } from 'node:crypto';
-import { mkdir, readFile, rename, writeFile } from 'node:fs/promises';
+import { mkdir, readFile, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
+import { move } from '../../runtime/files.ts';
 import type { Logger } from '../../runtime/logger.ts';
 import type { Bundle } from './bundle.ts';
 import { withoutQuery } from './paths.ts';
@@ -75,7 +76,7 @@ export class SchemaFolder {
     const file = this.#fileOf(this.#urls[0]!, path);
     await mkdir(this.#folder, { recursive: true });
     await writeFile(`${file}.new`, JSON.stringify({ version, ...content }));
-    await rename(`${file}.new`, file);
+    await move(`${file}.new`, file);
   }
 
   /** Each registry counts its schemas by itself. */

@@ -1,6 +1,8 @@
 import { createHash } from 'node:crypto';
-import { mkdir, readdir, rename, rm } from 'node:fs/promises';
+import { readdirSync } from 'node:fs';
+import { mkdir, readdir, rm } from 'node:fs/promises';
 import { basename, dirname, join } from 'node:path';
+import { ignoresCase, move } from '../../runtime/files.ts';
 import type { ArenaStore } from '../arena-store.ts';
 import { keyOrderName, type PartKeeper, type PartName } from '../dump-parts.ts';
 import { entryLayoutVersion } from '../entry-layout.ts';
@@ -32,13 +34,25 @@ export interface SnapshotFileOptions {
 export type SnapshotSubject = Omit<SnapshotHeader, 'entryLayout' | 'ordered' | 'seed' | 'headersKnownFrom'>;
 
 /**
- * `DATA_DIR/snapshots/TOPIC-NODENAME-PORT.snapshot`, with characters that every file system allows. Long names are cut.
+ * `DATA_DIR/snapshots/TOPIC-NODENAME-PORT.snapshot`, with characters that every file system allows. Long names are cut. Where
+ * topics that differ only by case would share a file, a name with capitals gets a hash too, unless the file exists without one.
  */
 export function snapshotPath(dataDir: string, node: { topic: string; nodename: string; apiPort: number }): string {
   const name = `${node.topic}-${node.nodename}-${node.apiPort}`.replaceAll(/[^A-Za-z0-9._-]/g, '_');
   const digest = createHash('sha256').update(name).digest('hex').slice(0, 16);
-  const short = name.length <= nameLengthMax ? name : `${name.slice(0, nameLengthMax - digest.length - 1)}-${digest}`;
-  return join(dataDir, 'snapshots', `${short}.snapshot`);
+  const folder = join(dataDir, 'snapshots');
+  const plain = `${name}.snapshot`;
+  const mayCollide = ignoresCase() && /[A-Z]/.test(node.topic) && !namesIn(folder).includes(plain);
+  if (name.length <= nameLengthMax && !mayCollide) return join(folder, plain);
+  return join(folder, `${name.slice(0, nameLengthMax - digest.length - 1)}-${digest}.snapshot`);
+}
+
+function namesIn(folder: string): string[] {
+  try {
+    return readdirSync(folder);
+  } catch {
+    return [];
+  }
 }
 
 /** The snapshot file of a node's store. */
@@ -140,7 +154,7 @@ export class SnapshotFile {
   /** Gives the file another name, so that no later snapshot replaces it. Returns its new path. */
   async moveAside({ header }: SnapshotReader): Promise<string> {
     const path = `${this.path}.kept-${header.createdAtMs}`;
-    await rename(this.path, path);
+    await move(this.path, path);
     return path;
   }
 

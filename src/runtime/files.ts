@@ -1,0 +1,73 @@
+// What the file systems of Linux, macOS and Windows do differently.
+import { constants, renameSync } from 'node:fs';
+import * as files from 'node:fs/promises';
+import { setTimeout as sleep } from 'node:timers/promises';
+
+/** The pauses between the attempts to rename a file that is in use. */
+const renamePausesMs = [10, 20, 40, 80, 150, 300, 600, 800];
+
+/** Forces new, changed and removed names in a folder to the disk. Windows and some shared folders cannot, and do it in their own time. */
+export async function syncFolder(path: string, disk: Pick<typeof files, 'open'> = files): Promise<void> {
+  try {
+    const handle = await disk.open(path, 'r');
+    await handle.sync().finally(() => handle.close());
+  } catch (error) {
+    if (!hasCode(error, 'EPERM', 'EISDIR', 'EINVAL', 'ENOTSUP')) throw error;
+  }
+}
+
+/** Renames a file or a folder, and replaces a file that has the new name. On Windows, it waits up to two seconds while one of them is in use. */
+export async function move(from: string, to: string, disk: Pick<typeof files, 'rename'> = files): Promise<void> {
+  for (let attempt = 0; ; attempt += 1) {
+    try {
+      return await disk.rename(from, to);
+    } catch (error) {
+      await sleep(pauseMsAfter(error, attempt));
+    }
+  }
+}
+
+/** Like `move`, but blocks the thread. */
+export function moveSync(from: string, to: string, rename = renameSync): void {
+  for (let attempt = 0; ; attempt += 1) {
+    try {
+      rename(from, to);
+      return;
+    } catch (error) {
+      Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, pauseMsAfter(error, attempt));
+    }
+  }
+}
+
+/**
+ * Throws the error unless another attempt may succeed. Windows refuses to replace an open file, and to rename a folder with one. Virus
+ * scanners open each new file for a moment.
+ */
+function pauseMsAfter(error: unknown, attempt: number): number {
+  const isInUse = process.platform === 'win32' && hasCode(error, 'EPERM', 'EACCES', 'EBUSY');
+  const pauseMs = isInUse ? renamePausesMs[attempt] : undefined;
+  if (pauseMs === undefined) throw error;
+  return pauseMs;
+}
+
+/**
+ * Gives a file a second name, and rejects with EEXIST if that is taken. FAT and many shared folders have no hard links, so the file is
+ * copied there. Others may then see it incomplete.
+ */
+export async function linkOrCopy(from: string, to: string): Promise<void> {
+  try {
+    await files.link(from, to);
+  } catch (error) {
+    if (hasCode(error, 'EEXIST', 'ENOENT')) throw error;
+    await files.copyFile(from, to, constants.COPYFILE_EXCL);
+  }
+}
+
+/** Whether names that differ only by case are usually the same file on this system. */
+export function ignoresCase(): boolean {
+  return process.platform === 'win32' || process.platform === 'darwin';
+}
+
+export function hasCode(error: unknown, ...codes: string[]): boolean {
+  return codes.includes((error as NodeJS.ErrnoException).code ?? '');
+}
