@@ -12,7 +12,7 @@ import { type Service, Services, type StopLimits, together } from '../runtime/li
 import { standardOutput } from '../runtime/log-output.ts';
 import { createLogger, type Logger } from '../runtime/logger.ts';
 import { Metrics } from '../runtime/metrics.ts';
-import { exitWhenIdle, limitStopping } from '../runtime/process-end.ts';
+import { exitWhenIdle, limitStopping, stopSignals } from '../runtime/process-end.ts';
 import { printableLines } from '../runtime/terminal-text.ts';
 import { traceSettings } from '../runtime/trace-settings.ts';
 import { startTracing } from '../runtime/tracing.ts';
@@ -257,8 +257,7 @@ export async function runNode(config: Config): Promise<void> {
     limitStopping().ref();
     node.stop().then(() => exitWhenIdle(failed ? 1 : 0), endWith);
   };
-  process.on('SIGTERM', stop);
-  process.on('SIGINT', stop);
+  for (const signal of stopSignals) process.on(signal, stop);
 
   /** Also stops in good order: the next node of this consumer group need not wait until Kafka gives this one up. */
   function fail(error: unknown): void {
