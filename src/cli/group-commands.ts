@@ -84,12 +84,14 @@ export const groupCommands = [
   }),
 ];
 
-function describeGroup({ group, state, protocol, members, offsets }: groups.GroupDetails): string {
+function describeGroup({ group, type, state, protocol, members, offsets }: groups.GroupDetails): string {
   const parts = [
     `Group ${group}`,
     `  state ${state ?? 'unknown'}${protocol === undefined ? '' : `, assignor ${protocol}`}`,
   ].map(printable);
-  if (members.length === 0) parts.push('  no members');
+  if (members === undefined)
+    parts.push(printable(`  cannot list the members of this group of type "${type}"; use Kafka's tools`));
+  else if (members.length === 0) parts.push('  no members');
   else {
     const rows = members.map(({ memberId, clientId, host, assignment }) => {
       const assigned = Object.entries(assignment).map(([topic, partitions]) => `${topic}:${partitions.join(',')}`);
@@ -97,7 +99,9 @@ function describeGroup({ group, state, protocol, members, offsets }: groups.Grou
     });
     parts.push(textTable(['MEMBER', 'CLIENT', 'HOST', 'ASSIGNED'], rows));
   }
-  if (offsets.length === 0) parts.push('  no committed offsets');
+  if (type === groups.shareType)
+    parts.push('  a share group commits no offsets; kafka-share-groups.sh shows its progress');
+  else if (offsets.length === 0) parts.push('  no committed offsets');
   else {
     const rows = offsets.map(({ topic, partition, offset, end, lag }) => [topic, partition, offset, end, lag]);
     parts.push(textTable(['TOPIC', 'PARTITION', 'OFFSET', 'END', 'LAG'], rows));

@@ -24,7 +24,7 @@ export function faultOf({ problem, advice }: Diagnosis, doing: string, cause: un
 }
 
 function mayBeCausedByLogin(error: Error): boolean {
-  if (error instanceof WireClientError) return error.kind !== 'timed-out' && error.kind !== 'unsupported';
+  if (error instanceof WireClientError) return !['timed-out', 'unsupported', 'too-large'].includes(error.kind);
   return /^KafkaJS(Connection|SASL)/.test(error.name) || /SASL/.test(String((error as { type?: unknown }).type));
 }
 

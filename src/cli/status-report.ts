@@ -304,12 +304,12 @@ function missingReplicas({ replicas, inSync }: PartitionState): number[] {
 function nameAll(partitions: readonly PartitionState[]): string {
   const topics = [...new Set(partitions.map(({ topic }) => topic))];
   const inOrder = [...topics.filter((topic) => !isInternal(topic)), ...topics.filter(isInternal)];
-  const names = inOrder.map((topic) => {
+  const names = inOrder.slice(0, namedMax).map((topic) => {
     const own = partitions.filter((each) => each.topic === topic);
     return `${topic} ${ranges(own.map(({ partition }) => partition))}`;
   });
-  const more = names.length - namedMax;
-  return more > 0 ? `${names.slice(0, namedMax).join('; ')}; and ${count(more, 'more topic')}` : names.join('; ');
+  const more = inOrder.length - namedMax;
+  return more > 0 ? `${names.join('; ')}; and ${count(more, 'more topic')}` : names.join('; ');
 }
 
 /** `0-2, 5` for sorted numbers. */

@@ -1,5 +1,6 @@
 import { Backoff, type Clock, pause } from '../runtime/clock.ts';
 import { BitacoraError } from '../runtime/errors.ts';
+import { type LastValue, lastValues } from './cluster-state.ts';
 import { apis } from './connection/apis.ts';
 import type { Brokers } from './connection/brokers.ts';
 import { asLogError } from './connection/client-error.ts';
@@ -10,6 +11,7 @@ import { checkLeader } from './leader-check.ts';
 import type {
   HeaderList,
   PartitionEnds,
+  RecordSlices,
   Stretch,
   StretchRequest,
   TopicDescription,
@@ -17,7 +19,15 @@ import type {
   TransactionHolder,
 } from './log.ts';
 import { isRetriable, KafkaError, kafkaErrorOf, kafkaErrors } from './protocol/errors.ts';
-import { fingerprintAt, headersAt } from './read/single-fetch.ts';
+import {
+  byLeader,
+  listOffsets,
+  type OffsetsQuestion,
+  places,
+  readCommitted,
+  readUncommitted,
+} from './read/list-offsets.ts';
+import { fingerprintAt, headersAt, type IsolationLevel } from './read/single-fetch.ts';
 import { readStretch } from './read/stretch.ts';
 import { transactionHolders } from './transactions.ts';
 
@@ -30,12 +40,7 @@ const configNames = [
   ...['cleanup.policy', 'delete.retention.ms', 'max.message.bytes', 'min.insync.replicas'],
   ...['min.compaction.lag.ms', 'max.compaction.lag.ms', 'retention.ms', 'retention.bytes'],
 ];
-/** Timestamps by which ListOffsets means a place (KIP-79). */
-const [earliest, latest] = [-2, -1];
-/** The end for a reader of committed records is the last stable offset: see docs/adr/0003-read-committed-ends.md. */
-const readCommitted = 1;
-const readUncommitted = 0;
-const consumerReplicaId = -1;
+const { earliest, latest } = places;
 const deleteWithinMs = 8_000;
 /** Elections are waited for, and brokers that have not heard of one yet. */
 const retryWithinMs = 8_000;
@@ -123,19 +128,28 @@ export class TopicAdmin {
     });
   }
 
+  /** See `lastValues`. */
+  lastValues(onDeleted?: (key: string, timestampMs: number) => void): Promise<Map<string, LastValue>> {
+    const { brokers, topic } = this.#options;
+    return this.#retry('read', () => lastValues(brokers, topic, onDeleted));
+  }
+
   /** `before`: by partition, the offset of the first record that stays. */
   deleteRecords(before: ReadonlyMap<number, number>): Promise<void> {
     const { brokers, topic } = this.#options;
     return this.#retry('delete records of', async () => {
       const partitions = (await this.#partitions()).filter(({ partition }) => before.has(partition));
       await Promise.all(
-        partitions.map(async ({ partition, leader }) => {
+        [...byLeader(partitions)].map(async ([leader, led]) => {
           const connection = await brokers.node(leader);
-          const offset = before.get(partition)!;
-          const topics = [{ name: topic, partitions: [{ partitionIndex: partition, offset }] }];
+          const wanted = led.map(({ partition }) => ({ partitionIndex: partition, offset: before.get(partition)! }));
+          const topics = [{ name: topic, partitions: wanted }];
           const answer = await connection.request(apis.deleteRecords, { topics, timeoutMs: deleteWithinMs });
-          const errorCode = answer.topics[0]?.partitions[0]?.errorCode ?? kafkaErrors.UNKNOWN_SERVER_ERROR.code;
-          if (errorCode !== 0) throw kafkaErrorOf(errorCode, `partition ${partition}`);
+          const codes = new Map(answer.topics[0]?.partitions.map((each) => [each.partitionIndex, each.errorCode]));
+          for (const { partition } of led) {
+            const errorCode = codes.get(partition) ?? kafkaErrors.UNKNOWN_SERVER_ERROR.code;
+            if (errorCode !== 0) throw kafkaErrorOf(errorCode, `partition ${partition}`);
+          }
         }),
       );
     });
@@ -185,19 +199,45 @@ export class TopicAdmin {
     return this.#retry('read', () => readStretch(brokers, topic, request));
   }
 
+  /** Whether a consumer can get a record at an offset from `from` up to `to`. */
+  async hasRecords(partition: number, from: number, to: number, isolation: IsolationLevel): Promise<boolean> {
+    const { brokers, topic } = this.#options;
+    let isFound = false;
+    const onRecords = async ({ offsets, count }: RecordSlices): Promise<void> => {
+      isFound ||= offsets.subarray(0, count).some((offset) => offset >= from && offset < to);
+    };
+    // The first batch mostly decides.
+    for (let next = from, bytesMax: number | undefined = 1; next < to && !isFound; bytesMax = undefined) {
+      const request: StretchRequest = { partition, from: next, to, onRecords };
+      const stretch = await this.#retry('read', () => readStretch(brokers, topic, request, { bytesMax, isolation }));
+      if (stretch !== undefined) next = stretch.next;
+      else {
+        // Kafka has deleted the offset, or the topic has lost its end.
+        const start = (await this.ends())[partition]?.earliest ?? 0;
+        next = start > next ? start : to;
+      }
+    }
+    return isFound;
+  }
+
   fingerprintAt(partition: number, offset: number): Promise<string | undefined> {
     const { brokers, topic } = this.#options;
     return this.#retry('read a record of', () => fingerprintAt(brokers, { topic, partition, offset }));
   }
 
-  firstOffsetSince(partition: number, timestampMs: number): Promise<number> {
+  async firstOffsetsSince(timesMs: readonly (number | undefined)[]): Promise<readonly (number | undefined)[]> {
+    const last = timesMs.findLastIndex((timeMs) => timeMs !== undefined);
+    if (last < 0) return [];
     return this.#retry('find the offset of a time in', async () => {
-      const found = (await this.#partitions()).filter((each) => each.partition === partition);
-      if (found.length === 0) throw new BitacoraError('log_unavailable', `there is no partition ${partition}`);
-      // The end comes first. Asked second, it could lie behind a record that arrived between the two questions.
-      const end = (await this.#offsets(found, latest)).get(partition)!;
-      const offset = (await this.#offsets(found, timestampMs)).get(partition)!;
-      return offset >= 0 ? offset : end;
+      const asked = (await this.#partitions()).filter(({ partition }) => timesMs[partition] !== undefined);
+      if (asked.at(-1)?.partition !== last) throw new BitacoraError('log_unavailable', `there is no partition ${last}`);
+      // The ends come first. Asked second, one could lie behind a record that arrived between the two questions.
+      const ends = await this.#offsets(asked, latest);
+      const offsets = await this.#offsets(asked, (partition) => timesMs[partition]!);
+      return Array.from(timesMs, (_, partition) => {
+        const offset = offsets.get(partition) ?? -1;
+        return offset >= 0 ? offset : ends.get(partition);
+      });
     });
   }
 
@@ -330,54 +370,13 @@ export class TopicAdmin {
   }
 
   /** By partition; -1 if no record is as young as `timestamp`. Rejects unless every leader answers. */
-  async #offsets(
+  #offsets(
     partitions: readonly PartitionMetadata[],
-    timestamp: number,
+    timestamp: OffsetsQuestion['timestamp'],
     isolationLevel = readCommitted,
   ): Promise<ReadonlyMap<number, number>> {
-    const leaders = new Set(partitions.map(({ leader }) => leader));
-    const offsets = await Promise.all(
-      [...leaders].map((leader) => {
-        const led = partitions.filter((each) => each.leader === leader);
-        return this.#offsetsAt(leader, led, timestamp, isolationLevel);
-      }),
-    );
-    return new Map(offsets.flat());
-  }
-
-  async #offsetsAt(
-    leader: number,
-    partitions: readonly PartitionMetadata[],
-    timestamp: number,
-    isolationLevel: number,
-  ): Promise<(readonly [partition: number, offset: number])[]> {
     const { brokers, topic } = this.#options;
-    const numbers = partitions.map(({ partition }) => partition);
-    if (leader < 0) throw new KafkaError('LEADER_NOT_AVAILABLE', `partition ${numbers[0]} has no leader`);
-    const request = {
-      replicaId: consumerReplicaId,
-      isolationLevel,
-      topics: [
-        {
-          name: topic,
-          partitions: partitions.map(({ partition, leaderEpoch }) => ({
-            partitionIndex: partition,
-            currentLeaderEpoch: leaderEpoch,
-            timestamp,
-          })),
-        },
-      ],
-    };
-    const { topics } = await brokers.fromLeader(
-      brokers.node(leader).then((connection) => connection.request(apis.listOffsets, request)),
-      { topic, partitions: numbers, leader },
-    );
-    const answers = new Map(topics.flatMap((each) => each.partitions).map((each) => [each.partitionIndex, each]));
-    return numbers.map((partition) => {
-      const { errorCode, offset } = answers.get(partition) ?? { errorCode: kafkaErrors.UNKNOWN_SERVER_ERROR.code };
-      if (errorCode !== 0 || offset === undefined) throw kafkaErrorOf(errorCode, `partition ${partition}`);
-      return [partition, offset];
-    });
+    return listOffsets(brokers, { topic, partitions, timestamp, isolationLevel });
   }
 }
 

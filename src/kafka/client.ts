@@ -4,8 +4,7 @@ import type { Logger } from '../runtime/logger.ts';
 import type { Metrics } from '../runtime/metrics.ts';
 import { isTracing, traced } from '../runtime/tracing.ts';
 import { defaultMaxMessageBytes, TopicAdmin } from './admin.ts';
-import { type LastValue, lastValues } from './cluster-state.ts';
-import { apis } from './connection/apis.ts';
+import type { LastValue } from './cluster-state.ts';
 import { Brokers } from './connection/brokers.ts';
 import type { Throttled } from './connection/throttles.ts';
 import { leftOutText } from './create-topic.ts';
@@ -100,7 +99,7 @@ export class KafkaClient implements Service {
 
   /** The names of all topics that this client may see. */
   async topicNames(): Promise<string[]> {
-    const { topics } = await this.#brokers.ask(apis.metadata, { topics: null, allowAutoTopicCreation: false });
+    const { topics } = await this.#brokers.allTopics();
     return topics.flatMap(({ name }) => name ?? []);
   }
 
@@ -111,10 +110,11 @@ export class KafkaClient implements Service {
 
   /** Reads a small topic once. undefined: it does not exist, or is not compacted. */
   async compactedTopic(topic: string): Promise<CompactedTopic | undefined> {
-    const description = await new TopicAdmin({ brokers: this.#brokers, topic, clock: this.#options.clock }).describe();
+    const admin = new TopicAdmin({ brokers: this.#brokers, topic, clock: this.#options.clock });
+    const description = await admin.describe();
     if (description === undefined || unfit(description) !== undefined) return undefined;
     const deletedMs = new Map<string, number>();
-    const values = await lastValues(this.#brokers, topic, (key, timestampMs) => deletedMs.set(key, timestampMs));
+    const values = await admin.lastValues((key, timestampMs) => deletedMs.set(key, timestampMs));
     return { description, values, deletedMs };
   }
 
@@ -227,8 +227,8 @@ class KafkaTopic implements Log {
     return this.#admin.transactionHolders(partitions);
   }
 
-  firstOffsetSince(partition: number, timestampMs: number): Promise<number> {
-    return this.#admin.firstOffsetSince(partition, timestampMs);
+  firstOffsetsSince(timesMs: readonly (number | undefined)[]): Promise<readonly (number | undefined)[]> {
+    return this.#admin.firstOffsetsSince(timesMs);
   }
 
   append(record: AppendRecord, deadlineMs?: number): Promise<Appended> {

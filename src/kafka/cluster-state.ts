@@ -1,9 +1,10 @@
 import { clockAhead, unlessAborted } from '../runtime/clock.ts';
 import { apis } from './connection/apis.ts';
 import type { Brokers } from './connection/brokers.ts';
-import { kafkaErrorOf, kafkaErrors } from './protocol/errors.ts';
+import { KafkaError, kafkaErrorOf, kafkaErrors } from './protocol/errors.ts';
 import { recordBytes, walkRecords } from './protocol/record-batch.ts';
-import { fetchedBatches } from './read/fetched-batches.ts';
+import { listOffsets, places } from './read/list-offsets.ts';
+import { nextBatches } from './read/single-fetch.ts';
 
 export interface BrokerState {
   readonly id: number;
@@ -50,7 +51,6 @@ export interface LastValue {
 }
 
 const metadataTopic = '__cluster_metadata';
-const fetchBytesMax = 1024 * 1024;
 const unpackedBytesMax = 16 * 1024 * 1024;
 const topicResource = 2;
 
@@ -63,7 +63,7 @@ export async function clusterState(brokers: Brokers, patienceMs: number): Promis
     unlessAborted(answer, AbortSignal.timeout(patienceMs));
   const present = await brokers.nodeIds();
   const [metadata, registered, responding] = await Promise.all([
-    brokers.ask(apis.metadata, { topics: null, allowAutoTopicCreation: false }),
+    brokers.allTopics(),
     inTime(brokers.ask(apis.describeCluster, { includeFencedBrokers: true })).catch(() => undefined),
     Promise.all(present.map((id) => inTime(brokers.node(id)).catch((error: Error) => error.message))),
   ]);
@@ -146,23 +146,17 @@ export async function lastValues(
   const { partitions } = await brokers.metadata(topic);
   const [led] = partitions;
   if (led === undefined) return values;
-  const connection = await brokers.node(led.leader);
-  for (let fetchOffset = 0, end = 1; fetchOffset < end; ) {
-    const partition = { partition: led.partition, fetchOffset, partitionMaxBytes: fetchBytesMax };
-    const question = { maxWaitMs: 0, minBytes: 0, isolationLevel: 0, topics: [{ topic, partitions: [partition] }] };
-    // Later versions name topics by their ids.
-    const { responses } = await connection.request(apis.fetch, question, { versionMax: 12 });
-    const answer = responses[0]?.partitions[0];
-    if (answer === undefined) break;
-    if (answer.errorCode !== 0 && fetchOffset === 0 && answer.logStartOffset > 0) {
-      fetchOffset = answer.logStartOffset;
+  for (let offset = 0, end = 1; offset < end; ) {
+    const fetched = await nextBatches(brokers, { topic, partition: led.partition, offset });
+    if (fetched === undefined) {
+      const starts = await listOffsets(brokers, { topic, partitions: [led], timestamp: places.earliest });
+      const start = starts.get(led.partition)!;
+      if (start <= offset) throw new KafkaError('OFFSET_OUT_OF_RANGE', `topic "${topic}"`);
+      [offset, end] = [start, start + 1];
       continue;
     }
-    if (answer.errorCode !== 0) throw kafkaErrorOf(answer.errorCode, `topic "${topic}"`);
-    end = answer.highWatermark;
-    const records = answer.records ?? Buffer.alloc(0);
-    const { batches, nextOffset } = fetchedBatches(records, fetchOffset);
-    for (const { at, header } of batches) {
+    const { bytes: records, found } = fetched;
+    for (const { at, header } of found.batches) {
       if (header.isControl) continue;
       const bytes = await recordBytes(records, at, header, unpackedBytesMax);
       walkRecords(
@@ -171,8 +165,8 @@ export async function lastValues(
         ({ keyStart, keyLength, valueStart, valueLength, offsetDelta, timestampDelta }) => {
           const key = bytes.toString('utf8', keyStart, keyStart + Math.max(0, keyLength));
           const value = bytes.toString('utf8', valueStart, valueStart + Math.max(0, valueLength));
-          const [offset, timestampMs] = [header.baseOffset + offsetDelta, header.baseTimestampMs + timestampDelta];
-          if (valueLength >= 0) values.set(key, { value, offset, timestampMs });
+          const timestampMs = header.baseTimestampMs + timestampDelta;
+          if (valueLength >= 0) values.set(key, { value, offset: header.baseOffset + offsetDelta, timestampMs });
           else {
             values.delete(key);
             onDeleted?.(key, timestampMs);
@@ -180,8 +174,8 @@ export async function lastValues(
         },
       );
     }
-    if (nextOffset === fetchOffset) break;
-    fetchOffset = nextOffset;
+    if (found.count === 0) break;
+    [offset, end] = [found.nextOffset, fetched.end];
   }
   return values;
 }

@@ -103,7 +103,7 @@ export async function createTopic(brokers: Brokers, topic: string, settings: Top
 
 /** Metadata lists only the brokers that run, but topics also name those that are down. */
 async function countBrokers(brokers: Brokers): Promise<number> {
-  const cluster = await brokers.ask(apis.metadata, { topics: null, allowAutoTopicCreation: false });
+  const cluster = await brokers.allTopics();
   const replicas = cluster.topics.flatMap(({ partitions }) => partitions.flatMap(({ replicaNodes }) => replicaNodes));
   return new Set([...cluster.brokers.map(({ nodeId }) => nodeId), ...replicas]).size;
 }

@@ -1,11 +1,16 @@
 import { createRequire } from 'node:module';
 import kafkajs, { type Kafka } from 'kafkajs';
 import { systemClock } from '../runtime/clock.ts';
+import { createLogger } from '../runtime/logger.ts';
+import { Brokers } from './connection/brokers.ts';
+import { isTlsFault } from './connection/client-error.ts';
 import { forKafkajs } from './login/for-kafkajs.ts';
 import { mechanismOf } from './login/mechanisms.ts';
 import type { KafkaConnection } from './options.ts';
 
 export const requestTimeoutMs = 30_000;
+
+const require = createRequire(import.meta.url);
 
 interface RequestQueue {
   readonly pending: readonly unknown[];
@@ -13,16 +18,74 @@ interface RequestQueue {
 }
 
 // kafkajs looks every millisecond whether requests wait in a queue, also if none do. Its delay is negative then, of which Node.js 24 warns.
-const { prototype } = createRequire(import.meta.url)('kafkajs/src/network/requestQueue') as { prototype: RequestQueue };
+const { prototype } = require('kafkajs/src/network/requestQueue') as { prototype: RequestQueue };
 const { scheduleCheckPendingRequests } = prototype;
 prototype.scheduleCheckPendingRequests = function (this: RequestQueue) {
   if (this.pending.length > 0) scheduleCheckPendingRequests.call(this);
 };
 
+interface Broker {
+  readonly nodeId: string;
+  isConnected(): boolean;
+}
+
+type BrokerUse = (found: { readonly nodeId: string; readonly broker: Broker }) => Promise<unknown>;
+
+interface BrokerPool {
+  readonly brokers: Readonly<Record<string, Broker>>;
+  /** The broker of the first connection. It is among `brokers` only if Kafka advertises the address that the user has named. */
+  readonly seedBroker: Broker | undefined;
+  findBroker(wanted: { readonly nodeId: string }): Promise<Broker>;
+  findConnectedBroker(): Promise<Broker>;
+  withBroker(use: BrokerUse): Promise<unknown>;
+}
+
+// For a question that any broker can answer, kafkajs picks one by chance, and fails if that one is down or hangs. Each attempt at such a
+// broker takes seconds, so those that are connected come first.
+const { prototype: pool } = require('kafkajs/src/cluster/brokerPool') as { prototype: BrokerPool };
+const { findConnectedBroker, withBroker } = pool;
+pool.findConnectedBroker = async function (this: BrokerPool): Promise<Broker> {
+  const hasConnected = Object.values(this.brokers).some((broker) => broker.isConnected());
+  return !hasConnected && this.seedBroker?.isConnected() ? this.seedBroker : findConnectedBroker.call(this);
+};
+pool.withBroker = async function (this: BrokerPool, use: BrokerUse): Promise<unknown> {
+  const all = Object.values(this.brokers);
+  if (all.length < 2) return withBroker.call(this, use);
+  const first = Math.floor(Math.random() * all.length);
+  const connected = [...all, this.seedBroker ?? []].flat().filter((broker) => broker.isConnected());
+  let refusal: Error | undefined;
+  for (const candidate of new Set([...connected, ...all.slice(first), ...all.slice(0, first)])) {
+    const { nodeId } = candidate;
+    const connecting = candidate.isConnected() ? Promise.resolve(candidate) : this.findBroker({ nodeId });
+    const broker = await connecting.catch((error: Error) => {
+      if (error.name === 'KafkaJSSASLAuthenticationError') throw error;
+      if (refusal === undefined || isTlsFault(error)) refusal = error;
+    });
+    try {
+      if (broker !== undefined) return await use({ nodeId, broker });
+    } catch {
+      // As in kafkajs, the next broker is asked, and null means that none has answered.
+    }
+  }
+  if (refusal !== undefined) throw refusal;
+  return null;
+};
+
+/** kafkajs stays with a first broker that hangs. So it gets one that responds, or all of them if none does. */
+async function seedsOf({ brokers, clientId, tls }: KafkaConnection): Promise<string[]> {
+  const logger = createLogger('silent', { terminal: false });
+  // Brokers tell their versions without a login.
+  const probes = new Brokers({ connection: { brokers, clientId, tls, sasl: undefined }, clock: systemClock, logger });
+  const found = await probes.connectable().catch(() => undefined);
+  probes.close();
+  return found === undefined ? [...brokers] : [found];
+}
+
 /** For what the node's own client does not do, such as consumer groups. It logs nothing. */
-export function kafkajsClient({ brokers, clientId, tls, sasl }: KafkaConnection, retries = 3): Kafka {
+export function kafkajsClient(connection: KafkaConnection, retries = 3): Kafka {
+  const { brokers, clientId, tls, sasl } = connection;
   return new kafkajs.Kafka({
-    brokers: [...brokers],
+    brokers: brokers.length < 2 ? [...brokers] : () => seedsOf(connection),
     clientId,
     connectionTimeout: 5_000,
     authenticationTimeout: 10_000,

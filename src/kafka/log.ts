@@ -65,8 +65,11 @@ export interface Log extends Service {
   /** By partition, the producer whose open transaction hides records. Partitions are missing if Kafka does not tell. */
   transactionHolders(partitions: readonly number[]): Promise<ReadonlyMap<number, TransactionHolder>>;
 
-  /** The first offset with a timestamp of `timestampMs` or later; if there is none, the end at the time of the call. */
-  firstOffsetSince(partition: number, timestampMs: number): Promise<number>;
+  /**
+   * By partition, the first offset with a timestamp of that partition's time or later; if there is none, the end at the time of the call.
+   * Partitions without a time get no offset, and need no leader. Each leader is asked about all of its partitions at once.
+   */
+  firstOffsetsSince(timesMs: readonly (number | undefined)[]): Promise<readonly (number | undefined)[]>;
 
   /**
    * Resolves once every in-sync replica has the record. Records of one partition keep the order of the calls. The buffers must not change

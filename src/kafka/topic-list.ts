@@ -39,12 +39,13 @@ const denied = 'This login may not read the topic. Ask for the rights Read and D
  */
 export async function listTopics(brokers: Brokers, only?: string): Promise<ListedTopic[]> {
   const question = {
-    topics: only === undefined ? null : [{ name: only }],
+    topics: [{ name: only ?? '' }],
     allowAutoTopicCreation: false,
     includeTopicAuthorizedOperations: true,
   };
+  const asked = only === undefined ? brokers.allTopics({ withRights: true }) : brokers.ask(apis.metadata, question);
   // With `nodeIds`, the client learns the addresses of the leaders.
-  const [metadata] = await Promise.all([brokers.ask(apis.metadata, question), brokers.nodeIds()]).catch((error) => {
+  const [metadata] = await Promise.all([asked, brokers.nodeIds()]).catch((error) => {
     throw asLogError(error, 'list the topics');
   });
   const topics: ListedTopic[] = [];

@@ -113,8 +113,8 @@ export class GeneratedLog implements Log {
     return new Map();
   }
 
-  async firstOffsetSince(): Promise<number> {
-    return this.#end;
+  async firstOffsetsSince(timesMs: readonly (number | undefined)[]): Promise<readonly (number | undefined)[]> {
+    return timesMs.map(() => this.#end);
   }
 
   append(): Promise<Appended> {

@@ -149,11 +149,11 @@ export function logContract(prepare: (context: Context) => Promise<() => Promise
   it('finds the first offset at or after a time', async () => {
     await log.create(settings);
     for (const timestampMs of [1_000, 3_000, 2_000, 5_000]) await append(0, 'k', 'v', timestampMs);
-    expect(await log.firstOffsetSince(0, 0)).to.equal(0);
-    expect(await log.firstOffsetSince(0, 1_500)).to.equal(1);
-    expect(await log.firstOffsetSince(0, 5_000)).to.equal(3);
-    expect(await log.firstOffsetSince(0, 5_001)).to.equal(4);
-    expect(await log.firstOffsetSince(1, 0)).to.equal(0);
+    expect(await log.firstOffsetsSince([0])).to.deep.equal([0]);
+    expect(await log.firstOffsetsSince([1_500])).to.deep.equal([1]);
+    expect(await log.firstOffsetsSince([5_000])).to.deep.equal([3]);
+    expect(await log.firstOffsetsSince([5_001])).to.deep.equal([4]);
+    expect(await log.firstOffsetsSince([undefined, 0])).to.deep.equal([undefined, 0]);
   });
 
   it('refuses a record that the topic does not take, and takes the ones beside it', async () => {

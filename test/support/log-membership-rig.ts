@@ -22,7 +22,7 @@ function mutable(inner: Log): Mutable {
     latestEnds: (only) => inner.latestEnds(only),
     highWatermarks: () => inner.highWatermarks(),
     transactionHolders: (partitions) => inner.transactionHolders(partitions),
-    firstOffsetSince: (partition, timestampMs) => inner.firstOffsetSince(partition, timestampMs),
+    firstOffsetsSince: (timesMs) => inner.firstOffsetsSince(timesMs),
     append: (record) => (muted ? new Promise(() => {}) : inner.append(record)),
     appendEach: (records) => inner.appendEach(records),
     highWatermark: (partition) => inner.highWatermark(partition),

@@ -118,9 +118,12 @@ export class MemoryLog implements Log {
     return new Map();
   }
 
-  async firstOffsetSince(partition: number, timestampMs: number): Promise<number> {
-    const log = this.#partition(partition);
-    return log.records.find((record) => record.timestampMs >= timestampMs)?.offset ?? log.end;
+  async firstOffsetsSince(timesMs: readonly (number | undefined)[]): Promise<readonly (number | undefined)[]> {
+    return timesMs.map((timeMs, partition) => {
+      if (timeMs === undefined) return undefined;
+      const log = this.#partition(partition);
+      return log.records.find(({ timestampMs }) => timestampMs >= timeMs)?.offset ?? log.end;
+    });
   }
 
   async append(record: AppendRecord): Promise<Appended> {

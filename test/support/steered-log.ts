@@ -97,9 +97,9 @@ export class SteeredLog implements Log {
     return new Map(partitions.flatMap((partition) => (this.holder === undefined ? [] : [[partition, this.holder]])));
   }
 
-  async firstOffsetSince(partition: number, timestampMs: number): Promise<number> {
+  async firstOffsetsSince(timesMs: readonly (number | undefined)[]): Promise<readonly (number | undefined)[]> {
     this.#answers();
-    return this.#inner.firstOffsetSince(partition, timestampMs);
+    return this.#inner.firstOffsetsSince(timesMs);
   }
 
   async append(record: AppendRecord): Promise<Appended> {

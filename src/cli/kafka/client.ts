@@ -1,11 +1,13 @@
 import { createRequire } from 'node:module';
 import type { Admin } from 'kafkajs';
+import { Brokers } from '../../kafka/connection/brokers.ts';
 import { isTlsFault, WireClientError } from '../../kafka/connection/client-error.ts';
 import { kafkajsClient } from '../../kafka/kafkajs-client.ts';
 import type { KafkaConnection } from '../../kafka/options.ts';
 import { KafkaError, kafkaErrors } from '../../kafka/protocol/errors.ts';
 import { pause, systemClock, unlessAborted } from '../../runtime/clock.ts';
-import { FatalError, rootMessage } from '../../runtime/errors.ts';
+import { BitacoraError, FatalError, rootMessage } from '../../runtime/errors.ts';
+import { createLogger } from '../../runtime/logger.ts';
 import { TokenError } from '../../runtime/token-source.ts';
 import { layers, loginFault } from '../login-fault.ts';
 
@@ -34,60 +36,29 @@ metadataApi.protocol = (version) => (wanted) => {
   return { ...call, response: { ...call.response, parse } };
 };
 
-type BrokerUse = (found: { readonly nodeId: string; readonly broker: unknown }) => Promise<unknown>;
-
-interface BrokerPool {
-  readonly brokers: Readonly<Record<string, { isConnected(): boolean }>>;
-  findBroker(wanted: { readonly nodeId: string }): Promise<unknown>;
-  withBroker(use: BrokerUse): Promise<unknown>;
-}
-
-// For a question that any broker can answer, kafkajs picks one by chance, and fails if that one is down.
-const { prototype: pool } = require('kafkajs/src/cluster/brokerPool') as { prototype: BrokerPool };
-const { withBroker } = pool;
-pool.withBroker = async function (this: BrokerPool, use: BrokerUse): Promise<unknown> {
-  const nodeIds = Object.keys(this.brokers);
-  if (nodeIds.length < 2) return withBroker.call(this, use);
-  const first = Math.floor(Math.random() * nodeIds.length);
-  // Each attempt at a broker that is down may take seconds.
-  const connected = nodeIds.filter((nodeId) => this.brokers[nodeId]!.isConnected());
-  let refusal: Error | undefined;
-  for (const nodeId of new Set([...connected, ...nodeIds.slice(first), ...nodeIds.slice(0, first)])) {
-    const broker = await this.findBroker({ nodeId }).catch((error: Error) => {
-      if (error.name !== 'KafkaJSConnectionError') throw error;
-      if (refusal === undefined || isLoginFault(error)) refusal = error;
-    });
-    try {
-      if (broker !== undefined) return await use({ nodeId, broker });
-    } catch {
-      // As in kafkajs, the next broker is asked, and null means that none has answered.
-    }
-  }
-  if (refusal !== undefined) throw refusal;
-  return null;
-};
-
 const connectTimeoutMs = 10_000;
 const disconnectTimeoutMs = 1_000;
 const readyTriesMax = 40;
 const readyPauseMs = 250;
 
-/** Connects, runs `use` and disconnects. Rejects with a `FatalError` of one line. `doing` completes "cannot ...". */
+/** Connects, runs `use` with kafkajs and the node's client, and disconnects. Rejects with a `FatalError` of one line. `doing` completes "cannot ...". */
 export async function withAdmin<T>(
   connection: KafkaConnection,
   doing: string,
-  use: (admin: Admin) => Promise<T>,
+  use: (admin: Admin, brokers: Brokers) => Promise<T>,
 ): Promise<T> {
   const admin = kafkajsClient(connection).admin();
+  const brokers = new Brokers({ connection, clock: systemClock, logger: createLogger('silent', { terminal: false }) });
   try {
     // Something that is not Kafka may accept the connection and never answer.
     const timeout = AbortSignal.timeout(connectTimeoutMs);
     await unlessAborted(admin.connect(), timeout);
     if (timeout.aborted) throw new Error(`no response within ${connectTimeoutMs / 1_000} s`);
-    return await use(admin);
+    return await use(admin, brokers);
   } catch (error) {
-    throw (await loginFault(error, doing, connection)) ?? asFatal(error, doing, connection);
+    throw (await loginFault(error, doing, connection)) ?? asFatal(inKafkajsWords(error), doing, connection);
   } finally {
+    brokers.close();
     // The work is done, so it does not matter if this fails. It waits for requests that are not answered.
     await unlessAborted(admin.disconnect(), AbortSignal.timeout(disconnectTimeoutMs)).catch(() => undefined);
   }
@@ -99,7 +70,10 @@ export function asFatal(cause: unknown, doing: string, { brokers }: KafkaConnect
   const answer = protocolAnswer(cause);
   const message = rootMessage(cause).replaceAll(/\s+/g, ' ');
   if (answer !== undefined) return new FatalError(`cannot ${doing}: ${answer.type}: ${message}`, { cause });
-  if ([...layers(cause)].some((layer) => layer instanceof TokenError)) {
+  if (cause instanceof BitacoraError && cause.cause === undefined)
+    return new FatalError(`cannot ${doing}: ${cause.detail}`, { cause });
+  const isTooLarge = cause instanceof WireClientError && cause.kind === 'too-large';
+  if (isTooLarge || [...layers(cause)].some((layer) => layer instanceof TokenError)) {
     return new FatalError(`cannot ${doing}: ${message}`, { cause });
   }
   const at = brokers.join(',');
@@ -112,7 +86,7 @@ export function asFatal(cause: unknown, doing: string, { brokers }: KafkaConnect
 /** A broker's answer to the node's client as kafkajs reports it, so that all commands use the same words. Other errors stay as they are. */
 export function inKafkajsWords(error: unknown): unknown {
   const answer = [...layers(error)].find((layer) => layer instanceof KafkaError);
-  if (answer === undefined) return error;
+  if (answer === undefined || error instanceof FatalError) return error;
   const translated = createErrorFromCode(answer.code);
   if (translated.code === answer.code) return translated;
   // kafkajs does not know the errors of recent versions of Kafka.

@@ -1,5 +1,8 @@
 import type { Consumer } from 'kafkajs';
-import { TailEvidence } from './tail-evidence.ts';
+import { TopicAdmin } from '../../kafka/admin.ts';
+import type { Brokers } from '../../kafka/connection/brokers.ts';
+import { kafkaErrorOf } from '../../kafka/protocol/errors.ts';
+import type { IsolationLevel } from '../../kafka/read/single-fetch.ts';
 
 export interface WatchedPartition {
   readonly topic: string;
@@ -10,79 +13,55 @@ export interface WatchedPartition {
   readonly end: number;
 }
 
-export interface Leaders {
-  /** Broker ids by `keyOf` topic and partition. */
-  readonly leaders: ReadonlyMap<string, number>;
-  /** Broker ids by `host:port`. */
-  readonly brokers: ReadonlyMap<string, number>;
+/** A position at which a partition was found by `examine`. */
+interface Halt {
+  readonly position: number;
+  /** A record is known to follow, so the consumer will move on. */
+  hasRecords: boolean;
+  /** Since when Kafka cannot tell whether a record follows, by the monotonic clock. */
+  failsSinceMs: number | undefined;
 }
 
-interface Limits {
-  readonly fetchBytesMax: number;
-  readonly batchBytesMax: number;
-}
-
-/** A Fetch response without partitions has 18 bytes. One with a partition has 60 and the topic's name. */
-const answerBytesMin = 20;
+const giveUpAfterMs = 30_000;
 
 export function keyOf(topic: string, partition: number): string {
   return `${topic}:${partition}`;
 }
 
 /**
- * Knows when a kafkajs consumer has reached the end of its partitions. Positions come from the records that it delivers, from its
- * instrumentation events if a batch has no readable records, and from `TailEvidence` if compaction has emptied the last batches.
+ * Knows when a kafkajs consumer has reached the end of its partitions. Positions come from the records that it delivers, and from its
+ * instrumentation events if a batch has no readable records. It stays silent in front of batches that compaction has emptied, and also while
+ * tiered storage withholds records. So the node's client looks at what follows a position that does not move.
  */
 export class EndWatch {
   readonly #partitions: ReadonlyMap<string, WatchedPartition>;
-  readonly #evidence = new Map<string, TailEvidence>();
-  #brokers: ReadonlyMap<string, number> = new Map();
+  readonly #brokers: Brokers;
+  readonly #isolation: IsolationLevel;
+  readonly #halts = new Map<WatchedPartition, Halt>();
   /** The partitions of this member. undefined before the first join. */
   #assigned: ReadonlySet<string> | undefined;
 
-  constructor(partitions: readonly WatchedPartition[]) {
+  constructor(partitions: readonly WatchedPartition[], brokers: Brokers, isolation: IsolationLevel) {
     this.#partitions = new Map(partitions.map((each) => [keyOf(each.topic, each.partition), each]));
-    for (const { topic } of partitions) this.#evidence.set(topic, new TailEvidence());
+    this.#brokers = brokers;
+    this.#isolation = isolation;
   }
 
-  observe(consumer: Consumer, { fetchBytesMax, batchBytesMax }: Limits): void {
-    const evidence = [...this.#evidence.values()];
-    const nameBytesMin = Math.min(...[...this.#evidence.keys()].map((topic) => Buffer.byteLength(topic)));
-    const { events } = consumer;
-    const disturbed = (): void => {
-      for (const each of evidence) each.disturbed();
-    };
-    consumer.on(events.GROUP_JOIN, ({ payload: { memberAssignment } }) => {
-      disturbed();
-      const assigned = Object.entries(memberAssignment).flatMap(([topic, partitions]) =>
-        partitions.map((partition) => keyOf(topic, partition)),
-      );
-      this.#assigned = new Set(assigned);
-    });
-    consumer.on(events.REBALANCING, disturbed);
-    consumer.on(events.REQUEST, ({ payload: { apiName, size, broker } }) => {
-      if (apiName !== 'Fetch') return;
-      // A broker returns no partitions to a client that exceeds its quota (KIP-219).
-      if (size < answerBytesMin + nameBytesMin) return disturbed();
-      const nodeId = this.#brokers.get(broker);
-      const hadRoom = size + batchBytesMax <= fetchBytesMax;
-      if (nodeId !== undefined && hadRoom) for (const each of evidence) each.answered(nodeId);
-    });
-    // The types say number, but these are strings.
-    consumer.on(events.FETCH_START, ({ payload }) => {
-      for (const each of evidence) each.roundStarts(Number(payload.nodeId));
-    });
-    consumer.on(events.FETCH, ({ payload }) => {
-      for (const each of evidence) each.returned(Number(payload.nodeId));
-    });
-    consumer.on(events.END_BATCH_PROCESS, ({ payload: { topic, partition, batchSize, lastOffset } }) => {
+  observe(consumer: Consumer): void {
+    consumer.on(consumer.events.GROUP_JOIN, ({ payload }) => this.assign(payload.memberAssignment));
+    consumer.on(consumer.events.END_BATCH_PROCESS, ({ payload: { topic, partition, batchSize, lastOffset } }) => {
       if (batchSize === 0) this.advance(topic, partition, Number(lastOffset) + 1);
     });
   }
 
+  /** The member has joined its group, and has these partitions by topic. */
+  assign(assignment: Readonly<Record<string, readonly number[]>>): void {
+    const keys = Object.entries(assignment).flatMap(([topic, ids]) => ids.map((id) => keyOf(topic, id)));
+    this.#assigned = new Set(keys);
+  }
+
   /** Everything below `position` has been processed. */
   advance(topic: string, partition: number, position: number): void {
-    this.#evidence.get(topic)?.arrived(partition);
     const watched = this.#partitions.get(keyOf(topic, partition));
     if (watched !== undefined && position > watched.position) watched.position = position;
   }
@@ -92,21 +71,43 @@ export class EndWatch {
     return this.#assigned !== undefined && this.#unread().length === 0;
   }
 
-  /** Checks partitions that deliver nothing any more. Call it repeatedly until `done`. */
-  examine({ leaders, brokers }: Leaders): void {
-    this.#brokers = brokers;
+  /** Checks the partitions that have not moved since the last call. Call it repeatedly until `done`. Rejects if one stays unreadable. */
+  async examine(): Promise<void> {
+    const { clock } = this.#brokers;
     for (const watched of this.#unread()) {
-      const leader = leaders.get(keyOf(watched.topic, watched.partition));
-      if (leader === undefined) continue;
-      const evidence = this.#evidence.get(watched.topic)!;
-      const emptyUpTo = evidence.examine(watched.partition, watched.position, watched.end, leader);
-      if (emptyUpTo !== undefined) watched.position = emptyUpTo;
+      const { position } = watched;
+      const halt = this.#halts.get(watched);
+      if (halt?.position !== position)
+        this.#halts.set(watched, { position, hasRecords: false, failsSinceMs: undefined });
+      else if (!halt.hasRecords) {
+        const startedMs = clock.monotonicMs();
+        try {
+          await this.#lookAhead(watched, halt);
+          halt.failsSinceMs = undefined;
+        } catch (error) {
+          halt.failsSinceMs ??= startedMs;
+          if (watched.position === position && clock.monotonicMs() - halt.failsSinceMs >= giveUpAfterMs) throw error;
+          // The other partitions would probably take as long.
+          return;
+        }
+      }
     }
+  }
+
+  async #lookAhead({ topic, partition, end }: WatchedPartition, halt: Halt): Promise<void> {
+    const brokers = this.#brokers;
+    const { errorCode, partitions } = brokers.known(topic) ?? (await brokers.metadata(topic));
+    if (errorCode !== 0) throw kafkaErrorOf(errorCode, `topic ${topic}`);
+    // Like the consumer, this waits for a leader however long it takes.
+    if (partitions[partition]?.leader === -1) return void (await brokers.metadata(topic));
+    const admin = new TopicAdmin({ brokers, topic, clock: brokers.clock });
+    halt.hasRecords = await admin.hasRecords(partition, halt.position, end, this.#isolation);
+    if (!halt.hasRecords) this.advance(topic, partition, end);
   }
 
   #unread(): WatchedPartition[] {
     return [...this.#partitions]
-      .filter(([key, { position, end }]) => (this.#assigned?.has(key) ?? true) && position < end)
+      .filter(([key, { position, end }]) => this.#assigned?.has(key) && position < end)
       .map(([, watched]) => watched);
   }
 }

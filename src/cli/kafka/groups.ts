@@ -1,25 +1,16 @@
-import kafkajs, { type Admin, type GroupDescription, type PartitionAssigner } from 'kafkajs';
-import { kafkajsClient } from '../../kafka/kafkajs-client.ts';
+import type { Admin } from 'kafkajs';
+import type { Brokers } from '../../kafka/connection/brokers.ts';
+import { allGroups, commitPositions, findGroup, type Group, refusalOf } from '../../kafka/groups.ts';
 import type { KafkaConnection } from '../../kafka/options.ts';
+import { KafkaError } from '../../kafka/protocol/errors.ts';
 import { FatalError } from '../../runtime/errors.ts';
 import type { OffsetTarget, TopicPartitions } from '../value-types.ts';
-import { asFatal, untilReady, withAdmin } from './client.ts';
+import { untilReady, withAdmin } from './client.ts';
 import { boundsIfAny, type PartitionBounds, partitionBounds, topicMetadata } from './topics.ts';
 
-export interface GroupSummary {
-  readonly group: string;
-  /** `consumer` for consumer groups. Kafka Connect and others have their own types. */
-  readonly type: string;
-  /** undefined: Kafka did not say (see `unknownState`). */
-  readonly state: string | undefined;
+export interface GroupSummary extends Pick<Group, 'group' | 'type' | 'state'> {
+  /** undefined: this client cannot list the members of such a group. */
   readonly members: number | undefined;
-}
-
-export interface GroupMember {
-  readonly memberId: string;
-  readonly clientId: string;
-  readonly host: string;
-  readonly assignment: Readonly<Record<string, readonly number[]>>;
 }
 
 export interface GroupOffset {
@@ -31,11 +22,7 @@ export interface GroupOffset {
   readonly lag: number | undefined;
 }
 
-export interface GroupDetails {
-  readonly group: string;
-  readonly state: string | undefined;
-  readonly protocol: string | undefined;
-  readonly members: readonly GroupMember[];
+export interface GroupDetails extends Group {
   readonly offsets: readonly GroupOffset[];
 }
 
@@ -47,56 +34,27 @@ export interface OffsetChange {
   readonly after: number;
 }
 
-/**
- * The state of a group that does not exist. Kafka also reports it for groups of the new consumer protocol (KIP-848), because kafkajs
- * asks for classic groups.
- */
-const unknownState = 'Dead';
+/** Share groups (KIP-932) have no committed offsets. Kafka keeps their progress elsewhere. */
+export const shareType = 'share';
 
 export async function listGroups(connection: KafkaConnection): Promise<GroupSummary[]> {
-  return withAdmin(connection, 'list groups', async (admin) => {
-    const { groups } = await untilReady(() => admin.listGroups());
-    const described = new Map(
-      (
-        await describe(
-          admin,
-          groups.map(({ groupId }) => groupId),
-        )
-      ).map((group) => [group.groupId, group]),
-    );
-    return groups
-      .map(({ groupId, protocolType }) => {
-        const group = described.get(groupId);
-        const isKnown = group !== undefined && group.state !== unknownState;
-        return {
-          group: groupId,
-          type: protocolType,
-          state: isKnown ? group.state : undefined,
-          members: isKnown ? group.members.length : undefined,
-        };
-      })
-      .sort((a, b) => (a.group < b.group ? -1 : 1));
-  });
+  const groups = await withAdmin(connection, 'list groups', (_admin, brokers) => allGroups(brokers));
+  return groups
+    .map(({ group, type, state, members }) => ({ group, type, state, members: members?.length }))
+    .sort((a, b) => (a.group < b.group ? -1 : 1));
 }
 
 export async function describeGroups(connection: KafkaConnection, names: readonly string[]): Promise<GroupDetails[]> {
-  return withAdmin(connection, 'describe groups', async (admin) => {
-    const groups = await existing(admin, names);
+  return withAdmin(connection, 'describe groups', async (admin, brokers) => {
     const ends = new Map<string, Map<number, PartitionBounds>>();
     const details: GroupDetails[] = [];
-    for (const group of groups) {
-      const committed = await committedOffsets(admin, group.groupId);
-      for (const { topic } of committed) if (!ends.has(topic)) ends.set(topic, await boundsIfAny(admin, topic));
+    for (const name of names) {
+      const group = await existing(brokers, name);
+      const committed = group.type === shareType ? [] : await committedOffsets(admin, name);
+      for (const { topic } of committed)
+        if (!ends.has(topic)) ends.set(topic, await boundsIfAny(admin, brokers, topic));
       details.push({
-        group: group.groupId,
-        state: group.state === unknownState ? undefined : group.state,
-        protocol: group.protocol || undefined,
-        members: group.members.map((member) => ({
-          memberId: member.memberId,
-          clientId: member.clientId,
-          host: member.clientHost.replace(/^\//, ''),
-          assignment: assignmentOf(group, member.memberAssignment),
-        })),
+        ...group,
         offsets: committed.map(({ topic, partition, offset }) => {
           const end = ends.get(topic)?.get(partition)?.end;
           return { topic, partition, offset, end, lag: end === undefined ? undefined : Math.max(0, end - offset) };
@@ -108,8 +66,8 @@ export async function describeGroups(connection: KafkaConnection, names: readonl
 }
 
 export async function deleteGroup(connection: KafkaConnection, group: string): Promise<void> {
-  await withAdmin(connection, `delete group "${group}"`, async (admin) => {
-    await existing(admin, [group]);
+  await withAdmin(connection, `delete group "${group}"`, async (admin, brokers) => {
+    await existing(brokers, group);
     try {
       await admin.deleteGroups([group]);
     } catch (error) {
@@ -120,23 +78,17 @@ export async function deleteGroup(connection: KafkaConnection, group: string): P
   });
 }
 
-/** Returns the new offsets without committing them. Rejects if the group has members, or if a topic or partition does not exist. */
+/** Returns the new offsets without committing them. Rejects if the group may have members, or if a topic or partition does not exist. */
 export async function planReset(
   connection: KafkaConnection,
   group: string,
   topics: readonly TopicPartitions[],
   target: OffsetTarget,
 ): Promise<OffsetChange[]> {
-  return withAdmin(connection, `reset the offsets of group "${group}"`, async (admin) => {
-    const [description] = await describe(admin, [group]);
-    if (description !== undefined && !['Empty', 'Dead'].includes(description.state)) {
-      const { members, state } = description;
-      throw new FatalError(
-        `group "${group}" has ${members.length} member(s) and is ${state}: stop its consumers first`,
-      );
-    }
+  return withAdmin(connection, `reset the offsets of group "${group}"`, async (admin, brokers) => {
+    checkUnused(await findGroup(brokers, group));
     await topicMetadata(
-      admin,
+      brokers,
       topics.map(({ topic }) => topic),
     );
     const present = new Map(
@@ -144,7 +96,7 @@ export async function planReset(
     );
     const changes: OffsetChange[] = [];
     for (const { topic, partitions } of topics) {
-      const targets = await offsetsAt(admin, topic, target);
+      const targets = await offsetsAt(admin, brokers, topic, target);
       for (const partition of partitions ?? targets.keys()) {
         const after = targets.get(partition);
         if (after === undefined) throw new FatalError(`topic "${topic}" has no partition ${partition}`);
@@ -155,79 +107,37 @@ export async function planReset(
   });
 }
 
-/**
- * Commits offsets for a group without members. kafkajs can do this only as a member, so this joins the group for a moment. The name of
- * its assignor is unknown to consumers: if one has joined meanwhile, Kafka refuses this member instead of starting a rebalance.
- */
+/** Rejects if the group has got members since `planReset`. */
 export async function commitOffsets(
   connection: KafkaConnection,
   group: string,
   changes: readonly OffsetChange[],
 ): Promise<void> {
-  const kafka = kafkajsClient(connection);
-  const consumer = kafka.consumer({
-    groupId: group,
-    allowAutoTopicCreation: false,
-    partitionAssigners: [nothingAssigner],
-    // kafkajs waits this long before it leaves.
-    maxWaitTimeInMs: 50,
-    retry: { retries: 3, restartOnFailure: async () => false },
-  });
-  let crash: unknown;
-  consumer.on(consumer.events.CRASH, ({ payload }) => {
-    crash ??= payload.error;
-  });
-  try {
-    await consumer.connect();
-    await consumer.subscribe({ topics: [...new Set(changes.map(({ topic }) => topic))] });
-    // Resolves when the group was joined, or when that failed.
-    await consumer.run({ autoCommit: false, eachBatch: async () => {} });
-    if (crash !== undefined) throw crash;
-    await consumer.commitOffsets(
-      changes.map(({ topic, partition, after }) => ({ topic, partition, offset: String(after) })),
-    );
-    if (crash !== undefined) throw crash;
-  } catch (error) {
-    throw asFatal(error, `reset the offsets of group "${group}"`, connection);
-  } finally {
-    await consumer.disconnect().catch(() => undefined);
-  }
+  const doing = `reset the offsets of group "${group}"`;
+  const positions = changes.map(({ topic, partition, after }) => ({ topic, partition, offset: after }));
+  await withAdmin(connection, doing, (_admin, brokers) =>
+    commitPositions(brokers, group, positions).catch((cause: unknown) => {
+      const why = cause instanceof KafkaError ? refusalOf(cause.error) : undefined;
+      if (why === undefined) throw cause;
+      throw new FatalError(`cannot ${doing}: ${why}; "bitacora groups describe ${group}" shows it`, { cause });
+    }),
+  );
 }
 
-const { MemberAssignment, MemberMetadata } = kafkajs.AssignerProtocol;
-const version = 0;
-const userData = Buffer.alloc(0);
-
-/** Assigns no partitions. */
-const nothingAssigner: PartitionAssigner = () => ({
-  name: 'bitacora-reset-offsets',
-  version,
-  assign: async ({ members }) =>
-    members.map(({ memberId }) => ({
-      memberId,
-      memberAssignment: MemberAssignment.encode({ version, assignment: {}, userData }),
-    })),
-  protocol: ({ topics }) => ({
-    name: 'bitacora-reset-offsets',
-    metadata: MemberMetadata.encode({ version, topics: [...topics], userData }),
-  }),
-});
-
-async function describe(admin: Admin, groups: string[]): Promise<GroupDescription[]> {
-  return groups.length === 0 ? [] : (await untilReady(() => admin.describeGroups(groups))).groups;
+function checkUnused(found: Group | undefined): void {
+  if (found === undefined) return;
+  const { group, type, state, members } = found;
+  if (type === shareType)
+    throw new FatalError(`group "${group}" is a share group: reset it with kafka-share-groups.sh`);
+  if (state === 'Empty') return;
+  const has = members === undefined ? `of type "${type}" may have members` : `has ${members.length} member(s)`;
+  throw new FatalError(`group "${group}" ${has} and is ${state ?? 'in an unknown state'}: stop its consumers first`);
 }
 
-/** Rejects with a `FatalError` that names the first group that does not exist. */
-async function existing(admin: Admin, names: readonly string[]): Promise<GroupDescription[]> {
-  const groups = await describe(admin, [...names]);
-  const unknown = groups.filter(({ state }) => state === unknownState);
-  if (unknown.length === 0) return groups;
-  const listed = new Set((await untilReady(() => admin.listGroups())).groups.map(({ groupId }) => groupId));
-  const missing = unknown.find(({ groupId }) => !listed.has(groupId));
-  if (missing !== undefined) {
-    throw new FatalError(`there is no group "${missing.groupId}"; "bitacora groups list" shows all groups`);
-  }
-  return groups;
+async function existing(brokers: Brokers, name: string): Promise<Group> {
+  const group = await findGroup(brokers, name);
+  if (group === undefined) throw new FatalError(`there is no group "${name}"; "bitacora groups list" shows all groups`);
+  return group;
 }
 
 interface Committed {
@@ -247,8 +157,13 @@ export async function committedOffsets(admin: Admin, groupId: string): Promise<C
 }
 
 /** An offset outside a partition becomes the nearest valid one. */
-async function offsetsAt(admin: Admin, topic: string, target: OffsetTarget): Promise<Map<number, number>> {
-  const bounds = await partitionBounds(admin, topic);
+async function offsetsAt(
+  admin: Admin,
+  brokers: Brokers,
+  topic: string,
+  target: OffsetTarget,
+): Promise<Map<number, number>> {
+  const bounds = await partitionBounds(admin, brokers, topic);
   if (target.kind === 'time') {
     // kafkajs returns the partition's end if all records are older.
     const found = await admin.fetchTopicOffsetsByTimestamp(topic, target.timestampMs);
@@ -262,14 +177,5 @@ async function offsetsAt(admin: Admin, topic: string, target: OffsetTarget): Pro
       if (target.kind === 'latest') return [partition, end];
       return [partition, Math.min(end, Math.max(earliest, target.offset))];
     }),
-  );
-}
-
-function assignmentOf(group: GroupDescription, bytes: Buffer): Readonly<Record<string, readonly number[]>> {
-  // Groups of other types have another format, and there are no bytes during a rebalance.
-  if (group.protocolType !== 'consumer' || bytes.length === 0) return {};
-  const assignment = MemberAssignment.decode(bytes)?.assignment ?? {};
-  return Object.fromEntries(
-    Object.entries(assignment).map(([topic, partitions]) => [topic, partitions.toSorted((a, b) => a - b)]),
   );
 }

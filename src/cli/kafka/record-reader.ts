@@ -6,6 +6,7 @@ import kafkajs, {
   type KafkaMessage,
   type PartitionAssigner,
 } from 'kafkajs';
+import type { Brokers } from '../../kafka/connection/brokers.ts';
 import { kafkajsClient } from '../../kafka/kafkajs-client.ts';
 import type { KafkaConnection } from '../../kafka/options.ts';
 import { pause, systemClock, unlessAborted } from '../../runtime/clock.ts';
@@ -13,7 +14,7 @@ import { FatalError } from '../../runtime/errors.ts';
 import type { LoggedRecord } from '../record-json.ts';
 import { asFatal, withAdmin } from './client.ts';
 import { registerCodecs } from './codecs.ts';
-import { EndWatch, keyOf, type Leaders, type WatchedPartition } from './end-watch.ts';
+import { EndWatch, keyOf, type WatchedPartition } from './end-watch.ts';
 import { committedOffsets } from './groups.ts';
 import { maxMessageBytes, partitionBounds, topicMetadata } from './topics.ts';
 
@@ -58,11 +59,11 @@ export async function readRecords(
 ): Promise<void> {
   registerCodecs();
   const doing = `read ${request.topics.map((topic) => `"${topic}"`).join(', ')}`;
-  await withAdmin(connection, doing, async (admin) => {
-    const { partitions, batchBytesMax } = await survey(admin, request);
+  await withAdmin(connection, doing, async (admin, brokers) => {
+    const { partitions, batchBytesMax } = await survey(admin, brokers, request);
     const nothingToRead = request.stopsAtEnd && partitions.every(({ position, end }) => position >= end);
     if (nothingToRead || request.recordsMax === 0) return;
-    const reading = new Reading(connection, request, partitions, batchBytesMax, sink);
+    const reading = new Reading(connection, brokers, request, partitions, batchBytesMax, sink);
     try {
       await reading.run(admin, signal);
     } finally {
@@ -88,9 +89,10 @@ export function readTopic(
 /** Finds out where to start and stop in each partition. */
 async function survey(
   admin: Admin,
+  brokers: Brokers,
   { topics, group, start, partition }: ReadRequest,
 ): Promise<{ partitions: WatchedPartition[]; batchBytesMax: number }> {
-  await topicMetadata(admin, topics);
+  await topicMetadata(brokers, topics);
   const committed = new Map(
     group === undefined
       ? []
@@ -100,7 +102,7 @@ async function survey(
   let batchBytesMax = 0;
   for (const topic of topics) {
     batchBytesMax = Math.max(batchBytesMax, await maxMessageBytes(admin, topic));
-    const bounds = [...(await partitionBounds(admin, topic))].filter(
+    const bounds = [...(await partitionBounds(admin, brokers, topic))].filter(
       ([id]) => partition === undefined || id === partition,
     );
     if (bounds.length === 0) throw new FatalError(`topic "${topic}" has no partition ${partition}`);
@@ -143,6 +145,7 @@ class Reading {
 
   constructor(
     connection: KafkaConnection,
+    brokers: Brokers,
     request: ReadRequest,
     partitions: readonly WatchedPartition[],
     batchBytesMax: number,
@@ -154,7 +157,7 @@ class Reading {
     this.#recordsLeft = request.recordsMax ?? Number.POSITIVE_INFINITY;
     this.groupId = request.group ?? `bitacora-cli-${randomUUID()}`;
     this.#positions = new Map(partitions.map((each) => [keyOf(each.topic, each.partition), each]));
-    this.#watch = new EndWatch(partitions);
+    this.#watch = new EndWatch(partitions, brokers, request.readUncommitted ? 'read_uncommitted' : 'read_committed');
     const share = Math.min(partitionBytesMax, Math.floor(fetchBytesMax / partitions.length));
     // The brokers were there a moment ago, so it retries forever if they go away.
     this.#consumer = kafkajsClient(connection, Number.MAX_SAFE_INTEGER).consumer({
@@ -173,7 +176,7 @@ class Reading {
         maxRetryTime: 2_000,
       },
     });
-    this.#watch.observe(this.#consumer, { fetchBytesMax, batchBytesMax });
+    this.#watch.observe(this.#consumer);
   }
 
   async run(admin: Admin, signal: AbortSignal): Promise<void> {
@@ -204,7 +207,7 @@ class Reading {
     await unlessAborted(reads(), ends);
     while (!ends.aborted) {
       await pause(systemClock, examineEveryMs, ends);
-      if (!ends.aborted && this.#request.stopsAtEnd) await this.#examine(admin);
+      if (!ends.aborted && this.#request.stopsAtEnd) await unlessAborted(this.#examine(admin), ends);
     }
     if (this.#failure !== undefined) throw this.#failure;
   }
@@ -230,8 +233,19 @@ class Reading {
   }
 
   async #examine(admin: Admin): Promise<void> {
-    this.#watch.examine(await leadersOf(admin, this.#request.topics));
+    if (this.#request.group !== undefined) await this.#followGroup(admin);
+    await this.#watch.examine();
     this.#finishAtEnd();
+  }
+
+  /** kafkajs continues where the group is, and does not say so: another member may have moved it, or Kafka may have deleted its offset. */
+  async #followGroup(admin: Admin): Promise<void> {
+    const committed = await committedOffsets(admin, this.groupId).catch(() => undefined);
+    if (committed === undefined) return;
+    const offsets = new Map(committed.map(({ topic, partition, offset }) => [keyOf(topic, partition), offset]));
+    const fromBeginning = this.#request.start.kind === 'beginning';
+    for (const [key, { topic, partition, end }] of this.#positions)
+      this.#watch.advance(topic, partition, offsets.get(key) ?? (fromBeginning ? 0 : end));
   }
 
   async #onBatch(payload: EachBatchPayload, ends: AbortSignal): Promise<void> {
@@ -271,15 +285,6 @@ class Reading {
       clearInterval(beating);
     }
   }
-}
-
-async function leadersOf(admin: Admin, topics: readonly string[]): Promise<Leaders> {
-  const leaders = new Map<string, number>();
-  for (const { name, partitions } of await topicMetadata(admin, topics)) {
-    for (const { partitionId, leader } of partitions) if (leader >= 0) leaders.set(keyOf(name, partitionId), leader);
-  }
-  const { brokers } = await admin.describeCluster();
-  return { leaders, brokers: new Map(brokers.map(({ nodeId, host, port }) => [`${host}:${port}`, nodeId])) };
 }
 
 function asRecord(topic: string, partition: number, message: KafkaMessage): LoggedRecord {

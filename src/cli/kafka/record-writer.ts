@@ -76,8 +76,8 @@ export class RecordWriter {
   static async open(options: RecordWriterOptions): Promise<RecordWriter> {
     const { connection, topic } = options;
     const doing = `write to topic "${topic}"`;
-    const [partitions, bytesMax] = await withAdmin(connection, doing, async (admin) => {
-      const [metadata] = await topicMetadata(admin, [topic]);
+    const [partitions, bytesMax] = await withAdmin(connection, doing, async (admin, brokers) => {
+      const [metadata] = await topicMetadata(brokers, [topic]);
       return [metadata!.partitions.length, await maxMessageBytes(admin, topic)] as const;
     });
     return new RecordWriter(options, partitions, bytesMax);

@@ -1,6 +1,8 @@
-import kafkajs, { type Admin, type ITopicMetadata } from 'kafkajs';
+import kafkajs, { type Admin } from 'kafkajs';
 import { createWithAllowedConfigs, leftOutText } from '../../kafka/admin.ts';
+import type { Brokers, TopicMetadata } from '../../kafka/connection/brokers.ts';
 import type { KafkaConnection } from '../../kafka/options.ts';
+import { kafkaErrorOf, kafkaErrors } from '../../kafka/protocol/errors.ts';
 import {
   alterNamedConfigs,
   type ChangeCheck,
@@ -56,13 +58,14 @@ export function isInternal(topic: string): boolean {
 }
 
 export async function listTopics(connection: KafkaConnection): Promise<TopicSummary[]> {
-  return withAdmin(connection, 'list topics', async (admin) => {
-    const { topics } = await admin.fetchTopicMetadata();
+  return withAdmin(connection, 'list topics', async (_admin, brokers) => {
+    const { topics } = await brokers.allTopics();
     return topics
+      .filter(({ errorCode }) => errorCode === 0)
       .map(({ name, partitions }) => ({
-        topic: name,
+        topic: name!,
         partitions: partitions.length,
-        replicationFactor: Math.min(...partitions.map(({ replicas }) => replicas.length)),
+        replicationFactor: Math.min(...partitions.map(({ replicaNodes }) => replicaNodes.length)),
       }))
       .sort((a, b) => (a.topic < b.topic ? -1 : 1));
   });
@@ -113,12 +116,11 @@ function createBy(admin: Admin, wanted: NewTopic, validateOnly: boolean): Promis
 
 export async function deleteTopic(connection: KafkaConnection, topic: string, note: Note): Promise<void> {
   const doing = `delete topic "${topic}"`;
-  const deletedId = await withAdmin(connection, doing, async (admin) => {
+  const deletedId = await withAdmin(connection, doing, async (admin, brokers) => {
     // For an unknown topic, kafkajs retries for long, and its error does not name the topic.
-    await topicMetadata(admin, [topic]);
-    const { topicId } = await withBrokers(connection, doing, (brokers) => brokers.metadata(topic));
+    const [metadata] = await topicMetadata(brokers, [topic]);
     await admin.deleteTopics({ topics: [topic] });
-    return topicId;
+    return metadata!.topicId;
   });
   await waitForBrokers(connection, topic, isDeleted(topic, deletedId), note);
 }
@@ -127,23 +129,21 @@ export async function describeTopics(
   connection: KafkaConnection,
   names: readonly string[],
 ): Promise<TopicDescription[]> {
-  return withAdmin(connection, 'describe topics', async (admin) => {
-    const metadata = await topicMetadata(admin, names);
+  return withAdmin(connection, 'describe topics', async (admin, brokers) => {
+    const metadata = await topicMetadata(brokers, names);
     const descriptions: TopicDescription[] = [];
-    for (const { name, partitions } of metadata) {
-      const bounds = await boundsIfAny(admin, name);
+    for (const { topic: name, partitions } of metadata) {
+      const bounds = await boundsIfAny(admin, brokers, name);
       descriptions.push({
         topic: name,
-        partitions: partitions
-          .map(({ partitionId, leader, replicas, isr }) => ({
-            partition: partitionId,
-            leader: leader < 0 ? undefined : leader,
-            replicas,
-            isr,
-            earliest: bounds.get(partitionId)?.earliest,
-            end: bounds.get(partitionId)?.end,
-          }))
-          .sort((a, b) => a.partition - b.partition),
+        partitions: partitions.map(({ partition, leader, replicas, inSync }) => ({
+          partition,
+          leader: leader < 0 ? undefined : leader,
+          replicas,
+          isr: inSync,
+          earliest: bounds.get(partition)?.earliest,
+          end: bounds.get(partition)?.end,
+        })),
         configs: Object.fromEntries(
           (await ownConfigs(admin, name)).map(({ name, value, isSensitive }) => [name, isSensitive ? null : value]),
         ),
@@ -163,8 +163,8 @@ export async function exportedTopic(
   connection: KafkaConnection,
   topic: string,
 ): Promise<{ topic: string; partitions: number; settings: Record<string, string> }> {
-  return withAdmin(connection, `export topic "${topic}"`, async (admin) => {
-    const [metadata] = await topicMetadata(admin, [topic]);
+  return withAdmin(connection, `export topic "${topic}"`, async (admin, brokers) => {
+    const [metadata] = await topicMetadata(brokers, [topic]);
     const configs = await ownConfigs(admin, topic, alwaysExported);
     const settings = configs.filter(({ name }) => !neverExported.test(name)).map(({ name, value }) => [name, value]);
     return { topic, partitions: metadata!.partitions.length, settings: Object.fromEntries(settings) };
@@ -173,8 +173,8 @@ export async function exportedTopic(
 
 /** The end of each partition. */
 export async function topicEnds(connection: KafkaConnection, topic: string): Promise<Map<number, number>> {
-  return withAdmin(connection, `read the offsets of topic "${topic}"`, async (admin) => {
-    return new Map([...(await partitionBounds(admin, topic))].map(([partition, { end }]) => [partition, end]));
+  return withAdmin(connection, `read the offsets of topic "${topic}"`, async (admin, brokers) => {
+    return new Map([...(await partitionBounds(admin, brokers, topic))].map(([partition, { end }]) => [partition, end]));
   });
 }
 
@@ -184,8 +184,8 @@ export async function addPartitions(
   count: number,
   note: Note,
 ): Promise<void> {
-  const countBefore = await withAdmin(connection, `add partitions to topic "${topic}"`, async (admin) => {
-    const [metadata] = await topicMetadata(admin, [topic]);
+  const countBefore = await withAdmin(connection, `add partitions to topic "${topic}"`, async (admin, brokers) => {
+    const [metadata] = await topicMetadata(brokers, [topic]);
     await admin.createPartitions({ topicPartitions: [{ topic, count }] });
     return metadata!.partitions.length;
   });
@@ -200,8 +200,8 @@ export async function alterConfigs(
   note: Note,
 ): Promise<void> {
   const doing = `change the settings of topic "${topic}"`;
-  await withAdmin(connection, doing, async (admin) => {
-    await topicMetadata(admin, [topic]);
+  await withAdmin(connection, doing, async (admin, brokers) => {
+    await topicMetadata(brokers, [topic]);
     const present = await ownConfigs(admin, topic);
     for (const [name, value] of changes) {
       if (value === null && !present.some((config) => config.name === name)) {
@@ -249,18 +249,19 @@ async function waitForBrokers(
   );
 }
 
+const { UNKNOWN_TOPIC_OR_PARTITION, INVALID_TOPIC_EXCEPTION, TOPIC_AUTHORIZATION_FAILED } = kafkaErrors;
+/** With these errors, "bitacora topics list" does not show the topic. */
+const absences = [UNKNOWN_TOPIC_OR_PARTITION, INVALID_TOPIC_EXCEPTION, TOPIC_AUTHORIZATION_FAILED];
+
 /** Rejects with a `FatalError` that names the first topic that does not exist. */
-export async function topicMetadata(admin: Admin, names: readonly string[]): Promise<ITopicMetadata[]> {
-  // A request by name fails as a whole if one topic is unknown, and does not say which.
-  const { topics } = await admin.fetchTopicMetadata();
-  const byName = new Map(topics.map((topic) => [topic.name, topic]));
-  return names.map((name) => {
-    const found = byName.get(name);
-    if (found === undefined) {
-      throw new FatalError(`there is no topic "${name}"; "bitacora topics list" shows all topics`);
-    }
-    return found;
-  });
+export async function topicMetadata(brokers: Brokers, names: readonly string[]): Promise<TopicMetadata[]> {
+  const all = await Promise.all(names.map((name) => brokers.metadata(name)));
+  for (const { topic, errorCode } of all) {
+    if (absences.some(({ code }) => code === errorCode))
+      throw new FatalError(`there is no topic "${topic}"; "bitacora topics list" shows all topics`);
+    if (errorCode !== 0) throw kafkaErrorOf(errorCode, `topic ${topic}`);
+  }
+  return all;
 }
 
 export interface PartitionBounds {
@@ -270,17 +271,27 @@ export interface PartitionBounds {
 }
 
 /** Empty if the topic does not exist, or if any partition has no leader, since kafkajs then returns none. */
-export async function boundsIfAny(admin: Admin, topic: string): Promise<Map<number, PartitionBounds>> {
-  const found = (await admin.fetchTopicMetadata()).topics.find(({ name }) => name === topic);
-  return found?.partitions.every(({ leader }) => leader >= 0) ? partitionBounds(admin, topic) : new Map();
+export async function boundsIfAny(
+  admin: Admin,
+  brokers: Brokers,
+  topic: string,
+): Promise<Map<number, PartitionBounds>> {
+  const { errorCode, partitions } = await brokers.metadata(topic);
+  return errorCode === 0 && partitions.every(({ leader }) => leader >= 0)
+    ? partitionBounds(admin, brokers, topic)
+    : new Map();
 }
 
 /** Waits a while for partitions that have no leader. */
-export async function partitionBounds(admin: Admin, topic: string): Promise<Map<number, PartitionBounds>> {
+export async function partitionBounds(
+  admin: Admin,
+  brokers: Brokers,
+  topic: string,
+): Promise<Map<number, PartitionBounds>> {
   const offsets = await untilReady(async () => {
-    const [metadata] = await topicMetadata(admin, [topic]);
+    const [metadata] = await topicMetadata(brokers, [topic]);
     const lacking = metadata!.partitions.find(({ leader }) => leader < 0);
-    if (lacking !== undefined) throw noLeader(topic, lacking.partitionId);
+    if (lacking !== undefined) throw noLeader(topic, lacking.partition);
     return admin.fetchTopicOffsets(topic);
   });
   return new Map(

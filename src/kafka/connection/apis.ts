@@ -1,10 +1,12 @@
 import { addOffsetsToTxnApi } from '../protocol/messages/add-offsets-to-txn.ts';
 import { addPartitionsToTxnApi } from '../protocol/messages/add-partitions-to-txn.ts';
 import { apiVersionsApi } from '../protocol/messages/api-versions.ts';
+import { consumerGroupDescribeApi } from '../protocol/messages/consumer-protocol.ts';
 import { createTopicsApi } from '../protocol/messages/create-topics.ts';
 import { deleteRecordsApi } from '../protocol/messages/delete-records.ts';
 import { describeClusterApi } from '../protocol/messages/describe-cluster.ts';
 import { describeConfigsApi } from '../protocol/messages/describe-configs.ts';
+import { describeGroupsApi } from '../protocol/messages/describe-groups.ts';
 import { describeLogDirsApi } from '../protocol/messages/describe-log-dirs.ts';
 import { describeProducersApi } from '../protocol/messages/describe-producers.ts';
 import { describeQuorumApi } from '../protocol/messages/describe-quorum.ts';
@@ -14,6 +16,7 @@ import { fetchApi } from '../protocol/messages/fetch.ts';
 import { findCoordinatorApi } from '../protocol/messages/find-coordinator.ts';
 import { incrementalAlterConfigsApi } from '../protocol/messages/incremental-alter-configs.ts';
 import { initProducerIdApi } from '../protocol/messages/init-producer-id.ts';
+import { listGroupsApi } from '../protocol/messages/list-groups.ts';
 import { listOffsetsApi } from '../protocol/messages/list-offsets.ts';
 import { listTransactionsApi } from '../protocol/messages/list-transactions.ts';
 import { metadataApi } from '../protocol/messages/metadata.ts';
@@ -31,10 +34,12 @@ export const apis = {
   addOffsetsToTxn: addOffsetsToTxnApi,
   addPartitionsToTxn: addPartitionsToTxnApi,
   apiVersions: apiVersionsApi,
+  consumerGroupDescribe: consumerGroupDescribeApi,
   createTopics: createTopicsApi,
   deleteRecords: deleteRecordsApi,
   describeCluster: describeClusterApi,
   describeConfigs: describeConfigsApi,
+  describeGroups: describeGroupsApi,
   describeLogDirs: describeLogDirsApi,
   describeProducers: describeProducersApi,
   describeQuorum: describeQuorumApi,
@@ -44,6 +49,7 @@ export const apis = {
   findCoordinator: findCoordinatorApi,
   incrementalAlterConfigs: incrementalAlterConfigsApi,
   initProducerId: initProducerIdApi,
+  listGroups: listGroupsApi,
   listOffsets: listOffsetsApi,
   listTransactions: listTransactionsApi,
   metadata: metadataApi,

@@ -10,6 +10,8 @@ import { type BrokerAddress, BrokerConnection, type ConnectionOptions } from './
 import { Throttles } from './throttles.ts';
 import { KnownTopic, type TopicMetadata, topicMetadata } from './topic-metadata.ts';
 
+export type { TopicMetadata };
+
 export interface BrokersOptions {
   readonly connection: KafkaConnection;
   /** See `ConnectionOptions`. */
@@ -38,6 +40,9 @@ const requestTimeoutMs = 10_000;
 const answerBytesMax = 128 * 1024 * 1024;
 /** If a broker takes longer to answer a question, the next one is asked as well. */
 const patienceMs = 1_000;
+/** The list of all topics may have tens of megabytes. Asking several brokers for it would slow all of them down. */
+const listPatienceMs = 5_000;
+const listTimeoutMs = 30_000;
 /** For so long a broker that did not answer is asked after all others. */
 const avoidMs = 30_000;
 /** If a leader takes longer, it may hang: a Fetch waits half a second for records. */
@@ -99,6 +104,24 @@ export class Brokers {
   /** Asks a question that every broker can answer. */
   ask<Q extends Message, A extends Message>(api: Api<Q, A>, body: MessageInput<Q>): Promise<MessageValue<A>> {
     return this.#askAny((connection) => connection.request(api, body));
+  }
+
+  /** The metadata of all topics that this user may see. */
+  async allTopics({ withRights = false } = {}): Promise<MessageValue<typeof apis.metadata.response>> {
+    const question = { topics: null, allowAutoTopicCreation: false, includeTopicAuthorizedOperations: withRights };
+    const ask = (connection: BrokerConnection) =>
+      connection.request(apis.metadata, question, { timeoutMs: listTimeoutMs, isLarge: true });
+    const response = await this.#askAny(ask, { answerPatienceMs: listPatienceMs }).catch((error: unknown) => {
+      if (!(error instanceof WireClientError) || error.kind !== 'too-large') throw error;
+      throw new WireClientError('too-large', `${error.message}; use a login that may describe fewer topics`);
+    });
+    for (const broker of response.brokers) this.#learnAddress(broker);
+    return response;
+  }
+
+  /** The `host:port` of a broker that completes a new connection. */
+  connectable(): Promise<string> {
+    return this.#askAny(async ({ address }) => hostPort(address));
   }
 
   /** The connection for `purpose` to a broker that `metadata` or `coordinator` has named. */
@@ -198,7 +221,7 @@ export class Brokers {
     let metadata = await this.#askAny(ask);
     // A broker that has just started may not have heard of the topic yet: two have to say that it does not exist.
     const isUnknown = metadata.errorCode === kafkaErrors.UNKNOWN_TOPIC_OR_PARTITION.code;
-    if (isUnknown) metadata = await this.#askAny(ask, answeredBy);
+    if (isUnknown) metadata = await this.#askAny(ask, { last: answeredBy });
     return metadata.errorCode === 0 ? this.#topics.get(topic)!.metadata : metadata;
   }
 
@@ -219,8 +242,14 @@ export class Brokers {
     return metadata;
   }
 
-  /** The first answer counts. A broker that fails or takes its time gives way to the next one. */
-  #askAny<T>(ask: (connection: BrokerConnection) => Promise<T>, last?: BrokerAddress): Promise<T> {
+  /**
+   * The first answer counts. A broker that fails or takes its time gives way to the next one. `answerPatienceMs` replaces the usual patience
+   * once a broker is connected.
+   */
+  #askAny<T>(
+    ask: (connection: BrokerConnection) => Promise<T>,
+    { last, answerPatienceMs }: { last?: BrokerAddress | undefined; answerPatienceMs?: number } = {},
+  ): Promise<T> {
     const candidates = this.#candidates(last);
     const errors: WireClientError[] = [];
     return new Promise((resolve, reject) => {
@@ -238,12 +267,21 @@ export class Brokers {
           return;
         }
         waiting += 1;
-        cancelPatience = this.clock.after(patienceMs, () => {
-          this.#avoid(address, `did not answer within ${patienceMs} ms`);
-          askNext();
-        });
+        const bePatient = (forMs: number): (() => void) =>
+          this.clock.after(forMs, () => {
+            this.#avoid(address, `did not answer within ${forMs} ms`);
+            askNext();
+          });
+        const cancelOwn = bePatient(patienceMs);
+        cancelPatience = cancelOwn;
         this.#connection(address, 'questions')
-          .then(ask)
+          .then((connection) => {
+            if (answerPatienceMs !== undefined && cancelPatience === cancelOwn && candidates.length > 0) {
+              cancelOwn();
+              cancelPatience = bePatient(answerPatienceMs);
+            }
+            return ask(connection);
+          })
           .then(
             (answer) => {
               end();
@@ -252,7 +290,7 @@ export class Brokers {
             },
             (error) => {
               waiting -= 1;
-              if (this.#isClosed || !(error instanceof WireClientError)) {
+              if (this.#isClosed || !(error instanceof WireClientError) || error.kind === 'too-large') {
                 end();
                 return reject(error);
               }

@@ -7,6 +7,7 @@ import { KafkaError, type KafkaErrorName } from '../protocol/errors.ts';
  * - `closed`: the connection ended before the answer.
  * - `timed-out`: there was no answer in time. The connection is closed.
  * - `malformed`: the bytes received are not Kafka's protocol. The connection is closed.
+ * - `too-large`: the answer exceeds a limit of this client. The connection is closed.
  * - `login-refused`: TLS or SASL failed. A retry does not help.
  * - `unsupported`: the broker does not serve the request in any version known here.
  */
@@ -15,6 +16,7 @@ export type WireClientErrorKind =
   | 'closed'
   | 'timed-out'
   | 'malformed'
+  | 'too-large'
   | 'login-refused'
   | 'unsupported';
 

@@ -9,7 +9,7 @@ import { BufferPool } from '../protocol/buffer-pool.ts';
 import { kafkaErrorName, kafkaErrors } from '../protocol/errors.ts';
 import { FrameReader, readResponse, writeRequest } from '../protocol/frames.ts';
 import { type Api, type Message, type MessageInput, type MessageValue, versionRange } from '../protocol/schema.ts';
-import { WireError } from '../protocol/wire.ts';
+import { TooLargeError, WireError } from '../protocol/wire.ts';
 import { apis, onlyReads } from './apis.ts';
 import { isTlsFault, WireClientError, type WireClientErrorKind } from './client-error.ts';
 
@@ -340,7 +340,11 @@ export class BrokerConnection {
     try {
       for (const frame of frames()) if (!this.isClosed) this.#answer(frame, isPooled);
     } catch (error) {
-      this.#fail('malformed', `this is not an answer of Kafka: ${rootMessage(error)}${this.#hint()}`, error);
+      const asked = this.#pending[0]?.api.request.name.replace(/Request$/, '');
+      // Before the connection is open, a huge length is the beginning of another protocol.
+      if (error instanceof TooLargeError && this.#isOpen && asked !== undefined)
+        this.#fail('too-large', `the response to ${asked} is too large for this client: ${error.message}`, error);
+      else this.#fail('malformed', `this is not an answer of Kafka: ${rootMessage(error)}${this.#hint()}`, error);
     }
   }
 

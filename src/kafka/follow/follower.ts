@@ -533,10 +533,11 @@ export class Follower implements Service {
   }
 
   async #inspect(lineage: Lineage, positions: readonly number[], ends: readonly PartitionEnds[]): Promise<Verdict> {
+    const { log } = this.#options;
     const landmarks = lineage.landmarks?.latest ?? [];
-    const topic = await this.#options.log.describe();
+    const topic = await log.describe();
     const known = lineage.known(positions);
-    const witnessOffsets = await this.#offsetsSince(known.witnesses.map((witness) => witness?.timestampMs));
+    const witnessOffsets = await log.firstOffsetsSince(known.witnesses.map((witness) => witness?.timestampMs));
     const found = { description: topic, ends: await this.#confirmed(ends, positions), witnessOffsets };
     const verdict = inspectTopic(known, found, this.#needs);
     if (verdict.kind !== 'sound') return verdict;
@@ -545,29 +546,18 @@ export class Follower implements Service {
     if (lineage.takesWitnesses) {
       lineage.landmarks?.trust(landmarks);
       const timesMs = lineage.witnessTimesMs;
-      lineage.witness(timesMs, await this.#offsetsSince(timesMs));
+      lineage.witness(timesMs, await log.firstOffsetsSince(timesMs));
     }
     return verdict;
   }
 
   /** A deposed leader that does not know it names an old end. So an end below the position counts only if the other replicas agree. */
   async #confirmed(ends: readonly PartitionEnds[], positions: readonly number[]): Promise<readonly PartitionEnds[]> {
-    const confirmed = [...ends];
-    for (const [i, each] of ends.entries()) {
-      const { partition, end } = each;
-      if (end >= (positions[partition] ?? 0)) continue;
-      confirmed[i] = { ...each, end: (await this.#options.log.latestEnds(partition))[partition] ?? end };
-    }
-    return confirmed;
-  }
-
-  /** One question at a time: there may be a thousand partitions. */
-  async #offsetsSince(timesMs: readonly (number | undefined)[]): Promise<(number | undefined)[]> {
-    const offsets: (number | undefined)[] = [];
-    for (const [partition, timeMs] of timesMs.entries()) {
-      if (timeMs !== undefined) offsets[partition] = await this.#options.log.firstOffsetSince(partition, timeMs);
-    }
-    return offsets;
+    const isShort = ({ partition, end }: PartitionEnds): boolean => end < (positions[partition] ?? 0);
+    const short = ends.filter(isShort);
+    if (short.length === 0) return ends;
+    const latest = await this.#options.log.latestEnds(short.length === 1 ? short[0]!.partition : undefined);
+    return ends.map((each) => (isShort(each) ? { ...each, end: latest[each.partition] ?? each.end } : each));
   }
 
   #refuse(reason: string): void {

@@ -1,11 +1,13 @@
 import type { BufferPool } from './buffer-pool.ts';
 import { kafkaErrors } from './errors.ts';
 import { includesVersion, type Message, type MessageInput, type MessageValue } from './schema.ts';
-import { WireError, WireReader, WireWriter } from './wire.ts';
+import { TooLargeError, WireError, WireReader, WireWriter } from './wire.ts';
 
 const lengthBytes = 4;
 /** Fewer would mean a system call for every few bytes. */
 const roomBytesMin = 64 * 1024;
+/** Text of another protocol, read as a length, gives this number or more. */
+const textLengthMin = 0x2000_0000;
 const noBytes = Buffer.alloc(0);
 
 /**
@@ -102,7 +104,10 @@ export class FrameReader {
   #frameEnd(start: Buffer): number {
     const bytes = start.readInt32BE(0);
     const most = this.#frameBytesMax();
-    if (bytes < 0 || bytes > most) throw new WireError(`a frame of ${bytes} bytes is outside the limit of ${most}`);
+    if (bytes < 0 || bytes > most) {
+      const Fault = bytes > most && bytes < textLengthMin ? TooLargeError : WireError;
+      throw new Fault(`a frame of ${bytes} bytes is outside the limit of ${most}`);
+    }
     return lengthBytes + bytes;
   }
 }

@@ -1,4 +1,4 @@
-import { elementsMax, WireError, WireReader, WireWriter } from './wire.ts';
+import { WireError, WireReader, WireWriter } from './wire.ts';
 
 /** Versions as Kafka writes them: `3`, `0-14`, `12+`, or `none`. */
 export type Versions = 'none' | `${number}` | `${number}-${number}` | `${number}+`;
@@ -396,12 +396,17 @@ interface ApiOptions {
   readonly key: number;
   readonly versions: Versions;
   readonly flexible: Versions;
-  readonly responseElementsMax?: number;
 }
+
+/**
+ * The list of all topics has seven elements for a partition with three replicas, so this is enough for 570,000 partitions. A Fetch response of
+ * 50 MiB may list 670,000 aborted transactions.
+ */
+export const responseElementsMax = 4_000_000;
 
 /** Describes an API: the fields of its request, then those of its response. */
 export function api<Q extends Fields, S extends Fields>(
-  { name, key, versions, flexible, responseElementsMax = elementsMax }: ApiOptions,
+  { name, key, versions, flexible }: ApiOptions,
   request: Q,
   response: S,
 ): Api<Message<Q>, Message<S>> {

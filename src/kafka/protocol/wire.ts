@@ -6,9 +6,12 @@ export class WireError extends Error {
   }
 }
 
+/** A message may follow the protocol, but it exceeds a limit of its reader. */
+export class TooLargeError extends WireError {}
+
 /**
- * The most elements in all arrays and tagged fields of a message. An element of two bytes becomes an object of a
- * hundred or more, so a request within its size limit could otherwise exhaust the memory. Real messages have far fewer.
+ * The most elements in all arrays and tagged fields of a request. An element of two bytes becomes an object of a
+ * hundred or more, so a request within its size limit could otherwise exhaust the memory. Real requests have far fewer.
  */
 export const elementsMax = 100_000;
 
@@ -125,7 +128,7 @@ export class WireReader {
   expectElements(count: number): void {
     if (count > this.remaining) throw new WireError(`${count} elements do not fit into ${this.remaining} bytes`);
     this.#elementsLeft -= count;
-    if (this.#elementsLeft < 0) throw new WireError(`a message has more than ${this.#elementsMax} elements`);
+    if (this.#elementsLeft < 0) throw new TooLargeError(`a message has more than ${this.#elementsMax} elements`);
   }
 
   #longUvarint(): number {

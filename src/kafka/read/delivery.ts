@@ -73,6 +73,17 @@ export class Delivery {
     }
   }
 
+  /** Moves the cursor across a gap, unless it has left the offset `from`, or a new leader has yet to confirm what was read. */
+  skip(cursor: PartitionCursor, from: number, to: number): Promise<void> {
+    const { handler, signal } = this.#options;
+    return this.#inTurn(async () => {
+      if (signal.aborted || cursor.position !== from || cursor.fetchOffset !== from || cursor.isUnchecked) return;
+      cursor.moved(to, -1);
+      cursor.rewind();
+      handler.onGap(cursor.partition, to, -1);
+    });
+  }
+
   /** Runs one task at a time, in the order of the calls. */
   async #inTurn(task: () => Promise<void>): Promise<void> {
     const before = this.#turn;

@@ -15,10 +15,10 @@ import type { NearReplicas } from './near-replicas.ts';
 import type { OutageLog } from './outage-log.ts';
 import type { OwnBatches } from './own-batches.ts';
 import type { PartitionCursor } from './partition-cursor.ts';
+import { endOf, type IsolationLevel } from './single-fetch.ts';
+import type { Stalls } from './stalls.ts';
 import { TransactionFilter } from './transaction-filter.ts';
 import { UnreadableBatchError } from './unreadable-batch.ts';
-
-export type IsolationLevel = 'read_committed' | 'read_uncommitted';
 
 /** What the loops of all brokers share. */
 export interface FetchContext {
@@ -32,6 +32,7 @@ export interface FetchContext {
   readonly ownBatches: OwnBatches | undefined;
   readonly outages: OutageLog;
   readonly near: NearReplicas;
+  readonly stalls: Stalls;
   readonly clock: Clock;
   /** Ends the loops. */
   readonly signal: AbortSignal;
@@ -419,10 +420,11 @@ export class FetchLoop {
 
   #takePartition(
     cursor: PartitionCursor,
-    { records, abortedTransactions }: AnsweredPartition,
+    answered: AnsweredPartition,
     { isFirst, fetched }: { isFirst: boolean; fetched: FetchedPartition[] },
   ): void {
-    const { isolation } = this.#context;
+    const { isolation, stalls } = this.#context;
+    const { records, abortedTransactions } = answered;
     const fromOffset = cursor.fetchOffset;
     const bytes = records ?? noRecords;
     let found = fetchedBatches(bytes, fromOffset);
@@ -434,7 +436,9 @@ export class FetchLoop {
     }
     if (found.count === 0 && found.fault === undefined) {
       // Bytes without a whole batch: there was no room beside other partitions.
-      if (bytes.length === 0) this.#recovered(cursor);
+      if (bytes.length > 0) return;
+      this.#recovered(cursor);
+      if (fromOffset < endOf(answered, isolation)) stalls.note(cursor);
       return;
     }
     cursor.fetchOffset = found.nextOffset;

@@ -3,6 +3,7 @@ import { rootMessage } from '../../runtime/errors.ts';
 import type { Logger } from '../../runtime/logger.ts';
 import { apis } from '../connection/apis.ts';
 import type { Brokers } from '../connection/brokers.ts';
+import { refusalOf } from '../groups.ts';
 import { kafkaErrorName, kafkaErrors } from '../protocol/errors.ts';
 
 export interface GroupOffsetsOptions {
@@ -98,11 +99,9 @@ export class GroupOffsets {
     }
     if (this.#refusal === name) return;
     this.#refusal = name;
-    const why = inUse.has(name) ? 'the group has members' : 'this user may not commit them';
+    const why = refusalOf(name) ?? 'this user may not commit them';
     logger.warn(
       `Kafka refused the offsets of group ${groupId} (${name}: ${why}), so its tools do not show this node's lag`,
     );
   }
 }
-
-const inUse = new Set(['UNKNOWN_MEMBER_ID', 'ILLEGAL_GENERATION', 'REBALANCE_IN_PROGRESS', 'FENCED_INSTANCE_ID']);

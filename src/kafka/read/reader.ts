@@ -6,12 +6,14 @@ import type { TopicMetadata } from '../connection/topic-metadata.ts';
 import type { LogReader, ReadFrom, ReadHandler } from '../log.ts';
 import { kafkaErrorName } from '../protocol/errors.ts';
 import { Delivery } from './delivery.ts';
-import { type FetchContext, FetchLoop, type IsolationLevel } from './fetch-loop.ts';
+import { type FetchContext, FetchLoop } from './fetch-loop.ts';
 import { GroupOffsets } from './group-offsets.ts';
 import { NearReplicas } from './near-replicas.ts';
 import { OutageLog } from './outage-log.ts';
 import type { OwnBatches } from './own-batches.ts';
 import { PartitionCursor } from './partition-cursor.ts';
+import type { IsolationLevel } from './single-fetch.ts';
+import { Stalls } from './stalls.ts';
 import { type UnreadableBatchError, type UnreadableReason, unreadableReasons } from './unreadable-batch.ts';
 
 export interface TopicReaderOptions {
@@ -111,13 +113,16 @@ export class TopicReader implements LogReader {
       logger,
       signal,
     });
+    const delivery = new Delivery({ topic, handler, clock, unpackedBytesMax, signal });
+    const track = (task: Promise<void>): void => this.#track(task);
     this.#context = {
       brokers,
       topic,
       connection: this.#connection,
       topicId: () => this.#topicId,
       isolation,
-      delivery: new Delivery({ topic, handler, clock, unpackedBytesMax, signal }),
+      delivery,
+      stalls: new Stalls({ brokers, topic, isolation, delivery, track, clock, logger, signal }),
       ownBatches: options.ownBatches,
       outages: this.#outages,
       near,

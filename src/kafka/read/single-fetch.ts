@@ -1,5 +1,8 @@
+import { Backoff, pause } from '../../runtime/clock.ts';
+import { BitacoraError } from '../../runtime/errors.ts';
 import { apis } from '../connection/apis.ts';
 import type { Brokers } from '../connection/brokers.ts';
+import type { PartitionMetadata } from '../connection/topic-metadata.ts';
 import type { HeaderList } from '../protocol/batch-encoder.ts';
 import { KafkaError, kafkaErrorOf, kafkaErrors } from '../protocol/errors.ts';
 import { fingerprintOf } from '../protocol/fingerprint.ts';
@@ -7,7 +10,11 @@ import { type BatchHeader, headerBytesMax, recordBytes, walkRecords } from '../p
 import { noUuid } from '../protocol/schema.ts';
 import { WireError, WireReader } from '../protocol/wire.ts';
 import { type FetchedBatches, fetchedBatches } from './fetched-batches.ts';
+import { isGap, withheldText } from './gaps.ts';
+import { listOffsets, places, readUncommitted } from './list-offsets.ts';
 import type { AbortedTransaction } from './transaction-filter.ts';
+
+export type IsolationLevel = 'read_committed' | 'read_uncommitted';
 
 export interface Place {
   readonly topic: string;
@@ -20,31 +27,58 @@ export interface Fetched {
   readonly found: FetchedBatches;
   /** Only for committed records. */
   readonly aborted: readonly AbortedTransaction[] | null;
-  /** The last stable offset. */
-  readonly stableEnd: number;
+  /** Where the partition ends for this isolation level. */
+  readonly end: number;
+  readonly led: PartitionMetadata;
+}
+
+export interface FetchOptions {
+  /** The first batch always comes whole, however small this is. */
+  readonly bytesMax?: number | undefined;
+  readonly isolation?: IsolationLevel | undefined;
+  /** How long the broker may wait for records. */
+  readonly waitMs?: number;
 }
 
 /** Later versions name topics by id (KIP-516). */
 const namesUpTo = 12;
 export const unpackedBytesMax = 128 * 1024 * 1024;
+const sentWithinMs = 8_000;
+/** Some versions of Kafka wait for their remote store only as long as the Fetch allows. */
+const remoteWaitMs = 2_000;
 
-/** One Fetch that does not wait. The first batch always comes whole, however small `bytesMax` is. */
+/** Where a Fetch response says that the partition ends. */
+export function endOf(
+  { highWatermark, lastStableOffset }: { readonly highWatermark: number; readonly lastStableOffset: number },
+  isolation: IsolationLevel,
+): number {
+  return isolation === 'read_committed' && lastStableOffset >= 0 ? lastStableOffset : highWatermark;
+}
+
+/** Sends one Fetch. An empty result does not show that there are no records: use `nextBatches` to find that out. */
 export async function batchesAt(
   brokers: Brokers,
   { topic, partition, offset }: Place,
-  bytesMax = 1024 * 1024,
-  isolation: 'read_committed' | 'read_uncommitted' = 'read_uncommitted',
+  { bytesMax = 1024 * 1024, isolation = 'read_uncommitted', waitMs = 0 }: FetchOptions = {},
 ): Promise<Fetched> {
   const isolationLevel = Number(isolation === 'read_committed');
-  // Long searches must not hold up the writes that wait for headers.
-  const purpose = isolation === 'read_committed' ? 'fetch old records' : 'fetch single records';
+  // Long searches and waits must not hold up the writes that wait for headers.
+  const purpose = isolation === 'read_committed' || waitMs > 0 ? 'fetch old records' : 'fetch single records';
   const metadata = brokers.known(topic) ?? (await brokers.metadata(topic));
   try {
     if (metadata.errorCode !== 0) throw kafkaErrorOf(metadata.errorCode, `topic ${topic}`);
-    const { leader = -1, leaderEpoch = -1 } = metadata.partitions.find((each) => each.partition === partition) ?? {};
-    if (leader < 0) throw new KafkaError('LEADER_NOT_AVAILABLE', `partition ${partition} has no leader`);
+    const led = metadata.partitions.find((each) => each.partition === partition);
+    if (led === undefined || led.leader < 0)
+      throw new KafkaError('LEADER_NOT_AVAILABLE', `partition ${partition} has no leader`);
+    const { leader, leaderEpoch } = led;
     const wanted = { partition, currentLeaderEpoch: leaderEpoch, fetchOffset: offset, partitionMaxBytes: bytesMax };
-    const request = { replicaId: -1, maxWaitMs: 0, minBytes: 0, maxBytes: bytesMax, isolationLevel };
+    const request = {
+      replicaId: -1,
+      maxWaitMs: waitMs,
+      minBytes: Math.sign(waitMs),
+      maxBytes: bytesMax,
+      isolationLevel,
+    };
     const topics = [{ topic, topicId: noUuid, partitions: [wanted] }];
     const answer = await brokers.fromLeader(
       brokers
@@ -64,7 +98,8 @@ export async function batchesAt(
       bytes,
       found: fetchedBatches(bytes, offset),
       aborted: part!.abortedTransactions,
-      stableEnd: part!.lastStableOffset,
+      end: endOf(part!, isolation),
+      led,
     };
   } catch (error) {
     // The next attempt has to know who leads now.
@@ -73,14 +108,49 @@ export async function batchesAt(
   }
 }
 
+/**
+ * Returns the batches from the offset on, and waits a while if Kafka withholds them. An empty result shows that there are none up to its
+ * `end`. undefined: the offset is outside the partition.
+ */
+export async function nextBatches(
+  brokers: Brokers,
+  place: Place,
+  options?: FetchOptions,
+): Promise<Fetched | undefined> {
+  const { clock } = brokers;
+  const { topic, partition, offset } = place;
+  const deadlineMs = clock.monotonicMs() + sentWithinMs;
+  const backoff = new Backoff(20, 500);
+  for (let waitMs = 0; ; waitMs = remoteWaitMs) {
+    const fetched = await batchesAt(brokers, place, { ...options, waitMs }).catch((error: unknown) => {
+      if (error instanceof KafkaError && error.error === 'OFFSET_OUT_OF_RANGE') return undefined;
+      throw error;
+    });
+    if (fetched === undefined) return undefined;
+    const { bytes, found, led, end } = fetched;
+    if (found.count > 0) return fetched;
+    const { fault } = found;
+    if (fault !== undefined) throw new WireError(`offset ${fault.offset} of partition ${partition}: ${fault.detail}`);
+    const range = { topic, led, offset, end };
+    if (bytes.length === 0 && (end <= offset || (await isGap(brokers, range)))) return fetched;
+    if (clock.monotonicMs() >= deadlineMs) throw new BitacoraError('log_unavailable', `${withheldText(range)}.`);
+    await pause(clock, backoff.nextMs());
+  }
+}
+
 /** The batch that has the offset, or the next one, with its records unpacked; undefined: there is none. */
 async function batchAt(brokers: Brokers, place: Place): Promise<{ header: BatchHeader; bytes: Buffer } | undefined> {
-  const fetched = await batchesAt(brokers, place, 1).catch((error: unknown) => {
-    if (error instanceof KafkaError && error.error === 'OFFSET_OUT_OF_RANGE') return undefined;
-    throw error;
-  });
-  const [batch] = fetched?.found.batches ?? [];
-  if (fetched === undefined || batch === undefined) return undefined;
+  const { topic, partition, offset } = place;
+  const fetched = await nextBatches(brokers, place, { bytesMax: 1 });
+  if (fetched === undefined) return undefined;
+  const [batch] = fetched.found.batches;
+  if (batch === undefined) {
+    if (offset < fetched.end) return undefined;
+    // A new leader names an old end for a moment. It admits that only to ListOffsets, with an error (KIP-207).
+    const question = { topic, partitions: [fetched.led], timestamp: places.latest, isolationLevel: readUncommitted };
+    if ((await listOffsets(brokers, question)).get(partition)! <= offset) return undefined;
+    throw new KafkaError('OFFSET_NOT_AVAILABLE', `partition ${partition} has a new leader`);
+  }
   const { at, header } = batch;
   return { header, bytes: await recordBytes(fetched.bytes, at, header, unpackedBytesMax) };
 }

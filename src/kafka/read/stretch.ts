@@ -5,7 +5,7 @@ import { KafkaError } from '../protocol/errors.ts';
 import { hasSoundCrc, recordBytes } from '../protocol/record-batch.ts';
 import { WireError } from '../protocol/wire.ts';
 import { BatchColumns } from './batch-columns.ts';
-import { batchesAt, unpackedBytesMax } from './single-fetch.ts';
+import { type FetchOptions, nextBatches, unpackedBytesMax } from './single-fetch.ts';
 import { TransactionFilter } from './transaction-filter.ts';
 
 const fetchBytesMax = 1024 * 1024;
@@ -17,20 +17,20 @@ export async function readStretch(
   brokers: Brokers,
   topic: string,
   { partition, from, to, onRecords }: StretchRequest,
+  { bytesMax = fetchBytesMax, isolation = 'read_committed' }: FetchOptions = {},
 ): Promise<Stretch | undefined> {
-  const place = { topic, partition, offset: from };
-  const fetched = await batchesAt(brokers, place, fetchBytesMax, 'read_committed').catch((error: unknown) => {
-    if (error instanceof KafkaError && error.error === 'OFFSET_OUT_OF_RANGE') return undefined;
-    throw error;
-  });
+  const fetched = await nextBatches(brokers, { topic, partition, offset: from }, { bytesMax, isolation });
   if (fetched === undefined) return undefined;
-  const { batches, count, fault } = fetched.found;
+  const { batches, count } = fetched.found;
   if (count === 0) {
-    if (fault !== undefined) throw new WireError(`offset ${fault.offset} of partition ${partition}: ${fault.detail}`);
-    if (fetched.stableEnd < to) throw new KafkaError('OFFSET_NOT_AVAILABLE', `partition ${partition} has a new leader`);
+    if (fetched.end < to) throw new KafkaError('OFFSET_NOT_AVAILABLE', `partition ${partition} has a new leader`);
     return { first: from, next: to, bytes: 0, hasHoles: true };
   }
-  const [filter, columns, pace] = [new TransactionFilter(fetched.aborted), new BatchColumns(), paced()];
+  const [filter, columns, pace] = [
+    new TransactionFilter(isolation === 'read_committed' ? fetched.aborted : null),
+    new BatchColumns(),
+    paced(),
+  ];
   const stretch = { first: from, next: from, bytes: 0, hasHoles: false };
   for (const { at, header } of batches) {
     const { baseOffset, lastOffset } = header;

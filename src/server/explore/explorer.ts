@@ -1,7 +1,7 @@
 import { randomUUID } from 'node:crypto';
 import { type RegistryConnection, SchemaRegistry } from '../../formats/registry.ts';
 import { KafkaClient } from '../../kafka/client.ts';
-import { asLogError } from '../../kafka/connection/client-error.ts';
+import { asLogError, WireClientError } from '../../kafka/connection/client-error.ts';
 import type { KafkaConnection } from '../../kafka/options.ts';
 import { type Entry, hashOf, newToken } from '../../runtime/access.ts';
 import { systemClock } from '../../runtime/clock.ts';
@@ -110,8 +110,8 @@ export async function startExplorer(options: ExplorerOptions): Promise<Explorer>
   try {
     const names = await kafka.topicNames().catch((error: unknown) => {
       const { code, detail } = asLogError(error, `list the topics at ${connection.brokers.join(',')}`);
-      const advice =
-        code === 'log_rejected' ? '' : '. Name a broker or a client.properties: bitacora explore HOST:PORT';
+      const hasResponded = code === 'log_rejected' || (error instanceof WireClientError && error.kind === 'too-large');
+      const advice = hasResponded ? '' : '. Name a broker or a client.properties: bitacora explore HOST:PORT';
       throw new FatalError(detail + advice, { cause: error });
     });
     await listen(http, options);

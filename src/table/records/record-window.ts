@@ -14,7 +14,7 @@ export interface WindowLimits {
 }
 
 export interface RecordWindowOptions extends WindowLimits {
-  readonly log: Pick<Log, 'firstOffsetSince'>;
+  readonly log: Pick<Log, 'firstOffsetsSince'>;
   readonly store: Pick<Store, 'memory'>;
   readonly memory: MemoryBudget | undefined;
   readonly clock: Clock;
@@ -28,7 +28,6 @@ const stretchBytesMin = 1_024;
 /** Reading on is cheaper than a search for a later start, unless this many times more is left than fits. */
 const skipFactor = 2;
 const searchStepsMax = 24;
-const askedAtOnce = 16;
 
 /**
  * Decides where a table of records begins in each partition, and knows from when it is complete. To the follower, that looks like
@@ -169,14 +168,8 @@ export class RecordWindow {
   }
 
   async #offsetsSince(ends: readonly PartitionEnds[], timeMs: number): Promise<number[]> {
-    const { log } = this.#options;
-    const offsets: number[] = [];
-    for (let from = 0; from < ends.length; from += askedAtOnce) {
-      const asked = ends.slice(from, from + askedAtOnce).map(async ({ partition, earliest, end }) => {
-        return earliest >= end ? end : Math.min(end, await log.firstOffsetSince(partition, timeMs));
-      });
-      offsets.push(...(await Promise.all(asked)));
-    }
-    return offsets;
+    const timesMs = ends.map(({ earliest, end }) => (earliest < end ? timeMs : undefined));
+    const offsets = await this.#options.log.firstOffsetsSince(timesMs);
+    return ends.map(({ partition, end }) => Math.min(end, offsets[partition] ?? end));
   }
 }

@@ -3,7 +3,7 @@ import { expect } from 'chai';
 import kafkajs, { type IHeaders, type Message } from 'kafkajs';
 import { registerCodecs } from '../../../src/cli/kafka/codecs.ts';
 import type { PartitionEnds } from '../../../src/kafka/log.ts';
-import type { IsolationLevel } from '../../../src/kafka/read/fetch-loop.ts';
+import type { IsolationLevel } from '../../../src/kafka/read/single-fetch.ts';
 import { plugCodecsIn } from '../../support/conformance/kafkajs-codecs.ts';
 import { kafkajsClient } from '../../support/kafka/client.ts';
 import { type Kafka, kafkaName, sharedKafka } from '../../support/kafka/kafka.ts';

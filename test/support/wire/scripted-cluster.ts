@@ -23,6 +23,12 @@ export class ScriptedPartition {
   readonly batches: { readonly bytes: Buffer; readonly lastOffset: number }[] = [];
   /** Error codes that the next fetches are answered with, each once. */
   readonly fetchErrors: number[] = [];
+  /** So many of the next fetches get nothing, as while Kafka waits for its remote store. */
+  withheldFetches = 0;
+  /** Earlier offsets are only in the remote store. */
+  localStartOffset = 0;
+  /** The offsets after the last batch and before this one are a gap that compaction has left. */
+  gapEnd = 0;
   /** By node id, the offset at which a follower has stopped replicating. */
   readonly stuckAt = new Map<number, number>();
   /** By node id, the error code that a follower answers all fetches with. */
@@ -36,14 +42,16 @@ export class ScriptedPartition {
     endOffset: this.endOffset,
   });
 
-  /** The first offset of that time or later; -1: there is none. */
+  /** The first offset of that time or later, or the place that a negative time means; -1: there is none. */
   offsetOf(timestampMs: number): number {
+    const newest = this.batches.at(-1)?.lastOffset ?? -1;
+    if (timestampMs < 0) return [this.endOffset, this.startOffset, newest, this.localStartOffset][-timestampMs - 1]!;
     const found = this.batches.find(({ bytes }) => readHeader(bytes).maxTimestampMs >= timestampMs);
     return found?.lastOffset ?? -1;
   }
 
   get endOffset(): number {
-    return (this.batches.at(-1)?.lastOffset ?? this.startOffset - 1) + 1;
+    return Math.max(this.gapEnd, (this.batches.at(-1)?.lastOffset ?? this.startOffset - 1) + 1);
   }
 
   /** Appends batches at the end. */
@@ -148,8 +156,7 @@ export class ScriptedCluster {
         partitions: partitions.map(({ partitionIndex, currentLeaderEpoch, timestamp }) => {
           const log = this.partitions[partitionIndex]!;
           const errorCode = this.#leaderError(log, currentLeaderEpoch, nodeId) || (log.offsetErrors.shift() ?? 0);
-          const offset =
-            timestamp === -2 ? log.startOffset : timestamp === -1 ? log.endOffset : log.offsetOf(timestamp);
+          const offset = log.offsetOf(timestamp);
           return { partitionIndex, errorCode, offset: errorCode === 0 ? offset : -1, leaderEpoch: log.leaderEpoch };
         }),
       })),
@@ -197,6 +204,13 @@ export class ScriptedCluster {
         topic: wanted.topic,
         topicId: wanted.topicId,
         partitions: wanted.partitions.map((each) => {
+          const log = this.partitions[each.partition]!;
+          if (log.withheldFetches > 0) {
+            log.withheldFetches -= 1;
+            isUrgent = true;
+            const ends = { highWatermark: log.endOffset, lastStableOffset: log.endOffset };
+            return { partitionIndex: each.partition, ...ends, records: Buffer.alloc(0) };
+          }
           const fetched = this.#readNear(each, body.rackId, nodeId) ?? this.#read(wanted, each, version, nodeId);
           isUrgent ||= fetched.preferredReadReplica !== undefined;
           isUrgent ||= fetched.errorCode !== NONE.code || fetched.records!.length > 0;

@@ -288,9 +288,9 @@ describe('what the client asks about a topic', () => {
     await start();
     const record = (timestampMs: number) => ({ key: Buffer.from('k'), value: null, timestampMs });
     for (const timestampMs of [100, 200]) cluster.partitions[0]!.append({ records: [record(timestampMs)] });
-    expect(await log.firstOffsetSince(0, 150)).to.equal(1);
-    expect(await log.firstOffsetSince(0, 201)).to.equal(2);
-    expect((await failure(log.firstOffsetSince(1, 0))).code).to.equal('log_unavailable');
+    expect(await log.firstOffsetsSince([150])).to.deep.equal([1]);
+    expect(await log.firstOffsetsSince([201])).to.deep.equal([2]);
+    expect((await failure(log.firstOffsetsSince([undefined, 0]))).code).to.equal('log_unavailable');
   });
 
   it('names no offset behind a record that arrives while it looks for a time', async () => {
@@ -302,8 +302,8 @@ describe('what the client asks about a topic', () => {
       partition.append({ records: [{ key: Buffer.from('k'), value: null, timestampMs: 300 }] });
       return offset;
     };
-    const first = await log.firstOffsetSince(0, 201);
-    expect([first, await log.firstOffsetSince(0, 201)]).to.deep.equal([0, 0]);
+    const first = await log.firstOffsetsSince([201]);
+    expect([first, await log.firstOffsetsSince([201])]).to.deep.equal([[0], [0]]);
   });
 
   it('tells silence from a refusal', async () => {

@@ -42,7 +42,8 @@ function cluster(count: number, leaders: Record<string, number> = {}) {
     return { topics: described };
   };
   const node = async (id: number) => (id === 1 ? { request } : Promise.reject(new Error('connection refused')));
-  return { requests, brokers: { ask: request, nodeIds: async () => [1, 2], node } as unknown as Brokers };
+  const allTopics = () => request(apis.metadata, { resources: [], topics: [] });
+  return { requests, brokers: { ask: request, allTopics, nodeIds: async () => [1, 2], node } as unknown as Brokers };
 }
 
 describe('the list of topics', () => {

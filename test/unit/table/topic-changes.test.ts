@@ -56,7 +56,7 @@ describe('replica, when the topic changes under it', () => {
     await rig.createTopic();
     rig.write('a', 'old');
     let answer = 100;
-    rig.log.firstOffsetSince = async () => answer--;
+    rig.log.firstOffsetsSince = async (timesMs) => timesMs.map((timeMs) => timeMs && answer--);
     await rig.run();
     await rig.clock.pass(3 * guardMs);
     await expectRebuilt(0);

@@ -1,13 +1,7 @@
 import { api, arrayOf, int8, int16, int32, int64, records, string, struct, structs, uuid } from '../schema.ts';
 
-/**
- * A response lists every aborted transaction in its range. The marker of one takes 78 bytes of records, so 50 MiB may
- * list 670,000, and a client that refused the response could never read past them.
- */
-const fetchedElementsMax = 1_000_000;
-
 export const fetchApi = api(
-  { name: 'Fetch', key: 1, versions: '4-17', flexible: '12+', responseElementsMax: fetchedElementsMax },
+  { name: 'Fetch', key: 1, versions: '4-17', flexible: '12+' },
   {
     clusterId: string('12+', { nullable: '12+', tag: 0, default: null }),
     replicaId: int32('0-14', { default: -1 }),

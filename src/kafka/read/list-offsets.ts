@@ -1,0 +1,63 @@
+import { apis } from '../connection/apis.ts';
+import type { Brokers } from '../connection/brokers.ts';
+import type { PartitionMetadata } from '../connection/topic-metadata.ts';
+import { KafkaError, kafkaErrorOf, kafkaErrors } from '../protocol/errors.ts';
+
+/** Timestamps by which ListOffsets means a place (KIP-79, KIP-734, KIP-405). */
+export const places = { latest: -1, earliest: -2, newest: -3, earliestLocal: -4 } as const;
+/** The end for a reader of committed records is the last stable offset: see docs/adr/0003-read-committed-ends.md. */
+export const readCommitted = 1;
+export const readUncommitted = 0;
+const consumerReplicaId = -1;
+
+export interface OffsetsQuestion {
+  readonly topic: string;
+  readonly partitions: readonly PartitionMetadata[];
+  /** A time or one of `places`, for all partitions or for each one. */
+  readonly timestamp: number | ((partition: number) => number);
+  readonly isolationLevel?: number;
+}
+
+/** Returns the first offset since the time by partition, or -1 if there is none. It sends one request to each leader. */
+export async function listOffsets(brokers: Brokers, question: OffsetsQuestion): Promise<ReadonlyMap<number, number>> {
+  const offsets = await Promise.all(
+    [...byLeader(question.partitions)].map(([leader, partitions]) =>
+      askLeader(brokers, leader, { ...question, partitions }),
+    ),
+  );
+  return new Map(offsets.flat());
+}
+
+export function byLeader(partitions: readonly PartitionMetadata[]): Map<number, PartitionMetadata[]> {
+  const led = new Map<number, PartitionMetadata[]>();
+  for (const each of partitions) {
+    if (!led.has(each.leader)) led.set(each.leader, []);
+    led.get(each.leader)!.push(each);
+  }
+  return led;
+}
+
+async function askLeader(
+  brokers: Brokers,
+  leader: number,
+  { topic, partitions, timestamp, isolationLevel = readCommitted }: OffsetsQuestion,
+): Promise<(readonly [partition: number, offset: number])[]> {
+  const numbers = partitions.map(({ partition }) => partition);
+  if (leader < 0) throw new KafkaError('LEADER_NOT_AVAILABLE', `partition ${numbers[0]} has no leader`);
+  const wanted = partitions.map(({ partition, leaderEpoch }) => ({
+    partitionIndex: partition,
+    currentLeaderEpoch: leaderEpoch,
+    timestamp: typeof timestamp === 'number' ? timestamp : timestamp(partition),
+  }));
+  const request = { replicaId: consumerReplicaId, isolationLevel, topics: [{ name: topic, partitions: wanted }] };
+  const { topics } = await brokers.fromLeader(
+    brokers.node(leader).then((connection) => connection.request(apis.listOffsets, request)),
+    { topic, partitions: numbers, leader },
+  );
+  const answers = new Map(topics.flatMap((each) => each.partitions).map((each) => [each.partitionIndex, each]));
+  return numbers.map((partition) => {
+    const { errorCode, offset } = answers.get(partition) ?? { errorCode: kafkaErrors.UNKNOWN_SERVER_ERROR.code };
+    if (errorCode !== 0 || offset === undefined) throw kafkaErrorOf(errorCode, `partition ${partition}`);
+    return [partition, offset];
+  });
+}

@@ -1,0 +1,90 @@
+import { type Clock, pause, unlessAborted } from '../../runtime/clock.ts';
+import { rootMessage } from '../../runtime/errors.ts';
+import type { Logger } from '../../runtime/logger.ts';
+import type { Brokers } from '../connection/brokers.ts';
+import type { Delivery } from './delivery.ts';
+import { isGap, withheldText } from './gaps.ts';
+import type { PartitionCursor } from './partition-cursor.ts';
+import { batchesAt, type IsolationLevel } from './single-fetch.ts';
+
+export interface StallsOptions {
+  readonly brokers: Brokers;
+  readonly topic: string;
+  readonly isolation: IsolationLevel;
+  readonly delivery: Pick<Delivery, 'skip'>;
+  /** The reader waits for these tasks when it stops. */
+  readonly track: (task: Promise<void>) => void;
+  readonly clock: Clock;
+  readonly logger: Logger;
+  readonly signal: AbortSignal;
+}
+
+interface Stall {
+  readonly offset: number;
+  readonly sinceMs: number;
+}
+
+const lookEveryMs = 1_000;
+const reportAfterMs = 30_000;
+
+/**
+ * Watches the partitions for which a reader gets nothing although they end later. It moves the reader across a gap, and logs an error if
+ * Kafka withholds records for long. The reader goes on fetching meanwhile.
+ */
+export class Stalls {
+  readonly #options: StallsOptions;
+  /** The partition that was examined longest ago is first. */
+  readonly #stalls = new Map<PartitionCursor, Stall>();
+  #isWatching = false;
+  #hasReported = false;
+
+  constructor(options: StallsOptions) {
+    this.#options = options;
+  }
+
+  /** A Fetch has brought nothing for the partition, although it ends later. */
+  note(cursor: PartitionCursor): void {
+    const { clock, track } = this.#options;
+    const offset = cursor.fetchOffset;
+    if (this.#stalls.get(cursor)?.offset !== offset) this.#stalls.set(cursor, { offset, sinceMs: clock.monotonicMs() });
+    if (this.#isWatching) return;
+    this.#isWatching = true;
+    track(this.#watch());
+  }
+
+  async #watch(): Promise<void> {
+    const { clock, logger, signal } = this.#options;
+    while (this.#stalls.size > 0 && !signal.aborted) {
+      await pause(clock, lookEveryMs, signal);
+      for (const [cursor, stall] of [...this.#stalls]) {
+        if (signal.aborted) break;
+        if (this.#stalls.get(cursor) !== stall) continue;
+        this.#stalls.delete(cursor);
+        if (cursor.fetchOffset !== stall.offset) continue;
+        this.#stalls.set(cursor, stall);
+        const end = await unlessAborted(this.#endOfGap(cursor, stall), signal).catch((error: unknown) => {
+          logger.debug(`could not find out why partition ${cursor.partition} sends nothing: ${rootMessage(error)}`);
+          return undefined;
+        });
+        // In a long replay, many partitions only wait for room in a response. So one such question in each round is enough.
+        if (end === undefined) break;
+        await this.#options.delivery.skip(cursor, stall.offset, end);
+      }
+    }
+    [this.#isWatching, this.#hasReported] = [false, false];
+  }
+
+  /** undefined: there is no gap at the offset. */
+  async #endOfGap({ partition }: PartitionCursor, { offset, sinceMs }: Stall): Promise<number | undefined> {
+    const { brokers, topic, isolation, clock, logger } = this.#options;
+    const { bytes, led, end } = await batchesAt(brokers, { topic, partition, offset }, { bytesMax: 1, isolation });
+    if (bytes.length > 0 || end <= offset) return undefined;
+    const range = { topic, led, offset, end };
+    if (await isGap(brokers, range)) return end;
+    if (!this.#hasReported && clock.monotonicMs() - sinceMs >= reportAfterMs) {
+      this.#hasReported = true;
+      logger.error(`${withheldText(range)}. Reading continues when Kafka sends them`);
+    }
+    return undefined;
+  }
+}
