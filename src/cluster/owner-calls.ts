@@ -1,7 +1,14 @@
 import { createHash } from 'node:crypto';
 import type { HeaderList } from '../kafka/log.ts';
-import { BitacoraError, type ErrorCode, errorTable, outcomeUnknown } from '../runtime/errors.ts';
-import type { CallOutcome, OwnerCall } from '../table/peers.ts';
+import { BitacoraError, type ErrorCode, errorTable } from '../runtime/errors.ts';
+import {
+  type CallOutcome,
+  NewTicket,
+  NoOutcome,
+  type OwnerCall,
+  type ShownTicket,
+  type Ticket,
+} from '../table/peers.ts';
 import {
   type Condition,
   type NamedCall,
@@ -33,13 +40,13 @@ export function sha256(body: Buffer): string {
   return createHash('sha256').update(body).digest('hex');
 }
 
-export function encodeCalls({ topic, partition, calls, timeoutMs }: OwnerCall): Buffer {
+export function encodeCalls({ topic, partition, calls, ticket, timeoutMs }: OwnerCall): Buffer {
   const groups = calls.map(({ name, args }) =>
     name === writeName ? (args as WriteGroup).map(encodeWrite) : { name, args: toJson(args) },
   );
-  // Older nodes ignore this member.
+  // Older nodes ignore the members `authors` and `ticket`.
   const authors = calls.some(({ author }) => author !== undefined) ? calls.map(({ author }) => author) : undefined;
-  return Buffer.from(JSON.stringify({ topic, partition, timeoutMs, groups, authors }));
+  return Buffer.from(JSON.stringify({ topic, partition, timeoutMs, groups, authors, ticket }));
 }
 
 function encodeWrite(write: OwnedWrite): Fields {
@@ -53,18 +60,28 @@ function encodeWrite(write: OwnedWrite): Fields {
 
 /** Returns undefined if no node would send this. */
 export function parseCalls(body: Fields): OwnerCall | undefined {
-  const { topic, partition, groups, authors, timeoutMs } = body;
+  const { topic, partition, groups, authors, ticket, timeoutMs } = body;
   if (typeof topic !== 'string' || !isCount(partition) || !isCount(timeoutMs)) return undefined;
   if (!Array.isArray(groups) || groups.length > callsMax) return undefined;
+  if (ticket !== undefined && ticket !== null && !isShownTicket(ticket)) return undefined;
   try {
     const calls = groups.map((group, i) => {
       const [call, author] = [parseCall(group), Array.isArray(authors) ? authors[i] : undefined];
       return call && typeof author === 'string' ? { ...call, author } : call;
     });
-    return calls.every((call) => call !== undefined) ? { topic, partition, timeoutMs, calls } : undefined;
+    return calls.every((call) => call !== undefined) ? { topic, partition, timeoutMs, calls, ticket } : undefined;
   } catch {
     return undefined;
   }
+}
+
+function isTicket(ticket: unknown): ticket is Ticket {
+  const { producerId, producerEpoch, issuedAtMs } = (ticket ?? {}) as Fields;
+  return isCount(producerId) && isCount(producerEpoch) && isCount(issuedAtMs);
+}
+
+function isShownTicket(ticket: unknown): ticket is ShownTicket {
+  return isTicket(ticket) && Number.isSafeInteger((ticket as Partial<ShownTicket>).deadlineMs);
 }
 
 function parseCall(call: unknown): NamedCall | undefined {
@@ -120,7 +137,8 @@ export function encodeOutcomes({ calls }: OwnerCall, outcomes: readonly CallOutc
   const shown = outcomes.map((outcome, i) => {
     if (outcome instanceof BitacoraError) {
       const { code, detail, current } = outcome;
-      return { code, detail, current: current && { partition: current.partition, offset: current.offset } };
+      const ticket = outcome instanceof NewTicket ? outcome.ticket : undefined;
+      return { code, detail, current: current && { partition: current.partition, offset: current.offset }, ticket };
     }
     const { result, records } = outcome;
     if (calls[i]!.name === writeName) return records.map(({ offset, timestampMs }) => [offset, timestampMs]);
@@ -142,25 +160,31 @@ export function outcomesBytesMax({ calls }: OwnerCall, requestBytes: number, val
 }
 
 /** The outcome of each call. A call counts as failed only if the peer says so; otherwise its outcome is unknown. */
-export function parseOutcomes(raw: RawAnswer, { partition, calls }: OwnerCall): readonly CallOutcome[] | 'unsent' {
+export function parseOutcomes(raw: RawAnswer, request: OwnerCall): readonly CallOutcome[] | 'unsent' {
+  const { partition, calls } = request;
   const { status, headers, body } = raw;
   if (status !== 200) {
     // With these errors, the node has written nothing: it has another secret, does not serve the table, or is shutting down.
     const isRefusal = headers['content-type'] === 'application/problem+json' && status !== 500 && status !== 504;
-    return isRefusal ? 'unsent' : calls.map(outcomeUnknown);
+    return isRefusal ? 'unsent' : noOutcomes(request);
   }
   try {
     const { outcomes } = JSON.parse(body.toString('utf8')) as { outcomes: unknown[] };
-    return calls.map((call, i) => outcomeOf(outcomes[i], partition, call) ?? outcomeUnknown());
+    return calls.map((call, i) => outcomeOf(outcomes[i], partition, call) ?? new NoOutcome());
   } catch {
-    return calls.map(outcomeUnknown);
+    return noOutcomes(request);
   }
 }
 
+export function noOutcomes({ calls }: OwnerCall): readonly CallOutcome[] {
+  return calls.map(() => new NoOutcome());
+}
+
 function outcomeOf(outcome: unknown, partition: number, { name, args }: NamedCall): CallOutcome | undefined {
-  const { code, detail, current, result, records: rows = outcome } = (outcome ?? {}) as Fields;
+  const { code, detail, current, ticket, result, records: rows = outcome } = (outcome ?? {}) as Fields;
   if (!Array.isArray(rows)) {
     if (typeof code !== 'string' || !Object.hasOwn(errorTable, code) || typeof detail !== 'string') return undefined;
+    if (code === 'owner_changed' && isTicket(ticket)) return new NewTicket(ticket);
     const version = conditionOf(current);
     const facts = typeof version === 'object' ? { current: version } : {};
     return new BitacoraError(code as ErrorCode, detail.slice(0, 1_000), facts);

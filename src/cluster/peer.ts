@@ -1,6 +1,6 @@
 import type { Dispatcher, Pool } from 'undici';
 import type { Clock } from '../runtime/clock.ts';
-import { BitacoraError, outcomeUnknown } from '../runtime/errors.ts';
+import { BitacoraError } from '../runtime/errors.ts';
 import { canonicalHostPort } from '../runtime/host-port.ts';
 import { packageOnDemand } from '../runtime/on-demand.ts';
 import { isTracing, traced } from '../runtime/tracing.ts';
@@ -18,7 +18,7 @@ import { Shard } from '../table/shard/shard.ts';
 import { Breaker } from './breaker.ts';
 import { type Health, parseHealth } from './health.ts';
 import { encodeQuestion, parseHeld } from './holder-calls.ts';
-import { encodeCalls, outcomesBytesMax, parseOutcomes, sha256 } from './owner-calls.ts';
+import { encodeCalls, noOutcomes, outcomesBytesMax, parseOutcomes, sha256 } from './owner-calls.ts';
 import { parseAnswer, type RawAnswer, type Refusal } from './peer-answer.ts';
 import { signatureOf, signatureScheme } from './signature.ts';
 
@@ -166,7 +166,7 @@ export class Peer implements AskedPeer, Holder {
 
   /** If the peer stops reporting its health, this node no longer waits for the response, and the outcome is unknown. */
   async write(call: OwnerCall): Promise<readonly CallOutcome[] | 'unsent'> {
-    const { topic, calls, timeoutMs } = call;
+    const { topic, timeoutMs } = call;
     const body = encodeCalls(call);
     const bytesMax = outcomesBytesMax(call, body.length, this.#options.valueBytesMax);
     const request = { ...this.#post('/rpc/cluster', topic, body, bytesMax), timeoutMs: timeoutMs + answerGraceMs };
@@ -178,7 +178,7 @@ export class Peer implements AskedPeer, Holder {
     this.#writes.set(giveUp, answered);
     try {
       const answer = await answered;
-      const outcomes = answer === undefined ? calls.map(outcomeUnknown) : parseOutcomes(answer, call);
+      const outcomes = answer === undefined ? noOutcomes(call) : parseOutcomes(answer, call);
       const isLeaving =
         outcomes !== 'unsent' &&
         outcomes.some((each) => each instanceof BitacoraError && each.code === 'shutting_down');
@@ -187,7 +187,7 @@ export class Peer implements AskedPeer, Holder {
       return outcomes;
     } catch (error) {
       if (!(error instanceof PeerRequestError)) throw error;
-      return error.isSent ? calls.map(outcomeUnknown) : 'unsent';
+      return error.isSent ? noOutcomes(call) : 'unsent';
     } finally {
       this.#writes.delete(giveUp);
     }

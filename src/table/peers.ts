@@ -5,9 +5,11 @@ import type { BitacoraError } from '../runtime/errors.ts';
 import type { KeyCopy, KeyRange, StoredValue } from '../store/store.ts';
 import type { Shard } from './shard/shard.ts';
 import type { NamedCall, Outcome } from './write/operation.ts';
+import type { ShownTicket } from './write/tickets.ts';
 
 export { isNote, shownType } from '../formats/kept/row-note.ts';
 export type { StoredValue } from '../store/store.ts';
+export { NewTicket, NoOutcome, type ShownTicket, type Ticket } from './write/tickets.ts';
 
 /** All that a table knows of other nodes. */
 export interface Peers {
@@ -138,6 +140,8 @@ export interface OwnerCall {
   readonly topic: string;
   readonly partition: number;
   readonly calls: readonly NamedCall[];
+  /** null: the sender asks for a ticket. Absent: it runs a release before 0.3.0, and its calls run without one. */
+  readonly ticket?: ShownTicket | null | undefined;
   /** How long the sender waits. */
   readonly timeoutMs: number;
 }

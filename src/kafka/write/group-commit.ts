@@ -154,10 +154,18 @@ export class GroupCommit {
     const taken: QueuedWrite[] = [];
     const writing: QueuedWrite[] = [];
     const left: QueuedWrite[] = [];
+    const nowMs = this.#options.clock.monotonicMs();
     let at = 0;
     for (; at < queue.length && taken.length < countMax; at += 1) {
       const write = queue[at]!;
       if (write.state === 'settled') continue;
+      // The timer of the deadline has not run yet if the process has stood still.
+      let refusal = write.deadlineMs <= nowMs ? this.#unavailable() : undefined;
+      if (write.composer === composer) refusal ??= composer.refusalOf?.(write);
+      if (refusal !== undefined) {
+        this.#writes.settle(write, refusal);
+        continue;
+      }
       const before = batch.records.length;
       const answer = write.composer === composer ? batch.add(write) : 'full';
       if (answer === 'full') break;

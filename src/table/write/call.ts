@@ -2,6 +2,7 @@ import type { Composer, QueuedWrite } from '../../kafka/log.ts';
 import type { BitacoraError } from '../../runtime/errors.ts';
 import type { KeyCopy, StoredValue } from '../../store/store.ts';
 import type { Operation, OperationKeys, Outcome, WrittenRecord } from './operation.ts';
+import type { ShownTicket } from './tickets.ts';
 
 /** Room for the lengths, deltas and headers of a record. */
 const frameBytes = 64;
@@ -15,7 +16,10 @@ export class Call {
   readonly keys: readonly Buffer[];
   /** About the size of the arguments. */
   readonly bytes: number;
-  readonly deadlineMs: number;
+  /** By the monotonic clock. A ticket may shorten it. */
+  deadlineMs: number;
+  /** The ticket of a forwarded call, as in `OwnerCall`. undefined: the call needs none. */
+  ticket: ShownTicket | null | undefined;
   /** See `KeyWrite`. */
   readonly beatsMs: number | undefined;
   readonly author: string | undefined;

@@ -1,13 +1,15 @@
 import type { Clock } from '../../runtime/clock.ts';
-import { BitacoraError, outcomeUnknown } from '../../runtime/errors.ts';
+import { BitacoraError } from '../../runtime/errors.ts';
 import type { CallOutcome, Peer } from '../peers.ts';
 import type { Call } from './call.ts';
+import { NewTicket, NoOutcome, type Tickets } from './tickets.ts';
 
 export interface ForwardingOptions {
   /** As `topicName` writes it; undefined while the node opens the topic again. */
   readonly topic: () => string | undefined;
   /** Whether the peer can still own the partition. */
   readonly isCandidate: (peer: Peer, partition: number) => boolean;
+  readonly tickets: Tickets;
   readonly clock: Clock;
 }
 
@@ -50,7 +52,7 @@ export class Forwarding {
   }
 
   async #sendAll(route: string, peer: Peer, partition: number): Promise<void> {
-    const { isCandidate, clock } = this.#options;
+    const { tickets, clock } = this.#options;
     for (const waiting = this.#routes.get(route)!; waiting.length > 0; ) {
       const nowMs = clock.monotonicMs();
       const sent: Waiting[] = [];
@@ -59,24 +61,46 @@ export class Forwarding {
         else each.settle(tooLate());
       }
       if (sent.length === 0) continue;
-      const timeoutMs = Math.ceil(Math.max(...sent.map(({ call }) => call.deadlineMs)) - nowMs);
-      const calls = sent.map(({ call }) => ({ name: call.operation.name, args: call.args, author: call.author }));
-      const topic = this.#options.topic();
-      const isThere = topic !== undefined && isCandidate(peer, partition);
-      const outcomes = isThere ? await peer.write({ topic, partition, calls, timeoutMs }) : 'unsent';
-      for (const [i, { settle }] of sent.entries()) {
-        settle(outcomes === 'unsent' ? outcomes : (outcomes[i] ?? outcomeUnknown()));
+      const outcomes = await this.#request(peer, partition, sent, nowMs);
+      const changed = outcomes.find(isOwnerChanged);
+      const again: Waiting[] = [];
+      for (const [i, each] of sent.entries()) {
+        const outcome = outcomes[i]!;
+        if (outcome instanceof NewTicket) again.push(each);
+        else each.settle(outcome);
       }
+      const newest = outcomes.findLast((outcome) => outcome instanceof NewTicket);
+      if (newest !== undefined) tickets.keep(partition, peer.id, newest.ticket);
+      waiting.unshift(...again);
       // Some calls are going to be tried again, and those that wait must not overtake them.
-      const changed = outcomes === 'unsent' ? undefined : outcomes.find(isOwnerChanged);
       if (changed !== undefined) for (const { settle } of waiting.splice(0)) settle(changed);
     }
     this.#routes.delete(route);
   }
+
+  /** Returns an outcome for each call. A client that gets an unknown one may write again, so the ticket is revoked first. */
+  async #request(
+    peer: Peer,
+    partition: number,
+    sent: readonly Waiting[],
+    nowMs: number,
+  ): Promise<readonly (CallOutcome | 'unsent')[]> {
+    const { isCandidate, tickets } = this.#options;
+    const topic = this.#options.topic();
+    if (topic === undefined || !isCandidate(peer, partition)) return sent.map(() => 'unsent');
+    const deadlineMs = Math.max(...sent.map(({ call }) => call.deadlineMs));
+    const calls = sent.map(({ call }) => ({ name: call.operation.name, args: call.args, author: call.author }));
+    const ticket = tickets.show(partition, peer.id, deadlineMs);
+    const told = await peer.write({ topic, partition, calls, ticket, timeoutMs: Math.ceil(deadlineMs - nowMs) });
+    const outcomes = sent.map((_, i) => (told === 'unsent' ? told : (told[i] ?? new NoOutcome())));
+    if (ticket !== null && outcomes.some((outcome) => outcome instanceof NoOutcome))
+      await tickets.revoke(partition, ticket, deadlineMs);
+    return outcomes;
+  }
 }
 
-function isOwnerChanged(outcome: CallOutcome): boolean {
-  return outcome instanceof BitacoraError && outcome.code === 'owner_changed';
+function isOwnerChanged(outcome: CallOutcome | 'unsent'): boolean {
+  return outcome instanceof BitacoraError && outcome.code === 'owner_changed' && !(outcome instanceof NewTicket);
 }
 
 function takeRequest(waiting: Waiting[]): Waiting[] {
@@ -90,6 +114,7 @@ function takeRequest(waiting: Waiting[]): Waiting[] {
 }
 
 export function tooLate(): BitacoraError {
-  const detail = 'Too many writes are waiting for the node that writes to this partition. Nothing was written.';
+  const detail =
+    'The node that writes to this partition is too slow, or too many writes are waiting for it. Nothing was written. Try again later.';
   return new BitacoraError('overloaded', detail);
 }

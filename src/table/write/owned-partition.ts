@@ -27,11 +27,13 @@ export class OwnedPartition implements Composer<Job> {
   }
 
   /**
-   * Takes the partition over if necessary. Rejects with `owner_changed` if another node has just done so, with what the operation throws, with
+   * Takes the partition over if necessary. Rejects with `owner_changed` if another node has just done so, with a `NewTicket`, with what the operation throws, with
    * `condition_unconfirmed` if another producer has written a key at the same moment, and otherwise as `Log.append`.
    */
   run(call: Call, known: Pick<Job, 'terms' | 'elsewhere'>): Promise<Outcome> {
     const { log, partition } = this.#options;
+    const newTicket = this.#tenure?.admit(call);
+    if (newTicket !== undefined) return Promise.reject(newTicket);
     return new Promise((resolve, reject) => log.submit(partition, new Job(this, call, known, resolve, reject)));
   }
 
@@ -44,6 +46,10 @@ export class OwnedPartition implements Composer<Job> {
 
   begin(room: BatchRoom): OperationBatch {
     return new OperationBatch(this.#options, this.#tenure!, room);
+  }
+
+  refusalOf({ call }: Job): BitacoraError | undefined {
+    return this.#tenure!.checkTicket(call);
   }
 
   async #prepare(waiting: readonly QueuedWrite[]): Promise<void> {

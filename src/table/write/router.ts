@@ -2,7 +2,7 @@ import { blameQuota } from '../../kafka/log.ts';
 import { pause, withDeadline } from '../../runtime/clock.ts';
 import { BitacoraError, type ErrorCode, ownerChanged } from '../../runtime/errors.ts';
 import type { Homes } from '../homes.ts';
-import { type Peer, type Peers, topicName } from '../peers.ts';
+import { type OwnerCall, type Peer, type Peers, topicName } from '../peers.ts';
 import { notCaughtUp } from '../read/lookup.ts';
 import type { Holders } from '../shard/holders.ts';
 import type { Call, Job } from './call.ts';
@@ -12,6 +12,7 @@ import { type OldOwner, runForOldOwner, suitsOldOwner } from './old-owners.ts';
 import type { Outcome } from './operation.ts';
 import type { OperationBatchOptions } from './operation-batch.ts';
 import { OwnedPartition } from './owned-partition.ts';
+import { Tickets } from './tickets.ts';
 
 export interface RouterOptions extends Omit<OperationBatchOptions, 'partition'> {
   readonly homes: Homes;
@@ -55,6 +56,7 @@ export class Router {
     this.#forwarding = new Forwarding({
       topic: () => replica.topic && topicName(replica.topic),
       isCandidate: (peer, partition) => this.candidates(partition).includes(peer),
+      tickets: new Tickets(options),
       clock,
     });
   }
@@ -82,7 +84,8 @@ export class Router {
   }
 
   /** Runs a call that another node has forwarded to this one as the owner of the partition. */
-  async runForwarded(call: Call, partition: number): Promise<Outcome> {
+  async runForwarded(call: Call, { partition, ticket }: OwnerCall): Promise<Outcome> {
+    call.ticket = ticket;
     if (this.isRetiring)
       throw new BitacoraError('shutting_down', 'The node is shutting down. Another one has to write.');
     try {

@@ -4,7 +4,9 @@ import type { Clock } from '../../runtime/clock.ts';
 import { BitacoraError, ownerChanged } from '../../runtime/errors.ts';
 import type { Replica } from '../replica/replica.ts';
 import type { Agreement } from './agreement.ts';
+import type { Call } from './call.ts';
 import { RecordHeaders } from './record-headers.ts';
+import { isSameEpoch, isStale, NewTicket } from './tickets.ts';
 
 export interface TenureOptions {
   readonly partition: number;
@@ -81,6 +83,22 @@ export class Tenure implements BatchSender {
     return replica.position(partition) >= this.end && replica.hasCaughtUp;
   }
 
+  /** Gives a call the deadline of its ticket. Returns a new ticket if the call has to come again, so that it need not queue for that. */
+  admit(call: Call): NewTicket | undefined {
+    const { ticket } = call;
+    if (ticket === undefined) return undefined;
+    if (ticket === null || !isSameEpoch(ticket, this.#epoch)) return this.isUsable ? this.#newTicket() : undefined;
+    if (isStale(ticket, call.deadlineMs, this.#options.clock.monotonicMs())) return this.#newTicket();
+    call.deadlineMs = Math.min(call.deadlineMs, ticket.deadlineMs);
+    return undefined;
+  }
+
+  /** Returns a new ticket if the call needs one and has none of this epoch. */
+  checkTicket({ ticket }: Call): NewTicket | undefined {
+    const isValid = ticket === undefined || (ticket !== null && isSameEpoch(ticket, this.#epoch));
+    return isValid ? undefined : this.#newTicket();
+  }
+
   /** Makes sure that no other node has taken over, if that was not shown just now. Rejects with `owner_changed`. */
   renew(): Promise<void> | undefined {
     return this.#epoch.renew?.()?.catch((error: unknown) => {
@@ -100,6 +118,11 @@ export class Tenure implements BatchSender {
   forget(): void {
     this.#hasEnded = true;
     this.#epoch.forget();
+  }
+
+  #newTicket(): NewTicket {
+    const { producerId, producerEpoch } = this.#epoch;
+    return new NewTicket({ producerId, producerEpoch, issuedAtMs: Math.floor(this.#options.clock.monotonicMs()) });
   }
 
   get #ageMs(): number {

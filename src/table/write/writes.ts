@@ -390,7 +390,7 @@ export class Writes {
       // Clients with the right to write can send this request too, so it is checked like any write.
       for (const key of call.keys) checkWrittenKey(key);
       if (call.operation === writeOperation) checkGroup(call.args, this.#options);
-      return this.#router.runForwarded(call, request.partition);
+      return this.#router.runForwarded(call, request);
     };
     return Promise.all(calls.map((call) => errorAsAnswer(() => run(call))));
   }

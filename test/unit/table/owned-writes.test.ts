@@ -184,7 +184,7 @@ describe('conditional writes', () => {
   it('are unknown if the owner does not answer', async () => {
     await start(2);
     const [first, second] = nodes as [OwnerNode, OwnerNode];
-    await put(first, 'a', '1', 'absent');
+    await put(second, 'a', '1', 'absent');
     first.reach = 'mute';
     expect(await outcome(put(second, 'b', '1', 'absent'))).to.equal('write_outcome_unknown');
     expect(valueAt(first, 'b')).to.equal('1');
@@ -391,8 +391,8 @@ describe('conditional writes', () => {
     const endMs = clock.monotonicMs() + writeTimeoutMs;
     await until(() => clock.monotonicMs() > endMs);
     release();
-    expect([await early, await late]).to.deep.equal(['written', 'overloaded']);
-    expect(valueAt(first, 'b')).to.equal(undefined);
+    expect([await early, await late]).to.deep.equal(['overloaded', 'overloaded']);
+    expect([valueAt(first, 'a'), valueAt(first, 'b')]).to.deep.equal(['1', undefined]);
   });
 
   it('agree on the homes of keys by the topic as it is, not as it was when it was opened again', async () => {
