@@ -365,6 +365,44 @@ describe(`three nodes over three brokers, FAULT_SEED=${seed} (${variant.name})`,
     }
   };
   survives('owners of partitions that freeze', freezeNodes, { conditional: true });
+
+  /** Freezes nodes while the clients write through the others. */
+  async function freeze(places: readonly number[], freezeMs: number, { stage, workload }: Run): Promise<void> {
+    for (const place of places) {
+      stage.nodes[place]!.pause();
+      workload.avoided.add(place);
+    }
+    await sleep(freezeMs);
+    for (const place of places) stage.nodes[place]!.resume();
+    workload.avoided.clear();
+    await workload.isServed();
+  }
+
+  const writeTimeoutMs = 6_000;
+  /** Nodes of earlier releases do not keep the order of writes that time out. */
+  const inOrder = { conditional: true, release: undefined, environment: { WRITE_TIMEOUT_MS: String(writeTimeoutMs) } };
+  const freezeEachNode: Fault = async (run) => {
+    for (const place of run.stage.nodes.keys()) await freeze([place], writeTimeoutMs + 2_000, run);
+  };
+  keepsPromises(
+    'nodes that freeze with forwarded writes, for less and for more than the write timeout',
+    async (stage, random) => {
+      // This false condition gives the table owners. Most partitions then get their first one while it is frozen.
+      const first = await stage.nodes[0]!.fetch('/rpc?key=none&value=v', {
+        method: 'PUT',
+        headers: { 'if-match': '*' },
+      });
+      expect(first.status, await first.text()).to.equal(412);
+      const run = { stage, workload: stage.startWorkload(), random };
+      await freeze([1, 2], writeTimeoutMs - 1_000, run);
+      for (const place of stage.nodes.keys()) await freeze([place], 2_500 + random.below(3_000), run);
+      await freezeEachNode(run);
+      return finish(run.workload);
+    },
+    inOrder,
+  );
+  finds('runs-late-writes', freezeEachNode, /a write took effect after a later one/, inOrder);
+
   survives('nodes that take partitions from each other', async () => {}, {
     program: changedProgram('steered-competing-owners'),
     conditional: true,

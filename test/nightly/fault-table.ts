@@ -134,6 +134,13 @@ export const faultTable: readonly FaultRow[] = [
     },
   },
   {
+    fault: 'A node freezes with writes that others have forwarded to it',
+    shownBy: {
+      [cluster]: ['nodes that freeze with forwarded writes'],
+      'test/unit/table/frozen-owner.test.ts': ['forwarded to a node that stands still'],
+    },
+  },
+  {
     fault: 'Brokers or nodes fail under Redis transactions and scripts',
     shownBy: { 'test/nightly/redis-faults.test.ts': ['hold while'] },
   },

@@ -1,4 +1,4 @@
-import { type Answered, isAnswered, isCounter, type Operation } from './history.ts';
+import { type Answered, isAnswered, isCounter, isWrite, type Operation } from './history.ts';
 
 /** A record as a client other than ours has read it. */
 export interface LogRecord {
@@ -23,6 +23,8 @@ export interface Evidence {
   /** The whole topic, in order of offsets in each partition. Compaction may have removed records. */
   readonly log: readonly LogRecord[];
   readonly nodes: readonly NodeState[];
+  /** Whether all writes went through owners with tickets, so that those with a 504 keep their order too. */
+  readonly hasTickets?: boolean;
 }
 
 interface Version {
@@ -33,13 +35,15 @@ interface Version {
 const examplesMax = 3;
 
 /** What was promised to clients and not kept: one line for each promise, with examples. */
-export function brokenPromises({ history, log, nodes }: Evidence): string[] {
+export function brokenPromises({ history, log, nodes, hasTickets = false }: Evidence): string[] {
   const breaches = new Breaches();
   const versions = new Versions(log);
   const others = log.filter((record) => !isCounter(record.key) && !versions.isCleanUp(record));
   checkWrites(history, others, breaches);
   checkCounters(history, log, breaches);
   const answered = history.filter(isAnswered);
+  const ordered = history.filter(({ outcome, isTimedOut }) => outcome === 'ok' || (hasTickets && isTimedOut));
+  checkOrder(ordered, others, breaches);
   for (const operation of answered) {
     const { offset } = operation.answer;
     if (offset === undefined || versions.confirm(operation, offset)) continue;
@@ -83,6 +87,24 @@ function checkWrites(history: readonly Operation[], log: readonly LogRecord[], b
     else if (put.outcome === 'failed') breaches.add('a write that failed is in the log', put);
     if (found.has(value)) breaches.add('a write is in the log twice', record);
     found.add(value);
+  }
+}
+
+/** No put lies in the log behind an acknowledged write of its key that was called after its response. */
+function checkOrder(history: readonly Operation[], log: readonly LogRecord[], breaches: Breaches): void {
+  const records = new Map(log.map((record) => [record.value, record]));
+  const acknowledged = new Map<string, Answered[]>();
+  for (const write of history.filter(isAnswered).filter(isWrite)) {
+    const place = `${write.answer.partition}:${write.key}`;
+    if (acknowledged.get(place)?.push(write) === undefined) acknowledged.set(place, [write]);
+  }
+  for (const put of history) {
+    const record = put.kind === 'put' ? records.get(put.value!) : undefined;
+    if (record === undefined) continue;
+    const later = acknowledged
+      .get(`${record.partition}:${put.key}`)
+      ?.find(({ calledUs, answer }) => calledUs > put.returnedUs && answer.offset! < record.offset);
+    if (later !== undefined) breaches.add('a write took effect after a later one', { put, later, record });
   }
 }
 

@@ -19,6 +19,8 @@ export interface Operation {
   readonly returnedUs: number;
   /** A write that failed did not happen. One that is unknown may have taken effect, or may still do so. */
   readonly outcome: 'ok' | 'failed' | 'unknown';
+  /** The node responded with 504. An outcome is also unknown if there was no response. */
+  readonly isTimedOut?: boolean;
   /** The response, where the outcome is ok. */
   readonly answer: Answer | undefined;
 }

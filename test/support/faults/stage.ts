@@ -106,7 +106,7 @@ export class Stage {
     const nodes = this.nodes.slice(0, nodeCount);
     const number = this.#workloads.length + 1;
     const workload = new Workload({
-      conditional: this.#options.conditional ?? this.#options.seed % 2 === 1,
+      conditional: this.#isConditional,
       nodes,
       ...options,
       partitions: this.#partitions,
@@ -183,13 +183,18 @@ export class Stage {
     await Promise.allSettled([...stopped, ...this.nodes.map((node) => node.kill())]);
   }
 
+  get #isConditional(): boolean {
+    return this.#options.conditional ?? this.#options.seed % 2 === 1;
+  }
+
   async #check(history: readonly Operation[]): Promise<{ broken: string[]; log: LogRecord[] }> {
     const nodes = await Promise.all(this.nodes.map(stateOf));
     const records = await this.#readLog();
     const log = records.filter(({ key }) => !key.startsWith('\0bitacora/'));
+    const hasTickets = (this.#options.isSharded || this.#isConditional) && this.#options.release === undefined;
     const broken = [
       ...this.broken,
-      ...brokenPromises({ history, log, nodes }),
+      ...brokenPromises({ history, log, nodes, hasTickets }),
       ...(await notLinearizable([...history, ...lastReads(history, nodes[0]!)])),
     ];
     if (log.length < records.length && this.#options.release === undefined) {

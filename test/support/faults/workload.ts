@@ -49,7 +49,7 @@ const consistencies = ['linearizable', 'linearizable', 'session', 'local'] as co
 
 /**
  * Many clients that read and write through several nodes, each with a session of its own, and the history of it. What each client
- * asks for, and of which node, follows from the seed.
+ * asks for, and of which node, follows from the seed, until a write of it times out.
  */
 export class Workload {
   readonly #options: WorkloadOptions;
@@ -122,13 +122,18 @@ export class Workload {
   }
 
   async #run(client: number): Promise<void> {
-    const { partitions, seed } = this.#options;
+    const { partitions, seed, name } = this.#options;
     const random = new Random(seed * clientCount + client);
     const agent = new Agent({ keepAlive: true });
     /** The highest position that the client has seen of each partition. */
     const session = Array<number>(partitions).fill(0);
+    /** The client writes these keys again, as the docs advise after a 504. */
+    let unsure: string[] = [];
     for (let step = 0; !this.#isStopping; step += 1) {
-      const plans = this.#plan(random, client, step);
+      const again = unsure.map((key, i): Plan => {
+        return { kind: 'put', node: this.#pickNode(random), key, value: `${name}-${client}-${step}-again-${i}` };
+      });
+      const plans = again.length > 0 ? again : this.#plan(random, client, step);
       const pauseMs = random.below(pauseMsMax);
       const done = await Promise.all(
         plans.map(async (plan) => {
@@ -139,6 +144,7 @@ export class Workload {
           return this.#carryOut(first, client, session, agent);
         }),
       );
+      unsure = done.filter(({ kind, isTimedOut }) => kind === 'put' && isTimedOut).map(({ key }) => key);
       await sleep(done.every(({ outcome }) => outcome === 'ok') ? pauseMs : Math.max(pauseMs, pauseAfterFailureMs));
     }
     agent.destroy();
@@ -202,6 +208,7 @@ export class Workload {
       ...plan,
       expected,
       isRefused: status === 412,
+      isTimedOut: status === 504,
       value,
       client,
       calledUs,

@@ -70,6 +70,22 @@ describe('the checker of fault runs', () => {
     expect(check(history, [record(0, 'b'), record(1, 'c')])).to.include(acknowledged);
   });
 
+  it('finds a write that took effect after a later one, unless nothing was promised for it', () => {
+    const overtaken = 'a write took effect after a later one';
+    const log = [record(0, 'newer'), record(1, 'older')];
+    const checkWithTickets = (history: Operation[], records = log) =>
+      brokenPromises({ history, log: records, nodes: [], hasTickets: true }).join('\n');
+    const older = { ...lost('put', 'unknown', 'older'), isTimedOut: true };
+    const newer = put('newer', 0);
+    expect(checkWithTickets([older, newer])).to.include(overtaken);
+    expect(checkWithTickets([older, remove(0)], [record(0, null), record(1, 'older')])).to.include(overtaken);
+    expect(check([put('older', 1), put('newer', 0)], log)).to.include(overtaken);
+    expect(check([older, newer], log)).to.equal('');
+    expect(checkWithTickets([{ ...older, isTimedOut: false }, newer])).to.equal('');
+    expect(checkWithTickets([{ ...older, returnedUs: newer.returnedUs }, newer])).to.equal('');
+    expect(checkWithTickets([older, put('newer', 1)], [record(0, 'older'), record(1, 'newer')])).to.equal('');
+  });
+
   it('finds writes in the log that failed, that are there twice, and that nobody sent', () => {
     expect(check([lost('put', 'failed', 'a')], [record(0, 'a')])).to.include('a write that failed is in the log');
     expect(check([put('a', 0)], [record(0, 'a'), record(1, 'a')])).to.include('a write is in the log twice');
