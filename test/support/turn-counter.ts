@@ -8,6 +8,7 @@ export class TurnCounter {
   #stepsOfTurn = 0;
   #skippedMs = 0;
   readonly #stepMs: number;
+  readonly #restores: (() => void)[] = [];
 
   constructor(stepMs = turnMs) {
     this.#stepMs = stepMs;
@@ -27,16 +28,21 @@ export class TurnCounter {
     this.most = Math.max(this.most, this.#stepsOfTurn);
   }
 
-  /** Makes each later call of the method a step. */
+  /** Makes each later call of the method a step, until `stop`. The object may be a prototype. */
   count<Name extends string>(object: Partial<Record<Name, (...args: never[]) => unknown>>, name: Name): void {
-    const method = object[name]!.bind(object);
-    object[name] = (...args) => {
-      this.step();
-      return method(...args);
+    const method = object[name]!;
+    const step = (): void => this.step();
+    object[name] = function (this: unknown, ...args) {
+      step();
+      return method.apply(this, args);
     };
+    this.#restores.unshift(() => {
+      object[name] = method;
+    });
   }
 
   stop(): void {
+    for (const restore of this.#restores.splice(0)) restore();
     Reflect.deleteProperty(performance, 'now');
   }
 }

@@ -10,6 +10,7 @@ import type { BrokerAccess, Login } from '../security/broker-access.ts';
 import { apiName } from '../security/rights.ts';
 import type { Faults } from './faults.ts';
 import type { ConnectionState, Handler, Listener, RequestContext, ResponseHints } from './handler.ts';
+import { decodeInTurns, encodedInTurns } from './large-messages.ts';
 import type { RequestHolder, RequestMemory } from './request-memory.ts';
 
 export interface ServerParts {
@@ -58,6 +59,9 @@ const smallAnswerBytes = 1_024;
 /** Slows down password guessing. Same as Kafka's `connection.failed.authentication.delay.ms`. */
 const failedLoginDelayMs = 100;
 
+/** A longer request may have so many parts that it is read, and its response written, in several turns. */
+const oneTurnBytesMax = 64 * 1024;
+const fetchKey = 1;
 const apiVersionsKey = 18;
 const saslHandshakeKey = 17;
 const saslAuthenticateKey = 36;
@@ -186,7 +190,11 @@ export class Connection implements RequestHolder {
       throw new WireError(`${request.name} has ${frame.length} bytes; up to ${smallRequestBytesMax} are allowed`);
     }
     if (!includesVersion(request.versions, version)) return this.#answerUnknownVersion(header, handler);
-    const body = request.decode(frame.subarray(header.bodyStart), version);
+    // Nobody would get the records, and they would take the memory that other fetches need.
+    if (header.apiKey === fetchKey && this.#ended.signal.aborted) return undefined;
+    const isLarge = frame.length > oneTurnBytesMax;
+    const bytes = frame.subarray(header.bodyStart);
+    const body = isLarge ? await decodeInTurns(request, bytes, version) : request.decode(bytes, version);
     let answer: unknown;
     try {
       answer = await handler.handle(this.#context(header, frame.length, apiName(request)), body);
@@ -201,7 +209,8 @@ export class Connection implements RequestHolder {
     if (answer === undefined) return undefined;
     const { expectedBytes = smallAnswerBytes, release } = answer as ResponseHints;
     try {
-      return { parts: writeResponse(response, answer, { version, correlationId, expectedBytes }), release };
+      const message = isLarge ? await encodedInTurns(response, answer, version) : response;
+      return { parts: writeResponse(message, answer, { version, correlationId, expectedBytes }), release };
     } catch (error) {
       release?.();
       throw error;

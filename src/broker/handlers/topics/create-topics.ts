@@ -42,9 +42,12 @@ export function createTopics({ topics, faults, defaultPartitions }: Parts) {
     async handle({ access }, { topics: wanted, validateOnly }) {
       const seen = new Set<string>();
       const twice = new Set<string>();
-      for (const { name } of wanted) (seen.has(name) ? twice : seen).add(name);
-      const created = [];
       const rest = paced();
+      for (const { name } of wanted) {
+        await rest();
+        (seen.has(name) ? twice : seen).add(name);
+      }
+      const created = [];
       for (const each of wanted) {
         await rest();
         const part = await faults.part('Creating a topic', () =>

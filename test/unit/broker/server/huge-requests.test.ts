@@ -4,16 +4,22 @@ import { join } from 'node:path';
 import { expect } from 'chai';
 import { Broker } from '../../../../src/broker/broker.ts';
 import { embeddedBroker } from '../../../../src/broker/config.ts';
+import { Faults } from '../../../../src/broker/server/faults.ts';
 import { createTopicsApi } from '../../../../src/kafka/protocol/messages/create-topics.ts';
 import { fetchApi } from '../../../../src/kafka/protocol/messages/fetch.ts';
 import { listOffsetsApi } from '../../../../src/kafka/protocol/messages/list-offsets.ts';
 import { produceApi } from '../../../../src/kafka/protocol/messages/produce.ts';
 import { writeBatch } from '../../../../src/kafka/protocol/record-batch.ts';
+import { WireReader, WireWriter } from '../../../../src/kafka/protocol/wire.ts';
 import { systemClock } from '../../../../src/runtime/clock.ts';
 import { createLogger } from '../../../../src/runtime/logger.ts';
 import { Metrics } from '../../../../src/runtime/metrics.ts';
+import { turnMs } from '../../../../src/runtime/turns.ts';
 import { withstands } from '../../../support/attack.ts';
-import { requestFrame, WireClient } from '../../../support/broker/wire-client.ts';
+import { requestFrame, WireClient, withLength } from '../../../support/broker/wire-client.ts';
+import { checksLimits } from '../../../support/limits.ts';
+import { TurnCounter } from '../../../support/turn-counter.ts';
+import { until } from '../../../support/until.ts';
 
 const many = 30_000;
 const partitions = Array.from({ length: many }, (_, partition) => ({ partition, partitionIndex: partition }));
@@ -70,13 +76,51 @@ describe('a request of many small parts', () => {
   });
 
   for (const [name, frame] of Object.entries(attacks)) {
-    it(`does not hold up other clients (${name}, ${Math.round(frame.length / 1024)} KB) [limits]`, async () => {
-      await withstands(async () => {
-        client.send(frame);
-        expect(await client.next(50_000)).not.to.equal(undefined);
-      });
+    const send = async (): Promise<void> => {
+      client.send(frame);
+      expect(await client.next(50_000)).not.to.equal(undefined);
+    };
+
+    if (checksLimits)
+      it(`does not hold up other clients (${name}, ${Math.round(frame.length / 1024)} KB) [limits]`, () =>
+        withstands(send));
+
+    it(`is read, handled and answered a few parts in each turn (${name})`, async () => {
+      const stepsPerTurn = 500;
+      const turns = new TurnCounter(turnMs / stepsPerTurn);
+      turns.count(WireReader.prototype, 'int32');
+      turns.count(Faults.prototype, 'part');
+      turns.count(WireWriter.prototype, 'int16');
+      await send().finally(() => turns.stop());
+      expect(turns.steps).to.be.at.least(3 * many);
+      expect(turns.most).to.be.below(4 * stepsPerTurn);
     });
   }
+
+  it('is not handled if it is a fetch, and its client has gone', async () => {
+    const configs = { numPartitions: 1, replicationFactor: 1, assignments: [], configs: [] };
+    const create = (name: string) => ({ topics: [{ name, ...configs }], timeoutMs: 1_000 });
+    await client.ask(createTopicsApi, create('quiet'), { version: 2 });
+    const topics = [{ topic: 'quiet', partitions: [{ partition: 0, fetchOffset: 0, partitionMaxBytes: 1 }] }];
+    const waiting = requestFrame(fetchApi.request, { maxWaitMs: 30_000, minBytes: 1, topics }, { version: 4 });
+    const last = requestFrame(createTopicsApi.request, create('last'), { version: 2 });
+    const leaving = await WireClient.dial(broker.listeners[0]!.advertisedPort);
+    const turns = new TurnCounter(0);
+    turns.count(Faults.prototype, 'part');
+    let asked = 0;
+    try {
+      leaving.socket.end(Buffer.concat([...Array.from({ length: 20 }, () => waiting), last].map(withLength)));
+      await until(async () => {
+        asked += 1;
+        const { topics } = await client.ask(createTopicsApi, { ...create('last'), validateOnly: true }, { version: 2 });
+        return topics[0]!.errorCode !== 0;
+      });
+    } finally {
+      turns.stop();
+    }
+    // The first fetch looks before and after its wait, and one topic is created.
+    expect(turns.steps - asked).to.equal(3);
+  });
 
   it('is served if it has an end, though many come at once, and up to the largest message that a topic allows', async () => {
     const configs = [{ name: 'max.message.bytes', value: '40000000' }];

@@ -1,14 +1,17 @@
 import { subscribe, unsubscribe } from 'node:diagnostics_channel';
 import { once } from 'node:events';
-import { createServer } from 'node:http';
+import { createServer, ServerResponse } from 'node:http';
 import { type AddressInfo, connect, type Socket } from 'node:net';
 import { expect } from 'chai';
 import { systemClock } from '../../../../src/runtime/clock.ts';
+import { turnMs } from '../../../../src/runtime/turns.ts';
 import { RequestTurns } from '../../../../src/server/http/request-turns.ts';
 import { withstands } from '../../../support/attack.ts';
 import { ask } from '../../../support/http-client.ts';
 import { startReadyNode, type TestNode } from '../../../support/http-node.ts';
 import { HttpSocket } from '../../../support/http-socket.ts';
+import { checksLimits } from '../../../support/limits.ts';
+import { TurnCounter } from '../../../support/turn-counter.ts';
 import { until } from '../../../support/until.ts';
 
 const valueBytes = 1024 * 1024;
@@ -23,20 +26,36 @@ describe('pipelined requests', () => {
   after(() => node.stop());
 
   for (const method of ['GET', 'HEAD']) {
-    it(`do not hold up other clients, whatever they cost (${method}) [limits]`, async () => {
-      await withstands(async () => {
-        const socket = connect({ host: '127.0.0.1', port: node.port });
-        const request = get('/rpc?key=large').replace('GET', method);
-        socket.write(request.repeat(Math.floor(64_000 / request.length)));
-        socket.resume();
-        const bytes = method === 'GET' ? 16 * valueBytes : 4_000;
-        await until(() => socket.bytesRead > bytes);
-        for (let i = 0; i < 5; i += 1) await ask(node, 'GET', '/health/live');
-        socket.destroy();
-        await once(socket, 'close');
+    if (checksLimits)
+      it(`do not hold up other clients, whatever they cost (${method}) [limits]`, async () => {
+        await withstands(async () => {
+          const socket = connect({ host: '127.0.0.1', port: node.port });
+          const request = get('/rpc?key=large').replace('GET', method);
+          socket.write(request.repeat(Math.floor(64_000 / request.length)));
+          socket.resume();
+          const bytes = method === 'GET' ? 16 * valueBytes : 4_000;
+          await until(() => socket.bytesRead > bytes);
+          for (let i = 0; i < 5; i += 1) await ask(node, 'GET', '/health/live');
+          socket.destroy();
+          await once(socket, 'close');
+        });
       });
-    });
   }
+
+  it('give other clients a turn once they have filled one', async () => {
+    const [requests, stepsPerTurn] = [200, 10];
+    const socket = await HttpSocket.open(node);
+    const turns = new TurnCounter(turnMs / stepsPerTurn);
+    turns.count(ServerResponse.prototype, 'end');
+    try {
+      socket.send(get('/health/live').repeat(requests));
+      await until(() => turns.steps === requests);
+    } finally {
+      turns.stop();
+      socket.destroy();
+    }
+    expect(turns.most).to.be.below(3 * stepsPerTurn);
+  });
 
   it('become objects a few hundred at a time, although thousands arrive at once', async () => {
     let parsed = 0;
