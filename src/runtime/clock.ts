@@ -9,6 +9,16 @@ export interface Clock {
    * process alive.
    */
   after(delayMs: number, callback: () => void): () => void;
+  /**
+   * Adds `units` to the work done so far, and returns all work as milliseconds. A unit is the work on one byte of a row. Tests count work,
+   * so that a busy machine changes no query's path. Absent: work is measured by `monotonicMs`.
+   */
+  workMs?(units: number): number;
+}
+
+/** Reads the clock by which slices and pages end, after `units` more work. */
+export function workMs(clock: Clock, units = 0): number {
+  return clock.workMs === undefined ? clock.monotonicMs() : clock.workMs(units);
 }
 
 export const systemClock: Clock = {

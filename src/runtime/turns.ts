@@ -1,3 +1,5 @@
+import { type Clock, systemClock, workMs } from './clock.ts';
+
 const waiting: (() => void)[] = [];
 
 /**
@@ -25,13 +27,35 @@ function giveTurn(): void {
 /** How long one task may keep the event loop from others. */
 export const turnMs = 5;
 
-/** For a loop over what others have sent: await the function in each round, and long work gives others a turn in between. */
-export function paced(): () => Promise<void> | undefined {
-  let sinceMs = performance.now();
+/** The work of a step that has no size in bytes, such as one round of a loop. */
+export const stepUnits = 1_024;
+
+/** The work that fits into one slice, which begins now. See `Clock.workMs`. */
+export class WorkBudget {
+  readonly #clock: Clock;
+  readonly #endMs: number;
+
+  constructor(clock: Clock, sliceMs = turnMs) {
+    this.#clock = clock;
+    this.#endMs = workMs(clock) + sliceMs;
+  }
+
+  /** Counts work that was done, and returns whether the slice goes on. */
+  spend(units: number): boolean {
+    return workMs(this.#clock, units) < this.#endMs;
+  }
+}
+
+/**
+ * For a loop over what others have sent: await the function in each round, and long work gives others a turn in between. Pass the node's
+ * clock if a turn changes more than the order of work.
+ */
+export function paced(clock = systemClock): () => Promise<void> | undefined {
+  let budget = new WorkBudget(clock);
   return () => {
-    if (performance.now() - sinceMs < turnMs) return undefined;
+    if (budget.spend(stepUnits)) return undefined;
     return nextTurn().then(() => {
-      sinceMs = performance.now();
+      budget = new WorkBudget(clock);
     });
   };
 }

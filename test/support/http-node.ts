@@ -14,6 +14,7 @@ import { openTable } from '../../src/table/open-table.ts';
 import type { MissLookupPolicy } from '../../src/table/read/lookup.ts';
 import { MemoryBudget } from '../../src/table/replica/memory-budget.ts';
 import type { Table } from '../../src/table/table.ts';
+import { countedWork } from './counted-work.ts';
 import { MemoryLog } from './memory-log.ts';
 import { self, staticPeers } from './peers.ts';
 import { until } from './until.ts';
@@ -73,9 +74,10 @@ export class HeldLog extends MemoryLog {
   }
 }
 
-/** The wall clock stands where a test puts it; time-outs go by the real one. */
+/** The wall clock stands where a test puts it; time-outs go by the real one, and work is counted. */
 export class SetClock implements Clock {
   wallMs = 1_700_000_000_000;
+  workMs = countedWork();
   nowMs(): number {
     return this.wallMs;
   }

@@ -30,5 +30,6 @@ export async function startSlowNode(
     nowMs += node.stepMs;
     return nowMs;
   };
+  node.clock.workMs = node.clock.monotonicMs;
   return node;
 }

@@ -50,7 +50,7 @@ function* cut(
   inclusion?: Inclusion,
 ): Steps<QueryPage> {
   const { format } = table;
-  const pace = paced();
+  const pace = paced(table.clock);
   const entries: Match[] = [];
   let { after } = result;
   let length = 0;

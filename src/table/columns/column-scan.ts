@@ -12,7 +12,8 @@ export interface Taker {
   take(block: Block): number;
   /** Is told how many rows of a block are done with. */
   passed(rows: number): void;
-  hasTime(): boolean;
+  /** See `WorkBudget`. */
+  spend(units: number): boolean;
   nowMs(): number;
 }
 
@@ -20,6 +21,8 @@ export interface Taker {
 const blockBytesMax = 256 * 1024;
 /** Each of these takes a byte for each entry of a dictionary. Further searches judge entries one by one. */
 const searchesMax = 16;
+/** The work on one block of cells. */
+const blockUnits = 8 * pageRows;
 /** A prime above all numbers of pages. Its multiples come to each page once. */
 const pageStep = 2_654_435_761;
 const block = new Block();
@@ -99,7 +102,7 @@ export class ColumnScan {
         decoded += this.#rowPages.decoded - decodedBefore;
         const isFarBehind = decoded > 0 && this.used.some(({ isBuilt }) => !isBuilt || decoded > pageRows);
         this.isBuilding = this.storedRowsLeft <= 0 || (this.isUsable && isFarBehind);
-      } while (taker.hasTime());
+      } while (taker.spend(blockUnits));
       return false;
     };
   }

@@ -4,7 +4,7 @@ import { Path } from '../../formats/query/path.ts';
 import type { Clock } from '../../runtime/clock.ts';
 import { rootMessage } from '../../runtime/errors.ts';
 import type { Logger } from '../../runtime/logger.ts';
-import { nextTurn, turnMs } from '../../runtime/turns.ts';
+import { nextTurn, stepUnits, WorkBudget } from '../../runtime/turns.ts';
 import type { StoredValue } from '../../store/store.ts';
 import type { FieldIndexes } from '../index/field-indexes.ts';
 import type { Cache, MemoryBudget } from '../replica/memory-budget.ts';
@@ -194,17 +194,17 @@ export class Columns implements Cache {
   async #buildAll(paths: readonly Path[]): Promise<void> {
     const { rows, format, indexes, clock } = this.#options;
     const scan = this.scan(everything, [], paths);
-    let untilMs = 0;
-    const hasTime = (): boolean => clock.monotonicMs() < untilMs;
-    const walk = scan?.walk(rows.idEnd, { take: () => 0, passed: () => {}, hasTime, nowMs: () => clock.nowMs() });
+    let budget: WorkBudget;
+    const spend = (units: number): boolean => budget.spend(units);
+    const walk = scan?.walk(rows.idEnd, { take: () => 0, passed: () => {}, spend, nowMs: () => clock.nowMs() });
     const lacking: StoredValue[] = [];
     const examine = (id: number): boolean => {
       const value = format.lacksSchema && rows.valueOf(id)?.copy();
       if (value && format.lacksSchema!(value.latin1, value.contentType)) lacking.push(value);
-      return lacking.length === 0 && hasTime();
+      return lacking.length === 0 && spend(stepUnits);
     };
     while (scan?.isUsable && indexes.isComplete) {
-      untilMs = clock.monotonicMs() + turnMs;
+      budget = new WorkBudget(clock);
       if (walk!(examine)) return;
       const value = lacking.pop();
       await ((value && format.prepare?.(value.latin1, value.contentType)) ?? nextTurn());

@@ -1,6 +1,6 @@
 import type { TableFormat } from '../../formats/format.ts';
 import type { Log, PartitionEnds } from '../../kafka/log.ts';
-import type { Clock } from '../../runtime/clock.ts';
+import { type Clock, workMs } from '../../runtime/clock.ts';
 import { BitacoraError } from '../../runtime/errors.ts';
 import { bestOf, rankMs } from '../../store/copies.ts';
 import type { KeyCopy, Store } from '../../store/store.ts';
@@ -131,7 +131,7 @@ export class History {
     favoured: PartitionSearch | undefined,
   ): Promise<KeyRecord[]> {
     const { clock } = this.#parts;
-    const startedMs = clock.monotonicMs();
+    const startedMs = workMs(clock);
     const records: KeyRecord[] = [];
     let open = searches
       .filter(({ offsetsLeft }) => offsetsLeft > 0)
@@ -144,7 +144,7 @@ export class History {
         records.push(record);
         pageBytes += record.key.length + (record.value?.length ?? 0) + (record.contentType?.length ?? 0);
       } else {
-        const isLate = clock.monotonicMs() - startedMs >= (records.length > 0 ? patienceMs : searchMsMax);
+        const isLate = workMs(clock) - startedMs >= (records.length > 0 ? patienceMs : searchMsMax);
         if (windows > 0 && (isLate || readBytes >= searchBytesMax)) break;
         const before = search.bytes;
         await search.readWindow();

@@ -6,6 +6,7 @@ import { Filter } from '../../formats/query/filter.ts';
 import type { PlannedInclude } from '../../formats/query/include-plan.ts';
 import { Order, type Place } from '../../formats/query/order.ts';
 import type { Query } from '../../formats/query/query.ts';
+import { workMs } from '../../runtime/clock.ts';
 import { BitacoraError } from '../../runtime/errors.ts';
 import { paced } from '../../runtime/turns.ts';
 import type { StoredValue } from '../../store/store.ts';
@@ -54,7 +55,9 @@ const nestedMember = '$included';
 export class Inclusion {
   readonly #includes: Includes;
   readonly #onRead: ReadListener | undefined;
-  readonly #pace = paced();
+  readonly #pace: ReturnType<typeof paced>;
+  readonly #beganMs: number;
+  /** Ends the wait for an index that is being built. */
   readonly #deadlineMs: number;
   /** They are taken before any row is read, so that the rows have every write before them. */
   readonly #positions: readonly (readonly number[])[];
@@ -67,13 +70,15 @@ export class Inclusion {
     const { table } = includes.own;
     this.#includes = includes;
     this.#onRead = onRead;
+    this.#pace = paced(table.clock);
+    this.#beganMs = workMs(table.clock);
     this.#deadlineMs = table.clock.monotonicMs() + table.readTimeoutMs;
     this.#positions = includes.sources.map((source) => [...source.table.positions]);
   }
 
   get hasUsedHalfOfTime(): boolean {
     const { clock, readTimeoutMs } = this.#includes.own.table;
-    return clock.monotonicMs() > this.#deadlineMs - readTimeoutMs / 2;
+    return workMs(clock) - this.#beganMs > readTimeoutMs / 2;
   }
 
   /** For a value of the request's own table. */
@@ -182,7 +187,7 @@ export class Inclusion {
 
   #checkTime(): void {
     const { clock, readTimeoutMs } = this.#includes.own.table;
-    if (clock.monotonicMs() <= this.#deadlineMs) return;
+    if (workMs(clock) - this.#beganMs <= readTimeoutMs) return;
     const detail = `The includes did not end within ${readTimeoutMs} ms. Ask for fewer entries, or give each list an index that has the fields of "on" and then the first of "sort".`;
     throw new BitacoraError('query_too_slow', detail);
   }

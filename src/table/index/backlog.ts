@@ -1,6 +1,6 @@
 import type { Bytes } from '../../formats/format.ts';
 import type { Clock } from '../../runtime/clock.ts';
-import { nextTurn } from '../../runtime/turns.ts';
+import { nextTurn, stepUnits, WorkBudget } from '../../runtime/turns.ts';
 import type { Rows } from '../../store/rows.ts';
 
 /** Indexes follow changes at once for so long in one turn. Only a large batch takes longer. */
@@ -27,7 +27,8 @@ export class Backlog {
   #taken = 0;
   /** All queries that wait share one turn. With one each, they would take the turns that work the backlog off. */
   #turn: Promise<void> | undefined;
-  #firstChangeMs: number | undefined;
+  /** Begins with the first change of a turn. */
+  #budget: WorkBudget | undefined;
   #isOverrun = false;
   #restsUntilMs = Number.NEGATIVE_INFINITY;
 
@@ -55,17 +56,21 @@ export class Backlog {
 
   /** Adds the key if this turn has been long. Unless the key is new, call this before it changes. */
   offer(id: number, isNew: boolean): boolean {
-    const nowMs = this.#clock.monotonicMs();
-    if (this.#firstChangeMs === undefined) {
-      this.#firstChangeMs = nowMs;
+    const isLong = this.#budget?.spend(stepUnits) === false;
+    if (this.#budget === undefined) {
+      this.#budget = new WorkBudget(this.#clock, turnMsMax);
       setImmediate(() => {
-        this.#firstChangeMs = undefined;
+        this.#budget = undefined;
       });
     }
-    const isLong = nowMs - this.#firstChangeMs > turnMsMax;
-    this.#isOverrun = isLong && (this.size >= keysMax || this.#bytes > bytesMax || nowMs < this.#restsUntilMs);
-    if (this.#isOverrun) this.#restsUntilMs = nowMs + restMs;
-    if (!isLong || this.#isOverrun) return false;
+    this.#isOverrun = false;
+    if (!isLong) return false;
+    const nowMs = this.#clock.monotonicMs();
+    if (this.size >= keysMax || this.#bytes > bytesMax || nowMs < this.#restsUntilMs) {
+      this.#isOverrun = true;
+      this.#restsUntilMs = nowMs + restMs;
+      return false;
+    }
     const earlier = isNew ? undefined : this.#rows.valueOf(id)?.copy();
     this.#waiting.set(id, { earlier, newBytes: 0 });
     this.#bytes += bytesOf(earlier);
@@ -82,8 +87,8 @@ export class Backlog {
 
   /** Waits until the keys that are here now are gone, but no longer than `msMax`. */
   async workedOff(msMax: number): Promise<void> {
-    const [takenThen, untilMs] = [this.#taken + this.size, performance.now() + msMax];
-    while (this.size > 0 && this.#taken < takenThen && performance.now() < untilMs) {
+    const [takenThen, budget] = [this.#taken + this.size, new WorkBudget(this.#clock, msMax)];
+    while (this.size > 0 && this.#taken < takenThen && budget.spend(stepUnits)) {
       this.#turn ??= nextTurn().then(() => {
         this.#turn = undefined;
       });

@@ -4,7 +4,7 @@ import { DocumentReader, type NoDocument } from '../../formats/query/documents.t
 import type { Clock } from '../../runtime/clock.ts';
 import { BitacoraError, rootMessage } from '../../runtime/errors.ts';
 import type { Logger } from '../../runtime/logger.ts';
-import { nextTurn, turnMs } from '../../runtime/turns.ts';
+import { nextTurn, stepUnits, WorkBudget } from '../../runtime/turns.ts';
 import type { EntryCursor } from '../../store/entry-layout.ts';
 import type { RowObserver, Rows } from '../../store/rows.ts';
 import { IdSet, TextList, uint32Text } from '../../store/sorted-texts.ts';
@@ -220,8 +220,7 @@ export class FieldIndexes implements RowObserver {
 
   /** Takes at most one turn. */
   #catchUp(keysMax = Number.POSITIVE_INFINITY): void {
-    const { clock } = this.#options;
-    const untilMs = clock.monotonicMs() + turnMs;
+    const budget = new WorkBudget(this.#options.clock);
     let keys = 0;
     for (const [id, earlier] of this.backlog.take()) {
       const bytes = Buffer.from(earlier?.latin1 ?? '', 'latin1');
@@ -233,7 +232,7 @@ export class FieldIndexes implements RowObserver {
       }
       this.#replaceEntries(id);
       keys += 1;
-      if (keys >= keysMax || clock.monotonicMs() > untilMs) return;
+      if (keys >= keysMax || !budget.spend(stepUnits)) return;
     }
   }
 
@@ -319,8 +318,8 @@ export class FieldIndexes implements RowObserver {
         throw new Error('a schema of its values is missing or has changed');
       if (index.saved !== saved) return;
       saved.samples = undefined;
-      const untilMs = clock.monotonicMs() + turnMs;
-      while (pieces.length > 0 && clock.monotonicMs() <= untilMs) index.texts.appendPiece(pieces.shift()!, changed);
+      const budget = new WorkBudget(clock);
+      while (pieces.length > 0 && budget.spend(stepUnits)) index.texts.appendPiece(pieces.shift()!, changed);
       if (pieces.length === 0) index.saved = undefined;
     } catch (error) {
       if (index.saved !== saved) return;

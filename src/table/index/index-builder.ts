@@ -2,7 +2,7 @@ import type { Format } from '../../formats/format.ts';
 import type { Document } from '../../formats/json/bytes.ts';
 import type { NoDocument } from '../../formats/query/documents.ts';
 import type { Clock } from '../../runtime/clock.ts';
-import { turnMs } from '../../runtime/turns.ts';
+import { WorkBudget } from '../../runtime/turns.ts';
 import type { EntryCursor } from '../../store/entry-layout.ts';
 import type { Rows } from '../../store/rows.ts';
 import { TextList } from '../../store/sorted-texts.ts';
@@ -27,7 +27,7 @@ const bytesPerLook = 32 * 1024;
 export class IndexBuilder {
   readonly #options: IndexBuilderOptions;
   readonly #entries = new TextList();
-  #untilMs = 0;
+  #budget!: WorkBudget;
   #bytes = 0;
   #schema: Promise<unknown> | undefined;
 
@@ -37,7 +37,7 @@ export class IndexBuilder {
 
   /** Takes one turn. If it meets a value whose schema is missing, it returns the request for that. */
   buildSome(open: readonly FieldIndex[]): Promise<unknown> | undefined {
-    this.#untilMs = this.#options.clock.monotonicMs() + turnMs;
+    this.#budget = new WorkBudget(this.#options.clock);
     this.#bytes = 0;
     this.#schema = undefined;
     const collecting = open.filter(({ sorter }) => sorter?.isMerging === false);
@@ -128,7 +128,8 @@ export class IndexBuilder {
   }
 
   #hasTime(): boolean {
+    const goesOn = this.#budget.spend(this.#bytes);
     this.#bytes = 0;
-    return this.#options.clock.monotonicMs() <= this.#untilMs;
+    return goesOn;
   }
 }

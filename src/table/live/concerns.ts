@@ -131,10 +131,7 @@ export class Concerns {
   /** Outdates all queries instead if that is cheaper, because changes come too fast. */
   #sift(look: () => void): void {
     if (!this.#scheduler.maySift) this.#outdateAll();
-    if (!this.#isArmed) return;
-    const startMs = performance.now();
-    look();
-    this.#scheduler.sifted(performance.now() - startMs);
+    if (this.#isArmed) this.#scheduler.sift(look);
   }
 
   #noteKey(key: string | undefined): void {

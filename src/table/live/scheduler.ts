@@ -1,5 +1,5 @@
-import { type Clock, DeadlineTimer } from '../../runtime/clock.ts';
-import { nextTurn } from '../../runtime/turns.ts';
+import { type Clock, DeadlineTimer, workMs } from '../../runtime/clock.ts';
+import { nextTurn, stepUnits, WorkBudget } from '../../runtime/turns.ts';
 
 /** The part of the main thread that all accounts together get. */
 const share = 0.25;
@@ -67,14 +67,14 @@ export class Scheduler {
   readonly #accounts = [this.#sifting, ...this.#paying];
   readonly #timer: DeadlineTimer;
   #repaidMs: number;
-  #turnEndMs = 0;
+  #turn!: WorkBudget;
   #waitsForTurn = false;
   #lastLane = 0;
   /** The busy time so far, with each stretch divided by the number of jobs that ran in it. */
   #sharedMs = 0;
   #sharedUntilMs = 0;
 
-  constructor(clock: Clock, busyMs = eventLoopBusyMs) {
+  constructor(clock: Clock, busyMs = (): number => clock.workMs?.(0) ?? eventLoopBusyMs()) {
     this.#clock = clock;
     this.#busyMs = busyMs;
     this.#repaidMs = clock.monotonicMs();
@@ -103,7 +103,11 @@ export class Scheduler {
     return this.#sifting.debtMs <= debtMsMax;
   }
 
-  sifted(costMs: number): void {
+  /** Runs `look`, and charges its work. */
+  sift(look: () => void): void {
+    const startMs = workMs(this.#clock);
+    look();
+    const costMs = workMs(this.#clock, stepUnits) - startMs;
     this.#sifting.debtMs += costMs;
     this.usedMs += costMs;
   }
@@ -118,7 +122,7 @@ export class Scheduler {
     this.#waitsForTurn = true;
     void nextTurn().then(() => {
       this.#waitsForTurn = false;
-      this.#turnEndMs = this.#clock.monotonicMs() + turnMs;
+      this.#turn = new WorkBudget(this.#clock, turnMs);
       this.#startNext();
     });
   }
@@ -153,11 +157,12 @@ export class Scheduler {
     lane.lastStartMs = startMs;
     job.isRunning = true;
     job.isDue = false;
+    const beforeMs = workMs(this.#clock);
     const countsWaits = await job.work();
-    const nowMs = this.#clock.monotonicMs();
+    const goesOn = this.#turn.spend(stepUnits);
     // This includes what other requests did between the slices of the run, so slow queries run less often on a busy node.
     const busyMs = this.#shareBusyTime() - sharedBeforeMs;
-    const costMs = countsWaits ? nowMs - startMs : busyMs;
+    const costMs = countsWaits ? workMs(this.#clock) - beforeMs : busyMs;
     // All jobs wait together for a node that restarts. If each paid for that in full, results would stand still for minutes.
     const chargedMs = countsWaits ? Math.min(costMs, Math.max(usualWaitMsMax, 2 * job.expectedMs)) : costMs;
     lane.running -= 1;
@@ -171,7 +176,7 @@ export class Scheduler {
       this.usedMs += chargedMs;
     }
     if (job.isDue) this.#laneOf(job).queue.add(job);
-    if (nowMs < this.#turnEndMs) this.#startNext();
+    if (goesOn) this.#startNext();
     else this.#wake();
   }
 

@@ -29,7 +29,7 @@ export function* hintsFor(
   const rows = store.rows!;
   const reader = new DocumentReader(table.format.value);
   const names = new FieldNames();
-  const pace = paced();
+  const pace = paced(clock);
   const checks: FieldCheck[] = [];
   for (const field of fields.slice(0, limits.fields)) {
     checks.push(new FieldCheck(field));

@@ -4,7 +4,7 @@ import { DocumentReader, type NoDocument } from '../../formats/query/documents.t
 import type { Clock } from '../../runtime/clock.ts';
 import { rootMessage } from '../../runtime/errors.ts';
 import type { Logger } from '../../runtime/logger.ts';
-import { nextTurn, turnMs } from '../../runtime/turns.ts';
+import { nextTurn, stepUnits, WorkBudget } from '../../runtime/turns.ts';
 import type { EntryCursor } from '../../store/entry-layout.ts';
 import type { Rows } from '../../store/rows.ts';
 import { TextList } from '../../store/sorted-texts.ts';
@@ -127,13 +127,13 @@ export class PagingIndex implements Cache {
       // A value that cannot be decoded now may be decoded later.
       return document === 'not JSON' && reader.decodes ? 'lacking' : document;
     };
-    const untilMs = clock.monotonicMs() + turnMs;
+    const budget = new WorkBudget(clock);
     const entries = new TextList();
     for (const id of this.changed) {
       this.changed.delete(id);
       const entry = rows.valueOf(id);
       if (entry !== undefined) index.texts.addAll(index.writeEntries(documentOf(entry), id, entries.clear()));
-      if (clock.monotonicMs() >= untilMs) return undefined;
+      if (!budget.spend(stepUnits)) return undefined;
     }
     return index.isBuilt ? undefined : new IndexBuilder({ rows, format, memory, clock, documentOf }).buildSome([index]);
   }

@@ -6,9 +6,9 @@ import type { Place } from '../../formats/query/order.ts';
 import type { Path } from '../../formats/query/path.ts';
 import type { Query } from '../../formats/query/query.ts';
 import { Sieve } from '../../formats/query/sieve.ts';
-import type { Clock } from '../../runtime/clock.ts';
+import { type Clock, workMs } from '../../runtime/clock.ts';
 import { BitacoraError } from '../../runtime/errors.ts';
-import { nextTurn } from '../../runtime/turns.ts';
+import { nextTurn, WorkBudget } from '../../runtime/turns.ts';
 import type { EntryCursor } from '../../store/entry-layout.ts';
 import type { Rows } from '../../store/rows.ts';
 import type { SortedTexts } from '../../store/sorted-texts.ts';
@@ -104,7 +104,7 @@ export abstract class QueryRun<Result> implements EveryRow {
   #large: { readonly id: number; readonly key: string; readonly document: Document } | undefined;
   /** Values count that had not expired when the run began. */
   #nowMs = 0;
-  #sliceEndMs = 0;
+  #budget!: WorkBudget;
   /** The bytes of large values that conditions have searched in this slice. */
   #largeBytes = 0;
   #bytes = 0;
@@ -144,7 +144,7 @@ export abstract class QueryRun<Result> implements EveryRow {
   /** The keys must be sorted. Rejects with `query_too_slow`, `schema_unavailable` or `not_caught_up`. */
   async result(): Promise<Result> {
     const { indexes, clock, timeoutMs } = this.parts;
-    const deadlineMs = clock.monotonicMs() + timeoutMs;
+    const deadlineMs = workMs(clock) + timeoutMs;
     const { clearings } = indexes;
     if (indexes.backlog.size > 0) await indexes.backlog.workedOff(timeoutMs / 4);
     if (indexes.clearings !== clearings) throw notCaughtUp('The query would leave keys out.');
@@ -152,7 +152,7 @@ export abstract class QueryRun<Result> implements EveryRow {
     if (plan === undefined) this.#sieve = Sieve.of(this.query.filter);
     let stopListening: (() => void) | undefined;
     const pause = async (): Promise<void> => {
-      if (clock.monotonicMs() > deadlineMs) throw this.#tooSlow(plan);
+      if (workMs(clock) > deadlineMs) throw this.#tooSlow(plan);
       await (this.#lacking === undefined ? nextTurn() : this.#getSchema());
       this.#beginSlice();
     };
@@ -197,13 +197,13 @@ export abstract class QueryRun<Result> implements EveryRow {
   }
 
   #beginSlice(): void {
-    this.#sliceEndMs = this.parts.clock.monotonicMs() + sliceMs;
+    this.#budget = new WorkBudget(this.parts.clock, sliceMs);
     this.#largeBytes = 0;
   }
 
   /** Comes to every row that may match, in any order. */
   walkAll(): Walk {
-    const { rows, partitions, clock } = this.parts;
+    const { rows, partitions } = this.parts;
     this.examined = 0;
     this.notJson = 0;
     // Columns know neither the partitions of rows nor the keys of records.
@@ -214,7 +214,7 @@ export abstract class QueryRun<Result> implements EveryRow {
       passed: (count) => {
         this.examined += count;
       },
-      hasTime: () => clock.monotonicMs() < this.#sliceEndMs,
+      spend: (units) => this.#budget.spend(units),
       nowMs: () => this.#nowMs,
     });
   }
@@ -252,8 +252,9 @@ export abstract class QueryRun<Result> implements EveryRow {
     if (this.#lacking !== undefined || this.#large !== undefined) return false;
     this.#bytes += bytes * this.passes;
     if (this.#bytes < bytesPerLook) return true;
+    const goesOn = this.#budget.spend(this.#bytes);
     this.#bytes = 0;
-    return this.parts.clock.monotonicMs() < this.#sliceEndMs;
+    return goesOn;
   }
 
   /** Applies the filter, and keeps a match. */
@@ -368,7 +369,7 @@ export abstract class QueryRun<Result> implements EveryRow {
     // On a busy node each turn is a wait, so a query that took one for each condition would time out.
     const step = async (): Promise<void> => {
       this.#largeBytes += document.end;
-      if (this.#largeBytes > searchBytesPerTurn || this.parts.clock.monotonicMs() >= this.#sliceEndMs) await pause();
+      if (!this.#budget.spend(document.end) || this.#largeBytes > searchBytesPerTurn) await pause();
     };
     if (await this.query.filter.matchesInSteps(document, step)) this.keep(id, document, { keyText: key });
     // The filter may have needed no condition.

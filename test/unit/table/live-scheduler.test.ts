@@ -121,10 +121,12 @@ describe('the scheduler of live queries', () => {
   });
 
   it('stops sifting changes that take more than the quarter, until the time is earned', () => {
-    const { scheduler } = new Thread();
-    const later = new Thread();
-    for (const each of [scheduler, later.scheduler]) each.sifted(50);
-    later.timeMs = 100;
-    expect([scheduler.maySift, later.scheduler.maySift]).to.deep.equal([false, true]);
+    const thread = new Thread();
+    thread.scheduler.sift(() => {
+      thread.timeMs += 50;
+    });
+    expect(thread.scheduler.maySift).to.equal(false);
+    thread.timeMs = 100;
+    expect(thread.scheduler.maySift).to.equal(true);
   });
 });

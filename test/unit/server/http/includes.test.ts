@@ -72,7 +72,9 @@ describe('includes over HTTP', () => {
 
   function skip({ clock }: TestNode, ms: number): void {
     const monotonicMs = clock.monotonicMs.bind(clock);
+    const { workMs } = clock;
     clock.monotonicMs = () => monotonicMs() + ms;
+    clock.workMs = (units) => workMs(units) + ms;
   }
 
   const query = async (more: object = {}) =>

@@ -64,15 +64,6 @@ describe('POST /rpc/live with includes', () => {
     await until(() => table.store.state(Buffer.from(key), 0)?.record.offset === offset, { what: 'the record' });
   }
 
-  /** A machine that stalls in the middle of a write must not make the node give up sifting. */
-  function freezeSifting(): void {
-    const [now, frozenMs] = [performance.now, performance.now()];
-    performance.now = () => frozenMs;
-    ends.unshift(() => {
-      performance.now = now;
-    });
-  }
-
   afterEach(async () => {
     for (const end of ends.splice(0)) await end();
     expect(orders.complaints.filter((line) => line.includes('failed'))).to.deep.equal([]);
@@ -171,7 +162,6 @@ describe('POST /rpc/live with includes', () => {
       runs.push(String(args[0].texts.prefix));
       return query(...args);
     };
-    freezeSifting();
     await produce(customers, '{"id":3}', { name: 'Eve' });
     await produce(children, 'l1', { order: 3, shop: 'a' });
     await produce(children, 'l1', { order: 1, shop: 'b' });

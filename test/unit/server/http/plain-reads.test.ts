@@ -110,8 +110,6 @@ describe('a plain read over HTTP', () => {
   }
 
   describe('of a query', () => {
-    /** A query that takes more than a few milliseconds, as on a loaded machine, is left to node:http. */
-    const retries = 5;
     const file = new AccessFile({ all: ['read', 'write'], some: ['read:test/a'] });
     const login = (name: string) => `Authorization: ${basic(name).Authorization}\r\n`;
     const post = (body: string, fields = login('all')) =>
@@ -155,7 +153,26 @@ describe('a plain read over HTTP', () => {
       socket.end();
       await socket.closed();
       expect(seenByNodeHttp).to.equal(1);
-    }).retries(retries);
+    });
+
+    it('is left to node:http by its work, and not by the time that passes', async () => {
+      const request = get(where, login('all'));
+      const seenUsually = (await responseTo(request, true, own)).seen;
+      const { monotonicMs, workMs } = own.clock;
+      let stalledMs = 0;
+      const stalling = (): number => {
+        stalledMs += 10;
+        return monotonicMs() + stalledMs;
+      };
+      try {
+        own.clock.monotonicMs = stalling;
+        expect((await responseTo(request, true, own)).seen).to.equal(seenUsually);
+        own.clock.workMs = stalling;
+        expect((await responseTo(request, true, own)).seen).to.equal(seenUsually + 1);
+      } finally {
+        Object.assign(own.clock, { monotonicMs, workMs });
+      }
+    });
 
     for (const [what, request, status, isPlain] of requests) {
       it(`returns the same ${isPlain ? 'without' : 'as'} node:http for ${what}`, async () => {
@@ -163,7 +180,7 @@ describe('a plain read over HTTP', () => {
         const early = await responseTo(request, true, own);
         expect(early.text).to.equal(whole.text).and.include(`HTTP/1.1 ${status} `);
         expect(whole.seen - early.seen).to.equal(isPlain ? 1 : 0);
-      }).retries(isPlain ? retries : 0);
+      });
     }
   });
 

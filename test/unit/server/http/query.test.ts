@@ -174,10 +174,10 @@ describe('/rpc/query', () => {
         indexes,
       });
       // Each value takes a whole slice.
-      let [monotonicMs, offset] = [node.clock.monotonicMs(), 100];
-      node.clock.monotonicMs = () => {
-        monotonicMs += 3;
-        return monotonicMs;
+      let [workMs, offset] = [0, 100];
+      node.clock.workMs = () => {
+        workMs += 3;
+        return workMs;
       };
       const apply = (key: string, json: string) => {
         const buffer = Buffer.from(key + json);
@@ -210,10 +210,10 @@ describe('/rpc/query', () => {
 
   it('names the index to add when it runs out of time', async () => {
     await start(products(3_000), { readTimeoutMs: 10 });
-    let monotonicMs = node.clock.monotonicMs();
-    node.clock.monotonicMs = () => {
-      monotonicMs += 20;
-      return monotonicMs;
+    let workMs = 0;
+    node.clock.workMs = () => {
+      workMs += 20;
+      return workMs;
     };
     const refusal = await query({ where: { price: { $lt: 5 }, category: 'c1' } });
     expect(refusal).to.include({ status: 422, code: 'query_too_slow' });
