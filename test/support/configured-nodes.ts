@@ -133,35 +133,15 @@ export class Reader {
         node.fetch('/rpc/batch', { method: 'POST', headers, body: JSON.stringify({ keys: [key(), key(), key()] }) }),
     ];
     for (; !this.#isOver; this.reads += 1) {
-      const logged = node.output;
       const response = await ways[this.reads % ways.length]!();
       const text = await response.text();
       const values = new Set([...text.matchAll(/"value":"(\w+)"/g)].map(([, value]) => value!));
-      if (values.size <= 1 && text.includes('partition_unavailable') && (await hasLostPeer(node, logged))) {
-        console.log(`      a read failed while a node could not be reached: ${text.slice(0, 200)}`);
-        await new Promise((resolve) => setTimeout(resolve, 500));
-        continue;
-      }
       expect(response.ok && values.size === 1 && !text.includes('"code"'), text).to.equal(true);
       const [value] = values;
       if (value !== this.seen.at(-1)) this.seen.push(value!);
       await new Promise((resolve) => setTimeout(resolve, pauseMs));
     }
   }
-}
-
-/**
- * Whether the node has taken another one for unreachable, at the time of the `earlier` log or since. On a loaded machine, a node may not
- * report its health within a second.
- */
-async function hasLostPeer(node: RunningNode, earlier: string): Promise<boolean> {
-  const count = (log: string, text: string): number => log.split(text).length - 1;
-  const hasLost = async () => count(node.output, 'cannot be reached') > count(earlier, 'can be reached again');
-  // The line of the log may come after the response.
-  return until(hasLost, { timeoutMs: 5_000 }).then(
-    () => true,
-    () => false,
-  );
 }
 
 /** Swaps a table at three nodes that are being read, and swaps it back. Returns how many reads were made. */
