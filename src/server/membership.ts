@@ -7,7 +7,7 @@ import { StaticMembership } from '../cluster/membership/static-membership.ts';
 import { ZookeeperMembership } from '../cluster/membership/zookeeper/zookeeper-membership.ts';
 import type { KafkaClient } from '../kafka/client.ts';
 import { membersSuffix } from '../runtime/access.ts';
-import { systemClock } from '../runtime/clock.ts';
+import type { Clock } from '../runtime/clock.ts';
 import type { FatalError } from '../runtime/errors.ts';
 import type { Logger } from '../runtime/logger.ts';
 import type { Config } from './config.ts';
@@ -19,11 +19,11 @@ const defaultClusterName = 'bitacora';
 export function membershipOf(
   config: Config,
   kafka: KafkaClient,
+  clock: Clock,
   logger: Logger,
   onFatal: (error: FatalError) => void,
   onNamed: (name: string | undefined) => void,
 ): Membership {
-  const clock = systemClock;
   const { peers, clusterSecret: secret } = config;
   if (peers?.length === 0) {
     logger.info('CLUSTER_SECRET is not set, so this node looks for no others: set it on all nodes of a cluster');

@@ -6,7 +6,7 @@ import { LocalBroker } from '../broker/local-broker.ts';
 import { Cluster } from '../cluster/cluster.ts';
 import { SchemaRegistry } from '../formats/registry.ts';
 import { KafkaClient } from '../kafka/client.ts';
-import { pause, systemClock } from '../runtime/clock.ts';
+import { type Clock, pause, systemClock } from '../runtime/clock.ts';
 import { FatalError } from '../runtime/errors.ts';
 import { type Service, Services, type StopLimits, together } from '../runtime/lifecycle.ts';
 import { standardOutput } from '../runtime/log-output.ts';
@@ -41,8 +41,7 @@ const failWithinMs = 5_000;
  * Each step leaves time for the later ones, before `limitStopping` ends the process. A step that is cut short loses nothing:
  * acknowledged writes are in Kafka, and a snapshot replaces the previous one only when it is complete.
  */
-const stopLimits: StopLimits = {
-  clock: systemClock,
+const stopLimits: Omit<StopLimits, 'clock'> = {
   startMs: 5_000,
   byNameMs: { membership: 6_000, clients: 11_200, peers: 11_500, tables: 12_500, 'local broker': 13_300 },
   othersMs: 13_600,
@@ -60,26 +59,28 @@ export interface Node {
   stop(): Promise<void>;
 }
 
-/** Wires servers, cluster and tables. `onFatal` is called when the node finds out later that it cannot go on. */
+/**
+ * Wires servers, cluster and tables. `onFatal` is called when the node finds out later that it cannot go on. The clock also measures the work
+ * of queries. Reader threads and the embedded broker's thread use the system's clock.
+ */
 export function createNode(
   config: Config,
   logger: Logger,
   onFatal: (error: FatalError) => void,
-  { givesHints = false } = {},
+  { givesHints = false, clock = systemClock } = {},
 ): Node {
   tuneThread();
-  const clock = systemClock;
   const metrics = new Metrics();
   const { apiHost: host, apiPort, valueBytesMax } = config;
   const self = { id: config.nodeId, instance: randomUUID(), socket: config.avroSocket };
-  const broker = config.mayHostBroker ? localBroker(config, logger, metrics) : undefined;
-  const kafka = kafkaClient(config, broker, logger);
+  const broker = config.mayHostBroker ? localBroker(config, clock, logger, metrics) : undefined;
+  const kafka = kafkaClient(config, broker, clock, logger);
   kafka.register(metrics);
   let onNamed!: (name: string | undefined) => void;
   const clusterName = new Promise<string | undefined>((resolve) => {
     onNamed = resolve;
   });
-  const membership = membershipOf(config, kafka, logger, onFatal, onNamed);
+  const membership = membershipOf(config, kafka, clock, logger, onFatal, onNamed);
   const timeoutMs = config.peerTimeoutMs;
   const { clusterSecret } = config;
   const cluster = new Cluster({
@@ -88,7 +89,7 @@ export function createNode(
     ...{ clock, logger, metrics },
   });
   const hasThreads = config.readThreads > 0;
-  const registry = schemaRegistry(config, logger);
+  const registry = schemaRegistry(config, clock, logger);
   const memory = new MemoryBudget(config.memoryMax ?? defaultMemoryMax());
   memory.register(metrics);
   const keeper = new TableKeeper({
@@ -183,7 +184,7 @@ export function createNode(
       step('membership', { run: () => cluster.run(), drain: leave }),
     ],
     logger,
-    stopLimits,
+    { ...stopLimits, clock },
   );
   const kafkaPlace = (): string => broker?.place ?? `Kafka at ${config.kafka.brokers.join(',')}`;
   return { tables, http, avro, kafkaPlace, run: () => services.run(), stop: () => services.stop() };
@@ -212,8 +213,7 @@ function step(name: string, steps: Partial<Omit<Service, 'name'>>): Service {
 }
 
 /** Where nobody has named a Kafka: the broker that this machine has, or else one of this node's own. */
-function localBroker(config: Config, logger: Logger, metrics: Metrics): LocalBroker {
-  const clock = systemClock;
+function localBroker(config: Config, clock: Clock, logger: Logger, metrics: Metrics): LocalBroker {
   const options = embeddedBroker(config);
   const input = { options, logLevel: config.logLevel, terminal: process.stdout.isTTY };
   const hosted = new HostedBroker({ input, clock, logger });
@@ -221,20 +221,24 @@ function localBroker(config: Config, logger: Logger, metrics: Metrics): LocalBro
   return new LocalBroker({ hosted, port: config.brokerPort, folder: options.folder, clock, logger });
 }
 
-function kafkaClient(config: Config, broker: LocalBroker | undefined, logger: Logger): KafkaClient {
+function kafkaClient(config: Config, broker: LocalBroker | undefined, clock: Clock, logger: Logger): KafkaClient {
   return new KafkaClient({
     connection: broker === undefined ? config.kafka : { ...config.kafka, login: () => broker.login },
     groupSuffix: `${config.nodename}-${config.apiPort}`,
     writeTimeoutMs: config.writeTimeoutMs,
     damageOf: (topic, partition) => broker?.damageOf(topic, partition),
-    clock: systemClock,
+    clock,
     logger,
   });
 }
 
-function schemaRegistry({ schemaRegistry: connection, dataDir }: Config, logger: Logger): SchemaRegistry | undefined {
+function schemaRegistry(
+  { schemaRegistry: connection, dataDir }: Config,
+  clock: Clock,
+  logger: Logger,
+): SchemaRegistry | undefined {
   const folder = join(dataDir, 'schemas');
-  return connection && new SchemaRegistry(connection, { folder, clock: systemClock, logger });
+  return connection && new SchemaRegistry(connection, { folder, clock, logger });
 }
 
 /** Runs a node until a signal ends the process, or the node cannot go on. */

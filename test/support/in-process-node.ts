@@ -3,6 +3,7 @@ import { nodeConfig } from '../../src/server/config.ts';
 import { readWithFile } from '../../src/server/config-file.ts';
 import { createNode, type Node } from '../../src/server/node.ts';
 import { options } from '../../src/server/options.ts';
+import { countingClock } from './counted-work.ts';
 import { environmentOf, RunningNode } from './running-node.ts';
 
 /**
@@ -22,7 +23,7 @@ export class InProcessNode extends RunningNode {
     const logger = jsonLogger(config.logLevel, (line) => {
       this.#output += line;
     });
-    this.#node = createNode(config, logger, (error) => this.#fail(error));
+    this.#node = createNode(config, logger, (error) => this.#fail(error), { clock: countingClock() });
     this.#node.run().catch((error: Error) => this.#fail(error));
   }
 

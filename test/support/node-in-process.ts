@@ -1,5 +1,6 @@
 import { createNode, type Node } from '../../src/server/node.ts';
 import { configOf } from './arguments.ts';
+import { countingClock } from './counted-work.ts';
 import { freePort } from './kafka/ports.ts';
 import { silentLogger } from './kafka-log.ts';
 
@@ -15,9 +16,10 @@ export async function nodeInProcess(kafka: { brokerList: string }, topic: string
     // They would stay behind in a folder that is nobody's own.
     SNAPSHOT_INTERVAL_MS: '0',
   });
-  const node = createNode(config, silentLogger, (error) => {
+  const onFatal = (error: Error): never => {
     throw error;
-  });
+  };
+  const node = createNode(config, silentLogger, onFatal, { clock: countingClock() });
   await node.run();
   return Object.assign(node, { port });
 }
