@@ -36,7 +36,7 @@ EXPOSE 8082
 EXPOSE 8182
 USER node
 HEALTHCHECK --interval=10s --timeout=3s --start-period=30s --retries=3 \
-  CMD ["node", "-e", "require(process.env.API_TLS_CERT_FILE ? 'https' : 'http').get({ host: '127.0.0.1', port: process.env.API_PORT ?? 8082, path: '/health/ready', rejectUnauthorized: false }, ({ statusCode }) => process.exit(statusCode === 200 ? 0 : 1)).on('error', () => process.exit(1))"]
+  CMD ["node", "-e", "require(process.env.BITACORA_API_TLS_CERT_FILE || process.env.API_TLS_CERT_FILE ? 'https' : 'http').get({ host: '127.0.0.1', port: Number(process.env.BITACORA_API_PORT) || process.env.API_PORT || 8082, path: '/health/ready', rejectUnauthorized: false }, ({ statusCode }) => process.exit(statusCode === 200 ? 0 : 1)).on('error', () => process.exit(1))"]
 # Node.js is process 1, so SIGTERM reaches it and the node finishes its requests before it exits. Without arguments the container runs a
 # node. Other commands work too: `docker run bitacora topics list`.
 ENTRYPOINT ["node", "/app/dist/cli.js"]

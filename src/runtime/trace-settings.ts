@@ -1,4 +1,5 @@
 import { tidied } from './options/as-typed.ts';
+import { nameIn, prefixed, variablePrefix } from './options/variable-names.ts';
 
 /** What OpenTelemetry's variables ask for (https://opentelemetry.io/docs/specs/otel/configuration/sdk-environment-variables/). */
 export interface TraceSettings {
@@ -48,7 +49,13 @@ export function traceSettings(
   environment: NodeJS.ProcessEnv,
   warn: (line: string) => void,
 ): TraceSettings | undefined {
-  const given = new Variables(environment, warn);
+  const renamed = Object.fromEntries(
+    Object.keys(environment)
+      .filter((name) => name.startsWith(prefixed('OTEL_')))
+      .map((name) => name.slice(variablePrefix.length))
+      .map((env) => [env, environment[nameIn(environment, env)]]),
+  );
+  const given = new Variables({ ...environment, ...renamed }, warn);
   if (given.choice('OTEL_SDK_DISABLED', ['true', 'false']) === 'true') return undefined;
   const exporters = given.choices('OTEL_TRACES_EXPORTER', ['otlp', 'console', 'none']);
   if (exporters?.includes('none')) return undefined;
@@ -69,7 +76,7 @@ export function traceSettings(
     printsSpans,
     fields: (propagators ?? (['tracecontext', 'baggage'] as const)).flatMap((name) => fieldsOf[name]),
     logLevel: given.choice('OTEL_LOG_LEVEL', logLevels) ?? 'info',
-    variables: libraryVariables(given),
+    variables: { ...renamed, ...libraryVariables(given) },
   };
 }
 

@@ -13,7 +13,9 @@ import {
   readOptions,
   type ValuesOf,
 } from '../runtime/options/read-options.ts';
+import { foreignWarning } from '../runtime/options/variable-names.ts';
 import { parseYaml, type YamlValue } from '../runtime/options/yaml-file.ts';
+import { isForeignFile, withoutForeign } from './foreign-variables.ts';
 import { options } from './options.ts';
 import { type TableSettings, tableOptions } from './table-settings.ts';
 
@@ -57,13 +59,34 @@ export function readWithFile<const O extends Options>(
   argv: readonly string[],
   environment: NodeJS.ProcessEnv,
 ): ReadOptions<O> & { readonly file: ConfigFile | undefined } {
-  const path = 'configFile' in flags ? readOption(flags, 'configFile', argv, environment) : undefined;
-  if (typeof path !== 'string') return { ...readOptions(flags, argv, environment), file: undefined };
-  const watched = new WatchedFiles({ CONFIG_FILE: path });
-  const content = parseConfigFile(path, watched.texts[0]!);
-  const read = readOptions(flags, argv, environment, content.variables);
-  const valuesWith: ConfigFile['valuesWith'] = (next) => readOptions(options, argv, environment, next.variables).values;
+  const named = 'configFile' in flags ? readOption(flags, 'configFile', argv, environment) : undefined;
+  if (named === undefined) return { ...readOwn(flags, argv, environment, undefined), file: undefined };
+  const { env } = options.configFile;
+  const path = named.value as string;
+  const watched = new WatchedFiles({ [env]: path });
+  const text = watched.texts[0]!;
+  // A file that is missing stops the start, because it may be ours, and name the ACCESS_FILE.
+  if (named.source === env && isForeignFile(text, [...fileOptions.keys(), 'tables'])) {
+    const read = readOwn(flags, argv, { ...environment, [env]: undefined }, undefined);
+    const warning = foreignWarning(env, `${path} has none of bitacora's options`);
+    return { ...read, warnings: [warning, ...read.warnings], file: undefined };
+  }
+  const content = parseConfigFile(path, text);
+  const read = readOwn(flags, argv, environment, content);
+  const valuesWith: ConfigFile['valuesWith'] = (next) => readOwn(options, argv, environment, next).values;
   return { ...read, file: { ...content, path, watched, overridden: read.given, valuesWith } };
+}
+
+/** Like `readOptions`, but leaves out the variables that are meant for other programs. */
+function readOwn<const O extends Options>(
+  flags: O,
+  argv: readonly string[],
+  environment: NodeJS.ProcessEnv,
+  content: FileContent | undefined,
+): ReadOptions<O> {
+  const own = withoutForeign(flags, argv, environment, content);
+  const read = readOptions(flags, argv, own.environment, content?.variables);
+  return { ...read, warnings: [...own.warnings, ...read.warnings] };
 }
 
 /** Throws a `FatalError` that names the line. */
@@ -93,7 +116,7 @@ export function parseConfigFile(path: string, text: string): FileContent {
 }
 
 function tablesIn(listed: YamlValue): FileTable[] {
-  const tables = listed.kind === 'nothing' ? [] : listed.entries().map(tableIn);
+  const tables = listed.kind === 'nothing' ? [] : listed.entries({ apart: true }).map(tableIn);
   if (tables.length === 0) throw listed.fault('tables is empty: name at least one table');
   const byTopic = new Map(tables.toReversed().map((table) => [table.topic, table]));
   for (const table of tables) {

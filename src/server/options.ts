@@ -52,6 +52,7 @@ export const options = {
   },
   clusterName: {
     env: 'CLUSTER_NAME',
+    hasCommonName: true,
     type: topicName,
     defaultNote: 'the first topic of KAFKA_TOPIC; with tables in CONFIG_FILE, see docs/CLUSTER.md',
     help: 'Unless PEERS or ZOOKEEPER_HOST is set, nodes find each other through the topic CLUSTER_NAME-members. With tables in CONFIG_FILE, they also record swaps there; with PEERS or ZOOKEEPER_HOST, only if this is set.',
@@ -70,6 +71,7 @@ export const options = {
   },
   rows: {
     env: 'ROWS',
+    hasCommonName: true,
     type: oneOf('keys', 'records'),
     default: 'keys',
     help: 'What a row is: the last value of a key, or one record. A table of records is read-only, and needs neither keys nor compaction.',
@@ -82,6 +84,7 @@ export const options = {
   },
   keep: {
     env: 'KEEP',
+    hasCommonName: true,
     type: oneOf('all', 'rows'),
     default: 'all',
     help: 'What the node keeps of a value. rows: only the JSON of its row, which takes far less memory than a change event. The table is read-only then. See docs/FORMATS.md.',
@@ -251,6 +254,7 @@ export const options = {
   },
   indexes: {
     env: 'INDEXES',
+    hasCommonName: true,
     type: indexEntries,
     help: 'Fields of values to keep an index on, such as ean,category+price. Indexes make queries faster, and never change their results. See docs/QUERIES.md.',
   },

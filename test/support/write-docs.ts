@@ -105,6 +105,24 @@ export function configurationPage(): string {
     'Secrets have no flag, because everybody on the machine can see the flags of a process. In place of the variable, such as',
     '`CLUSTER_SECRET`, you can set `CLUSTER_SECRET_FILE` to the path of a file with the secret. An empty file is refused.',
     '',
+    '## Variables and other programs',
+    '',
+    'Every variable may also have the prefix `BITACORA_`, as in `BITACORA_API_PORT` and `BITACORA_CLUSTER_SECRET_FILE`. That form wins over the',
+    'plain one. A variable that is listed with the prefix has no plain form.',
+    '',
+    'Other programs use some of the plain names too. In these cases, the program warns on stderr, and goes on as if the variable were unset:',
+    '',
+    '| variable | is ignored if |',
+    '|---|---|',
+    `| ${commonNames.join(', ')} | its value is invalid. A value that is one letter away from a valid word, such as \`ROWS=record\`, is refused |`,
+    '| `SINCE` | no table has records as rows |',
+    '| `KEEP_FIELDS` | no table keeps only rows |',
+    '| `DEFAULT_TABLE` | `KAFKA_TOPIC` gives the node one table, which has another name |',
+    '| `INDEXES` | the tables of `KAFKA_TOPIC` cannot have these indexes |',
+    '| `CONFIG_FILE` | the file has settings, and none resembles an option on this page. A file that is missing is refused |',
+    '',
+    'With the prefix, as a flag or in the file, each of these is refused. So use the prefix where a mistake should stop the start.',
+    '',
     fileSection(),
     '## How to write values',
     '',
@@ -136,6 +154,10 @@ export function configurationPage(): string {
     ...rowsOf(brokerOptions),
   ].join('\n');
 }
+
+const commonNames = Object.values<Option>(options).flatMap(({ env, hasCommonName }) =>
+  hasCommonName ? `\`${env}\`` : [],
+);
 
 function fileSection(): string {
   const settings = Object.entries<TableOption>(tableOptions).map(

@@ -3,6 +3,7 @@ import { resolve } from 'node:path';
 import { pemStart } from './option-files.ts';
 import { filePath, type Option, type OptionType } from './option-types.ts';
 import { type FileVariable, parseValue, suggestion } from './read-options.ts';
+import { variablePrefix } from './variable-names.ts';
 import type { YamlValue } from './yaml-file.ts';
 
 /** Options by their names in a file, which are their variables in camel case. A secret has a second entry, for its file. */
@@ -14,9 +15,10 @@ export function byFileName(options: readonly Option[]): ReadonlyMap<string, Opti
   return new Map(all.map((option) => [fileNameOf(option.env!), option]));
 }
 
-/** `API_PORT` → `apiPort`. */
+/** `API_PORT` and `BITACORA_API_PORT` → `apiPort`. */
 export function fileNameOf(env: string): string {
-  return env.toLowerCase().replace(/_(.)/g, (_, letter: string) => letter.toUpperCase());
+  const plain = env.startsWith(variablePrefix) ? env.slice(variablePrefix.length) : env;
+  return plain.toLowerCase().replace(/_(.)/g, (_, letter: string) => letter.toUpperCase());
 }
 
 /** `; did you mean apiPort?`, also for `api-port` and `API_PORT`. */

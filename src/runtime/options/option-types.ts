@@ -21,7 +21,16 @@ export interface OptionType<T> {
 export interface Option<T = unknown> {
   readonly type: OptionType<T>;
   readonly help: string;
+  /**
+   * The variable, which may also have the prefix `BITACORA_`. If other programs may use the name of a new option, write it here with the
+   * prefix: the option then takes only that form.
+   */
   readonly env?: string;
+  /**
+   * Other programs use a variable of this name, and an earlier release ignored it. Without the prefix, a value that is not ours gets a
+   * warning, and counts as unset. Not for an option that guards access or data, unless its type has `choices`, by which a typo is known.
+   */
+  readonly hasCommonName?: true;
   /** The flag without its dashes, if it is not the option's name in kebab case. */
   readonly flag?: string;
   /** Another name of the flag, without dashes, that users know from elsewhere. */

@@ -3,6 +3,7 @@ import { FatalError } from '../errors.ts';
 import { existingPath, mayHaveSecret, oddities, tidied } from './as-typed.ts';
 import { optionText, readOptionBytes } from './option-files.ts';
 import { isEmptyAsTyped, type Option, type OptionType, type SettingsFile, type Switch } from './option-types.ts';
+import { foreignWarning, nameIn, prefixed, variablesOf } from './variable-names.ts';
 
 /** Options by name. As a flag, an option has the same name in kebab case, unless it has a `flag`. */
 export type Options = Readonly<Record<string, Option | Switch>>;
@@ -42,7 +43,7 @@ export interface ReadOptions<O> {
   readonly positionals: readonly string[];
   /** Name values that are used as they are, although they look like mistakes, and the settings of a file that are ignored. */
   readonly warnings: readonly string[];
-  /** The environment with the flags and the file's values as variables, from which the same options can be read again. */
+  /** The environment with each value that counts under its option's `env`, from which the same options can be read again. */
   readonly variables: NodeJS.ProcessEnv;
   /** Where each value comes from, by the name of its option. Defaults are absent. */
   readonly sources: ReadonlyMap<string, string>;
@@ -62,23 +63,24 @@ export function readPositionals(options: Options, argv: readonly string[]): read
   return readFlags(options, argv).positionals;
 }
 
-/** Reads one of the options, before the others can be read. */
+/** Reads one of the options, before the others can be read. `source` is its flag or its variable. */
 export function readOption(
   options: Options,
   name: string,
   argv: readonly string[],
   environment: NodeJS.ProcessEnv,
-): unknown {
+): { readonly value: unknown; readonly source: string } | undefined {
   const option = options[name] as Option;
   const text = readFlags(options, argv).flagTexts.get(name)?.at(-1);
   const setting: Setting | undefined =
-    text === undefined ? inVariable(option, environment) : { source: flagOf(name, option), texts: [text] };
-  return setting && parseValue(option, setting, []);
+    text === undefined ? inEnvironment(option, environment, []) : { source: flagOf(name, option), texts: [text] };
+  return setting && { value: parseValue(option, setting, []), source: setting.source };
 }
 
 /**
- * Reads options from flags, environment and `file`, which win in that order. An empty variable counts as unset. Throws one line that says
- * what is wrong and what was expected: a `UsageError` about a flag, a `FatalError` about a variable.
+ * Reads options from flags, environment and `file`, which win in that order. A variable with the prefix wins over one without, and an empty
+ * one counts as unset. Throws one line that says what is wrong and what was expected: a `UsageError` about a flag, a `FatalError` about a
+ * variable.
  */
 export function readOptions<const O extends Options>(
   options: O,
@@ -107,6 +109,7 @@ export function readOptions<const O extends Options>(
     // Scripts append a flag to override a setting, so there the last one wins.
     if (flagged.length > 1 && !option.many && !option.env)
       throw new UsageError(`${flag} is given ${flagged.length} times`);
+    if (option.env) dropPrefix(option.env, option, environment, variables);
     if (option.env && texts.length > 0) {
       variables[option.env] = texts.at(-1);
       given.add(option.env);
@@ -115,9 +118,10 @@ export function readOptions<const O extends Options>(
     if (option.many) values[name] = flagged;
     else if (flagged.length > 0) values[name] = flagged.at(-1);
     else {
-      const { env = '', secret } = option;
-      const own = inVariable(option, environment) ?? inSecretFile(option, environment, warnings);
-      if (own !== undefined) for (const each of secret ? [env, `${env}_FILE`] : [env]) given.add(each);
+      const { env = '' } = option;
+      const own = inEnvironment(option, environment, warnings);
+      if (own !== undefined) for (const each of variablesOf(env, option)) given.add(each);
+      else if (option.hasCommonName) delete variables[env];
       const setting = own ?? inConfigFile(option, file, warnings);
       if (setting !== undefined) {
         values[name] = parseValue(option, setting, warnings);
@@ -182,8 +186,34 @@ interface Setting {
   readonly texts: readonly [string, ...string[]];
 }
 
-function inVariable({ env, type }: Option, environment: NodeJS.ProcessEnv): Setting | undefined {
-  const text = env && environment[env];
+/** Moves the prefixed variables of an option to their plain names, so that readers of `variables` need to know one name only. */
+function dropPrefix(env: string, option: Option, environment: NodeJS.ProcessEnv, variables: NodeJS.ProcessEnv): void {
+  if (nameIn(environment, env, option) === env) return;
+  for (const name of variablesOf(env, option)) {
+    variables[name] = environment[prefixed(name)];
+    delete variables[prefixed(name)];
+  }
+}
+
+function inEnvironment(option: Option, environment: NodeJS.ProcessEnv, warnings: string[]): Setting | undefined {
+  if (option.env === undefined) return undefined;
+  const env = nameIn(environment, option.env, option);
+  const setting = inVariable(env, option, environment) ?? inSecretFile(env, option, environment, warnings);
+  if (setting === undefined || !option.hasCommonName || env !== option.env) return setting;
+  const word = tidied(setting.texts[0]).toLowerCase();
+  try {
+    parseValue(option, setting, []);
+    return setting;
+  } catch (error) {
+    // A slip in one of our words is no other program's value.
+    if (option.type.choices?.some((choice) => editsBetween(word, choice) < 2)) throw error;
+    warnings.push(foreignWarning(env, (error as Error).message));
+    return undefined;
+  }
+}
+
+function inVariable(env: string, { type }: Option, environment: NodeJS.ProcessEnv): Setting | undefined {
+  const text = environment[env];
   if (!text || (isEmptyAsTyped(text) && type.parse(text) === undefined)) return undefined;
   return { source: env, texts: [text] };
 }
@@ -200,7 +230,8 @@ function inConfigFile(
 }
 
 function inSecretFile(
-  { secret, env }: Option,
+  env: string,
+  { secret }: Option,
   environment: NodeJS.ProcessEnv,
   warnings: string[],
 ): Setting | undefined {

@@ -108,13 +108,14 @@ export class YamlValue {
     return items.map((item) => new YamlValue(this.#parsed, this.name, item, item.range[0]));
   }
 
-  /** In the order of the file. */
-  entries(): YamlValue[] {
+  /** In the order of the file. `apart`: the limit on what aliases repeat holds for each entry by itself, so any number may share an anchor. */
+  entries({ apart = false } = {}): YamlValue[] {
     this.#expect('map', 'entries of the form "name: value"');
     const entries = new Map<string, YamlValue>();
     for (const { key, value } of (this.#node as Yaml.YAMLMap<Yaml.ParsedNode | null>).items) {
       if (!this.#parsed.yaml.isScalar(key)) throw this.fault(`${this.name} has an entry whose name is not text`);
-      const entry = new YamlValue(this.#parsed, String(key.value ?? ''), value, key.range[0]);
+      const parsed = apart ? { ...this.#parsed, repeatedCharacters: 0 } : this.#parsed;
+      const entry = new YamlValue(parsed, String(key.value ?? ''), value, key.range[0]);
       // The rest of such a name may be a secret.
       const [, joined] = (mayHaveSecret(entry.name) ? /^([\w.-]*)/ : /^(\w*)[:=]/).exec(entry.name) ?? [];
       if (joined !== undefined) throw entry.fault(`write a colon and a space after "${joined}"`);

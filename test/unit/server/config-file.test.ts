@@ -85,7 +85,7 @@ describe('CONFIG_FILE', () => {
       ['keep: rows, keepFields: [a.b], columns: [a]', 'a column on "a"'],
     ])
       expect(() => configOf(`tables: { t: { ${settings} } }`), settings).to.throw(FatalError, complaint);
-    expect(() => configOf('tables: { t: {} }', { KEEP_FIELDS: 'id' })).to.throw(FatalError, 'set KEEP=rows too');
+    expect(() => configOf('tables: { t: {} }', { BITACORA_KEEP_FIELDS: 'id' })).to.throw(FatalError, 'KEEP=rows too');
   });
 
   it('loses to variables, which lose to flags, and wins over KAFKA_CONFIG_FILE', () => {

@@ -4,6 +4,7 @@ import { commands } from '../../../src/cli/commands.ts';
 import { commandHelp } from '../../../src/cli/help.ts';
 import type { Option } from '../../../src/runtime/options/option-types.ts';
 import { flagOf } from '../../../src/runtime/options/read-options.ts';
+import { prefixed } from '../../../src/runtime/options/variable-names.ts';
 import { options } from '../../../src/server/options.ts';
 import { complaintOf, configOf, valuesOf } from '../../support/arguments.ts';
 import { configurationPage } from '../../support/write-docs.ts';
@@ -206,7 +207,9 @@ describe('an option', () => {
       it(`${option.env} is not ${JSON.stringify(bad.length > 20 ? `${bad.slice(0, 20)}…` : bad)}`, () => {
         const text = JSON.stringify(bad.length > 80 ? `${bad.slice(0, 80)}…` : bad);
         const shown = option.hidden ? '(hidden)' : text;
-        expect(complaintOf({ [option.env]: bad })).to.equal(`${option.env} is ${shown}: expected ${option.type.label}`);
+        for (const env of option.hasCommonName ? [prefixed(option.env)] : [prefixed(option.env), option.env]) {
+          expect(complaintOf({ [env]: bad })).to.equal(`${env} is ${shown}: expected ${option.type.label}`);
+        }
         const flag = flagOf(name, option);
         expect(complaintOf({}, [`${flag}=${bad}`])).to.equal(`${flag} is ${shown}: expected ${option.type.label}`);
       });
@@ -262,7 +265,7 @@ describe('arguments', () => {
 describe('--help and the documentation', () => {
   it('mention every option with its flag, its variable, what it takes and its default', () => {
     const help = commandHelp(commands.find(({ path }) => path[0] === 'start')!).replace(/\s+/g, ' ');
-    const page = configurationPage();
+    const page = configurationPage().split('## bitacora start')[1]!;
     for (const [name, option] of table) {
       const fallback = option.defaultNote ?? option.default;
       const flag = flagOf(name, option);

@@ -1,0 +1,85 @@
+// Earlier releases did not read these variables, and other programs use their names. Whether one is meant for a node depends on the other
+// options. Where it may be, the node reads it like any other, so a mistake in it stops the start.
+import { indexesProblem } from '../formats/query/index-list.ts';
+import { tidied } from '../runtime/options/as-typed.ts';
+import { isEmptyAsTyped } from '../runtime/options/option-types.ts';
+import { editsBetween, type Options, readOptions, type ValuesOf } from '../runtime/options/read-options.ts';
+import { foreignWarning, nameIn } from '../runtime/options/variable-names.ts';
+import type { FileContent } from './config-file.ts';
+import { options } from './options.ts';
+
+interface Context {
+  /** The options of the node, apart from the variables in question. */
+  readonly values: ValuesOf<typeof options>;
+  readonly tables: FileContent['tables'];
+}
+
+/** Each rule returns why the variable cannot be meant for the node, or undefined if it can. */
+const rules = {
+  since: (_: string, { values, tables }: Context) =>
+    values.rows === 'records' || tables?.some(({ own }) => own.rows === 'records')
+      ? undefined
+      : 'SINCE is only for tables of records (ROWS=records)',
+  keepFields: (_: string, { values, tables }: Context) =>
+    values.keep === 'rows' || tables?.some(({ own }) => own.keep === 'rows')
+      ? undefined
+      : 'KEEP_FIELDS is only for tables that keep rows (KEEP=rows)',
+  // With several tables, or with a file that may have lost one, writes would go to a table that they are not meant for.
+  defaultTable: (text: string, { values: { kafkaTopic }, tables }: Context) =>
+    tables !== undefined || kafkaTopic.length > 1 || kafkaTopic[0] === text
+      ? undefined
+      : `DEFAULT_TABLE does not name the only table, "${kafkaTopic[0]}"`,
+  indexes: (text: string, { values: { kafkaTopic, orderedIndex }, tables }: Context) => {
+    const entries = options.indexes.type.parse(text);
+    if (entries === undefined || tables !== undefined) return undefined;
+    if (orderedIndex === 'off') return 'INDEXES needs ORDERED_INDEX=on';
+    if (entries.some(({ table }) => table !== undefined && !kafkaTopic.includes(table))) {
+      return 'INDEXES has an index for a table that KAFKA_TOPIC does not name';
+    }
+    const problems = kafkaTopic.map((topic) =>
+      indexesProblem(entries.filter(({ table = topic }) => table === topic).map(({ fields }) => fields)),
+    );
+    const problem = problems.find((each) => each !== undefined);
+    return problem && `INDEXES cannot be used: ${problem}`;
+  },
+};
+
+/** Returns the environment without the variables that cannot be meant for a node with these flags and this file, and a warning for each. */
+export function withoutForeign(
+  flags: Options,
+  argv: readonly string[],
+  environment: NodeJS.ProcessEnv,
+  file: FileContent | undefined,
+): { readonly environment: NodeJS.ProcessEnv; readonly warnings: readonly string[] } {
+  const doubtful = Object.entries(rules).flatMap(([name, rule]) => {
+    const option = options[name as keyof typeof rules];
+    const { env } = option;
+    const text = environment[env] ?? '';
+    const counts = flags[name] === option && !isEmptyAsTyped(text) && nameIn(environment, env) === env;
+    return counts ? [{ env, text: tidied(text), rule }] : [];
+  });
+  if (doubtful.length === 0) return { environment, warnings: [] };
+  const without = (list: readonly { env: string }[]): NodeJS.ProcessEnv =>
+    Object.fromEntries(Object.entries(environment).filter(([name]) => !list.some(({ env }) => env === name)));
+  const values = readOptions(flags, argv, without(doubtful), file?.variables).values as Context['values'];
+  const foreign = doubtful.flatMap(({ env, text, rule }) => {
+    const reason = rule(text, { values, tables: file?.tables });
+    return reason === undefined ? [] : [{ env, warning: foreignWarning(env, reason) }];
+  });
+  return { environment: without(foreign), warnings: foreign.map(({ warning }) => warning) };
+}
+
+/** Whether the text has settings, and none of them resembles one of `names`. A file of ours with mistakes in it does not count. */
+export function isForeignFile(text: string, names: readonly string[]): boolean {
+  const bare = (name: string): string => name.toLowerCase().replace(/[^a-z0-9]/g, '');
+  const own = names.map(bare);
+  const content = text.replace(/^[ \t]*(#.*|---|\.\.\.)$/gm, '');
+  const settings = new Set(
+    [...content.matchAll(/(?<![\w.-])([\w.-]{1,64})["']?[ \t]*[:=]/g)].map(([, name]) => bare(name!)),
+  );
+  // Short names such as "keep" and "rows" are one letter away from many words.
+  const resembles = (name: string, setting: string): boolean =>
+    name === setting ||
+    (name.length > 5 && Math.abs(name.length - setting.length) < 2 && editsBetween(setting, name) < 2);
+  return settings.size > 0 && ![...settings].some((setting) => own.some((name) => resembles(name, setting)));
+}
