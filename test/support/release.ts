@@ -6,6 +6,7 @@ import { promisify } from 'node:util';
 import type { Context } from 'mocha';
 import { type CliModules, dispatchIn } from './cli-process.ts';
 import { keptFolder } from './conformance/kept.ts';
+import { testCount } from './counts.ts';
 import { InProcessNode } from './in-process-node.ts';
 import { NodeProcess } from './node-process.ts';
 import type { RunningNode } from './running-node.ts';
@@ -16,6 +17,9 @@ const buildWithinMs = 600_000;
 
 /** The commits that users may run, oldest first. docs/UPGRADING.md has what is promised to them. */
 export const releases = ['42f3d97', '825b14c0', '5d5a4538'] as const;
+
+/** Whether each upgrade test runs with each release. With `TEST_COUNTS=small`, each release gets a short form. */
+export const isFullMatrix = testCount(releases.length) === releases.length;
 
 /** A built bitacora: an old one, or the one of this checkout. */
 export class Build {
@@ -44,7 +48,11 @@ export class Build {
       await this.#load('cli/output'),
     ];
     const { code, stdout, stderr } = await dispatchIn(modules, argv, environment);
-    if (code !== 0) throw new Error(`bitacora ${argv.join(' ')} ended with ${code}: ${stderr}`);
+    if (code !== 0) {
+      throw Object.assign(new Error(`bitacora ${argv.join(' ')} ended with ${code}: ${stderr}`), {
+        stdout: String(stdout),
+      });
+    }
     return stdout.toString();
   }
 

@@ -3,7 +3,7 @@ import { Redis } from 'ioredis';
 import { type Kafka, sharedKafka } from '../support/kafka/kafka.ts';
 import { freePort } from '../support/kafka/ports.ts';
 import { freshTopicName } from '../support/kafka/topics.ts';
-import { type Build, current, released, releases } from '../support/release.ts';
+import { type Build, current, isFullMatrix, released, releases } from '../support/release.ts';
 import type { RunningNode } from '../support/running-node.ts';
 
 for (const commit of releases) {
@@ -32,7 +32,7 @@ for (const commit of releases) {
       return node.ready();
     }
 
-    it('find every export, command, flag, variable, route and parameter that they had', async () => {
+    it('find every export, command, flag, variable, route and parameter that they had, and are told what their nodes lack', async () => {
       for (const entry of ['client', 'library'] as const) {
         const [before, now] = [await old[entry](), await current[entry]()] as Record<string, { prototype?: object }>[];
         const namesIn = (module: typeof before) =>
@@ -50,8 +50,8 @@ for (const commit of releases) {
         const namesIn = (text: string) => text.match(/^ {2}--[a-z-]+|(?<=\(or )[A-Z_]+/gm) ?? [];
         expect(namesIn(now), command).to.include.members(namesIn(before));
       }
-      const routesOf = async (build: Build) => {
-        const { paths } = (await (await (await start(build)).fetch('/openapi.json')).json()) as {
+      const routesOf = async (node: RunningNode) => {
+        const { paths } = (await (await node.fetch('/openapi.json')).json()) as {
           paths: Record<string, Record<string, { parameters?: { name?: string; $ref?: string }[] }>>;
         };
         return Object.entries(paths).flatMap(([path, methods]) =>
@@ -60,8 +60,9 @@ for (const commit of releases) {
           ),
         );
       };
-      const routes = await routesOf(old);
-      expect(await routesOf(current)).to.include.members(routes);
+      const oldNode = await start(old);
+      if (releases.indexOf(commit) < releases.indexOf('5d5a4538')) await expectNoGroups(oldNode);
+      expect(await routesOf(await start(current))).to.include.members(await routesOf(oldNode));
     });
 
     it('the TypeScript client, at a new node', async () => {
@@ -87,9 +88,8 @@ for (const commit of releases) {
       }
     });
 
-    it('a node, which tells the new client and commands that it has no groups', async function () {
-      if (releases.indexOf(commit) > 1) return this.skip();
-      const node = await start(old);
+    /** The new client and commands tell what a node from before 0.2.0 lacks. */
+    async function expectNoGroups(node: RunningNode): Promise<void> {
       const db = await (await current.client()).connect({ nodes: [`127.0.0.1:${node.avroPort}`] });
       try {
         await db.put('a', '{"n":1}');
@@ -117,12 +117,13 @@ for (const commit of releases) {
         const outcome = await current.command(argv.split(' '), { BITACORA_URL: node.url }).catch(String);
         expect(outcome, argv).to.match(/ended with 3: .*older version/);
       }
-    });
+    }
 
     it('the commands, at a new node', async () => {
       const node = await start(current);
       const environment = { BITACORA_URL: node.url, BROKER_LIST: kafka.brokerList, KAFKA_TOPIC: topic };
-      const run = (...argv: string[]) => old.commandProcess(argv, environment);
+      const run = (...argv: string[]) =>
+        isFullMatrix ? old.commandProcess(argv, environment) : old.command(argv, environment);
       await run('set', 'city', 'Sevilla', '--if-absent', '--ttl', '60s');
       await run('set', 'river', 'Tajo');
       expect(await run('get', 'city')).to.equal('Sevilla');
@@ -150,48 +151,49 @@ for (const commit of releases) {
       }
     });
 
-    for (const [first, second] of [
-      ['old', 'new'],
-      ['new', 'old'],
-    ] as const) {
-      for (const isSharded of [false, true]) {
-        it(`a cluster whose first node is ${first} and whose second is ${second}${isSharded ? ', with SHARD' : ''}`, async () => {
-          const clients: Redis[] = [];
-          const join = async (age: 'old' | 'new') => {
-            const port = await freePort();
-            const shard = isSharded ? { SHARD: `${nodes.length}/2`, REPLICAS: '1' } : {};
-            const own = { REDIS_PORT: String(port), CLUSTER_SECRET: 'a secret of both nodes', ...shard };
-            await start(age === 'old' ? old : current, own);
-            clients.push(new Redis({ port, host: '127.0.0.1', retryStrategy: null }));
-          };
-          await join(first);
-          if (!isSharded) expect(await clients[0]!.incr('before')).to.equal(1);
-          await join(second);
-          for (const node of nodes) {
-            await node.until(async () => {
-              const { members } = (await (await node.fetch('/cluster')).json()) as { members: { ready: boolean }[] };
-              return members.filter(({ ready }) => ready).length === 2;
-            });
-          }
-          const keys = ['a', 'b', 'c', 'd'];
-          const count = async (client: Redis) => {
-            const replies = [];
-            for (let i = 0; i < 40; i += 1) replies.push(`${keys[i % 4]} ${await client.incr(keys[i % 4]!)}`);
-            return replies;
-          };
-          const replies = (await Promise.all(clients.map(count))).flat();
-          for (const client of clients) client.disconnect();
-          expect(replies).to.have.members(
-            keys.flatMap((key) => Array.from({ length: 20 }, (_, i) => `${key} ${i + 1}`)),
-          );
-          for (const [i, node] of nodes.entries()) {
-            await node.fetch(`/rpc?key=plain&value=${i}`, { method: 'PUT' });
-            const response = await nodes[1 - i]!.fetch('/rpc?key=plain&consistency=linearizable');
-            expect(await response.json()).to.include({ value: String(i) });
-            expect(node.output).not.to.contain('cannot be reached');
-          }
-        });
-      }
+    const clusters = [
+      ['old', 'new', false],
+      ['new', 'old', true],
+      ['old', 'new', true],
+      ['new', 'old', false],
+    ] as const;
+    // In the short form, each release has one cluster without SHARD and the latest also one with it.
+    const inShortForm = clusters.slice(0, commit === releases.at(-1) ? 2 : 1);
+    for (const [first, second, isSharded] of isFullMatrix ? clusters : inShortForm) {
+      it(`a cluster whose first node is ${first} and whose second is ${second}${isSharded ? ', with SHARD' : ''}`, async () => {
+        const clients: Redis[] = [];
+        const join = async (age: 'old' | 'new') => {
+          const port = await freePort();
+          const shard = isSharded ? { SHARD: `${nodes.length}/2`, REPLICAS: '1' } : {};
+          const own = { REDIS_PORT: String(port), CLUSTER_SECRET: 'a secret of both nodes', ...shard };
+          await start(age === 'old' ? old : current, own);
+          clients.push(new Redis({ port, host: '127.0.0.1', retryStrategy: null }));
+        };
+        await join(first);
+        if (!isSharded) expect(await clients[0]!.incr('before')).to.equal(1);
+        await join(second);
+        for (const node of nodes) {
+          await node.until(async () => {
+            const { members } = (await (await node.fetch('/cluster')).json()) as { members: { ready: boolean }[] };
+            return members.filter(({ ready }) => ready).length === 2;
+          });
+        }
+        const keys = ['a', 'b', 'c', 'd'];
+        const count = async (client: Redis) => {
+          const replies = [];
+          for (let i = 0; i < 40; i += 1) replies.push(`${keys[i % 4]} ${await client.incr(keys[i % 4]!)}`);
+          return replies;
+        };
+        const replies = (await Promise.all(clients.map(count))).flat();
+        for (const client of clients) client.disconnect();
+        expect(replies).to.have.members(keys.flatMap((key) => Array.from({ length: 20 }, (_, i) => `${key} ${i + 1}`)));
+        for (const [i, node] of nodes.entries()) {
+          await node.fetch(`/rpc?key=plain&value=${i}`, { method: 'PUT' });
+          const response = await nodes[1 - i]!.fetch('/rpc?key=plain&consistency=linearizable');
+          expect(await response.json()).to.include({ value: String(i) });
+          expect(node.output).not.to.contain('cannot be reached');
+        }
+      });
     }
   });
 }

@@ -10,9 +10,9 @@ import { EventStream } from '../support/event-stream.ts';
 import { type Kafka, sharedKafka } from '../support/kafka/kafka.ts';
 import { freePort } from '../support/kafka/ports.ts';
 import { quotasOf, setQuotas } from '../support/kafka/quotas.ts';
-import { freshTopicName, produceRaw, rawRecords } from '../support/kafka/topics.ts';
+import { createTopic, freshTopicName, produceRaw, rawRecords } from '../support/kafka/topics.ts';
 import { createKey } from '../support/owners.ts';
-import { type Build, current, released, releases } from '../support/release.ts';
+import { type Build, current, isFullMatrix, released, releases } from '../support/release.ts';
 import type { RunningNode } from '../support/running-node.ts';
 import { registered, scriptedRegistry } from '../support/scripted-registry.ts';
 
@@ -45,6 +45,11 @@ for (const commit of releases) {
       const node = await build.start({ DATA_DIR: folder, ...environment });
       nodes.push(node);
       return node.ready();
+    }
+
+    /** Tests a format that `since` has brought. The short form leaves it to that release, which is the furthest from this version. */
+    function itSince(since: (typeof releases)[number], title: string, test: () => Promise<void>): void {
+      if (isFullMatrix ? releases.indexOf(commit) >= releases.indexOf(since) : commit === since) it(title, test);
     }
 
     const onKafka = () => ({ BROKER_LIST: kafka.brokerList, KAFKA_TOPIC: topic, KAFKA_PARTITIONS: '3' });
@@ -80,12 +85,15 @@ for (const commit of releases) {
       expect([...statuses, await put({ 'if-match': etag })]).to.deep.equal([412, 200, 412]);
     }
 
-    for (const end of ['stop', 'kill'] as const) {
+    for (const end of isFullMatrix ? (['stop', 'kill'] as const) : (['kill'] as const)) {
       it(`a data folder of the embedded broker, after a ${end}`, async () => {
         const environment = { BROKER_PORT: String(await freePort()), KAFKA_PARTITIONS: '3' };
         const tools = { BROKER_LIST: `127.0.0.1:${environment.BROKER_PORT}` };
         const before = await start(old, environment);
+        const broker = { brokerList: tools.BROKER_LIST };
+        const quotas = { producer_byte_rate: 123_456 };
         await fill(before);
+        if (!isFirst) await setQuotas(broker, 'importer', quotas);
         await old.command(['topics', 'create', 'other', '--config', 'retention.ms=123456789'], tools);
         await old.command(['consume', 'bitacora', '--group', 'readers', '--from-beginning', '--exit'], tools);
         const entries = await entriesOf(before);
@@ -97,6 +105,7 @@ for (const commit of releases) {
         expect(await entriesOf(after)).to.deep.equal(entries);
         expect(await current.command(['groups', 'describe', 'readers', '--json'], tools)).to.equal(groups);
         expect(await current.command(['topics', 'describe', 'other'], tools)).to.contain('123456789');
+        if (!isFirst) expect(await quotasOf(broker, 'importer')).to.deep.equal(quotas);
         await expectConditionsHold(after);
       });
     }
@@ -121,30 +130,34 @@ for (const commit of releases) {
       await expectConditionsHold(after);
     });
 
-    it('a snapshot whose values have headers, which a new expiry keeps, also after the next snapshot', async () => {
-      const environment = { ...onKafka(), API_PORT: String(await freePort()), SNAPSHOT_INTERVAL_MS: '600000' };
-      const before = await start(old, environment);
-      const keys = ['first', 'second'];
-      await produceRaw(
-        kafka,
-        topic,
-        keys.map((key) => ({ key, value: 'v', headers: { traceparent: key } })),
-      );
-      await entriesOf(before);
-      await before.stop();
+    itSince(
+      '42f3d97',
+      'a snapshot whose values have headers, which a new expiry keeps, also after the next snapshot',
+      async () => {
+        const environment = { ...onKafka(), API_PORT: String(await freePort()), SNAPSHOT_INTERVAL_MS: '600000' };
+        const before = await start(old, environment);
+        const keys = ['first', 'second'];
+        await produceRaw(
+          kafka,
+          topic,
+          keys.map((key) => ({ key, value: 'v', headers: { traceparent: key } })),
+        );
+        await entriesOf(before);
+        await before.stop();
 
-      for (const key of keys) {
-        const after = await start(current, environment);
-        expect((await after.tables())[0]!.startedFrom).to.include({ place: 'snapshot', keys: 2 });
-        expect((await after.fetch(`/rpc?key=${key}&ttlMs=3600000`, { method: 'PATCH' })).status).to.equal(200);
-        await after.stop();
-        expect(after.output).to.contain('wrote a snapshot');
-      }
-      const changed = (await rawRecords(kafka, topic)).filter(({ headers }) => 'bitacora-expires-at' in headers);
-      expect(changed.map(({ headers }) => String(headers.traceparent))).to.have.members(keys);
-    });
+        for (const key of keys) {
+          const after = await start(current, environment);
+          expect((await after.tables())[0]!.startedFrom).to.include({ place: 'snapshot', keys: 2 });
+          expect((await after.fetch(`/rpc?key=${key}&ttlMs=3600000`, { method: 'PATCH' })).status).to.equal(200);
+          await after.stop();
+          expect(after.output).to.contain('wrote a snapshot');
+        }
+        const changed = (await rawRecords(kafka, topic)).filter(({ headers }) => 'bitacora-expires-at' in headers);
+        expect(changed.map(({ headers }) => String(headers.traceparent))).to.have.members(keys);
+      },
+    );
 
-    it('a topic with owner records, whose partitioner stays', async () => {
+    itSince('42f3d97', 'a topic with owner records, whose partitioner stays', async () => {
       const before = await start(old, { ...onKafka(), PARTITIONER: 'crc32' });
       await fill(before);
       const entries = (await entriesOf(before)) as { key: string; partition: number }[];
@@ -164,7 +177,7 @@ for (const commit of releases) {
       }
     });
 
-    it('an export file', async () => {
+    itSince('42f3d97', 'an export file', async () => {
       const before = await start(old, onKafka());
       await fill(before);
       const [file, copy, tools] = [join(folder, 'export'), `${topic}-copy`, { BROKER_LIST: kafka.brokerList }];
@@ -178,7 +191,7 @@ for (const commit of releases) {
       await expectConditionsHold(after);
     });
 
-    it('an access file', async () => {
+    itSince('42f3d97', 'an access file', async () => {
       const environment = { ACCESS_FILE: join(folder, 'access.txt') };
       const token = (await old.command(['access', 'add', 'shop', 'read', `write:${topic}/eu:`], environment)).trim();
       const node = await start(current, { ...onKafka(), ...environment });
@@ -188,7 +201,7 @@ for (const commit of releases) {
       expect([await put('eu:1'), await put('us:1')]).to.deep.equal([200, 403]);
     });
 
-    it('the ids of a watch, from its walk and after it', async () => {
+    itSince('42f3d97', 'the ids of a watch, from its walk and after it', async () => {
       const before = await start(old, onKafka());
       for (const key of ['a', 'b']) await before.fetch(`/rpc?key=${key}&value=old`, { method: 'PUT' });
       await entriesOf(before);
@@ -210,7 +223,7 @@ for (const commit of releases) {
       }
     });
 
-    it('cached schemas, while the registry is away', async () => {
+    itSince('42f3d97', 'cached schemas, while the registry is away', async () => {
       const schema = registered({ type: 'record', name: 'R', fields: [{ name: 'n', type: 'int' }] });
       const registry = await scriptedRegistry({ 'schemas/ids/7': schema });
       const environment = { ...onKafka(), SCHEMA_REGISTRY_URL: registry.url };
@@ -224,7 +237,7 @@ for (const commit of releases) {
       expect(await read(await start(current, environment))).to.deep.equal(row);
     });
 
-    it('the snapshot of a state machine', async () => {
+    itSince('42f3d97', 'the snapshot of a state machine', async () => {
       class Sum {
         total = 0;
         applied = 0;
@@ -247,9 +260,6 @@ for (const commit of releases) {
       expect([total, after.machine.applied]).to.deep.equal([10, 1]);
     });
 
-    // The first release has none of the following formats.
-    if (isFirst) return;
-
     async function put(node: RunningNode, key: string, value: unknown): Promise<void> {
       const init = { method: 'PUT', body: JSON.stringify(value) };
       const response = await node.fetch(`/rpc?key=${encodeURIComponent(key)}`, init);
@@ -267,7 +277,7 @@ for (const commit of releases) {
       return entries.map(({ key }) => key);
     }
 
-    it('a snapshot of version 2, with the orders of its keys and of an index', async () => {
+    itSince('825b14c0', 'a snapshot of version 2, with the orders of its keys and of an index', async () => {
       const own = { API_PORT: String(await freePort()), SNAPSHOT_INTERVAL_MS: '600000' };
       const environment = { ...onKafka(), ...own, VALUE_FORMAT: 'json', INDEXES: 'price' };
       const before = await start(old, environment);
@@ -288,7 +298,7 @@ for (const commit of releases) {
       expect(after.output).not.to.contain('cannot use');
     });
 
-    it('the sample key in the side topic, by which new keys are encoded', async () => {
+    itSince('825b14c0', 'the sample key in the side topic, by which new keys are encoded', async () => {
       const environment = { ...onKafka(), KEY_FORMAT: 'json', VALUE_FORMAT: 'json' };
       const before = await start(old, environment);
       await createKey(before, encodeURIComponent('{"shop":1,"id":1}'));
@@ -302,7 +312,7 @@ for (const commit of releases) {
       expect(await keysIn(topic)).to.include('{"shop":1,"id":2}');
     });
 
-    it('a configuration file, and a topic that a load has filled', async () => {
+    itSince('825b14c0', 'a configuration file, and a topic that a load has filled', async () => {
       const [rows, CONFIG_FILE] = [join(folder, 'rows.csv'), join(folder, 'bitacora.yaml')];
       await writeFile(rows, 'sku,price\na,2\nb,1\nc,9\n');
       const products = `{ topic: ${topic}, valueFormat: json, readOnly: true, indexes: [price, [sku, price]] }`;
@@ -323,7 +333,7 @@ for (const commit of releases) {
       ]);
     });
 
-    it('a Redis hash', async () => {
+    itSince('825b14c0', 'a Redis hash', async () => {
       const withRedis = async <T>(build: Build, use: (redis: Redis) => Promise<T>): Promise<T> => {
         const port = await freePort();
         const node = await start(build, { ...onKafka(), REDIS_PORT: String(port) });
@@ -341,7 +351,7 @@ for (const commit of releases) {
       });
     });
 
-    it('dumps in CSV and in JSON lines', async () => {
+    itSince('825b14c0', 'dumps in CSV and in JSON lines', async () => {
       const values = ['"42"', '42', 'null', '"=1+1"', '{"n":9007199254740993,"in":{"a":[]}}', '{"n":1.50}'];
       const before = await start(old, { ...onKafka(), VALUE_FORMAT: 'json' });
       for (const [i, body] of values.entries()) await before.fetch(`/rpc?key=00${i}`, { method: 'PUT', body });
@@ -356,14 +366,19 @@ for (const commit of releases) {
       }
     });
 
-    it('the quotas in the metadata of the embedded broker', async () => {
-      const environment = { BROKER_PORT: String(await freePort()) };
-      const broker = { brokerList: `127.0.0.1:${environment.BROKER_PORT}` };
+    itSince('5d5a4538', 'a snapshot of a table that keeps only rows', async () => {
+      const own = { API_PORT: String(await freePort()), SNAPSHOT_INTERVAL_MS: '600000' };
+      const environment = { ...onKafka(), ...own, VALUE_FORMAT: 'json', KEEP: 'rows', KEEP_FIELDS: 'price' };
+      await createTopic(kafka, topic, { config: { 'cleanup.policy': 'compact' } });
+      await produceRaw(kafka, topic, [{ key: 'a', value: '{"price":1,"cost":2}' }]);
       const before = await start(old, environment);
-      await setQuotas(broker, 'importer', { producer_byte_rate: 123_456 });
-      await before.end();
-      await start(current, environment);
-      expect(await quotasOf(broker, 'importer')).to.deep.equal({ producer_byte_rate: 123_456 });
+      const entries = await entriesOf(before);
+      expect(entries[0]).to.deep.include({ value: { price: 1 } });
+      await before.stop();
+
+      const after = await start(current, environment);
+      expect((await after.tables())[0]!.startedFrom).to.include({ place: 'snapshot', keys: 1 });
+      expect(await entriesOf(after)).to.deep.equal(entries);
     });
   });
 }
