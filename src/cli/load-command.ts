@@ -8,7 +8,7 @@ import { printableJson } from './escapes.ts';
 import { checkRows } from './load/check-rows.ts';
 import { confirmDeletions } from './load/confirm-deletions.ts';
 import { NodeTarget } from './load/node-target.ts';
-import { refuseOtherSpellings } from './load/other-spellings.ts';
+import { keysWithOtherSpellings } from './load/other-spellings.ts';
 import type { Entry, LoadTarget } from './load/target.ts';
 import { openTopic, topicFlags } from './load/topic-target.ts';
 import { EntryWriter } from './load/write-rows.ts';
@@ -27,7 +27,7 @@ export const loadCommand = command({
   flags: {
     ...rowFlags,
     sync: {
-      help: 'Also delete the keys that the file lacks. On a terminal, it asks before it deletes more than a tenth.',
+      help: 'Also delete the keys that the file lacks. On a terminal, it asks before it deletes more than a tenth, and goes on if nobody answers in 30 s.',
     },
     maxDeletes: {
       type: integer(0, 1_000_000_000),
@@ -96,6 +96,8 @@ export const loadCommand = command({
       const stale = sync ? await target.storedKeys() : new Set<string>();
       const storedCount = stale.size;
       await check(file, target, stale, progress);
+      const { keyDoubt } = target;
+      const hidden = keyDoubt && (await keysWithOtherSpellings(file, stale, keyDoubt.hasRegistry));
       const loss = `--sync would delete ${withCommas(stale.size)} of ${counted(storedCount, 'key')} in ${target.name}`;
       if (maxDeletes !== undefined && stale.size > maxDeletes) {
         throw new FatalError(
@@ -108,7 +110,7 @@ export const loadCommand = command({
       if (maxDeletes === undefined && stale.size * 10 > storedCount)
         await confirmDeletions(loss, path === '-', context);
       if (sync) note(`Going to ${plan}.`);
-      await write(file, stale, target, context);
+      await write(file, stale, hidden, target, context);
       const deleted = sync ? ` and deleted ${counted(stale.size, 'key')}` : '';
       await output.line(`Wrote ${counted(file.count, 'row')} to ${target.name}${deleted}.`);
     } catch (error) {
@@ -146,12 +148,13 @@ async function check(
     );
   }
   await checkRows(file, target, stale, (rows) => progress(`${counted(rows, 'row')} checked`));
-  if (target.keyDoubt !== undefined) await refuseOtherSpellings(file, stale, target.keyDoubt.hasRegistry);
 }
 
+/** `hidden` has the keys of the rows that the deletions may hide. */
 async function write(
   file: RowFile,
   stale: ReadonlySet<string>,
+  hidden: ReadonlySet<string> | undefined,
   target: LoadTarget,
   { note, interrupted }: CliContext,
 ): Promise<void> {
@@ -164,6 +167,7 @@ async function write(
   try {
     await rows.writeAll(file.rows(), () => progress(ofRows()));
     await deletions.writeAll(deletionsOf(stale), () => progress(ofKeys()));
+    if (hidden?.size) await new EntryWriter(target, signal).writeAll(rowsWith(hidden, file), () => {});
     await target.finish();
   } catch (error) {
     const unknown = rows.unknown + deletions.unknown;
@@ -171,6 +175,10 @@ async function write(
     note(`${ofRows()}${stale.size === 0 ? '' : `, ${ofKeys()}`}${doubt}. Run the command again to finish the load.`);
     throw error;
   }
+}
+
+async function* rowsWith(keys: ReadonlySet<string>, file: RowFile): AsyncGenerator<readonly Entry[]> {
+  for await (const rows of file.rows()) yield rows.filter(({ key }) => keys.has(key));
 }
 
 function* deletionsOf(ids: Iterable<string>): Generator<readonly Entry[]> {

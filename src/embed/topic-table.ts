@@ -11,6 +11,7 @@ import { TableApi, type Write } from '../table/api/table-api.ts';
 import { openTable as makeTable } from '../table/open-table.ts';
 import { contentTypeOf } from '../table/replica/apply.ts';
 import type { ChangePage, QueryResult, Table, WatchPosition, Written as WrittenRecord } from '../table/table.ts';
+import { ttlMsMax } from '../table/write/write-checks.ts';
 import { DecodedValues } from './decoded-values.ts';
 import { Kafka, type KafkaOptions, noAnswer, whileOpen } from './kafka.ts';
 import {
@@ -391,8 +392,10 @@ export class TopicTable<V, K = string> extends Openable {
     if (unknown !== undefined) {
       throw new BitacoraError('parameter_unknown', `A table's put has no option "${unknown}"; it takes only ttlMs.`);
     }
-    const wholeMs = typeof ttlMs === 'number' ? Math.ceil(ttlMs) : ttlMs;
-    return this.#write(key, await givenValue(this.#value, value), wholeMs);
+    if (ttlMs !== undefined && !Number.isFinite(ttlMs)) {
+      throw new BitacoraError('parameter_invalid', 'ttlMs must be a finite number of milliseconds.');
+    }
+    return this.#write(key, await givenValue(this.#value, value), ttlMs);
   }
 
   delete(key: K): Promise<Written> {
@@ -403,7 +406,10 @@ export class TopicTable<V, K = string> extends Openable {
     const text = this.#byValue?.textOf(key);
     const given = text === undefined ? asBuffer(await this.#key.encode(key)) : { text };
     this.#checkOpen();
-    const { key: _, ...written } = await this.#api.write({ key: given, value, ttlMs }, 'applied');
+    // Unlike the other doors, this one takes any time to live, such as what is left until a deadline that has passed.
+    const expiresAtMs =
+      ttlMs === undefined ? undefined : Math.max(1, Date.now() + Math.min(Math.ceil(ttlMs), ttlMsMax));
+    const { key: _, ...written } = await this.#api.write({ key: given, value, expiresAtMs }, 'applied');
     return written;
   }
 

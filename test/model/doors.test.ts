@@ -91,11 +91,11 @@ describe('a rule holds at every door', () => {
     ]).to.deep.equal([eva, eva]);
   });
 
-  it('refuses a time to live that is not above zero', async () => {
+  it('refuses a time to live that is no number, and over HTTP one that is out of range', async () => {
     const doors = await start([]);
     const table = await library({ value: json() });
+    expect(await failureOf(table.put('k', 1, { ttlMs: Number.NaN }))).to.include({ code: 'parameter_invalid' });
     for (const ttlMs of [-5, 0, Number.NaN, 1e13]) {
-      expect(await failureOf(table.put('k', 1, { ttlMs })), String(ttlMs)).to.include({ code: 'parameter_invalid' });
       expect((await doors.http('PUT', '/rpc', { query: { key: 'k', value: '1', ttlMs } })).status).to.equal(400);
     }
     expect(await rawRecords(stage.broker, topic)).to.deep.equal([]);
@@ -224,15 +224,22 @@ describe('a rule holds at every door', () => {
         environment,
       );
 
-    for (const key of ['{"id": 1}', connectKey(1), Buffer.of(0, 0, 0, 0, 1, 2)]) {
-      it(`does not delete what nodes may take for a key of the file: ${JSON.stringify(key.toString().slice(0, 12))}`, async () => {
+    for (const [KEY_FORMAT, key] of Object.entries({ json: '{"id": 1}', connect: connectKey(1) })) {
+      it(`keeps a row whose other spelling it deletes, for nodes with ${KEY_FORMAT}`, async () => {
         await produceRaw(stage.broker, topic, [{ key, value: '0' }]);
-        const { code, stderr } = await sync();
-        expect([code, stderr.includes('Set KEY_FORMAT')], stderr).to.deep.equal([1, true]);
-        expect(await rawRecords(stage.broker, topic)).to.have.length(1);
-        expect((await sync({ KEY_FORMAT: 'string' })).stdout.toString()).to.include('deleted 1 key');
+        expect((await sync()).stdout.toString()).to.include('deleted 1 key');
+        const doors = await start([], { KEY_FORMAT, VALUE_FORMAT: 'json' });
+        expect(await doors.ok('GET', '/rpc', { query: { key: '{"id":1}' } })).to.include({ value: 1 });
       });
     }
+
+    it('does not delete a key that may name a schema', async () => {
+      await produceRaw(stage.broker, topic, [{ key: Buffer.of(0, 0, 0, 0, 1, 2), value: '0' }]);
+      const { code, stderr } = await sync();
+      expect([code, stderr.includes('Set KEY_FORMAT')], stderr).to.deep.equal([1, true]);
+      expect(await rawRecords(stage.broker, topic)).to.have.length(1);
+      expect((await sync({ KEY_FORMAT: 'string' })).stdout.toString()).to.include('deleted 1 key');
+    });
 
     it('does not delete the numbers of the file in binary, with a registry either', async () => {
       await produceRaw(stage.broker, topic, [{ key: Buffer.from('1565a11f6217a000', 'hex'), value: '0' }]);

@@ -2,21 +2,32 @@ import { openSync } from 'node:fs';
 import { createInterface } from 'node:readline';
 import type { Readable } from 'node:stream';
 import { ReadStream } from 'node:tty';
+import { type Clock, systemClock, withDeadline } from '../../runtime/clock.ts';
 import { FatalError } from '../../runtime/errors.ts';
 import type { CliContext } from '../command.ts';
 
-/** Asks the user at a terminal whether `loss` is meant, and throws unless it is. Without a terminal, it returns at once. */
-export async function confirmDeletions(loss: string, isFilePiped: boolean, context: CliContext): Promise<void> {
+export const answerWithinMs = 30_000;
+
+/**
+ * Asks the user at a terminal whether `loss` is meant, and throws at any answer but yes. Without a terminal, it returns at once. Scripts
+ * run on terminals too, so it also returns if nobody answers in time.
+ */
+export async function confirmDeletions(
+  loss: string,
+  isFilePiped: boolean,
+  context: CliContext,
+  clock: Clock = systemClock,
+): Promise<void> {
   const { stdin, output, note } = context;
   const own = isFilePiped && output.isTerminal ? openTerminal() : undefined;
   const keyboard = own ?? ((stdin as Partial<ReadStream>).isTTY ? stdin : undefined);
   // A question that goes to a log would wait for ever.
   if (keyboard === undefined || !(output.isTerminal || process.stderr.isTTY)) return;
-  const question = `${loss}. Go on? [y/N]`;
+  const question = `${loss}. Without an answer, it goes on in ${answerWithinMs / 1_000} s. Go on? [y/N]`;
   if (output.isTerminal) await output.line(question);
   else note(question);
-  const answer = await firstLine(keyboard).finally(() => own?.destroy());
-  if (/^y(es)?$/i.test(answer.trim())) return;
+  const answer = await firstLine(keyboard, clock).finally(() => own?.destroy());
+  if (answer === undefined || /^y(es)?$/i.test(answer.trim())) return;
   throw new FatalError('nothing was changed. To delete without this question, set --max-deletes');
 }
 
@@ -29,12 +40,14 @@ function openTerminal(): ReadStream | undefined {
   }
 }
 
-async function firstLine(input: Readable): Promise<string> {
+/** Returns undefined if no line comes in time. The end of the input is no answer, since a script's terminal may have no keyboard. */
+function firstLine(input: Readable, clock: Clock): Promise<string | undefined> {
   const lines = createInterface({ input, terminal: false });
-  try {
-    for await (const line of lines) return line;
-    return '';
-  } finally {
+  const line = new Promise<string>((resolve) => lines.once('line', resolve));
+  // The timers of a clock do not keep the process alive.
+  const keeper = setInterval(() => {}, answerWithinMs);
+  return withDeadline(line, answerWithinMs, clock).finally(() => {
+    clearInterval(keeper);
     lines.close();
-  }
+  });
 }

@@ -7,13 +7,15 @@ const cure =
 
 /**
  * `load --topic` cannot ask the nodes for their KEY_FORMAT. If they take a key to delete for another spelling of a key in the file, its
- * tombstone would delete the row that was just written. `stale` has the bytes of the keys to delete, one character for each.
+ * tombstone hides the row that was just written. Returns the keys of these rows, which have to be written again after the deletions.
+ * Throws if the nodes may have keys in binary, because they could not read those of the file. `stale` has the bytes of the keys to delete,
+ * one character for each.
  */
-export async function refuseOtherSpellings(
+export async function keysWithOtherSpellings(
   file: RowFile,
   stale: ReadonlySet<string>,
   hasRegistry: boolean,
-): Promise<void> {
+): Promise<ReadonlySet<string>> {
   // It understands the most spellings: any JSON, with Connect's envelope or without.
   const values = tableFormat({ topic: '', key: 'connect', value: 'auto', registry: undefined }).keyValues!;
   const keys = [...stale].map((id) => Buffer.from(id, 'latin1'));
@@ -24,13 +26,15 @@ export async function refuseOtherSpellings(
   }
   // The sort texts are final only when all keys have been seen.
   const known = keys.filter((key) => typeof values.valueOf(key) === 'string');
-  const byValue = new Map(known.map((key) => [values.valueOf(key, false), key]));
+  const staleValues = new Set(known.map((key) => values.valueOf(key, false)));
   const byInteger = new Map(keys.flatMap((key) => integerIn(key).map((integer) => [integer, key] as const)));
-  if (byValue.size === 0 && byInteger.size === 0) return;
+  const hidden = new Set<string>();
+  if (staleValues.size === 0 && byInteger.size === 0) return hidden;
   for await (const rows of file.rows()) {
     for (const { key, line } of rows) {
       const { exact, short } = values.meanings(Buffer.from(key));
-      const other = byInteger.get(key) ?? [...exact, ...short].map((value) => byValue.get(value)).find(Boolean);
+      if ([...exact, ...short].some((value) => staleValues.has(value))) hidden.add(key);
+      const other = byInteger.get(key);
       if (other === undefined) continue;
       const shown = JSON.stringify(other.toString().slice(0, 200));
       throw new FatalError(
@@ -38,6 +42,7 @@ export async function refuseOtherSpellings(
       );
     }
   }
+  return hidden;
 }
 
 /** What the key is with KEY_FORMAT=int or long. */

@@ -139,7 +139,7 @@ export class ConnectFormat implements Format {
       const example = Buffer.from(like?.latin1 ?? '', 'latin1');
       const envelope = this.#envelopeOf(example);
       const isWhole = envelope === undefined || this.#envelopeOf(bytes) !== undefined;
-      return this.#readable(isWhole ? bytes : envelope.wrap(json, example));
+      return isWhole ? this.#readable(bytes) : this.#readableLike(envelope.wrap(json, example), example);
     } catch (error) {
       throw refusal(part, error);
     }
@@ -153,7 +153,17 @@ export class ConnectFormat implements Format {
     const { envelope, payload } = attempt(() => this.#envelopes.open(bytes)) ?? {};
     if (envelope === undefined) return editJson(stored, change);
     const read = (): string => envelope.type.show(payload!, 'shown');
-    return editWith(read, change, (json) => this.#readable(envelope.wrap(json, bytes)));
+    return editWith(read, change, (json) => this.#readableLike(envelope.wrap(json, bytes), bytes));
+  }
+
+  /** A value gets its schema from `example`. If the converter cannot read that one, it does not read this topic, and the value may pass. */
+  #readableLike(bytes: Buffer, example: Buffer): Buffer {
+    try {
+      return this.#readable(bytes);
+    } catch (error) {
+      if (attempt(() => this.#readable(example)) === undefined) return bytes;
+      throw error;
+    }
   }
 
   /** Throws a `MismatchError` if Connect's converter would throw. */

@@ -2,8 +2,10 @@ import { isUtf8 } from 'node:buffer';
 import { existsSync } from 'node:fs';
 import { dirname, resolve } from 'node:path';
 import { FatalError } from '../../runtime/errors.ts';
+import { tidied } from '../../runtime/options/as-typed.ts';
 import { optionText, readOptionBytes } from '../../runtime/options/option-files.ts';
 import type { FileSetting, SettingsFile } from '../../runtime/options/option-types.ts';
+import { byteSize } from '../../runtime/options/quantities.ts';
 import { encodingOf } from '../../runtime/text-file.ts';
 import { compressions } from '../options.ts';
 import { parseJaas } from './jaas.ts';
@@ -26,8 +28,8 @@ const general: Names = {
   BROKER_LIST: ['bootstrap.servers', 'metadata.broker.list'],
   KAFKA_CLIENT_ID: ['client.id'],
   KAFKA_RACK: ['client.rack'],
-  KAFKA_REQUEST_BYTES_MAX: ['max.request.size', 'message.max.bytes'],
 };
+const requestSizeNames = ['max.request.size', 'message.max.bytes'];
 const compressionNames = ['compression.type', 'compression.codec'];
 const tls: Names = {
   KAFKA_SSL_CA_FILE: ['ssl.truststore.location', 'ssl.truststore.certificates', 'ssl.ca.location', 'ssl.ca.pem'],
@@ -92,6 +94,7 @@ const remarks: Readonly<Record<string, string>> = {
   'ssl.endpoint.identification.algorithm': 'host names are always checked',
   'enable.ssl.certificate.verification': 'certificates are always checked',
   ...Object.fromEntries(compressionNames.map((name) => [name, codecRemark])),
+  ...Object.fromEntries(requestSizeNames.map((name) => [name, 'only the first number of bytes above 0 counts'])),
   acks: 'writes always wait for all in-sync replicas',
 };
 const mechanismByModule: Readonly<Record<string, string>> = {
@@ -114,6 +117,9 @@ export function readClientProperties(path: string): SettingsFile {
   const isWritten = (name: string): boolean =>
     compressions.some((each) => each === file.peek(name)?.text.toLowerCase());
   file.map({ KAFKA_COMPRESSION: compressionNames.filter(isWritten) });
+  // Writes are right without a size too, so one that only other clients can read does not stop the start.
+  const isSize = (name: string): boolean => byteSize(1).parse(tidied(file.peek(name)?.text ?? '')) !== undefined;
+  file.map({ KAFKA_REQUEST_BYTES_MAX: requestSizeNames.filter(isSize) });
   const protocol = protocolOf(file);
   if (protocol.endsWith('SSL')) {
     // librdkafka then looks for the system's authorities, which is the default here.

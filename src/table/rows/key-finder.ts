@@ -159,7 +159,7 @@ export class KeyFinder implements Lookup {
 
   /** One row for each key. Rejects with `parameter_invalid` if a text is no key of the table, as reads do, and with `schema_unavailable`. */
   async find(keys: readonly Key[], search: Search): Promise<readonly Row[]> {
-    const { replica, reads } = this.#options;
+    const { replica, reads, readTimeoutMs, clock } = this.#options;
     const { purpose, consistency, scope } = search;
     if (!this.haveSpellings) {
       const encoded = await this.#encoded(keys);
@@ -176,8 +176,11 @@ export class KeyFinder implements Lookup {
       lookup = await this.gather(texts, encoded, consistency);
     } else {
       if (consistency.level !== 'local') await reads.reach(consistency);
-      if (!replica.hasCaughtUp) return this.#findEarly(keys, search);
       const isBytesWrite = purpose !== 'read' && keys.every((key) => Buffer.isBuffer(key));
+      // A deletion has to know all spellings. Programs that name a key by its bytes do not expect to be refused for that.
+      if (isBytesWrite && purpose === 'change' && !replica.hasCaughtUp)
+        await withDeadline(replica.caughtUp, readTimeoutMs, clock);
+      if (!replica.hasCaughtUp) return this.#findEarly(keys, search);
       await this.ready(purpose !== 'read' || consistency.level !== 'local', isBytesWrite);
     }
     const rows: Row[] = [];
