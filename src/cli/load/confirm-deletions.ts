@@ -34,7 +34,7 @@ export async function confirmDeletions(
 /** Returns undefined if the process has no terminal of its own. */
 function openTerminal(): ReadStream | undefined {
   try {
-    return new ReadStream(openSync('/dev/tty', 'r'));
+    return new ReadStream(process.platform === 'win32' ? openSync('//./CONIN$', 'r+') : openSync('/dev/tty', 'r'));
   } catch {
     return undefined;
   }
