@@ -2,7 +2,8 @@ import type { TableFormat } from '../../formats/format.ts';
 import { shownType } from '../../formats/kept/row-note.ts';
 import type { KeyVersion } from '../../table/api/table-api.ts';
 import { namedTopic } from '../other-topic.ts';
-import { LongList, topicMember } from './json.ts';
+import { topicMember } from './json.ts';
+import { LongResponse } from './long-response.ts';
 import type { Call } from './operation.ts';
 
 interface HistoryValues {
@@ -16,7 +17,8 @@ const compactedNote =
   'Kafka has removed records from this topic, by compaction or retention, so versions may be missing.';
 
 /** `GET /rpc/history`. */
-export async function showHistory({ api, table, values, request, response }: Call<HistoryValues>): Promise<void> {
+export async function showHistory(call: Call<HistoryValues>): Promise<void> {
+  const { table, values } = call;
   const { format } = table;
   const { key, versions, ...rest } = await table.history({
     text: values.key,
@@ -29,11 +31,10 @@ export async function showHistory({ api, table, values, request, response }: Cal
       value && format.value.prepare?.(value.toString('latin1'), contentType),
     ]),
   );
-  const json = new LongList('{"versions":[', ',');
+  const json = new LongResponse(call, '', '{"versions":[');
   await json.add(versions, (version) => versionJson(format, version, key, values.bytes));
   const members = membersOf({ ...rest, note: rest.mayBeCompacted ? compactedNote : undefined });
-  const body = json.end(`]${members}${topicMember(namedTopic(table))}}\n`);
-  api.responses.send(request, response, 200, 'Content-Type: application/json; charset=utf-8\r\n', body);
+  json.send(`]${members}${topicMember(namedTopic(table))}}\n`);
 }
 
 function versionJson(format: TableFormat, version: KeyVersion, counting: Buffer, withBytes: boolean): string {

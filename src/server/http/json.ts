@@ -110,18 +110,13 @@ export class LongList {
     return this.#length;
   }
 
-  /** Adds the texts of the items until `length` has reached `lengthMax`, and gives other requests turns. Returns how many it has added. */
-  async add<Item>(
-    items: readonly Item[],
-    textOf: (item: Item, i: number) => string,
-    lengthMax = Number.POSITIVE_INFINITY,
-  ): Promise<number> {
+  /** Adds the texts of the items, and gives other requests turns. */
+  async add<Item>(items: readonly Item[], textOf: (item: Item, i: number) => string): Promise<void> {
     const pace = paced();
-    let added = 0;
-    for (; added < items.length && this.#length < lengthMax; added += 1) {
+    for (const [i, item] of items.entries()) {
       const turn = pace();
       if (turn !== undefined) await turn;
-      const text = textOf(items[added]!, added);
+      const text = textOf(item, i);
       this.#text += this.#isEmpty ? text : this.#separator + text;
       this.#isEmpty = false;
       this.#length += text.length;
@@ -130,7 +125,6 @@ export class LongList {
       this.#text = '';
       await this.passOn?.(this.#pieces);
     }
-    return added;
   }
 
   /** Is called after each new piece. The pieces that it removes are no part of what `end` returns. */

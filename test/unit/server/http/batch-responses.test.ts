@@ -2,6 +2,7 @@ import { once } from 'node:events';
 import { type IncomingMessage, request } from 'node:http';
 import { expect } from 'chai';
 import { tableFormat } from '../../../../src/formats/formats.ts';
+import { type KeyVersion, TableApi } from '../../../../src/table/api/table-api.ts';
 import { ask } from '../../../support/http-client.ts';
 import { startReadyNode, type TestNode } from '../../../support/http-node.ts';
 import { until } from '../../../support/until.ts';
@@ -54,5 +55,27 @@ describe('the response to a batch', () => {
       expect(decoded).to.be.below(60);
       expect(node.complaints.join()).not.to.include('a request failed');
     });
+  });
+});
+
+describe('the response with the history of a key', () => {
+  const { history } = TableApi.prototype;
+  let node: TestNode;
+  afterEach(() => {
+    TableApi.prototype.history = history;
+    return node.stop();
+  });
+
+  it('is sent in pieces if its values swell', async () => {
+    const format = tableFormat({ topic: 'test', key: 'json', value: 'json', registry: undefined });
+    format.value.members = () => `"value":"${'v'.repeat(1024 * 1024)}"`;
+    node = await startReadyNode({ format });
+    const key = Buffer.from('7');
+    const version = { key, value: key, partition: 0, offset: 0, timestampMs: 0 } as KeyVersion;
+    const versions = Array.from({ length: 10 }, () => version);
+    Object.assign(TableApi.prototype, { history: async () => ({ key, versions }) });
+    const answer = await ask(node, 'GET', '/rpc/history?key=7');
+    expect(answer.headers['transfer-encoding']).to.equal('chunked');
+    expect(answer.json()).to.have.property('versions').with.length(10);
   });
 });
