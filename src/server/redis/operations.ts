@@ -7,7 +7,7 @@ import { applyRequest, dataCommands } from './data/data-commands.ts';
 import { wrongType } from './data/hash-record.ts';
 import type { Item } from './data/item.ts';
 import { type ExpiryChange, expiryConditions, setExpiry } from './data/keys.ts';
-import { defaultTransactionMsMax, distinct, Keyspace, Refusal, tooSlow, valuesBytesMax } from './data/keyspace.ts';
+import { distinct, Keyspace, type Limits, Refusal, tooSlow, valuesBytesMax } from './data/keyspace.ts';
 import { overflow } from './data/numbers.ts';
 import { add, type Swap, type Swapped, swap } from './data/strings.ts';
 import { evalCommands } from './lua/eval.ts';
@@ -37,7 +37,7 @@ export interface Run {
 const runnable = new Map([...dataCommands, ...evalCommands.map((command) => [command.name, command] as const)]);
 
 /** Runs any commands as one transaction. The operation returns their replies as they are sent; null: a watched key has changed. */
-export function runOperationOf(msMax = defaultTransactionMsMax): Operation<Run, readonly Buffer[] | null> {
+export function runOperationOf(limits?: Limits): Operation<Run, readonly Buffer[] | null> {
   return {
     name: 'redis.run',
     keys: declaredBy,
@@ -45,7 +45,7 @@ export function runOperationOf(msMax = defaultTransactionMsMax): Operation<Run, 
     accepts: isRun,
     run(transaction, run) {
       if (run.watched.some((watched) => hasChanged(transaction, watched))) return null;
-      return within(transaction, allOf(declaredBy(run)), (keys) => applyAll(keys, run), msMax);
+      return within(transaction, allOf(declaredBy(run)), (keys) => applyAll(keys, run), limits);
     },
   };
 }
@@ -125,8 +125,8 @@ export const expiryOperation: Operation<ExpiryChange, boolean> = {
   run: (transaction, change) => within(transaction, [change.key], (keys) => setExpiry(keys, change)),
 };
 
-export function redisOperations(transactionMsMax?: number): readonly Operation[] {
-  return [runOperationOf(transactionMsMax), addOperation, swapOperation, expiryOperation];
+export function redisOperations(limits?: Limits): readonly Operation[] {
+  return [runOperationOf(limits), addOperation, swapOperation, expiryOperation];
 }
 
 /** Returns a function that runs each of `count` commands. It throws a `Refusal` once their replies are too large. */
@@ -163,10 +163,10 @@ function within<Result>(
   transaction: Transaction,
   declared: readonly Buffer[],
   work: (keys: Keyspace) => Result,
-  msMax?: number,
+  limits?: Limits,
 ): Result {
   try {
-    const keys = new Keyspace(declared, readerOf(transaction, declared), transaction.nowMs, msMax);
+    const keys = new Keyspace(declared, readerOf(transaction, declared), transaction.nowMs, limits);
     const result = work(keys);
     const { writes } = keys;
     if (writes.length > 1) checkGroup(writes, { valueBytesMax: Number.POSITIVE_INFINITY });

@@ -41,7 +41,7 @@ export class RedisServer extends SocketServer<Connection> {
       held: { bytes: 0, bytesMax: heldBytesMax, connections: this.connections },
       shared: new Shared(
         clock,
-        { listen: (prefix, listener) => tables.first.listen(prefix, listener) },
+        { listen: (prefix, listener) => tables.first.listen(prefix, listener), valueBytesMax },
         { splitsTransactions, allowsFlush, transactionMsMax, use },
       ),
       counts: new Float64Array(served.length),

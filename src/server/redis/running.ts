@@ -110,7 +110,7 @@ async function readTogether(call: Call, requests: readonly Request[]): Promise<r
 }
 
 function keyspaceOf({ shared }: Call, keys: readonly Buffer[], read: (key: Buffer) => Item | undefined): Keyspace {
-  return new Keyspace(keys, read, shared.clock.nowMs(), shared.transactionMsMax);
+  return new Keyspace(keys, read, shared.clock.nowMs(), { msMax: shared.transactionMsMax });
 }
 
 /** The values are copies of one moment, so other requests may run between the commands. */

@@ -27,10 +27,10 @@ export class Shared {
   readonly transactionMsMax: number;
   readonly runOperation: ReturnType<typeof runOperationOf>;
 
-  constructor(clock: Clock, table: Pick<Table, 'listen'>, options: SharedOptions) {
+  constructor(clock: Clock, table: Pick<Table, 'listen' | 'valueBytesMax'>, options: SharedOptions) {
     this.options = options;
     this.transactionMsMax = options.transactionMsMax ?? defaultTransactionMsMax;
-    this.runOperation = runOperationOf(this.transactionMsMax);
+    this.runOperation = runOperationOf({ msMax: this.transactionMsMax, valueBytesMax: table.valueBytesMax });
     this.clock = clock;
     this.tracker = new Tracker(table);
   }

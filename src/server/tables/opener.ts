@@ -87,7 +87,7 @@ export function tableOpener(parts: OpenerParts): Opener {
       columns: settings.columns,
       snapshots: intervalMs === 0 ? undefined : { path, intervalMs },
       peers: cluster,
-      operations: redisOperations(config.redisTransactionMaxMs),
+      operations: redisOperations({ msMax: config.redisTransactionMaxMs, valueBytesMax: config.valueBytesMax }),
       recordsAuthors: config.recordAuthor,
       shard: config.shard,
       missLookup: config.missLookup,

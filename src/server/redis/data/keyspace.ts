@@ -30,6 +30,15 @@ interface Slot {
 
 /** Limits a transaction that writes, and the scripts of one that reads. Nothing else runs on the node meanwhile. */
 export const defaultTransactionMsMax = 1_000;
+
+/** The settings of a node that limit a transaction. */
+export interface Limits {
+  /** REDIS_TRANSACTION_MAX_MS. */
+  readonly msMax?: number | undefined;
+  /** VALUE_BYTES_MAX. */
+  readonly valueBytesMax?: number | undefined;
+}
+
 /** Limits the values that a transaction holds at one time: those that it has read, and those that it will write. */
 export const valuesBytesMax = 4 * resultBytesMax;
 /** Parsed JSON can take twenty times the memory of its text. */
@@ -42,6 +51,7 @@ export class Keyspace {
   readonly msMax: number;
   /** When the commands have used up their time, by `performance.now()`; undefined: it has not begun. */
   endMs: number | undefined;
+  readonly #newHashBytesMax: number;
   readonly #slots: readonly Slot[];
   /** Made when it is needed. Most commands have one key, and need no map. */
   #byName: Map<string, Slot> | undefined;
@@ -57,10 +67,11 @@ export class Keyspace {
     keys: readonly Buffer[],
     read: (key: Buffer) => Item | undefined,
     nowMs: number,
-    msMax = defaultTransactionMsMax,
+    { msMax = defaultTransactionMsMax, valueBytesMax = 0 }: Limits = {},
   ) {
     this.nowMs = nowMs;
     this.msMax = msMax;
+    this.#newHashBytesMax = Math.max(parsedBytesMax, valueBytesMax);
     this.#read = read;
     this.#slots = distinct(keys).map((key) => ({
       key,
@@ -91,8 +102,10 @@ export class Keyspace {
     if (slot.fields !== undefined) return slot.fields;
     const bytes = slot.item?.latin1.length ?? 0;
     // A script can make a string far larger than any value of the table.
-    if (bytes > parsedBytesMax && slot.isChanged && !isHash(slot.item)) {
-      throw new Refusal(`A new string of more than ${parsedBytesMax} bytes cannot be read as a hash. Write it first.`);
+    if (bytes > this.#newHashBytesMax && slot.isChanged && !isHash(slot.item)) {
+      throw new Refusal(
+        `A new string of more than ${this.#newHashBytesMax} bytes cannot be read as a hash. Raise VALUE_BYTES_MAX.`,
+      );
     }
     if (this.#parsedBytes > parsedBytesMax) {
       for (const other of this.#slots) if (!other.isEdited) other.fields = undefined;

@@ -1,5 +1,6 @@
 import { createHash } from 'node:crypto';
 import { resultBytesMax } from '../../../table/write/operation.ts';
+import { nameOf } from '../command.ts';
 import { fromUtf8, toUtf8 } from '../data/hash-record.ts';
 import { Refusal, valuesBytesMax } from '../data/keyspace.ts';
 import { ErrorReply, flat, type Reply, Status } from '../resp.ts';
@@ -124,8 +125,24 @@ class Interpreter {
       if (type === types.string) args.push(this.#machine.bytesAt(state, i));
       else if (type === types.number) args.push(Buffer.from(argumentOf(api.lua_tonumber(state, i))));
     }
-    this.#push(state, args.length < count ? badArgument : this.#call!(args));
+    if (args.length < count) this.#push(state, badArgument);
+    else if (count > 2 && nameOf(args[0]!) === 'mget') this.#pushValues(state, args);
+    else this.#push(state, this.#call!(args));
     return 1;
+  }
+
+  /** Runs MGET for one key at a time. Only Lua then holds the values, and it holds equal ones once. */
+  #pushValues(state: number, [name, ...keys]: readonly Buffer[]): void {
+    this.#api.lua_createtable(state, keys.length, 0);
+    for (const [i, key] of keys.entries()) {
+      this.#machine.checkTime();
+      const reply = this.#call!([name!, key]);
+      const isError = reply instanceof ErrorReply;
+      this.#push(state, isError ? reply : (reply as readonly Reply[])[0]!);
+      // The top of the stack is the result.
+      if (isError) return;
+      this.#api.lua_rawseti(state, -2, i + 1);
+    }
   }
 
   #push(state: number, reply: Reply): void {

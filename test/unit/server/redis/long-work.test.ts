@@ -100,15 +100,28 @@ describe('long work on the Redis port', () => {
     let nowMs = performance.now();
     replace(performance, 'now', { value: () => nowMs });
     const order: string[] = [];
+    // The write needs more than the rest of 30 ms. Its timer is set first, so it fires before that of the turn, however late.
+    const write = sleep(100).then(() => order.push('write'));
     await whenRested(() => (nowMs += 300));
     const script = whenRested(() => order.push('script'));
-    // The write has arrived during the first script. It needs more than the rest of 30 ms, and timers fire in order.
     expectWrite(1_000);
-    await sleep(100);
-    await afterRest();
-    order.push('write');
-    await script;
+    await Promise.all([write, script]);
     expect(order).to.deep.equal(['write', 'script']);
+  });
+
+  it('reads a new string as a hash if the table could store it', async () => {
+    const rig = await RedisRig.start({ valueBytesMax: 5_000_000 });
+    undo.push(() => rig.stop());
+    const client = await rig.client();
+    const json = `{"a":"1","b":"${'x'.repeat(4_500_000)}"}`;
+    for (const words of [['MULTI'], ['SET', 'k', json], ['HGET', 'k', 'a'], ['DEL', 'k']]) client.send(...words);
+    expect(await client.ask('EXEC')).to.include('*3\r\n+OK\r\n$1\r\n1\r\n:1');
+  });
+
+  it('gives a script the error of an MGET with a key that it has not declared', async () => {
+    const client = await (await start()).client();
+    const script = 'return redis.pcall("mget", KEYS[1], "other", KEYS[1])';
+    expect(await client.ask('EVAL', script, 1, 'k')).to.match(/^-ERR The script uses a key that is not in KEYS/);
   });
 
   it('stops a script within string.format', async () => {
@@ -136,7 +149,7 @@ describe('long work on the Redis port', () => {
         if (withValue) copies += 1;
         return latin1 === undefined ? undefined : { latin1, contentType };
       };
-      runOperationOf(msMax).run({ nowMs: 0, get, write: () => {} } as unknown as Transaction, {
+      runOperationOf({ msMax }).run({ nowMs: 0, get, write: () => {} } as unknown as Transaction, {
         commands: commands.map(([name, ...args]) => [String(name), args.map((arg) => Buffer.from(String(arg)))]),
         watched: [],
         version: 2,
@@ -171,6 +184,13 @@ describe('long work on the Redis port', () => {
       // The copies of the first round do not fit, so the second round makes them again.
       expect(measure(keys)).to.equal(200);
       expect(() => run([['mget', ...keys]], value)).to.throw(/values of MGET have more than/);
+    });
+
+    it('lets a script MGET many equal values, which Lua holds once', () => {
+      const script = 'assert(#redis.call("mget", unpack(KEYS)) == #KEYS) redis.call("strlen", KEYS[1])';
+      const some = keys.slice(0, 70);
+      // The last command finds its copy dropped, which shows that the script has come so far.
+      expect(run([['eval', script, some.length, ...some]], 'x'.repeat(1024 * 1024), 60_000)).to.equal(71);
     });
 
     it('counts a hash that it no longer holds parsed by its text', () => {
