@@ -225,7 +225,7 @@ export const options = {
     env: 'PEER_TIMEOUT_MS',
     type: milliseconds(10, 60_000),
     default: '250',
-    help: 'How long to wait for other nodes when looking up a key.',
+    help: 'How long to wait for other nodes when looking up a key. A health check waits as long, and at least a second; a node that fails two in a row counts as unreachable.',
   },
   partitioner: {
     env: 'PARTITIONER',
