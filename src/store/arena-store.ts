@@ -521,6 +521,8 @@ export class ArenaStore implements Store {
     for (let looked = 0; looked < entriesMax; looked += 1) {
       if (!this.#swept.step()) return true;
       const { partition, offset, isTombstone, isBeaten, droppableAtMs: expiresAtMs } = entry;
+      if (isTombstone && !isBeaten && entry.hasContentType)
+        expired?.ended?.(entry.chunk.bytes.subarray(entry.keyStart, entry.keyEnd));
       if (expired !== undefined && !isTombstone && !isBeaten && expiresAtMs !== Number.POSITIVE_INFINITY) {
         const { chunk, keyStart, keyEnd } = entry;
         const isDue = expiresAtMs <= expired.nowMs;

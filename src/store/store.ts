@@ -157,6 +157,8 @@ export interface ExpiredValues {
   readonly givenUpMs: number;
   /** Hears of each value that will expire later. */
   pending?(expiresAtMs: number): void;
+  /** Hears of each key whose last record is the tombstone of an expired value. The buffer is only valid during the call. */
+  readonly ended?: ((key: Buffer) => void) | undefined;
   found(
     key: Buffer,
     value: { readonly partition: number; readonly offset: number; readonly expiresAtMs: number },

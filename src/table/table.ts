@@ -144,6 +144,7 @@ export class Table implements Service {
     const latest = async (key: Buffer) => (await this.read(key, { level: 'linearizable' })).found;
     this.writes = new Writes(parts, {
       read: latest,
+      keyIndex: () => this.keys?.index,
       expire: async (tombstone) => this.rowWrites?.expire(tombstone) ?? this.writes.write(tombstone, 'logged'),
     });
     this.#lookups =

@@ -68,6 +68,8 @@ export interface SnapshotSummary {
   readonly leaderEpochs: readonly number[];
   /** The text of the schemas by which delete events were told from rows. Absent: the table has no such events, or no registry. */
   readonly schemas?: string | undefined;
+  /** The text of the table's `Overruns`. Absent: there are none. */
+  readonly overruns?: string | undefined;
   readonly entries: number;
   readonly tombstones: number;
   /** Entries of keys that have another one, in another partition, that counts. */
@@ -247,6 +249,7 @@ export function decodeTail(
     knownTo: wholeNumbers(fields, 'knownTo', 0, summaryAt),
     leaderEpochs: wholeNumbers(fields, 'leaderEpochs', -1, summaryAt),
     ...(fields.schemas !== undefined && { schemas: string(fields, 'schemas', summaryAt) }),
+    ...(fields.overruns !== undefined && { overruns: string(fields, 'overruns', summaryAt) }),
     entries: wholeNumber(fields, 'entries', summaryAt),
     tombstones: wholeNumber(fields, 'tombstones', summaryAt),
     // Snapshots with entry layout 1 have none.

@@ -21,7 +21,7 @@ import {
 export type SnapshotDisk = Pick<typeof files, 'open' | 'rename' | 'rm'>;
 
 /** Which records the dump may contain. */
-export type SnapshotReach = Pick<SnapshotSummary, 'knownTo' | 'leaderEpochs' | 'schemas'>;
+export type SnapshotReach = Pick<SnapshotSummary, 'knownTo' | 'leaderEpochs' | 'schemas' | 'overruns'>;
 
 export interface SnapshotWriting {
   readonly path: string;

@@ -122,7 +122,7 @@ export class PartitionSearch {
   }
 }
 
-function recordAt(slices: RecordSlices, i: number): KeyRecord {
+export function recordAt(slices: RecordSlices, i: number): KeyRecord {
   const copy = (start: number, length: number): Buffer => Buffer.from(slices.buffer.subarray(start, start + length));
   const headers = slices.headers?.get(i);
   return {

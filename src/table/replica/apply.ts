@@ -7,10 +7,12 @@ import type { RecordView, Store } from '../../store/store.ts';
 import type { Homes } from '../homes.ts';
 import { keyBytesMax } from '../keys.ts';
 import type { Changes } from '../watch/changes.ts';
+import { readEnding } from '../write/ending.ts';
 import type { FirstRecords } from '../write/first-records.ts';
 import { isReserved } from '../write/old-records.ts';
 import { type Authorship, contentTypeHeader, hasForeignHeaders } from '../write/records.ts';
 import type { ArrivalListener } from './key-arrivals.ts';
+import type { Overruns } from './overruns.ts';
 
 /** A record that is dated further ahead comes from a producer with a wrong clock. */
 const aheadMsMax = 3_600_000;
@@ -65,6 +67,8 @@ export interface ApplyContext extends Authorship {
   readonly counters: ApplyCounters;
   readonly arrivals: ArrivalListener;
   readonly firstRecords: FirstRecords;
+  readonly overruns?: Overruns | undefined;
+  readonly topicId?: string | undefined;
   /** undefined: nobody watches the table. */
   readonly changes?: Changes | undefined;
 }
@@ -149,7 +153,11 @@ export function applyRecords(context: ApplyContext, slices: RecordSlices, nowMs:
       kind = deletions.kindOf(buffer.subarray(record.valueStart, record.valueEnd), contentType);
     // Compaction keeps such a record in place of earlier ones, so it must replace them here too.
     const isDeletion = kind !== 'row';
-    if (isFirstWatched) firstRecords.applied(record, isDeletion);
+    if (isFirstWatched) firstRecords.applied(record);
+    if (valueLengths[i]! < 0 && headers !== undefined) {
+      const ending = readEnding(headers, context.topicId, slices);
+      if (ending !== undefined) context.overruns?.applying(buffer.subarray(keyStart, keyEnd), record, ending);
+    }
     const key = changes && buffer.subarray(keyStart, keyEnd);
     const before = key && changes!.before(key, nowMs);
     const changed = isDeletion ? store.delete(record, nowMs) : store.put(record);

@@ -23,6 +23,7 @@ import { type ArrivalListener, KeyArrivals } from './key-arrivals.ts';
 import type { MemoryBudget } from './memory-budget.ts';
 import { registerReplicaMetrics } from './metrics.ts';
 import { OffsetWaits } from './offset-waits.ts';
+import { Overruns } from './overruns.ts';
 import { snapshotCoverage } from './resume.ts';
 import { type Skipped, SkippedRecords } from './skipped.ts';
 import { SnapshotKeeper, type SnapshotOptions, type StartedFrom } from './snapshot-keeper.ts';
@@ -109,6 +110,7 @@ export class Replica implements Service {
   /** Why the topic is not read yet, or not used, as text for users. */
   delay: string | undefined;
   readonly firstRecords = new FirstRecords();
+  readonly overruns: Overruns;
   /** Resolves when everything has been applied that the topic held at the start. */
   readonly caughtUp: Promise<void>;
   readonly #options: ReplicaOptions;
@@ -138,6 +140,7 @@ export class Replica implements Service {
     const decoder = keep?.source ?? deletions?.format;
     const coverage = shard?.coverage;
     this.#waits = new OffsetWaits(clock);
+    this.overruns = new Overruns(store, logger);
     const lineage = () => this.#follower.lineage;
     const onlyGrows = window !== undefined;
     this.changes = new Changes({ store, lineage, clock, recentBytesMax, coverage, kept: keep?.settings, onlyGrows });
@@ -149,6 +152,7 @@ export class Replica implements Service {
         homes,
         source,
         skipped: this.#skipped,
+        overruns: this.overruns,
         coverage: snapshotCoverage(coverage, deletions !== undefined, keep),
         schemas: decoder?.schemas,
         clock,
@@ -198,6 +202,7 @@ export class Replica implements Service {
         this.#share();
         resolveCaughtUp();
         this.#sorting = this.#orderKeys();
+        this.overruns.review();
       },
       dropBefore: (starts, lineage) => this.#dropDeleted(() => starts, lineage),
       clear: (reason) => {
@@ -207,6 +212,7 @@ export class Replica implements Service {
         share?.close();
         store.clear();
         homes.clear();
+        this.overruns.clear();
         window?.clear();
         this.#skipped.restart();
       },
@@ -363,7 +369,7 @@ export class Replica implements Service {
 
   #apply(records: RecordSlices, lineage: Lineage): void {
     const { store, homes, shard, share, deletions, keep, recordsAuthors, window, clock } = this.#options;
-    const { firstRecords } = this;
+    const { firstRecords, overruns } = this;
     const arrivals = this.#options.arrivals ?? this.arrivals;
     const changes = this.changes.isWatched ? this.changes : undefined;
     store.tombstoneRetentionMs = lineage.deleteRetentionMs;
@@ -380,6 +386,8 @@ export class Replica implements Service {
       counters: this.#counters,
       arrivals,
       firstRecords,
+      overruns,
+      topicId: lineage.topic.topicId,
       changes,
     };
     // Readers in other threads see all records of a batch or none, because the batch may be atomic.
@@ -394,6 +402,7 @@ export class Replica implements Service {
       share?.end();
     }
     if (lineage.hasCaughtUp) this.#skipped.log(this.#options.logger, lineage.topic.topic);
+    if (lineage.hasCaughtUp && overruns.hasNew) overruns.review();
   }
 
   /** Memory has only a tombstone of a delete event, and maybe only the rows of other records, so the records have to come from Kafka again. */
@@ -505,7 +514,7 @@ export class Replica implements Service {
         expiring.values += 1;
         expiring.ttlMs += expiresAtMs - nowMs;
       };
-      const expired = { nowMs, givenUpMs, found, pending };
+      const expired = { nowMs, givenUpMs, found, pending, ended: this.overruns.restorer?.ended };
       if (!store.sweep(lineage.caughtUpAtMs - clocksDifferMsMax, sweepEntries, expired)) return false;
       [passMs, formerPassMs] = [nowMs, passMs];
       [this.expiring, expiring] = [expiring, { values: 0, ttlMs: 0 }];
@@ -514,6 +523,7 @@ export class Replica implements Service {
     const { signal } = this.#stopping;
     try {
       while (!signal.aborted && !this.#hasFailed) {
+        if (this.hasCaughtUp && this.staleMs === undefined) this.overruns.review();
         let left = sweepsPerRound;
         while (left > 0 && !signal.aborted && !this.#hasFailed && !isSwept()) {
           left -= 1;

@@ -11,6 +11,7 @@ import type { SnapshotFile } from '../../store/snapshot/snapshot-file.ts';
 import { SnapshotFault, type SnapshotHeader } from '../../store/snapshot/snapshot-format.ts';
 import type { SnapshotReader } from '../../store/snapshot/snapshot-reader.ts';
 import type { Homes } from '../homes.ts';
+import type { Overruns } from './overruns.ts';
 import { otherCoverage, otherSchemas, type Refusal, refusalOf, tooOld, unrecognized } from './resume.ts';
 import type { SkippedRecords } from './skipped.ts';
 
@@ -23,6 +24,7 @@ export interface SnapshotKeeperOptions extends SnapshotOptions {
   readonly log: Log;
   readonly homes: Homes;
   readonly skipped: SkippedRecords;
+  readonly overruns: Overruns;
   /** What is in memory; undefined while it is not complete. */
   readonly source: () => Lineage | undefined;
   /** Which partitions the node keeps; undefined: all. */
@@ -190,6 +192,7 @@ export class SnapshotKeeper {
       if (refusal !== undefined) return refusal;
       const startedMs = clock.monotonicMs();
       homes.records.resumed(header.owners);
+      this.#options.overruns.resumed(summary.overruns);
       for (const fault of await file.restore(snapshot, signal)) {
         logger.warn(`cannot use an order in the snapshot ${file.path}: ${rootMessage(fault)}; sorting again`);
       }
@@ -204,6 +207,7 @@ export class SnapshotKeeper {
       return { header, summary };
     } catch (error) {
       homes.records.clear();
+      this.#options.overruns.clear();
       if (signal.aborted) return undefined;
       const what = error instanceof SnapshotFault ? 'is damaged' : 'cannot be read';
       return { code: 'unsound', reason: `the snapshot ${file.path} ${what}: ${rootMessage(error)}` };
@@ -305,6 +309,7 @@ export class SnapshotKeeper {
       knownTo: [...source.positions],
       leaderEpochs: [...source.leaderEpochs],
       schemas: schemas?.toText(),
+      overruns: this.#options.overruns.toText(),
     });
     try {
       const { bytes, keys } = await file.write({ ...about, createdAtMs: clock.nowMs() }, reach, signal);

@@ -22,10 +22,9 @@ export async function bury(
 ): Promise<Written> {
   if (!ifUnchanged) return writes.write({ key, value: null, author }, wait);
   // Only the tombstone of an expiry can have a condition on a record without a live value.
-  return writes.write(
-    { key, value: null, author, onlyIf: copy, expiresAtMs: copy.isLive ? undefined : clock.nowMs() },
-    wait,
-  );
+  const expiresAtMs = copy.isLive ? undefined : clock.nowMs();
+  // Without `beatsMs`, the owner would date it back, and it might replace a later tombstone that hides another spelling.
+  return writes.write({ key, value: null, author, onlyIf: copy, expiresAtMs, beatsMs: expiresAtMs }, wait);
 }
 
 /** Returns the tombstone of each different spelling; undefined for one that has changed. */

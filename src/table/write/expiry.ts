@@ -1,24 +1,18 @@
-import type { Log } from '../../kafka/log.ts';
 import type { Clock } from '../../runtime/clock.ts';
 import { paced } from '../../runtime/turns.ts';
 import { hasExpired } from '../../store/expiry.ts';
 import type { ExpiredValues, Store } from '../../store/store.ts';
 import type { Peers } from '../peers.ts';
 import { inSlices } from '../slices.ts';
-import type { ForeignValue } from './first-records.ts';
 import type { OwnedWrite } from './operation.ts';
-import { type Authorship, keptHeaders } from './records.ts';
 
-export interface ExpiryOptions extends Authorship {
-  readonly log: Pick<Log, 'headersAt'>;
+export interface ExpiryOptions {
   readonly store: Pick<Store, 'view' | 'hashesFrom' | 'keysWithHash'>;
   readonly peers: Pick<Peers, 'isClockOff'> | undefined;
   /** Whether this node is the one to delete the key, whose value is in this partition. */
   readonly isInCharge: (key: Buffer, partition: number) => boolean;
   /** Writes the tombstone of an expired value. */
   readonly expire: (tombstone: OwnedWrite) => Promise<unknown>;
-  /** Makes the write as if a client had asked for it. */
-  readonly write: (write: OwnedWrite) => Promise<unknown>;
   readonly clock: Clock;
 }
 
@@ -81,19 +75,5 @@ export class Expiry implements Pick<ExpiredValues, 'found'> {
     // If a value is still there, the sweep finds it again.
     await inSlices(tombstones, (tombstone) => expire(tombstone).catch(() => {}));
     return tombstones.length > 0;
-  }
-
-  /** Writes a value again that another producer wrote just before the tombstone of the expired one. */
-  restore(key: Buffer, partition: number, { value, offset, expiresAtMs, contentType }: ForeignValue): void {
-    const { log, write } = this.#options;
-    const plain = { key, value, expiresAtMs, contentType, onlyIf: 'absent' } as const;
-    log
-      .headersAt(partition, offset)
-      .then((headers = []) => write({ ...plain, headers: keptHeaders(headers, this.#options) }))
-      // The value matters more than its headers.
-      .catch(() => write(plain))
-      .catch(() => {
-        // The key has a newer value, or Kafka is unavailable.
-      });
   }
 }

@@ -14,9 +14,8 @@ import type { Store } from '../../store/store.ts';
 import type { Replica } from '../replica/replica.ts';
 import type { Agreement } from './agreement.ts';
 import type { Job } from './call.ts';
-import { type ForeignValue, KeyWatch } from './first-records.ts';
+import { KeyWatch } from './first-records.ts';
 import type { KeyWrite } from './operation.ts';
-import { isExpiry } from './operations.ts';
 import { PendingState } from './pending-state.ts';
 import type { Authorship, HomeRecord } from './records.ts';
 import type { Tenure } from './tenure.ts';
@@ -31,8 +30,6 @@ export interface OperationBatchOptions extends Authorship {
   readonly clock: Clock;
   /** Throws if the table does not take the value. */
   readonly checkValue: (write: KeyWrite) => void;
-  /** The tombstone of an expired value has overwritten this newer value of another producer. */
-  readonly restore: (key: Buffer, partition: number, value: ForeignValue) => void;
 }
 
 /** Operations that read wait this long for the node to read the partition, and hold up the others meanwhile. */
@@ -66,12 +63,14 @@ export class OperationBatch implements Batch<Job> {
     this.#from = replica.position(partition);
     this.#canRead = tenure.isRead;
     const partitions = replica.partitions ?? 1;
-    const { headers } = tenure;
+    const { headers, producerId } = tenure;
     const nowMs = clock.nowMs();
     this.#state = new PendingState({
       partition,
       partitions,
       from: this.#from,
+      topicId: tenure.topic?.topicId,
+      producerId,
       store,
       headers,
       checkValue,
@@ -112,11 +111,7 @@ export class OperationBatch implements Batch<Job> {
       job.refusal = new BitacoraError('parameter_invalid', detail);
     }
     if (!job.isBlind) this.#watchKeys(job);
-    for (let i = job.first; i < state.writes.length; i += 1) {
-      const { name, write, record } = state.writes[i]!;
-      this.records.push(record);
-      if (isExpiry(write)) this.#watch?.expiring.set(name, { last: undefined, isDeleted: false });
-    }
+    for (let i = job.first; i < state.writes.length; i += 1) this.records.push(state.writes[i]!.record);
     return 'added';
   }
 
@@ -214,8 +209,7 @@ export class OperationBatch implements Batch<Job> {
 
   /** `gapEnd`: the records before it are those of others; undefined: the node could not read them. */
   #judge(jobs: readonly Job[], gapEnd: number | undefined): Exceptions<Job> {
-    const { partition, restore } = this.#options;
-    const { firstOffsets, expiring } = this.#watch!;
+    const { firstOffsets } = this.#watch!;
     const doubtful = new Set([...firstOffsets].flatMap(([name, offset]) => (offset < (gapEnd ?? 0) ? [name] : [])));
     const exceptions = new Map<Job, BitacoraError | 'again'>(refusalsOf(jobs));
     for (const job of jobs) {
@@ -225,11 +219,7 @@ export class OperationBatch implements Batch<Job> {
       if (job.count === 0 && (isDoubtful || job.hasReadPending)) exceptions.set(job, 'again');
       if (job.count === 0 || !isDoubtful) continue;
       exceptions.set(job, unconfirmed());
-      for (const { name, record } of this.#state.writes.slice(job.first, job.first + job.count)) {
-        doubtful.add(name);
-        const overwritten = expiring.get(name)?.last;
-        if (overwritten !== undefined) restore(record.key, partition, overwritten);
-      }
+      for (const { name } of this.#state.writes.slice(job.first, job.first + job.count)) doubtful.add(name);
     }
     return exceptions;
   }

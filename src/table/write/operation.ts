@@ -60,6 +60,10 @@ export interface KeyWrite {
   readonly beatsMs?: number | undefined;
   /** The name of the client, for the record's header. In an operation, that of the call counts. */
   readonly author?: string | undefined;
+  /** The record that this tombstone of an expiry is meant for. Only an operation sets it, at the owner. */
+  readonly ends?: KeyCopy | undefined;
+  /** Marks the two records of a restore, and is the time that counts for them. Only an operation sets it, at the owner. */
+  readonly restoredAsOfMs?: number | undefined;
 }
 
 /** What must be true of the key: it has no value, it has any value, or it has the value of this record. */

@@ -23,7 +23,10 @@ export const writeOperation: Operation<WriteGroup, undefined> = {
   accepts: Array.isArray,
   run(transaction, group) {
     for (const write of group) requireCondition(transaction, write);
-    for (const write of group) transaction.write(write);
+    for (const write of group) {
+      const isChecked = isExpiry(write) && write.onlyIf !== undefined;
+      transaction.write(isChecked ? { ...write, ends: transaction.last(write.key) } : write);
+    }
     return undefined;
   },
 };

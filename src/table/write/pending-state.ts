@@ -4,11 +4,12 @@ import { beats } from '../../store/copies.ts';
 import { hasExpired } from '../../store/expiry.ts';
 import type { KeyCopy, Store, StoredValue } from '../../store/store.ts';
 import type { Job } from './call.ts';
+import type { Ending } from './ending.ts';
 import type { KeyWrite, Transaction } from './operation.ts';
 import type { RecordHeaders } from './record-headers.ts';
-import { type Authorship, type HomeRecord, homeRecord, keptHeaders } from './records.ts';
+import { type Authorship, endingRecord, type HomeRecord, homeRecord, keptHeaders } from './records.ts';
 
-export interface PendingStateOptions extends Authorship {
+export interface PendingStateOptions extends Authorship, Pick<Ending, 'topicId' | 'producerId'> {
   readonly partition: number;
   /** How many partitions the topic has. */
   readonly partitions: number;
@@ -128,15 +129,22 @@ export class PendingState implements Transaction {
   }
 
   write(given: KeyWrite): void {
-    const { partition, partitions, from, checkValue } = this.#options;
+    const { partition, partitions, from, topicId, producerId, checkValue } = this.#options;
     const at = this.#indexOf(given.key);
     if (at >= this.#job.call.declared.writes.length) throw new Error('it has not declared that it writes the key');
     const write = given.keepsHeaders ? this.#withHeaders(given) : given;
-    checkValue(write);
+    const isRestore = write.restoredAsOfMs !== undefined;
+    // The limits are for clients, and the topic has had a restored value before.
+    if (!isRestore) checkValue(write);
     const { beatsMs = write.beatsMs, author } = this.#job.call;
     const copies = partitions === 1 ? noCopies : this.#copies(at);
     const isAsGiven = beatsMs === write.beatsMs && author === write.author;
-    const record = homeRecord(isAsGiven ? write : { ...write, beatsMs, author }, partition, copies, this.nowMs);
+    const complete = isAsGiven ? write : { ...write, beatsMs, author };
+    let record = homeRecord(complete, partition, copies, this.nowMs);
+    if (write.ends !== undefined) {
+      const ending = { topicId, producerId, ended: write.ends, readTo: from, isFollowed: isRestore };
+      record = endingRecord(record, complete, ending, partitions);
+    }
     this.writes.push(new PendingValue(this.#job.names[at]!, write, record, from + this.writes.length));
   }
 

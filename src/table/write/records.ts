@@ -3,6 +3,7 @@ import type { AppendRecord, HeaderList, RecordHeaders } from '../../kafka/log.ts
 import { rankMs } from '../../store/copies.ts';
 import { timeHeaders } from '../../store/expiry.ts';
 import type { KeyCopy } from '../../store/store.ts';
+import { type Ending, endingHeader, formatEnding } from './ending.ts';
 import type { KeyWrite } from './operation.ts';
 
 export const contentTypeHeader = 'content-type';
@@ -11,7 +12,12 @@ const authorHeader = 'bitacora-author';
 const authorBytesMax = 256;
 
 /** The headers that nodes make from a value's expiry, content type and place. */
-const ownHeaders: ReadonlySet<string> = new Set([...Object.values(timeHeaders), contentTypeHeader, schemaHeader]);
+const ownHeaders: ReadonlySet<string> = new Set([
+  ...Object.values(timeHeaders),
+  endingHeader,
+  contentTypeHeader,
+  schemaHeader,
+]);
 
 export interface Authorship {
   /** A client's records get a header with its name. Otherwise that header is like any other. */
@@ -45,13 +51,39 @@ const clocksDifferMsMax = 60_000;
 
 /** The record that sets or deletes a key. It wins over the key's `copies` in other partitions, the first of which counts. */
 export function homeRecord(write: KeyWrite, partition: number, copies: readonly KeyCopy[], nowMs: number): HomeRecord {
-  const { key, value, beatsMs = 0 } = write;
-  // A header has the time that counts between partitions: Kafka may replace the timestamp, and rejects one far in the future.
+  const asOfMs = write.restoredAsOfMs ?? winningTime(write, partition, copies, nowMs);
+  return {
+    partition,
+    key: write.key,
+    value: write.value,
+    timestampMs: nowMs,
+    headers: headersOf(write, asOfMs),
+    asOfMs,
+  };
+}
+
+/** Makes the `homeRecord` of an expiry name the record that it ends. */
+export function endingRecord(record: HomeRecord, write: KeyWrite, ending: Ending, partitions: number): HomeRecord {
+  // Dated just after that record, the tombstone hides nothing newer in other partitions.
+  const justAfterMs = Math.max(rankMs(write.ends!.timestampMs), write.beatsMs ?? 0) + 1;
+  const isDatedBack = partitions > 1 && !ending.isFollowed && justAfterMs < (record.asOfMs ?? record.timestampMs);
+  const asOfMs = isDatedBack ? justAfterMs : record.asOfMs;
+  const header = [endingHeader, Buffer.from(formatEnding(ending), 'latin1')] as const;
+  return { ...record, headers: [...(headersOf(write, asOfMs) ?? []), header], asOfMs };
+}
+
+/** A header has the time that counts between partitions: Kafka may replace the timestamp, and rejects one far in the future. */
+function winningTime(
+  { beatsMs = 0 }: KeyWrite,
+  partition: number,
+  copies: readonly KeyCopy[],
+  nowMs: number,
+): number | undefined {
   const isElsewhere = copies.length > 0 && copies.some((copy) => copy.partition !== partition);
   const beatenMs = Math.max(beatsMs, isElsewhere ? rankMs(copies[0]!.timestampMs) : 0);
-  const asOfMs =
-    isElsewhere || (beatsMs > 0 && beatsMs >= nowMs - clocksDifferMsMax) ? Math.max(nowMs, beatenMs + 1) : undefined;
-  return { partition, key, value, timestampMs: nowMs, headers: headersOf(write, asOfMs), asOfMs };
+  return isElsewhere || (beatsMs > 0 && beatsMs >= nowMs - clocksDifferMsMax)
+    ? Math.max(nowMs, beatenMs + 1)
+    : undefined;
 }
 
 /** `asOfMs`: the time that counts between partitions; undefined: the record's timestamp. */

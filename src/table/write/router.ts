@@ -84,7 +84,7 @@ export class Router {
   }
 
   /** Runs a call that another node has forwarded to this one as the owner of the partition. */
-  async runForwarded(call: Call, { partition, ticket }: OwnerCall): Promise<Outcome> {
+  async runForwarded(call: Call, { partition, ticket }: Pick<OwnerCall, 'partition' | 'ticket'>): Promise<Outcome> {
     call.ticket = ticket;
     if (this.isRetiring)
       throw new BitacoraError('shutting_down', 'The node is shutting down. Another one has to write.');

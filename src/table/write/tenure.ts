@@ -58,6 +58,10 @@ export class Tenure implements BatchSender {
     return tenure;
   }
 
+  get producerId(): number {
+    return this.#epoch.producerId;
+  }
+
   /** Whether the agreement and the topic are still those under which it began. */
   get isValid(): boolean {
     const { replica, agreement } = this.#options;

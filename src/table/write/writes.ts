@@ -35,6 +35,7 @@ import { expireOperation, isExpiry, writeOperation } from './operations.ts';
 import { patchOperation } from './patch.ts';
 import { type Authorship, type HomeRecord, headersOf, homeRecord } from './records.ts';
 import { type Rehomed, type RehomeRequest, rehome } from './rehome.ts';
+import { Restorer, type RestorerOptions } from './restorer.ts';
 import { Router } from './router.ts';
 import type { LoadMark } from './side-records.ts';
 import { SideTopic } from './side-topic.ts';
@@ -104,6 +105,7 @@ export interface Ownership {
 /** What writes need of their table. */
 interface TableCalls {
   readonly read: OldOwner['read'];
+  readonly keyIndex: RestorerOptions['keyIndex'];
   expire(tombstone: OwnedWrite): Promise<unknown>;
 }
 
@@ -139,11 +141,12 @@ export class Writes {
   readonly #agreement: Agreement;
   readonly #router: Router;
   readonly #expiry: Expiry;
+  readonly #restorer: Restorer;
   readonly #firstCalls = new FirstCalls();
   #isReadOnly = false;
   #isRunning = false;
 
-  constructor(options: WritesOptions, { read, expire }: TableCalls) {
+  constructor(options: WritesOptions, { read, keyIndex, expire }: TableCalls) {
     const { log, store, replica, homes, peers, holders, readOnly = false, operations = [], clock, logger } = options;
     this.#options = options;
     const own = [writeOperation, expireOperation, patchOperation(options.format ?? plain)];
@@ -152,23 +155,17 @@ export class Writes {
     const timeoutMs = options.writeTimeoutMs;
     this.#side = new SideTopic({ log: log.beside(membersSuffix), recreates, timeoutMs, clock, logger });
     this.#agreement = new Agreement({ ...options, side: this.#side });
-    const expiry = new Expiry({
-      ...{ log, store, peers, expire, clock, recordsAuthors: options.recordsAuthors },
-      write: async (write) => this.write(write, 'logged'),
-      isInCharge: (key, partition) => {
-        // A node that keeps the key's home may not keep the partition that has the value.
-        const seenIn = holders === undefined ? homes.of(key, replica.partitions ?? 1) : partition;
-        return (
-          replica.staleMs === undefined && !this.#router.isRetiring && this.#router.candidates(seenIn)[0] === 'self'
-        );
-      },
-    });
+    const isInCharge = (key: Buffer, partition: number): boolean => {
+      // A node that keeps the key's home may not keep the partition that has the value.
+      const seenIn = holders === undefined ? homes.of(key, replica.partitions ?? 1) : partition;
+      return replica.staleMs === undefined && !this.#router.isRetiring && this.#router.candidates(seenIn)[0] === 'self';
+    };
+    this.#expiry = new Expiry({ store, peers, expire, isInCharge, clock });
+    this.#restorer = new Restorer({ ...options, keyIndex, isInCharge, runHere: this.#runHere.bind(this) });
     this.#router = new Router({
       ...{ ...options, peers, holders, read, agreement: this.#agreement },
       checkValue: (write) => this.#checkValue(write),
-      restore: (key, partition, value) => expiry.restore(key, partition, value),
     });
-    this.#expiry = expiry;
     this.isReadOnly = readOnly;
   }
 
@@ -186,6 +183,7 @@ export class Writes {
     const { format, replica } = this.#options;
     this.#isReadOnly = isReadOnly || (format?.deletions ?? format?.keep) !== undefined || format?.hasRecords === true;
     replica.expired = this.#mayOwn ? this.#expiry : undefined;
+    replica.overruns.restorer = this.#mayOwn ? this.#restorer : undefined;
     if (this.#isRunning) this.run();
   }
 
@@ -472,6 +470,14 @@ export class Writes {
     const { valueBytesMax, memory } = this.#options;
     checkValueSize(write, valueBytesMax);
     if (write.value !== null) memory?.requireRoom(write.key.length + write.value.length);
+  }
+
+  /** Runs an operation that no other node knows. This node takes the partition over if it has to. */
+  async #runHere(operation: Operation<undefined>, partition: number): Promise<Outcome> {
+    const deadlineMs = this.#begin();
+    const held = this.#options.holdWrites?.();
+    if (held !== undefined) await this.#released(held, deadlineMs);
+    return this.#router.runForwarded(new Call(operation, undefined, this.#begin(deadlineMs)), { partition });
   }
 
   #route(call: Call): Promise<Outcome> {

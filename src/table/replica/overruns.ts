@@ -1,0 +1,123 @@
+import type { Logger } from '../../runtime/logger.ts';
+import type { ExpiredValues, KeyCopy, Store } from '../../store/store.ts';
+import type { Ending } from '../write/ending.ts';
+import type { Version } from '../write/operation.ts';
+
+/** A record of another producer that came just before the tombstone of an expired value, and so has to be written again. */
+export interface Overrun extends Version {
+  readonly key: Buffer;
+  /** The offset of the owner's record that has taken its place, or its own if the tombstone has another spelling of the key. */
+  readonly by: number;
+}
+
+type Saved = readonly [key: string, partition: number, offset: number, by: number];
+
+/** Allows for about 20,000 overruns with short keys. A snapshot's summary has room for all of them. */
+const bytesMax = 4 * 1024 * 1024;
+/** An overrun takes this much besides its key. */
+const entryBytes = 200;
+
+/** The overruns that no node has restored yet. Every node that applies the records finds the same ones. See docs/adr/0040-expiry.md. */
+export class Overruns {
+  /** undefined: this process does not write. */
+  restorer: (Pick<ExpiredValues, 'ended'> & { restore(open: readonly Overrun[]): void }) | undefined;
+  readonly #store: Pick<Store, 'copies'>;
+  readonly #logger: Logger;
+  /** By the version of the overrun record, the oldest first. */
+  readonly #all = new Map<string, Overrun>();
+  #bytes = 0;
+  #hasNew = false;
+
+  constructor(store: Pick<Store, 'copies'>, logger: Logger) {
+    this.#store = store;
+    this.#logger = logger;
+  }
+
+  /** Looks at the record that a tombstone replaces. Call it before the store gets the tombstone. */
+  applying(key: Buffer, tombstone: Version, { ended, readTo, isFollowed }: Ending): void {
+    const { partition } = tombstone;
+    const before = tombstone.offset > readTo ? this.#copyIn(partition, key) : undefined;
+    if (before === undefined || before.offset < readTo || before.offset >= tombstone.offset) return;
+    const isEnded = partition === ended.partition && before.offset === ended.offset;
+    if (isEnded || (before.isTombstone && !isFollowed)) return;
+    this.add({ key: Buffer.from(key), partition, offset: before.offset, by: tombstone.offset + Number(isFollowed) });
+  }
+
+  /** Whether overruns were found since the last `review`. */
+  get hasNew(): boolean {
+    return this.#hasNew;
+  }
+
+  /** Has the open overruns restored. Call it only when the node has caught up, since a restore may be among the unread records. */
+  review(): void {
+    this.#hasNew = false;
+    const open = this.#open();
+    if (open.length > 0) this.restorer?.restore(open);
+  }
+
+  /** Whether the key has had no record in the partition after the owner's. */
+  isOpen(overrun: Overrun): boolean {
+    const last = this.#copyIn(overrun.partition, overrun.key);
+    return this.#all.get(nameOf(overrun)) === overrun && last !== undefined && last.offset <= overrun.by;
+  }
+
+  forget(overrun: Overrun): void {
+    if (this.#all.get(nameOf(overrun)) !== overrun) return;
+    this.#all.delete(nameOf(overrun));
+    this.#bytes -= overrun.key.length + entryBytes;
+  }
+
+  clear(): void {
+    this.#all.clear();
+    this.#bytes = 0;
+  }
+
+  /** Returns the text for a snapshot, whose entries have only the tombstones. undefined: there are no overruns. */
+  toText(): string | undefined {
+    const records = this.#open().map(
+      ({ key, partition, offset, by }): Saved => [key.toString('base64'), partition, offset, by],
+    );
+    return records.length === 0 ? undefined : JSON.stringify({ version: 1, records });
+  }
+
+  /** Takes the overruns of a snapshot. Throws if the text is of another version. */
+  resumed(text: string | undefined): void {
+    this.clear();
+    if (text === undefined) return;
+    const { version, records } = JSON.parse(text) as { readonly version: unknown; readonly records: readonly Saved[] };
+    if (version !== 1) throw new Error(`its overruns have version ${version}, and this release knows only version 1`);
+    for (const [key, partition, offset, by] of records)
+      this.add({ key: Buffer.from(key, 'base64'), partition, offset, by });
+  }
+
+  add(overrun: Overrun): void {
+    if (this.#all.has(nameOf(overrun))) return;
+    this.#all.set(nameOf(overrun), overrun);
+    this.#bytes += overrun.key.length + entryBytes;
+    this.#hasNew = true;
+    for (const oldest of this.#all.values()) {
+      if (this.#bytes <= bytesMax) return;
+      if (this.isOpen(oldest)) this.#logger.warn(cannotRestore(oldest, 'too many such records are waiting'));
+      this.forget(oldest);
+    }
+  }
+
+  /** Forgets the overruns whose keys have had later records, and returns the others. */
+  #open(): Overrun[] {
+    for (const overrun of this.#all.values()) if (!this.isOpen(overrun)) this.forget(overrun);
+    return [...this.#all.values()];
+  }
+
+  #copyIn(partition: number, key: Buffer): KeyCopy | undefined {
+    return this.#store.copies(key, 0).find((copy) => copy.partition === partition);
+  }
+}
+
+/** The log line for an overrun that the node gives up. */
+export function cannotRestore({ partition, offset }: Version, why: string): string {
+  return `an expiry has overwritten the newer record at offset ${offset} of partition ${partition}, and this node cannot restore it: ${why}; its producer has to write it again`;
+}
+
+function nameOf({ partition, offset }: Version): string {
+  return `${partition}:${offset}`;
+}

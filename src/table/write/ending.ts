@@ -1,0 +1,40 @@
+import type { RecordHeaders, RecordSlices } from '../../kafka/log.ts';
+import { timeHeaders } from '../../store/expiry.ts';
+import type { Version } from './operation.ts';
+
+/** The header in which the tombstone of an expired value names the record that it ends. See docs/adr/0040-expiry.md. */
+export const endingHeader = 'bitacora-ends';
+
+export interface Ending {
+  /** The offsets mean something only in this topic. undefined: Kafka has no topic ids. */
+  readonly topicId: string | undefined;
+  /** The owner that wrote the tombstone. A copy of the record has another producer. */
+  readonly producerId: number;
+  readonly ended: Version;
+  /** The owner's position in the tombstone's partition. It did not know of the records from there on. */
+  readonly readTo: number;
+  /** Whether the next record of the batch belongs to the tombstone, and gives the key a new state. */
+  readonly isFollowed: boolean;
+}
+
+const version1 = /^1 (\S{1,64}) (\d{1,19}) (\d{1,9}) (\d{1,15}) (\d{1,15}) ([01])$/;
+
+export function formatEnding({ topicId = '-', producerId, ended, readTo, isFollowed }: Ending): string {
+  return `1 ${topicId} ${producerId} ${ended.partition} ${ended.offset} ${readTo} ${Number(isFollowed)}`;
+}
+
+/** Returns undefined if the header is missing, malformed or of another version, or if the record is a copy of the one that an owner wrote. */
+export function readEnding(
+  headers: RecordHeaders,
+  topicId: string | undefined,
+  batch: Pick<RecordSlices, 'producerId'>,
+): Ending | undefined {
+  const text = headers.get(endingHeader)?.toString('latin1');
+  // Nodes of earlier releases let clients set the header, but never together with this one on a tombstone.
+  const fields = text !== undefined && headers.has(timeHeaders.expiresAt) ? version1.exec(text) : null;
+  if (fields === null || fields[1] !== (topicId ?? '-')) return undefined;
+  const producerId = Number(fields[2]);
+  if (producerId !== (batch.producerId ?? producerId)) return undefined;
+  const ended = { partition: Number(fields[3]), offset: Number(fields[4]) };
+  return { topicId, producerId, ended, readTo: Number(fields[5]), isFollowed: fields[6] === '1' };
+}

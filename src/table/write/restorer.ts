@@ -1,0 +1,196 @@
+import type { HeaderList, Log, RecordSlices } from '../../kafka/log.ts';
+import type { Clock } from '../../runtime/clock.ts';
+import { BitacoraError, rootMessage } from '../../runtime/errors.ts';
+import type { Logger } from '../../runtime/logger.ts';
+import { rankMs } from '../../store/copies.ts';
+import type { KeyCopy, Store } from '../../store/store.ts';
+import { type KeyRecord, recordAt } from '../history/partition-search.ts';
+import type { Homes } from '../homes.ts';
+import type { KeyIndex } from '../index/key-index.ts';
+import { ranked, type Spelled } from '../index/spelled.ts';
+import { cannotRestore, type Overrun } from '../replica/overruns.ts';
+import type { Replica } from '../replica/replica.ts';
+import { versionOf } from '../rows/tombstones.ts';
+import { readEnding } from './ending.ts';
+import type { Operation, Outcome, Version } from './operation.ts';
+import { type Authorship, keptHeaders } from './records.ts';
+
+export interface RestorerOptions extends Authorship {
+  readonly log: Pick<Log, 'readStretch' | 'headersAt'>;
+  readonly store: Pick<Store, 'copies' | 'state'>;
+  readonly replica: Pick<Replica, 'overruns' | 'partitions' | 'topic'>;
+  readonly homes: Pick<Homes, 'of'>;
+  /** Returns undefined if a key is its bytes. */
+  readonly keyIndex: () => Pick<KeyIndex, 'working' | 'respelledAs' | 'fewSpellings'> | undefined;
+  /** Whether this node is the one to write the key, whose record is in this partition. */
+  readonly isInCharge: (key: Buffer, partition: number) => boolean;
+  /** Runs the operation at this node, which takes the partition over if it has to. */
+  readonly runHere: (operation: Operation<undefined>, partition: number) => Promise<Outcome>;
+  readonly clock: Clock;
+  readonly logger: Logger;
+}
+
+/** The node in charge may be of an earlier release, or unable to write. The other nodes wait this long for it. */
+const othersWaitMs = 5_000;
+const retryMsMax = 60_000;
+/** Each restore holds one value in memory. */
+const restoresMax = 16;
+const examinedMax = 10_000;
+
+/** Writes the records again that the tombstones of expired values have overrun. See docs/adr/0040-expiry.md. */
+export class Restorer {
+  readonly #options: RestorerOptions;
+  /** When this node first looked at each overrun, and when it may try next. `dueMs` is infinite during a try. */
+  readonly #tries = new WeakMap<Overrun, { readonly sinceMs: number; dueMs: number }>();
+  /** The oldest is last. */
+  #waiting: Overrun[] = [];
+  #running = 0;
+  /** The versions of the hidden values whose tombstones were fetched, or are being fetched. */
+  readonly #examined = new Set<string>();
+  #examining = 0;
+
+  constructor(options: RestorerOptions) {
+    this.#options = options;
+  }
+
+  /** Begins the restores that are due. Each failed one is tried again at a later call. */
+  restore(open: readonly Overrun[]): void {
+    const { isInCharge, clock } = this.#options;
+    const nowMs = clock.monotonicMs();
+    const isDue = (overrun: Overrun): boolean => {
+      if (!this.#tries.has(overrun)) this.#tries.set(overrun, { sinceMs: nowMs, dueMs: nowMs });
+      const { sinceMs, dueMs } = this.#tries.get(overrun)!;
+      return dueMs <= nowMs && (nowMs - sinceMs >= othersWaitMs || isInCharge(overrun.key, overrun.partition));
+    };
+    this.#waiting = open.filter(isDue).reverse();
+    while (this.#running < restoresMax && this.#waiting.length > 0) void this.#work();
+  }
+
+  /** Looks for a value that the key's tombstone hides under another spelling. The node cannot tell that while it applies the tombstone. */
+  readonly ended = (key: Buffer): void => {
+    const index = this.#options.keyIndex();
+    if (index === undefined || index.working !== undefined || this.#examining >= restoresMax) return;
+    const [first, ...others] = index.fewSpellings(key) ?? [];
+    const [hidden] = ranked(others);
+    if (!hidden?.copy.isLive || !first!.key.equals(key) || this.#examined.has(versionOf(hidden.copy))) return;
+    if (this.#examined.size >= examinedMax) this.#examined.clear();
+    this.#examined.add(versionOf(hidden.copy));
+    this.#examining += 1;
+    this.#examine(first!.copy, hidden)
+      // The next sweep finds the value again.
+      .catch(() => this.#examined.delete(versionOf(hidden.copy)))
+      .finally(() => (this.#examining -= 1));
+  };
+
+  /** Counts the hidden value as overrun if it came after the record that the tombstone names. */
+  async #examine(tombstone: KeyCopy, { key, copy }: Spelled): Promise<void> {
+    const { log, replica } = this.#options;
+    const { partition, offset } = copy;
+    const ending = await readAt(log, tombstone, (slices, i) => {
+      const headers = slices.headers?.get(i);
+      return headers && readEnding(headers, replica.topic?.topicId, slices);
+    });
+    if (ending === undefined) return;
+    // Between partitions the time decides, and the tombstone is dated just after the record that it names.
+    const isNewer =
+      ending.ended.partition === partition
+        ? offset > ending.ended.offset
+        : rankMs(copy.timestampMs) >= tombstone.timestampMs;
+    if (!isNewer) return;
+    replica.overruns.add({ key, partition, offset, by: offset });
+    replica.overruns.review();
+  }
+
+  async #work(): Promise<void> {
+    const { replica, clock, logger } = this.#options;
+    this.#running += 1;
+    for (let overrun = this.#waiting.pop(); overrun !== undefined; overrun = this.#waiting.pop()) {
+      const tries = this.#tries.get(overrun)!;
+      tries.dueMs = Number.POSITIVE_INFINITY;
+      try {
+        await this.#restore(overrun);
+        replica.overruns.forget(overrun);
+      } catch (error) {
+        const nowMs = clock.monotonicMs();
+        tries.dueMs = nowMs + Math.min(retryMsMax, nowMs - tries.sinceMs);
+        logger.debug(
+          `could not restore offset ${overrun.offset} of partition ${overrun.partition} yet: ${rootMessage(error)}`,
+        );
+        if (!(error instanceof BitacoraError && error.code === 'value_too_large')) continue;
+        logger.warn(cannotRestore(overrun, 'the copy would be larger than max.message.bytes of the topic'));
+        replica.overruns.forget(overrun);
+      }
+    }
+    this.#running -= 1;
+  }
+
+  /** Resolves when nothing is left to do about the overrun. */
+  async #restore(overrun: Overrun): Promise<void> {
+    const { log, store, replica, homes, keyIndex, runHere, logger } = this.#options;
+    const { key, partition, offset } = overrun;
+    await keyIndex()?.working;
+    const home = homes.of(key, replica.partitions!);
+    if (!this.#isWanted(overrun, home, store.copies(key, 0)[0])) return;
+    // Memory has no headers. And only Kafka can tell that compaction has not removed a later record, which this node has never read.
+    const [record, headers] = await Promise.all([
+      readAt(log, overrun, recordAt),
+      log.headersAt(partition, offset, key),
+    ]);
+    if (!record?.key.equals(key) || headers === undefined) {
+      if (replica.overruns.isOpen(overrun)) logger.warn(cannotRestore(overrun, 'Kafka has removed it'));
+      return;
+    }
+    const { records } = await runHere(this.#operation(overrun, home, record, headers), home);
+    if (records.length > 0)
+      logger.info(`restored offset ${offset} of partition ${partition}, which an expiry had overwritten`);
+  }
+
+  /** The operation is never forwarded, because it skips the checks that the writes of clients have to pass. */
+  #operation(overrun: Overrun, home: number, record: KeyRecord, headers: HeaderList): Operation<undefined> {
+    const { key, value, expiresAtMs, contentType } = record;
+    const kept = keptHeaders(headers, this.#options);
+    return {
+      name: 'restore',
+      keys: () => ({ reads: [], writes: [key] }),
+      accepts: () => false,
+      run: (transaction) => {
+        const last = transaction.last(key);
+        if (!this.#isWanted(overrun, home, last)) return;
+        // With its own time, the record hides nothing in other partitions that it did not hide before.
+        const toBeatMs = home === overrun.partition ? 0 : rankMs(last!.timestampMs) + 1;
+        const restoredAsOfMs = Math.max(rankMs(record.timestampMs), toBeatMs);
+        // The restore can overrun a record too. A tombstone before it carries the header that shows this.
+        transaction.write({ key, value: null, expiresAtMs: transaction.nowMs, ends: last, restoredAsOfMs });
+        transaction.write({ key, value, expiresAtMs, contentType, headers: kept, restoredAsOfMs });
+      },
+    };
+  }
+
+  /** Whether a restore would overwrite no later write. `last` is the record that counts for the key's bytes. */
+  #isWanted(overrun: Overrun, home: number, last: KeyCopy | undefined): boolean {
+    const { store, replica, keyIndex } = this.#options;
+    const { key, partition, offset, by } = overrun;
+    if (last === undefined || !replica.overruns.isOpen(overrun)) return false;
+    // A record in another partition keeps its rank if the restore takes the place of the owner's record.
+    if (last.partition === partition ? last.offset > by : home !== partition) return false;
+    return !(keyIndex()?.respelledAs(key) ?? []).some(({ key: other, copy }) => {
+      const isLater = copy.partition === partition && copy.offset > offset && !other.equals(key);
+      return isLater && !(copy.isTombstone && store.state(other, 0)?.gone === 'expired');
+    });
+  }
+}
+
+/** Fetches one record, and returns what `take` makes of it. undefined: Kafka no longer has the record. */
+async function readAt<T>(
+  log: Pick<Log, 'readStretch'>,
+  { partition, offset }: Version,
+  take: (slices: RecordSlices, i: number) => T,
+): Promise<T | undefined> {
+  let taken: T | undefined;
+  const onRecords = async (slices: RecordSlices): Promise<void> => {
+    const i = slices.offsets.subarray(0, slices.count).indexOf(offset);
+    if (i >= 0) taken = take(slices, i);
+  };
+  await log.readStretch({ partition, from: offset, to: offset + 1, onRecords });
+  return taken;
+}
