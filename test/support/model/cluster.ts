@@ -1,12 +1,13 @@
 import { mkdtempSync, readdirSync, readFileSync, renameSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { systemClock } from '../../../src/runtime/clock.ts';
+import { type Clock, systemClock } from '../../../src/runtime/clock.ts';
 import { nodeConfig } from '../../../src/server/config.ts';
 import { readWithFile } from '../../../src/server/config-file.ts';
 import { createNode, type Node } from '../../../src/server/node.ts';
 import { options } from '../../../src/server/options.ts';
 import { linesOf, tokenOf } from '../access-file.ts';
+import { countingClock } from '../counted-work.ts';
 import { freePort } from '../kafka/ports.ts';
 import { silentLogger } from '../kafka-log.ts';
 import { Doors, type Ports } from './doors.ts';
@@ -28,15 +29,12 @@ const backdatedMs = 11_000;
 /** A loaded machine must not make a request fail. */
 const patience = { PEER_TIMEOUT_MS: '10000', READ_TIMEOUT_MS: '20000', WRITE_TIMEOUT_MS: '20000' };
 
-/** Runs `make` with a clock that is behind, so that what it makes has been running for a while. No other code sees that clock. */
-function backdated<T>(make: () => T): T {
-  const { monotonicMs } = systemClock;
-  systemClock.monotonicMs = () => monotonicMs() - backdatedMs;
-  try {
-    return make();
-  } finally {
-    systemClock.monotonicMs = monotonicMs;
-  }
+/** Gives `make` a clock that is behind until it returns, so that what it makes has been running for a while. */
+function backdated<T>(make: (clock: Clock) => T): T {
+  let behindMs = backdatedMs;
+  const made = make({ ...countingClock(), monotonicMs: () => systemClock.monotonicMs() - behindMs });
+  behindMs = 0;
+  return made;
 }
 
 /**
@@ -153,7 +151,7 @@ export class Cluster {
       REDIS_PORT: String(redis),
     });
     const onFatal = ({ message }: Error): void => void this.failures.push(`node ${number} gave up: ${message}`);
-    const node = backdated(() => createNode(nodeConfig(values, file), silentLogger, onFatal));
+    const node = backdated((clock) => createNode(nodeConfig(values, file), silentLogger, onFatal, { clock }));
     this.#running.set(number, { node, doors: new Map() });
     await node.run();
   }

@@ -46,9 +46,9 @@ function refOf({ format }: KeyKind, text: string, place: number): unknown {
 export function linksOf(keys: KeyKind): Link[] {
   const parts = partsOf(keys).join();
   return keys.rows.flatMap((row, i) =>
-    [...row.texts, ...(row.shortText === undefined ? [] : [row.shortText])].map((text, j, texts) => {
+    [...row.texts, ...(row.shortText === undefined ? [] : [row.shortText])].map((text, j) => {
       const hasParts = parts !== '' && Object.keys(membersOf(text)).sort().join() === parts;
-      const value = { ref: refOf(keys, text, j), isFollowed: j === i % texts.length, ...(hasParts && membersOf(text)) };
+      const value = { ref: refOf(keys, text, j), ...(hasParts && membersOf(text)) };
       return { key: `link/${i}/${j}`, row, text, hasParts, value };
     }),
   );
@@ -76,10 +76,4 @@ export function includingQueries(keys: KeyKind) {
       include: { rows: { ...rows, include: { paint: {} } } },
     },
   };
-}
-
-/** Live results follow one link of each row, so that their runs stay short. */
-export function liveQueries(keys: KeyKind): Record<string, object> {
-  const queries = includingQueries(keys);
-  return { ...queries, ofLinks: { ...queries.ofLinks, where: { isFollowed: true } } };
 }

@@ -2,12 +2,9 @@ import { isDeepStrictEqual } from 'node:util';
 import { contentOf, type LiveResult, LiveStream } from '../live-stream.ts';
 import { ignoreTimeout, until } from '../until.ts';
 import type { Doors } from './doors.ts';
-import { liveQueries } from './links.ts';
+import { includingQueries } from './links.ts';
 import { collected } from './readers.ts';
 import type { Library, World } from './world.ts';
-
-/** A node charges a run with all that this process does meanwhile, and then rests four times as long. On a loaded machine, that takes many seconds. */
-const settleWithinMs = 45_000;
 
 /** A client of live results. It ends when its node or its library does. */
 export interface LiveClient {
@@ -79,7 +76,7 @@ export function liveAtNode({ cluster, scenario, keys }: World, number: number): 
       `live results at ${number}${token ? ' with a token' : ''}`,
       cluster.doors(number, token),
       // The links never change, so only the included table can cause their results.
-      { ...queries, ...(scenario.include && liveQueries(keys)) },
+      { ...queries, ...(scenario.include && includingQueries(keys)) },
     ).open();
   return Promise.all(tokens.map(open));
 }
@@ -115,7 +112,7 @@ export async function lastingDifferences(client: LiveClient): Promise<string[]> 
     differences = await client.differences();
     return differences.length === 0;
   };
-  await until(isSettled, { what: client.name, timeoutMs: settleWithinMs }).catch(ignoreTimeout);
+  await until(isSettled, { what: client.name }).catch(ignoreTimeout);
   return differences;
 }
 

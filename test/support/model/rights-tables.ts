@@ -129,8 +129,6 @@ export class Twin {
     const links = await Topic.create(stage, `${name}-links`, shard ? 2 : 1);
     const environment = {
       BROKER_LIST: stage.broker.brokerList,
-      // Time is outside the law, and a page with includes ends after half of it.
-      READ_TIMEOUT_MS: '200000',
       ...(!keep && { SNAPSHOT_INTERVAL_MS: '0' }),
       ...(keys.subject && { SCHEMA_REGISTRY_URL: stage.registry.url }),
     };

@@ -163,7 +163,7 @@ class Run {
     for (const row of shuffled(world.random, world.rows).slice(0, 2)) await foreignPut(world, row);
     await this.#startNodes(numbers);
     for (const number of numbers) await this.#checkStart(number, true);
-    await this.check('after a restart', numbers.slice(-1));
+    await this.check('after a restart', numbers);
   }
 
   /** Restarts the nodes that keep rows with the other choice of fields, which their snapshots do not fit. */

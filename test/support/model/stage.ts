@@ -1,3 +1,5 @@
+import { systemClock } from '../../../src/runtime/clock.ts';
+import { countedWork } from '../counted-work.ts';
 import { EmbeddedBroker } from '../kafka/embedded-broker.ts';
 import { registered, type ScriptedRegistry, scriptedRegistry } from '../scripted-registry.ts';
 import { avroSchemas, idOf, type SchemaName } from './schemas.ts';
@@ -17,6 +19,8 @@ export class Stage {
       `schemas/ids/${idOf(name as SchemaName)}`,
       registered(JSON.stringify(schema)),
     ]);
+    // The library takes no clock, and must count its work as the nodes do.
+    systemClock.workMs = countedWork();
     const broker = await EmbeddedBroker.launch({ flags: ['--flush', 'none'] });
     return new Stage(broker, await scriptedRegistry(Object.fromEntries(schemas)));
   }
@@ -29,6 +33,7 @@ export class Stage {
   }
 
   async stop(): Promise<void> {
+    delete systemClock.workMs;
     await this.registry.stop();
     await this.broker.stop();
   }
