@@ -1,7 +1,7 @@
 import type { Log } from '../../kafka/log.ts';
 import type { PartitionerName } from '../../kafka/partitioner.ts';
 import { type Clock, pause } from '../../runtime/clock.ts';
-import { BitacoraError } from '../../runtime/errors.ts';
+import { BitacoraError, errorTable } from '../../runtime/errors.ts';
 import type { Homes } from '../homes.ts';
 import type { Replica } from '../replica/replica.ts';
 import type { Agreement } from './agreement.ts';
@@ -45,7 +45,8 @@ export async function rehome(parts: Parts, { partitioner, removesOldRecords }: R
   const hasNoOwners = before === undefined && partitioner === undefined;
   if (hasNoOwners && !removesOldRecords) return { before, after: undefined, removedRecords: 0 };
   requireSideTopic();
-  if (hasNoOwners) return { before, after: undefined, removedRecords: await removeOldRecords(parts) };
+  if (hasNoOwners)
+    return { before, after: undefined, removedRecords: await changing(parts, () => removeOldRecords(parts)) };
   const partitions = await settledPartitions(parts);
   requireSideTopic();
   const after = { partitioner: partitioner ?? agreed()!.partitioner, partitions };
@@ -54,11 +55,28 @@ export async function rehome(parts: Parts, { partitioner, removesOldRecords }: R
       'The topic has records of release 0.1.0, which fix the partition of each key. Add --remove-old-records to write tombstones for them.',
     );
   }
-  const removedRecords = removesOldRecords ? await removeOldRecords(parts) : 0;
-  replica.look();
-  if (!isSame(agreed()!, after)) await agreement.move(after);
-  requireSideTopic();
-  return { before, after: agreed(), removedRecords };
+  return changing(parts, async () => {
+    const removedRecords = removesOldRecords ? await removeOldRecords(parts) : 0;
+    replica.look();
+    if (!isSame(agreed()!, after)) await agreement.move(after);
+    requireSideTopic();
+    return { before, after: agreed(), removedRecords };
+  });
+}
+
+/** Does work that writes several records. If it may have written some, its error must not say that nothing was written. */
+async function changing<Result>({ homes }: Parts, work: () => Promise<Result>): Promise<Result> {
+  const oldRecords = homes.records.all.length;
+  try {
+    return await work();
+  } catch (error) {
+    if (!(error instanceof BitacoraError)) throw error;
+    // If Kafka refuses the first record, its reason says what to do.
+    const isRefusal = errorTable[error.code].status !== 503 || error.code === 'log_rejected';
+    if (isRefusal && homes.records.all.length >= oldRecords) throw error;
+    const detail = `The rehome has stopped with ${error.code}, and may be partly done. Repeat it.`;
+    throw new BitacoraError('write_outcome_unknown', detail, { cause: error });
+  }
 }
 
 /** The topic's number of partitions, once there are terms. A rehome of another node suspends them, and may begin at any moment. */

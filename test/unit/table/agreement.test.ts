@@ -150,6 +150,18 @@ describe('the agreement of owners', () => {
     expect(node.homes.records.all).to.have.length(0);
   });
 
+  it('does not say that a rehome has written nothing after its first tombstone', async () => {
+    await start(1);
+    const owner = fenceValue({ producerId: 7, producerEpoch: 0, node: 'old' });
+    for (const partition of [1, 2]) topic.appendForeign(partition, fenceKey(partition), owner, Date.now());
+    await until(() => node.homes.records.all.length === 2);
+    const append = node.log.append.bind(node.log);
+    const refusal = new BitacoraError('log_rejected', 'Kafka refused the record. Nothing was written.');
+    node.log.append = (record) => (node.homes.records.all.length === 2 ? append(record) : Promise.reject(refusal));
+    const failure = () => node.table.rehome({ removesOldRecords: true }).catch(({ code }) => code);
+    expect([await failure(), await failure()]).to.deep.equal(['write_outcome_unknown', 'log_rejected']);
+  });
+
   it('is written into the table while an old node is a member, which gets no operation', async () => {
     await start();
     node.isOld = true;
