@@ -28,7 +28,7 @@ describe('a Fetch that is empty below the end of a partition', () => {
     for (const key of ['a', 'b']) partition.put(key);
     lines = [];
     const connection = { brokers: [cluster.brokers[0]!.hostPort], clientId: 'test', tls: undefined, sasl: undefined };
-    const options = { connection, writeTimeoutMs: 1_000, clock: new SkippingClock(100), logger: keepingLogger(lines) };
+    const options = { connection, writeTimeoutMs: 1_000, clock: new SkippingClock(20), logger: keepingLogger(lines) };
     [client, brokers] = [new KafkaClient(options), new Brokers(options)];
     log = client.topic(cluster.topic);
   });
