@@ -40,6 +40,8 @@ const { GROUP_ID_NOT_FOUND, UNSUPPORTED_VERSION } = kafkaErrors;
 const groupsPerRequest = 1_000;
 /** A broker that has just become a coordinator loads its groups first. */
 const readyWithinMs = 10_000;
+/** Brokers with an older version of ListGroups have only classic groups, and may demand a right on the cluster for it. */
+const statesListedFrom = 4;
 const noGeneration = -1;
 const refusalsOfOutsiders = ['UNKNOWN_MEMBER_ID', 'ILLEGAL_GENERATION', 'REBALANCE_IN_PROGRESS', 'FENCED_INSTANCE_ID'];
 
@@ -58,9 +60,11 @@ export async function allGroups(brokers: Brokers): Promise<Group[]> {
 
 /** undefined: the group does not exist. */
 export function findGroup(brokers: Brokers, name: string): Promise<Group | undefined> {
-  return coordinatorOf(brokers, name).ask(
-    async (connection) => (await describe(connection, [name])).get(name) ?? (await listed(connection)).get(name),
-  );
+  return coordinatorOf(brokers, name).ask(async (connection) => {
+    const described = (await describe(connection, [name])).get(name);
+    const hasOtherTypes = (connection.version(apis.listGroups) ?? 0) >= statesListedFrom;
+    return described ?? (hasOtherTypes ? (await listed(connection)).get(name) : undefined);
+  });
 }
 
 /** Commits without joining the group. Kafka refuses that while the group has members: see `refusalOf`. */

@@ -75,10 +75,14 @@ export class Stalls {
   }
 
   /** undefined: there is no gap at the offset. */
-  async #endOfGap({ partition }: PartitionCursor, { offset, sinceMs }: Stall): Promise<number | undefined> {
+  async #endOfGap(cursor: PartitionCursor, { offset, sinceMs }: Stall): Promise<number | undefined> {
     const { brokers, topic, isolation, clock, logger } = this.#options;
+    const { partition } = cursor;
     const { bytes, led, end } = await batchesAt(brokers, { topic, partition, offset }, { bytesMax: 1, isolation });
-    if (bytes.length > 0 || end <= offset) return undefined;
+    if (bytes.length > 0 || end <= offset) {
+      this.#stalls.delete(cursor);
+      return undefined;
+    }
     const range = { topic, led, offset, end };
     if (await isGap(brokers, range)) return end;
     if (!this.#hasReported && clock.monotonicMs() - sinceMs >= reportAfterMs) {
