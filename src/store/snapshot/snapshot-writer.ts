@@ -3,6 +3,7 @@ import type { FileHandle } from 'node:fs/promises';
 import * as files from 'node:fs/promises';
 import { dirname } from 'node:path';
 import { setImmediate as yieldToEventLoop } from 'node:timers/promises';
+import { move, syncFolder } from '../../runtime/files.ts';
 import { valuesAmong } from '../copies.ts';
 import type { DumpPart } from '../dump-parts.ts';
 import type { EntryBlock, StoreDump } from '../store-dump.ts';
@@ -63,7 +64,7 @@ export async function writeSnapshot(writing: SnapshotWriting): Promise<WrittenSn
       await handle.close();
     }
     signal.throwIfAborted();
-    await disk.rename(unfinished, path);
+    await move(unfinished, path, disk);
     await syncFolder(dirname(path), disk);
     return written;
   } catch (error) {
@@ -125,14 +126,4 @@ async function writeAll(
   }
   await write([encodeTail(rows, idEnd === undefined ? summary : { ...summary, idEnd, parts })]);
   return { bytes: position, keys: valuesAmong({ ...totals, beaten }) };
-}
-
-/** Forces the new name to the disk. */
-async function syncFolder(folder: string, disk: SnapshotDisk): Promise<void> {
-  const handle = await disk.open(folder, 'r');
-  try {
-    await handle.sync();
-  } finally {
-    await handle.close();
-  }
 }
