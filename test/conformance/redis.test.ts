@@ -55,8 +55,9 @@ describe('clients of Redis, on nodes that keep half of a table each', function (
       const found: string[] = [];
       for await (const page of client.scanStream({ match: 'key:*', count: 7 })) found.push(...(page as string[]));
       expect(found.sort()).to.deep.equal(keys);
-      const replies = await client.pipeline().set('p', 'ü', 'EX', 60).get('p').ttl('p').hget('p', 'field').exec();
-      expect(replies!.slice(0, 3).map(([, reply]) => reply)).to.deep.equal(['OK', 'ü', 60]);
+      const replies = await client.pipeline().set('p', 'ü', 'EX', 6_000).get('p').ttl('p').hget('p', 'field').exec();
+      expect(replies!.slice(0, 2).map(([, reply]) => reply)).to.deep.equal(['OK', 'ü']);
+      expect(replies![2]![1]).to.be.within(5_940, 6_000);
       expect(replies![3]![0]?.message).to.match(/^WRONGTYPE/);
       const counted = await client.multi().hset('h', 'n', 1).hincrby('h', 'n', 2).exec();
       expect(counted!.map(([, reply]) => reply)).to.deep.equal([1, 3]);

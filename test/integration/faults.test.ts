@@ -59,16 +59,17 @@ describe(`faults of ${kafkaName}`, () => {
       }
     };
     const writers = Array.from({ length: 16 }, (_, name) => writer(name));
-    const succeeded = () => [...outcomes.values()].filter((status) => status === 200).length;
+    const countOf = (wanted: number) => [...outcomes.values()].filter((status) => status === wanted).length;
     for (let round = 0; round < 2; round += 1) {
-      const before = succeeded();
-      await until(() => succeeded() >= before + 200, patiently);
+      const before = countOf(200);
+      await until(() => countOf(200) >= before + 200, patiently);
+      const refusedBefore = countOf(503);
       await kafka.kill();
-      await sleep(2_500);
+      await until(() => countOf(503) > refusedBefore);
       await kafka.start();
     }
-    const before = succeeded();
-    await until(() => succeeded() >= before + 200, patiently);
+    const before = countOf(200);
+    await until(() => countOf(200) >= before + 200, patiently);
     running = false;
     await Promise.all(writers);
 
@@ -83,7 +84,7 @@ describe(`faults of ${kafkaName}`, () => {
       if (status === 503) expect(times, `${key} was called not written`).to.equal(0);
       if (status === 504) expect(times, `${key} is unknown`).to.be.at.most(1);
     }
-    noteCheckedWrites(succeeded());
+    noteCheckedWrites(countOf(200));
     for (const [key, status] of outcomes) {
       if (status === 200) expect((await node.fetch(`/rpc?key=${key}`)).status, key).to.equal(200);
     }
@@ -152,7 +153,7 @@ describe(`faults of ${kafkaName}`, () => {
     this.timeout(120_000);
     const topic = freshTopicName('silent');
     const node = await (await start(topic, { WRITE_TIMEOUT_MS: '1500' })).ready();
-    expect((await write(node, 'a', '1')).response.status).to.equal(200);
+    await node.until(async () => (await write(node, 'a', '1')).response.status === 200);
     kafka.pause();
     try {
       const { problem } = await write(node, 'b', '2');

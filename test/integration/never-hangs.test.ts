@@ -14,11 +14,13 @@ import { freePort } from '../support/kafka/ports.ts';
 import { createTopic } from '../support/kafka/topics.ts';
 import { NodeProcess } from '../support/node-process.ts';
 import { until } from '../support/until.ts';
+import { checksLimits } from '../support/limits.ts';
 
-const promisedMs = 15_000;
+/** A process ends within 15 s. On a busy machine, the tests only see that it ends. */
+const promisedMs = checksLimits ? 15_000 : 45_000;
 const totals = fileURLToPath(new URL('../../examples/totals.js', import.meta.url));
 
-describe('a process never hangs', function () {
+describe('a process never hangs [limits]', function () {
   this.timeout(90_000);
   const cleanups: (() => unknown)[] = [];
   let folder: string;

@@ -16,6 +16,7 @@ import {
   rawRecords,
   withAdmin,
 } from '../support/kafka/topics.ts';
+import { until, patiently } from '../support/until.ts';
 
 const { ConfigResourceTypes } = kafkajs;
 
@@ -136,15 +137,15 @@ describe(`a topic that several clients write, each by its own partitioner, on ${
     const resources = [{ type: ConfigResourceTypes.TOPIC, name: topic, configEntries }];
     await withAdmin(kafka, (admin) => admin.alterConfigs({ validateOnly: false, resources }));
     const filler = 'filler';
-    for (let isCompacted = false; !isCompacted; ) {
+    const isCompacted = async (): Promise<boolean> => {
       // Each further record of a partition closes the segment before it, which can be compacted then.
       const records = Array.from({ length: 18 }, (_, partition) => ({ key: filler, value: 'any', partition }));
       await produceRaw(kafka, topic, records);
-      await sleep(200);
       const left = (await rawRecords(kafka, topic)).filter(({ key }) => String(key) !== filler);
       const places = new Set(left.map(({ partition, key }) => `${partition} ${key}`));
-      isCompacted = places.size === left.length && left.every(({ value }) => value !== undefined);
-    }
+      return places.size === left.length && left.every(({ value }) => value !== undefined);
+    };
+    await until(isCompacted, { ...patiently, pause: () => sleep(200) });
     const values = await valuesOf(await start());
     values.delete(filler);
     expect(sorted(values)).to.deep.equal(sorted(expected));

@@ -13,7 +13,7 @@ import { createTopic, freshTopicName, produceRaw, rawRecords } from '../support/
 import { NodeProcess } from '../support/node-process.ts';
 import { mutated, Random } from '../support/protocol/mutations.ts';
 import type { NodeKind, RunningNode } from '../support/running-node.ts';
-import { until } from '../support/until.ts';
+import { eventually, patiently, until } from '../support/until.ts';
 
 const partitions = 3;
 const keys = 120;
@@ -223,7 +223,7 @@ describe(`a node that starts again, on ${kafkaName}`, () => {
       deleted.map((key) => ({ key, value: null })),
     );
     for (const key of deleted) expected.delete(key);
-    for (let isCompacted = false; !isCompacted; ) {
+    const isCompacted = async (): Promise<boolean> => {
       // Each further record of a partition closes the segment before it, which can be compacted then.
       const fillers = Array.from({ length: partitions }, (_, partition) => ({
         key: 'filler',
@@ -231,10 +231,10 @@ describe(`a node that starts again, on ${kafkaName}`, () => {
         partition,
       }));
       await produceRaw(kafka, topic, fillers);
-      await sleep(200);
       const left = new Set((await rawRecords(kafka, topic)).map(({ key }) => String(key)));
-      isCompacted = !deleted.some((key) => left.has(key));
-    }
+      return !deleted.some((key) => left.has(key));
+    };
+    await until(isCompacted, { ...patiently, pause: () => sleep(200) });
     const node = await start();
     expect((await node.tables())[0]!.startedFrom?.because).to.include('tombstones');
     await expectAsLogged(node);
@@ -249,13 +249,7 @@ describe(`a node that starts again, on ${kafkaName}`, () => {
     try {
       await admin.deleteTopics({ topics: [topic] });
       // Kafka may go on telling of it for a while.
-      for (let isMade = false; !isMade; ) {
-        const config = { 'cleanup.policy': 'compact' };
-        isMade = await createTopic(kafka, topic, { partitions, config }).then(
-          () => true,
-          () => sleep(100, false),
-        );
-      }
+      await eventually(() => createTopic(kafka, topic, { partitions, config: { 'cleanup.policy': 'compact' } }));
     } finally {
       await admin.disconnect();
     }

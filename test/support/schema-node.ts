@@ -4,10 +4,10 @@ import { type FormatName, tableFormat } from '../../src/formats/formats.ts';
 import type { Keep } from '../../src/formats/kept/kept-fields.ts';
 import { SchemaRegistry } from '../../src/formats/registry.ts';
 import { systemClock } from '../../src/runtime/clock.ts';
-import { FastClock } from './fast-clock.ts';
 import { HeldLog, type NodeOptions, startReadyNode, type TestNode } from './http-node.ts';
 import { silentLogger } from './kafka-log.ts';
 import type { ScriptedRegistry } from './scripted-registry.ts';
+import { SkippingClock } from './skipping-clock.ts';
 
 export type Recorded = readonly [key: string | Buffer, value: string | Buffer | null];
 
@@ -38,7 +38,7 @@ export async function nodeOver(
   await log.create({ partitions: 1, maxMessageBytes: 1_000_000 });
   for (const [key, value] of records)
     log.appendForeign(0, Buffer.from(key), value === null ? null : Buffer.from(value), 1);
-  const clock = isRegistryFast ? new FastClock(10) : systemClock;
+  const clock = isRegistryFast ? new SkippingClock(10) : systemClock;
   const registry = server && new SchemaRegistry({ url: server.url }, { clock, logger: silentLogger });
   const format = tableFormat({ topic: 'test', key, value, registry, keep });
   const node = await startReadyNode({ log, format, valueBytesMax: 100_000, ...options });

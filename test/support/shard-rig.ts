@@ -8,12 +8,12 @@ import { openTable } from '../../src/table/open-table.ts';
 import type { Holder, HolderQuestion, Peer, Peers } from '../../src/table/peers.ts';
 import { Shard } from '../../src/table/shard/shard.ts';
 import type { Table } from '../../src/table/table.ts';
-import { FastClock } from './fast-clock.ts';
 import { MemoryLog } from './memory-log.ts';
 import { keepingLogger, maxMessageBytes } from './replica-rig.ts';
 import { SteeredLog } from './steered-log.ts';
+import { SkippingClock } from './skipping-clock.ts';
 
-/** Seconds pass so much faster. */
+/** Idle time passes so much faster. */
 const factor = 20;
 
 /** One of several nodes that keep a part of a topic each, as far as a table needs one. */
@@ -124,7 +124,7 @@ export async function shardNodes(
     replicas = 2,
     partitioner = 'murmur2' as PartitionerChoice,
     format = (): TableFormat => plain,
-    clock = new FastClock(factor) as Clock,
+    clock = new SkippingClock(factor) as Clock,
   } = {},
 ): Promise<{ topic: MemoryLog; nodes: ShardNode[]; clock: Clock }> {
   const topic = new MemoryLog('topic');

@@ -3,6 +3,7 @@ import type { Store, StoredValue } from '../../src/store/store.ts';
 import fc from './fast-check.ts';
 import { PlainStore } from './plain-store.ts';
 import { type SeenValue, StoreModel } from './store-model.ts';
+import { testCount } from './counts.ts';
 
 const retentionMs = 100;
 const everyByte = Buffer.from(Array.from({ length: 256 }, (_, i) => i));
@@ -98,7 +99,7 @@ export function storeContract(makeBare: (tombstoneRetentionMs: number) => Store)
         expect(entries).to.have.length(model.live(nowMs).size);
         expect(new Map(entries)).to.deep.equal(model.live(nowMs));
       }),
-      { numRuns: 500 },
+      { numRuns: testCount(500) },
     );
   });
 

@@ -55,6 +55,15 @@ export async function eventually(check: () => unknown, options: WaitOptions = {}
   });
 }
 
+/**
+ * Resolves once the event loop has slept, which it does only if no callback is due and no socket has anything to read. This takes
+ * longer on a busy machine, unlike a sleep. It does not wait for timers, files or other processes.
+ */
+export async function idle(): Promise<void> {
+  const idleMs = performance.nodeTiming.idleTime;
+  await until(() => performance.nodeTiming.idleTime > idleMs, { what: 'this process to be idle' });
+}
+
 /** A handler for `catch`, where a comparison follows that says more than the `WaitError` does. */
 export function ignoreTimeout(error: unknown): void {
   if (!(error instanceof WaitError)) throw error;

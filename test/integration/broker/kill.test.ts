@@ -10,9 +10,9 @@ import { type KafkaTools, kafkaTools } from '../../support/kafka/tools.ts';
 import { createTopic, type RawRecord, rawRecords } from '../../support/kafka/topics.ts';
 import { Random } from '../../support/protocol/mutations.ts';
 import { seedOf } from '../../support/seeds.ts';
-import { until } from '../../support/until.ts';
+import { idle, until } from '../../support/until.ts';
 
-/** `CHAOS_ROUNDS=50` kills so often, `CHAOS_SEED=n` does it with what was random another time. */
+/** `CHAOS_ROUNDS=50` kills so often, and `CHAOS_SEED=n` at other moments. */
 const rounds = Number(process.env.CHAOS_ROUNDS ?? 8);
 const seed = seedOf('CHAOS_SEED');
 
@@ -69,7 +69,7 @@ describe('the embedded broker, killed again and again under load', function () {
     await sleep(random.below(300));
     await broker.kill();
     // What the broker has sent still arrives.
-    await sleep(100);
+    await idle();
     const printedBefore = broker.output.length;
     const tornNow: { folder: string; tear: Tear }[] = [];
     for (const { topic, partition, endOffset } of counting) {

@@ -1,4 +1,3 @@
-import { setTimeout as sleep } from 'node:timers/promises';
 import { expect } from 'chai';
 import { CliProcess, failureOf, outputOf, runCli } from '../../support/cli-process.ts';
 import { type Kafka, kafkaName, sharedKafka } from '../../support/kafka/kafka.ts';
@@ -233,8 +232,8 @@ describe(`bitacora produce and consume on ${kafkaName}`, function () {
     const reader = new CliProcess(kafka, ['consume', topic, '--from-beginning', '--exit']);
     await reader.shows('0 x');
     reader.child.stdout!.pause();
-    // Long enough to read all of it, were there nobody to wait for.
-    await sleep(1_000);
+    // A reader that starts later comes to the end, so the first would have too, were there nobody to wait for.
+    await new CliProcess(kafka, ['consume', topic, '--from-beginning', '--exit']).result();
     reader.child.stdout!.resume();
     const { code, stdout } = await reader.result();
     expect(code).to.equal(0);

@@ -5,7 +5,7 @@ import { type Kafka, kafkaName, sharedKafka } from '../../support/kafka/kafka.ts
 import { createTopic, deleteTopic, freshTopicName, openTransaction, rawRecords } from '../../support/kafka/topics.ts';
 import { NodeProcess } from '../../support/node-process.ts';
 import type { NodeKind, RunningNode } from '../../support/running-node.ts';
-import { until } from '../../support/until.ts';
+import { idle, until } from '../../support/until.ts';
 
 const compacted = { config: { 'cleanup.policy': 'compact' } };
 /** Longer than any test. */
@@ -305,13 +305,16 @@ describe(`the client of nodes on ${kafkaName}`, function () {
   });
 
   it('waits for its own write behind an open transaction of another producer', async () => {
-    const client = await clientOf(await start());
+    const node = await start();
+    const client = await clientOf(node);
     const others = [0, 1, 2].map((partition) => ({ key: `of ${partition}`, value: 'v', partition }));
     const transaction = await openTransaction(kafka, topic, others);
     await client.put('k', 'mine', { wait: 'logged' });
     const reading = client.get('k');
-    // Until then the node asks Kafka whether the position exists.
-    await new Promise((resolve) => setTimeout(resolve, 1_500));
+    // The node asks Kafka whether a position exists. It has done so for the client once it refuses a later read.
+    await idle();
+    const later = await node.fetch('/rpc?key=k&consistency=session', { headers: { 'Bitacora-Position': '0:1000000' } });
+    expect(await later.json()).to.include({ code: 'position_unknown' });
     await transaction.commit();
     expect(text(await reading)).to.equal('mine');
   });

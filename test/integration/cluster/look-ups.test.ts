@@ -9,6 +9,7 @@ import { createTopic, freshTopicName, produceRaw, rawRecords } from '../../suppo
 import { NodeProcess } from '../../support/node-process.ts';
 import { Pipeline } from '../../support/pipeline.ts';
 import type { NodeKind, RunningNode } from '../../support/running-node.ts';
+import { until } from '../../support/until.ts';
 
 /** Long enough that no deadline decides a test that another event is to decide. */
 const patient = { PEER_TIMEOUT_MS: '60000' };
@@ -144,10 +145,10 @@ describe('look-ups at other nodes', function () {
     await late.kill();
 
     // The same once nothing is left of the key in the log: now the late node has to ask, and the lagging one answers.
-    for (let isThere = true; isThere; ) {
+    await until(async () => {
       await produceRaw(kafka, topic, [{ key: 'other', value: 'ends the segment' }]);
-      isThere = (await rawRecords(kafka, topic)).some(({ key }) => key?.toString() === 'gone');
-    }
+      return !(await rawRecords(kafka, topic)).some(({ key }) => key?.toString() === 'gone');
+    });
     const later = await (await startProcess(topic, ports[2]!, { PEERS, PEER_TIMEOUT_MS: '3000' })).ready();
     ahead.pause();
     expect(await read(later, 'gone')).to.include({ status: 404, code: 'key_not_found' });

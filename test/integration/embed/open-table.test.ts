@@ -1,7 +1,6 @@
 import { mkdtemp } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { setTimeout as sleep } from 'node:timers/promises';
 import { expect } from 'chai';
 import {
   type BitacoraError,
@@ -63,7 +62,8 @@ describe(`openTable on ${kafkaName}`, () => {
     const raw = await openTable({ brokers, topic, value: string });
     open.push(raw as TopicTable<unknown>);
     await raw.put('{"shop":"north","item":2}', 'old');
-    await sleep(2);
+    const oldMs = Date.now();
+    await until(() => Date.now() > oldMs);
     await raw.put('{"item": 2, "shop": "north"}', 'new');
     await raw.put('{"id": 7}', 'seven');
     const key = { shop: 'north', item: 2 };
@@ -130,8 +130,9 @@ describe(`openTable on ${kafkaName}`, () => {
     open.push(profiles as TopicTable<unknown>, made as TopicTable<unknown>);
     await made.put('a', Buffer.from('bytes'));
     expect(String(made.get('a')?.value)).to.equal('bytes');
-    await profiles.put('1', { name: 'Ana' }, { ttlMs: 3_000 });
+    await profiles.put('1', { name: 'Ana' }, { ttlMs: 3_600_000 });
     expect(profiles.has('1')).to.equal(true);
+    await profiles.put('1', { name: 'Ana' }, { ttlMs: 50 });
     await until(() => !profiles.has('1'));
     await Promise.all([profiles.close(), made.close()]);
     expect(() => profiles.get('1')).to.throw('shutting_down');

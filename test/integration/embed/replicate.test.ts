@@ -7,7 +7,7 @@ import { createInterface } from 'node:readline';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { fileURLToPath } from 'node:url';
 import { expect } from 'chai';
-import { replicate } from '../../../src/embed/embed.ts';
+import { Kafka as Connection, replicate } from '../../../src/embed/embed.ts';
 import { chain } from '../../support/embed/chain.mjs';
 import { type Kafka, kafkaName, sharedKafka } from '../../support/kafka/kafka.ts';
 import { createTopic, freshTopicName, rawRecords } from '../../support/kafka/topics.ts';
@@ -118,8 +118,10 @@ describe(`replicate on ${kafkaName}`, function () {
   it('continues from its snapshot', async () => {
     const topic = freshTopicName('journal');
     const snapshotPath = join(await mkdtemp(join(tmpdir(), 'bitacora-journal-')), 'bank');
-    const open = () =>
-      replicate({ brokers: kafka.brokerList.split(','), topic, snapshotPath, machine: () => new SavedBank() });
+    await using connection = new Connection({ brokers: kafka.brokerList.split(',') });
+    const log = connection.client.topic(topic);
+    connection.client.topic = () => log;
+    const open = () => replicate({ kafka: connection, topic, snapshotPath, machine: () => new SavedBank() });
     const first = await open();
     await first.propose(5);
     await first.close();
@@ -129,8 +131,14 @@ describe(`replicate on ${kafkaName}`, function () {
     await using second = await open();
     const { machine } = second;
     expect([machine.balance, machine.applied]).to.deep.equal([7, 1]);
-    // By then, the member has looked at the topic again.
-    await sleep(2_500);
+    // The member looks at the topic from time to time. When the second look begins, the first is over.
+    const ends = log.ends.bind(log);
+    let looks = 0;
+    log.ends = () => {
+      looks += 1;
+      return ends();
+    };
+    await until(() => looks >= 2);
     expect(second.machine).to.equal(machine);
   });
 

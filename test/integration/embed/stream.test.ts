@@ -1,5 +1,3 @@
-import { setTimeout as sleep } from 'node:timers/promises';
-import { isDeepStrictEqual } from 'node:util';
 import { expect } from 'chai';
 import {
   type BitacoraError,
@@ -21,7 +19,7 @@ import {
   rawRecords,
   withAdmin,
 } from '../../support/kafka/topics.ts';
-import { until } from '../../support/until.ts';
+import { eventually, until } from '../../support/until.ts';
 
 interface Order {
   readonly customer: string;
@@ -65,17 +63,14 @@ describe(`stream on ${kafkaName}`, function () {
       .groupBy((each) => each.customer)
       .reduce((sum, each) => sum + each.amount, 0)
       .toTable(target);
-  /** What is in the table, as soon as that is `expected`, or after some seconds. */
-  const results = async (expected: object): Promise<Record<string, unknown>> => {
+  const expectResults = async (expected: object): Promise<void> => {
     await using table = await openTable({ brokers: brokers(), topic: target, value: json() });
-    for (let tries = 0; ; tries += 1) {
+    await eventually(async () => {
       const entries: Record<string, unknown> = {};
       for await (const [key, { value }] of table.entries()) entries[key] = value;
-      if (isDeepStrictEqual(entries, expected) || tries > 400) return entries;
-      await sleep(50);
-    }
+      expect(entries).to.deep.equal(expected);
+    });
   };
-  const expectResults = async (expected: object) => expect(await results(expected)).to.deep.equal(expected);
 
   it('commits its position behind markers that no record follows', async () => {
     await produceRaw(kafka, orders, [{ ...order('ana', 5), partition: 0 }]);

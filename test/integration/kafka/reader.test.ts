@@ -1,4 +1,3 @@
-import { setTimeout as sleep } from 'node:timers/promises';
 import { expect } from 'chai';
 import type { Admin } from 'kafkajs';
 import { ReaderStats } from '../../../src/kafka/read/reader.ts';
@@ -9,7 +8,7 @@ import { abortedTransaction, createTopic, freshTopicName, produceRaw } from '../
 import { CollectingReader } from '../../support/read-log.ts';
 import { keepingLogger } from '../../support/replica-rig.ts';
 import { seededBytes } from '../../support/seeds.ts';
-import { until } from '../../support/until.ts';
+import { eventually, until } from '../../support/until.ts';
 import { readOnlyLog } from '../../support/wire/read-only-log.ts';
 
 const mebibyte = 1024 * 1024;
@@ -73,7 +72,7 @@ describe(`the topic reader on ${kafkaName}`, function () {
     await admin.deleteTopics({ topics: [topic] });
     await until(async () => !(await admin.listTopics()).includes(topic));
     // A broker may go on with the deletion for a moment, and refuse the name until then.
-    await createTopic(kafka, topic).catch(() => sleep(2_000).then(() => createTopic(kafka, topic)));
+    await eventually(() => createTopic(kafka, topic));
     await produceRaw(kafka, topic, [{ key: 'new', value: '2' }]);
     await until(() => reader!.lost.length > 0);
     expect(reader.lost[0]).to.match(/was deleted and created again: its id is [0-9a-f-]{36}, not [0-9a-f-]{36}$/);

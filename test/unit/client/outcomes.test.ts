@@ -2,6 +2,7 @@ import { expect } from 'chai';
 import { Client, DatabaseError } from '../../../src/client/client.ts';
 import fc from '../../support/fast-check.ts';
 import { type ScriptedCall, ScriptedNode } from './scripted-node.ts';
+import { testCount } from '../../support/counts.ts';
 
 /** What a node does with a call. */
 type Deed = 'do' | 'slow' | 'refuse' | 'leave' | 'reject' | 'lose' | 'drop' | 'garble';
@@ -97,7 +98,7 @@ describe('whatever nodes do, the client', () => {
         }
       },
     );
-    await fc.assert(property, { numRuns: 150 });
+    await fc.assert(property, { numRuns: testCount(150) });
   });
 });
 

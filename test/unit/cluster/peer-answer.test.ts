@@ -2,6 +2,7 @@ import { expect } from 'chai';
 import { answerFields, parseAnswer, type RawAnswer } from '../../../src/cluster/peer-answer.ts';
 import { type Peeked, type PeerAnswer, topicName } from '../../../src/table/peers.ts';
 import fc from '../../support/fast-check.ts';
+import { testCount } from '../../support/counts.ts';
 
 type Headers = Record<string, string | string[] | undefined>;
 
@@ -300,9 +301,9 @@ describe('a peer’s answer', () => {
         expect(headers['content-encoding'] ?? '').to.equal('');
         expect(answer.value.value).to.deep.equal(body);
       }),
-      { numRuns: 5_000 },
+      { numRuns: testCount(5_000) },
     );
-    expect(good.length).to.be.greaterThan(100);
+    expect(good.length).to.be.greaterThan(testCount(100));
   });
 });
 

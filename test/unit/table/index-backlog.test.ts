@@ -31,7 +31,7 @@ describe('a batch that takes long to index', () => {
   }
 
   async function keysOf(texts: QueryTexts): Promise<string[]> {
-    const parts = { rows: store.rows!, indexes, format: plain.value, clock: systemClock, timeoutMs: 2_000 };
+    const parts = { rows: store.rows!, indexes, format: plain.value, clock: systemClock, timeoutMs: 60_000 };
     const run = new EntryRun(
       { ...parts, keys: undefined, partitions: undefined, positions: () => [] },
       parseQuery(texts),

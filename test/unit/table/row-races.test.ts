@@ -1,4 +1,3 @@
-import { setTimeout as sleep } from 'node:timers/promises';
 import avsc from 'avsc';
 import { expect } from 'chai';
 import { tableFormat } from '../../../src/formats/formats.ts';
@@ -14,7 +13,7 @@ import { type NodeOptions, startReadyNode, type TestNode } from '../../support/h
 import { silentLogger } from '../../support/kafka-log.ts';
 import { Random } from '../../support/protocol/mutations.ts';
 import { registered, scriptedRegistry } from '../../support/scripted-registry.ts';
-import { until } from '../../support/until.ts';
+import { idle, until } from '../../support/until.ts';
 
 const linearizable = { level: 'linearizable' } as const;
 const [a, b, c] = ['{"x":1,"y":2}', '{"y":2,"x":1}', '{"x": 1, "y": 2}'];
@@ -62,9 +61,9 @@ describe('writes to a row that overlap with others', () => {
     const append = node.log.append.bind(node.log);
     node.log.append = async (record) => {
       if (String(record.value) === 'last') {
-        await sleep(5);
+        await idle();
         fallBehind();
-        setTimeout(() => node.log.release(), 50);
+        void idle().then(() => node.log.release());
       }
       return append(record);
     };
@@ -79,7 +78,7 @@ describe('writes to a row that overlap with others', () => {
     const finder = node.table.keys!;
     const [rowAtOnce, find] = [finder.rowAtOnce.bind(finder), finder.find.bind(finder)];
     finder.rowAtOnce = (key, scope) => (String(key) === '0' ? undefined : rowAtOnce(key, scope));
-    finder.find = (keys, search) => sleep(50).then(() => find(keys, search));
+    finder.find = (keys, search) => idle().then(() => find(keys, search));
     const long = ['x', 'y'].map((letter) => write(`"${letter.repeat(40_000)}"`, 'other'));
     await Promise.all([
       api.write(write('0', 'other'), 'applied'),
@@ -97,7 +96,7 @@ describe('writes to a row that overlap with others', () => {
     fallBehind();
     await api.write(write(a, '100'), 'logged');
     const counted = api.execute(addOperation, { key: Buffer.from(a), amount: 1n });
-    await sleep(50);
+    await idle();
     node.log.release();
     expect((await counted).result).to.equal(101n);
   });
@@ -181,7 +180,7 @@ describe('writes to a row that overlap with others', () => {
     it('delete a spelling whose schema is on its way', async () => {
       const server = await startWithRegistry({});
       server.answers['schemas/ids/2'] = (response) =>
-        void setTimeout(() => response.end(JSON.stringify(registered(schema('long')))), 100);
+        void idle().then(() => response.end(JSON.stringify(registered(schema('long')))));
       produce(keyOf(2, 42), 'newer');
       await node.table.reachEnd();
       await api.write({ key: keyOf(1, 42), value: null }, 'applied');
@@ -195,6 +194,6 @@ describe('writes to a row that overlap with others', () => {
       produce(keyOf(7, 9), 'of an unknown schema');
       await node.table.reachEnd();
       expect(await api.write({ key: keyOf(1, 42), value: null }, 'applied')).to.include({ applied: true });
-    }).timeout(10_000);
+    });
   });
 });

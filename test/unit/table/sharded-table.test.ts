@@ -55,8 +55,7 @@ describe('a node with a part of a table that finds no other node', () => {
   });
 });
 
-describe('a table of which each node keeps a part', function () {
-  this.timeout(20_000);
+describe('a table of which each node keeps a part', () => {
   let nodes: ShardNode[];
   let topic: MemoryLog;
 

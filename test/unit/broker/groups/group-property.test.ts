@@ -2,6 +2,7 @@ import { strict as assert } from 'node:assert';
 import { Group } from '../../../../src/broker/groups/group.ts';
 import type { JoinReply, LogState, MemberIdentity } from '../../../../src/broker/groups/group-messages.ts';
 import fc from '../../../support/fast-check.ts';
+import { testCount } from '../../../support/counts.ts';
 
 type Written = Parameters<LogState>[1];
 
@@ -247,7 +248,7 @@ describe('a group, whatever its members do', () => {
         for (const step of steps) world.take(step);
         world.end();
       }),
-      { numRuns: 3_000 },
+      { numRuns: testCount(3_000) },
     );
   });
 });

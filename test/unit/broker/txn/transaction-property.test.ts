@@ -2,6 +2,7 @@ import { expect } from 'chai';
 import fc from '../../../support/fast-check.ts';
 import type { Refusal } from './scripted-log.ts';
 import { History, partitionNames, type Step, transactionalIds } from './transaction-history.ts';
+import { testCount } from '../../../support/counts.ts';
 
 const asking = { client: fc.nat(2 * transactionalIds.length - 1), isImpatient: fc.boolean() };
 const partition = fc.constantFrom(...partitionNames);
@@ -50,9 +51,9 @@ describe('transactions, whatever happens', () => {
         await history.rig.coordinator.stop();
         attempts += history.attempts;
       }),
-      { numRuns: 300 },
+      { numRuns: testCount(300) },
     );
     // Else nothing was shown.
-    expect(attempts).to.be.greaterThan(300);
+    expect(attempts).to.be.greaterThan(testCount(300));
   });
 });

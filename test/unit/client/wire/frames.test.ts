@@ -8,6 +8,7 @@ import {
 } from '../../../../src/client/wire/frames.ts';
 import { framed, int32 } from '../../../support/avro/avro-bytes.ts';
 import fc from '../../../support/fast-check.ts';
+import { testCount } from '../../../support/counts.ts';
 
 const bodyBytesMax = 10_000;
 const buffersMax = 11;
@@ -63,7 +64,7 @@ describe('frames', () => {
         expect(reader.isWithinFrame).to.equal(false);
         expect(reader.heldBytes).to.equal(0);
       }),
-      { numRuns: 300 },
+      { numRuns: testCount(300) },
     );
   });
 

@@ -5,6 +5,7 @@ import { expect } from 'chai';
 import { FrameReader } from '../../../../src/client/wire/frames.ts';
 import { Outbox, Slab } from '../../../../src/client/wire/outbox.ts';
 import fc from '../../../support/fast-check.ts';
+import { testCount } from '../../../support/counts.ts';
 
 const bytesType = avsc.Type.forSchema('bytes');
 const bodyBytesMax = 1_048_576;
@@ -89,7 +90,7 @@ describe('the outbox of a connection', () => {
         expect(await Promise.all(arrived)).to.deep.equal(put.map((messages) => messages.map(framed)));
         for (const { near } of ends) near.destroy();
       }),
-      { numRuns: 30 },
+      { numRuns: testCount(30) },
     );
   });
 

@@ -3,6 +3,7 @@ import { foreignProtocol, ownProtocol, protocolTextBytesMax } from '../../../../
 import { SchemaRefusedError } from '../../../../src/formats/avro/bounds.ts';
 import { md5, ownJson } from '../../../support/avro/avro-bytes.ts';
 import fc from '../../../support/fast-check.ts';
+import { testCount } from '../../../support/counts.ts';
 
 const record = (name: string, fields: object[] = []) => ({ type: 'record', name, fields });
 const protocol = (parts: object) => JSON.stringify({ protocol: 'P', ...parts });
@@ -225,7 +226,7 @@ describe('a protocol', () => {
           if (!(error instanceof SchemaRefusedError)) throw error;
         }
       }),
-      { numRuns: 500 },
+      { numRuns: testCount(500) },
     );
   });
 });

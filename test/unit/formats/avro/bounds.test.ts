@@ -5,6 +5,7 @@ import { CheckedType } from '../../../../src/formats/avro/checked-type.ts';
 import { lengthPrefixed, long } from '../../../support/avro/avro-bytes.ts';
 import { schemas } from '../../../support/avro/schemas.ts';
 import fc from '../../../support/fast-check.ts';
+import { testCount } from '../../../support/counts.ts';
 
 const typeOf = (schema: unknown) => avsc.Type.forSchema(schema as Schema);
 
@@ -27,7 +28,7 @@ describe('a walk over Avro data', () => {
           expect(() => pass(cut)).to.throw(MalformedError, 'beyond the end');
         }
       }),
-      { numRuns: 200 },
+      { numRuns: testCount(200) },
     );
   });
 
@@ -43,7 +44,7 @@ describe('a walk over Avro data', () => {
           if (!(error instanceof MalformedError)) throw error;
         }
       }),
-      { numRuns: 1_000 },
+      { numRuns: testCount(1_000) },
     );
   });
 

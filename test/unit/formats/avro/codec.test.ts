@@ -5,6 +5,7 @@ import { avroCodec } from '../../../../src/formats/avro/codec.ts';
 import { MismatchError } from '../../../../src/formats/codec.ts';
 import { schemas } from '../../../support/avro/schemas.ts';
 import fc from '../../../support/fast-check.ts';
+import { testCount } from '../../../support/counts.ts';
 
 const codecOf = (schema: unknown, ...references: unknown[]) =>
   avroCodec(
@@ -37,7 +38,7 @@ describe('Avro data as JSON', () => {
         // A union takes the first branch that fits, so bytes may differ where two do. What they say does not.
         expect(JSON.parse(codec.read(codec.write(json)))).to.deep.equal(JSON.parse(json));
       }),
-      { numRuns: 300 },
+      { numRuns: testCount(300) },
     );
   });
 

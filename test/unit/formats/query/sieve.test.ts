@@ -2,6 +2,7 @@ import { expect } from 'chai';
 import { Filter } from '../../../../src/formats/query/filter.ts';
 import { Sieve } from '../../../../src/formats/query/sieve.ts';
 import fc from '../../../support/fast-check.ts';
+import { testCount } from '../../../support/counts.ts';
 
 /** The documents side by side in one buffer, as the store has them. */
 function laid(jsons: readonly string[], between = '') {
@@ -57,6 +58,6 @@ describe('the sieve of a filter', () => {
         }
       },
     );
-    fc.assert(property, { numRuns: 500 });
+    fc.assert(property, { numRuns: testCount(500) });
   });
 });

@@ -18,6 +18,7 @@ import { type BatchCase, batchCases, forKafka, lastDeltaOf } from '../../../supp
 import { goldenBatches } from '../../../support/protocol/golden.ts';
 import { mutated, Random } from '../../../support/protocol/mutations.ts';
 import { type JavaBatch, kafkaOracle, type Oracle } from '../../../support/protocol/oracle.ts';
+import { testCount } from '../../../support/counts.ts';
 
 const golden = goldenBatches();
 const mebibyte = 1024 * 1024;
@@ -240,7 +241,7 @@ describe('walkRecords', () => {
             expect(error).to.be.instanceOf(WireError);
           }
         }),
-        { numRuns: 500 },
+        { numRuns: testCount(500) },
       );
     }
   });

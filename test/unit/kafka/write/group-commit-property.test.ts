@@ -4,6 +4,7 @@ import { settled } from '../../../support/fake-clock.ts';
 import fc from '../../../support/fast-check.ts';
 import { GroupCommitRig } from '../../../support/group-commit-rig.ts';
 import { appended, notSent, rejected, unknown } from '../../../support/scripted-sender.ts';
+import { testCount } from '../../../support/counts.ts';
 
 const writeTimeoutMs = 3_000;
 
@@ -51,7 +52,7 @@ describe('group commit, whatever happens', () => {
         await history.end(drains);
         history.check();
       }),
-      { numRuns: 300 },
+      { numRuns: testCount(300) },
     );
   });
 });

@@ -6,7 +6,7 @@ import { hasSoundCrc } from '../../../../src/kafka/protocol/record-batch.ts';
 import { PartitionWriter } from '../../../../src/kafka/write/writer.ts';
 import { systemClock } from '../../../../src/runtime/clock.ts';
 import { createLogger } from '../../../../src/runtime/logger.ts';
-import { until } from '../../../support/until.ts';
+import { idle, until } from '../../../support/until.ts';
 import { ScriptedBroker } from '../../../support/wire/scripted-broker.ts';
 
 const partitionCount = 100;
@@ -86,7 +86,7 @@ describe('the connections that writers share', () => {
       sends.push(writerOf(partition, partition % 2 === 0 ? 'a' : 'b').send(record()));
       await until(() => produced().length >= Math.min(partition + 1, 6));
     }
-    await new Promise((resolve) => setTimeout(resolve, 200));
+    await idle();
     expect(new Set(produced().map(({ socket }) => socket)).size).to.equal(6);
     broker.hangUp();
     const kinds = (await Promise.all(sends)).map(({ kind }) => kind);

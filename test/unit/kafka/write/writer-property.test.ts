@@ -11,6 +11,7 @@ import { createLogger } from '../../../../src/runtime/logger.ts';
 import fc from '../../../support/fast-check.ts';
 import { SkippingClock } from '../../../support/skipping-clock.ts';
 import { ScriptedBroker } from '../../../support/wire/scripted-broker.ts';
+import { testCount } from '../../../support/counts.ts';
 
 /** What befalls one Produce request. */
 const fates = [
@@ -170,7 +171,7 @@ describe('the partition writer under group commit, whatever a broker does', () =
         }
         check(log.keys, told);
       }),
-      { numRuns: 60 },
+      { numRuns: testCount(60) },
     );
   });
 });

@@ -20,6 +20,7 @@ import {
   type StoredValue,
 } from '../../../../src/table/table.ts';
 import fc from '../../../support/fast-check.ts';
+import { testCount } from '../../../support/counts.ts';
 
 const { responseType } = ownProtocol('database.avpr').messages.get('get')!;
 const numbers = fc
@@ -55,6 +56,8 @@ const failures = fc
   .record({ code: fc.constantFrom('key_empty', 'not_caught_up'), detail: fc.string({ unit: 'binary', maxLength: 50 }) })
   .map(({ code, detail }) => new BitacoraError(code as 'key_empty', detail));
 
+const runs = { numRuns: testCount(100) };
+
 describe('the encoder of readings', () => {
   it('writes the same bytes as avsc, and returns where they end', () => {
     fc.assert(
@@ -66,6 +69,7 @@ describe('the encoder of readings', () => {
         expect(buffer.subarray(0, at).every((byte) => byte === 0xaa)).to.equal(true);
         expect(buffer.subarray(end).every((byte) => byte === 0xaa)).to.equal(true);
       }),
+      runs,
     );
   });
 
@@ -82,6 +86,7 @@ describe('the encoder of readings', () => {
         const enough = Buffer.alloc(at + room - end);
         expect(enough.subarray(at, readingEncoder.encode(reading, enough, at))).to.deep.equal(byAvsc(reading));
       }),
+      runs,
     );
   });
 
@@ -128,6 +133,7 @@ describe('the encoder of several readings', () => {
         expect(buffer.subarray(at, end)).to.deep.equal(expected);
         expect(buffer.subarray(end).every((byte) => byte === 0xaa)).to.equal(true);
       }),
+      runs,
     );
   });
 
@@ -144,6 +150,7 @@ describe('the encoder of several readings', () => {
         const end = readingsEncoder(valueBytesMax).encode(all, buffer, 0);
         expect(buffer.subarray(0, end)).to.deep.equal(allByAvsc(expected));
       }),
+      runs,
     );
   });
 });
@@ -301,6 +308,7 @@ describe('the encoder of changes', () => {
         expect(buffer.subarray(at, end)).to.deep.equal(changesByAvsc(page));
         expect(buffer.subarray(end).every((byte) => byte === 0xaa)).to.equal(true);
       }),
+      runs,
     );
   });
 });

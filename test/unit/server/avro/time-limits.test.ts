@@ -1,12 +1,11 @@
 import { once } from 'node:events';
 import { connect, type Socket } from 'node:net';
-import { setTimeout } from 'node:timers/promises';
 import { expect } from 'chai';
 import { framed } from '../../../support/avro/avro-bytes.ts';
 import { AvroRig, originalProtocol } from '../../../support/avro/avro-rig.ts';
 import { ConnectionRig, framesIn } from '../../../support/avro/connection-rig.ts';
 import { settled } from '../../../support/fake-clock.ts';
-import { until } from '../../../support/until.ts';
+import { idle, until } from '../../../support/until.ts';
 
 const ping = Buffer.from([0, 0]);
 const opening = framed(0, originalProtocol.opening(), ping);
@@ -27,7 +26,7 @@ async function slowClient(rig: AvroRig): Promise<{ socket: Socket; take: (bytes:
       else taken += chunk.length;
     }
     // The kernel now sends what it has room for.
-    await setTimeout(100);
+    await idle();
   };
   return { socket, take };
 }

@@ -10,6 +10,7 @@ import { startReadyNode, type TestNode } from '../../../support/http-node.ts';
 import { HttpSocket, type RawAnswer } from '../../../support/http-socket.ts';
 import { mutated } from '../../../support/protocol/mutations.ts';
 import { until } from '../../../support/until.ts';
+import { testCount } from '../../../support/counts.ts';
 
 const printable = Array.from({ length: 0x5e }, (_, i) => String.fromCharCode(0x21 + i));
 const statuses = new Set<number>([200, 304, ...Object.values(errorTable).map(({ status }) => status)]);
@@ -59,7 +60,7 @@ describe('whatever a client sends', () => {
         for (const { status } of await answersTo(bytes)) expect(status).to.equal(400);
         await serves();
       }),
-      { numRuns: 150 },
+      { numRuns: testCount(150) },
     );
   });
 
@@ -80,7 +81,7 @@ describe('whatever a client sends', () => {
           await serves();
         },
       ),
-      { numRuns: 150 },
+      { numRuns: testCount(150) },
     );
   });
 
@@ -121,7 +122,7 @@ describe('whatever a client sends', () => {
           await serves();
         },
       ),
-      { numRuns: 200 },
+      { numRuns: testCount(200) },
     );
   });
 
@@ -158,7 +159,7 @@ describe('whatever a client sends', () => {
         expect((await ask(node, 'GET', '/rpc?key=typed')).json().value).to.equal('v');
         await serves();
       }),
-      { numRuns: 100 },
+      { numRuns: testCount(100) },
     );
   });
 });

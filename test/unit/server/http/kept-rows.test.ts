@@ -207,7 +207,7 @@ describe('a table that keeps only rows', () => {
         await until(() => node.table.store.size.values === 1);
         expect((await get(node, 'a')).json().value).to.deep.equal({ n: 7 });
         expect(node.table.status().reason).to.equal(undefined);
-      }).timeout(20_000);
+      });
     }
 
     it('does not wait for a schema that does not exist, and reads the topic again once it does', async () => {
@@ -217,7 +217,7 @@ describe('a table that keeps only rows', () => {
       expect(node.complaints.join()).to.include('2 records that cannot be decoded');
       server.answers['schemas/ids/1'] = registered(envelope);
       await until(async () => J((await get(node, 'a')).json().value) === '{"price":"100.00"}');
-    }).timeout(20_000);
+    });
 
     it('quotes nothing of a value in its error, with keepFields', async () => {
       const schema = 'syntax = "proto3"; message Row { int32 n = 1; }';

@@ -2,14 +2,12 @@ import { expect } from 'chai';
 import { outcomeUnknown } from '../../../../src/runtime/errors.ts';
 import { AccessFile, tokenOf } from '../../../support/access-file.ts';
 import { type RedisClient, RedisRig } from '../../../support/redis/redis-rig.ts';
+import { idle } from '../../../support/until.ts';
 
 const ok = '+OK';
 const nil = '$-1';
 const bulk = (text: string) => `$${text.length}\r\n${text}`;
 const list = (...texts: string[]) => [`*${texts.length}`, ...texts.map(bulk)].join('\r\n');
-
-/** Lets the servers do what they can. */
-const meanwhile = () => new Promise((resolve) => setTimeout(resolve, 20));
 
 describe('Redis commands', () => {
   let rig: RedisRig;
@@ -109,7 +107,7 @@ describe('Redis commands', () => {
       // Until the first sum is applied, the other server reads the old value.
       await rig.replica.log.holdReader();
       const sums = clients.map((one) => one.ask('INCR', 'n'));
-      await meanwhile();
+      await idle();
       rig.replica.log.releaseReader();
       expect(await Promise.all(sums)).to.have.members([':2', ':3', ':4', ':5']);
     });
@@ -118,7 +116,7 @@ describe('Redis commands', () => {
       await rig.replica.log.holdReader();
       rig.replica.write('k', '5');
       const old = ask('SET', 'k', 6, 'XX', 'GET');
-      await meanwhile();
+      await idle();
       rig.replica.log.releaseReader();
       expect(await old).to.equal(bulk('5'));
       expect(await ask('GET', 'k')).to.equal(bulk('6'));
@@ -236,7 +234,7 @@ describe('Redis commands', () => {
       await ask('SET', 'b', 1, 'EX', 3_000);
       await ask('SET', 'c', 1);
       await rig.replica.clock.pass(2_000);
-      await meanwhile();
+      await idle();
       expect(await ask('INFO', 'keyspace')).to.include('db0:keys=3,expires=2,avg_ttl=1998000\r');
     });
 

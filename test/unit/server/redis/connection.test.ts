@@ -1,6 +1,6 @@
 import { expect } from 'chai';
 import { commandOf, type RedisClient, RedisRig } from '../../../support/redis/redis-rig.ts';
-import { until } from '../../../support/until.ts';
+import { idle, until } from '../../../support/until.ts';
 
 describe('a connection of a Redis client', () => {
   let rig: RedisRig;
@@ -107,13 +107,9 @@ describe('a connection of a Redis client', () => {
       const line = (await rig.metrics.text()).split('\n').find((each) => each.includes('command="get"'));
       return Number(line?.split(' ').at(-1) ?? 0);
     };
-    let before = -1;
-    // Until nothing changes any more.
-    for (let now = 0; now !== before || now === 0; now = await served()) {
-      before = now;
-      await new Promise((resolve) => setTimeout(resolve, 50));
-    }
-    expect(before).to.be.lessThan(commands / 2);
+    await until(async () => (await served()) > 0);
+    await idle();
+    expect(await served()).to.be.lessThan(commands / 2);
     // What waits for this client is not overwritten by replies to others.
     const other = await rig.client();
     for (let i = 0; i < 20; i += 1) await other.ask('ECHO', 'y'.repeat(60_000));

@@ -1,6 +1,7 @@
 import { expect } from 'chai';
 import { Fields, fieldOf, hashType } from '../../../../src/server/redis/data/hash-record.ts';
 import fc from '../../../support/fast-check.ts';
+import { testCount } from '../../../support/counts.ts';
 
 /** Pieces that can mislead a search in JSON. */
 const piece = fc.constantFrom('a', 'b', ':', ',', '"', '\\', '":"', 'null', '}', 'base64:', '\xc3\xbc', '\xff', '\n');
@@ -23,7 +24,7 @@ describe('the record of a hash', () => {
         expect([read.get(name), fieldOf(item, name)]).to.deep.equal([expected.get(name), expected.get(name)]);
       }
     });
-    fc.assert(property, { numRuns: 20_000 });
+    fc.assert(property, { numRuns: testCount(20_000) });
   }).timeout(60_000);
 
   it('is read with the escapes and space of other writers', () => {

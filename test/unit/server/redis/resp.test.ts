@@ -3,6 +3,7 @@ import { ProtocolError, RequestReader } from '../../../../src/server/redis/reque
 import { ErrorReply, encodeReply, Status } from '../../../../src/server/redis/resp.ts';
 import fc from '../../../support/fast-check.ts';
 import { commandOf } from '../../../support/redis/redis-rig.ts';
+import { testCount } from '../../../support/counts.ts';
 
 const limits = { argumentsMax: 5, argumentBytesMax: 1_000, requestBytesMax: 2_000 };
 
@@ -120,7 +121,7 @@ describe('the reader of Redis requests', () => {
         expect(parts.requests).to.deep.equal(whole.requests);
         expect(parts.error).to.equal(whole.error);
       }),
-      { numRuns: 1_000 },
+      { numRuns: testCount(1_000) },
     );
   });
 });

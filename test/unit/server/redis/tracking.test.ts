@@ -3,7 +3,7 @@ import { Tracker, Tracking, type TrackingOptions } from '../../../../src/server/
 import type { ChangeListener } from '../../../../src/table/table.ts';
 import { AccessFile, tokenOf } from '../../../support/access-file.ts';
 import { commandOf, type RedisClient, RedisRig } from '../../../support/redis/redis-rig.ts';
-import { until } from '../../../support/until.ts';
+import { idle, until } from '../../../support/until.ts';
 
 const all = '>2\r\n$10\r\ninvalidate\r\n_\r\n';
 const invalid = (...keys: string[]) =>
@@ -67,7 +67,7 @@ describe('CLIENT TRACKING', () => {
     client.send('GET', 'a');
     await until(async () => (await rig.metrics.text()).includes('command="get"'));
     write('a', '1');
-    await new Promise((resolve) => setTimeout(resolve, 20));
+    await idle();
     expect(client.received).to.equal('');
     letGo();
     await gets(undefined, `_\r\n${invalid('a')}`);

@@ -4,10 +4,10 @@ import { createServer, type Server, type Socket } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { Duplex } from 'node:stream';
-import { setTimeout as sleep } from 'node:timers/promises';
 import { expect } from 'chai';
 import { Client } from '../../../../src/server/threads/client.ts';
 import { until } from '../../../support/until.ts';
+import { FakeClock } from '../../../support/fake-clock.ts';
 
 describe('the client of a reader thread, after the main thread has closed', () => {
   let folder: string;
@@ -35,11 +35,19 @@ describe('the client of a reader thread, after the main thread has closed', () =
   };
 
   it('gets its last response, although it reads late', async () => {
-    const { slow, take } = await slowClient(60_000);
-    await sleep(1_200);
-    expect(slow.destroyed).to.equal(false);
-    take();
-    await once(slow, 'close');
+    const [clock, realTimeout] = [new FakeClock(), setTimeout];
+    Object.assign(globalThis, { setTimeout: (callback: () => void, ms: number) => void clock.after(ms, callback) });
+    try {
+      const { slow, take } = await slowClient(60_000);
+      await until(() => slow.writableEnded);
+      await clock.pass(50_000);
+      expect(slow.destroyed).to.equal(false);
+      take();
+      await clock.pass(5_000);
+      expect(slow.destroyed).to.equal(true);
+    } finally {
+      globalThis.setTimeout = realTimeout;
+    }
   });
 
   it('is closed if it never reads, although it does not count as idle', async () => {

@@ -3,13 +3,13 @@ import { formatHeartbeat } from '../../../../../src/cluster/membership/log-topic
 import { LogMembership } from '../../../../../src/cluster/membership/log-topic/log-membership.ts';
 import { BitacoraError, FatalError } from '../../../../../src/runtime/errors.ts';
 import { FakeClock } from '../../../../support/fake-clock.ts';
-import { FastClock } from '../../../../support/fast-clock.ts';
 import { logMembershipCluster } from '../../../../support/log-membership-rig.ts';
 import { membershipContract } from '../../../../support/membership-contract.ts';
 import { MemoryLog } from '../../../../support/memory-log.ts';
 import { CollectingReader } from '../../../../support/read-log.ts';
 import { keepingLogger } from '../../../../support/replica-rig.ts';
 import { SteeredLog } from '../../../../support/steered-log.ts';
+import { SkippingClock } from '../../../../support/skipping-clock.ts';
 
 const [a, b] = ['a.test:8082', 'b.test:8082'];
 const dayMs = 86_400_000;
@@ -19,7 +19,7 @@ describe('log membership', () => {
     abilities: { notices: true, refusesSecond: true, forgets: true },
     makeCluster: () => {
       const shared = new MemoryLog('members');
-      return logMembershipCluster(() => shared, new FastClock(20));
+      return logMembershipCluster(() => shared, new SkippingClock(20));
     },
   });
 

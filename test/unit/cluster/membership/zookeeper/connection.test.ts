@@ -14,6 +14,7 @@ import {
   stat,
   text,
 } from '../../../../support/zookeeper/scripted-server.ts';
+import { testCount } from '../../../../support/counts.ts';
 
 const sessionTimeoutMs = 9_000;
 const openTimeoutMs = 2_000;
@@ -270,7 +271,7 @@ describe('a connection to a ZooKeeper', () => {
         if (!connection.over.aborted) await once(connection.over, 'abort');
         await asked;
       }),
-      { numRuns: 300 },
+      { numRuns: testCount(300) },
     );
     await until(() => server.open === 0);
   });

@@ -4,7 +4,7 @@ import { entrySignature } from '../../../../../src/cluster/signature.ts';
 import { FakeClock, settled } from '../../../../support/fake-clock.ts';
 import { freePort } from '../../../../support/kafka/ports.ts';
 import { keepingLogger } from '../../../../support/replica-rig.ts';
-import { until } from '../../../../support/until.ts';
+import { idle, until } from '../../../../support/until.ts';
 import {
   type Asked,
   int,
@@ -103,7 +103,7 @@ describe('ZooKeeper membership over a server that a test has in hand', () => {
   it('keeps the members, and waits longer, while connections break as soon as they have worked', async () => {
     const joined = await join((asked) => {
       sensible(asked);
-      if (asked.operation === 12) setTimeout(() => asked.socket.destroy(), 20);
+      if (asked.operation === 12) void idle().then(() => asked.socket.destroy());
     });
     for (const [round, delayMs] of [250, 500, 1_000].entries()) {
       await until(() => lost() === round + 1);
