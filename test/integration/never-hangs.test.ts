@@ -12,9 +12,9 @@ import { program } from '../support/cli-process.ts';
 import { EmbeddedBroker } from '../support/kafka/embedded-broker.ts';
 import { freePort } from '../support/kafka/ports.ts';
 import { createTopic } from '../support/kafka/topics.ts';
+import { checksLimits } from '../support/limits.ts';
 import { NodeProcess } from '../support/node-process.ts';
 import { until } from '../support/until.ts';
-import { checksLimits } from '../support/limits.ts';
 
 /** A process ends within 15 s. On a busy machine, the tests only see that it ends. */
 const promisedMs = checksLimits ? 15_000 : 45_000;

@@ -16,7 +16,7 @@ import {
   rawRecords,
   withAdmin,
 } from '../support/kafka/topics.ts';
-import { until, patiently } from '../support/until.ts';
+import { patiently, until } from '../support/until.ts';
 
 const { ConfigResourceTypes } = kafkajs;
 

@@ -1,16 +1,17 @@
 import { encodeCalls, encodeOutcomes, parseCalls, parseOutcomes } from '../../src/cluster/owner-calls.ts';
+import type { Clock } from '../../src/runtime/clock.ts';
 import { Metrics } from '../../src/runtime/metrics.ts';
 import { redisOperations } from '../../src/server/redis/operations.ts';
 import { Homes } from '../../src/table/homes.ts';
 import type { Peer, Peers } from '../../src/table/peers.ts';
 import { Replica } from '../../src/table/replica/replica.ts';
 import { Table } from '../../src/table/table.ts';
-import { FastClock } from './fast-clock.ts';
 import { MemoryLog } from './memory-log.ts';
 import { keepingLogger, maxMessageBytes, testStore } from './replica-rig.ts';
+import { SkippingClock } from './skipping-clock.ts';
 import { SteeredLog } from './steered-log.ts';
 
-/** Seconds pass so much faster. */
+/** Idle time passes so much faster. */
 const factor = 20;
 export const writeTimeoutMs = 10_000;
 
@@ -28,7 +29,7 @@ export class OwnerNode {
   /** Others cannot reach it, or do not hear its answers. */
   reach: 'well' | 'away' | 'mute' = 'well';
 
-  constructor(id: string, topic: MemoryLog, nodes: readonly OwnerNode[], clock: FastClock) {
+  constructor(id: string, topic: MemoryLog, nodes: readonly OwnerNode[], clock: Clock) {
     this.id = id;
     this.log = new SteeredLog(topic);
     const { log } = this;
@@ -92,10 +93,10 @@ export class OwnerNode {
 export async function ownerNodes(
   count: number,
   partitions = 1,
-): Promise<{ topic: MemoryLog; nodes: OwnerNode[]; clock: FastClock }> {
+): Promise<{ topic: MemoryLog; nodes: OwnerNode[]; clock: Clock }> {
   const topic = new MemoryLog('topic');
   await topic.create({ partitions, maxMessageBytes });
-  const clock = new FastClock(factor);
+  const clock = new SkippingClock(factor);
   const nodes: OwnerNode[] = [];
   for (let i = 1; i <= count; i += 1) nodes.push(new OwnerNode(`node${i}:1`, topic, nodes, clock));
   await Promise.all(nodes.map(({ table }) => table.run().then(() => table.caughtUp)));

@@ -10,8 +10,8 @@ import { Shard } from '../../src/table/shard/shard.ts';
 import type { Table } from '../../src/table/table.ts';
 import { MemoryLog } from './memory-log.ts';
 import { keepingLogger, maxMessageBytes } from './replica-rig.ts';
-import { SteeredLog } from './steered-log.ts';
 import { SkippingClock } from './skipping-clock.ts';
+import { SteeredLog } from './steered-log.ts';
 
 /** Idle time passes so much faster. */
 const factor = 20;

@@ -1,9 +1,9 @@
 import { expect } from 'chai';
 import type { Store, StoredValue } from '../../src/store/store.ts';
+import { testCount } from './counts.ts';
 import fc from './fast-check.ts';
 import { PlainStore } from './plain-store.ts';
 import { type SeenValue, StoreModel } from './store-model.ts';
-import { testCount } from './counts.ts';
 
 const retentionMs = 100;
 const everyByte = Buffer.from(Array.from({ length: 256 }, (_, i) => i));

@@ -1,8 +1,8 @@
 import { expect } from 'chai';
 import { Client, DatabaseError } from '../../../src/client/client.ts';
+import { testCount } from '../../support/counts.ts';
 import fc from '../../support/fast-check.ts';
 import { type ScriptedCall, ScriptedNode } from './scripted-node.ts';
-import { testCount } from '../../support/counts.ts';
 
 /** What a node does with a call. */
 type Deed = 'do' | 'slow' | 'refuse' | 'leave' | 'reject' | 'lose' | 'drop' | 'garble';

@@ -9,7 +9,7 @@ import { Metrics } from '../../../src/runtime/metrics.ts';
 import { FakeClock } from '../../support/fake-clock.ts';
 import { keepingLogger } from '../../support/replica-rig.ts';
 import { answerText, ScriptedPeer } from '../../support/scripted-peer.ts';
-import { until } from '../../support/until.ts';
+import { idle, until } from '../../support/until.ts';
 
 const vitals = (node: string, more: Record<string, unknown> = {}) =>
   JSON.stringify({
@@ -166,10 +166,13 @@ describe('a node among others', () => {
     await start([peer.id]);
     /** Time passes slowly enough for an answer to come before its deadline. */
     const passUntil = (condition: () => boolean) =>
-      until(async () => {
-        await clock.pass(100);
-        return condition();
-      });
+      until(
+        async () => {
+          await clock.pass(100);
+          return condition();
+        },
+        { pause: idle },
+      );
     const state = () => cluster.members()[0]?.state;
     await passUntil(() => state() === 'serving');
     const before = lines.length;

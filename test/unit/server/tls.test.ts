@@ -17,7 +17,7 @@ import { startReadyNode, type TestNode } from '../../support/http-node.ts';
 import { HttpSocket } from '../../support/http-socket.ts';
 import { orSkip } from '../../support/kafka/kafka.ts';
 import { keepingLogger } from '../../support/replica-rig.ts';
-import { until } from '../../support/until.ts';
+import { idle, until } from '../../support/until.ts';
 
 describe('a node that speaks TLS', () => {
   const clock = new FakeClock();
@@ -159,16 +159,22 @@ describe('a node that speaks TLS', () => {
     const agent = new Agent({ keepAlive: true, maxSockets: 1, ca, ...certificateOf('ana') });
     await ask('GET', '/rpc?key=k', { agent });
     copyFileSync(join(folder, 'renewed.pem'), join(folder, 'cert'));
-    await until(async () => {
-      await clock.pass(1_000);
-      return lines.some((line) => line.includes('the previous certificate stays'));
-    });
+    await until(
+      async () => {
+        await clock.pass(1_000);
+        return lines.some((line) => line.includes('the previous certificate stays'));
+      },
+      { pause: idle },
+    );
     expect(await nameAt(node.port)).to.equal('node');
     place('renewed');
-    await until(async () => {
-      await clock.pass(1_000);
-      return (await nameAt(node.port)) === 'renewed';
-    });
+    await until(
+      async () => {
+        await clock.pass(1_000);
+        return (await nameAt(node.port)) === 'renewed';
+      },
+      { pause: idle },
+    );
     expect(await nameAt(avro.port)).to.equal('renewed');
     expect((await ask('GET', '/rpc?key=k', { agent })).status).to.equal(200);
     agent.destroy();

@@ -7,6 +7,7 @@ import { keyHash } from '../../../src/store/key-hash.ts';
 import { FieldIndexes } from '../../../src/table/index/field-indexes.ts';
 import { EntryRun } from '../../../src/table/query/entry-run.ts';
 import { silentLogger } from '../../support/kafka-log.ts';
+import { SkippingClock } from '../../support/skipping-clock.ts';
 import { until } from '../../support/until.ts';
 
 describe('a batch that takes long to index', () => {
@@ -31,7 +32,8 @@ describe('a batch that takes long to index', () => {
   }
 
   async function keysOf(texts: QueryTexts): Promise<string[]> {
-    const parts = { rows: store.rows!, indexes, format: plain.value, clock: systemClock, timeoutMs: 60_000 };
+    const clock = new SkippingClock(100);
+    const parts = { rows: store.rows!, indexes, format: plain.value, clock, timeoutMs: 60_000 };
     const run = new EntryRun(
       { ...parts, keys: undefined, partitions: undefined, positions: () => [] },
       parseQuery(texts),

@@ -1,9 +1,9 @@
 import { expect } from 'chai';
 import type { HeaderList, SendOutcome } from '../../../src/kafka/log.ts';
+import type { Clock } from '../../../src/runtime/clock.ts';
 import { BitacoraError } from '../../../src/runtime/errors.ts';
 import { addOperation as add } from '../../../src/server/redis/operations.ts';
 import type { Condition, Operation } from '../../../src/table/table.ts';
-import type { FastClock } from '../../support/fast-clock.ts';
 import type { MemoryLog } from '../../support/memory-log.ts';
 import { type OwnerNode, ownerNodes } from '../../support/owner-rig.ts';
 import { until } from '../../support/until.ts';
@@ -12,7 +12,7 @@ describe('operations at the owner', () => {
   let topic: MemoryLog;
   let nodes: OwnerNode[];
   let node: OwnerNode;
-  let clock: FastClock;
+  let clock: Clock;
 
   const bytes = (text: string) => Buffer.from(text);
   const codeOf = ({ code }: BitacoraError) => code;

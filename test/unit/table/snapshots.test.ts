@@ -3,7 +3,6 @@ import * as files from 'node:fs/promises';
 import { appendFile, mkdtemp, readdir, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { setTimeout as sleep } from 'node:timers/promises';
 import { expect } from 'chai';
 import type { LogReader, ReadFrom, ReadHandler } from '../../../src/kafka/log.ts';
 import type { FatalError } from '../../../src/runtime/errors.ts';
@@ -22,7 +21,7 @@ import { rejection } from '../../support/log-contract.ts';
 import { MemoryLog } from '../../support/memory-log.ts';
 import { keepingLogger, maxMessageBytes } from '../../support/replica-rig.ts';
 import { SteeredLog } from '../../support/steered-log.ts';
-import { until } from '../../support/until.ts';
+import { idle, until } from '../../support/until.ts';
 
 const retentionMs = 86_400_000;
 const intervalMs = 300_000;
@@ -360,10 +359,13 @@ describe('snapshots of a replica', () => {
       expect(await log.inner.describe()).to.equal(undefined);
       // Somebody decides that the values are not needed.
       await rm(snapshot());
-      await until(async () => {
-        await clock.pass(30_000);
-        return run.replica.status().ready;
-      });
+      await until(
+        async () => {
+          await clock.pass(30_000);
+          return run.replica.status().ready;
+        },
+        { pause: idle },
+      );
       expect(values(run)).to.deep.equal([undefined, undefined, undefined, undefined]);
     });
 
@@ -385,7 +387,9 @@ describe('snapshots of a replica', () => {
       await clock.leap(retentionMs * 0.91);
       const run = await start();
       await until(() => log.asked.describe > 3 || run.lines.some((line) => line.includes('not available')));
-      await sleep(50);
+      // The node asks Kafka again only after it has decided about the snapshot.
+      const asked = log.asked.describe;
+      await until(() => log.asked.describe > asked, { pause: () => clock.pass(100).then(idle) });
       expect(run.replica.status().state).to.equal('connecting');
       expect(run.store.size.values).to.equal(0);
     });

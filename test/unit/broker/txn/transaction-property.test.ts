@@ -1,8 +1,8 @@
 import { expect } from 'chai';
+import { testCount } from '../../../support/counts.ts';
 import fc from '../../../support/fast-check.ts';
 import type { Refusal } from './scripted-log.ts';
 import { History, partitionNames, type Step, transactionalIds } from './transaction-history.ts';
-import { testCount } from '../../../support/counts.ts';
 
 const asking = { client: fc.nat(2 * transactionalIds.length - 1), isImpatient: fc.boolean() };
 const partition = fc.constantFrom(...partitionNames);

@@ -6,7 +6,7 @@ import type { BitacoraError } from '../../../../src/runtime/errors.ts';
 import { Metrics } from '../../../../src/runtime/metrics.ts';
 import { FakeClock } from '../../../support/fake-clock.ts';
 import { keepingLogger } from '../../../support/replica-rig.ts';
-import { until } from '../../../support/until.ts';
+import { idle, until } from '../../../support/until.ts';
 import { ScriptedBroker } from '../../../support/wire/scripted-broker.ts';
 
 describe('a client that Kafka throttles', function () {
@@ -126,10 +126,13 @@ describe('a client that Kafka throttles', function () {
     });
     await until(() => lines.some((line) => line.startsWith('warn')));
     await clock.pass(9_000);
-    const { code, detail } = await until(async () => {
-      if (broker.asked(apis.fetch).length === 1) await clock.pass(10);
-      return error;
-    });
+    const { code, detail } = await until(
+      async () => {
+        if (broker.asked(apis.fetch).length === 1) await clock.pass(10);
+        return error;
+      },
+      { pause: idle },
+    );
     expect(code).to.equal('quota_exceeded');
     expect(detail).to.include('consumer_byte_rate');
   });

@@ -13,12 +13,12 @@ import {
   writeBatch,
 } from '../../../../src/kafka/protocol/record-batch.ts';
 import { WireError, WireReader, WireWriter } from '../../../../src/kafka/protocol/wire.ts';
+import { testCount } from '../../../support/counts.ts';
 import fc from '../../../support/fast-check.ts';
 import { type BatchCase, batchCases, forKafka, lastDeltaOf } from '../../../support/protocol/batch-cases.ts';
 import { goldenBatches } from '../../../support/protocol/golden.ts';
 import { mutated, Random } from '../../../support/protocol/mutations.ts';
 import { type JavaBatch, kafkaOracle, type Oracle } from '../../../support/protocol/oracle.ts';
-import { testCount } from '../../../support/counts.ts';
 
 const golden = goldenBatches();
 const mebibyte = 1024 * 1024;

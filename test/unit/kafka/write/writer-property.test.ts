@@ -8,10 +8,10 @@ import { PartitionWriter } from '../../../../src/kafka/write/writer.ts';
 import { systemClock } from '../../../../src/runtime/clock.ts';
 import { BitacoraError } from '../../../../src/runtime/errors.ts';
 import { createLogger } from '../../../../src/runtime/logger.ts';
+import { testCount } from '../../../support/counts.ts';
 import fc from '../../../support/fast-check.ts';
 import { SkippingClock } from '../../../support/skipping-clock.ts';
 import { ScriptedBroker } from '../../../support/wire/scripted-broker.ts';
-import { testCount } from '../../../support/counts.ts';
 
 /** What befalls one Produce request. */
 const fates = [

@@ -10,7 +10,7 @@ import { ask } from '../../../support/http-client.ts';
 import { startReadyNode, type TestNode } from '../../../support/http-node.ts';
 import { self } from '../../../support/peers.ts';
 import { keepingLogger } from '../../../support/replica-rig.ts';
-import { until } from '../../../support/until.ts';
+import { idle, until } from '../../../support/until.ts';
 
 const clusterSecret = 'a secret of all nodes';
 
@@ -162,7 +162,7 @@ describe('an access file that changes', () => {
       return false;
     }
   };
-  const passUntil = (condition: () => boolean) => until(() => clock.pass(1_000).then(condition));
+  const passUntil = (condition: () => boolean) => until(() => clock.pass(1_000).then(condition), { pause: idle });
 
   it('counts without a restart, also for connections that are open', async () => {
     expect([mayRead('ana'), mayRead('bob')]).to.deep.equal([true, false]);

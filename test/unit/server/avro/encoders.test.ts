@@ -19,8 +19,8 @@ import {
   type ScanPage,
   type StoredValue,
 } from '../../../../src/table/table.ts';
-import fc from '../../../support/fast-check.ts';
 import { testCount } from '../../../support/counts.ts';
+import fc from '../../../support/fast-check.ts';
 
 const { responseType } = ownProtocol('database.avpr').messages.get('get')!;
 const numbers = fc
@@ -255,6 +255,7 @@ describe('the encoder of pages of scans', () => {
           expect(stub.reads).to.equal(1);
         },
       ),
+      runs,
     );
   });
 

@@ -2,6 +2,7 @@ import { subscribe, unsubscribe } from 'node:diagnostics_channel';
 import type { Server } from 'node:http';
 import { expect } from 'chai';
 import { errorTable } from '../../../../src/runtime/errors.ts';
+import { testCount } from '../../../support/counts.ts';
 import { duplexPair } from '../../../support/duplex-pair.ts';
 import fc from '../../../support/fast-check.ts';
 import { eachSeed, fuzzCount } from '../../../support/fuzz.ts';
@@ -10,7 +11,6 @@ import { startReadyNode, type TestNode } from '../../../support/http-node.ts';
 import { HttpSocket, type RawAnswer } from '../../../support/http-socket.ts';
 import { mutated } from '../../../support/protocol/mutations.ts';
 import { until } from '../../../support/until.ts';
-import { testCount } from '../../../support/counts.ts';
 
 const printable = Array.from({ length: 0x5e }, (_, i) => String.fromCharCode(0x21 + i));
 const statuses = new Set<number>([200, 304, ...Object.values(errorTable).map(({ status }) => status)]);

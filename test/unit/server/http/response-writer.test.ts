@@ -7,6 +7,7 @@ import { ResponseWriter } from '../../../../src/server/http/response-writer.ts';
 import { ask } from '../../../support/http-client.ts';
 import { startReadyNode, type TestNode } from '../../../support/http-node.ts';
 import { HttpSocket } from '../../../support/http-socket.ts';
+import { until } from '../../../support/until.ts';
 
 const keepAliveTimeoutMs = 65_000;
 
@@ -120,7 +121,7 @@ describe('an answer in one write', () => {
     const order = ['/a', '/late/1', '/b', '/late/2', '/c', '/d'];
     socket.send(order.map((path) => get(path)).join(''));
     expect((await socket.answer()).body).to.equal('/a');
-    while (later.length < 2) await new Promise((resolve) => setTimeout(resolve, 2));
+    await until(() => later.length >= 2);
     later[1]!();
     later[0]!();
     for (const path of order.slice(1)) expect((await socket.answer()).body).to.equal(path);
@@ -145,7 +146,7 @@ describe('an answer in one write', () => {
     await once(client, 'connect');
     client.pause();
     client.write(Array.from({ length: count }, (_, i) => get(`/${i}`)).join(''));
-    while (waited === 0) await new Promise((resolve) => setTimeout(resolve, 2));
+    await until(() => waited > 0);
     let answered = 0;
     let text = '';
     const all = new Promise<void>((resolve) => {

@@ -154,21 +154,24 @@ describe('a connection of a Redis client', () => {
       await rig.replica.clock.pass(10_000);
     };
     await until(() => slow.isClosed, { pause });
-    await until(async () => {
-      await rig.replica.clock.pass(10_000);
-      return client.isClosed;
-    });
+    await until(
+      async () => {
+        await rig.replica.clock.pass(10_000);
+        return client.isClosed;
+      },
+      { pause: idle },
+    );
     expect(client.received).to.equal('');
   });
 
   it('gets the reply to its command before the server drains', async () => {
-    const idle = await rig.client();
+    const silent = await rig.client();
     await rig.replica.log.holdReader();
     client.send('SET', 'k', 1);
     client.send('GET', 'k');
     await until(async () => (await logged()) === 1);
     const drained = rig.server.drain();
-    expect(await idle.rest()).to.equal('');
+    expect(await silent.rest()).to.equal('');
     rig.replica.log.releaseReader();
     expect(await client.rest()).to.equal('+OK\r\n');
     await rig.replica.clock.pass(1_000);

@@ -168,7 +168,7 @@ describe('Redis transactions, scripts and hashes', () => {
       const reply = await ask('EVAL', `redis.call('set', KEYS[1], 1) ${script}`, 1, 'k');
       expect(reply).to.match(reason).and.include('Nothing was written');
       expect(await ask('EVAL', 'return redis.call("exists", KEYS[1])', 1, 'k')).to.equal(':0');
-    }).timeout(20_000);
+    });
   }
 
   it('keep a script from the machine, from other keys and from other scripts', async () => {

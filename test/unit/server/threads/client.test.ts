@@ -6,8 +6,8 @@ import { join } from 'node:path';
 import { Duplex } from 'node:stream';
 import { expect } from 'chai';
 import { Client } from '../../../../src/server/threads/client.ts';
-import { until } from '../../../support/until.ts';
 import { FakeClock } from '../../../support/fake-clock.ts';
+import { until } from '../../../support/until.ts';
 
 describe('the client of a reader thread, after the main thread has closed', () => {
   let folder: string;

@@ -8,8 +8,8 @@ import { membershipContract } from '../../../../support/membership-contract.ts';
 import { MemoryLog } from '../../../../support/memory-log.ts';
 import { CollectingReader } from '../../../../support/read-log.ts';
 import { keepingLogger } from '../../../../support/replica-rig.ts';
-import { SteeredLog } from '../../../../support/steered-log.ts';
 import { SkippingClock } from '../../../../support/skipping-clock.ts';
+import { SteeredLog } from '../../../../support/steered-log.ts';
 
 const [a, b] = ['a.test:8082', 'b.test:8082'];
 const dayMs = 86_400_000;

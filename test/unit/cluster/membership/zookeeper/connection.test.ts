@@ -1,6 +1,7 @@
 import { once } from 'node:events';
 import { expect } from 'chai';
 import { Connection, ZookeeperError } from '../../../../../src/cluster/membership/zookeeper/connection.ts';
+import { testCount } from '../../../../support/counts.ts';
 import { FakeClock } from '../../../../support/fake-clock.ts';
 import fc from '../../../../support/fast-check.ts';
 import { until } from '../../../../support/until.ts';
@@ -14,7 +15,6 @@ import {
   stat,
   text,
 } from '../../../../support/zookeeper/scripted-server.ts';
-import { testCount } from '../../../../support/counts.ts';
 
 const sessionTimeoutMs = 9_000;
 const openTimeoutMs = 2_000;
