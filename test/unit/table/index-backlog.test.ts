@@ -32,8 +32,7 @@ describe('a batch that takes long to index', () => {
   }
 
   async function keysOf(texts: QueryTexts): Promise<string[]> {
-    const clock = new SkippingClock(100);
-    const parts = { rows: store.rows!, indexes, format: plain.value, clock, timeoutMs: 60_000 };
+    const parts = { rows: store.rows!, indexes, format: plain.value, clock: systemClock, timeoutMs: 60_000 };
     const run = new EntryRun(
       { ...parts, keys: undefined, partitions: undefined, positions: () => [] },
       parseQuery(texts),
@@ -45,7 +44,9 @@ describe('a batch that takes long to index', () => {
 
   beforeEach(async () => {
     store = new ArenaStore({ tombstoneRetentionMs: 1_000, ordered: true, hash: keyHash([1, 2]) });
-    const clock = { ...systemClock, monotonicMs: () => (ms += 4) };
+    // A query waits for the backlog for a part of its time.
+    const skipping = new SkippingClock(100);
+    const clock = { ...systemClock, monotonicMs: () => (ms += 4), after: skipping.after.bind(skipping) };
     indexes = new FieldIndexes({ rows: store.rows!, format: plain.value, clock, logger: silentLogger });
     indexes.set([['n']]);
     for (let n = 0; n < 50; n += 1) put(`old${n}`, n);
