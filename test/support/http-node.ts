@@ -210,5 +210,3 @@ function textOf(part: unknown): string {
   const { err } = part as { err?: unknown };
   return err === undefined ? JSON.stringify(part) : String(err);
 }
-
-export { until };

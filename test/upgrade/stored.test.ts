@@ -5,7 +5,6 @@ import { expect } from 'chai';
 import { Redis } from 'ioredis';
 import { errorTable } from '../../src/runtime/errors.ts';
 import { outputOf } from '../support/cli-process.ts';
-import { until } from '../support/conformance/until.ts';
 import { EventStream } from '../support/event-stream.ts';
 import { type Kafka, sharedKafka } from '../support/kafka/kafka.ts';
 import { freePort } from '../support/kafka/ports.ts';
@@ -15,6 +14,7 @@ import { createKey } from '../support/owners.ts';
 import { type Build, current, isFullMatrix, released, releases } from '../support/release.ts';
 import type { RunningNode } from '../support/running-node.ts';
 import { registered, scriptedRegistry } from '../support/scripted-registry.ts';
+import { until } from '../support/until.ts';
 
 for (const commit of releases) {
   describe(`what release ${commit} has stored`, function () {

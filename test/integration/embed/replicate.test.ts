@@ -131,14 +131,14 @@ describe(`replicate on ${kafkaName}`, function () {
     await using second = await open();
     const { machine } = second;
     expect([machine.balance, machine.applied]).to.deep.equal([7, 1]);
-    // The member looks at the topic from time to time. When the second look begins, the first is over.
+    // The member looks at the topic from time to time. Each look is over when the next begins.
     const ends = log.ends.bind(log);
     let looks = 0;
     log.ends = () => {
       looks += 1;
       return ends();
     };
-    await until(() => looks >= 2);
+    await until(() => looks >= 3);
     expect(second.machine).to.equal(machine);
   });
 

@@ -3,7 +3,6 @@ import type { BitacoraError } from '../../../src/runtime/errors.ts';
 import type { CallOutcome, OwnerCall } from '../../../src/table/peers.ts';
 import { Shard } from '../../../src/table/shard/shard.ts';
 import { FakeClock } from '../../support/fake-clock.ts';
-import type { FastClock } from '../../support/fast-clock.ts';
 import { MemoryLog } from '../../support/memory-log.ts';
 import { OwnerNode, writeTimeoutMs } from '../../support/owner-rig.ts';
 import { maxMessageBytes } from '../../support/replica-rig.ts';
@@ -38,7 +37,7 @@ for (const isSharded of [false, true]) {
       const [whole, parts]: [OwnerNode[], ShardNode[]] = [[], []];
       for (const [i, own] of [ownerClock, clock, clock].entries()) {
         if (isSharded) parts.push(new ShardNode(new Shard(i, 3, 2), topic, parts, 'murmur2', own));
-        else whole.push(new OwnerNode(`node${i}:1`, topic, whole, own as unknown as FastClock));
+        else whole.push(new OwnerNode(`node${i}:1`, topic, whole, own));
       }
       [owner, successor, sender] = [...whole, ...parts] as [Node, Node, Node];
       owner.log.takeOver = async (partition) => {

@@ -1,10 +1,9 @@
 import { expect } from 'chai';
-import { pause } from '../../../src/runtime/clock.ts';
+import { type Clock, pause } from '../../../src/runtime/clock.ts';
 import { BitacoraError, ownerChanged } from '../../../src/runtime/errors.ts';
 import { TableApi } from '../../../src/table/api/table-api.ts';
 import type { Condition, Written } from '../../../src/table/table.ts';
 import { KeyWatch } from '../../../src/table/write/first-records.ts';
-import type { FastClock } from '../../support/fast-clock.ts';
 import { MemoryLog } from '../../support/memory-log.ts';
 import { OwnerNode, ownerNodes, writeTimeoutMs } from '../../support/owner-rig.ts';
 import { SteeredLog } from '../../support/steered-log.ts';
@@ -13,7 +12,7 @@ import { until } from '../../support/until.ts';
 describe('conditional writes', () => {
   let topic: MemoryLog;
   let nodes: OwnerNode[];
-  let clock: FastClock;
+  let clock: Clock;
 
   const start = async (count: number, partitions = 1) => {
     ({ topic, nodes, clock } = await ownerNodes(count, partitions));

@@ -10,7 +10,7 @@ import { ask } from '../../../support/http-client.ts';
 import { HeldLog, type NodeOptions, startNode, startReadyNode, type TestNode } from '../../../support/http-node.ts';
 import { silentLogger } from '../../../support/kafka-log.ts';
 import { type LiveResult, LiveStream, type LiveStreamOptions } from '../../../support/live-stream.ts';
-import { until } from '../../../support/until.ts';
+import { idle, until } from '../../../support/until.ts';
 
 const customer = { table: 'customers', key: 'customer' };
 const lines = { table: 'lines', on: { order: 'id' }, fields: ['n'] };
@@ -225,7 +225,7 @@ describe('POST /rpc/live with includes', () => {
     await produce(orders, 'o1', { customer: 'c' });
     customers.log.holdAfter(0);
     customers.log.appendForeign(0, Buffer.from('c'), Buffer.from('{"v":1}'), timeMs);
-    setTimeout(() => customers.log.release(), 100);
+    void idle().then(() => customers.log.release());
     const stream = await open({ q: { include: { customer } } }, { parameters: 'consistency=linearizable' });
     await stream.until('q');
     expect(includedIn(stream.events[0]!.result!)).to.deep.equal([{ customer: { v: 1 } }]);

@@ -12,7 +12,7 @@ import { FakeClock, settled } from '../../../support/fake-clock.ts';
 import { ask } from '../../../support/http-client.ts';
 import { startReadyNode, type TestNode } from '../../../support/http-node.ts';
 import { HttpSocket } from '../../../support/http-socket.ts';
-import { until } from '../../../support/until.ts';
+import { idle, until } from '../../../support/until.ts';
 
 const get = (target: string, fields = '') => `GET ${target} HTTP/1.1\r\nHost: x\r\n${fields}\r\n`;
 
@@ -245,7 +245,7 @@ describe('a plain read over HTTP', () => {
       if (beginning.startsWith('GET')) await socket.answer();
       expect((await socket.answer()).status).to.equal(404);
       socket.send(inBody);
-      await new Promise((resolve) => setTimeout(resolve, 20));
+      await idle();
       expect(socket.rest.toString()).to.equal('');
       socket.destroy();
     }
