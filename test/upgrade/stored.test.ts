@@ -103,7 +103,10 @@ for (const commit of releases) {
 
         const after = await start(current, environment);
         expect(await entriesOf(after)).to.deep.equal(entries);
-        expect(await current.command(['groups', 'describe', 'readers', '--json'], tools)).to.equal(groups);
+        const now = JSON.parse(await current.command(['groups', 'describe', 'readers', '--json'], tools));
+        // The output may gain members.
+        expect(now).to.have.length(1);
+        expect(now[0]).to.deep.include(JSON.parse(groups)[0]);
         expect(await current.command(['topics', 'describe', 'other'], tools)).to.contain('123456789');
         if (!isFirst) expect(await quotasOf(broker, 'importer')).to.deep.equal(quotas);
         await expectConditionsHold(after);
