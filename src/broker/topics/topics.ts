@@ -78,6 +78,7 @@ export class Topics {
   #metadata: Metadata;
   #messageBytesMax = 0;
   #changes: Promise<unknown> = Promise.resolve();
+  #closed: Promise<void> | undefined;
 
   private constructor(options: TopicsOptions, metadata: Metadata) {
     this.#options = options;
@@ -274,9 +275,9 @@ export class Topics {
     return this.#inTurn(async () => this.#write({ ...this.#metadata, quotas: change(this.#metadata.quotas) }));
   }
 
-  /** Waits for running changes, then closes all logs. */
+  /** Waits for running changes, then closes all logs. Later changes are refused, since a long request may outlast the broker. */
   close(): Promise<void> {
-    return this.#inTurn(async () => {
+    this.#closed ??= this.#inTurn(async () => {
       for (const { name, logs } of this.#byName.values()) {
         for (const log of logs) {
           await log
@@ -287,9 +288,12 @@ export class Topics {
       this.#byName.clear();
       this.#byId.clear();
     });
+    return this.#closed;
   }
 
   #inTurn<T>(change: () => Promise<T>): Promise<T> {
+    if (this.#closed !== undefined)
+      return Promise.reject(new KafkaError('KAFKA_STORAGE_ERROR', 'The broker has stopped.'));
     const done = this.#changes.then(change);
     this.#changes = done.catch(() => {});
     return done;

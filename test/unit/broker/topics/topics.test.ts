@@ -55,6 +55,15 @@ describe('topics on disk', () => {
     expect([endOf('a', 0), endOf('a', 1)]).to.deep.equal([1, 0]);
   });
 
+  it('keep their records if a request to create them outlasts the broker', async () => {
+    await create('a');
+    append('a');
+    await topics.close();
+    const error = await errorOf(create('a'));
+    topics = await open();
+    expect([endOf('a'), await folders(), error?.error]).to.deep.equal([1, ['a-0'], 'KAFKA_STORAGE_ERROR']);
+  });
+
   it('leave nothing behind when they are deleted', async () => {
     await create('a', 3);
     append('a');
