@@ -2,6 +2,7 @@ import { KafkaError, type KafkaErrorName } from '../../../kafka/protocol/errors.
 import { produceApi } from '../../../kafka/protocol/messages/produce.ts';
 import { readHeader } from '../../../kafka/protocol/record-batch.ts';
 import { WireError } from '../../../kafka/protocol/wire.ts';
+import { paced } from '../../../runtime/turns.ts';
 import type { Faults, PartError } from '../../server/faults.ts';
 import { handler, type RequestContext } from '../../server/handler.ts';
 import { type RecordError, RejectedRecords } from '../../storage/batch-validation.ts';
@@ -33,6 +34,7 @@ interface Appended {
 
 /** Clients know TRANSACTION_ABORTABLE from this version on (KIP-890). */
 const abortableFrom = 11;
+const oneTurnPartitionsMax = 1_000;
 
 /**
  * Produce (key 0). Versions 0 to 2 are listed but refused: without them, librdkafka silently turns compression off.
@@ -87,9 +89,15 @@ export function produce({ topics, transactions, faults }: Parts) {
     async handle({ version, access }, { acks, transactionalId, topicData }) {
       const options = { version, access, transactionalId, acks };
       const all = [];
+      const rest = paced();
+      let count = 0;
       for (const { name, partitionData } of topicData) {
         const parts = [];
-        for (const { index, records } of partitionData) parts.push(await append(name, index, records, options));
+        for (const { index, records } of partitionData) {
+          // A usual request is appended in one turn, so that a waiting fetch gets all of it in one response.
+          if (++count > oneTurnPartitionsMax) await rest();
+          parts.push(await append(name, index, records, options));
+        }
         all.push({ name, parts });
       }
       const answered = await Promise.all(

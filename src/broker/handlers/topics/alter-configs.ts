@@ -1,6 +1,7 @@
 import { KafkaError } from '../../../kafka/protocol/errors.ts';
 import { alterConfigsApi } from '../../../kafka/protocol/messages/alter-configs.ts';
 import { incrementalAlterConfigsApi } from '../../../kafka/protocol/messages/incremental-alter-configs.ts';
+import { paced } from '../../../runtime/turns.ts';
 import type { Faults } from '../../server/faults.ts';
 import { type Handler, handler } from '../../server/handler.ts';
 import {
@@ -54,7 +55,9 @@ function altering(api: typeof incrementalAlterConfigsApi, { topics, faults }: Pa
   return handler(api, {
     async handle({ access }, { resources, validateOnly }) {
       const responses = [];
+      const rest = paced();
       for (const { resourceType, resourceName, configs } of resources) {
+        await rest();
         const part = await faults.part('Altering settings', async () => {
           if (resourceType === resourceTypes.broker) {
             access.check('cluster');

@@ -1,5 +1,6 @@
 import { KafkaError } from '../../../kafka/protocol/errors.ts';
 import { createPartitionsApi } from '../../../kafka/protocol/messages/create-partitions.ts';
+import { paced } from '../../../runtime/turns.ts';
 import type { Faults } from '../../server/faults.ts';
 import { handler } from '../../server/handler.ts';
 import type { Topics } from '../../topics/topics.ts';
@@ -10,7 +11,9 @@ export function createPartitions({ topics, faults }: { topics: Topics; faults: F
   return handler(createPartitionsApi, {
     async handle({ access }, { topics: wanted, validateOnly }) {
       const results = [];
+      const rest = paced();
       for (const { name, count, assignments } of wanted) {
+        await rest();
         const part = await faults.part('Adding partitions', async () => {
           access.check('topic', name);
           topics.checkPartitionCount(name, count);

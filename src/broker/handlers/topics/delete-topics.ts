@@ -1,6 +1,7 @@
 import { KafkaError } from '../../../kafka/protocol/errors.ts';
 import { deleteTopicsApi } from '../../../kafka/protocol/messages/delete-topics.ts';
 import { noUuid } from '../../../kafka/protocol/schema.ts';
+import { paced } from '../../../runtime/turns.ts';
 import type { Faults } from '../../server/faults.ts';
 import { handler } from '../../server/handler.ts';
 import type { Topic, Topics } from '../../topics/topics.ts';
@@ -21,7 +22,9 @@ export function deleteTopics({ topics, faults }: { topics: Topics; faults: Fault
       const wanted =
         version >= structuresFrom ? request.topics : request.topicNames.map((name) => ({ name, topicId: noUuid }));
       const responses = [];
+      const rest = paced();
       for (const { name, topicId } of wanted) {
+        await rest();
         const part = await faults.part('Deleting a topic', async () => {
           if (name !== null) access.check('topic', name);
           const topic = topicOf(name, topicId);

@@ -1,5 +1,6 @@
 import { KafkaError } from '../../../kafka/protocol/errors.ts';
 import { describeConfigsApi } from '../../../kafka/protocol/messages/describe-configs.ts';
+import { paced } from '../../../runtime/turns.ts';
 import type { ClientAccess } from '../../security/client-access.ts';
 import type { Faults } from '../../server/faults.ts';
 import { handler } from '../../server/handler.ts';
@@ -36,7 +37,10 @@ export function describeConfigs({ topics, faults, brokerSettings }: Parts) {
 
   return handler(describeConfigsApi, {
     async handle({ access }, { resources, includeSynonyms, includeDocumentation }) {
-      const results = resources.map(async ({ resourceType, resourceName, configurationKeys }) => {
+      const results = [];
+      const rest = paced();
+      for (const { resourceType, resourceName, configurationKeys } of resources) {
+        await rest();
         const part = await faults.part('Describing settings', () => ({
           configs: entriesOf(resourceType, resourceName, access)
             .filter(({ name }) => configurationKeys === null || configurationKeys.includes(name))
@@ -46,9 +50,9 @@ export function describeConfigs({ topics, faults, brokerSettings }: Parts) {
               documentation: includeDocumentation ? entry.documentation : null,
             })),
         }));
-        return { resourceType, resourceName, ...part };
-      });
-      return { results: await Promise.all(results) };
+        results.push({ resourceType, resourceName, ...part });
+      }
+      return { results };
     },
   });
 }

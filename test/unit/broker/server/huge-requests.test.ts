@@ -5,7 +5,11 @@ import { expect } from 'chai';
 import { Broker } from '../../../../src/broker/broker.ts';
 import { embeddedBroker } from '../../../../src/broker/config.ts';
 import { Faults } from '../../../../src/broker/server/faults.ts';
+import { alterConfigsApi } from '../../../../src/kafka/protocol/messages/alter-configs.ts';
+import { createPartitionsApi } from '../../../../src/kafka/protocol/messages/create-partitions.ts';
 import { createTopicsApi } from '../../../../src/kafka/protocol/messages/create-topics.ts';
+import { deleteTopicsApi } from '../../../../src/kafka/protocol/messages/delete-topics.ts';
+import { describeConfigsApi } from '../../../../src/kafka/protocol/messages/describe-configs.ts';
 import { fetchApi } from '../../../../src/kafka/protocol/messages/fetch.ts';
 import { listOffsetsApi } from '../../../../src/kafka/protocol/messages/list-offsets.ts';
 import { produceApi } from '../../../../src/kafka/protocol/messages/produce.ts';
@@ -94,6 +98,31 @@ describe('a request of many small parts', () => {
       await send().finally(() => turns.stop());
       expect(turns.steps).to.be.at.least(3 * many);
       expect(turns.most).to.be.below(4 * stepsPerTurn);
+    });
+  }
+
+  const names = Array.from({ length: 3_000 }, (_, i) => `none-${i}`);
+  const resources = names.map((resourceName) => ({ resourceType: 2, resourceName }));
+  const topicData = names.map((name) => ({ name, partitionData: [{ index: 0 }] }));
+  const ofUnknownTopics = {
+    AlterConfigs: requestFrame(alterConfigsApi.request, { resources }, { version: 1 }),
+    CreatePartitions: requestFrame(
+      createPartitionsApi.request,
+      { topics: names.map((name) => ({ name })) },
+      { version: 1 },
+    ),
+    DeleteTopics: requestFrame(deleteTopicsApi.request, { topicNames: names }, { version: 1 }),
+    DescribeConfigs: requestFrame(describeConfigsApi.request, { resources }, { version: 1 }),
+    Produce: requestFrame(produceApi.request, { acks: 1, topicData }, { version: 3 }),
+  };
+  for (const [name, frame] of Object.entries(ofUnknownTopics)) {
+    it(`gets its errors in several turns (${name})`, async () => {
+      const turns = new TurnCounter(turnMs / 100);
+      turns.count(Faults.prototype, 'tell');
+      client.send(frame);
+      await client.next(50_000).finally(() => turns.stop());
+      expect(turns.steps).to.equal(names.length);
+      expect(turns.most).to.be.below(names.length / 2);
     });
   }
 
