@@ -19,19 +19,35 @@ export interface EmptyRange {
 const topicResource = 2;
 /** The first versions of ListOffsets that know these places. */
 const versionsMin = { newest: 7, earliestLocal: 8 } as const;
+/** The topic settings that turn tiered storage on. */
+const tieringSettings = ['remote.storage.enable', 'confluent.tier.enable', 'redpanda.remote.read'];
+
+export interface GapOptions {
+  /** Sends a Fetch of uncommitted records at the range's offset. Returns the offset at which its first batch begins, if it brings one. */
+  readonly nextBatchOffset: () => Promise<number | undefined>;
+  /** The range has stayed empty for long. Then a topic without tiered storage may have a gap from a time when it was compacted. */
+  readonly hasWaited?: boolean;
+}
 
 /** Whether the range really has no batch. Providers store old records in different ways, so it looks for three signs of the opposite. */
-export async function isGap(brokers: Brokers, { topic, led, offset, end }: EmptyRange): Promise<boolean> {
+export async function isGap(
+  brokers: Brokers,
+  { topic, led, offset, end }: EmptyRange,
+  { nextBatchOffset, hasWaited = false }: GapOptions,
+): Promise<boolean> {
   const version = (await brokers.node(led.leader)).version(apis.listOffsets) ?? 0;
   const offsetOf = async (place: keyof typeof versionsMin): Promise<number> => {
     if (version < versionsMin[place]) return -1;
     const question = { topic, partitions: [led], timestamp: places[place], isolationLevel: readUncommitted };
     return (await listOffsets(brokers, question)).get(led.partition)!;
   };
-  if (!(await mayBeCompacted(brokers, topic))) return false;
+  const { mayBeCompacted, isTiered } = await storageOf(brokers, topic);
+  if (!mayBeCompacted && (isTiered || !hasWaited)) return false;
   if (offset < (await offsetOf('earliestLocal'))) return false;
   const newest = await offsetOf('newest');
-  return newest < offset || newest >= end;
+  if (newest < end) return newest < offset;
+  // A record has just arrived, or is in an open transaction. So a Fetch must bring a batch, which shows what the range holds.
+  return ((await nextBatchOffset()) ?? offset) >= end;
 }
 
 /** Says why a range that is no gap cannot be read, and what to do. The text has no period at its end. */
@@ -42,8 +58,13 @@ export function withheldText({ topic, led, offset, end }: EmptyRange): string {
   );
 }
 
-async function mayBeCompacted(brokers: Brokers, topic: string): Promise<boolean> {
-  const resources = [{ resourceType: topicResource, resourceName: topic, configurationKeys: ['cleanup.policy'] }];
+async function storageOf(brokers: Brokers, topic: string): Promise<{ mayBeCompacted: boolean; isTiered: boolean }> {
+  const configurationKeys = ['cleanup.policy', ...tieringSettings];
+  const resources = [{ resourceType: topicResource, resourceName: topic, configurationKeys }];
   const { results } = await brokers.ask(apis.describeConfigs, { resources });
-  return results[0]?.configs.find(({ name }) => name === 'cleanup.policy')?.value?.includes('compact') ?? true;
+  const settings = new Map(results[0]?.configs.map(({ name, value }) => [name, value]));
+  return {
+    mayBeCompacted: settings.get('cleanup.policy')?.includes('compact') ?? true,
+    isTiered: tieringSettings.some((name) => settings.get(name) === 'true'),
+  };
 }

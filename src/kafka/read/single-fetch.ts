@@ -108,6 +108,12 @@ export async function batchesAt(
   }
 }
 
+/** See `GapOptions`. */
+export async function nextBatchOffset(brokers: Brokers, place: Place): Promise<number | undefined> {
+  const [batch] = (await batchesAt(brokers, place, { bytesMax: 1 })).found.batches;
+  return batch?.header.baseOffset;
+}
+
 /**
  * Returns the batches from the offset on, and waits a while if Kafka withholds them. An empty result shows that there are none up to its
  * `end`. undefined: the offset is outside the partition.
@@ -132,8 +138,10 @@ export async function nextBatches(
     const { fault } = found;
     if (fault !== undefined) throw new WireError(`offset ${fault.offset} of partition ${partition}: ${fault.detail}`);
     const range = { topic, led, offset, end };
-    if (bytes.length === 0 && (end <= offset || (await isGap(brokers, range)))) return fetched;
-    if (clock.monotonicMs() >= deadlineMs) throw new BitacoraError('log_unavailable', `${withheldText(range)}.`);
+    const hasWaited = clock.monotonicMs() >= deadlineMs;
+    const gapOptions = { nextBatchOffset: () => nextBatchOffset(brokers, place), hasWaited };
+    if (bytes.length === 0 && (end <= offset || (await isGap(brokers, range, gapOptions)))) return fetched;
+    if (hasWaited) throw new BitacoraError('log_unavailable', `${withheldText(range)}.`);
     await pause(clock, backoff.nextMs());
   }
 }

@@ -5,7 +5,7 @@ import type { Brokers } from '../connection/brokers.ts';
 import type { Delivery } from './delivery.ts';
 import { isGap, withheldText } from './gaps.ts';
 import type { PartitionCursor } from './partition-cursor.ts';
-import { batchesAt, type IsolationLevel } from './single-fetch.ts';
+import { batchesAt, type IsolationLevel, nextBatchOffset } from './single-fetch.ts';
 
 export interface StallsOptions {
   readonly brokers: Brokers;
@@ -78,13 +78,14 @@ export class Stalls {
   async #endOfGap(cursor: PartitionCursor, { offset, sinceMs }: Stall): Promise<number | undefined> {
     const { brokers, topic, isolation, clock, logger } = this.#options;
     const { partition } = cursor;
-    const { bytes, led, end } = await batchesAt(brokers, { topic, partition, offset }, { bytesMax: 1, isolation });
+    const place = { topic, partition, offset };
+    const { bytes, led, end } = await batchesAt(brokers, place, { bytesMax: 1, isolation });
     if (bytes.length > 0 || end <= offset) {
       this.#stalls.delete(cursor);
       return undefined;
     }
     const range = { topic, led, offset, end };
-    if (await isGap(brokers, range)) return end;
+    if (await isGap(brokers, range, { nextBatchOffset: () => nextBatchOffset(brokers, place) })) return end;
     if (!this.#hasReported && clock.monotonicMs() - sinceMs >= reportAfterMs) {
       this.#hasReported = true;
       logger.error(`${withheldText(range)}. Reading continues when Kafka sends them`);

@@ -52,7 +52,8 @@ describe('a Fetch that is empty below the end of a partition', () => {
 
   function follow(): { position: number } {
     const followed = { position: 0 };
-    reader = log.read([{ offset: 0, leaderEpoch: -1 }], {
+    const from = cluster.partitions.map(() => ({ offset: 0, leaderEpoch: -1 }));
+    reader = log.read(from, {
       async onBatch({ nextOffset }) {
         followed.position = nextOffset;
       },
@@ -85,6 +86,9 @@ describe('a Fetch that is empty below the end of a partition', () => {
       partition.offsetOf = (timestampMs) => (timestampMs === -4 ? 2 : -1);
     },
     'Kafka knows a later record': () => serveListOffsetsUpTo(7),
+    'a record has arrived since the Fetch': () => {
+      partition.offsetOf = (timestampMs) => (timestampMs === -3 ? 2 : -1);
+    },
   };
   for (const [sign, arrange] of Object.entries(signs)) {
     it(`is repeated until the records come, if ${sign}`, async () => {
@@ -178,6 +182,26 @@ describe('a Fetch that is empty below the end of a partition', () => {
       await until(() => followed.position === 9);
       partition.put('c');
       await until(() => followed.position === 10);
+    });
+
+    it('counts as a gap in front of an open transaction', async () => {
+      partition.put('uncommitted');
+      const ends = { partitionIndex: 0, highWatermark: 10, lastStableOffset: 9 };
+      cluster.brokers[0]!.on(apis.fetch, ({ body: { isolationLevel } }) => {
+        const records = isolationLevel === 0 ? partition.batches.at(-1)!.bytes : Buffer.alloc(0);
+        return { responses: [{ topic: cluster.topic, partitions: [{ ...ends, records }] }] };
+      });
+      expect(await stretch(2, 9)).to.deep.equal({ records: 0, next: 9, hasHoles: true });
+    });
+
+    it('counts as a gap after a while if the topic is no longer compacted, unless it has tiered storage', async () => {
+      // The scripted broker would wait in real time.
+      const nothing = { partitionIndex: 0, highWatermark: 9, records: Buffer.alloc(0) };
+      cluster.brokers[0]!.on(apis.fetch, () => ({ responses: [{ topic: cluster.topic, partitions: [nothing] }] }));
+      cluster.configs = { 'cleanup.policy': 'delete' };
+      expect(await stretch(2, 9)).to.deep.equal({ records: 0, next: 9, hasHoles: true });
+      cluster.configs['remote.storage.enable'] = 'true';
+      expect(await stretch(2, 9).catch(({ code }: BitacoraError) => code)).to.equal('log_unavailable');
     });
 
     it('lets a command end', async () => {
