@@ -122,6 +122,8 @@ export class FetchLoop {
   #cursors: readonly PartitionCursor[];
   readonly #backoff = new Backoff(250, 2_000);
   readonly #session = new FetchSession();
+  /** The ends of the partitions that are not fetched up to them yet. Within a session, the broker does not repeat an end. */
+  readonly #ends = new Map<PartitionCursor, number>();
   /** The connection of the last Fetch. */
   #connection: BrokerConnection | undefined;
   #selected = nothing;
@@ -374,7 +376,7 @@ export class FetchLoop {
   /** Finds by the batch headers what there is to deliver, and where the next Fetch of each partition begins. */
   async #take({ held, selection, isIncremental }: Fetched): Promise<FetchedPartition[]> {
     const fetched: FetchedPartition[] = [];
-    const { topic, topicId, clock, outages } = this.#context;
+    const { topic, topicId, clock, outages, stalls } = this.#context;
     let turnSinceMs = clock.monotonicMs();
     const responses = held.answer.responses.filter((each) => each.topic === topic || each.topicId === topicId());
     const answers = responses.length === 1 ? responses[0]!.partitions : responses.flatMap((each) => each.partitions);
@@ -398,6 +400,10 @@ export class FetchLoop {
       if (clock.monotonicMs() - turnSinceMs < turnMs) continue;
       await yieldToEventLoop();
       turnSinceMs = clock.monotonicMs();
+    }
+    for (const [cursor, end] of this.#ends) {
+      if (cursor.fetchOffset >= end || !selection.members.has(cursor)) this.#ends.delete(cursor);
+      else if (!seen.has(cursor)) stalls.note(cursor);
     }
     if (isIncremental && outages.isInterrupted && held.answer.throttleTimeMs === 0) {
       for (const cursor of selection.cursors) if (!seen.has(cursor)) this.#recovered(cursor);
@@ -426,6 +432,8 @@ export class FetchLoop {
     const { isolation, stalls } = this.#context;
     const { records, abortedTransactions } = answered;
     const fromOffset = cursor.fetchOffset;
+    const end = endOf(answered, isolation);
+    if (fromOffset < end) this.#ends.set(cursor, end);
     const bytes = records ?? noRecords;
     let found = fetchedBatches(bytes, fromOffset);
     const brings = found.count > 0 || found.fault !== undefined;
@@ -438,7 +446,7 @@ export class FetchLoop {
       // Bytes without a whole batch: there was no room beside other partitions.
       if (bytes.length > 0) return;
       this.#recovered(cursor);
-      if (fromOffset < endOf(answered, isolation)) stalls.note(cursor);
+      if (fromOffset < end) stalls.note(cursor);
       return;
     }
     cursor.fetchOffset = found.nextOffset;

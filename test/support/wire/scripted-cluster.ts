@@ -96,6 +96,8 @@ export class ScriptedCluster {
   selectsReplicas = false;
   /** Configs of the topic, as DescribeConfigs tells them. */
   configs: Record<string, string> = { 'cleanup.policy': 'compact' };
+  /** Whether brokers grant fetch sessions. Within one, they respond only for partitions that the request names and that have records. */
+  grantsSessions = false;
   /** Most fetches that were ever under way at one broker. */
   fetchesAtOnceMax = 0;
 
@@ -217,7 +219,10 @@ export class ScriptedCluster {
           return fetched;
         }),
       }));
-      if (isUrgent || performance.now() >= deadlineMs) return { responses };
+      const sessionId = Number(this.grantsSessions && body.sessionEpoch >= 0);
+      if (sessionId > 0 && body.sessionEpoch > 0)
+        for (const each of responses) each.partitions = each.partitions.filter(({ records }) => records?.length);
+      if (isUrgent || performance.now() >= deadlineMs) return { responses, sessionId };
       await sleep(5);
     }
   }

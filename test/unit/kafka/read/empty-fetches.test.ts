@@ -9,7 +9,7 @@ import type { BitacoraError } from '../../../../src/runtime/errors.ts';
 import { keepingLogger } from '../../../support/replica-rig.ts';
 import { SkippingClock } from '../../../support/skipping-clock.ts';
 import { until } from '../../../support/until.ts';
-import { ScriptedCluster, type ScriptedPartition } from '../../../support/wire/scripted-cluster.ts';
+import { ScriptedCluster, ScriptedPartition } from '../../../support/wire/scripted-cluster.ts';
 
 const advice = /no records from offset 0 of partition 0 .* ends at offset 2\. .*remote\.fetch\.max\.wait\.ms/;
 
@@ -182,6 +182,13 @@ describe('a Fetch that is empty below the end of a partition', () => {
       await until(() => followed.position === 9);
       partition.put('c');
       await until(() => followed.position === 10);
+    });
+
+    it('lets a reader reach the end within a fetch session, in which Kafka leaves the partition out', async () => {
+      cluster.grantsSessions = true;
+      while (cluster.partitions.length < 8) cluster.partitions.push(new ScriptedPartition());
+      const followed = follow();
+      await until(() => followed.position === 9);
     });
 
     it('counts as a gap in front of an open transaction', async () => {
