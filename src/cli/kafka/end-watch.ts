@@ -16,13 +16,15 @@ export interface WatchedPartition {
 /** A position at which a partition was found by `examine`. */
 interface Halt {
   readonly position: number;
-  /** A record is known to follow, so the consumer will move on. */
-  hasRecords: boolean;
+  /** When to look at what follows, by the monotonic clock. */
+  lookAtMs: number;
   /** Since when Kafka cannot tell whether a record follows, by the monotonic clock. */
   failsSinceMs: number | undefined;
 }
 
 const giveUpAfterMs = 30_000;
+/** If a record follows, the consumer will move on, unless Kafka deletes the record first. */
+const lookAgainMs = 10_000;
 
 export function keyOf(topic: string, partition: number): string {
   return `${topic}:${partition}`;
@@ -78,8 +80,8 @@ export class EndWatch {
       const { position } = watched;
       const halt = this.#halts.get(watched);
       if (halt?.position !== position)
-        this.#halts.set(watched, { position, hasRecords: false, failsSinceMs: undefined });
-      else if (!halt.hasRecords) {
+        this.#halts.set(watched, { position, lookAtMs: Number.NEGATIVE_INFINITY, failsSinceMs: undefined });
+      else if (clock.monotonicMs() >= halt.lookAtMs) {
         const startedMs = clock.monotonicMs();
         try {
           await this.#lookAhead(watched, halt);
@@ -101,8 +103,9 @@ export class EndWatch {
     // Like the consumer, this waits for a leader however long it takes.
     if (partitions[partition]?.leader === -1) return void (await brokers.metadata(topic));
     const admin = new TopicAdmin({ brokers, topic, clock: brokers.clock });
-    halt.hasRecords = await admin.hasRecords(partition, halt.position, end, this.#isolation);
-    if (!halt.hasRecords) this.advance(topic, partition, end);
+    if (await admin.hasRecords(partition, halt.position, end, this.#isolation))
+      halt.lookAtMs = brokers.clock.monotonicMs() + lookAgainMs;
+    else this.advance(topic, partition, end);
   }
 
   #unread(): WatchedPartition[] {

@@ -9,6 +9,7 @@ import {
   keepsOldRecords,
   produceRaw,
   rawRecords,
+  withAdmin,
 } from '../../support/kafka/topics.ts';
 import { seededBytes } from '../../support/seeds.ts';
 
@@ -182,6 +183,18 @@ describe(`bitacora produce and consume on ${kafkaName}`, function () {
     expect(await consume('--group', group, '-n', '3')).to.equal('a\nb\nc\n');
     expect(await consume('--group', group)).to.equal('d\n');
     expect(await consume('--group', group)).to.equal('');
+  });
+
+  it('exit if the group continues at the end, because Kafka has deleted the record at its offset', async () => {
+    const group = freshTopicName('cli-group');
+    await produce(['--partition', '0'], 'a\nb\nc\nd\n');
+    await consume('--group', group, '-n', '1');
+    await withAdmin(kafka, async (admin) => {
+      // kafkajs needs the topic's metadata first.
+      await admin.fetchTopicOffsets(topic);
+      await admin.deleteTopicRecords({ topic, partitions: [{ partition: 0, offset: '3' }] });
+    });
+    expect(await outputOf(kafka, ['consume', topic, '--group', group, '--exit'])).to.equal('');
   });
 
   it('leave no group behind without one', async () => {

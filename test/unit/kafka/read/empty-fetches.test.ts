@@ -155,6 +155,13 @@ describe('a Fetch that is empty below the end of a partition', () => {
     expect([watch.done, cluster.brokers[0]!.asked(apis.fetch).length]).to.deep.equal([false, 1]);
   });
 
+  it('lets a command end if Kafka deletes the records that it waits for', async () => {
+    const watch = endWatch(0, 2);
+    for (let round = 0; round < 2; round += 1) await watch.examine();
+    [partition.batches.length, partition.startOffset] = [0, 2];
+    await until(() => watch.examine().then(() => watch.done));
+  });
+
   it('lets a command end before aborted records and emptied batches', async () => {
     const producer = { producerId: 7, producerEpoch: 0, isTransactional: true };
     const record = { key: Buffer.alloc(4), value: Buffer.alloc(6), timestampMs: 1 };
