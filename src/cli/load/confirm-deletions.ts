@@ -9,8 +9,9 @@ import type { CliContext } from '../command.ts';
 export const answerWithinMs = 30_000;
 
 /**
- * Asks the user at a terminal whether `loss` is meant, and throws at any answer but yes. Without a terminal, it returns at once. Scripts
- * run on terminals too, so it also returns if nobody answers in time.
+ * Asks the user at a terminal whether `loss` is meant, and throws unless it is. Without a terminal, it returns at once. Scripts run on
+ * terminals too, so the wait is limited. A person who has stepped away is as silent as a script, and deletions cannot be taken back.
+ * So silence means yes only where the variable CI says that nobody is expected.
  */
 export async function confirmDeletions(
   loss: string,
@@ -18,16 +19,18 @@ export async function confirmDeletions(
   context: CliContext,
   clock: Clock = systemClock,
 ): Promise<void> {
-  const { stdin, output, note } = context;
+  const { stdin, output, note, environment } = context;
   const own = isFilePiped && output.isTerminal ? openTerminal() : undefined;
   const keyboard = own ?? ((stdin as Partial<ReadStream>).isTTY ? stdin : undefined);
   // A question that goes to a log would wait for ever.
   if (keyboard === undefined || !(output.isTerminal || process.stderr.isTTY)) return;
-  const question = `${loss}. Without an answer, it goes on in ${answerWithinMs / 1_000} s. Go on? [y/N]`;
+  const isUnattended = !/^(|0|false)$/i.test(environment.CI ?? '');
+  const otherwise = isUnattended ? 'goes on, because CI is set' : 'stops and changes nothing';
+  const question = `${loss}. Without an answer in ${answerWithinMs / 1_000} s, it ${otherwise}. Go on? [y/N]`;
   if (output.isTerminal) await output.line(question);
   else note(question);
   const answer = await firstLine(keyboard, clock).finally(() => own?.destroy());
-  if (answer === undefined || /^y(es)?$/i.test(answer.trim())) return;
+  if (answer === undefined ? isUnattended : /^y(es)?$/i.test(answer.trim())) return;
   throw new FatalError('nothing was changed. To delete without this question, set --max-deletes');
 }
 
@@ -40,14 +43,9 @@ function openTerminal(): ReadStream | undefined {
   }
 }
 
-/** Returns undefined if no line comes in time. The end of the input is no answer, since a script's terminal may have no keyboard. */
+/** Returns undefined if the input ends, or if no line comes in time. */
 function firstLine(input: Readable, clock: Clock): Promise<string | undefined> {
   const lines = createInterface({ input, terminal: false });
-  const line = new Promise<string>((resolve) => lines.once('line', resolve));
-  // The timers of a clock do not keep the process alive.
-  const keeper = setInterval(() => {}, answerWithinMs);
-  return withDeadline(line, answerWithinMs, clock).finally(() => {
-    clearInterval(keeper);
-    lines.close();
-  });
+  const line = new Promise<string | undefined>((resolve) => lines.once('line', resolve).once('close', resolve));
+  return withDeadline(line, answerWithinMs, clock).finally(() => lines.close());
 }

@@ -132,7 +132,7 @@ describe(`bitacora load with ${kafkaName}`, function () {
       try {
         await load(lines(numbered(20)), argv);
         expect(await atTerminal(18, '')).to.deep.equal([0, 'no question', 18]);
-        for (const typed of ['\n', 'no\n']) expect(await atTerminal(16, typed)).to.deep.equal([1, '2 of 18', 18]);
+        for (const typed of ['\n', 'no\n', '']) expect(await atTerminal(16, typed)).to.deep.equal([1, '2 of 18', 18]);
         expect(await atTerminal(16, 'y\n')).to.deep.equal([0, '2 of 18', 16]);
         expect(await atTerminal(10, '', '--max-deletes', '6')).to.deep.equal([0, 'no question', 10]);
       } finally {
