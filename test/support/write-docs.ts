@@ -8,6 +8,7 @@ import { kafkaOptions } from '../../src/kafka/settings/kafka-options.ts';
 import { errorTable } from '../../src/runtime/errors.ts';
 import type { Option } from '../../src/runtime/options/option-types.ts';
 import { flagOf, type Options, takesValue } from '../../src/runtime/options/read-options.ts';
+import { prefixed } from '../../src/runtime/options/variable-names.ts';
 import { openApi } from '../../src/server/http/openapi.ts';
 import { options } from '../../src/server/options.ts';
 import { commandGroups } from '../../src/server/redis/commands.ts';
@@ -49,7 +50,11 @@ const notInChart: ReadonlySet<string> = new Set([
 function chartSchema(): string {
   const schema = JSON.parse(readFileSync(pageUrl('docker/helm/values.schema.json'), 'utf8'));
   const names = Object.values<Option>(options).map(({ env, secret }) => (secret ? `${env}_FILE` : env));
-  schema.properties.options.propertyNames.enum = names.filter((name) => !notInChart.has(name!));
+  const plain = names.filter((name) => !notInChart.has(name!)) as string[];
+  // The templates look these up by their plain names.
+  const checked = ['CONFIG_FILE', 'KAFKA_TOPIC', 'DEFAULT_TABLE', 'KAFKA_RACK'];
+  const withPrefix = plain.filter((name) => !checked.includes(name)).map(prefixed);
+  schema.properties.options.propertyNames.enum = [...new Set([...plain, ...withPrefix])];
   // Helm turns 007 into 7, and may drop an entry without a value.
   schema.properties.tables = tablesSchema(['object'], ['string']);
   return `${JSON.stringify(schema, null, 2)}\n`;

@@ -169,6 +169,14 @@ describe('docker/helm', () => {
     expect(ajv.errors).to.equal(null);
   });
 
+  it('takes options with the prefix, unless they would win over what the chart sets or checks', () => {
+    const isValid = new Ajv({ allowUnionTypes: true }).compile(JSON.parse(read('docker/helm/values.schema.json')));
+    const takes = (name: string): boolean => isValid({ options: { [`BITACORA_${name}`]: 'x' } });
+    const taken = ['ROWS', 'KEEP_FIELDS', 'KAFKA_SASL_PASSWORD_FILE'];
+    const refused = ['ACCESS_FILE', 'ALLOW_ANONYMOUS', 'KAFKA_SASL_PASSWORD', 'KAFKA_TOPIC', 'DEFAULT_TABLE'];
+    expect([...taken, ...refused].filter(takes)).to.deep.equal(taken);
+  });
+
   it('runs the version that it comes with', () => {
     const chart = parse(read('docker/helm/Chart.yaml'));
     expect([chart.version, chart.appVersion]).to.deep.equal([version, version]);
