@@ -1,5 +1,7 @@
 import { expect } from 'chai';
 import type { BitacoraError } from '../../../src/runtime/errors.ts';
+import { runOperationOf } from '../../../src/server/redis/operations.ts';
+import { TableApi } from '../../../src/table/api/table-api.ts';
 import type { CallOutcome, OwnerCall } from '../../../src/table/peers.ts';
 import { Shard } from '../../../src/table/shard/shard.ts';
 import { FakeClock } from '../../support/fake-clock.ts';
@@ -12,6 +14,20 @@ type Node = OwnerNode | ShardNode;
 
 const key = Buffer.from('k');
 const stepMs = 20;
+
+const older = [key, Buffer.from('second key')].map((each) => ({ key: each, value: Buffer.from('older') }));
+/** Other ways to write the key. Each rejects with the error of that key. */
+const kinds: Record<string, (api: TableApi) => Promise<unknown>> = {
+  'a batch': async (api) => {
+    const [outcome] = await api.writeEach(older, 'logged');
+    if ('error' in outcome!) throw outcome.error;
+  },
+  'an atomic batch': (api) => api.writeAll(older, 'logged'),
+  'a Redis transaction': (api) => {
+    const commands = older.map((each) => ['set', [each.key, each.value]] as const);
+    return api.execute(runOperationOf(), { commands, watched: [], version: 2 });
+  },
+};
 
 for (const isSharded of [false, true]) {
   describe(`a write that is forwarded to a node that stands still${isSharded ? ', with SHARD' : ''}`, () => {
@@ -126,6 +142,19 @@ for (const isSharded of [false, true]) {
         const startMs = clock.monotonicMs();
         expect(await done(put(sender, 'older'))).to.equal('write_outcome_unknown');
         expect(clock.monotonicMs() - startMs).to.be.below(writeTimeoutMs / 2);
+        expect(await done(put(owner, 'newer'))).to.equal('written');
+        await wake();
+        expect(await lastValue()).to.equal('newer');
+      });
+    }
+
+    // The nodes with SHARD in these tests have no operations for Redis.
+    for (const [kind, write] of Object.entries(kinds).filter(([name]) => !isSharded || !name.includes('Redis'))) {
+      it(`does not undo a later write if it was part of ${kind}`, async () => {
+        const api = new TableApi(sender.table);
+        await done(write(api));
+        const wake = loseNextResponse(owner);
+        expect(await done(write(api).catch(({ code }: BitacoraError) => code))).to.equal('write_outcome_unknown');
         expect(await done(put(owner, 'newer'))).to.equal('written');
         await wake();
         expect(await lastValue()).to.equal('newer');
