@@ -97,7 +97,7 @@ export const loadCommand = command({
       const storedCount = stale.size;
       await check(file, target, stale, progress);
       const { keyDoubt } = target;
-      const hidden = keyDoubt && (await keysWithOtherSpellings(file, stale, keyDoubt.hasRegistry));
+      const hidden = keyDoubt && (await keysWithOtherSpellings(file, stale, keyDoubt));
       const loss = `--sync would delete ${withCommas(stale.size)} of ${counted(storedCount, 'key')} in ${target.name}`;
       if (maxDeletes !== undefined && stale.size > maxDeletes) {
         throw new FatalError(

@@ -12,6 +12,7 @@ import { systemClock as clock, pause } from '../runtime/clock.ts';
 import { BitacoraError, FatalError } from '../runtime/errors.ts';
 import { createLogger } from '../runtime/logger.ts';
 import { Metrics } from '../runtime/metrics.ts';
+import { rankMs } from '../store/copies.ts';
 import { TableApi, type Write } from '../table/api/table-api.ts';
 import { maxMessageBytesFor, openTable } from '../table/open-table.ts';
 import { keyBytesMax, type Table } from '../table/table.ts';
@@ -70,7 +71,7 @@ export class TopicLoad {
   readonly hasKeyFormat: boolean;
   readonly hasJsonKeys: boolean;
   readonly hasValueFormat: boolean;
-  readonly keyDoubt: { readonly hasRegistry: boolean } | undefined;
+  readonly keyDoubt: { readonly hasRegistry: boolean; readonly isDatedAhead: (key: Buffer) => boolean } | undefined;
   valueBytesMax: number;
   readonly #options: TopicLoadOptions;
   readonly #kafka: KafkaClient;
@@ -114,7 +115,8 @@ export class TopicLoad {
     this.#format = tableFormat({ topic, key, value, registry });
     this.hasKeyFormat = this.#format.keyValues !== undefined;
     this.hasJsonKeys = key === 'json' || key === 'connect';
-    this.keyDoubt = key === 'auto' || key === 'json' ? { hasRegistry: registry !== undefined } : undefined;
+    const doubt = { hasRegistry: registry !== undefined, isDatedAhead: (bytes: Buffer) => this.#isDatedAhead(bytes) };
+    this.keyDoubt = key === 'auto' || key === 'json' ? doubt : undefined;
     this.hasValueFormat = this.#format.value.followsStored === true || ![...bytesFormats, 'json'].includes(value);
   }
 
@@ -178,6 +180,12 @@ export class TopicLoad {
     this.#registry?.stop();
     await this.#kafka.stop();
     clearInterval(this.#keeper);
+  }
+
+  #isDatedAhead(key: Buffer): boolean {
+    if (this.#table === undefined || this.#description!.partitions === 1) return false;
+    const nowMs = clock.nowMs();
+    return this.#table.store.copies(key, nowMs).some(({ timestampMs }) => rankMs(timestampMs) >= nowMs);
   }
 
   async #look(): Promise<void> {

@@ -6,7 +6,7 @@ import { json, openTable, registry } from '../../src/embed/embed.ts';
 import { hashType } from '../../src/table/write/write-checks.ts';
 import { runCli } from '../support/cli-process.ts';
 import { ask } from '../support/http-client.ts';
-import { createTopic, freshTopicName, produceRaw, rawRecords } from '../support/kafka/topics.ts';
+import { addPartitions, createTopic, freshTopicName, produceRaw, rawRecords } from '../support/kafka/topics.ts';
 import { Cluster, type ClusterOptions, type Environment } from '../support/model/cluster.ts';
 import { Stage } from '../support/model/stage.ts';
 import type { HexRecord } from '../support/registry/apicurio/records.ts';
@@ -232,6 +232,14 @@ describe('a rule holds at every door', () => {
         expect(await doors.ok('GET', '/rpc', { query: { key: '{"id":1}' } })).to.include({ value: 1 });
       });
     }
+
+    it('does not delete another spelling whose tombstone would be dated later than the row', async () => {
+      await addPartitions(stage.broker, topic, 3);
+      await produceRaw(stage.broker, topic, [{ key: '{"id": 1}', value: '0', timestamp: `${Date.now() + 600_000}` }]);
+      const { code, stderr } = await sync();
+      expect([code, stderr.includes('Set KEY_FORMAT')], stderr).to.deep.equal([1, true]);
+      expect(await rawRecords(stage.broker, topic)).to.have.length(1);
+    });
 
     it('does not delete a key that may name a schema', async () => {
       await produceRaw(stage.broker, topic, [{ key: Buffer.of(0, 0, 0, 0, 1, 2), value: '0' }]);

@@ -1,6 +1,7 @@
 import { tableFormat } from '../../formats/formats.ts';
 import { FatalError } from '../../runtime/errors.ts';
 import type { RowFile } from '../rows/row-file.ts';
+import type { KeyDoubt } from './target.ts';
 
 const cure =
   'Set KEY_FORMAT and SCHEMA_REGISTRY_URL as the nodes have them, or KEY_FORMAT=string if keys are plain text. Nothing was written';
@@ -8,13 +9,13 @@ const cure =
 /**
  * `load --topic` cannot ask the nodes for their KEY_FORMAT. If they take a key to delete for another spelling of a key in the file, its
  * tombstone hides the row that was just written. Returns the keys of these rows, which have to be written again after the deletions.
- * Throws if the nodes may have keys in binary, because they could not read those of the file. `stale` has the bytes of the keys to delete,
- * one character for each.
+ * Throws if that would not help: the nodes may have keys in binary and so cannot read those of the file, or the tombstone would be dated
+ * later than the row. `stale` has the bytes of the keys to delete, one character for each.
  */
 export async function keysWithOtherSpellings(
   file: RowFile,
   stale: ReadonlySet<string>,
-  hasRegistry: boolean,
+  { hasRegistry, isDatedAhead }: KeyDoubt,
 ): Promise<ReadonlySet<string>> {
   // It understands the most spellings: any JSON, with Connect's envelope or without.
   const values = tableFormat({ topic: '', key: 'connect', value: 'auto', registry: undefined }).keyValues!;
@@ -27,14 +28,16 @@ export async function keysWithOtherSpellings(
   // The sort texts are final only when all keys have been seen.
   const known = keys.filter((key) => typeof values.valueOf(key) === 'string');
   const staleValues = new Set(known.map((key) => values.valueOf(key, false)));
+  const aheadByValue = new Map(known.filter(isDatedAhead).map((key) => [values.valueOf(key, false), key]));
   const byInteger = new Map(keys.flatMap((key) => integerIn(key).map((integer) => [integer, key] as const)));
   const hidden = new Set<string>();
   if (staleValues.size === 0 && byInteger.size === 0) return hidden;
   for await (const rows of file.rows()) {
     for (const { key, line } of rows) {
       const { exact, short } = values.meanings(Buffer.from(key));
-      if ([...exact, ...short].some((value) => staleValues.has(value))) hidden.add(key);
-      const other = byInteger.get(key);
+      const meanings = [...exact, ...short];
+      if (meanings.some((value) => staleValues.has(value))) hidden.add(key);
+      const other = byInteger.get(key) ?? meanings.map((value) => aheadByValue.get(value)).find(Boolean);
       if (other === undefined) continue;
       const shown = JSON.stringify(other.toString().slice(0, 200));
       throw new FatalError(

@@ -15,6 +15,12 @@ export interface Failure {
   readonly detail: string;
 }
 
+export interface KeyDoubt {
+  readonly hasRegistry: boolean;
+  /** Whether the key has a record from the future. Its tombstone then wins over rows that are written to other partitions now. */
+  readonly isDatedAhead: (key: Buffer) => boolean;
+}
+
 /** Where `bitacora load` writes: a table of a node, or a topic. The *id* of a key is the same for all texts that mean this key. */
 export interface LoadTarget {
   /** For users, such as `table "products"`. */
@@ -27,7 +33,7 @@ export interface LoadTarget {
   /** Whether values may be refused for another reason than their size. */
   readonly hasValueFormat: boolean;
   /** Set if the nodes may take more keys for the same than this target does. Its ids are the bytes of the keys then. */
-  readonly keyDoubt?: { readonly hasRegistry: boolean } | undefined;
+  readonly keyDoubt?: KeyDoubt | undefined;
   /** The ids of all keys that have a value. The caller may remove those that `check` has returned. */
   storedKeys(): Promise<Set<string>>;
   /** Returns the ids of the keys, and writes nothing. If a row does not fit, it rejects with an error whose `code` says why. */
