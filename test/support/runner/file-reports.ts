@@ -1,0 +1,55 @@
+// Mocha tells test/run.ts about each test file that it has finished, as a line of JSON in a file.
+import { appendFileSync, existsSync, readFileSync } from 'node:fs';
+import { relative } from 'node:path';
+import type { Runner, Suite } from 'mocha';
+import { processorSeconds } from './processor-time.ts';
+
+export interface Counts {
+  passed: number;
+  failed: number;
+  skipped: number;
+}
+
+export interface FileReport extends Counts {
+  readonly file: string;
+  /** Includes the processes that the tests have started, and shared servers while the file ran. */
+  readonly processorSeconds: number;
+  readonly wallSeconds: number;
+}
+
+export function sumOf(all: readonly Counts[]): Counts {
+  const sum = (name: keyof Counts): number => all.reduce((total, counts) => total + counts[name], 0);
+  return { passed: sum('passed'), failed: sum('failed'), skipped: sum('skipped') };
+}
+
+/** Appends a `FileReport` to `path` after each test file. */
+export function reportFiles(runner: Runner, path: string): void {
+  let file = '(loading the files)';
+  let counts = sumOf([]);
+  let since = { processorSeconds: 0, wallSeconds: 0 };
+  const turnTo = (next: string): void => {
+    if (next === file) return;
+    const now = { processorSeconds: processorSeconds(), wallSeconds: process.uptime() };
+    const report: FileReport = {
+      file,
+      ...counts,
+      processorSeconds: now.processorSeconds - since.processorSeconds,
+      wallSeconds: now.wallSeconds - since.wallSeconds,
+    };
+    appendFileSync(path, `${JSON.stringify(report)}\n`);
+    [file, since, counts] = [next, now, sumOf([])];
+  };
+  runner.on('pass', () => counts.passed++);
+  runner.on('fail', () => counts.failed++);
+  runner.on('pending', () => counts.skipped++);
+  runner.on('suite', (suite: Suite) => {
+    if (suite.parent?.root && suite.file !== undefined) turnTo(relative('.', suite.file));
+  });
+  runner.on('end', () => turnTo(''));
+}
+
+export function readReports(path: string): FileReport[] {
+  // The last piece is empty, or a line that is still being written.
+  const lines = existsSync(path) ? readFileSync(path, 'utf8').split('\n').slice(0, -1) : [];
+  return lines.map((line) => JSON.parse(line) as FileReport);
+}

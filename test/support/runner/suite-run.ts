@@ -1,0 +1,83 @@
+import { type ChildProcess, spawn } from 'node:child_process';
+import { once } from 'node:events';
+import { closeSync, openSync, readFileSync, rmSync } from 'node:fs';
+import { join } from 'node:path';
+import { stripVTControlCharacters } from 'node:util';
+import { type Counts, type FileReport, readReports, sumOf } from './file-reports.ts';
+
+/** The lines of output that are shown for a suite that ended without a list of failures. */
+const lastLinesShown = 40;
+
+export interface Suite {
+  /** A shell command, to which the files are appended. */
+  readonly command: string;
+  /** A suite without files is no run of mocha, and counts as one test. */
+  readonly files?: readonly string[];
+  /** The processor time that the suite should take at most. It is shown, and never fails a run. */
+  readonly shareSeconds?: number;
+  /** No other suite runs meanwhile. */
+  readonly isAlone?: boolean;
+}
+
+export interface Outcome extends Counts {
+  /** Says what has failed, and why. It is empty if nothing has. */
+  readonly failures: string;
+  readonly wallSeconds: number;
+}
+
+/** One run of a suite, whose output goes to a file. */
+export class SuiteRun {
+  readonly name: string;
+  readonly suite: Suite;
+  readonly logPath: string;
+  readonly #reportsPath: string;
+  #process: ChildProcess | undefined;
+
+  constructor(name: string, suite: Suite, logFolder: string) {
+    this.name = name;
+    this.suite = suite;
+    this.logPath = join(logFolder, `${name}.log`);
+    this.#reportsPath = join(logFolder, `${name}.jsonl`);
+    rmSync(this.#reportsPath, { force: true });
+  }
+
+  get isRunning(): boolean {
+    return this.#process !== undefined;
+  }
+
+  /** Returns the reports of the files that have finished so far. */
+  reports(): FileReport[] {
+    return readReports(this.#reportsPath);
+  }
+
+  async run(environment: NodeJS.ProcessEnv): Promise<Outcome> {
+    const startMs = performance.now();
+    const log = openSync(this.logPath, 'w');
+    const env = { ...environment, TEST_REPORTS: this.#reportsPath };
+    const command = [this.suite.command, ...(this.suite.files ?? [])].join(' ');
+    // The suite gets a process group of its own, so that `stop` also ends the nodes that its tests have started.
+    this.#process = spawn(command, { shell: true, detached: true, env, stdio: ['ignore', log, log] });
+    closeSync(log);
+    const [code, signal] = (await once(this.#process, 'exit')) as [number | null, string | null];
+    this.#process = undefined;
+    return { ...this.#judge(code ?? signal), wallSeconds: (performance.now() - startMs) / 1_000 };
+  }
+
+  stop(): void {
+    if (this.#process?.pid !== undefined) process.kill(-this.#process.pid, 'SIGKILL');
+  }
+
+  /** A suite that crashes, is stopped or runs no test counts as a failure, even if none of its tests has failed. */
+  #judge(end: number | string | null): Omit<Outcome, 'wallSeconds'> {
+    const counts = sumOf(this.reports());
+    if (end === 0 && this.suite.files === undefined) return { ...counts, passed: 1, failures: '' };
+    if (end === 0 && counts.failed === 0 && counts.passed + counts.skipped > 0) return { ...counts, failures: '' };
+    const output = stripVTControlCharacters(readFileSync(this.logPath, 'utf8'));
+    // Mocha ends with a line such as "2 failing", and then describes each failure.
+    const listAt = output.search(/^ +\d+ failing$/m);
+    const lastLines = output.trimEnd().split('\n').slice(-lastLinesShown).join('\n');
+    const reason = end === 0 && counts.failed === 0 ? 'ran no test' : `ended with ${end}`;
+    const failures = listAt >= 0 ? output.slice(listAt) : `The suite ${reason}. Its output ends with:\n${lastLines}`;
+    return { ...counts, failed: Math.max(1, counts.failed), failures: failures.trimEnd() };
+  }
+}

@@ -1,0 +1,57 @@
+import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { expect } from 'chai';
+import { runSuites } from '../../support/runner/run-suites.ts';
+import type { Suite } from '../../support/runner/suite-run.ts';
+
+describe('the runner of the suites', () => {
+  let folder: string;
+
+  beforeEach(() => {
+    folder = mkdtempSync(join(tmpdir(), 'bitacora-runner-'));
+  });
+  afterEach(() => rmSync(folder, { recursive: true }));
+
+  async function run(suites: Record<string, Suite>, stopping = new AbortController()) {
+    const lines: string[] = [];
+    const options = { suitesAtOnce: 1, logFolder: folder, environment: process.env, showsCosts: false };
+    const print = (text: string) => void lines.push(...text.split('\n'));
+    const havePassed = await runSuites(suites, { ...options, signal: stopping.signal, print });
+    return { havePassed, output: lines.join('\n'), lastLine: lines.at(-1) };
+  }
+
+  it("counts mocha's tests, and shows the failures but not the tests that have passed", async () => {
+    const file = join(folder, 'sums.cjs');
+    const tests = "it('adds', () => {}); it('divides', () => { throw new Error('by zero'); }); it('rounds');";
+    writeFileSync(file, `describe('sums', () => { ${tests} });`);
+    const { havePassed, output, lastLine } = await run({ sums: { command: 'node_modules/.bin/mocha', files: [file] } });
+    expect([havePassed, lastLine]).to.deep.equal([false, '1 passed, 1 failed, 1 skipped']);
+    expect(output).to.include('divides').and.include('by zero').and.not.include('adds');
+  });
+
+  it('counts a command without files as one test', async () => {
+    expect(await run({ lint: { command: 'true' } })).to.include({ havePassed: true, lastLine: '1 passed, 0 failed' });
+  });
+
+  it('fails a suite that crashes, and shows the end of its output', async () => {
+    const { havePassed, output, lastLine } = await run({ crash: { command: 'echo out of luck; exit 3', files: [] } });
+    expect([havePassed, lastLine]).to.deep.equal([false, '0 passed, 1 failed']);
+    expect(output).to.include('ended with 3').and.include('out of luck');
+  });
+
+  it('fails a suite that runs no test', async () => {
+    const { havePassed, output } = await run({ empty: { command: 'true', files: [] } });
+    expect(havePassed).to.equal(false);
+    expect(output).to.include('ran no test');
+  });
+
+  it('fails the suite that it stops, and those that it has not started', async () => {
+    const stopping = new AbortController();
+    const running = run({ endless: { command: 'sleep 600', isAlone: true }, later: { command: 'true' } }, stopping);
+    stopping.abort();
+    const { havePassed, output, lastLine } = await running;
+    expect([havePassed, lastLine]).to.deep.equal([false, '0 passed, 2 failed']);
+    expect(output).to.include('ended with SIGKILL').and.include('count as failed: later');
+  });
+});
