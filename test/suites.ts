@@ -1,25 +1,18 @@
 // Says which test files run in which suite of test/run.ts, and on which broker.
-import { existsSync, readdirSync } from 'node:fs';
+import { readdirSync, readFileSync } from 'node:fs';
+import type { Suite } from './support/runner/suite-run.ts';
 
-/** The test files in a folder of `test`, at any depth. */
-function filesIn(folder: string): string[] {
-  const names = existsSync(`test/${folder}`)
-    ? readdirSync(`test/${folder}`, { recursive: true, encoding: 'utf8' })
-    : [];
-  return names
-    .filter((name) => name.endsWith('.test.ts'))
-    .map((name) => `test/${folder}/${name}`)
-    .sort();
-}
+const all = readdirSync('test', { recursive: true, encoding: 'utf8' })
+  .filter((name) => name.endsWith('.test.ts'))
+  .map((name) => `test/${name}`)
+  .sort();
 
-const integration = filesIn('integration');
-
-/** The integration tests with these names. A `*` stands for any text. */
-function named(...names: string[]): string[] {
+/** Returns the test files of a folder of `test` that have these names. A `*` stands for any text. */
+function named(folder: string, ...names: string[]): string[] {
   return names.flatMap((name) => {
-    const pattern = new RegExp(`^test/integration/${name.replaceAll('*', '.*')}\\.test\\.ts$`);
-    const files = integration.filter((file) => pattern.test(file));
-    if (files.length === 0) throw new Error(`test/suites.ts names "${name}", but test/integration has no such file`);
+    const pattern = new RegExp(`^test/${folder}/${name.replaceAll('*', '.*')}\\.test\\.ts$`);
+    const files = all.filter((file) => pattern.test(file));
+    if (files.length === 0) throw new Error(`test/suites.ts names "${name}", but test/${folder} has no such file`);
     return files;
   });
 }
@@ -28,115 +21,98 @@ function without(files: readonly string[], ...others: (readonly string[])[]): st
   return files.filter((file) => !others.flat().includes(file));
 }
 
-/** The main job of a node: set, get, delete, scan and watch. `npm test` runs it on the embedded broker. */
-const mainJob = named('node', 'scan', 'cli/data');
-
-/** These test a broker, or how the project's Kafka clients get on with one, so they run on both. */
-const onBoth = named(
-  ...['kafka/*', 'faults', 'node', 'quotas', 'replay', 'retention', 'rehome', 'other-consumers'],
-  ...['cli/doctor', 'cli/groups', 'cli/produce-consume', 'cli/topics', 'cli/transactions'],
-);
-
-/** These start the embedded broker themselves, need no broker, or prove nothing more on Kafka. The nightly run has them on Kafka. */
-const embeddedOnly = named(
-  ...['broker/*', 'attacks', 'never-hangs', 'unpack', 'cli/produce-restart', 'cli/stream', 'cli/diagnoses'],
-  'cli/explore',
-  ...[
-    'avro/*',
-    'client/*',
-    'cluster/*',
-    'embed/*',
-    'access',
-    'conditional-writes',
-    'history',
-    'includes',
-    'console*',
-    'debezium-*',
-    'examples',
-    'format-laws',
-    'last-epochs',
-    'log-tail',
-  ],
-  ...[
-    'monitoring',
-    'pages',
-    'read-threads',
-    'recipes',
-    'scan',
-    'schema-registry',
-    'shards',
-    'tables',
-    'traces',
-    'web-*',
-    'catalogue',
-  ],
-);
-
-/** A file that no list names runs once, on Kafka. */
-const onKafka = without(integration, embeddedOnly, without(mainJob, onBoth));
-const onEmbedded = without([...onBoth, ...embeddedOnly], mainJob);
-
-/** A test that needs Java has this mark in its title, if it is a unit test or belongs to the main job. */
-const withJava = "--fgrep '[Java]'";
-const withoutJava = `${withJava} --invert`;
-const small = `TEST_COUNTS=small SHARED_READS=2000000 mocha ${withoutJava}`;
-const embedded = 'TEST_BROKER=embedded mocha';
-// With less room for garbage, which the tests that bound memory would take for a leak.
-const node24 = 'NODE_OPTIONS=--max-semi-space-size=8 npx --yes --package=node@24 -- mocha';
-
-const unit = filesIn('unit');
-const unitIn = (...folders: string[]): string[] => folders.flatMap((folder) => filesIn(`unit/${folder}`));
-const unitOfKafka = unitIn('broker', 'kafka');
-const unitOfTable = unitIn('store', 'table');
-const unitOfServer = unitIn('server');
-const unitOfRest = without(unit, unitOfKafka, unitOfTable, unitOfServer);
-
-const clusters = named('cluster-faults', 'compose', 'security', 'cli/no-leader');
-const commands = named('cli/*');
-const wire = named('kafka/*');
-const brokers = named('broker/*');
-const programs = named('avro/*', 'client/*', 'embed/*');
-const nodes = named('cluster/*');
-const pages = named('console*', 'web-pages', 'pages', 'recipes', 'examples', 'catalogue');
-const among = (files: readonly string[], ...some: (readonly string[])[]): string[] =>
-  without(files, without(files, ...some));
-
-type Suite = readonly [command: string, files: readonly string[]];
-
-/** Leaves out suites without files. */
-function commandsOf(suites: Readonly<Record<string, Suite>>): Record<string, string> {
-  const filled = Object.entries(suites).filter(([, [, files]]) => files.length > 0);
-  return Object.fromEntries(filled.map(([name, [command, files]]) => [name, `${command} ${files.join(' ')}`]));
+/** Returns the files in which a title has the mark, such as `[Java]`. */
+function marked(files: readonly string[], mark: string): string[] {
+  return files.filter((file) => readFileSync(file, 'utf8').includes(mark));
 }
 
-/** The longest suites come first, so that the processors stay busy until the end. */
-export const groups: Readonly<Record<string, Readonly<Record<string, string>>>> = {
-  quick: commandsOf({
-    'unit-kafka': [small, unitOfKafka],
-    'unit-server': [small, unitOfServer],
-    'unit-table': [small, unitOfTable],
-    'unit-rest': [small, unitOfRest],
-    'main-job': [`${embedded} ${withoutJava}`, mainJob],
-  }),
+const unit = named('unit', '*');
+const integration = named('integration', '*');
+const conformance = named('conformance', '*');
+const model = named('model', '*');
+
+/** The main job of a node: set, get, delete, scan and watch. `npm test` runs it on the embedded broker. */
+const mainJob = named('integration', 'node', 'scan', 'cli/data');
+
+/** These files take too long for every change. CONTRIBUTING.md says what runs in their place. */
+const nightlyOnly = [
+  ...named('integration', 'attacks', 'compose', 'debezium-includes', 'explore-any-topic', 'other-consumers'),
+  ...named('integration', 'replay', 'rolling-restart', 'several-partitions', 'embed/stream-faults'),
+  ...named('conformance', 'connect', 'franz-go', 'openapi-clients', 'platformatic', 'redis-libraries', 'redis-py'),
+  ...named('conformance', 'streams'),
+];
+
+/** These files need Apache Kafka, or test how our Kafka clients get on with it. The others run on the embedded broker. */
+const onKafka = named(
+  'integration',
+  ...['node', 'quotas', 'records', 'rehome', 'retention', 'security', 'kafka/*'],
+  ...['cli/doctor', 'cli/groups', 'cli/produce-consume', 'cli/topics', 'cli/transactions'],
+);
+const onThreeBrokers = named('integration', 'cluster-faults', 'cli/no-leader');
+const brokers = named('integration', 'broker/*');
+/** These files also prove that the embedded broker behaves as Kafka does. */
+const onBoth = named('integration', 'kafka/kafka-log-*', 'kafka/take-over', 'kafka/wire-client', 'kafka/writer');
+const onEmbedded = without(integration, nightlyOnly, mainJob, onKafka, onThreeBrokers);
+const pages = named('integration', 'console*', 'web-*', 'pages', 'recipes', 'examples', 'catalogue');
+const programs = named('integration', 'avro/*', 'client/*', 'embed/*', 'cli/*');
+const among = (files: readonly string[], some: readonly string[]): string[] => without(files, without(files, some));
+
+const unitOfKafka = named('unit', 'broker/*', 'kafka/*');
+const unitOfTable = named('unit', 'store/*', 'table/*');
+const unitOfServer = named('unit', 'server/*');
+
+const embedded = 'TEST_BROKER=embedded';
+// Node.js 24 gets less room for garbage, which the tests that bound memory would take for a leak.
+const node24 = 'NODE_OPTIONS=--max-semi-space-size=8 npx --yes --package=node@24 --';
+
+/** Runs the short form of the files: small counts, and no test that has `[nightly]` or one of `marks` in its title. */
+function short(shareSeconds: number, files: readonly string[], before = '', ...marks: string[]): Suite {
+  const leftOut = `--grep '\\[(${['nightly', ...marks].join('|')})\\]' --invert`;
+  return { command: `TEST_COUNTS=small ${before} mocha ${leftOut}`, files, shareSeconds };
+}
+
+/** The longest suites come first, so that the processors stay busy until the end. The shares add up to less than 20 minutes of two processors. */
+export const groups: Readonly<Record<string, Readonly<Record<string, Suite>>>> = {
+  quick: {
+    'unit-server': short(100, unitOfServer, '', 'Java'),
+    'unit-table': short(120, unitOfTable, '', 'Java'),
+    'unit-kafka': short(80, unitOfKafka, '', 'Java'),
+    'unit-rest': short(90, without(unit, unitOfKafka, unitOfTable, unitOfServer), '', 'Java'),
+    'main-job': short(30, mainJob, embedded, 'Java'),
+  },
   full: {
-    ...commandsOf({
-      conformance: [embedded, filesIn('conformance')],
-      kafka: ['mocha', without(onKafka, clusters, commands, wire)],
-      node: [embedded, without(onEmbedded, commands, wire, brokers, programs, nodes, pages)],
-      broker: [embedded, among(onEmbedded, commands, wire, brokers)],
-      pages: [embedded, pages],
-      programs: [embedded, programs],
-      cluster: [embedded, nodes],
-      'kafka-clusters': ['mocha', among(onKafka, clusters)],
-      upgrade: ['mocha', filesIn('upgrade')],
-      'kafka-clients': ['mocha', without(among(onKafka, commands, wire), clusters)],
-      '24-table': [node24, unitOfTable],
-      '24-node': [node24, [...unitOfServer, ...unitOfRest]],
-      model: [embedded, filesIn('model')],
-      '24-kafka': [node24, unitOfKafka],
-      install: ['mocha', filesIn('install')],
-      java: [`${embedded} ${withJava}`, mainJob],
-    }),
-    check: 'npm run --silent check',
+    check: { command: 'npm run --silent check', isAlone: true },
+    model: short(250, model, embedded),
+    node: short(250, without(onEmbedded, brokers, pages, programs), embedded),
+    kafka: short(200, onKafka),
+    programs: short(150, among(onEmbedded, programs), embedded),
+    pages: short(150, pages, embedded),
+    conformance: short(120, without(conformance, nightlyOnly), embedded),
+    broker: short(120, [...brokers, ...onBoth], embedded),
+    'three-brokers': short(100, onThreeBrokers),
+    upgrade: short(80, named('upgrade', '*'), embedded),
+    java: { command: "TEST_COUNTS=small mocha --fgrep '[Java]'", files: marked(unit, '[Java]'), shareSeconds: 30 },
+    'node-24': short(30, named('integration', 'node', 'read-threads'), `${embedded} ${node24}`, 'Java'),
+    install: short(30, named('install', '*')),
+  },
+  nightly: {
+    limits: { command: `TEST_LIMITS=1 ${embedded} mocha --fgrep '[limits]'`, files: marked(all, '[limits]') },
+    unit: { command: 'mocha', files: unit },
+    'unit-24': { command: `${node24} mocha`, files: unit },
+    embedded: { command: `${embedded} mocha`, files: without(integration, onThreeBrokers) },
+    kafka: { command: 'mocha', files: without(integration, brokers) },
+    conformance: { command: 'mocha', files: conformance },
+    model: { command: `${embedded} mocha`, files: model },
+    // Clients must not notice reader threads.
+    threads: {
+      command: 'READ_THREADS=1 mocha',
+      files: [
+        ...named('integration', 'node', 'access', 'scan', 'tables', 'console', 'web-pages'),
+        ...named('conformance', 'redis*'),
+      ],
+    },
+    upgrade: { command: 'mocha', files: named('upgrade', '*') },
+    install: { command: 'mocha', files: named('install', '*') },
+    nightly: { command: 'mocha', files: named('nightly', '*') },
   },
 };

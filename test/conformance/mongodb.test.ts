@@ -1,6 +1,7 @@
 import { Agent } from 'node:http';
 import { expect } from 'chai';
 import { Decimal128, Long, MongoClient, MongoServerError } from 'mongodb';
+import { testCount } from '../support/counts.ts';
 import { ask } from '../support/http-client.ts';
 import { startReadyNode, type TestNode } from '../support/http-node.ts';
 import { orSkip } from '../support/kafka/kafka.ts';
@@ -12,7 +13,7 @@ import { type Members, RandomQueries } from '../support/random-queries.ts';
 import { seedOf } from '../support/seeds.ts';
 
 const firstSeed = seedOf('QUERY_SEED');
-const runs = Number(process.env.QUERY_RUNS ?? 20);
+const runs = Number(process.env.QUERY_RUNS ?? testCount(20));
 const queriesPerRound = 25;
 const groupsPerRound = 10;
 

@@ -2,6 +2,7 @@ import { createHash } from 'node:crypto';
 import { expect } from 'chai';
 import { commandGroups } from '../../src/server/redis/commands.ts';
 import { findRedis, Redis } from '../bench/peers/redis.ts';
+import { testCount } from '../support/counts.ts';
 import fc from '../support/fast-check.ts';
 import { orSkip } from '../support/kafka/kafka.ts';
 import { Unavailable } from '../support/kafka/unavailable.ts';
@@ -9,7 +10,7 @@ import { commandOf, RedisClient, RedisRig } from '../support/redis/redis-rig.ts'
 import { seedOf } from '../support/seeds.ts';
 
 const seed = seedOf('REDIS_SEED');
-const numRuns = Number(process.env.REDIS_RUNS ?? 150);
+const numRuns = Number(process.env.REDIS_RUNS ?? testCount(400));
 
 const one = (...texts: string[]) => fc.constantFrom(...texts).map((text) => [text]);
 const odd = one(

@@ -1,5 +1,6 @@
 import { expect } from 'chai';
 import { findRedis, Redis } from '../bench/peers/redis.ts';
+import { testCount } from '../support/counts.ts';
 import fc from '../support/fast-check.ts';
 import { orSkip } from '../support/kafka/kafka.ts';
 import { Unavailable } from '../support/kafka/unavailable.ts';
@@ -7,7 +8,7 @@ import { RedisClient, RedisRig } from '../support/redis/redis-rig.ts';
 import { seedOf } from '../support/seeds.ts';
 
 const seed = seedOf('REDIS_SEED');
-const numRuns = Number(process.env.REDIS_RUNS ?? 150);
+const numRuns = Number(process.env.REDIS_RUNS ?? testCount(400));
 
 const one = (...texts: string[]) => fc.constantFrom(...texts);
 const joined = (...parts: (string | fc.Arbitrary<string>)[]) =>

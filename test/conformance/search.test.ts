@@ -1,5 +1,6 @@
 import { Agent } from 'node:http';
 import { expect } from 'chai';
+import { testCount } from '../support/counts.ts';
 import { ask } from '../support/http-client.ts';
 import { startReadyNode, type TestNode } from '../support/http-node.ts';
 import { Random } from '../support/protocol/mutations.ts';
@@ -8,7 +9,7 @@ import { seedOf } from '../support/seeds.ts';
 // ICU's collation judges which texts differ only in case and accents. mongodb.test.ts judges `$contains` on arrays and paths.
 
 const firstSeed = seedOf('QUERY_SEED');
-const runs = Number(process.env.QUERY_RUNS ?? 3);
+const runs = Number(process.env.QUERY_RUNS ?? testCount(3));
 const collator = new Intl.Collator('en', { sensitivity: 'base' });
 
 /** Each list has spellings of one letter. They only make matches likely: the judge does not know them. */

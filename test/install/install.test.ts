@@ -13,11 +13,11 @@ describe('the installed command starts a node, and sets and gets a key', functio
   });
   afterEach(() => place.remove());
 
-  it('globally, from a git URL', async () => {
+  it('globally, from a git URL [nightly]', async () => {
     await place.expectToWork(await place.installGlobally(await place.gitUrl()));
   });
 
-  it('globally, from the tarball', async () => {
+  it('globally, from the tarball [nightly]', async () => {
     await place.expectToWork(await place.installGlobally(await place.tarball()));
   });
 

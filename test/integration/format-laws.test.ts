@@ -8,6 +8,7 @@ import { SchemaRegistry } from '../../src/formats/registry.ts';
 import type { Appended, AppendRecord } from '../../src/kafka/log.ts';
 import { partitioners } from '../../src/kafka/partitioner.ts';
 import { systemClock } from '../../src/runtime/clock.ts';
+import { testCount } from '../support/counts.ts';
 import { type Answer, ask } from '../support/http-client.ts';
 import { HeldLog, startReadyNode, type TestNode } from '../support/http-node.ts';
 import { orSkip } from '../support/kafka/kafka.ts';
@@ -22,7 +23,7 @@ import {
 import { seedOf } from '../support/seeds.ts';
 
 const firstSeed = seedOf('LAWS_SEED');
-const runs = Number(process.env.LAWS_RUNS ?? 2);
+const runs = Number(process.env.LAWS_RUNS ?? testCount(2));
 const partitions = 3;
 const maxMessageBytes = 1_000_000;
 

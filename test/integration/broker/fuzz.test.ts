@@ -4,13 +4,14 @@ import { expect } from 'chai';
 import { fuzzSources, type LiveNames } from '../../support/broker/fuzz-frames.ts';
 import { type FuzzResult, fuzz } from '../../support/broker/fuzz-run.ts';
 import { onLinuxOnly } from '../../support/broker/process-use.ts';
+import { testCount } from '../../support/counts.ts';
 import { EmbeddedBroker } from '../../support/kafka/embedded-broker.ts';
 import { createTopic } from '../../support/kafka/topics.ts';
 import { checksLimits } from '../../support/limits.ts';
 import { seedOf } from '../../support/seeds.ts';
 
 /** `FUZZ_COUNT=1000000` sends so many frames, `FUZZ_SEED=n` begins with another seed: each frame has a seed of its own, counted up. */
-const count = Number(process.env.FUZZ_COUNT ?? 20_000);
+const count = Number(process.env.FUZZ_COUNT ?? testCount(20_000));
 const firstSeed = seedOf('FUZZ_SEED');
 /** Some five times what a broker has that was asked sound things only. */
 const residentMibMax = 700;

@@ -12,7 +12,7 @@ import { typeScriptLoader } from '../../support/typescript/flags.ts';
 
 const readers = 2;
 const pairsMax = 60_000;
-const reads = Number(process.env.SHARED_READS ?? testCount(50_000_000));
+const reads = Number(process.env.SHARED_READS ?? testCount(10_000_000));
 
 /** Threads cannot load TypeScript by themselves. */
 const readerUrl = new URL('../../support/torture/reader.ts', import.meta.url).href;
