@@ -16,6 +16,9 @@ import { testCount } from '../../support/counts.ts';
 import { databases, readRecording } from '../../support/debezium/connectors/recording.ts';
 import { recorded } from '../../support/schema-node.ts';
 
+/** The short form tries every tenth record, and every tenth byte. */
+const stride = Math.ceil(100 / testCount(100));
+
 const formatOf = (value: FormatName, keep?: { fields?: string[] }): TableFormat =>
   tableFormat({ topic: 'test', key: 'string', value, registry: undefined, keep });
 
@@ -93,7 +96,6 @@ describe('the row that a table keeps of a record', () => {
   for (const database of databases) {
     it(`means what the record means in each mode of ${database.name}`, function () {
       this.timeout(120_000);
-      const stride = Math.ceil(100 / testCount(100));
       for (const { records } of readRecording(database).topics) {
         compare(
           valuesOf(records).filter((_, i) => i % stride === 0),
@@ -111,7 +113,7 @@ describe('the row that a table keeps of a record', () => {
     for (const topic of ['dflt.public.items', 'plain.public.items']) {
       const event = Buffer.from(valuesOf(recorded(topic))[0]!);
       keeper.rowOf(event, undefined);
-      for (let at = event.indexOf('{"before"'); at < event.length; at += 1) {
+      for (let at = event.indexOf('{"before"'); at < event.length; at += stride) {
         for (const text of ['', '"', ',', '}', '0', '-', 'd', '\\', ' ', '\n', '\xff', '\xc3\xa9']) {
           const bytes = Buffer.concat([event.subarray(0, at), Buffer.from(text, 'latin1'), event.subarray(at + 1)]);
           const expected = meaningOfKept(kept, keeper.decode(bytes, undefined));

@@ -82,7 +82,7 @@ describe('a query with an index', () => {
         const random = new Random(seed);
         const records = Array.from({ length: 150 }, (_, i): Recorded => [`k${i}`, storedOf(random, format !== 'json')]);
         node = await nodeOver(records, format, options);
-        const queries = Array.from({ length: 200 }, () => queryOf(random));
+        const queries = Array.from({ length: Math.max(50, testCount(200)) }, () => queryOf(random));
         const expected = [];
         for (const query of queries) expected.push(await answerOf(node, query));
         expect(expected.filter(([keys, count]) => keys || count).length).to.be.above(queries.length / 2);
