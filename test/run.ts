@@ -29,7 +29,8 @@ for (const signal of ['SIGINT', 'SIGTERM', 'SIGHUP']) process.on(signal, () => s
 const havePassed = await runSuites(Object.fromEntries(names.map((name) => [name, suites[name]!])), {
   suitesAtOnce: Number(process.env.TEST_PROCESSES ?? 2),
   logFolder,
-  environment: { ...process.env, ...(inMemory !== undefined && { TMPDIR: inMemory }) },
+  // Each suite chooses its own broker.
+  environment: { ...process.env, TEST_BROKER: undefined, ...(inMemory !== undefined && { TMPDIR: inMemory }) },
   showsCosts: values.costs ?? false,
   signal: stopping.signal,
   print: console.log,

@@ -37,7 +37,14 @@ const mainJob = named('integration', 'node', 'scan', 'cli/data');
 /** These files take too long for every change. CONTRIBUTING.md says what runs in their place. */
 const nightlyOnly = [
   ...named('integration', 'attacks', 'compose', 'debezium-includes', 'explore-any-topic', 'other-consumers'),
-  ...named('integration', 'replay', 'rolling-restart', 'several-partitions', 'embed/stream-faults'),
+  ...named(
+    'integration',
+    'replay',
+    'rolling-restart',
+    'avro/idle-connections',
+    'several-partitions',
+    'embed/stream-faults',
+  ),
   ...named('conformance', 'connect', 'franz-go', 'openapi-clients', 'platformatic', 'redis-libraries', 'redis-py'),
   ...named('conformance', 'streams'),
 ];
@@ -81,7 +88,7 @@ export const groups: Readonly<Record<string, Readonly<Record<string, Suite>>>> =
     'main-job': short(30, mainJob, embedded, 'Java'),
   },
   full: {
-    check: { command: 'npm run --silent check', isAlone: true },
+    check: { command: 'npm run --silent check', isAlone: true, shareSeconds: 80 },
     model: short(250, model, embedded),
     node: short(250, without(onEmbedded, brokers, pages, programs), embedded),
     kafka: short(200, onKafka),

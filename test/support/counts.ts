@@ -1,4 +1,7 @@
-/** How often a slow test repeats: `full` times, or a tenth of that in `npm test` and `npm run test:full`. */
+/** `npm test` and `npm run test:full` run the short form of each test, and the nightly run the long one. */
+export const isShortForm = process.env.TEST_COUNTS === 'small';
+
+/** Returns how often a slow test repeats: `full` times, or a tenth of that in the short form. */
 export function testCount(full: number): number {
-  return process.env.TEST_COUNTS === 'small' ? Math.ceil(full / 10) : full;
+  return isShortForm ? Math.ceil(full / 10) : full;
 }

@@ -30,3 +30,18 @@ export function pairwise<D extends Dimensions>(dimensions: D, refused: readonly 
     chosen.push(best.choices);
   }
 }
+
+/** Returns few of the items, whose choices together have each value that any item has. Items with many features on come first. */
+export function withEachValue<Item>(items: readonly Item[], choicesOf: (item: Item) => object): Item[] {
+  const valuesOf = (item: Item): string[] => Object.entries(choicesOf(item)).map((entry) => entry.join('='));
+  const missing = new Set(items.flatMap(valuesOf));
+  const featuresOf = (item: Item): number => Object.values(choicesOf(item)).filter(Boolean).length;
+  const gainOf = (item: Item): number => valuesOf(item).filter((value) => missing.has(value)).length;
+  const chosen: Item[] = [];
+  while (missing.size > 0) {
+    const best = items.toSorted((a, b) => gainOf(b) - gainOf(a) || featuresOf(b) - featuresOf(a))[0]!;
+    for (const value of valuesOf(best)) missing.delete(value);
+    chosen.push(best);
+  }
+  return chosen;
+}

@@ -1,5 +1,7 @@
+import { isShortForm } from '../counts.ts';
 import type { Random } from '../protocol/mutations.ts';
 import { seedOf } from '../seeds.ts';
+import { withEachValue } from './covering.ts';
 import { Stage } from './stage.ts';
 
 export interface SeededTests<S> {
@@ -19,11 +21,15 @@ function titleOf(scenario: object): string {
     .join(' ');
 }
 
-/** Declares a test for each seed. MODEL_SEED is the first seed and MODEL_RUNS their number; by default, each scenario runs once. */
+/**
+ * Declares a test for each seed. MODEL_SEED is the first seed and MODEL_RUNS their number; by default, each scenario runs once. The
+ * short form has only as many scenarios as it takes to give each setting each of its values.
+ */
 export function forEachSeed<S extends object>({ scenarios, run }: SeededTests<S>): void {
   const first = seedOf('MODEL_SEED', 0);
-  const seeds = Array.from({ length: Number(process.env.MODEL_RUNS ?? scenarios.length) }, (_, i) => first + i);
+  const all = Array.from({ length: Number(process.env.MODEL_RUNS ?? scenarios.length) }, (_, i) => first + i);
   const scenarioOf = (seed: number): S => scenarios[seed % scenarios.length]!;
+  const seeds = isShortForm ? withEachValue(all, scenarioOf) : all;
   const started = new Map<number, Promise<readonly string[]>>();
   let stage: Stage;
 

@@ -15,6 +15,8 @@ export interface FileReport extends Counts {
   /** Includes the processes that the tests have started, and shared servers while the file ran. */
   readonly processorSeconds: number;
   readonly wallSeconds: number;
+  /** Mocha has run all files. */
+  readonly isLast: boolean;
 }
 
 export function sumOf(all: readonly Counts[]): Counts {
@@ -35,6 +37,7 @@ export function reportFiles(runner: Runner, path: string): void {
       ...counts,
       processorSeconds: now.processorSeconds - since.processorSeconds,
       wallSeconds: now.wallSeconds - since.wallSeconds,
+      isLast: next === '',
     };
     appendFileSync(path, `${JSON.stringify(report)}\n`);
     [file, since, counts] = [next, now, sumOf([])];

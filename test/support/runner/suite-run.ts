@@ -67,17 +67,21 @@ export class SuiteRun {
     if (this.#process?.pid !== undefined) process.kill(-this.#process.pid, 'SIGKILL');
   }
 
-  /** A suite that crashes, is stopped or runs no test counts as a failure, even if none of its tests has failed. */
   #judge(end: number | string | null): Omit<Outcome, 'wallSeconds'> {
-    const counts = sumOf(this.reports());
-    if (end === 0 && this.suite.files === undefined) return { ...counts, passed: 1, failures: '' };
-    if (end === 0 && counts.failed === 0 && counts.passed + counts.skipped > 0) return { ...counts, failures: '' };
-    const output = stripVTControlCharacters(readFileSync(this.logPath, 'utf8'));
+    const reports = this.reports();
+    const counts = this.suite.files === undefined ? { ...sumOf([]), passed: end === 0 ? 1 : 0 } : sumOf(reports);
+    const isCutShort = this.suite.files !== undefined && !reports.at(-1)?.isLast;
+    let fault: string | undefined;
+    if (end !== 0 || counts.failed > 0) fault = `ended with ${end}`;
+    else if (isCutShort) fault = 'ended before mocha had run all tests';
+    else if (counts.passed + counts.skipped === 0) fault = 'ran no test';
+    if (fault === undefined) return { ...counts, failures: '' };
+
+    const output = stripVTControlCharacters(readFileSync(this.logPath, 'utf8')).trimEnd();
     // Mocha ends with a line such as "2 failing", and then describes each failure.
     const listAt = output.search(/^ +\d+ failing$/m);
-    const lastLines = output.trimEnd().split('\n').slice(-lastLinesShown).join('\n');
-    const reason = end === 0 && counts.failed === 0 ? 'ran no test' : `ended with ${end}`;
-    const failures = listAt >= 0 ? output.slice(listAt) : `The suite ${reason}. Its output ends with:\n${lastLines}`;
-    return { ...counts, failed: Math.max(1, counts.failed), failures: failures.trimEnd() };
+    const lastLines = output.split('\n').slice(-lastLinesShown).join('\n');
+    const failures = listAt >= 0 ? output.slice(listAt) : `The suite ${fault}. Its output ends with:\n${lastLines}`;
+    return { ...counts, failed: Math.max(1, counts.failed), failures };
   }
 }

@@ -1,7 +1,8 @@
-import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
+import { mkdtempSync, readdirSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect } from 'chai';
+import { groups } from '../../suites.ts';
 import { runSuites } from '../../support/runner/run-suites.ts';
 import type { Suite } from '../../support/runner/suite-run.ts';
 
@@ -21,11 +22,15 @@ describe('the runner of the suites', () => {
     return { havePassed, output: lines.join('\n'), lastLine: lines.at(-1) };
   }
 
-  it("counts mocha's tests, and shows the failures but not the tests that have passed", async () => {
+  function mochaOn(source: string): Suite {
     const file = join(folder, 'sums.cjs');
+    writeFileSync(file, source);
+    return { command: 'node_modules/.bin/mocha', files: [file] };
+  }
+
+  it("counts mocha's tests, and shows the failures but not the tests that have passed", async () => {
     const tests = "it('adds', () => {}); it('divides', () => { throw new Error('by zero'); }); it('rounds');";
-    writeFileSync(file, `describe('sums', () => { ${tests} });`);
-    const { havePassed, output, lastLine } = await run({ sums: { command: 'node_modules/.bin/mocha', files: [file] } });
+    const { havePassed, output, lastLine } = await run({ sums: mochaOn(`describe('sums', () => { ${tests} });`) });
     expect([havePassed, lastLine]).to.deep.equal([false, '1 passed, 1 failed, 1 skipped']);
     expect(output).to.include('divides').and.include('by zero').and.not.include('adds');
   });
@@ -40,11 +45,16 @@ describe('the runner of the suites', () => {
     expect(output).to.include('ended with 3').and.include('out of luck');
   });
 
-  it('fails a suite that runs no test', async () => {
-    const { havePassed, output } = await run({ empty: { command: 'true', files: [] } });
-    expect(havePassed).to.equal(false);
-    expect(output).to.include('ran no test');
-  });
+  for (const [source, fault] of [
+    ['', 'ran no test'],
+    ["describe('sums', () => it('leaves', () => process.exit(0)));", 'ended before mocha had run all tests'],
+  ] as const) {
+    it(`fails a suite that ${fault}, although its exit code is 0`, async () => {
+      const { havePassed, output } = await run({ sums: mochaOn(source) });
+      expect(havePassed).to.equal(false);
+      expect(output).to.include(fault);
+    });
+  }
 
   it('fails the suite that it stops, and those that it has not started', async () => {
     const stopping = new AbortController();
@@ -53,5 +63,20 @@ describe('the runner of the suites', () => {
     const { havePassed, output, lastLine } = await running;
     expect([havePassed, lastLine]).to.deep.equal([false, '0 passed, 2 failed']);
     expect(output).to.include('ended with SIGKILL').and.include('count as failed: later');
+  });
+});
+
+describe('the suites', () => {
+  const filesOf = (...names: string[]) =>
+    new Set(names.flatMap((name) => Object.values(groups[name]!).flatMap(({ files }) => files ?? [])));
+
+  it('run every test file at night', () => {
+    const all = readdirSync('test', { recursive: true, encoding: 'utf8' }).filter((name) => name.endsWith('.test.ts'));
+    expect([...filesOf('nightly')]).to.have.members(all.map((name) => `test/${name}`));
+  });
+
+  it('share out less than 20 minutes of two processors on every change', () => {
+    const shares = [...Object.values(groups.quick!), ...Object.values(groups.full!)].map((suite) => suite.shareSeconds);
+    expect(shares.reduce<number>((sum, share) => sum + share!, 0)).to.be.at.most(2 * 20 * 60);
   });
 });
