@@ -6,7 +6,6 @@ import { promisify } from 'node:util';
 import type { Context } from 'mocha';
 import { type CliModules, dispatchIn } from './cli-process.ts';
 import { keptFolder } from './conformance/kept.ts';
-import { testCount } from './counts.ts';
 import { InProcessNode } from './in-process-node.ts';
 import { NodeProcess } from './node-process.ts';
 import type { RunningNode } from './running-node.ts';
@@ -17,9 +16,6 @@ const buildWithinMs = 600_000;
 
 /** The commits that users may run, oldest first. docs/UPGRADING.md has what is promised to them. */
 export const releases = ['42f3d97', '825b14c0', '5d5a4538'] as const;
-
-/** Whether each upgrade test runs with each release. With `TEST_COUNTS=small`, each release gets a short form. */
-export const isFullMatrix = testCount(releases.length) === releases.length;
 
 /** A built bitacora: an old one, or the one of this checkout. */
 export class Build {

@@ -1,9 +1,10 @@
 import { expect } from 'chai';
 import { Redis } from 'ioredis';
+import { isShortForm } from '../support/counts.ts';
 import { type Kafka, sharedKafka } from '../support/kafka/kafka.ts';
 import { freePort } from '../support/kafka/ports.ts';
 import { freshTopicName } from '../support/kafka/topics.ts';
-import { type Build, current, isFullMatrix, released, releases } from '../support/release.ts';
+import { type Build, current, released, releases } from '../support/release.ts';
 import type { RunningNode } from '../support/running-node.ts';
 
 for (const commit of releases) {
@@ -123,7 +124,7 @@ for (const commit of releases) {
       const node = await start(current);
       const environment = { BITACORA_URL: node.url, BROKER_LIST: kafka.brokerList, KAFKA_TOPIC: topic };
       const run = (...argv: string[]) =>
-        isFullMatrix ? old.commandProcess(argv, environment) : old.command(argv, environment);
+        isShortForm ? old.command(argv, environment) : old.commandProcess(argv, environment);
       await run('set', 'city', 'Sevilla', '--if-absent', '--ttl', '60s');
       await run('set', 'river', 'Tajo');
       expect(await run('get', 'city')).to.equal('Sevilla');
@@ -159,7 +160,7 @@ for (const commit of releases) {
     ] as const;
     // In the short form, each release has one cluster without SHARD and the latest also one with it.
     const inShortForm = clusters.slice(0, commit === releases.at(-1) ? 2 : 1);
-    for (const [first, second, isSharded] of isFullMatrix ? clusters : inShortForm) {
+    for (const [first, second, isSharded] of isShortForm ? inShortForm : clusters) {
       it(`a cluster whose first node is ${first} and whose second is ${second}${isSharded ? ', with SHARD' : ''}`, async () => {
         const clients: Redis[] = [];
         const join = async (age: 'old' | 'new') => {

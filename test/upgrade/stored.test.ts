@@ -5,13 +5,14 @@ import { expect } from 'chai';
 import { Redis } from 'ioredis';
 import { errorTable } from '../../src/runtime/errors.ts';
 import { outputOf } from '../support/cli-process.ts';
+import { isShortForm } from '../support/counts.ts';
 import { EventStream } from '../support/event-stream.ts';
 import { type Kafka, sharedKafka } from '../support/kafka/kafka.ts';
 import { freePort } from '../support/kafka/ports.ts';
 import { quotasOf, setQuotas } from '../support/kafka/quotas.ts';
 import { createTopic, freshTopicName, produceRaw, rawRecords } from '../support/kafka/topics.ts';
 import { createKey } from '../support/owners.ts';
-import { type Build, current, isFullMatrix, released, releases } from '../support/release.ts';
+import { type Build, current, released, releases } from '../support/release.ts';
 import type { RunningNode } from '../support/running-node.ts';
 import { registered, scriptedRegistry } from '../support/scripted-registry.ts';
 import { until } from '../support/until.ts';
@@ -49,7 +50,7 @@ for (const commit of releases) {
 
     /** Tests a format that `since` has brought. The short form leaves it to that release, which is the furthest from this version. */
     function itSince(since: (typeof releases)[number], title: string, test: () => Promise<void>): void {
-      if (isFullMatrix ? releases.indexOf(commit) >= releases.indexOf(since) : commit === since) it(title, test);
+      if (isShortForm ? commit === since : releases.indexOf(commit) >= releases.indexOf(since)) it(title, test);
     }
 
     const onKafka = () => ({ BROKER_LIST: kafka.brokerList, KAFKA_TOPIC: topic, KAFKA_PARTITIONS: '3' });
@@ -85,7 +86,7 @@ for (const commit of releases) {
       expect([...statuses, await put({ 'if-match': etag })]).to.deep.equal([412, 200, 412]);
     }
 
-    for (const end of isFullMatrix ? (['stop', 'kill'] as const) : (['kill'] as const)) {
+    for (const end of isShortForm ? (['kill'] as const) : (['stop', 'kill'] as const)) {
       it(`a data folder of the embedded broker, after a ${end}`, async () => {
         const environment = { BROKER_PORT: String(await freePort()), KAFKA_PARTITIONS: '3' };
         const tools = { BROKER_LIST: `127.0.0.1:${environment.BROKER_PORT}` };
