@@ -107,12 +107,13 @@ export class Handover {
     const topic = this.#topic;
     if (this.#served === topic) return undefined;
     await register.refresh();
-    const mustAsk = !this.#hasAsked && !this.#isSettledOn(topic);
+    // Among several records, the one with this topic may be outdated, or that of another cluster.
+    const mustAsk = !this.#hasAsked && (!this.#isSettledOn(topic) || register.of(this.#name).length > 1);
     // A table that is ready should take writes at once.
     await Promise.all([catchUp.attempted(), mustAsk && cluster.askAll()]);
     this.#hasAsked ||= mustAsk;
     const { choice } = this;
-    if (this.#isSettledOn(topic) && !this.#move?.isFirst) return undefined;
+    if (this.#isSettledOn(topic) && !this.#move?.isFirst && !this.#awaitsNotice()) return undefined;
     this.isSwap ||= choice?.from !== undefined || this.#others.some((other) => other.topic !== topic);
     // The file of this node has not changed yet. Only a node that has announced the swap takes it back by a restart.
     const isBehind = choice?.from === topic && choice.topic !== topic && choice.node !== cluster.ownId;

@@ -112,11 +112,15 @@ export class OwnEntry {
   }
 
   #presume(records: readonly TopicChoice[], colleagues: readonly Standing[]): TopicChoice | undefined {
-    const topics = new Set([this.#topics().wanted, ...colleagues.map(({ topic }) => topic)]);
+    const { wanted } = this.#topics();
+    const topics = new Set([wanted, ...colleagues.map(({ topic }) => topic)]);
     // A cluster that takes writes is in no swap.
     const maySwap = !colleagues.some(({ takesWrites }) => takesWrites);
-    return records.findLast(({ topic, from }) =>
+    const fitting = records.filter(({ topic, from }) =>
       from === undefined ? topics.has(topic) : maySwap && (topics.has(topic) || topics.has(from)),
     );
+    // A cluster in which a node has another topic has not settled on the wanted one.
+    const likely = fitting.filter(({ topic, from }) => topics.size === 1 || from !== undefined || topic !== wanted);
+    return likely.at(-1) ?? fitting.at(-1);
   }
 }

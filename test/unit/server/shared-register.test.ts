@@ -230,6 +230,23 @@ describe('nodes that share the register of a table', () => {
       expect(await pass(settleMs, 'p1')).to.deep.equal([undefined]);
     });
 
+    for (const isNamed of [true, false]) {
+      it(`keep a swap by a start to the topic of another cluster, if their record names ${isNamed ? 'them' : 'only former nodes'}`, async () => {
+        await startAll('tested', 't1');
+        if (!isNamed) nodes.clear();
+        await startAll('old', isNamed ? 'p1' : 'p5');
+        const [running, former] = isNamed ? ['p1', 'p2'] : ['p5', 'p5'];
+        start('p3', 'tested');
+        // The others notice a new node only after a moment.
+        expect(await nodes.get('p3')!.slot.whyWait(nodes.get('p3')!.slot.serving, true)).to.include('swap');
+        await pass(settleMs);
+        expect(nodes.get('p3')!.isOpen).to.equal(true);
+        for (const each of [former, 'p3']) nodes.delete(each);
+        start(running, 'old');
+        expect(await pass(settleMs, running)).to.deep.equal([undefined]);
+      });
+    }
+
     it('keep a swap that a node with a new address has begun while the others did not respond', async () => {
       for (const id of ['p1', 'p2']) nodes.get(id)!.isFrozen = true;
       start('p3', 'new');
