@@ -97,7 +97,10 @@ export function createNode(
     source: config.tableSource,
     open: tableOpener({ config, kafka, broker, registry, cluster, memory, clock, logger, metrics }),
     register: config.hasTablesFromFile
-      ? new Register({ kafka, clusterName, secret: clusterSecret, timeoutMs: config.writeTimeoutMs, clock, logger })
+      ? new Register({
+          ...{ kafka, clusterName, secret: clusterSecret, timeoutMs: config.writeTimeoutMs, clock, logger },
+          self: membership.registry === 'topic' ? undefined : self,
+        })
       : undefined,
     isReadOnly: config.readOnly,
     readTimeoutMs: config.readTimeoutMs,

@@ -7,7 +7,7 @@ import { OwnEntry, type OwnEntryOptions } from './own-entry.ts';
 import type { Register } from './register.ts';
 
 export interface HandoverOptions extends OwnEntryOptions {
-  readonly register: Pick<Register, 'isKept' | 'of' | 'refresh' | 'write'>;
+  readonly register: Pick<Register, 'isKept' | 'of' | 'refresh' | 'write' | 'checkId'>;
   readonly catchUp: Pick<CatchUp, 'pending' | 'attempted'>;
   readonly cluster: Pick<Cluster, 'ownId' | 'standings' | 'serving' | 'askAll' | 'unheard' | 'isUnlisted'>;
   readonly clock: Clock;
@@ -201,6 +201,7 @@ export class Handover {
       return;
     }
     await register.refresh();
+    if (this.choice?.topic !== this.#topic) await register.checkId();
     const { choice } = this;
     if (move !== this.#move) return;
     if (register.isKept && choice?.topic !== this.#topic) {

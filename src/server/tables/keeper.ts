@@ -57,6 +57,7 @@ export class TableKeeper implements Service {
   /** By topic. */
   readonly #closing = new Map<string, Promise<void>>();
   #cancel: () => void = () => {};
+  #isRetired = false;
   #isStopped = false;
   #hasLearned = false;
   /** Why the node cannot learn of swaps, and so takes no writes; undefined: it can. */
@@ -101,6 +102,7 @@ export class TableKeeper implements Service {
   }
 
   retire(): void {
+    this.#isRetired = true;
     this.#options.source?.stop();
     for (const { table } of this.#readings) table.retire();
   }
@@ -176,7 +178,9 @@ export class TableKeeper implements Service {
   }
 
   #advance(): void {
-    const { memory, clock, logger } = this.#options;
+    const { register, memory, clock, logger } = this.#options;
+    // A node that is shutting down makes way for the one that replaces it.
+    if (!this.#isRetired) register?.answer();
     for (const slot of this.#slots.values()) {
       slot.advance();
       const { table } = slot.serving;

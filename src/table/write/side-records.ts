@@ -11,6 +11,7 @@ const entriesMax = 10_000;
 /** A record names at most this many nodes, which is as many as a cluster can have. */
 export const choiceNodesMax = 257;
 const tablePrefix = `${sideKeyPrefix}table/`;
+const idPrefix = `${sideKeyPrefix}id/`;
 
 /** One version of the agreement on the homes of keys. */
 export interface Generation extends AgreedHomes {
@@ -54,6 +55,13 @@ export interface TopicChoice {
   readonly entry: number;
 }
 
+/** A process asks whether another one has its node id, or answers that it has. */
+export interface IdCheck {
+  /** The process that asks. */
+  readonly instance: string;
+  readonly isTaken: boolean;
+}
+
 /** The state of a side topic. It ignores records that no node would write. */
 export class SideRecords {
   /** Whether the topic has records that are neither these nor heartbeats, and so is a user's. */
@@ -63,6 +71,8 @@ export class SideRecords {
   load: LoadMark | undefined;
   /** By table, the last record of each entry, the latest last. Only the topic of a cluster has these. */
   readonly tables = new Map<string, readonly TopicChoice[]>();
+  /** By node id, the last question or answer. Only the topic of a cluster has these. */
+  readonly idChecks = new Map<string, IdCheck>();
   #entryCount = 0;
   readonly #byTopicId = new Map<string, TableSide>();
 
@@ -84,6 +94,10 @@ export class SideRecords {
     if (key === loadKey) this.load = { isFinished: fields.state === 'finished', offset: place.offset };
     if (key.startsWith(tablePrefix)) {
       this.#chosen(key.slice(tablePrefix.length), fields);
+      return;
+    }
+    if (key.startsWith(idPrefix)) {
+      this.#checked(key.slice(idPrefix.length), fields);
       return;
     }
     const [kind, topicId = '', number] = key.slice(sideKeyPrefix.length).split('/');
@@ -108,6 +122,13 @@ export class SideRecords {
     const named = Array.isArray(nodes) ? nodes.filter(isName).slice(0, choiceNodesMax) : [];
     const choice = { topic, from: from ?? former, node, nodes: [...new Set([node, ...named])], entry };
     this.tables.set(table, [...choices.filter((each) => each !== before), choice]);
+  }
+
+  #checked(id: string, { version, instance, taken }: Readonly<Record<string, unknown>>): void {
+    if (version !== formatVersion || !isName(instance)) return;
+    this.idChecks.delete(id);
+    if (this.idChecks.size >= entriesMax) this.idChecks.delete(this.idChecks.keys().next().value!);
+    this.idChecks.set(id, { instance, isTaken: taken === true });
   }
 
   #sideOf(topicId: string): TableSide {
@@ -164,6 +185,10 @@ export function ownerRecord(
 
 export function tableRecord(table: string, { topic, from, node, nodes, entry }: TopicChoice): SideRecord {
   return recordOf(`table/${table}${entry === 0 ? '' : `#${entry}`}`, { topic, from, node, nodes });
+}
+
+export function idRecord(id: string, { instance, isTaken }: IdCheck): SideRecord {
+  return recordOf(`id/${id}`, { instance, taken: isTaken });
 }
 
 function recordOf(key: string, fields: object): SideRecord {

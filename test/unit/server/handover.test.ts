@@ -19,7 +19,7 @@ describe('a node whose topic another one has left', () => {
     const write = async (_: string, written: TopicChoice): Promise<void> => {
       choice = written;
     };
-    const register = { isKept: true, of: () => [choice], refresh: async () => {}, write };
+    const register = { isKept: true, of: () => [choice], refresh: async () => {}, checkId: async () => {}, write };
     const cluster = {
       ownId: 'own:1',
       standings: () => [],

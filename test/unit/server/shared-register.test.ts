@@ -58,7 +58,10 @@ describe('nodes that share the register of a table', () => {
       append(String(key), value);
     };
     const handover: HandoverOptions = {
-      register: { isKept: true, of: (table) => records.tables.get(table) ?? [], refresh: async () => {}, write },
+      register: {
+        ...{ isKept: true, refresh: async () => {}, checkId: async () => {}, write },
+        of: (table) => records.tables.get(table) ?? [],
+      },
       cluster: {
         ...{ ownId: id, standings, askAll: async () => {}, isUnlisted: false },
         serving: (_, served) => standings().flatMap((other) => (other.topic === served ? [other.id] : [])),

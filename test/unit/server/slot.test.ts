@@ -17,7 +17,13 @@ describe('a table whose new topic has been read', () => {
       return { table, settings, fits: () => true, adopt: nothing, isWhole: async () => true } as unknown as Reading;
     };
     const handover = {
-      register: { isKept: false, of: () => [], refresh: async () => {}, write: async () => {} },
+      register: {
+        isKept: false,
+        of: () => [],
+        refresh: async () => {},
+        checkId: async () => {},
+        write: async () => {},
+      },
       cluster: {
         ownId: 'own:1',
         standings: () => [],
