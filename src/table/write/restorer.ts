@@ -2,7 +2,7 @@ import type { HeaderList, Log, RecordSlices } from '../../kafka/log.ts';
 import type { Clock } from '../../runtime/clock.ts';
 import { BitacoraError, rootMessage } from '../../runtime/errors.ts';
 import type { Logger } from '../../runtime/logger.ts';
-import { rankMs } from '../../store/copies.ts';
+import { type Copy, rankMs } from '../../store/copies.ts';
 import type { KeyCopy, Store } from '../../store/store.ts';
 import { type KeyRecord, recordAt } from '../history/partition-search.ts';
 import type { Homes } from '../homes.ts';
@@ -76,29 +76,34 @@ export class Restorer {
     if (this.#examined.size >= examinedMax) this.#examined.clear();
     this.#examined.add(versionOf(hidden.copy));
     this.#examining += 1;
-    this.#examine(first!.copy, hidden)
+    this.#examine(first!, hidden)
       // The next sweep finds the value again.
       .catch(() => this.#examined.delete(versionOf(hidden.copy)))
       .finally(() => (this.#examining -= 1));
   };
 
-  /** Counts the hidden value as overrun if it came after the record that the tombstone names. */
-  async #examine(tombstone: KeyCopy, { key, copy }: Spelled): Promise<void> {
+  async #examine(tombstone: Spelled, { key, copy }: Spelled): Promise<void> {
+    const { overruns } = this.#options.replica;
+    if (!(await this.#hidesByMistake(tombstone, copy))) return;
+    overruns.add({ key, partition: copy.partition, offset: copy.offset, by: copy.offset });
+    overruns.review();
+  }
+
+  /** Whether this is the tombstone of an expiry, and all records that it has replaced are older than `hidden`, which has another spelling. */
+  async #hidesByMistake({ key, copy: tombstone }: Spelled, hidden: Omit<Copy, 'isTombstone'>): Promise<boolean> {
     const { log, replica } = this.#options;
-    const { partition, offset } = copy;
     const ending = await readAt(log, tombstone, (slices, i) => {
       const headers = slices.headers?.get(i);
       return headers && readEnding(headers, replica.topic?.topicId, slices);
     });
-    if (ending === undefined) return;
+    if (ending === undefined) return false;
     // Between partitions the time decides, and the tombstone is dated just after the record that it names.
     const isNewer =
-      ending.ended.partition === partition
-        ? offset > ending.ended.offset
-        : rankMs(copy.timestampMs) >= tombstone.timestampMs;
-    if (!isNewer) return;
-    replica.overruns.add({ key, partition, offset, by: offset });
-    replica.overruns.review();
+      ending.ended.partition === hidden.partition
+        ? hidden.offset > ending.ended.offset
+        : rankMs(hidden.timestampMs) >= tombstone.timestampMs;
+    const from = Math.max(ending.readTo, hidden.partition === tombstone.partition ? hidden.offset + 1 : 0);
+    return isNewer && (await lacksKey(log, key, from, tombstone));
   }
 
   async #work(): Promise<void> {
@@ -140,13 +145,25 @@ export class Restorer {
       if (replica.overruns.isOpen(overrun)) logger.warn(cannotRestore(overrun, 'Kafka has removed it'));
       return;
     }
-    const { records } = await runHere(this.#operation(overrun, home, record, headers), home);
+    const tombstones = this.#laterSpellings(overrun);
+    for (const each of tombstones) if (!(await this.#hidesByMistake(each, record))) return;
+    const mistaken = new Set(tombstones.map(({ copy }) => versionOf(copy)));
+    const { records } = await runHere(this.#operation(overrun, home, record, headers, mistaken), home);
     if (records.length > 0)
       logger.info(`restored offset ${offset} of partition ${partition}, which an expiry had overwritten`);
   }
 
-  /** The operation is never forwarded, because it skips the checks that the writes of clients have to pass. */
-  #operation(overrun: Overrun, home: number, record: KeyRecord, headers: HeaderList): Operation<undefined> {
+  /**
+   * The operation is never forwarded, because it skips the checks that the writes of clients have to pass. `mistaken` has the versions of
+   * the tombstones under other spellings that the restore may hide.
+   */
+  #operation(
+    overrun: Overrun,
+    home: number,
+    record: KeyRecord,
+    headers: HeaderList,
+    mistaken: ReadonlySet<string>,
+  ): Operation<undefined> {
     const { key, value, expiresAtMs, contentType } = record;
     const kept = keptHeaders(headers, this.#options);
     return {
@@ -156,6 +173,9 @@ export class Restorer {
       run: (transaction) => {
         const last = transaction.last(key);
         if (!this.#isWanted(overrun, home, last)) return;
+        // The next try looks at that tombstone.
+        if (this.#laterSpellings(overrun).some(({ copy }) => !mistaken.has(versionOf(copy))))
+          throw new BitacoraError('condition_failed', 'Another spelling of the key has just expired.');
         // With its own time, the record hides nothing in other partitions that it did not hide before.
         const toBeatMs = home === overrun.partition ? 0 : rankMs(last!.timestampMs) + 1;
         const restoredAsOfMs = Math.max(rankMs(record.timestampMs), toBeatMs);
@@ -166,18 +186,47 @@ export class Restorer {
     };
   }
 
-  /** Whether a restore would overwrite no later write. `last` is the record that counts for the key's bytes. */
+  /** Whether memory shows no later write that a restore would overwrite. `last` is the record that counts for the key's bytes. */
   #isWanted(overrun: Overrun, home: number, last: KeyCopy | undefined): boolean {
-    const { store, replica, keyIndex } = this.#options;
-    const { key, partition, offset, by } = overrun;
+    const { store, replica } = this.#options;
+    const { partition, by } = overrun;
     if (last === undefined || !replica.overruns.isOpen(overrun)) return false;
     // A record in another partition keeps its rank if the restore takes the place of the owner's record.
     if (last.partition === partition ? last.offset > by : home !== partition) return false;
-    return !(keyIndex()?.respelledAs(key) ?? []).some(({ key: other, copy }) => {
-      const isLater = copy.partition === partition && copy.offset > offset && !other.equals(key);
-      return isLater && !(copy.isTombstone && store.state(other, 0)?.gone === 'expired');
-    });
+    return this.#laterSpellings(overrun).every(
+      ({ key, copy }) => copy.isTombstone && store.state(key, 0)?.gone === 'expired',
+    );
   }
+
+  /** The other spellings of the key that have a later record in the same partition. */
+  #laterSpellings({ key, partition, offset }: Overrun): Spelled[] {
+    const spellings = this.#options.keyIndex()?.respelledAs(key) ?? [];
+    return spellings.filter(
+      ({ key: other, copy }) => copy.partition === partition && copy.offset > offset && !other.equals(key),
+    );
+  }
+}
+
+/** Whether Kafka shows that the key has no record from the offset `from` up to, but not including, the given one. */
+async function lacksKey(
+  log: Pick<Log, 'readStretch'>,
+  key: Buffer,
+  from: number,
+  { partition, offset: to }: Version,
+): Promise<boolean> {
+  let isFound = false;
+  const onRecords = async ({ count, offsets, buffer, keyStarts, keyLengths }: RecordSlices): Promise<void> => {
+    for (let i = 0; i < count && !isFound; i += 1) {
+      if (offsets[i]! < from || offsets[i]! >= to || keyLengths[i] !== key.length) continue;
+      isFound = key.equals(buffer.subarray(keyStarts[i]!, keyStarts[i]! + key.length));
+    }
+  };
+  for (let next = from; next < to && !isFound; ) {
+    const stretch = await log.readStretch({ partition, from: next, to, onRecords });
+    if (stretch === undefined) return false;
+    next = stretch.next;
+  }
+  return !isFound;
 }
 
 /** Fetches one record, and returns what `take` makes of it. undefined: Kafka no longer has the record. */

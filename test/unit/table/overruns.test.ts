@@ -268,6 +268,65 @@ describe('a record that comes just before the tombstone of an expired value', ()
     expect(tables[0]!.store.get(bytes(respelled), clock.nowMs())?.offset).to.equal(older.offset);
   });
 
+  it('is restored though the expiry goes on with the tombstone of another spelling', async () => {
+    hasSpellings = true;
+    const { table, log } = await start();
+    produce('older', { as: respelled, headers: { 'bitacora-expires-at': String(clock.nowMs() + 1_000) } });
+    produce('brief', { headers: { 'bitacora-expires-at': String(clock.nowMs() + 1_000) } });
+    topic.beforeAppend = ([first]) => {
+      topic.beforeAppend = undefined;
+      produce('newer', { as: String(first!.key) });
+    };
+    log.readStretch = () => Promise.reject(new BitacoraError('log_unavailable', 'This node cannot restore.'));
+    await clock.pass(2 * longMs);
+    expect([key, respelled].map((each) => table.store.state(bytes(each), 0)?.gone)).to.deep.equal([
+      'expired',
+      'expired',
+    ]);
+    await stop(table);
+    expect(await valueAtNewNode()).to.equal('newer');
+  });
+
+  it('does not come back when a later value under another spelling has expired', async () => {
+    hasSpellings = true;
+    await overrun('newer');
+    produce('latest', { as: respelled, headers: { 'bitacora-expires-at': String(clock.nowMs() + 1_000) } });
+    const { table } = await start();
+    await clock.pass(2 * longMs);
+    expect(table.store.state(bytes(respelled), 0)?.gone).to.equal('expired');
+    await stop(table);
+    expect(await valueAtNewNode()).to.equal(undefined);
+  });
+
+  it('does not come back if it has another spelling, and was deleted before the tombstone', async () => {
+    hasSpellings = true;
+    const arrive = await slowTombstone();
+    produce('newer', { as: respelled });
+    produce(null);
+    await arrive();
+    expect(await valueAtNewNode()).to.equal(undefined);
+  });
+
+  it('gives way to a write that the tombstone has overrun too, under another spelling', async () => {
+    hasSpellings = true;
+    const arrive = await slowTombstone();
+    produce('newer', { as: respelled });
+    const latest = produce('latest');
+    await arrive();
+    const { table, log } = await start({ readOnly: true });
+    // The node finds the older value before it can restore the later one.
+    const headersAt = log.headersAt.bind(log);
+    log.headersAt = (partition, offset) =>
+      offset === latest.offset
+        ? Promise.reject(new BitacoraError('log_unavailable', 'Later.'))
+        : headersAt(partition, offset);
+    table.setReadOnly(false);
+    await clock.pass(longMs);
+    log.headersAt = headersAt;
+    await clock.pass(2 * longMs);
+    expect(valueAt(table)).to.equal('latest');
+  });
+
   it('is not hidden if it is in another partition', async () => {
     await createTopic(2);
     const { table } = await start();
