@@ -118,8 +118,8 @@ export class Restorer {
       } catch (error) {
         const nowMs = clock.monotonicMs();
         tries.dueMs = nowMs + Math.min(retryMsMax, nowMs - tries.sinceMs);
-        logger.debug(
-          `could not restore offset ${overrun.offset} of partition ${overrun.partition} yet: ${rootMessage(error)}`,
+        logger[nowMs - tries.sinceMs < retryMsMax ? 'debug' : 'warn'](
+          `could not restore offset ${overrun.offset} of partition ${overrun.partition}, which an expiry has overwritten, and will try again: ${rootMessage(error)}`,
         );
         if (!(error instanceof BitacoraError && error.code === 'value_too_large')) continue;
         logger.warn(cannotRestore(overrun, 'the copy would be larger than max.message.bytes of the topic'));
