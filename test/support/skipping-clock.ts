@@ -1,4 +1,5 @@
 import { type Clock, systemClock } from '../../src/runtime/clock.ts';
+import { countedWork } from './counted-work.ts';
 
 const tickMs = 2;
 
@@ -7,6 +8,7 @@ const tickMs = 2;
  * Time spent on work, or waiting for a processor, counts only once, so a busy machine misses no deadline that it meets with the system's clock.
  */
 export class SkippingClock implements Clock {
+  readonly workMs = countedWork();
   readonly #skipMs: number;
   readonly #timers = new Set<{ readonly atMs: number; readonly callback: () => void }>();
   #skippedMs = 0;
