@@ -17,7 +17,7 @@ import { silentLogger } from '../../support/kafka-log.ts';
 import { Random } from '../../support/protocol/mutations.ts';
 import { registered, type ScriptedRegistry, scriptedRegistry } from '../../support/scripted-registry.ts';
 import { seedOf } from '../../support/seeds.ts';
-import { until } from '../../support/until.ts';
+import { ignoreTimeout, until } from '../../support/until.ts';
 
 const record = (name: string, fields: Record<string, unknown>): object => ({
   type: 'record',
@@ -172,7 +172,7 @@ describe('a node that ran through, one from a snapshot and a new one', function 
           found = await answersOf(running);
           return isDeepStrictEqual(found, expected) && hasIndex(running);
         };
-        await until(hasFollowed, { timeoutMs: 10_000 }).catch(() => {});
+        await until(hasFollowed).catch(ignoreTimeout);
         expect(found, `ran through, round ${round}`).to.deep.equal(expected);
       }
       // Nothing has changed since the last stop.

@@ -1,4 +1,3 @@
-import { setTimeout as sleep } from 'node:timers/promises';
 import { gzipSync } from 'node:zlib';
 import { crc32c } from '@node-rs/crc32';
 import { expect } from 'chai';
@@ -16,7 +15,7 @@ import { Metrics } from '../../../../src/runtime/metrics.ts';
 import { CollectingReader } from '../../../support/read-log.ts';
 import { keepingLogger } from '../../../support/replica-rig.ts';
 import { SkippingClock } from '../../../support/skipping-clock.ts';
-import { until } from '../../../support/until.ts';
+import { idle, until } from '../../../support/until.ts';
 import { ScriptedCluster } from '../../../support/wire/scripted-cluster.ts';
 
 const record = (key: string) => ({ key: Buffer.from(key), value: Buffer.from(key), timestampMs: 1 });
@@ -143,7 +142,7 @@ describe('the topic reader', () => {
     process.on('warning', note);
     try {
       await read(many.map(() => 0)).reach(many.map(() => 1));
-      await sleep(20);
+      await idle();
     } finally {
       process.off('warning', note);
     }
@@ -161,7 +160,7 @@ describe('the topic reader', () => {
       inside += 1;
       most = Math.max(most, inside);
       await gate.opened;
-      await sleep(5);
+      await idle();
       inside -= 1;
     };
     read([0, 0], { beforeBatch });
@@ -345,7 +344,10 @@ describe('the topic reader', () => {
     log!.endOfEpoch = (epoch) => (epoch === 0 ? { leaderEpoch: 0, endOffset: 2 } : { leaderEpoch: 1, endOffset: 4 });
     await until(() => reader!.lost.length > 0);
     expect(reader!.lost).to.deep.equal(['partition 0 was truncated to offset 2, after it was read up to 3']);
-    await sleep(50);
+    // By the time that a later reader has the new records, the first would have them too.
+    const [first, later] = [reader, read()];
+    reader = first;
+    await later.reach([4]).finally(() => later.stop());
     expect(keys()).to.deep.equal(['a', 'b', 'c']);
   });
 
@@ -679,7 +681,7 @@ describe('the topic reader', () => {
     await reader!.stop();
     await until(() => cluster.brokers[0]!.open === 0);
     cluster.partitions[0]!.put('b');
-    await sleep(50);
+    await idle();
     expect(keys()).to.deep.equal(['a']);
   });
 

@@ -239,13 +239,14 @@ describe('POST /rpc/live with includes', () => {
     it(`ends the stream when ${what}`, async () => {
       await start();
       const setTimer = orders.clock.after.bind(orders.clock);
-      if (!what.includes('closed'))
-        orders.clock.after = (delayMs, callback) => setTimer(delayMs === 10_000 ? 5 : delayMs, callback);
+      // A closed table must end the stream without the help of a heartbeat.
+      const heartbeatMs = what.includes('closed') ? 3_600_000 : 5;
+      orders.clock.after = (delayMs, callback) => setTimer(delayMs === 10_000 ? heartbeatMs : delayMs, callback);
       orders.table.relations = new Relations(JSON.stringify({ lines }));
       const [stream, other] = [await open({ q: { include: ['lines'] } }), await open({ q: {} })];
       await stream.until('q');
       end();
-      await until(() => stream.hasEnded, { what: 'the end', timeoutMs: 8_000 });
+      await until(() => stream.hasEnded, { what: 'the end' });
       expect([stream.response.complete, other.hasEnded]).to.deep.equal([true, false]);
     });
   }

@@ -283,10 +283,13 @@ describe('POST /rpc/live', () => {
   ] as const) {
     it(`ends the stream when ${what}`, async () => {
       await start();
+      // The stream must end without the help of a heartbeat.
+      const setTimer = node.clock.after.bind(node.clock);
+      node.clock.after = (delayMs, callback) => setTimer(delayMs === 10_000 ? 3_600_000 : delayMs, callback);
       const stream = await open({ q: {} });
       await stream.until('q');
       await end();
-      await until(() => stream.hasEnded, { what: 'the end', timeoutMs: 8_000 });
+      await until(() => stream.hasEnded, { what: 'the end' });
       expect(stream.response.complete).to.equal(true);
     });
   }
