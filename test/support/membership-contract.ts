@@ -21,7 +21,8 @@ export interface MembershipAbilities {
 
 /** One registry, empty at first, and the adapters made over it. */
 export interface MembershipCluster {
-  makeAdapter(onFatal: (error: FatalError) => void): Membership;
+  /** `isDoomed`: the test waits until this node is refused, or forgotten after a kill. */
+  makeAdapter(onFatal: (error: FatalError) => void, isDoomed?: boolean): Membership;
   /** Puts an entry into the registry, past every adapter. Called before any adapter is made. */
   plant(entry: string): Promise<void>;
   /** What there is to end a node with, as SIGKILL does. */
@@ -89,8 +90,9 @@ export function membershipContract(name: string, { abilities, prepare, makeClust
       await cluster.stop();
     });
 
-    async function join(id: string): Promise<WatchedMember> {
-      const member = new WatchedMember({ id, instance: randomUUID() }, (onFatal) => cluster.makeAdapter(onFatal));
+    async function join(id: string, { isDoomed = false } = {}): Promise<WatchedMember> {
+      const self = { id, instance: randomUUID() };
+      const member = new WatchedMember(self, (onFatal) => cluster.makeAdapter(onFatal, isDoomed));
       watched.push(member);
       await member.membership.join(member.self);
       return member;
@@ -184,7 +186,7 @@ export function membershipContract(name: string, { abilities, prepare, makeClust
       it('refuses a second node of an id, and keeps the first', async () => {
         const [first, other] = [await join(a), await join(b)];
         await other.sees(a);
-        const second = await join(a);
+        const second = await join(a, { isDoomed: true });
         await second.sees(b);
         await until(() => second.fatal.length > 0);
         const [error] = second.fatal;
@@ -201,7 +203,7 @@ export function membershipContract(name: string, { abilities, prepare, makeClust
 
     if (abilities.forgets) {
       it('forgets a node that was killed', async () => {
-        const [first, second] = [await join(a), await join(b)];
+        const [first, second] = [await join(a), await join(b, { isDoomed: true })];
         await first.sees(b);
         await cluster.kill!(second.membership);
         await first.sees();
@@ -209,7 +211,7 @@ export function membershipContract(name: string, { abilities, prepare, makeClust
       });
 
       it('lets a node back in that was started again after it was killed', async () => {
-        const [other, first] = [await join(b), await join(a)];
+        const [other, first] = [await join(b), await join(a, { isDoomed: true })];
         await other.sees(a);
         await cluster.kill!(first.membership);
         const second = await join(a);

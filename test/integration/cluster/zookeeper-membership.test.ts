@@ -36,9 +36,9 @@ describe('ZooKeeper membership', () => {
       const proxies = await Promise.all(Array.from({ length: 4 }, () => CuttableProxy.to(zookeeper.hosts[0]!)));
       const used = new Map<unknown, CuttableProxy>();
       return {
-        makeAdapter: (onFatal) => {
+        makeAdapter: (onFatal, isDoomed) => {
           const proxy = proxies[used.size]!;
-          const membership = make({ hosts: [proxy.address], chroot, onFatal, ...brief });
+          const membership = make({ hosts: [proxy.address], chroot, onFatal, ...(isDoomed && brief) });
           used.set(membership, proxy);
           return membership;
         },
