@@ -7,7 +7,7 @@ import { HeldLog, startNode } from '../support/http-node.ts';
 import { kafkaName, orSkip, ownKafka, sharedKafka } from '../support/kafka/kafka.ts';
 import { createTopic, freshTopicName } from '../support/kafka/topics.ts';
 import { NodeProcess } from '../support/node-process.ts';
-import { until } from '../support/until.ts';
+import { patiently, until } from '../support/until.ts';
 
 describe(`the console in Chromium, on ${kafkaName}`, function () {
   // Each action in the browser has its own deadline, and a test has many.
@@ -100,7 +100,7 @@ describe(`the console in Chromium, on ${kafkaName}`, function () {
       for (let i = 0; i < 5; i += 1) await nodes[0]!.fetch('/rpc?key=user:1');
       await nodes[0]!.fetch('/rpc?key=user:1&value=2', { method: 'PUT' });
     };
-    await until(async () => (await shownCharts.count()) >= 4, { pause });
+    await until(async () => (await shownCharts.count()) >= 4, { ...patiently, pause });
     await page.getByRole('img', { name: 'Reads: ' }).hover({ position: { x: 5, y: 30 } });
     await page.getByRole('img', { name: /^Reads: .+ ago, at most/ }).waitFor();
     expect(await link.evaluate((element) => element === element.ownerDocument.activeElement)).to.equal(true);

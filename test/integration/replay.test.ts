@@ -7,12 +7,12 @@ import { kafkaTools } from '../support/kafka/tools.ts';
 import { createTopic, freshTopicName, produceRaw, rawRecords } from '../support/kafka/topics.ts';
 import { nodeInProcess } from '../support/node-in-process.ts';
 import { NodeProcess } from '../support/node-process.ts';
-import { until } from '../support/until.ts';
+import { patiently, until } from '../support/until.ts';
 
 const compacted = { 'cleanup.policy': 'compact' };
 
 async function untilReady(node: Node): Promise<void> {
-  await until(() => node.tables.first.status().ready);
+  await until(() => node.tables.first.status().ready, patiently);
 }
 
 describe('replay of a real topic', () => {
@@ -119,7 +119,7 @@ describe('replay of a real topic', () => {
       sent += 1;
       await sleep(200);
       return (await rawRecords(kafka, topic)).length < 30;
-    });
+    }, patiently);
     await send('tick', null);
     sent += 1;
 

@@ -96,7 +96,7 @@ describe(`a node that starts again, on ${kafkaName}`, () => {
     };
     const node = await NodeProcess.start({ ...environment, SNAPSHOT_INTERVAL_MS: '3600000' });
     nodes.push(node);
-    await until(async () => (await node.status().catch(() => undefined))?.state === 'degraded');
+    await until(async () => (await node.status().catch(() => undefined))?.state === 'degraded', patiently);
     await expectAsLogged(node);
     const { reason } = await node.status();
     const [, path] = /"bitacora snapshot load ([^"]+)"/.exec(reason!)!;

@@ -242,7 +242,7 @@ describe('moving from the embedded broker to Kafka', function () {
     expect(present).to.be.within(1, total - 1);
 
     await outputOf(source, ['topics', 'alter', topic, '--config', 'min.compaction.lag.ms=0']);
-    await until(async () => (await rawRecords(source, topic)).length !== total);
+    await until(async () => (await rawRecords(source, topic)).length !== total, patiently);
     const compacted = await outputOf(source, ['export', '--topic', topic]);
     expect(await failureOf(target, ['import'], compacted)).to.include('was compacted since the last import');
     expect(await countOf(target)).to.equal(present);

@@ -218,7 +218,7 @@ export class KafkaCluster {
     this.#servers.set(service, await LocalBroker.launchServer(options));
   }
 
-  /** Asks again and again until the answer is true; one that cannot be had counts as false. The test's time-out is the bound. */
+  /** Asks again and again until the answer is true; one that cannot be had counts as false. */
   async #poll(question: (admin: Admin) => Promise<boolean>): Promise<void> {
     const config = { retry: { retries: 0 } };
     await until(() => this.admin(question, config).catch(() => false), patiently);
