@@ -9,7 +9,7 @@ import { createTopic, freshTopicName, produceRaw, rawRecords } from '../../suppo
 import { NodeProcess } from '../../support/node-process.ts';
 import { Pipeline } from '../../support/pipeline.ts';
 import type { NodeKind, RunningNode } from '../../support/running-node.ts';
-import { until } from '../../support/until.ts';
+import { patiently, until } from '../../support/until.ts';
 
 /** Long enough that no deadline decides a test that another event is to decide. */
 const patient = { PEER_TIMEOUT_MS: '60000' };
@@ -148,12 +148,11 @@ describe('look-ups at other nodes', function () {
     await until(async () => {
       await produceRaw(kafka, topic, [{ key: 'other', value: 'ends the segment' }]);
       return !(await rawRecords(kafka, topic)).some(({ key }) => key?.toString() === 'gone');
-    });
-    const later = await (await startProcess(topic, ports[2]!, { PEERS, PEER_TIMEOUT_MS: '3000' })).ready();
-    ahead.pause();
+    }, patiently);
+    const later = await (await startProcess(topic, ports[2]!, { PEERS, ...patient })).ready();
+    await ahead.kill();
     expect(await read(later, 'gone')).to.include({ status: 404, code: 'key_not_found' });
     expect(await later.metric('bitacora_peer_answers_dropped_total', 'reason="stale"')).to.equal(1);
-    ahead.resume();
   });
 
   it('are one a key and peer, however many callers wait', async () => {
