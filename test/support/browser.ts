@@ -4,16 +4,26 @@ import { type Browser, chromium } from 'playwright-core';
 import { Unavailable } from './kafka/unavailable.ts';
 
 const names = ['chromium', 'chromium-browser', 'google-chrome'];
+/** The console rests nine times as long as a request took. In tests, the page counts calls instead of time, so that load makes no rest longer. */
+const countingNow = '{ let calls = 0; performance.now = () => ++calls / 1000; }';
 
 /** Headless Chromium: what CHROMIUM names, or the first one on PATH. `hosts` resolve to this machine. */
 export async function startBrowser({ hosts }: { readonly hosts: readonly string[] }): Promise<Browser> {
   const rules = hosts.map((host) => `MAP ${host} 127.0.0.1`).join(', ');
-  return chromium.launch({
+  const browser = await chromium.launch({
     executablePath: process.env.CHROMIUM ?? (await browserOnPath()),
     // Chromium has no sandbox for root, who runs tests in containers.
     chromiumSandbox: process.getuid?.() !== 0,
     args: [`--host-resolver-rules=${rules}`],
   });
+  // `newPage` calls `newContext` too.
+  const newContext = browser.newContext.bind(browser);
+  browser.newContext = async (options) => {
+    const context = await newContext(options);
+    await context.addInitScript(countingNow);
+    return context;
+  };
+  return browser;
 }
 
 async function browserOnPath(): Promise<string> {
