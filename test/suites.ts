@@ -45,6 +45,7 @@ const nightlyOnly = [
     'several-partitions',
     'embed/stream-faults',
   ),
+  ...named('integration', 'debezium-keep', 'last-epochs'),
   ...named('conformance', 'connect', 'franz-go', 'openapi-clients', 'platformatic', 'redis-libraries', 'redis-py'),
   ...named('conformance', 'streams'),
 ];
@@ -96,7 +97,7 @@ export const groups: Readonly<Record<string, Readonly<Record<string, Suite>>>> =
     pages: short(150, pages, embedded),
     conformance: short(120, without(conformance, nightlyOnly), embedded),
     broker: short(120, [...brokers, ...onBoth], embedded),
-    'three-brokers': short(100, onThreeBrokers),
+    'three-brokers': short(100, onThreeBrokers, 'FAULT_PAUSE_MS=200'),
     upgrade: short(80, named('upgrade', '*'), embedded),
     java: { command: "TEST_COUNTS=small mocha --fgrep '[Java]'", files: marked(unit, '[Java]'), shareSeconds: 30 },
     'node-24': short(30, named('integration', 'node', 'read-threads'), `${embedded} ${node24}`, 'Java'),
