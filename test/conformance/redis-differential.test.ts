@@ -3,7 +3,7 @@ import { expect } from 'chai';
 import { commandGroups } from '../../src/server/redis/commands.ts';
 import { findRedis, Redis } from '../bench/peers/redis.ts';
 import { testCount } from '../support/counts.ts';
-import fc from '../support/fast-check.ts';
+import { fc } from '../support/fast-check.ts';
 import { orSkip } from '../support/kafka/kafka.ts';
 import { Unavailable } from '../support/kafka/unavailable.ts';
 import { commandOf, RedisClient, RedisRig } from '../support/redis/redis-rig.ts';

@@ -1,7 +1,7 @@
 import { expect } from 'chai';
 import { findRedis, Redis } from '../bench/peers/redis.ts';
 import { testCount } from '../support/counts.ts';
-import fc from '../support/fast-check.ts';
+import { fc } from '../support/fast-check.ts';
 import { orSkip } from '../support/kafka/kafka.ts';
 import { Unavailable } from '../support/kafka/unavailable.ts';
 import { RedisClient, RedisRig } from '../support/redis/redis-rig.ts';

@@ -5,4 +5,4 @@ import { testSeed } from './seeds.ts';
 
 fc.configureGlobal({ seed: testSeed });
 
-export default fc;
+export { fc };

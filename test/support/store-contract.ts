@@ -1,7 +1,7 @@
 import { expect } from 'chai';
 import type { Store, StoredValue } from '../../src/store/store.ts';
 import { testCount } from './counts.ts';
-import fc from './fast-check.ts';
+import { fc } from './fast-check.ts';
 import { PlainStore } from './plain-store.ts';
 import { type SeenValue, StoreModel } from './store-model.ts';
 

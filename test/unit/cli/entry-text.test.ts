@@ -1,7 +1,7 @@
 import { expect } from 'chai';
 import { entryLine, memberOf, valueBytes } from '../../../src/cli/entry-text.ts';
 import { itemsOf } from '../../../src/formats/json/text.ts';
-import fc from '../../support/fast-check.ts';
+import { fc } from '../../support/fast-check.ts';
 
 describe('an entry on the command line', () => {
   it('is a line with the bytes of its key and value', () => {

@@ -8,7 +8,7 @@ import {
   wholeRecord,
 } from '../../../src/cli/record-input.ts';
 import { FatalError } from '../../../src/runtime/errors.ts';
-import fc from '../../support/fast-check.ts';
+import { fc } from '../../support/fast-check.ts';
 
 const rules: LineRules = {
   format: 'line',

@@ -1,6 +1,6 @@
 import { expect } from 'chai';
 import { RecordError, recordFromJson, recordToJson } from '../../../src/cli/record-json.ts';
-import fc from '../../support/fast-check.ts';
+import { fc } from '../../support/fast-check.ts';
 
 const bytes = fc.oneof(
   fc.uint8Array().map((array) => Buffer.from(array)),

@@ -2,7 +2,7 @@ import { expect } from 'chai';
 import { parseHealth } from '../../../src/cluster/health.ts';
 import { askHealth, PeerHttp, PeerRequestError, urlOf } from '../../../src/cluster/peer.ts';
 import { systemClock } from '../../../src/runtime/clock.ts';
-import fc from '../../support/fast-check.ts';
+import { fc } from '../../support/fast-check.ts';
 import { startReadyNode } from '../../support/http-node.ts';
 import { answerText, ScriptedPeer } from '../../support/scripted-peer.ts';
 

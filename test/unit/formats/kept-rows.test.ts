@@ -113,7 +113,10 @@ describe('the row that a table keeps of a record', () => {
     for (const topic of ['dflt.public.items', 'plain.public.items']) {
       const event = Buffer.from(valuesOf(recorded(topic))[0]!);
       keeper.rowOf(event, undefined);
-      for (let at = event.indexOf('{"before"'); at < event.length; at += stride) {
+      const start = event.indexOf('{"before"');
+      // The stride comes to the letter of `op`, which can turn the event into a deletion.
+      const letterAt = event.indexOf('"op":"', start) + '"op":"'.length;
+      for (let at = start + ((letterAt - start) % stride); at < event.length; at += stride) {
         for (const text of ['', '"', ',', '}', '0', '-', 'd', '\\', ' ', '\n', '\xff', '\xc3\xa9']) {
           const bytes = Buffer.concat([event.subarray(0, at), Buffer.from(text, 'latin1'), event.subarray(at + 1)]);
           const expected = meaningOfKept(kept, keeper.decode(bytes, undefined));

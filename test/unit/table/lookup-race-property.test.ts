@@ -3,7 +3,7 @@ import { beats } from '../../../src/store/copies.ts';
 import type { StoredValue } from '../../../src/store/store.ts';
 import { type LocalView, type LookupOutcome, LookupRace } from '../../../src/table/read/lookup.ts';
 import { testCount } from '../../support/counts.ts';
-import fc from '../../support/fast-check.ts';
+import { fc } from '../../support/fast-check.ts';
 import { OnePartitionRace, type PartitionAnswer, type PartitionView } from '../../support/one-partition-race.ts';
 
 /** What the log has at one offset: the key's value or tombstone, or some other key. */

@@ -3,7 +3,7 @@ import { runInNewContext } from 'node:vm';
 import { expect } from 'chai';
 import { OffsetWaits } from '../../../src/table/replica/offset-waits.ts';
 import { FakeClock, settled } from '../../support/fake-clock.ts';
-import fc from '../../support/fast-check.ts';
+import { fc } from '../../support/fast-check.ts';
 
 describe('offset waits', () => {
   let clock: FakeClock;

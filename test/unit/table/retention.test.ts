@@ -11,7 +11,7 @@ import { Removals } from '../../../src/table/watch/removals.ts';
 import { fenceKey, fenceValue, homesKey, homesValue, OldRecords } from '../../../src/table/write/old-records.ts';
 import { testCount } from '../../support/counts.ts';
 import { settled } from '../../support/fake-clock.ts';
-import fc from '../../support/fast-check.ts';
+import { fc } from '../../support/fast-check.ts';
 import { MemoryLog } from '../../support/memory-log.ts';
 import { maxMessageBytes, ReplicaRig, type ReplicaRigOptions, testStore } from '../../support/replica-rig.ts';
 import { SteeredLog } from '../../support/steered-log.ts';

@@ -2,7 +2,7 @@ import { expect } from 'chai';
 import { ProducerIds } from '../../../../src/broker/txn/producer-ids.ts';
 import { KafkaError } from '../../../../src/kafka/protocol/errors.ts';
 import { testCount } from '../../../support/counts.ts';
-import fc from '../../../support/fast-check.ts';
+import { fc } from '../../../support/fast-check.ts';
 
 describe('producer ids', () => {
   it('are reserved a thousand at a time, before the first of them is given away', async () => {

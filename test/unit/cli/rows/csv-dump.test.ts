@@ -6,7 +6,7 @@ import { csvDump, type DumpEntry } from '../../../../src/cli/rows/csv-dump.ts';
 import { checkRowFile } from '../../../../src/cli/rows/row-file.ts';
 import { membersOf } from '../../../../src/formats/json/text.ts';
 import { testCount } from '../../../support/counts.ts';
-import fc from '../../../support/fast-check.ts';
+import { fc } from '../../../support/fast-check.ts';
 import { seedOf } from '../../../support/seeds.ts';
 
 function dump(entries: readonly DumpEntry[]): Promise<string> {

@@ -3,7 +3,7 @@ import { foreignProtocol, ownProtocol, protocolTextBytesMax } from '../../../../
 import { SchemaRefusedError } from '../../../../src/formats/avro/bounds.ts';
 import { md5, ownJson } from '../../../support/avro/avro-bytes.ts';
 import { testCount } from '../../../support/counts.ts';
-import fc from '../../../support/fast-check.ts';
+import { fc } from '../../../support/fast-check.ts';
 
 const record = (name: string, fields: object[] = []) => ({ type: 'record', name, fields });
 const protocol = (parts: object) => JSON.stringify({ protocol: 'P', ...parts });

@@ -5,7 +5,7 @@ import { avroCodec } from '../../../../src/formats/avro/codec.ts';
 import { MismatchError } from '../../../../src/formats/codec.ts';
 import { schemas } from '../../../support/avro/schemas.ts';
 import { testCount } from '../../../support/counts.ts';
-import fc from '../../../support/fast-check.ts';
+import { fc } from '../../../support/fast-check.ts';
 
 const codecOf = (schema: unknown, ...references: unknown[]) =>
   avroCodec(

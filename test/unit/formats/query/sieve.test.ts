@@ -2,7 +2,7 @@ import { expect } from 'chai';
 import { Filter } from '../../../../src/formats/query/filter.ts';
 import { Sieve } from '../../../../src/formats/query/sieve.ts';
 import { testCount } from '../../../support/counts.ts';
-import fc from '../../../support/fast-check.ts';
+import { fc } from '../../../support/fast-check.ts';
 
 /** The documents side by side in one buffer, as the store has them. */
 function laid(jsons: readonly string[], between = '') {

@@ -57,6 +57,6 @@ describe('a connection to a broker that says anything', function () {
       connection.close();
     });
     // A short run repeats a seed.
-    if (count >= 100) expect([...told.keys()]).to.have.members(['answered', 'malformed', 'closed']);
+    if (count >= 100) expect([...told.keys()]).to.have.members(['answered', 'malformed', 'too-large', 'closed']);
   });
 });

@@ -4,7 +4,7 @@ import { FrameReader } from '../../../../src/kafka/protocol/frames.ts';
 import { WireError } from '../../../../src/kafka/protocol/wire.ts';
 import { withLength } from '../../../support/broker/wire-client.ts';
 import { FakeClock } from '../../../support/fake-clock.ts';
-import fc from '../../../support/fast-check.ts';
+import { fc } from '../../../support/fast-check.ts';
 
 const mebibyte = 1024 * 1024;
 const frameBytesMax = 4 * mebibyte;

@@ -12,7 +12,7 @@ import { WireError, WireWriter } from '../../../../src/kafka/protocol/wire.ts';
 import { BatchColumns, sliceRecordsMax } from '../../../../src/kafka/read/batch-columns.ts';
 import { withstands } from '../../../support/attack.ts';
 import { testCount } from '../../../support/counts.ts';
-import fc from '../../../support/fast-check.ts';
+import { fc } from '../../../support/fast-check.ts';
 import { mutated, Random } from '../../../support/protocol/mutations.ts';
 import { copyRecords, type ReadRecord } from '../../../support/read-log.ts';
 

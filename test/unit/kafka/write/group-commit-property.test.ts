@@ -2,7 +2,7 @@ import { strict as assert } from 'node:assert';
 import type { SendOutcome } from '../../../../src/kafka/log.ts';
 import { testCount } from '../../../support/counts.ts';
 import { settled } from '../../../support/fake-clock.ts';
-import fc from '../../../support/fast-check.ts';
+import { fc } from '../../../support/fast-check.ts';
 import { GroupCommitRig } from '../../../support/group-commit-rig.ts';
 import { appended, notSent, rejected, unknown } from '../../../support/scripted-sender.ts';
 

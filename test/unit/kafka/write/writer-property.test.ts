@@ -9,7 +9,7 @@ import { systemClock } from '../../../../src/runtime/clock.ts';
 import { BitacoraError } from '../../../../src/runtime/errors.ts';
 import { createLogger } from '../../../../src/runtime/logger.ts';
 import { testCount } from '../../../support/counts.ts';
-import fc from '../../../support/fast-check.ts';
+import { fc } from '../../../support/fast-check.ts';
 import { SkippingClock } from '../../../support/skipping-clock.ts';
 import { ScriptedBroker } from '../../../support/wire/scripted-broker.ts';
 

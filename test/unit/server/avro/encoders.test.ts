@@ -20,7 +20,7 @@ import {
   type StoredValue,
 } from '../../../../src/table/table.ts';
 import { testCount } from '../../../support/counts.ts';
-import fc from '../../../support/fast-check.ts';
+import { fc } from '../../../support/fast-check.ts';
 
 const { responseType } = ownProtocol('database.avpr').messages.get('get')!;
 const numbers = fc

@@ -4,7 +4,7 @@ import { expect } from 'chai';
 import { errorTable } from '../../../../src/runtime/errors.ts';
 import { testCount } from '../../../support/counts.ts';
 import { duplexPair } from '../../../support/duplex-pair.ts';
-import fc from '../../../support/fast-check.ts';
+import { fc } from '../../../support/fast-check.ts';
 import { eachSeed, fuzzCount } from '../../../support/fuzz.ts';
 import { ask } from '../../../support/http-client.ts';
 import { startReadyNode, type TestNode } from '../../../support/http-node.ts';

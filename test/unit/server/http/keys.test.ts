@@ -1,6 +1,6 @@
 import { expect } from 'chai';
 import { percentDecode } from '../../../../src/server/http/parameters.ts';
-import fc from '../../../support/fast-check.ts';
+import { fc } from '../../../support/fast-check.ts';
 import { type Answer, ask, encodeBytes } from '../../../support/http-client.ts';
 import { startReadyNode, type TestNode } from '../../../support/http-node.ts';
 import { HttpSocket } from '../../../support/http-socket.ts';

@@ -4,7 +4,7 @@ import { parseQuery } from '../../../../src/formats/query/query.ts';
 import { MemoryBudget } from '../../../../src/table/replica/memory-budget.ts';
 import { AccessFile, tokenOf } from '../../../support/access-file.ts';
 import { testCount } from '../../../support/counts.ts';
-import fc from '../../../support/fast-check.ts';
+import { fc } from '../../../support/fast-check.ts';
 import { ask } from '../../../support/http-client.ts';
 import { type NodeOptions, startReadyNode, type TestNode } from '../../../support/http-node.ts';
 import { until } from '../../../support/until.ts';

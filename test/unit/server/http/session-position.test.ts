@@ -1,6 +1,6 @@
 import { expect } from 'chai';
 import { formatPosition, parsePositions } from '../../../../src/server/http/session-position.ts';
-import fc from '../../../support/fast-check.ts';
+import { fc } from '../../../support/fast-check.ts';
 
 const table = { name: 'test', topic: 'test' };
 

@@ -1,7 +1,7 @@
 import { expect } from 'chai';
 import { Fields, fieldOf, hashType } from '../../../../src/server/redis/data/hash-record.ts';
 import { testCount } from '../../../support/counts.ts';
-import fc from '../../../support/fast-check.ts';
+import { fc } from '../../../support/fast-check.ts';
 
 /** Pieces that can mislead a search in JSON. */
 const piece = fc.constantFrom('a', 'b', ':', ',', '"', '\\', '":"', 'null', '}', 'base64:', '\xc3\xbc', '\xff', '\n');

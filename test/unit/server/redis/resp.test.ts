@@ -2,7 +2,7 @@ import { expect } from 'chai';
 import { ProtocolError, RequestReader } from '../../../../src/server/redis/request-reader.ts';
 import { ErrorReply, encodeReply, Status } from '../../../../src/server/redis/resp.ts';
 import { testCount } from '../../../support/counts.ts';
-import fc from '../../../support/fast-check.ts';
+import { fc } from '../../../support/fast-check.ts';
 import { commandOf } from '../../../support/redis/redis-rig.ts';
 
 const limits = { argumentsMax: 5, argumentBytesMax: 1_000, requestBytesMax: 2_000 };

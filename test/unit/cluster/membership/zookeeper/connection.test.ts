@@ -3,7 +3,7 @@ import { expect } from 'chai';
 import { Connection, ZookeeperError } from '../../../../../src/cluster/membership/zookeeper/connection.ts';
 import { testCount } from '../../../../support/counts.ts';
 import { FakeClock } from '../../../../support/fake-clock.ts';
-import fc from '../../../../support/fast-check.ts';
+import { fc } from '../../../../support/fast-check.ts';
 import { until } from '../../../../support/until.ts';
 import {
   type Asked,
