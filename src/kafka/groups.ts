@@ -26,7 +26,7 @@ export interface Group {
   readonly state: string | undefined;
   /** The name of the assignor. */
   readonly protocol: string | undefined;
-  /** undefined: the group may have members, but this client cannot list those of its type. */
+  /** The list is undefined if this client cannot list the members of such a group. The group may then have members. */
   readonly members: readonly GroupMember[] | undefined;
 }
 
@@ -58,7 +58,7 @@ export async function allGroups(brokers: Brokers): Promise<Group[]> {
   return (await Promise.all(found)).flat();
 }
 
-/** undefined: the group does not exist. */
+/** Returns undefined if the group does not exist. */
 export function findGroup(brokers: Brokers, name: string): Promise<Group | undefined> {
   return coordinatorOf(brokers, name).ask(async (connection) => {
     const described = (await describe(connection, [name])).get(name);
@@ -83,7 +83,7 @@ export function commitPositions(brokers: Brokers, groupId: string, positions: re
   });
 }
 
-/** Why Kafka has refused a commit from outside the group with this error. undefined: the group is not the reason. */
+/** Explains why Kafka has refused a commit from outside the group. Returns undefined if the group is not the reason. */
 export function refusalOf(errorName: string): string | undefined {
   if (errorName === 'GROUP_ID_NOT_FOUND') return 'the group is not a consumer group';
   return refusalsOfOutsiders.includes(errorName) ? 'the group has members' : undefined;

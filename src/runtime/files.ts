@@ -1,4 +1,4 @@
-// What the file systems of Linux, macOS and Windows do differently.
+// This file hides the differences between the file systems of Linux, macOS and Windows.
 import { constants, renameSync } from 'node:fs';
 import * as files from 'node:fs/promises';
 import { setTimeout as sleep } from 'node:timers/promises';

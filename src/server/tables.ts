@@ -29,7 +29,7 @@ export interface TableChanges {
   /** Whether the table was opened after the start, and has not been ready yet. */
   isLate(table: Table): boolean;
   swapOf(name: string): SwapStatus | undefined;
-  /** Why the table takes no writes although its settings allow them; undefined: it takes them. */
+  /** The reason why the table takes no writes although its settings allow them. It is undefined while the table takes them. */
   whyNoWrites(name: string): string | undefined;
   /** The topic that this node is going to switch the table to. */
   nextOf(name: string): string | undefined;

@@ -140,7 +140,7 @@ export interface OwnerCall {
   readonly topic: string;
   readonly partition: number;
   readonly calls: readonly NamedCall[];
-  /** null: the sender asks for a ticket. Absent: it runs a release before 0.3.0, and its calls run without one. */
+  /** The sender passes null to ask for a ticket. A sender of a release before 0.3.0 omits the member, and its calls run without a ticket. */
   readonly ticket?: ShownTicket | null | undefined;
   /** How long the sender waits. */
   readonly timeoutMs: number;

@@ -9,7 +9,7 @@ import { untilReady, withAdmin } from './client.ts';
 import { boundsIfAny, type PartitionBounds, partitionBounds, topicMetadata } from './topics.ts';
 
 export interface GroupSummary extends Pick<Group, 'group' | 'type' | 'state'> {
-  /** undefined: this client cannot list the members of such a group. */
+  /** The number is undefined if this client cannot list the members of such a group. */
   readonly members: number | undefined;
 }
 

@@ -74,7 +74,7 @@ export class Stalls {
     [this.#isWatching, this.#hasReported] = [false, false];
   }
 
-  /** undefined: there is no gap at the offset. */
+  /** Returns undefined if there is no gap at the offset. */
   async #endOfGap(cursor: PartitionCursor, { offset, sinceMs }: Stall): Promise<number | undefined> {
     const { brokers, topic, isolation, clock, logger } = this.#options;
     const { partition } = cursor;

@@ -48,7 +48,7 @@ export interface QueuedWrite {
 export interface Composer<Write extends QueuedWrite = QueuedWrite> {
   /** Waits for what the next batch needs. A `log_unavailable` is retried; with any other error, the waiting writes fail. */
   prepare?(waiting: readonly Write[]): Promise<void> | undefined;
-  /** Why the write must not go into the batch that has just begun; undefined: it may. */
+  /** Returns the reason why the write must not go into the batch that has just begun, or undefined if it may. */
   refusalOf?(write: Write): BitacoraError | undefined;
   /** `room` limits the records of the batch. */
   begin(room: BatchRoom): Batch<Write>;

@@ -60,7 +60,7 @@ export class TableKeeper implements Service {
   #isRetired = false;
   #isStopped = false;
   #hasLearned = false;
-  /** Why the node cannot learn of swaps, and so takes no writes; undefined: it can. */
+  /** The reason why the node cannot learn of swaps, and so takes no writes. It is undefined while the node can. */
   #whyUninformed: string | undefined;
   /** Whether the tables of the start are still being read side by side. */
   #isStarting = true;

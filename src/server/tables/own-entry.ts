@@ -40,7 +40,7 @@ export class OwnEntry {
     [this.#name, this.#options, this.#topics] = [name, options, topics];
   }
 
-  /** The record that this node heeds; undefined: its cluster has none. */
+  /** The record that this node heeds, or undefined if its cluster has none. */
   get choice(): TopicChoice | undefined {
     return this.#look().choice;
   }

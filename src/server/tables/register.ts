@@ -14,7 +14,7 @@ export interface RegisterOptions {
   readonly clusterName: Promise<string | undefined>;
   /** Nodes with another CLUSTER_SECRET are another cluster. */
   readonly secret: string | undefined;
-  /** undefined: the registry ensures that no other node with this register has the same id. */
+  /** This node, or undefined if the registry ensures that no other node with this register has the same id. */
   readonly self: Pick<Self, 'id' | 'instance'> | undefined;
   readonly timeoutMs: number;
   readonly clock: Clock;
@@ -48,7 +48,7 @@ export class Register {
     });
   }
 
-  /** false: there is no register, Kafka does not let this node use it, or another cluster has it. Nodes can then only ask each other. */
+  /** This is false if there is no register, Kafka does not let this node use it, or another cluster has it. Nodes can then only ask each other. */
   get isKept(): boolean {
     return this.#side !== undefined && this.#side.refusal === undefined && !this.#isIdTaken;
   }

@@ -34,7 +34,7 @@ export interface SlotHost {
 export class Slot {
   readonly name: string;
   serving: Reading;
-  /** Why writes are refused, as text for users; undefined: there is no swap. */
+  /** The reason why writes are refused, as text for users. It is undefined if there is no swap. */
   whyNoWrites: string | undefined;
   /** The response to a write while `whyNoWrites` is set. */
   refusal: BitacoraError | undefined;

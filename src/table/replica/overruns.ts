@@ -19,7 +19,7 @@ const entryBytes = 200;
 
 /** The overruns that no node has restored yet. Every node that applies the records finds the same ones. See docs/adr/0040-expiry.md. */
 export class Overruns {
-  /** undefined: this process does not write. */
+  /** This is undefined if the process does not write. */
   restorer: (Pick<ExpiredValues, 'ended'> & { restore(open: readonly Overrun[]): void }) | undefined;
   readonly #store: Pick<Store, 'copies'>;
   readonly #logger: Logger;
@@ -72,7 +72,7 @@ export class Overruns {
     this.#bytes = 0;
   }
 
-  /** Returns the text for a snapshot, whose entries have only the tombstones. undefined: there are no overruns. */
+  /** Returns the text for a snapshot, whose entries have only the tombstones. Returns undefined if there are no overruns. */
   toText(): string | undefined {
     const records = this.#open().map(
       ({ key, partition, offset, by }): Saved => [key.toString('base64'), partition, offset, by],

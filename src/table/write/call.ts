@@ -18,7 +18,7 @@ export class Call {
   readonly bytes: number;
   /** By the monotonic clock. A ticket may shorten it. */
   deadlineMs: number;
-  /** The ticket of a forwarded call, as in `OwnerCall`. undefined: the call needs none. */
+  /** The ticket of a forwarded call, as in `OwnerCall`, or undefined if the call needs none. */
   ticket: ShownTicket | null | undefined;
   /** See `KeyWrite`. */
   readonly beatsMs: number | undefined;

@@ -76,7 +76,7 @@ export class Tickets {
     this.#held.set(partition, { node, ticket, gotAtMs: this.#options.clock.monotonicMs() });
   }
 
-  /** The owner read its clock before this node got the ticket, so its deadline is never later than `deadlineMs`. null: there is no ticket. */
+  /** The owner read its clock before this node got the ticket, so its deadline is never later than `deadlineMs`. Returns null if there is no ticket. */
   show(partition: number, node: string, deadlineMs: number): ShownTicket | null {
     const held = this.#held.get(partition);
     if (held?.node !== node) return null;
