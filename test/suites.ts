@@ -90,8 +90,8 @@ export const groups: Readonly<Record<string, Readonly<Record<string, Suite>>>> =
   },
   full: {
     check: { command: 'npm run --silent check', isAlone: true, shareSeconds: 80 },
-    node: short(290, without(onEmbedded, brokers, pages, programs), embedded),
     model: short(220, model, embedded),
+    node: short(290, without(onEmbedded, brokers, pages, programs), embedded),
     pages: short(220, pages, embedded),
     kafka: short(180, onKafka),
     programs: short(170, among(onEmbedded, programs), embedded),

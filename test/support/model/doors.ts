@@ -4,6 +4,7 @@ import { Redis } from 'ioredis';
 import { type Client, connect } from '../../../src/client/client.ts';
 import { type Answer, ask, encodeBytes } from '../http-client.ts';
 import { until } from '../until.ts';
+import { noteProgress } from './stalls.ts';
 
 export interface Ports {
   readonly http: number;
@@ -58,6 +59,7 @@ export class Doors {
     return until(
       async () => {
         last = await ask({ port: this.ports.http }, method, target, parts);
+        noteProgress();
         return last.status !== 503 && last;
       },
       { what: () => `${method} ${target} to get more than ${last.text}` },

@@ -3,6 +3,7 @@ import type { Random } from '../protocol/mutations.ts';
 import { seedOf } from '../seeds.ts';
 import { withEachValue } from './covering.ts';
 import { Stage } from './stage.ts';
+import { unlessStalled } from './stalls.ts';
 
 export interface SeededTests<S> {
   readonly scenarios: readonly S[];
@@ -10,9 +11,8 @@ export interface SeededTests<S> {
   run(stage: Stage, scenario: S, seed: number): Promise<readonly string[]>;
 }
 
-/** A run mostly waits for the timers of nodes, so several run at once. MODEL_AT_ONCE=1 runs them one by one. */
-const runsAtOnce = Number(process.env.MODEL_AT_ONCE ?? 3);
-const runTimeoutMs = 240_000;
+/** A run mostly waits for the timers of nodes, so several share the thread. In the short form other suites use that time. */
+const runsAtOnce = Number(process.env.MODEL_AT_ONCE ?? (isShortForm ? 1 : 3));
 
 function titleOf(scenario: object): string {
   return Object.entries(scenario)
@@ -38,9 +38,8 @@ export function forEachSeed<S extends object>({ scenarios, run }: SeededTests<S>
   });
 
   after(async function () {
-    this.timeout(runTimeoutMs);
-    await Promise.allSettled(started.values());
-    await stage?.stop();
+    this.timeout(0);
+    await unlessStalled(Promise.allSettled(started.values())).finally(() => stage?.stop());
   });
 
   for (const [i, seed] of seeds.entries()) {
@@ -49,11 +48,11 @@ export function forEachSeed<S extends object>({ scenarios, run }: SeededTests<S>
         const asFault = (error: Error): string[] => [`the run failed: ${error.stack}`];
         started.set(next, run(stage, scenarioOf(next), next).catch(asFault));
       }
-      const faults = await started.get(seed)!;
+      const faults = await unlessStalled(started.get(seed)!);
       if (faults.length === 0) return;
       const message = [`To repeat: MODEL_SEED=${seed} MODEL_RUNS=1`, ...faults].join('\n\n');
       throw Object.assign(new Error(message), { stack: '' });
-    }).timeout(runTimeoutMs);
+    }).timeout(0);
   }
 }
 

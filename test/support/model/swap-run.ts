@@ -11,6 +11,7 @@ import { Random } from '../protocol/mutations.ts';
 import { until } from '../until.ts';
 import { shuffled } from './seeds.ts';
 import type { Stage } from './stage.ts';
+import { noteProgress } from './stalls.ts';
 import { SwapHistory } from './swap-history.ts';
 
 export interface SwapScenario {
@@ -123,6 +124,7 @@ class SwapRun {
   async #underFault(step: () => Promise<void>, to: string, back: string | undefined): Promise<void> {
     const choice = this.#seed + 4 * this.#steps;
     this.#steps += 1;
+    noteProgress();
     const [number, kind] = [choice % 3, kinds[Math.floor(choice / 3) % 3]!];
     const node = this.#nodes[number]!;
     this.#note(`${kind} node ${number}`);
