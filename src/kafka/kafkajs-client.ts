@@ -64,7 +64,7 @@ pool.withBroker = async function (this: BrokerPool, use: BrokerUse): Promise<unk
     try {
       if (broker !== undefined) return await use({ nodeId, broker });
     } catch {
-      // As in kafkajs, the next broker is asked, and null means that none has answered.
+      // This broker has failed, so the loop asks the next one. If no broker answers, the function returns null, as kafkajs does.
     }
   }
   if (refusal !== undefined) throw refusal;

@@ -36,7 +36,10 @@ export interface Run {
 
 const runnable = new Map([...dataCommands, ...evalCommands.map((command) => [command.name, command] as const)]);
 
-/** Runs any commands as one transaction. The operation returns their replies as they are sent; null: a watched key has changed. */
+/**
+ * Runs any commands as one transaction. The operation returns their replies, encoded for the client. If a watched key has changed, it runs
+ * no command and returns null.
+ */
 export function runOperationOf(limits?: Limits): Operation<Run, readonly Buffer[] | null> {
   return {
     name: 'redis.run',
