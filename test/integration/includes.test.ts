@@ -10,7 +10,7 @@ import { wrapped } from '../support/connect-records.ts';
 import { InProcessNode } from '../support/in-process-node.ts';
 import { type Kafka, sharedKafka } from '../support/kafka/kafka.ts';
 import { createTopic, freshTopicName, produceRaw } from '../support/kafka/topics.ts';
-import type { RunningNode } from '../support/running-node.ts';
+import { withExpiringKeyWaits } from '../support/key-waits.ts';
 import { registered, type ScriptedRegistry, scriptedRegistry } from '../support/scripted-registry.ts';
 import { until } from '../support/until.ts';
 
@@ -27,8 +27,8 @@ const avroKey = (schemaId: number, id: number) => Buffer.from([0, 0, 0, 0, schem
 describe('include', function () {
   this.timeout(120_000);
   let kafka: Kafka;
-  let nodes: ConfiguredNodes;
-  let node: RunningNode;
+  let nodes: ConfiguredNodes<InProcessNode>;
+  let node: InProcessNode;
   let access: AccessFile | undefined;
   let registry: ScriptedRegistry | undefined;
 
@@ -282,17 +282,18 @@ describe('include', function () {
   it('waits for the schema of a new spelling in a list, or if it is linearizable', async () => {
     registry = await scriptedRegistry({ 'schemas/ids/1': registered(idRecord) });
     const customers = await table([[avroKey(1, 7), { v: 'old', id: 7 }]], { keyFormat: 'registry', indexes: ['id'] });
-    // Two of the reads wait until their time is over.
-    const environment = { SCHEMA_REGISTRY_URL: registry.url, READ_TIMEOUT_MS: '3000' };
+    const environment = { SCHEMA_REGISTRY_URL: registry.url };
     await start({ orders: await table({ o1: { customer_id: 7 } }), customers }, environment);
     const list = () => get('o1', { all: { table: 'customers', on: { id: 'customer_id' } } });
     expect((await list()).included.all).to.have.length(1);
     registry.isDown = true;
     await produce(customers.topic, [[avroKey(2, 7), { v: 'new', id: 7 }]]);
     const read = () => json(`/rpc?key=o1&consistency=linearizable&include=${textOf({ customer })}`);
-    const { code, included } = await read();
-    expect(code ?? included).to.equal('schema_unavailable');
-    expect((await list()).code, 'a list with both spellings').to.equal('schema_unavailable');
+    await withExpiringKeyWaits(node.clock, Number(nodes.readTimeoutMs), async () => {
+      const { code, included } = await read();
+      expect(code ?? included).to.equal('schema_unavailable');
+      expect((await list()).code, 'a list with both spellings').to.equal('schema_unavailable');
+    });
     registry.answers['schemas/ids/2'] = registered({ ...idRecord, doc: 'Another version' });
     registry.isDown = false;
     await until(async () => (await read()).included?.customer.v === 'new', { what: 'the new row' });

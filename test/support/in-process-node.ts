@@ -11,6 +11,7 @@ import { environmentOf, RunningNode } from './running-node.ts';
  * it, and it needs `BROKER_LIST`.
  */
 export class InProcessNode extends RunningNode {
+  readonly clock = countingClock();
   readonly #node: Node;
   #output = '';
   #hasFailed = false;
@@ -23,7 +24,7 @@ export class InProcessNode extends RunningNode {
     const logger = jsonLogger(config.logLevel, (line) => {
       this.#output += line;
     });
-    this.#node = createNode(config, logger, (error) => this.#fail(error), { clock: countingClock() });
+    this.#node = createNode(config, logger, (error) => this.#fail(error), { clock: this.clock });
     this.#node.run().catch((error: Error) => this.#fail(error));
   }
 
