@@ -1,18 +1,22 @@
 import { randomUUID } from 'node:crypto';
 import { expect } from 'chai';
+import { Connection } from '../../../src/cluster/membership/zookeeper/connection.ts';
 import { ZookeeperMembership } from '../../../src/cluster/membership/zookeeper/zookeeper-membership.ts';
-import { systemClock } from '../../../src/runtime/clock.ts';
+import { type Clock, systemClock } from '../../../src/runtime/clock.ts';
 import type { FatalError } from '../../../src/runtime/errors.ts';
 import { freePort } from '../../support/kafka/ports.ts';
 import { membershipContract, WatchedMember } from '../../support/membership-contract.ts';
 import { keepingLogger } from '../../support/replica-rig.ts';
 import { until } from '../../support/until.ts';
 import { CuttableProxy } from '../../support/zookeeper/cuttable-proxy.ts';
+import { HurriedClock } from '../../support/zookeeper/hurried-clock.ts';
 import { RawClient } from '../../support/zookeeper/raw-client.ts';
 import { type OwnZookeeper, ownZookeeper } from '../../support/zookeeper/zookeeper.ts';
 
-/** For tests that wait until a session ends. On a busy machine, so short a session may end by itself. */
-const brief = { sessionTimeoutMs: 2_000 };
+/** Sessions are so long that a busy machine ends none. */
+const sessionTimeoutMs = 15_000;
+/** A node with this clock soon stops waiting for another session to end. No other wait is longer than a session. */
+const impatient = () => ({ clock: new HurriedClock(sessionTimeoutMs) });
 const [a, b] = ['a.test:8082', 'b.test:8082'];
 
 describe('ZooKeeper membership', () => {
@@ -28,6 +32,20 @@ describe('ZooKeeper membership', () => {
     await zookeeper?.stop();
   });
 
+  /** Lets the session behind a cut proxy expire soon: resumes it with a short timeout, and vanishes. */
+  async function shortenSession(proxy: CuttableProxy, timeoutMs = 400): Promise<void> {
+    const opening = Connection.open({
+      server: zookeeper.hosts[0]!,
+      session: { ...proxy.session, timeoutMs },
+      sessionTimeoutMs: timeoutMs,
+      openTimeoutMs: sessionTimeoutMs,
+      clock: systemClock,
+      signal: new AbortController().signal,
+    });
+    // On a busy machine, the session may expire before the server has replied.
+    await (await opening.catch(() => undefined))?.destroy();
+  }
+
   membershipContract('ZooKeeper', {
     abilities: { notices: true, refusesSecond: true, forgets: true },
     makeCluster: async () => {
@@ -38,7 +56,7 @@ describe('ZooKeeper membership', () => {
       return {
         makeAdapter: (onFatal, isDoomed) => {
           const proxy = proxies[used.size]!;
-          const membership = make({ hosts: [proxy.address], chroot, onFatal, ...(isDoomed && brief) });
+          const membership = make({ hosts: [proxy.address], chroot, onFatal, ...(isDoomed && impatient()) });
           used.set(membership, proxy);
           return membership;
         },
@@ -48,7 +66,11 @@ describe('ZooKeeper membership', () => {
             await raw.create(path.slice(0, end)).catch(() => undefined);
           await raw.create(path);
         },
-        kill: async (membership) => used.get(membership)!.cut(),
+        kill: async (membership) => {
+          const proxy = used.get(membership)!;
+          proxy.cut();
+          await shortenSession(proxy, 2_000);
+        },
         forgotten: async (membership, id) => {
           const killed = used.get(membership)!.session.id.toString('hex');
           await until(async () => (await raw.owner(`${chroot}/bitacora/servers/${id}`)) !== killed);
@@ -66,6 +88,7 @@ describe('ZooKeeper membership', () => {
     let chroot: string;
     let lines: string[];
     let proxy: CuttableProxy;
+    let otherProxy: CuttableProxy;
     const watched: WatchedMember[] = [];
 
     beforeEach(async () => {
@@ -73,11 +96,12 @@ describe('ZooKeeper membership', () => {
       lines = [];
       raw = await RawClient.open(zookeeper.hosts);
       proxy = await CuttableProxy.to(zookeeper.hosts[0]!);
+      otherProxy = await CuttableProxy.to(zookeeper.hosts[0]!);
     });
 
     afterEach(async () => {
       await Promise.all(watched.splice(0).map(({ membership }) => membership.leave()));
-      await proxy.stop();
+      await Promise.all([proxy.stop(), otherProxy.stop()]);
       await raw.close();
     });
 
@@ -116,7 +140,7 @@ describe('ZooKeeper membership', () => {
         await raw.create(path).catch(() => undefined);
       for (const id of [a, 'evil.test:1']) await raw.create(serverOf(id), id);
       const [held, first, second] = [
-        await join(a, { secret, ...brief }),
+        await join(a, { secret, ...impatient() }),
         await join(b, { secret }),
         await join('c.test:8082', { secret }),
       ];
@@ -187,18 +211,28 @@ describe('ZooKeeper membership', () => {
     });
 
     it('registers again after the server was frozen for longer than the session', async () => {
-      const [first, second] = [await join(a, brief), await join(b, brief)];
+      const clock = new HurriedClock();
+      const proxies = [proxy, otherProxy];
+      const first = await join(a, { hosts: [proxy.address], clock });
+      const second = await join(b, { hosts: [otherProxy.address], clock });
       await first.sees(b);
       await second.sees(a);
       zookeeper.pause();
       try {
+        clock.hurriesAboveMs = sessionTimeoutMs / 2;
         await until(() => lines.filter((line) => line.includes('the server is silent')).length >= 4);
         // Each of them has noticed, however often either has tried.
         await until(() => lines.filter((line) => line.includes('is not available')).length === 2);
         expect(first.members).to.deep.equal([b]);
       } finally {
+        clock.hurriesAboveMs = Number.POSITIVE_INFINITY;
+        for (const each of proxies) each.cut();
         zookeeper.resume();
       }
+      // The server's clock cannot be hurried, so the sessions are shortened before the nodes reach the server again.
+      await Promise.all(proxies.map((each) => shortenSession(each)));
+      await until(async () => (await raw.children(`${chroot}/bitacora/servers`)).length === 0);
+      for (const each of proxies) each.mend();
       await until(() => lines.filter((line) => line.includes('is available again')).length === 2);
       await until(async () => (await raw.children(`${chroot}/bitacora/servers`)).length === 2);
       await first.sees(b);
@@ -237,11 +271,13 @@ describe('ZooKeeper membership', () => {
     });
 
     it('waits for a former process of the same id to vanish', async () => {
-      const first = await join(a, { hosts: [proxy.address], ...brief });
+      const first = await join(a, { hosts: [proxy.address] });
       await until(async () => (await raw.owner(serverOf(a))) !== undefined);
       const former = await raw.owner(serverOf(a));
       proxy.cut();
       const second = await join(a);
+      await until(() => complaints().some((line) => line.includes('waiting for it to end')));
+      await shortenSession(proxy);
       await until(async () => ![undefined, former].includes(await raw.owner(serverOf(a))));
       expect(complaints().filter((line) => line.includes('waiting for it to end'))).to.have.length(1);
       await first.membership.leave();
@@ -253,7 +289,7 @@ describe('ZooKeeper membership', () => {
       for (const path of [...pathsDownTo(chroot), ...pathsDownTo('/bitacora/servers').map((path) => chroot + path)])
         await raw.create(path).catch(() => undefined);
       await raw.create(serverOf(a), 'planted');
-      const member = await join(a, brief);
+      const member = await join(a, impatient());
       await join(b);
       await member.sees(b);
       await until(() => member.fatal.length > 0);
@@ -288,10 +324,11 @@ describe('ZooKeeper membership', () => {
       await until(() => proxy.connections === 0);
       expect(await raw.owner(serverOf(a))).to.equal(undefined);
 
-      const cutOff = await join(b, { hosts: [proxy.address], ...brief });
+      const cutOff = await join(b, { hosts: [proxy.address] });
       await until(async () => (await raw.owner(serverOf(b))) !== undefined);
       proxy.cut();
       await cutOff.membership.leave();
+      await shortenSession(proxy);
       proxy.mend();
       await until(async () => (await raw.owner(serverOf(b))) === undefined);
       expect(proxy.connections).to.equal(0);
@@ -305,12 +342,12 @@ function make(options: {
   onFatal: (error: FatalError) => void;
   lines?: string[];
   secret?: string;
-  sessionTimeoutMs?: number;
+  clock?: Clock;
 }): ZookeeperMembership {
-  const { hosts, chroot, onFatal, secret, lines = [], sessionTimeoutMs = 15_000 } = options;
+  const { hosts, chroot, onFatal, secret, lines = [], clock = systemClock } = options;
   const logger = keepingLogger(lines);
   const connect = { hosts, chroot };
-  return new ZookeeperMembership({ connect, sessionTimeoutMs, secret, clock: systemClock, logger, onFatal });
+  return new ZookeeperMembership({ connect, sessionTimeoutMs, secret, clock, logger, onFatal });
 }
 
 /** `/a`, `/a/b`, ... */

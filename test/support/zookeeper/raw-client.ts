@@ -15,7 +15,7 @@ export class RawClient {
     session?: { readonly id: Buffer; readonly password: Buffer },
   ): Promise<RawClient> {
     const options: Partial<Option> & { sessionId?: Buffer; sessionPassword?: Buffer } = {
-      sessionTimeout: 4_000,
+      sessionTimeout: 30_000,
       ...(session && { sessionId: session.id, sessionPassword: session.password }),
     };
     const client = createClient(hosts.join(), options);
