@@ -21,7 +21,9 @@ describe(`Redis clients of three nodes, FAULT_SEED=${faultSeed}`, function () {
     const ports: number[] = [];
     for (let i = 0; i < 3; i += 1) {
       ports.push(await freePort());
-      nodes.push(await NodeProcess.start({ ...table, REDIS_PORT: String(ports[i]) }));
+      nodes.push(
+        await NodeProcess.start({ ...table, REDIS_PORT: String(ports[i]), REDIS_TRANSACTION_MAX_MS: '60000' }),
+      );
       await nodes[i]!.ready();
     }
     transfers = new Transfers(ports, faultSeed);

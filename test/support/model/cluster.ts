@@ -27,7 +27,12 @@ export interface ClusterOptions {
 const backdatedMs = 11_000;
 
 /** A loaded machine must not make a request fail. */
-const patience = { PEER_TIMEOUT_MS: '10000', READ_TIMEOUT_MS: '20000', WRITE_TIMEOUT_MS: '20000' };
+const patience = {
+  PEER_TIMEOUT_MS: '10000',
+  READ_TIMEOUT_MS: '20000',
+  WRITE_TIMEOUT_MS: '20000',
+  REDIS_TRANSACTION_MAX_MS: '60000',
+};
 
 /** Gives `make` a clock that is behind until it returns, so that what it makes has been running for a while. */
 function backdated<T>(make: (clock: Clock) => T): T {

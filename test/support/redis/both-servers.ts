@@ -19,7 +19,7 @@ export function bothServers() {
     const { brokerList } = await sharedKafka(this);
     Object.assign(ports, { Redis: redis.port, node: await freePort() });
     const table = { BROKER_LIST: brokerList, KAFKA_TOPIC: freshTopicName('redis-libraries') };
-    node = await NodeProcess.start({ ...table, REDIS_PORT: String(ports.node) });
+    node = await NodeProcess.start({ ...table, REDIS_PORT: String(ports.node), REDIS_TRANSACTION_MAX_MS: '60000' });
     await node.ready();
   });
 

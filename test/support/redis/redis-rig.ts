@@ -8,6 +8,9 @@ import type { Table } from '../../../src/table/table.ts';
 import { keepingLogger, ReplicaRig, testStore } from '../replica-rig.ts';
 import { until } from '../until.ts';
 
+/** A busy machine must not end a script or a transaction. */
+const patientMs = 60_000;
+
 export interface RedisRigOptions {
   readonly partitions?: number;
   readonly valueBytesMax?: number;
@@ -15,6 +18,8 @@ export interface RedisRigOptions {
   readonly readOnly?: boolean;
   readonly splitsTransactions?: boolean;
   readonly allowsFlush?: boolean;
+  /** Limits scripts and transactions at `server`, but not at `other`. The default is too long for a test to reach. */
+  readonly transactionMsMax?: number;
   /** Serve this table, and not the rig's own. */
   readonly served?: Table;
 }
@@ -36,6 +41,7 @@ export class RedisRig {
     accessFile: path,
     readOnly,
     served,
+    transactionMsMax = patientMs,
     ...given
   }: RedisRigOptions) {
     this.replica = new ReplicaRig({ partitions, store: testStore({ ordered: true }) });
@@ -57,8 +63,8 @@ export class RedisRig {
       clock,
       logger,
     };
-    this.server = new RedisServer({ ...options, metrics: this.metrics });
-    this.other = new RedisServer({ ...options, metrics: new Metrics({ process: false }) });
+    this.server = new RedisServer({ ...options, transactionMsMax, metrics: this.metrics });
+    this.other = new RedisServer({ ...options, transactionMsMax: patientMs, metrics: new Metrics({ process: false }) });
   }
 
   static async start(options: RedisRigOptions = {}): Promise<RedisRig> {

@@ -5,7 +5,7 @@ import { Fields, hashType } from '../../../../src/server/redis/data/hash-record.
 import { runOperationOf } from '../../../../src/server/redis/operations.ts';
 import type { Transaction } from '../../../../src/table/table.ts';
 import { settled } from '../../../support/fake-clock.ts';
-import { commandOf, RedisRig } from '../../../support/redis/redis-rig.ts';
+import { commandOf, RedisRig, type RedisRigOptions } from '../../../support/redis/redis-rig.ts';
 
 type Words = readonly (string | number)[];
 
@@ -29,8 +29,8 @@ describe('long work on the Redis port', () => {
     await afterRest();
   });
 
-  async function start(): Promise<RedisRig> {
-    const rig = await RedisRig.start();
+  async function start(options?: RedisRigOptions): Promise<RedisRig> {
+    const rig = await RedisRig.start(options);
     undo.push(() => rig.stop());
     return rig;
   }
@@ -125,7 +125,7 @@ describe('long work on the Redis port', () => {
   });
 
   it('stops a script within string.format', async () => {
-    const client = await (await start()).client();
+    const client = await (await start({ transactionMsMax: 1_000 })).client();
     await client.ask('EVAL', 'return 1', 0);
     let nowMs = performance.now();
     replace(performance, 'now', { value: () => (nowMs += 5) });

@@ -1,4 +1,5 @@
 import { expect } from 'chai';
+import { defaultTransactionMsMax } from '../../../../src/server/redis/data/keyspace.ts';
 import { AccessFile, tokenOf } from '../../../support/access-file.ts';
 import { type RedisClient, RedisRig, type RedisRigOptions } from '../../../support/redis/redis-rig.ts';
 
@@ -164,10 +165,14 @@ describe('Redis transactions, scripts and hashes', () => {
   };
   for (const [script, reason] of Object.entries(beyond)) {
     it(`stop a script and write nothing: ${script.slice(0, 50)}`, async () => {
-      await start();
+      // Only a script that may run out of time gets the real limit.
+      await start(reason.test('ran for more than') ? { transactionMsMax: defaultTransactionMsMax } : {});
       const reply = await ask('EVAL', `redis.call('set', KEYS[1], 1) ${script}`, 1, 'k');
       expect(reply).to.match(reason).and.include('Nothing was written');
-      expect(await ask('EVAL', 'return redis.call("exists", KEYS[1])', 1, 'k')).to.equal(':0');
+      expect(await ask('EXISTS', 'k')).to.equal(':0');
+      // Both servers use the same interpreter, which must still work.
+      const patient = await rig.client(rig.other);
+      expect(await patient.ask('EVAL', 'return redis.call("exists", KEYS[1])', 1, 'k')).to.equal(':0');
     });
   }
 
