@@ -27,7 +27,7 @@ export const loadCommand = command({
   flags: {
     ...rowFlags,
     sync: {
-      help: 'Also delete the keys that the file lacks. On a terminal, it asks before it deletes more than a tenth, and stops if nobody answers in 30 s, unless the variable CI is set.',
+      help: 'Also delete the keys that the file lacks. On a terminal, it asks before it deletes more than a tenth. If the variable CI is set, it goes on after 30 s without an answer.',
     },
     maxDeletes: {
       type: integer(0, 1_000_000_000),

@@ -1,6 +1,5 @@
 import { openSync } from 'node:fs';
 import { createInterface } from 'node:readline';
-import type { Readable } from 'node:stream';
 import { ReadStream } from 'node:tty';
 import { type Clock, systemClock, withDeadline } from '../../runtime/clock.ts';
 import { FatalError } from '../../runtime/errors.ts';
@@ -10,7 +9,7 @@ export const answerWithinMs = 30_000;
 
 /**
  * Asks the user at a terminal whether `loss` is meant, and throws unless it is. Without a terminal, it returns at once. Scripts run on
- * terminals too, so the wait is limited. A person who has stepped away is as silent as a script, and deletions cannot be taken back.
+ * terminals too, but a person who has stepped away is as silent as a script, and deletions cannot be taken back.
  * So silence means yes only where the variable CI says that nobody is expected.
  */
 export async function confirmDeletions(
@@ -25,12 +24,18 @@ export async function confirmDeletions(
   // A question that goes to a log would wait for ever.
   if (keyboard === undefined || !(output.isTerminal || process.stderr.isTTY)) return;
   const isUnattended = !/^(|0|false)$/i.test(environment.CI ?? '');
-  const otherwise = isUnattended ? 'goes on, because CI is set' : 'stops and changes nothing';
-  const question = `${loss}. Without an answer in ${answerWithinMs / 1_000} s, it ${otherwise}. Go on? [y/N]`;
+  const otherwise = isUnattended
+    ? ` Without an answer in ${answerWithinMs / 1_000} s, it goes on, because CI is set.`
+    : '';
+  const question = `${loss}.${otherwise} Go on? [y/N]`;
   if (output.isTerminal) await output.line(question);
   else note(question);
-  const answer = await firstLine(keyboard, clock).finally(() => own?.destroy());
-  if (answer === undefined ? isUnattended : /^y(es)?$/i.test(answer.trim())) return;
+  const lines = createInterface({ input: keyboard, terminal: false });
+  const line = new Promise<string>((resolve) => lines.once('line', resolve).once('close', () => resolve('')));
+  const answer = await (isUnattended ? withDeadline(line, answerWithinMs, clock) : line);
+  lines.close();
+  own?.destroy();
+  if (answer === undefined || /^y(es)?$/i.test(answer.trim())) return;
   throw new FatalError('nothing was changed. To delete without this question, set --max-deletes');
 }
 
@@ -41,11 +46,4 @@ function openTerminal(): ReadStream | undefined {
   } catch {
     return undefined;
   }
-}
-
-/** Returns undefined if the input ends, or if no line comes in time. */
-function firstLine(input: Readable, clock: Clock): Promise<string | undefined> {
-  const lines = createInterface({ input, terminal: false });
-  const line = new Promise<string | undefined>((resolve) => lines.once('line', resolve).once('close', resolve));
-  return withDeadline(line, answerWithinMs, clock).finally(() => lines.close());
 }

@@ -15,36 +15,33 @@ describe('the question of load --sync', () => {
       () => 'goes on',
       ({ message }: Error) => (message.includes('set --max-deletes') ? 'stops' : message),
     );
-    await until(() => clock.pending > 0);
+    await until(() => stdin.listenerCount('data') > 0);
     return { stdin, screen, clock, outcome };
   }
 
-  for (const [environment, expected] of [
-    [{}, 'stops'],
-    [{ CI: 'false' }, 'stops'],
-    [{ CI: 'true' }, 'goes on'],
-  ] as const) {
-    it(`${expected} without an answer, as it has said, with ${JSON.stringify(environment)}`, async () => {
-      const silent = await ask(environment);
-      await silent.clock.pass(answerWithinMs);
-      expect(await silent.outcome).to.equal(expected);
-      expect(String(silent.screen.read())).to.include(`Without an answer in 30 s, it ${expected}`);
+  it('goes on without an answer if CI is set, as it has said', async () => {
+    const { screen, clock, outcome } = await ask({ CI: 'true' });
+    await clock.pass(answerWithinMs);
+    expect(await outcome).to.equal('goes on');
+    expect(String(screen.read())).to.include('Without an answer in 30 s, it goes on');
+  });
 
-      const ended = await ask(environment);
-      ended.stdin.end();
-      expect(await ended.outcome).to.equal(expected);
+  for (const [environment, waitMs] of [
+    [{}, 100 * answerWithinMs],
+    [{ CI: 'false' }, 100 * answerWithinMs],
+    [{ CI: 'true' }, answerWithinMs - 1],
+  ] as const) {
+    it(`takes an answer after ${waitMs} ms, and the end of the input for a no, with ${JSON.stringify(environment)}`, async () => {
+      for (const [typed, expected] of [
+        ['y\n', 'goes on'],
+        ['n\n', 'stops'],
+        ['', 'stops'],
+      ]) {
+        const { stdin, clock, outcome } = await ask(environment);
+        await clock.pass(waitMs);
+        stdin.end(typed);
+        expect(await outcome).to.equal(expected);
+      }
     });
   }
-
-  it('takes an answer until the time is over', async () => {
-    for (const [environment, typed, expected] of [
-      [{}, 'y\n', 'goes on'],
-      [{ CI: 'true' }, 'n\n', 'stops'],
-    ] as const) {
-      const { stdin, clock, outcome } = await ask(environment);
-      await clock.pass(answerWithinMs - 1);
-      stdin.write(typed);
-      expect(await outcome).to.equal(expected);
-    }
-  });
 });
