@@ -55,7 +55,9 @@ describe('an attack [limits]', function () {
   it('by a record with 30 million empty headers, gzipped, is the same to all nodes: they skip and count it', async () => {
     const topic = freshTopicName('headers');
     await createTopic(broker, topic, { config: { 'cleanup.policy': 'compact' } });
-    const both = [await start({ KAFKA_TOPIC: topic }), await start({ KAFKA_TOPIC: topic })];
+    const first = await start({ KAFKA_TOPIC: topic });
+    const hasRead = (node: NodeProcess) =>
+      node.until(async () => (await node.fetch('/rpc?key=next&consistency=linearizable')).ok);
     const count = new WireWriter();
     count.varint(30_000_000);
     const headerBytes = Buffer.concat([count.finish(), Buffer.alloc(60_000_000)]);
@@ -72,13 +74,15 @@ describe('an attack [limits]', function () {
     const client = await WireClient.dial(broker.port);
     sockets.push(client.socket);
     const topicData = [{ name: topic, partitionData: [{ index: 0, records }] }];
-    await processWithstands(attacked(both[0]!), async () => {
+    await processWithstands(attacked(first), async () => {
       const answer = await client.ask(produceApi, { acks: 1, timeoutMs: 10_000, topicData }, { version: 9 });
       expect(answer.responses[0]?.partitionResponses[0]?.errorCode).to.equal(0);
-      for (const node of both)
-        await node.until(async () => (await node.fetch('/rpc?key=next&consistency=linearizable')).ok);
+      await hasRead(first);
     });
-    for (const node of both) {
+    // The second node starts only now, because V8 takes 36 MiB for a moment to optimize undici's parser when a node meets its first peer.
+    const second = await start({ KAFKA_TOPIC: topic });
+    await hasRead(second);
+    for (const node of [first, second]) {
       expect((await node.fetch('/rpc?key=k')).status).to.equal(404);
       expect(await node.metric('bitacora_records_total', 'result="headers_too_long"')).to.equal(1);
     }
