@@ -27,8 +27,8 @@ const stopping = new AbortController();
 for (const signal of ['SIGINT', 'SIGTERM', 'SIGHUP']) process.on(signal, () => stopping.abort());
 
 const havePassed = await runSuites(Object.fromEntries(names.map((name) => [name, suites[name]!])), {
-  // A suite waits for timers and other processes about a third of its time, so three keep two processors busy.
-  suitesAtOnce: Number(process.env.TEST_PROCESSES ?? 3),
+  // Suites often wait for timers and other processes: three at once leave two processors idle for a fifth of the time.
+  suitesAtOnce: Number(process.env.TEST_PROCESSES ?? 4),
   logFolder,
   // Each suite chooses its own broker.
   environment: { ...process.env, TEST_BROKER: undefined, ...(inMemory !== undefined && { TMPDIR: inMemory }) },

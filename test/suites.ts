@@ -45,7 +45,7 @@ const nightlyOnly = [
     'several-partitions',
     'embed/stream-faults',
   ),
-  ...named('integration', 'debezium-keep', 'last-epochs'),
+  ...named('integration', 'debezium-keep', 'last-epochs', 'client/package'),
   ...named('conformance', 'connect', 'franz-go', 'openapi-clients', 'platformatic', 'redis-libraries', 'redis-py'),
   ...named('conformance', 'streams'),
 ];
@@ -62,6 +62,7 @@ const brokers = named('integration', 'broker/*');
 const onBoth = named('integration', 'kafka/kafka-log-*', 'kafka/take-over', 'kafka/wire-client', 'kafka/writer');
 const onEmbedded = without(integration, nightlyOnly, mainJob, onKafka, onThreeBrokers);
 const pages = named('integration', 'console*', 'web-*', 'pages', 'recipes', 'examples', 'catalogue');
+const clusters = named('integration', 'cluster/*');
 const programs = named('integration', 'avro/*', 'client/*', 'embed/*', 'cli/*');
 const among = (files: readonly string[], some: readonly string[]): string[] => without(files, without(files, some));
 
@@ -82,21 +83,22 @@ function short(shareSeconds: number, files: readonly string[], before = '', ...m
 /** The longest suites come first, so that the processors stay busy until the end. The shares add up to less than 20 minutes of two processors. */
 export const groups: Readonly<Record<string, Readonly<Record<string, Suite>>>> = {
   quick: {
-    'unit-table': short(140, unitOfTable, '', 'Java'),
+    'unit-table': short(170, unitOfTable, '', 'Java'),
     'unit-server': short(100, unitOfServer, '', 'Java'),
-    'unit-kafka': short(60, unitOfKafka, '', 'Java'),
-    'unit-rest': short(60, without(unit, unitOfKafka, unitOfTable, unitOfServer), '', 'Java'),
-    'main-job': short(30, mainJob, embedded, 'Java'),
+    'unit-kafka': short(80, unitOfKafka, '', 'Java'),
+    'unit-rest': short(80, without(unit, unitOfKafka, unitOfTable, unitOfServer), '', 'Java'),
+    'main-job': short(40, mainJob, embedded, 'Java'),
   },
   full: {
     check: { command: 'npm run --silent check', isAlone: true, shareSeconds: 80 },
-    model: short(220, model, embedded),
-    node: short(290, without(onEmbedded, brokers, pages, programs), embedded),
     pages: short(220, pages, embedded),
+    node: short(220, without(onEmbedded, brokers, pages, programs, clusters), embedded),
+    model: short(190, model, embedded),
+    clusters: short(120, among(onEmbedded, clusters), embedded),
     kafka: short(180, onKafka),
-    programs: short(170, among(onEmbedded, programs), embedded),
-    upgrade: short(130, named('upgrade', '*'), embedded),
-    conformance: short(120, without(conformance, nightlyOnly), embedded),
+    programs: short(150, among(onEmbedded, programs), embedded),
+    upgrade: short(100, named('upgrade', '*'), embedded),
+    conformance: short(90, without(conformance, nightlyOnly), embedded),
     broker: short(90, [...brokers, ...onBoth], embedded),
     'three-brokers': short(100, onThreeBrokers, 'FAULT_PAUSE_MS=200'),
     java: { command: "TEST_COUNTS=small mocha --fgrep '[Java]'", files: marked(unit, '[Java]'), shareSeconds: 30 },
