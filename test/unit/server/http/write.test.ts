@@ -1,4 +1,5 @@
 import { expect } from 'chai';
+import { FakeClock } from '../../../support/fake-clock.ts';
 import { type Answer, ask } from '../../../support/http-client.ts';
 import { HeldLog, startNode, startReadyNode, type TestNode } from '../../../support/http-node.ts';
 import { until } from '../../../support/until.ts';
@@ -251,8 +252,17 @@ describe('wait', () => {
     it(`${method} has succeeded although this node does not get to it in time`, async () => {
       const node = await startReadyNode({ writeTimeoutMs: 20 });
       try {
+        // Time stands still until the log has the write, so only the wait for this node can run out.
+        const [time, startMs] = [new FakeClock(), node.clock.monotonicMs()];
+        node.clock.monotonicMs = () => startMs + time.monotonicMs();
+        node.clock.after = (delayMs, callback) => time.after(delayMs, callback);
         node.log.holdAfter(0);
-        const answer = await ask(node, method, path);
+        let answered: Answer | undefined;
+        void ask(node, method, path).then((answer) => {
+          answered = answer;
+        });
+        await until(async () => (await node.log.ends())[0]!.end > 0);
+        const answer = await until(() => answered, { pause: () => time.pass(20) });
         expect(answer.status).to.equal(200);
         expect(answer.json()).to.include({ offset: 0, applied: false });
       } finally {
