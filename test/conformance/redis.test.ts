@@ -10,6 +10,7 @@ import { type Kafka, orSkip, sharedKafka } from '../support/kafka/kafka.ts';
 import { freePort } from '../support/kafka/ports.ts';
 import { freshTopicName } from '../support/kafka/topics.ts';
 import { NodeProcess } from '../support/node-process.ts';
+import { patientWithPeers } from '../support/running-node.ts';
 import { until } from '../support/until.ts';
 
 const lettuceFolder = new URL('../support/redis/lettuce/', import.meta.url);
@@ -39,6 +40,7 @@ describe('clients of Redis, on nodes that keep half of a table each', function (
         KAFKA_TOPIC: topic,
         KAFKA_PARTITIONS: '4',
         PARTITIONER: 'murmur2',
+        ...patientWithPeers,
         REDIS_TRANSACTION_MAX_MS: '60000',
       };
       nodes.push(await NodeProcess.start({ ...table, SHARD: shard, REPLICAS: '1', REDIS_PORT: String(port) }));

@@ -9,6 +9,7 @@ import { type Kafka, kafkaName, orSkip, sharedKafka } from '../support/kafka/kaf
 import { freePort } from '../support/kafka/ports.ts';
 import { freshTopicName, produceRaw, rawRecords } from '../support/kafka/topics.ts';
 import { RedisClient } from '../support/redis/redis-rig.ts';
+import { patientWithPeers } from '../support/running-node.ts';
 
 const kept = {
   traceparent: '00-0af7651916cd43dd8448eb211c80319c-b7ad6b7169203331-01',
@@ -154,7 +155,10 @@ describe(`headers of other producers, on ${kafkaName}`, function () {
 
   it('stay, and can be read, at nodes that do not keep the key', async () => {
     const parts = { KAFKA_PARTITIONS: '2', PARTITIONER: 'murmur2', REPLICAS: '1' };
-    await start(await settings({ ...parts, SHARD: '0/2' }), await settings({ ...parts, SHARD: '1/2' }));
+    await start(
+      await settings({ ...parts, ...patientWithPeers, SHARD: '0/2' }),
+      await settings({ ...parts, ...patientWithPeers, SHARD: '1/2' }),
+    );
     await produce(keysOf('shard'));
     await change('shard');
     expect(await consumed()).to.deep.equal(allKept(keysOf('shard')));

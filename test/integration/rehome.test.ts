@@ -11,7 +11,7 @@ import { freePort } from '../support/kafka/ports.ts';
 import { addPartitions, createTopic, freshTopicName, produceRaw, rawRecords } from '../support/kafka/topics.ts';
 import { NodeProcess } from '../support/node-process.ts';
 import { advisedRehome, createKey, oldKeysOf, problemsAbout } from '../support/owners.ts';
-import type { RunningNode } from '../support/running-node.ts';
+import { patientWithPeers, type RunningNode } from '../support/running-node.ts';
 
 const compact = { 'cleanup.policy': 'compact' };
 /** Their partition is 0 of three, and 3 of six. */
@@ -34,7 +34,12 @@ describe(`the agreement of owners, on ${kafkaName}`, function () {
   afterEach(() => Promise.all(nodes.splice(0).map((node) => node.end())));
 
   async function start(environment: Record<string, string> = {}): Promise<InProcessNode> {
-    const node = await InProcessNode.start({ BROKER_LIST: kafka.brokerList, KAFKA_TOPIC: topic, ...environment });
+    const node = await InProcessNode.start({
+      BROKER_LIST: kafka.brokerList,
+      KAFKA_TOPIC: topic,
+      ...patientWithPeers,
+      ...environment,
+    });
     nodes.push(node);
     return node.ready();
   }

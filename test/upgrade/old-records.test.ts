@@ -4,7 +4,7 @@ import { type Kafka, kafkaName, sharedKafka } from '../support/kafka/kafka.ts';
 import { addPartitions, createTopic, freshTopicName } from '../support/kafka/topics.ts';
 import { advisedRehome, createKey, oldKeysOf, problemsAbout } from '../support/owners.ts';
 import { type Build, current, released } from '../support/release.ts';
-import type { RunningNode } from '../support/running-node.ts';
+import { patientWithPeers, type RunningNode } from '../support/running-node.ts';
 
 const keys = Array.from({ length: 12 }, (_, i) => `key-${i}`);
 
@@ -65,7 +65,9 @@ describe(`a topic with the owner records of release 0.1.0, on ${kafkaName}`, fun
 
   it('loses them with SHARD, if the command goes to each node', async () => {
     await oldNode.stop();
-    const shards = await Promise.all([0, 1, 2].map((i) => start(current, { SHARD: `${i}/3`, REPLICAS: '1' })));
+    const shards = await Promise.all(
+      [0, 1, 2].map((i) => start(current, { SHARD: `${i}/3`, REPLICAS: '1', ...patientWithPeers })),
+    );
     const [problem] = await problemsAbout(kafka, topic, shards[0]!);
     for (const node of shards) {
       expect(problem).to.match(new RegExp(`run it for each of .*:${node.port}\\b`));

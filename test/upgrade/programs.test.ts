@@ -5,7 +5,7 @@ import { type Kafka, sharedKafka } from '../support/kafka/kafka.ts';
 import { freePort } from '../support/kafka/ports.ts';
 import { freshTopicName } from '../support/kafka/topics.ts';
 import { type Build, current, released, releases } from '../support/release.ts';
-import type { RunningNode } from '../support/running-node.ts';
+import { patientWithPeers, type RunningNode } from '../support/running-node.ts';
 
 for (const commit of releases) {
   describe(`programs of release ${commit}`, function () {
@@ -165,7 +165,7 @@ for (const commit of releases) {
         const clients: Redis[] = [];
         const join = async (age: 'old' | 'new') => {
           const port = await freePort();
-          const shard = isSharded ? { SHARD: `${nodes.length}/2`, REPLICAS: '1' } : {};
+          const shard = isSharded ? { SHARD: `${nodes.length}/2`, REPLICAS: '1', ...patientWithPeers } : {};
           const own = { REDIS_PORT: String(port), CLUSTER_SECRET: 'a secret of both nodes', ...shard };
           await start(age === 'old' ? old : current, own);
           clients.push(new Redis({ port, host: '127.0.0.1', retryStrategy: null }));
