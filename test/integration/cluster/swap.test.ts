@@ -17,7 +17,7 @@ import { type Kafka, kafkaName, sharedKafka } from '../../support/kafka/kafka.ts
 import { freePort } from '../../support/kafka/ports.ts';
 import { createTopic, freshTopicName, produceRaw, rawRecords, withAdmin } from '../../support/kafka/topics.ts';
 import { RedisClient } from '../../support/redis/redis-rig.ts';
-import type { RunningNode } from '../../support/running-node.ts';
+import { patientWithPeers, type RunningNode } from '../../support/running-node.ts';
 import { until } from '../../support/until.ts';
 
 const json = async (response: Promise<Response>) => (await (await response).json()) as Record<string, unknown>;
@@ -55,7 +55,7 @@ describe(`tables of a CONFIG_FILE that changes, on ${kafkaName}`, function () {
   });
 
   it('are swapped and swapped back under reads with SHARD', async () => {
-    const shards = [0, 1, 2].map((index) => ({ SHARD: `${index}/3`, REPLICAS: '1' }));
+    const shards = [0, 1, 2].map((index) => ({ SHARD: `${index}/3`, REPLICAS: '1', ...patientWithPeers }));
     await swapUnderReads(kafka, 1_000, shards);
   });
 
