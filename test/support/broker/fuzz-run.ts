@@ -35,7 +35,9 @@ export interface FuzzResult {
 
 const connections = 12;
 const framesAtOnceMax = 3;
-const patienceMs = 100;
+/** A request counts as waiting once the broker has answered so many pings instead. On a busy machine, a time would tell nothing. */
+const patiencePings = 30;
+const lookEveryMs = 20;
 const pingPauseMs = 2;
 const pingPatienceMs = 20_000;
 const wrongMax = 20;
@@ -149,8 +151,10 @@ class FuzzRun {
     for (const frame of frames.values()) client.send(frame);
     client.send(probe);
     const unanswered = new Map(frames);
+    const lastPing = this.#pings + patiencePings;
     for (;;) {
-      const answer = await client.next(patienceMs);
+      const answer = await client.next(lookEveryMs);
+      if (answer === undefined && !client.isClosed && !this.#isOver && this.#pings < lastPing) continue;
       if (answer === undefined) {
         if (client.isClosed) this.#refused += 1;
         else this.#left += 1;
