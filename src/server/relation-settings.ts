@@ -56,18 +56,21 @@ function memberOf(entry: YamlValue, hasConstants: boolean, depth: number): strin
   return `${JSON.stringify(entry.name)}:${jsonOf(entry, isTyped, depth)}`;
 }
 
+export function includableOf(settings: TableSettings, relations: Relations, isSharded: boolean): Includable {
+  const { name, keep, keepFields, rows, indexes } = settings;
+  return {
+    name,
+    relations,
+    keep: keep === 'rows' ? { fields: keepFields } : undefined,
+    hasRecords: rows === 'records',
+    isSharded,
+    indexes: () => indexes,
+  };
+}
+
 /** Throws a `FatalError` for a relation that every request would be refused for. */
 export function checkRelations(tables: readonly TableSettings[], isSharded: boolean): void {
-  const all = tables.map(
-    ({ name, relations, keep, keepFields, rows, indexes }): Includable => ({
-      name,
-      relations: new Relations(relations),
-      keep: keep === 'rows' ? { fields: keepFields } : undefined,
-      hasRecords: rows === 'records',
-      isSharded,
-      indexes: () => indexes,
-    }),
-  );
+  const all = tables.map((each) => includableOf(each, new Relations(each.relations), isSharded));
   const find = (name: string): Includable => {
     const found = all.find((table) => table.name === name);
     if (found !== undefined) return found;

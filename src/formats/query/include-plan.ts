@@ -27,6 +27,8 @@ export interface Includable {
   readonly keep: Keep | undefined;
   readonly hasRecords: boolean;
   readonly isSharded: boolean;
+  /** The open table, which knows how far its indexes are built. Settings have none. */
+  readonly table?: { readonly indexes: { readonly all: readonly { name: string; isBuilt: boolean }[] } | undefined };
   /** The fields of each index. */
   indexes(): readonly (readonly string[])[];
 }
@@ -105,13 +107,17 @@ function checkLink(name: string, { by, parentFields, names }: Link, parent: Incl
   if (by === 'on') checkKept(source.keep, names);
 }
 
-/** One that goes on with the first field of the sort lets a list end at its limit. */
+/** Prefers an index that is built, and then one that goes on with the first field of the sort, which lets a list end at its limit. */
 function indexFor(name: string, { names }: Link, source: Includable, order: Order | undefined): readonly string[] {
   const fitting = source
     .indexes()
     .filter((fields) => names.every((each) => fields.includes(each) && fields.indexOf(each) < names.length));
   const sortedBy = order?.fields[0]?.path.name;
-  const index = fitting.find((fields) => fields[names.length] === sortedBy) ?? fitting[0];
+  const built = fitting.filter((fields) =>
+    source.table?.indexes?.all.some((each) => each.isBuilt && each.name === fields.join()),
+  );
+  const usable = built.length > 0 ? built : fitting;
+  const index = usable.find((fields) => fields[names.length] === sortedBy) ?? usable[0];
   if (index !== undefined) return index;
   const wanted = sortedBy === undefined || names.includes(sortedBy) ? names : [...names, sortedBy];
   const listed = wanted.length === 1 ? wanted[0] : `[${wanted.join(', ')}]`;

@@ -8,6 +8,7 @@ import type { Table } from '../../table/table.ts';
 import type { TableList, TableSettings, TableSource } from '../table-settings.ts';
 import { Tables } from '../tables.ts';
 import { CatchUp } from './catch-up.ts';
+import { Changeover } from './changeover.ts';
 import type { HandoverOptions } from './handover.ts';
 import type { Opener } from './opener.ts';
 import { Reading } from './reading.ts';
@@ -51,7 +52,9 @@ export class TableKeeper implements Service {
   readonly #options: TableKeeperOptions;
   readonly #host: SlotHost;
   readonly #catchUp: CatchUp | undefined;
-  #slots: ReadonlyMap<string, Slot>;
+  readonly #changeover: Changeover;
+  /** The tables of the configuration, and then removed ones that relations still read. */
+  #slots: Map<string, Slot>;
   /** Opened while the node runs, and not ready so far. They must not make it unready: all nodes open them at the same time. */
   readonly #late = new Set<Table>();
   /** By topic. */
@@ -78,8 +81,18 @@ export class TableKeeper implements Service {
       open: (...request) => this.#open(...request),
       close: (...request) => this.#close(...request),
       standings: (name) => cluster.standings(name),
+      whyHeld: (name) => this.#changeover.whyHeld(name),
       publish: () => this.#publish(),
     };
+    this.#changeover = new Changeover(list, {
+      ...{ graceMs, clock, logger },
+      slots: () => this.#slots,
+      close: (slot) => {
+        this.#remove(slot);
+        this.#publish();
+      },
+      publish: () => this.#publish(),
+    });
     this.#slots = new Map(list.map((settings) => [settings.name, new Slot(this.#host, settings, 'start')]));
     this.tables = new Tables(this.#served, {
       isLate: (table) => this.#late.has(table),
@@ -87,6 +100,7 @@ export class TableKeeper implements Service {
       whyNoWrites: (name) => this.#slots.get(name)?.whyNoWrites ?? this.#whyUninformed,
       nextOf: (name) => this.#slots.get(name)?.next,
     });
+    this.#publish();
   }
 
   /** As the configuration last said. */
@@ -117,7 +131,6 @@ export class TableKeeper implements Service {
 
   /** Throws a `FatalError` if the change cannot be made, and then changes nothing. */
   change(list: TableList): void {
-    const { logger } = this.#options;
     const names = new Set(list.map(({ name }) => name));
     const staying = [...this.#slots.values()].filter(({ name }) => names.has(name));
     const users = new Map(staying.map(({ name, serving }) => [serving.table.topic, name]));
@@ -126,18 +139,29 @@ export class TableKeeper implements Service {
       if (user === name) continue;
       throw new FatalError(`table "${user}" still serves topic "${topic}": give it to table "${name}" after that swap`);
     }
-    for (const [name, slot] of this.#slots) {
-      if (names.has(name)) continue;
-      slot.close();
-      logger.info(`table "${name}" is closed`);
+    const removed = [...this.#slots.values()].filter(({ name }) => !names.has(name));
+    for (const slot of removed) {
+      const { settings } = slot.serving;
+      if (list.some(({ topic }) => topic === settings.topic)) this.#remove(slot);
+      else if (slot.next !== undefined) slot.want(settings);
     }
-    for (const slot of staying) for (const { name, topic } of list) if (name !== slot.name) slot.vacate(topic);
+    for (const slot of this.#slots.values())
+      for (const { name, topic } of list) if (name !== slot.name) slot.vacate(topic);
     const known = this.#slots;
     // First, because a table may give up a topic that a new one takes.
     for (const settings of list) known.get(settings.name)?.want(settings);
     this.#slots = new Map(list.map((each) => [each.name, known.get(each.name) ?? new Slot(this.#host, each, 'added')]));
+    for (const [name, slot] of known) if (!names.has(name)) this.#slots.set(name, slot);
     this.#list = list;
+    this.#changeover.want(list);
     this.#publish();
+  }
+
+  /** The caller publishes. */
+  #remove(slot: Slot): void {
+    this.#slots.delete(slot.name);
+    slot.close();
+    this.#options.logger.info(`table "${slot.name}" is closed`);
   }
 
   get #served(): ConstructorParameters<typeof Tables>[0] {
@@ -173,6 +197,7 @@ export class TableKeeper implements Service {
   }
 
   #publish(): void {
+    for (const { name, serving } of this.#slots.values()) serving.table.relations = this.#changeover.relationsOf(name);
     const beside = [...this.#slots.values()].flatMap((slot) => slot.beside.map(({ table }) => table));
     this.tables.replace(this.#served, beside);
   }
@@ -190,6 +215,7 @@ export class TableKeeper implements Service {
       if (!this.#late.delete(table)) continue;
       logger.info(`ready: table "${table.name}" (${withCommas(table.rowCount)} keys)`);
     }
+    this.#changeover.advance();
     this.#isStarting &&= [...this.#slots.values()].some(
       ({ serving }) => !['serving', 'refused'].includes(serving.table.status().state),
     );

@@ -2,7 +2,6 @@ import { rm } from 'node:fs/promises';
 import type { LocalBroker } from '../../broker/local-broker.ts';
 import type { Cluster } from '../../cluster/cluster.ts';
 import { tableFormat } from '../../formats/formats.ts';
-import { Relations } from '../../formats/query/include-plan.ts';
 import { recordsFormat } from '../../formats/records/record-format.ts';
 import type { SchemaRegistry } from '../../formats/registry.ts';
 import type { KafkaClient } from '../../kafka/client.ts';
@@ -110,7 +109,6 @@ export function tableOpener(parts: OpenerParts): Opener {
       }),
       ...request,
     });
-    table.relations = new Relations(settings.relations);
     return {
       table,
       metrics,

@@ -1,5 +1,4 @@
 import { isDeepStrictEqual } from 'node:util';
-import { Relations } from '../../formats/query/include-plan.ts';
 import { unlessAborted } from '../../runtime/clock.ts';
 import { BitacoraError } from '../../runtime/errors.ts';
 import type { Logger } from '../../runtime/logger.ts';
@@ -37,12 +36,31 @@ export class Reading {
     return isDeepStrictEqual({ ...this.settings, readOnly, indexes, columns, relations }, settings);
   }
 
+  /** Indexes that the settings no longer have stay until `dropIndexes`, because includes may need them. */
   adopt(settings: TableSettings): void {
+    const { indexes, columns } = this.table;
     this.settings = settings;
     this.table.setReadOnly(settings.readOnly);
-    this.table.indexes?.set(settings.indexes);
-    this.table.columns?.set(settings.columns);
-    if (settings.relations !== this.table.relations.json) this.table.relations = new Relations(settings.relations);
+    indexes?.set([...settings.indexes, ...this.#spare.map(({ fields }) => fields)]);
+    columns?.set(settings.columns);
+  }
+
+  /** The names of the indexes that the table has, but its settings do not. */
+  get spareIndexes(): string[] {
+    return this.#spare.map(({ name }) => name);
+  }
+
+  /** The names of the spare indexes whose first field is in an index that is being built. */
+  get replacedIndexes(): string[] {
+    const building = this.table.indexes?.status.filter(({ state }) => state === 'building') ?? [];
+    const coming = building.flatMap(({ fields }) => fields);
+    return this.#spare.filter(({ fields, isBuilt }) => isBuilt && coming.includes(fields[0]!)).map(({ name }) => name);
+  }
+
+  dropIndexes(names: readonly string[]): void {
+    const { indexes } = this.table;
+    if (names.length > 0)
+      indexes?.set(indexes.all.filter(({ name }) => !names.includes(name)).map(({ fields }) => fields));
   }
 
   /** Two readings of one table would add up in the metrics. */
@@ -106,6 +124,11 @@ export class Reading {
     await this.#starting;
     await this.#options.vacated;
     await this.#options.opened.close(snapshot);
+  }
+
+  get #spare(): NonNullable<Table['indexes']>['all'] {
+    const all = this.table.indexes?.all ?? [];
+    return all.filter(({ fields }) => !this.settings.indexes.some((each) => isDeepStrictEqual(each, fields)));
   }
 
   get #unfinished(): string {

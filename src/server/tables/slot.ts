@@ -26,6 +26,8 @@ export interface SlotHost {
   standings(name: string): readonly Standing[];
   /** Whether any table is being read into memory. */
   isLoading(): boolean;
+  /** The reason why the table waits for another one before it switches. It is undefined if it does not. */
+  whyHeld(name: string): string | undefined;
   /** Requests go to the present readings from now on. */
   publish(): void;
 }
@@ -46,7 +48,6 @@ export class Slot {
   /** Topics that were served before, each with the time at which some node last served it. */
   readonly #outgoing = new Map<Reading, number>();
   #others: readonly Standing[] = [];
-  #isChecking = false;
   #saidFailure: string | undefined;
 
   constructor(host: SlotHost, settings: TableSettings, occasion: 'start' | 'added') {
@@ -106,6 +107,15 @@ export class Slot {
     return [...(this.#incoming === undefined ? [] : [this.#incoming]), ...this.#outgoing.keys()];
   }
 
+  get incoming(): Reading | undefined {
+    return this.#incoming;
+  }
+
+  /** Whether the table may switch as soon as the incoming topic proves to be whole. */
+  get canSwitch(): boolean {
+    return this.#incoming !== undefined && this.#whyNotSwitch(this.#incoming) === undefined;
+  }
+
   /** The topic that this node is going to switch to. */
   get next(): string | undefined {
     return this.#incoming?.table.topic;
@@ -123,6 +133,7 @@ export class Slot {
     if (settings.topic !== serving.table.topic) {
       this.#incoming ??= this.#begin(settings);
       this.#incoming.adopt(settings);
+      this.#incoming.dropIndexes(this.#incoming.spareIndexes);
     } else if (serving.fits(settings)) serving.adopt(settings);
     else {
       host.logger.info(`table "${name}" has other settings now, and is opened again`);
@@ -148,7 +159,7 @@ export class Slot {
     }
   }
 
-  /** Takes the next step of a swap, if one is due. */
+  /** Takes the next step before or after a switch, if one is due. */
   advance(): void {
     const { clock, graceMs, logger } = this.#host;
     this.judge();
@@ -164,14 +175,13 @@ export class Slot {
       }
     }
     const incoming = this.#incoming;
-    if (incoming === undefined || this.#isChecking) return;
+    if (incoming === undefined) return;
     const { state, reason } = this.#progressOf(incoming);
     const failure = state === 'failed' ? reason : undefined;
     if (failure !== undefined && failure !== this.#saidFailure) {
       logger.error(`table "${this.name}" keeps topic "${this.serving.table.topic}", and refuses writes: ${failure}`);
     }
     this.#saidFailure = failure;
-    if (this.#whyNotSwitch(incoming) === undefined) void this.#switchIfWhole(incoming);
   }
 
   /** undefined: all nodes serve the same topic, and none is about to change that. */
@@ -251,7 +261,8 @@ export class Slot {
     if (state === 'refused') return { state: 'failed', reason };
     if (!table.isReadyHere) return { state: 'reading', reason: reason ?? 'the node is sorting the keys', progress };
     if (isBuildingIndexes(incoming)) return { state: 'reading', reason: 'the node is building the indexes' };
-    return { state: 'waiting', reason: this.#whyNotSwitch(incoming) ?? 'the node is reading the last records' };
+    const why = this.#whyNotSwitch(incoming) ?? this.#host.whyHeld(this.name);
+    return { state: 'waiting', reason: why ?? 'the node is reading the last records' };
   }
 
   #whyNotSwitch(incoming: Reading): string | undefined {
@@ -262,12 +273,10 @@ export class Slot {
     return this.#handover!.whyNotServe();
   }
 
-  async #switchIfWhole(incoming: Reading): Promise<void> {
-    this.#isChecking = true;
-    const isWhole = await incoming.isWhole().finally(() => {
-      this.#isChecking = false;
-    });
-    if (!isWhole || incoming !== this.#incoming || this.#whyNotSwitch(incoming) !== undefined) return;
+  /** Serves the incoming topic from now on, if there is one. */
+  switch(): void {
+    const incoming = this.#incoming;
+    if (incoming === undefined) return;
     const { clock, logger } = this.#host;
     const { serving, name } = this;
     const { topic, rowCount } = incoming.table;

@@ -1,0 +1,254 @@
+import { membersOf } from '../../formats/json/text.ts';
+import { type Includable, type PlannedInclude, planIncludes, Relations } from '../../formats/query/include-plan.ts';
+import type { Clock } from '../../runtime/clock.ts';
+import { BitacoraError } from '../../runtime/errors.ts';
+import type { Logger } from '../../runtime/logger.ts';
+import { includableOf } from '../relation-settings.ts';
+import type { TableList } from '../table-settings.ts';
+import type { Reading } from './reading.ts';
+import type { Slot } from './slot.ts';
+
+export interface ChangeoverOptions {
+  /** How long reads that are under way may take. */
+  readonly graceMs: number;
+  readonly clock: Clock;
+  readonly logger: Logger;
+  /** The open tables, with those that the configuration no longer has. */
+  slots(): ReadonlyMap<string, Slot>;
+  /** Closes a table that the configuration no longer has. */
+  close(slot: Slot): void;
+  publish(): void;
+}
+
+/** A table that a relation reads, and the name of the index if it needs one. */
+interface Use {
+  readonly table: string;
+  readonly index: string | undefined;
+}
+
+/** Tables that change in one step, because relations between them change. */
+interface Group {
+  readonly names: readonly string[];
+  /** The tables and indexes that the new relations read. */
+  readonly needs: readonly Use[];
+  /** Whether a relation that works now has to go on working, so that the group waits for `needs`. */
+  readonly replaces: boolean;
+}
+
+type View = (table: string) => Includable | undefined;
+
+const none = new Relations();
+
+/**
+ * Decides when swaps and changed relations take effect, and keeps the tables and indexes that includes need until then. See
+ * docs/adr/0026-swaps.md.
+ */
+export class Changeover {
+  readonly #options: ChangeoverOptions;
+  /** The tables as the configuration has them. */
+  #wanted: ReadonlyMap<string, Includable> = new Map();
+  /** The relations that requests get, by table. */
+  readonly #served = new Map<string, Relations>();
+  /** The groups that have not changed yet. */
+  #groups: readonly Group[] = [];
+  /** The time until which reads may use a table or an index, by `keyOf`. */
+  readonly #usedUntilMs = new Map<string, number>();
+  readonly #checking = new Set<Reading>();
+  /** The waits that the log has reported. */
+  #said: ReadonlySet<string> = new Set();
+
+  constructor(list: TableList, options: ChangeoverOptions) {
+    this.#options = options;
+    this.#wanted = wantedIn(list);
+    for (const [name, { relations }] of this.#wanted) this.#served.set(name, relations);
+  }
+
+  /** Takes a new configuration, which the slots have got already. The caller publishes. */
+  want(list: TableList): void {
+    this.#wanted = wantedIn(list);
+    for (const name of this.#served.keys()) if (!this.#options.slots().has(name)) this.#served.delete(name);
+    this.#groups = this.#findGroups();
+    this.advance();
+  }
+
+  relationsOf(table: string): Relations {
+    return this.#served.get(table) ?? none;
+  }
+
+  /** Returns the reason why a table that could switch waits for another one, or undefined if it does not. */
+  whyHeld(table: string): string | undefined {
+    const group = this.#groups.find(({ names }) => names.includes(table));
+    return group && this.#whyWait(group);
+  }
+
+  /** Takes the steps that are due. Call this several times a second. */
+  advance(): void {
+    const slots = [...this.#options.slots().values()];
+    const hasSpare = slots.some(({ name, serving }) => !this.#wanted.has(name) || serving.spareIndexes.length > 0);
+    if (hasSpare) this.#noteUses((table, relation) => textsOf(this.#wanted.get(table)!.relations).has(relation));
+    const waits = new Set<string>();
+    for (const group of this.#groups) {
+      const why = this.#whyWait(group);
+      const incoming = this.#slotsOf(group).flatMap((slot) => slot.incoming ?? []);
+      if (why === undefined && incoming.length === 0) this.#commit(group);
+      else if (why === undefined) void this.#commitIfWhole(group, incoming);
+      else
+        for (const name of group.names)
+          if (this.#changes(name)) waits.add(`table "${name}" keeps its relations for now: ${why}`);
+    }
+    for (const wait of waits) if (!this.#said.has(wait)) this.#options.logger.info(wait);
+    this.#said = waits;
+    if (hasSpare) this.#freeUnused(slots);
+  }
+
+  #findGroups(): Group[] {
+    let groups: Group[] = [];
+    const isSwapped = (table: string): boolean => this.#options.slots().get(table)!.incoming !== undefined;
+    const add = (added: Group): void => {
+      const joined = [added, ...groups.filter(({ names }) => names.some((name) => added.names.includes(name)))];
+      groups = groups.filter((group) => !joined.includes(group));
+      groups.push({
+        names: [...new Set(joined.flatMap(({ names }) => names))],
+        needs: joined.flatMap(({ needs }) => needs),
+        replaces: joined.some(({ replaces }) => replaces),
+      });
+    };
+    for (const [table, { relations }] of this.#wanted) {
+      if (this.#changes(table) || isSwapped(table)) add({ names: [table], needs: [], replaces: false });
+      const [before, after] = [textsOf(this.relationsOf(table)), textsOf(relations)];
+      for (const relation of new Set([...before.keys(), ...after.keys()])) {
+        const used = usesOf(table, relation, this.#view('all'));
+        const needs = usesOf(table, relation, (name) => this.#wanted.get(name));
+        if (before.get(relation) === after.get(relation)) {
+          // A relation that stays joins no tables, but needs its index in the new topic too.
+          for (const need of needs)
+            if (isSwapped(need.table)) add({ names: [need.table], needs: [need], replaces: true });
+          continue;
+        }
+        const names = [table, ...[...used, ...needs].map((use) => use.table)];
+        add({ names, needs, replaces: used.length > 0 && needs.length > 0 });
+      }
+    }
+    return groups;
+  }
+
+  #changes(table: string): boolean {
+    const wanted = this.#wanted.get(table);
+    return wanted !== undefined && wanted.relations.json !== this.relationsOf(table).json;
+  }
+
+  #slotsOf({ names }: Group): Slot[] {
+    return names.flatMap((name) => this.#options.slots().get(name) ?? []);
+  }
+
+  #whyWait(group: Group): string | undefined {
+    const late = this.#slotsOf(group).find(({ incoming, canSwitch }) => incoming !== undefined && !canSwitch);
+    if (late !== undefined) return `table "${late.name}" cannot switch to topic "${late.next}" yet`;
+    for (const { table: name, index } of group.replaces ? group.needs : []) {
+      const slot = this.#options.slots().get(name)!;
+      const { table } = slot.incoming ?? slot.serving;
+      if (!table.isReadyHere) return `table "${name}" is not ready yet`;
+      if (index !== undefined && !table.indexes?.all.some((each) => each.name === index && each.isBuilt))
+        return `the index on ${index} of table "${name}" is not built yet`;
+    }
+    return undefined;
+  }
+
+  async #commitIfWhole(group: Group, incoming: readonly Reading[]): Promise<void> {
+    if (incoming.some((reading) => this.#checking.has(reading))) return;
+    for (const reading of incoming) this.#checking.add(reading);
+    const areWhole = await Promise.all(incoming.map((reading) => reading.isWhole())).finally(() => {
+      for (const reading of incoming) this.#checking.delete(reading);
+    });
+    // Each new configuration makes new groups.
+    if (areWhole.every(Boolean) && this.#groups.includes(group) && this.#whyWait(group) === undefined)
+      this.#commit(group);
+  }
+
+  /** No request runs between the steps of this method. */
+  #commit(group: Group): void {
+    this.#groups = this.#groups.filter((each) => each !== group);
+    for (const name of group.names) if (this.#changes(name)) this.#served.set(name, this.#wanted.get(name)!.relations);
+    for (const slot of this.#slotsOf(group)) slot.switch();
+    this.#options.publish();
+  }
+
+  /** The tables as requests get them. `lasting` leaves out the indexes that are not built, or that the configuration no longer has. */
+  #view(indexes: 'all' | 'lasting'): View {
+    return (name) => {
+      const serving = this.#options.slots().get(name)?.serving;
+      if (serving === undefined) return undefined;
+      const { table, settings, spareIndexes } = serving;
+      const usable = (table.indexes?.all ?? []).filter(
+        (index) => indexes === 'all' || (index.isBuilt && !spareIndexes.includes(index.name)),
+      );
+      const fields = usable.map((index) => index.fields);
+      return { ...includableOf(settings, this.relationsOf(name), false), table, indexes: () => fields };
+    };
+  }
+
+  /** Notes the tables and indexes that the chosen relations read at present. */
+  #noteUses(isChosen: (table: string, relation: string) => boolean): void {
+    const untilMs = this.#options.clock.monotonicMs() + this.#options.graceMs;
+    const usesAt = (table: string, relation: string): Use[] => {
+      const lasting = usesOf(table, relation, this.#view('lasting'));
+      return lasting.length > 0 ? lasting : usesOf(table, relation, this.#view('all'));
+    };
+    const namesAt = (table: string): string[] => this.relationsOf(table).all.map(({ name }) => name);
+    const uses = [...this.#wanted.keys()].flatMap((table) =>
+      namesAt(table).flatMap((relation) => (isChosen(table, relation) ? usesAt(table, relation) : [])),
+    );
+    // A request may go on from a removed table, along the relations of that table.
+    const removed = new Set(uses.map(({ table }) => table).filter((table) => !this.#wanted.has(table)));
+    for (const table of removed) uses.push(...namesAt(table).flatMap((relation) => usesAt(table, relation)));
+    for (const { table, index } of uses) this.#usedUntilMs.set(keyOf(table), untilMs).set(keyOf(table, index), untilMs);
+  }
+
+  #freeUnused(slots: readonly Slot[]): void {
+    const { clock, graceMs, close } = this.#options;
+    const nowMs = clock.monotonicMs();
+    this.#noteUses(() => true);
+    const isUsed = (key: string): boolean => (this.#usedUntilMs.get(key) ?? Number.NEGATIVE_INFINITY) >= nowMs;
+    for (const slot of slots) {
+      const { name, serving } = slot;
+      if (!this.#wanted.has(name) && !isUsed(keyOf(name))) {
+        this.#served.delete(name);
+        close(slot);
+        continue;
+      }
+      // An include that a request spells out may move from such an index to its successor too.
+      for (const index of serving.replacedIndexes) this.#usedUntilMs.set(keyOf(name, index), nowMs + graceMs);
+      serving.dropIndexes(serving.spareIndexes.filter((index) => !isUsed(keyOf(name, index))));
+    }
+  }
+}
+
+function wantedIn(list: TableList): Map<string, Includable> {
+  return new Map(list.map((each) => [each.name, includableOf(each, new Relations(each.relations), false)]));
+}
+
+function keyOf(table: string, index?: string): string {
+  return JSON.stringify([table, index]);
+}
+
+/** The JSON of each relation, by its name. */
+function textsOf({ json }: Relations): ReadonlyMap<string, string> {
+  return new Map(json === undefined ? [] : membersOf(json));
+}
+
+/** Returns an empty list if the table has no such relation, or if the relation does not work in this view. */
+function usesOf(table: string, relation: string, view: View): Use[] {
+  const find = (name: string): Includable => {
+    const found = view(name);
+    if (found === undefined) throw new BitacoraError('table_unknown', `There is no table "${name}".`);
+    return found;
+  };
+  const flat = (plan: readonly PlannedInclude<Includable>[]): Use[] =>
+    plan.flatMap(({ source, index, include }) => [{ table: source.name, index: index?.join() }, ...flat(include)]);
+  try {
+    return flat(planIncludes([{ name: relation }], find(table), find));
+  } catch (error) {
+    if (error instanceof BitacoraError) return [];
+    throw error;
+  }
+}
