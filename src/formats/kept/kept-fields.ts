@@ -13,12 +13,19 @@ export interface Keep {
 
 /** Increase this with every change to what a record leaves in memory. Snapshots and peers with another number are not used. */
 const rulesVersion = 1;
+/** Increase this with a change to how a path cuts a field. Snapshots with another number are not used, but peers are. */
+const pathsVersion = 2;
 const keepsRows = 'KEEP=rows';
 
 /** See `Keeper.settings`. */
 export function keptSettings(valueFormat: string, { fields }: Keep): string {
   const some = fields === undefined ? '' : `, KEEP_FIELDS=${JSON.stringify(fields.toSorted())}`;
   return `${keepsRows} (of ${valueFormat}, rules ${rulesVersion})${some}`;
+}
+
+/** Returns the settings that a snapshot notes. */
+export function snapshotSettings({ settings, fields }: Keep & { readonly settings: string }): string {
+  return fields?.some((field) => field.includes('.')) ? `${settings} (paths ${pathsVersion})` : settings;
 }
 
 /** Whether the settings that a snapshot notes have those of `keptSettings`. */
@@ -31,7 +38,7 @@ export class KeptFields {
   readonly #projection: Projection | undefined;
 
   constructor(fields: Keep['fields']) {
-    this.#projection = fields && new Projection(fields);
+    this.#projection = fields && new Projection(fields, { isQueried: true });
   }
 
   /** What is kept of a member of a row; undefined: nothing. */

@@ -11,11 +11,13 @@ type Kept = Map<string, Kept | true>;
 export class Projection {
   readonly names: readonly string[];
   readonly #kept: Kept = new Map();
+  readonly #isQueried: boolean;
 
-  /** Throws `parameter_invalid`. */
-  constructor(names: readonly string[]) {
+  /** With `isQueried`, queries on the fields find in the result what they find in the whole JSON. Throws `parameter_invalid`. */
+  constructor(names: readonly string[], { isQueried = false } = {}) {
     if (names.length > fieldsMax) throw invalid(`"fields" may have up to ${fieldsMax} fields.`);
     this.names = names;
+    this.#isQueried = isQueried;
     for (const name of names) keep(this.#kept, new Path(name).parts);
   }
 
@@ -23,7 +25,7 @@ export class Projection {
   of(json: string, isTyped = false): string {
     const inner = isTyped ? jsonInText(json) : undefined;
     const reader = new JsonReader(inner ?? json);
-    return reader.first === '{' ? cut(reader, this.#kept, isTyped && inner === undefined)! : '{}';
+    return reader.first === '{' ? cut(reader, this.#kept, isTyped && inner === undefined, this.#isQueried)! : '{}';
   }
 }
 
@@ -40,18 +42,32 @@ function keep(kept: Kept, [name, ...rest]: readonly string[]): void {
 }
 
 /** Reads the next value. undefined: nothing of it is left. */
-function cut(reader: JsonReader, kept: Kept | true | undefined, opensTexts: boolean): string | undefined {
+function cut(
+  reader: JsonReader,
+  kept: Kept | true | undefined,
+  opensTexts: boolean,
+  isQueried: boolean,
+): string | undefined {
   const { first } = reader;
   if (typeof kept !== 'object' || (first !== '[' && first !== '{')) {
     const value = reader.value();
     const inner = opensTexts && typeof kept === 'object' ? jsonInText(value) : undefined;
-    return inner !== undefined ? cut(new JsonReader(inner), kept, false) : kept === true ? value : undefined;
+    return inner !== undefined ? cut(new JsonReader(inner), kept, false, isQueried) : kept === true ? value : undefined;
   }
-  const parts = reader.map(() => {
-    if (first === '[') return cut(reader, kept, opensTexts && reader.first !== '"');
+  if (first === '[') {
+    const items = reader.map(() => cut(reader, kept, opensTexts && reader.first !== '"', isQueried));
+    const left = items.filter((item) => item !== undefined);
+    // An item without the field sorts as null, and so does an array without items.
+    return `[${isQueried && left.length > 0 ? items.map((item) => item ?? 'null') : left}]`;
+  }
+  let dropped: Set<string> | undefined;
+  const members = reader.map(() => {
     const name = reader.name();
-    const left = cut(reader, kept.get(name), opensTexts);
+    const wanted = dropped?.has(name) ? undefined : kept.get(name);
+    const left = cut(reader, wanted, opensTexts, isQueried);
+    // Queries see only the first member of a name, so a second one must not take its place.
+    if (isQueried && wanted !== undefined && left === undefined) dropped = (dropped ?? new Set()).add(name);
     return left && `${JSON.stringify(name)}:${left}`;
   });
-  return `${first}${parts.filter((part) => part !== undefined)}${first === '[' ? ']' : '}'}`;
+  return `{${members.filter((member) => member !== undefined)}}`;
 }

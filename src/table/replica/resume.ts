@@ -1,4 +1,5 @@
 import type { Format, Keeper } from '../../formats/format.ts';
+import { snapshotSettings } from '../../formats/kept/kept-fields.ts';
 import { recognize } from '../../kafka/follow/landmarks.ts';
 import type { Log, PartitionEnds, TopicDescription } from '../../kafka/log.ts';
 import { entryLayoutVersion } from '../../store/entry-layout.ts';
@@ -93,7 +94,10 @@ export function snapshotCoverage(
   hasDeleteEvents: boolean,
   keep?: Keeper,
 ): string | undefined {
-  const settings = [...(hasDeleteEvents ? ['VALUE_FORMAT=debezium (rules 2)'] : []), ...(keep ? [keep.settings] : [])];
+  const settings = [
+    ...(hasDeleteEvents ? ['VALUE_FORMAT=debezium (rules 2)'] : []),
+    ...(keep ? [snapshotSettings(keep)] : []),
+  ];
   return settings.length === 0 ? coverage : [coverage ?? whole, ...settings].join(' and ');
 }
 

@@ -71,7 +71,7 @@ describe('the row that a table keeps of a record', () => {
   function compare(values: readonly string[], name: FormatName, fields?: string[]): void {
     const [whole, kept] = [formatOf(name), formatOf(name, fields ? { fields } : {})];
     const keeper = kept.keep as RowKeeper;
-    const projection = fields && new Projection(fields);
+    const projection = fields && new Projection(fields, { isQueried: true });
     expect(values).to.not.be.empty;
     for (const value of values) {
       const bytes = Buffer.from(value);
