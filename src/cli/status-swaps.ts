@@ -1,4 +1,4 @@
-import { type PeerHttp, PeerRequestError } from '../cluster/peer.ts';
+import { type PeerHttp, PeerRequestError } from '../cluster/peer-http.ts';
 import { printable } from '../runtime/terminal-text.ts';
 import { textTable } from './output.ts';
 import type { NodeState, Problem } from './status-report.ts';

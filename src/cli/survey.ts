@@ -1,5 +1,6 @@
 import { parseHeartbeat } from '../cluster/membership/log-topic/heartbeat.ts';
-import { askHealth, PeerHttp, type PeerRequestError, urlOf } from '../cluster/peer.ts';
+import { askHealth } from '../cluster/peer.ts';
+import { PeerHttp, type PeerRequestError, urlOf } from '../cluster/peer-http.ts';
 import { clusterState, controllerStates, lastValues } from '../kafka/cluster-state.ts';
 import type { Brokers } from '../kafka/connection/brokers.ts';
 import { WireClientError } from '../kafka/connection/client-error.ts';

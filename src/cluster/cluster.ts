@@ -9,7 +9,8 @@ import type { Holder, Peers } from '../table/peers.ts';
 import type { Shard } from '../table/shard/shard.ts';
 import { membersMax } from './membership/member-set.ts';
 import { type Membership, type Self, takenMessage } from './membership/membership.ts';
-import { askHealth, healthEveryMs, Peer, type Reach, type RequestOutcome, urlOf } from './peer.ts';
+import { askHealth, healthEveryMs, Peer, type Reach, type RequestOutcome } from './peer.ts';
+import { urlOf } from './peer-http.ts';
 import { singleRequests } from './single-request.ts';
 
 export interface ClusterOptions {

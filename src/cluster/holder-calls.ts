@@ -15,12 +15,13 @@ const pageEntriesMax = 500;
 const answeredKeysMax = 5_000;
 
 export function encodeQuestion(question: HolderQuestion): Buffer {
-  const { topic, partitions, consistency, keys, withValues, range, meant, query, orders, example } = question;
+  const { topic, partitions, consistency, keys, withValues, range, meant, query, orders, example, timeoutMs } =
+    question;
   const { level } = consistency;
   const positions = level === 'session' ? [...consistency.positions] : undefined;
   const bounds = range && Object.fromEntries(rangeBounds.map((name) => [name, range[name]?.toString('base64')]));
   const text = JSON.stringify({
-    ...{ topic, partitions, level, positions, withValues },
+    ...{ topic, partitions, level, positions, withValues, timeoutMs: timeoutMs && Math.ceil(timeoutMs) },
     keys: keys.map(base64Of),
     range: range && { ...bounds, limit: range.limit, byValue: range.byValue || undefined },
     meant: meant && { texts: meant.texts.map(base64Of), keys: meant.keys.map(base64Of) },
@@ -37,9 +38,11 @@ export function parseQuestion(body: Fields): HolderQuestion | undefined {
   if (typeof topic !== 'string' || !isList(partitions, isCount) || partitions.length > partitionsMax) return undefined;
   if (!isList(keys, isText) || typeof withValues !== 'boolean' || !isList(positions, isPair)) return undefined;
   if (level !== 'local' && level !== 'session' && level !== 'linearizable') return undefined;
+  const { timeoutMs } = body;
+  if (!isOptional(timeoutMs, isCount)) return undefined;
   const consistency: Consistency = level === 'session' ? { level, positions: new Map(positions) } : { level };
   const first = keys.slice(0, answeredKeysMax);
-  const question = { topic, partitions, consistency, keys: first.map(bytesOf), withValues, timeoutMs: 0 };
+  const question = { topic, partitions, consistency, keys: first.map(bytesOf), withValues, timeoutMs };
   if (query !== undefined) {
     const { where, group, sort, limit, after, count, prefixes } = (query ?? {}) as Fields;
     if (!isText(where) || !isList(prefixes, isText) || !isOptional(sort, isNames)) return undefined;

@@ -2,7 +2,7 @@ import { partitioners } from '../kafka/partitioner.ts';
 import { clockAhead } from '../runtime/clock.ts';
 import type { Partitioning } from '../table/homes.ts';
 import { type Ownership, type SplitKey, splitExamplesMax } from '../table/table.ts';
-import { type PeerHttp, PeerRequestError } from './peer.ts';
+import { type PeerHttp, PeerRequestError } from './peer-http.ts';
 
 /** What a node says at `/health/node`, for `bitacora doctor`. */
 export interface NodeFacts {

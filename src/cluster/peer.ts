@@ -1,9 +1,6 @@
-import type { Dispatcher, Pool } from 'undici';
 import type { Clock } from '../runtime/clock.ts';
 import { BitacoraError } from '../runtime/errors.ts';
 import { canonicalHostPort } from '../runtime/host-port.ts';
-import { packageOnDemand } from '../runtime/on-demand.ts';
-import { isTracing, traced } from '../runtime/tracing.ts';
 import type {
   Peer as AskedPeer,
   CallOutcome,
@@ -13,6 +10,7 @@ import type {
   OwnerCall,
   PeerAnswer,
   PeerQuestion,
+  SentQuestion,
 } from '../table/peers.ts';
 import { Shard } from '../table/shard/shard.ts';
 import { Breaker } from './breaker.ts';
@@ -20,6 +18,7 @@ import { type Health, parseHealth } from './health.ts';
 import { encodeQuestion, parseHeld } from './holder-calls.ts';
 import { encodeCalls, noOutcomes, outcomesBytesMax, parseOutcomes, sha256 } from './owner-calls.ts';
 import { parseAnswer, type RawAnswer, type Refusal } from './peer-answer.ts';
+import { PeerHttp, PeerRequestError, type RequestFault, urlOf } from './peer-http.ts';
 import { signatureOf, signatureScheme } from './signature.ts';
 
 /** The peer's clock, in milliseconds since the epoch; NaN if the response has no date. */
@@ -47,11 +46,16 @@ export interface PeerOptions {
   readonly onReachChange: (trouble: string | undefined) => void;
 }
 
+/** Each kind of request has its own connections to a peer and its own queue, so that it never waits behind a slower kind. */
+type Lane = 'health' | 'lookups' | 'batches' | 'writes' | 'scans' | 'queries';
+
+/** A question for more keys is a batch. Queries and scans fetch their values in batches. */
+const lookupKeysMax = 8;
 export const healthEveryMs = 2_000;
 const healthTimeoutMsMin = 1_000;
 /** However many requests wait for a peer, it is not asked more often how it is. */
 const healthPauseMsMin = 100;
-/** Extra time for the owner's response, which comes at the deadline if the outcome of a write is unknown. */
+/** Extra time for a response that the peer sends at the deadline: the outcome of a write is unknown, or a query is too slow. */
 const answerGraceMs = 1_000;
 /** Room for the problem document of a "not found". */
 const problemBytesMax = 16 * 1024;
@@ -71,7 +75,7 @@ export class Peer implements AskedPeer, Holder {
   /** How far this node's clock is ahead of the peer's; NaN if unknown. */
   clockAheadMs = Number.NaN;
   readonly #options: PeerOptions;
-  readonly #http: PeerHttp;
+  readonly #lanes: Readonly<Record<Lane, PeerHttp>>;
   readonly #healthTimeoutMs: number;
   readonly #breaker = new Breaker();
   /** The forwarded requests in progress, by the function that gives each up. */
@@ -87,7 +91,8 @@ export class Peer implements AskedPeer, Holder {
     this.id = id;
     this.#options = options;
     this.#healthTimeoutMs = Math.max(options.timeoutMs, healthTimeoutMsMin);
-    this.#http = new PeerHttp(urlOf(id, options.tls), this.#healthTimeoutMs, options.clock);
+    const lane = (): PeerHttp => new PeerHttp(urlOf(id, options.tls), this.#healthTimeoutMs, options.clock);
+    this.#lanes = { health: lane(), lookups: lane(), batches: lane(), writes: lane(), scans: lane(), queries: lane() };
   }
 
   /**
@@ -144,7 +149,7 @@ export class Peer implements AskedPeer, Holder {
     const authorization = secret && `${signatureScheme} ${signatureOf({ to: this.id, path }, secret, clock.nowMs())}`;
     try {
       const accept = 'application/octet-stream';
-      const raw = await this.#http.send({ path, accept, authorization, timeoutMs, bodyBytesMax });
+      const raw = await this.#lanes.lookups.send({ path, accept, authorization, timeoutMs, bodyBytesMax });
       const answer = parseAnswer(raw, { topic });
       const isRefusal = typeof answer === 'string';
       onOutcome(isRefusal ? answer : 'answered');
@@ -173,7 +178,7 @@ export class Peer implements AskedPeer, Holder {
     let giveUp = (): void => {};
     const answered = new Promise<RawAnswer | undefined>((resolve, reject) => {
       giveUp = () => resolve(undefined);
-      this.#http.send(request).then(resolve, reject);
+      this.#lanes.writes.send(request).then(resolve, reject);
     });
     this.#writes.set(giveUp, answered);
     try {
@@ -193,13 +198,15 @@ export class Peer implements AskedPeer, Holder {
     }
   }
 
-  async hold(question: HolderQuestion): Promise<HolderAnswer | BitacoraError | undefined> {
+  async hold(question: SentQuestion): Promise<HolderAnswer | BitacoraError | undefined> {
     const { valueBytesMax, onOutcome } = this.#options;
-    const body = encodeQuestion(question);
     const bytesMax = question.query?.group === undefined ? heldBytesMax + valueBytesMax : groupsBytesMax;
-    const request = this.#post('/rpc/cluster/keys', question.topic, body, bytesMax);
+    const post = (timeoutMs: number) =>
+      this.#post('/rpc/cluster/keys', question.topic, encodeQuestion({ ...question, timeoutMs }), bytesMax);
+    const { timeoutMs } = question;
+    const request = { ...post(timeoutMs), timeoutMs, graceMs: answerGraceMs, afterWait: post };
     try {
-      const raw = await this.#http.send({ ...request, timeoutMs: question.timeoutMs + answerGraceMs });
+      const raw = await this.#lanes[laneOf(question)].send(request);
       const answer = parseHeld(raw, question);
       if (answer !== undefined) onOutcome('answered');
       else onOutcome(raw.status === 401 ? 'unauthorized' : raw.status === 200 ? 'malformed' : 'unavailable');
@@ -207,8 +214,19 @@ export class Peer implements AskedPeer, Holder {
     } catch (error) {
       if (!(error instanceof PeerRequestError)) throw error;
       onOutcome(error.fault);
-      return undefined;
+      return question.query === undefined ? undefined : this.#tooSlow(error, timeoutMs);
     }
+  }
+
+  /** Returns the error for a query that ran out of time although the peer is well, and undefined after any other fault. */
+  #tooSlow({ fault, isSent }: PeerRequestError, timeoutMs: number): BitacoraError | undefined {
+    if (this.reach !== 'reachable') return undefined;
+    if (fault !== 'overloaded' && !(fault === 'timeout' && isSent)) return undefined;
+    const what = isSent
+      ? `The query did not end within ${timeoutMs} ms at node ${this.id}.`
+      : `The query did not get its turn at node ${this.id}, because too many other queries were ahead of it.`;
+    const advice = 'Send fewer queries at a time, make them faster with an index, or raise READ_TIMEOUT_MS.';
+    return new BitacoraError('query_too_slow', `${what} ${advice}`);
   }
 
   #post(at: string, topic: string, body: Buffer, bodyBytesMax: number) {
@@ -247,7 +265,7 @@ export class Peer implements AskedPeer, Holder {
   async close(): Promise<void> {
     this.#isClosed = true;
     this.#cancelCheck();
-    await this.#http.close();
+    await Promise.all(Object.values(this.#lanes).map((lane) => lane.close()));
   }
 
   #check(): Promise<void> {
@@ -274,8 +292,7 @@ export class Peer implements AskedPeer, Holder {
         this.#options.onHealth?.();
       } else this.#become('misaddressed', `node ${health.node} answers there`);
     } catch (error) {
-      const { fault, message } = error as PeerRequestError;
-      if (fault !== 'overloaded') this.#become('unreachable', message);
+      this.#become('unreachable', (error as PeerRequestError).message);
     }
     this.#checkedAtMs = clock.monotonicMs();
     if (!this.#isClosed) this.#cancelCheck = clock.after(healthEveryMs, () => void this.#check());
@@ -284,10 +301,10 @@ export class Peer implements AskedPeer, Holder {
   /** One check may fail because a machine is busy, or an idle connection has ended. So only two in a row make a peer unreachable. */
   async #askTwice(): Promise<TimedHealth> {
     try {
-      return await askHealth(this.#http, this.#healthTimeoutMs);
+      return await askHealth(this.#lanes.health, this.#healthTimeoutMs);
     } catch (error) {
       if (this.reach === 'unreachable') throw error;
-      return askHealth(this.#http, this.#healthTimeoutMs);
+      return askHealth(this.#lanes.health, this.#healthTimeoutMs);
     }
   }
 
@@ -299,6 +316,13 @@ export class Peer implements AskedPeer, Holder {
     const isWellAtFirst = before === 'unknown' && reach === 'reachable';
     if (before !== reach && !isWellAtFirst) this.#options.onReachChange(trouble);
   }
+}
+
+function laneOf({ query, range, keys, meant }: HolderQuestion): Lane {
+  if (query !== undefined) return 'queries';
+  if (range !== undefined) return 'scans';
+  const count = meant === undefined ? keys.length : meant.texts.length + meant.keys.length;
+  return count > lookupKeysMax ? 'batches' : 'lookups';
 }
 
 const empty = Buffer.alloc(0);
@@ -320,267 +344,9 @@ export async function askHealth(http: Pick<PeerHttp, 'send'>, timeoutMs = health
     accept: 'application/json',
     timeoutMs,
     bodyBytesMax: healthBytesMax,
-    isUrgent: true,
   });
   const health = status === 200 || status === 503 ? parseHealth(body.toString('utf8')) : undefined;
   if (health === undefined)
     throw new PeerRequestError('failed', `what responds there (status ${status}) is not a node`);
   return { ...health, dateMs: Date.parse(String(headers.date)) };
-}
-
-/** How a request to a peer went wrong. */
-export type RequestFault =
-  /** No complete response in time. */
-  | 'timeout'
-  /** No connection, or it ended early, or what came is not HTTP. */
-  | 'failed'
-  /** The body is longer than allowed; the rest was not read. */
-  | 'too_large'
-  /** The request was not sent, because too many requests to this peer were waiting. */
-  | 'overloaded';
-
-interface PeerRequestFacts {
-  readonly cause?: unknown;
-  readonly head?: Omit<RawAnswer, 'body'>;
-  readonly isSent?: boolean;
-}
-
-export class PeerRequestError extends Error {
-  readonly fault: RequestFault;
-  /** With `too_large`: what came before the body, which shows whether a node responded. */
-  readonly head: Omit<RawAnswer, 'body'> | undefined;
-  /** Whether the peer may have received the request. */
-  readonly isSent: boolean;
-
-  constructor(fault: RequestFault, message: string, options: PeerRequestFacts = {}) {
-    super(message, options);
-    this.name = 'PeerRequestError';
-    this.fault = fault;
-    this.head = options.head;
-    this.isSent = options.isSent ?? true;
-  }
-}
-
-export interface PeerRequest {
-  readonly path: string;
-  readonly accept: string;
-  /** JSON to send by POST. Absent: a GET. */
-  readonly body?: Buffer;
-  readonly authorization?: string | undefined;
-  /** For everything: queue, connection, headers and body. */
-  readonly timeoutMs: number;
-  readonly bodyBytesMax: number;
-  /** Goes before requests that wait. */
-  readonly isUrgent?: boolean;
-  /** Header fields that tell the peer of the trace. */
-  readonly trace?: Readonly<Record<string, string>> | undefined;
-}
-
-/** Requests to one peer at a time; the rest wait. */
-const connections = 32;
-const waitingMax = 2_048;
-/** A node names its position in each partition. */
-const headerBytesMax = 128 * 1024;
-/** Shorter than a node keeps idle connections, so that the client closes first. */
-const idleTimeoutMs = 30_000;
-
-/** Where a node serves HTTP; `id` is its `host:port`. */
-export function urlOf(id: string, tls = false): string {
-  return `${tls ? 'https' : 'http'}://${id}`;
-}
-
-// The rest of undici takes much longer to load.
-const poolClass = packageOnDemand<typeof Pool>('undici/lib/dispatcher/pool.js');
-
-/** Keep-alive connections to one peer. Redirects are not followed, and responses are not judged here. */
-export class PeerHttp {
-  readonly #newPool: () => Pool;
-  #pool: Pool | undefined;
-  readonly #clock: Clock;
-  readonly #waiting: Exchange[] = [];
-  readonly #address: string;
-  #current = 0;
-  #isClosed = false;
-
-  constructor(url: string, connectTimeoutMs: number, clock: Clock) {
-    this.#address = url;
-    this.#clock = clock;
-    this.#newPool = () =>
-      new (poolClass())(url, {
-        connections,
-        pipelining: 1,
-        connect: { timeout: connectTimeoutMs, noDelay: true },
-        keepAliveTimeout: idleTimeoutMs,
-        keepAliveMaxTimeout: idleTimeoutMs,
-        maxHeaderSize: headerBytesMax,
-        // Each exchange has its own deadline.
-        headersTimeout: 0,
-        bodyTimeout: 0,
-      });
-  }
-
-  /** Rejects with a `PeerRequestError`. */
-  send(request: PeerRequest): Promise<RawAnswer> {
-    if (!isTracing()) return this.#send(request);
-    const [route = ''] = request.path.split('?');
-    const method = request.body === undefined ? 'GET' : 'POST';
-    const attributes = { 'http.request.method': method, 'server.address': this.#address };
-    return traced('CLIENT', `${method} ${route}`, attributes, (trace) => this.#send({ ...request, trace }));
-  }
-
-  #send(request: PeerRequest): Promise<RawAnswer> {
-    try {
-      if (!this.#isClosed) this.#pool ??= this.#newPool();
-    } catch (error) {
-      return Promise.reject(new PeerRequestError('failed', (error as Error).message, { isSent: false }));
-    }
-    return new Promise((resolve, reject) => {
-      if (this.#isClosed) reject(new PeerRequestError('failed', closedMessage, { isSent: false }));
-      else if (this.#waiting.length >= waitingMax && !request.isUrgent) {
-        const message = `${waitingMax} requests to the peer are waiting`;
-        reject(new PeerRequestError('overloaded', message, { isSent: false }));
-      } else {
-        const exchange = new Exchange(request, resolve, reject);
-        const cancel = afterTimeout(this.#clock, request.timeoutMs, () => {
-          const at = this.#waiting.indexOf(exchange);
-          if (at >= 0) this.#waiting.splice(at, 1);
-          // A request that was never sent says nothing about the peer.
-          const fault = at >= 0 ? 'overloaded' : 'timeout';
-          exchange.fail(
-            new PeerRequestError(fault, `no response within ${request.timeoutMs} ms`, { isSent: exchange.isSent }),
-          );
-        });
-        exchange.onSettled = cancel;
-        exchange.onEnd = () => {
-          this.#current -= 1;
-          this.#startNext();
-        };
-        if (request.isUrgent) this.#waiting.unshift(exchange);
-        else this.#waiting.push(exchange);
-        this.#startNext();
-      }
-    });
-  }
-
-  /** Ends every connection, and fails what is under way. */
-  async close(): Promise<void> {
-    this.#isClosed = true;
-    for (const exchange of this.#waiting.splice(0)) {
-      exchange.fail(new PeerRequestError('failed', closedMessage, { isSent: false }));
-    }
-    await this.#pool?.destroy();
-  }
-
-  #startNext(): void {
-    while (this.#current < connections && !this.#isClosed) {
-      const exchange = this.#waiting.shift();
-      if (exchange === undefined) return;
-      this.#current += 1;
-      const { path, accept, authorization, body, trace } = exchange.request;
-      const headers = authorization === undefined ? { ...trace, accept } : { ...trace, accept, authorization };
-      if (body === undefined) this.#pool!.dispatch({ method: 'GET', path, headers }, exchange);
-      else {
-        const typed = { ...headers, 'content-type': 'application/json' };
-        this.#pool!.dispatch({ method: 'POST', path, headers: typed, body }, exchange);
-      }
-    }
-  }
-}
-
-/** A timer that is this late shows that this node has stood still. */
-const stalledMs = 100;
-const afterStallMsMax = 1_000;
-
-/**
- * Like `Clock.after`, but waits once more if this node has stood still. Timers run before sockets are read, so a node that wakes up would
- * blame the peer for a response that has long arrived, or for a request that has not left yet.
- */
-function afterTimeout(clock: Clock, timeoutMs: number, callback: () => void): () => void {
-  const dueMs = clock.monotonicMs() + timeoutMs;
-  let cancel = clock.after(timeoutMs, () => {
-    if (clock.monotonicMs() - dueMs < stalledMs) callback();
-    else cancel = clock.after(Math.min(timeoutMs, afterStallMsMax), callback);
-  });
-  return () => cancel();
-}
-
-const closedMessage = 'the connections to the peer are closed';
-
-/** One request and its response. It counts as one of the connections until undici is done with it. */
-class Exchange implements Dispatcher.DispatchHandler {
-  readonly request: PeerRequest;
-  onSettled: () => void = () => {};
-  onEnd: () => void = () => {};
-  readonly #resolve: (answer: RawAnswer) => void;
-  readonly #reject: (error: PeerRequestError) => void;
-  #controller: Dispatcher.DispatchController | undefined;
-  #isSettled = false;
-  #hasEnded = false;
-  #status = 0;
-  #headers: RawAnswer['headers'] = {};
-  readonly #chunks: Buffer[] = [];
-  #bytes = 0;
-
-  constructor(request: PeerRequest, resolve: (answer: RawAnswer) => void, reject: (error: PeerRequestError) => void) {
-    this.request = request;
-    this.#resolve = resolve;
-    this.#reject = reject;
-  }
-
-  /** Whether the peer may have received the request. */
-  get isSent(): boolean {
-    return this.#controller !== undefined;
-  }
-
-  fail(error: PeerRequestError): void {
-    if (!this.#settle()) return;
-    this.#reject(error);
-    this.#controller?.abort(error);
-  }
-
-  onRequestStart(controller: Dispatcher.DispatchController): void {
-    this.#controller = controller;
-    // Connecting took too long.
-    if (this.#isSettled) controller.abort(new PeerRequestError('timeout', 'too late'));
-  }
-
-  onResponseStart(_controller: Dispatcher.DispatchController, status: number, headers: RawAnswer['headers']): void {
-    this.#status = status;
-    this.#headers = headers;
-  }
-
-  onResponseData(_controller: Dispatcher.DispatchController, chunk: Buffer): void {
-    this.#bytes += chunk.length;
-    const { bodyBytesMax } = this.request;
-    if (this.#bytes > bodyBytesMax) {
-      const head = { status: this.#status, headers: this.#headers };
-      this.fail(new PeerRequestError('too_large', `the response has more than ${bodyBytesMax} bytes`, { head }));
-    } else this.#chunks.push(chunk);
-  }
-
-  onResponseEnd(): void {
-    this.#end();
-    if (!this.#settle()) return;
-    const body = this.#chunks.length === 1 ? this.#chunks[0]! : Buffer.concat(this.#chunks);
-    this.#resolve({ status: this.#status, headers: this.#headers, body });
-  }
-
-  onResponseError(_controller: Dispatcher.DispatchController, error: Error): void {
-    this.#end();
-    if (this.#settle())
-      this.#reject(new PeerRequestError('failed', error.message, { cause: error, isSent: this.isSent }));
-  }
-
-  #settle(): boolean {
-    if (this.#isSettled) return false;
-    this.#isSettled = true;
-    this.onSettled();
-    return true;
-  }
-
-  #end(): void {
-    if (this.#hasEnded) return;
-    this.#hasEnded = true;
-    this.onEnd();
-  }
 }

@@ -1,7 +1,7 @@
 import { get, type IncomingMessage } from 'node:http';
 import { get as getWithTls } from 'node:https';
 import type { Clock } from '../runtime/clock.ts';
-import type { PeerHttp } from './peer.ts';
+import type { PeerHttp } from './peer-http.ts';
 
 /** Sends a GET on a connection of its own. A node without peers asks only itself, and need not load undici for that. */
 export function singleRequests(url: string, clock: Clock): Pick<PeerHttp, 'send'> {

@@ -41,7 +41,7 @@ export interface Holder {
   /** Whether it is not to be asked, because it does not respond. */
   readonly isLeftAlone: boolean;
   /** undefined: the node did not respond. */
-  hold(question: HolderQuestion): Promise<HolderAnswer | BitacoraError | undefined>;
+  hold(question: SentQuestion): Promise<HolderAnswer | BitacoraError | undefined>;
 }
 
 /** Asks for keys, or for what they have, in partitions that the other node keeps. */
@@ -62,9 +62,11 @@ export interface HolderQuestion {
   readonly orders?: FieldNames | undefined;
   /** With a range by value: a key with a schema, since a node that keeps none would take its own keys for mere bytes. */
   readonly example?: Buffer | undefined;
-  /** How long the sender waits. */
-  readonly timeoutMs: number;
+  /** How long the sender still waits. A sender of a release before 0.3.0 does not say. */
+  readonly timeoutMs: number | undefined;
 }
+
+export type SentQuestion = HolderQuestion & { readonly timeoutMs: number };
 
 /** As `parseQuery` takes it, but with several prefixes. */
 export interface HolderQuery {

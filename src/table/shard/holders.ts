@@ -1,5 +1,5 @@
 import type { TableFormat } from '../../formats/format.ts';
-import { type Clock, pause } from '../../runtime/clock.ts';
+import { type Clock, pause, withDeadline } from '../../runtime/clock.ts';
 import { BitacoraError } from '../../runtime/errors.ts';
 import type { KeyCopy } from '../../store/store.ts';
 import type { Homes } from '../homes.ts';
@@ -7,9 +7,9 @@ import {
   type Consistency,
   type Holder,
   type HolderAnswer,
-  type HolderQuestion,
   memoryName,
   type Peers,
+  type SentQuestion,
 } from '../peers.ts';
 import { ValueRoom } from '../read/value-room.ts';
 import type { Replica } from '../replica/replica.ts';
@@ -34,8 +34,15 @@ export interface Share<T> {
 }
 
 /** Sends the question, with its keys or range, to one node. */
-type Send = (what: Partial<HolderQuestion>) => Promise<HolderAnswer | BitacoraError | undefined>;
-type AskHolder<T> = (holder: Holder, partitions: readonly number[]) => Promise<T | BitacoraError | undefined>;
+type Send = (what: Partial<SentQuestion>) => Promise<HolderAnswer | BitacoraError | undefined>;
+type AskHolder<T> = (holder: Holder, partitions: readonly number[]) => Asking<T>;
+
+/** A question to one node that is under way. */
+interface Asking<T> {
+  readonly answer: Promise<T | BitacoraError | undefined>;
+  /** Whether a late answer is worth waiting for, without asking another node. */
+  isAtWork(): Promise<boolean>;
+}
 
 /** What nodes have under some keys. */
 export interface HeldCopies {
@@ -50,6 +57,8 @@ export interface HeldCopies {
 /** Most requests between nodes have one key. */
 const [questionKeysMax, questionBytesMax] = [1_000, 512 * 1024];
 const retryEveryMs = 50;
+/** A node that runs a query gets at least this long to show that it is well. */
+const probeTimeoutMsMin = 1_000;
 
 /** Finds nodes that together keep some partitions, and asks them. */
 export class Holders {
@@ -207,25 +216,31 @@ export class Holders {
     // What a local read cannot have now, it does not wait for.
     const retryUntilMs = consistency.level === 'local' ? startedMs + 2 * peers.timeoutMs : deadlineMs;
     const leftMs = () => Math.max(1, Math.ceil(deadlineMs - clock.monotonicMs()));
+    const probeMs = Math.max(peers.timeoutMs, probeTimeoutMsMin);
     const askOne: AskHolder<T> = (holder, part) => {
       const question = {
         topic: memoryName(topic, this.#options.format?.keep),
         partitions: part,
         consistency: this.#narrowed(consistency, part),
       };
+      let isQuery = false;
       const send: Send = async (what) => {
+        isQuery ||= what.query !== undefined;
         const answer = await holder.hold({ ...question, keys: [], withValues: false, timeoutMs: leftMs(), ...what });
         if (answer !== undefined && !(answer instanceof BitacoraError)) {
           for (const [i, owner] of answer.owners.entries()) this.#owners.set(part[i]!, owner);
         }
         return answer;
       };
-      return ask(send, part);
+      // A query may take as long at any node. An empty question shows whether this one responds and has reached the positions.
+      const isAtWork = async (): Promise<boolean> =>
+        isQuery && isSound(await withDeadline(send({ timeoutMs: probeMs }), probeMs, clock));
+      return { answer: ask(send, part), isAtWork };
     };
     const answered: Share<T>[] = [];
     for (let left = partitions; ; ) {
       const shares = await this.#spread(left, askOne, []);
-      const failed = shares.filter(({ answer }) => answer instanceof BitacoraError);
+      const failed = shares.filter(({ answer }) => !isFinal(answer));
       answered.push(...shares.filter((share) => !failed.includes(share)));
       const lost = failed.find(({ answer }) => (answer as BitacoraError).code === 'position_unknown');
       if (lost !== undefined) this.#written.clear();
@@ -250,37 +265,40 @@ export class Holders {
     return positions.size === 0 ? { level: 'local' } : { level: 'session', positions };
   }
 
-  /** A node that takes long is not given up: the first good answer counts. */
+  /** If a node is late, the next one is asked too, and the first final answer counts. */
   async #spread<T>(
     partitions: readonly number[],
     ask: AskHolder<T>,
     tried: readonly Holder[],
     failure?: BitacoraError,
   ): Promise<readonly Share<T>[]> {
-    const { peers, clock } = this.#options;
     const { shares, lacking } = this.#divide(partitions, tried);
     const asked = shares.map(async ([holder, part]): Promise<readonly Share<T>[]> => {
-      const answer = ask(holder, part);
-      const isLate = Symbol('late');
-      let cancel = (): void => {};
-      const late = new Promise<typeof isLate>((resolve) => {
-        cancel = clock.after(peers.timeoutMs, () => resolve(isLate));
-      });
-      const first = await Promise.race([answer, late]);
-      cancel();
-      if (first !== isLate && isSound(first as T)) return [{ partitions: part, answer: first as T, holder }];
-      const reason = first instanceof BitacoraError ? first : failure;
+      const asking = ask(holder, part);
+      const first = await this.#inTime(asking);
+      if (isFinal(first?.answer)) return [{ partitions: part, answer: first!.answer!, holder }];
+      const reason = first?.answer instanceof BitacoraError ? first.answer : failure;
       const others = this.#spread(part, ask, [...tried, holder], reason);
-      if (first !== isLate) return others;
-      const atLast = answer.then((each) =>
-        isSound(each) ? [{ partitions: part, answer: each as T, holder }] : others,
+      if (first !== undefined) return others;
+      const atLast = asking.answer.then((each) =>
+        isFinal(each) ? [{ partitions: part, answer: each as T, holder }] : others,
       );
-      const instead = others.then((found) => (found.every((share) => isSound(share.answer)) ? found : atLast));
+      const instead = others.then((found) => (found.every((share) => isFinal(share.answer)) ? found : atLast));
       return Promise.race([atLast, instead]);
     });
     const found = (await Promise.all(asked)).flat();
     if (lacking.length === 0) return found;
     return [...found, { partitions: lacking, answer: failure ?? this.unavailable(lacking[0]!) }];
+  }
+
+  /** Resolves with the answer, or with undefined once the node is late. */
+  async #inTime<T>({ answer, isAtWork }: Asking<T>): Promise<Pick<Share<T | undefined>, 'answer'> | undefined> {
+    const { peers, clock } = this.#options;
+    const arrived = answer.then((each) => ({ answer: each }));
+    for (let waitMs = peers.timeoutMs; ; waitMs = Math.max(waitMs, probeTimeoutMsMin)) {
+      const next = (await withDeadline(arrived, waitMs, clock)) ?? (await Promise.race([arrived, isAtWork()]));
+      if (next !== true) return next || undefined;
+    }
   }
 
   /** Gives each partition to a node that keeps it, with as few nodes as a simple search finds. */
@@ -319,6 +337,11 @@ export function firstPartitions(count: number): readonly number[] {
 
 function isSound(answer: unknown): boolean {
   return answer !== undefined && !(answer instanceof BitacoraError);
+}
+
+/** Whether asking again is of no use. A query that was too slow has used up its time. */
+function isFinal(answer: unknown): boolean {
+  return answer instanceof BitacoraError ? answer.code === 'query_too_slow' : answer !== undefined;
 }
 
 function slice(keys: readonly Buffer[], from: number): readonly Buffer[] {

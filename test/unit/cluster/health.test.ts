@@ -1,6 +1,7 @@
 import { expect } from 'chai';
 import { parseHealth } from '../../../src/cluster/health.ts';
-import { askHealth, PeerHttp, PeerRequestError, urlOf } from '../../../src/cluster/peer.ts';
+import { askHealth } from '../../../src/cluster/peer.ts';
+import { PeerHttp, PeerRequestError, urlOf } from '../../../src/cluster/peer-http.ts';
 import { systemClock } from '../../../src/runtime/clock.ts';
 import { fc } from '../../support/fast-check.ts';
 import { startReadyNode } from '../../support/http-node.ts';

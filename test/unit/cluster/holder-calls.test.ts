@@ -5,7 +5,7 @@ import type { HolderAnswer, HolderQuestion } from '../../../src/table/peers.ts';
 
 const key = Buffer.from([0, 0xff, 0x0a]);
 const question: HolderQuestion = {
-  ...{ topic: 'c/t', partitions: [1, 4], keys: [key, Buffer.from('b')], withValues: true, timeoutMs: 0 },
+  ...{ topic: 'c/t', partitions: [1, 4], keys: [key, Buffer.from('b')], withValues: true, timeoutMs: 700 },
   consistency: { level: 'session', positions: new Map([[4, 7]]) },
   range: { prefix: key, limit: 500 },
 };
@@ -48,6 +48,11 @@ describe('what nodes ask each other about keys', () => {
     expect({ ...parsed, copies: [] }).to.deep.equal({ ...answer, copies: [] });
   });
 
+  it('has no time limit if it comes from an earlier release', () => {
+    const { timeoutMs: _, ...old } = jsonOf(encodeQuestion(question));
+    expect(parseQuestion(old)).to.deep.equal({ ...question, timeoutMs: undefined });
+  });
+
   it('is refused if no node would ask it', () => {
     const good = jsonOf(encodeQuestion(question));
     const bad: Record<string, readonly unknown[]> = {
@@ -57,6 +62,7 @@ describe('what nodes ask each other about keys', () => {
       positions: [[1], [[1, 2, 3]], [['a', 1]], {}],
       keys: [undefined, [1], 'a'],
       withValues: [undefined, 1],
+      timeoutMs: [-1, '1', null],
       range: [null, {}, { limit: 0 }, { limit: 501 }, { limit: 1, prefix: 1 }],
     };
     for (const [name, values] of Object.entries(bad)) {

@@ -3,8 +3,8 @@ import { once } from 'node:events';
 import { createRequire } from 'node:module';
 import { connect, type Socket } from 'node:net';
 import { expect } from 'chai';
-import { PeerHttp, PeerRequestError, urlOf } from '../../../src/cluster/peer.ts';
 import type { RawAnswer } from '../../../src/cluster/peer-answer.ts';
+import { PeerHttp, PeerRequestError, urlOf } from '../../../src/cluster/peer-http.ts';
 import { FakeClock, settled } from '../../support/fake-clock.ts';
 import { answerText, ScriptedPeer } from '../../support/scripted-peer.ts';
 import { until } from '../../support/until.ts';
@@ -429,21 +429,9 @@ describe('requests to a peer', () => {
     });
   });
 
-  it('that are urgent go before those that wait, however many there are', async () => {
-    const all = Array.from({ length: connectionsMax + waitingMax }, () => told(get('/waits')));
-    const urgent = told(http.send({ path: '/urgent', accept: '*/*', timeoutMs, bodyBytesMax, isUrgent: true }));
-    await until(() => peer.requests.length === connectionsMax);
-    answerAll(answerText(200, {}, 'a'));
-    peer.requests[0]!.socket.write(answerText(200, {}, 'a'));
-    expect(await urgent).to.equal('200 a');
-    expect(peer.requests[connectionsMax]?.target).to.equal('/urgent');
-    for (const { socket } of peer.requests.slice(1, connectionsMax)) socket.write(answerText(200, {}, 'a'));
-    await Promise.all(all);
-  });
-
   it('fail as not sent while undici cannot be loaded, and work once it can', async () => {
     // Another instance of the module, which has not loaded undici yet.
-    const fresh = await import(new URL('../../../src/cluster/peer.ts?fresh', import.meta.url).href);
+    const fresh = await import(new URL('../../../src/cluster/peer-http.ts?fresh', import.meta.url).href);
     const { cache, resolve } = createRequire(import.meta.url);
     const path = resolve('undici/lib/dispatcher/pool.js');
     const cached = cache[path];
