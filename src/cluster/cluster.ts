@@ -10,8 +10,7 @@ import type { Shard } from '../table/shard/shard.ts';
 import { membersMax } from './membership/member-set.ts';
 import { type Membership, type Self, takenMessage } from './membership/membership.ts';
 import { askHealth, healthEveryMs, Peer, type Reach, type RequestOutcome } from './peer.ts';
-import { urlOf } from './peer-http.ts';
-import { singleRequests } from './single-request.ts';
+import { singleRequests, urlOf } from './peer-http.ts';
 
 export interface ClusterOptions {
   readonly membership: Membership;

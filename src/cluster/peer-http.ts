@@ -1,5 +1,6 @@
 import type { Dispatcher, Pool } from 'undici';
 import type { Clock } from '../runtime/clock.ts';
+import { sendWithin } from '../runtime/http-request.ts';
 import { packageOnDemand } from '../runtime/on-demand.ts';
 import { isTracing, traced } from '../runtime/tracing.ts';
 import type { RawAnswer } from './peer-answer.ts';
@@ -65,6 +66,18 @@ const idleTimeoutMs = 30_000;
 /** Where a node serves HTTP; `id` is its `host:port`. */
 export function urlOf(id: string, tls = false): string {
   return `${tls ? 'https' : 'http'}://${id}`;
+}
+
+/** Sends each GET on a connection of its own. A node without peers asks only itself, and need not load undici for that. */
+export function singleRequests(url: string, clock: Clock): Pick<PeerHttp, 'send'> {
+  return {
+    async send({ path, accept, timeoutMs, bodyBytesMax }) {
+      const request = { agent: false, headers: { accept }, responseBytesMax: bodyBytesMax };
+      const { body, ...head } = await sendWithin(url + path, request, timeoutMs, clock);
+      if (body === undefined) throw new Error(`the response has more than ${bodyBytesMax} bytes`);
+      return { ...head, body };
+    },
+  };
 }
 
 // The rest of undici takes much longer to load.

@@ -1,6 +1,5 @@
-import { type IncomingMessage, request } from 'node:http';
-import { request as tlsRequest } from 'node:https';
 import type { Clock } from './clock.ts';
+import { sendRequest } from './http-request.ts';
 import { jwtExpiryMs, type Token, TokenError, TokenSource, tokenBytesMax } from './token-source.ts';
 
 /** An OAuth client. The fields are read at each request, so they may be getters. */
@@ -22,7 +21,7 @@ interface Answer {
 }
 
 /** A response may have other tokens beside the one that is used. */
-const answerBytesMax = 4 * tokenBytesMax;
+const responseBytesMax = 4 * tokenBytesMax;
 const unstatedLifetimeMs = 5 * 60_000;
 /** RFC 6749, section 5.2. No other text of a response is shown, because it may quote the request. */
 const errorCodes: readonly unknown[] = [
@@ -67,24 +66,14 @@ function isRefusal({ status }: Answer): boolean {
   return status === 400 || status === 401 || status === 403;
 }
 
-/** Follows no redirect, which would take the secret elsewhere. */
 async function post(client: ClientCredentials, auth: string, signal: AbortSignal): Promise<Answer> {
   const { tokenUrl, scope, tokenCa: ca } = client;
-  const url = new URL(tokenUrl);
   const form = new URLSearchParams({ grant_type: 'client_credentials', ...(scope && { scope }) });
   const headers = { accept: 'application/json', 'content-type': 'application/x-www-form-urlencoded' };
   const options = { method: 'POST', agent: false, auth, headers, signal, ...(ca && { ca }) };
-  const response = await new Promise<IncomingMessage>((resolve, reject) => {
-    (url.protocol === 'https:' ? tlsRequest : request)(url, options, resolve).on('error', reject).end(form.toString());
-  });
-  const chunks: Buffer[] = [];
-  let bytes = 0;
-  for await (const chunk of response as AsyncIterable<Buffer>) {
-    bytes += chunk.length;
-    if (bytes > answerBytesMax) throw new TokenError(`its response has more than ${answerBytesMax} bytes`);
-    chunks.push(chunk);
-  }
-  return { status: response.statusCode!, fields: fieldsOf(Buffer.concat(chunks).toString('utf8')) };
+  const { status, body } = await sendRequest(tokenUrl, { ...options, body: form.toString(), responseBytesMax });
+  if (body === undefined) throw new TokenError(`its response has more than ${responseBytesMax} bytes`);
+  return { status, fields: fieldsOf(body.toString('utf8')) };
 }
 
 function fieldsOf(body: string): Answer['fields'] {

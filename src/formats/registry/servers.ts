@@ -1,7 +1,8 @@
-import { Agent, type IncomingMessage, type RequestOptions, request } from 'node:http';
-import { Agent as TlsAgent, request as tlsRequest } from 'node:https';
+import { Agent } from 'node:http';
+import { Agent as TlsAgent } from 'node:https';
 import { type Clock, pause, withDeadline } from '../../runtime/clock.ts';
 import { rootMessage } from '../../runtime/errors.ts';
+import { sendWithin } from '../../runtime/http-request.ts';
 import type { Logger } from '../../runtime/logger.ts';
 import { isTls, type RegistryConnection, secureContextOf, urlsOf } from './connection.ts';
 import { type LoginHeaders, RegistryLogin } from './login.ts';
@@ -144,16 +145,13 @@ export class RegistryServers {
   async #send(url: string, headers: LoginHeaders): Promise<Response> {
     if (this.#isStopped) throw new Error('its client has stopped');
     const agent = isTls(url) ? this.#currentTlsAgent() : this.#agent;
-    const timeout = new AbortController();
-    const cancel = this.#clock.after(timeoutMs, () => timeout.abort());
-    try {
-      const { signal } = timeout;
-      return await send(url, { agent, signal, headers: { accept, ...headers } }, () => !this.#isStopped);
-    } catch (error) {
-      throw timeout.signal.aborted ? new Error(`no response within ${timeoutMs} ms`) : error;
-    } finally {
-      cancel();
-    }
+    const request = { agent, headers: { accept, ...headers }, responseBytesMax, mayRepeat: () => !this.#isStopped };
+    const response = await sendWithin(url, request, timeoutMs, this.#clock);
+    return {
+      status: response.status,
+      body: response.body?.toString('utf8'),
+      retryAfter: response.headers['retry-after'],
+    };
   }
 
   /** Requests that are under way finish on the connections of the previous certificates. */
@@ -188,26 +186,4 @@ function pauseOf(retryAfter: string | undefined, nowMs: number): number | undefi
   if (retryAfter === undefined) return undefined;
   const pauseMs = /^\d+(\.\d+)?$/.test(retryAfter) ? Number(retryAfter) * 1_000 : Date.parse(retryAfter) - nowMs;
   return Number.isNaN(pauseMs) ? undefined : Math.min(Math.max(pauseMs, pauseMinMs), pauseMaxMs);
-}
-
-async function send(url: string, options: RequestOptions, mayRepeat: () => boolean): Promise<Response> {
-  const sent = (isTls(url) ? tlsRequest : request)(url, options);
-  let response: IncomingMessage;
-  try {
-    response = await new Promise((resolve, reject) => sent.on('response', resolve).on('error', reject).end());
-  } catch (error) {
-    // Load balancers drop idle connections without a word. That says nothing about the registry.
-    const isStale = sent.reusedSocket && ['ECONNRESET', 'EPIPE'].includes((error as NodeJS.ErrnoException).code!);
-    if (isStale && mayRepeat()) return send(url, options, mayRepeat);
-    throw error;
-  }
-  const head = { status: response.statusCode!, retryAfter: response.headers['retry-after'] };
-  const chunks: Buffer[] = [];
-  let bytes = 0;
-  for await (const chunk of response as AsyncIterable<Buffer>) {
-    bytes += chunk.length;
-    if (bytes > responseBytesMax) return { ...head, body: undefined };
-    chunks.push(chunk);
-  }
-  return { ...head, body: Buffer.concat(chunks).toString('utf8') };
 }
