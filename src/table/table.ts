@@ -7,6 +7,7 @@ import type { Clock } from '../runtime/clock.ts';
 import { BitacoraError } from '../runtime/errors.ts';
 import type { Service } from '../runtime/lifecycle.ts';
 import type { Metrics } from '../runtime/metrics.ts';
+import { raisePosition } from '../runtime/positions.ts';
 import type { Store, StoredValue, ValueView } from '../store/store.ts';
 import { Columns } from './columns/columns.ts';
 import { History } from './history/history.ts';
@@ -443,8 +444,7 @@ export class Table implements Service {
     const positions = new Map<number, number>();
     for (const reading of readings) {
       if (reading instanceof BitacoraError || reading?.source !== 'peer' || reading.found === undefined) continue;
-      const { partition, offset } = reading.found;
-      positions.set(partition, Math.max(offset + 1, positions.get(partition) ?? 0));
+      raisePosition(positions, reading.found.partition, reading.found.offset + 1);
     }
     await Promise.all([...positions].map(([partition, to]) => replica.reaches(partition, to, peers.timeoutMs)));
   }

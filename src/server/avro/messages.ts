@@ -16,6 +16,7 @@ import type {
 import { ownProtocol } from '../../client/wire/protocol.ts';
 import type { Clock } from '../../runtime/clock.ts';
 import { BitacoraError, errorTable } from '../../runtime/errors.ts';
+import { raisePosition } from '../../runtime/positions.ts';
 import type { TableApi, Write } from '../../table/api/table-api.ts';
 import { beginInSlices, errorAsAnswer } from '../../table/slices.ts';
 import type { Condition, Consistency, Reading, Written } from '../../table/table.ts';
@@ -249,7 +250,7 @@ function positionsOf(entries: readonly PositionData[], table: TableApi): Readonl
     const { partition, position } = entry;
     if (partition < 0 || position < 0) throw invalid('Partitions and positions must not be negative.');
     const seen = isForeign(entry, table) ? foreignPosition : position;
-    positions.set(partition, Math.max(seen, positions.get(partition) ?? 0));
+    raisePosition(positions, partition, seen);
   }
   return positions;
 }

@@ -1,5 +1,6 @@
 import { bytesMember, type TableFormat } from '../../formats/format.ts';
 import { BitacoraError, errorTable } from '../../runtime/errors.ts';
+import { raisePosition } from '../../runtime/positions.ts';
 import { nextTurn } from '../../runtime/turns.ts';
 import type { EachFound, Failed, Key, TableApi, Write } from '../../table/api/table-api.ts';
 import type { Consistency, Reading, Wait, Written } from '../../table/table.ts';
@@ -57,7 +58,7 @@ export async function runBatch(call: Call<BatchValues>): Promise<void> {
         onlyIf === foreignVersion ? explainVersion(each.error, table) : each.error,
       );
     }
-    saw(positions, each.partition, each.offset + 1);
+    raisePosition(positions, each.partition, each.offset + 1);
     return writtenJson(table, each);
   });
   let tooLarge: BitacoraError | undefined;
@@ -65,7 +66,7 @@ export async function runBatch(call: Call<BatchValues>): Promise<void> {
     // The client continues from the first key that does not fit.
     if (reading instanceof BitacoraError && reading.code === 'answer_too_large') tooLarge = reading;
     const result = tooLarge ?? reading;
-    if (!(result instanceof BitacoraError)) saw(positions, result.partition, result.position);
+    if (!(result instanceof BitacoraError)) raisePosition(positions, result.partition, result.position);
     return { key, reading: result };
   });
   const position = formatPositions(positions, topic);
@@ -88,10 +89,6 @@ export async function runBatch(call: Call<BatchValues>): Promise<void> {
     await json.add(step, (each, i) => resultJson(each, keys[from + i]!));
   }
   json.send(`],"position":"${position}"}\n`);
-}
-
-function saw(positions: Map<number, number>, partition: number, position: number): void {
-  positions.set(partition, Math.max(position, positions.get(partition) ?? 0));
 }
 
 /** Returns one outcome for each write. Rejects if the writes are atomic and fail. */

@@ -1,4 +1,5 @@
 import { BitacoraError } from '../../runtime/errors.ts';
+import { raisePosition } from '../../runtime/positions.ts';
 import type { Table } from '../../table/table.ts';
 import { foreignPosition, isOtherTopic, type TableNames } from '../other-topic.ts';
 import type { FieldText } from './response-writer.ts';
@@ -58,7 +59,7 @@ export function parsePositions(text: string, table: TableNames): ReadonlyMap<num
     const [, partition, position, topic] = /^ *(\d{1,6}):(\d{1,16})(?:@([\w.-]{1,249}))? *$/.exec(entry) ?? [];
     if (partition === undefined || !Number.isSafeInteger(Number(position))) throw invalid();
     const seen = isOtherTopic(topic, table) ? foreignPosition : Number(position);
-    positions.set(Number(partition), Math.max(seen, positions.get(Number(partition)) ?? 0));
+    raisePosition(positions, Number(partition), seen);
   }
   return positions;
 }

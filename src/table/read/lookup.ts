@@ -3,6 +3,7 @@ import type { Log } from '../../kafka/log.ts';
 import type { Clock } from '../../runtime/clock.ts';
 import { BitacoraError } from '../../runtime/errors.ts';
 import type { Metrics } from '../../runtime/metrics.ts';
+import { raisePosition } from '../../runtime/positions.ts';
 import { beats } from '../../store/copies.ts';
 import { hasExpired } from '../../store/expiry.ts';
 import type { Store, StoredValue } from '../../store/store.ts';
@@ -133,7 +134,7 @@ export class LookupRace {
     const partition = this.#asked!;
     this.#asked = undefined;
     if (this.outcome !== undefined) return;
-    this.#ends.set(partition, Math.max(this.#ends.get(partition) ?? 0, end));
+    raisePosition(this.#ends, partition, end);
     this.#admit(here);
     this.#ahead = this.#ahead.filter(({ inquiry }) => {
       if (inquiry === 'open') this.dropped.forged += 1;

@@ -1,3 +1,4 @@
+import { raisePosition } from '../../runtime/positions.ts';
 import type { StoredValue } from '../../store/store.ts';
 import type { Consistency } from '../peers.ts';
 import type { OwnedWrite } from '../write/operation.ts';
@@ -76,8 +77,6 @@ async function restore(
 /** A read that sees the records. */
 function sessionAfter(written: readonly Written[]): Consistency {
   const positions = new Map<number, number>();
-  for (const { partition, offset } of written) {
-    positions.set(partition, Math.max(offset + 1, positions.get(partition) ?? 0));
-  }
+  for (const { partition, offset } of written) raisePosition(positions, partition, offset + 1);
   return { level: 'session', positions };
 }

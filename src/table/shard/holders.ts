@@ -1,6 +1,7 @@
 import type { TableFormat } from '../../formats/format.ts';
 import { type Clock, pause, withDeadline } from '../../runtime/clock.ts';
 import { BitacoraError } from '../../runtime/errors.ts';
+import { raisePosition } from '../../runtime/positions.ts';
 import type { KeyCopy } from '../../store/store.ts';
 import type { Homes } from '../homes.ts';
 import {
@@ -136,7 +137,7 @@ export class Holders {
     if (shares.length === 0 || shares[0]!.answer instanceof BitacoraError) return false;
     if (this.#writtenTo !== topic) this.#written = new Map();
     this.#writtenTo = topic;
-    this.#written.set(partition, Math.max(position, this.#written.get(partition) ?? 0));
+    raisePosition(this.#written, partition, position);
     return true;
   }
 

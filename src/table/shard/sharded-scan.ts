@@ -1,4 +1,5 @@
 import { BitacoraError } from '../../runtime/errors.ts';
+import { raisePosition } from '../../runtime/positions.ts';
 import type { KeyRange, ScanPage } from '../../store/store.ts';
 import type { Consistency, Reading } from '../peers.ts';
 import { pageEntriesMax, Scan, type ScanOptions } from '../read/scan.ts';
@@ -55,7 +56,7 @@ export class ShardedScan extends Scan {
     const entries = readings.flatMap((reading, i) => {
       if (reading instanceof BitacoraError) throw reading;
       const { partition, position, found } = reading;
-      this.#saw(partition, position);
+      raisePosition(this.#positions, partition, position);
       return found === undefined ? [] : [[keys[i]!, found] as const];
     });
     this.#page = { entries, after };
@@ -74,7 +75,7 @@ export class ShardedScan extends Scan {
     const [all, ends]: [Buffer[], Buffer[]] = [[], []];
     for (const { partitions, answer } of shares) {
       if (answer instanceof BitacoraError) throw answer;
-      for (const [i, position] of answer.positions.entries()) this.#saw(partitions[i]!, position);
+      for (const [i, position] of answer.positions.entries()) raisePosition(this.#positions, partitions[i]!, position);
       finder?.index.learn(answer.orders ?? []);
       all.push(...answer.keys);
       if (answer.after !== undefined) ends.push(answer.after);
@@ -92,9 +93,5 @@ export class ShardedScan extends Scan {
       keys: known.slice(0, range.limit).map((place) => byPlace.get(place)!),
       after: last === undefined ? undefined : byPlace.get(last),
     };
-  }
-
-  #saw(partition: number, position: number): void {
-    this.#positions.set(partition, Math.max(position, this.#positions.get(partition) ?? 0));
   }
 }
