@@ -1,5 +1,6 @@
+import { type ArenaSizes, nodeSizes } from './arena-sizes.ts';
 import { copyBytes } from './chunk-arena.ts';
-import { Compactor } from './compactor.ts';
+import { Compactor, type DeadLimits } from './compactor.ts';
 import { bestOf, rankMs, valuesAmong } from './copies.ts';
 import { Entries, EntryWalk } from './entries.ts';
 import { type EntryCursor, entryBytes, markDead, toggleBeaten, writeEntry, writeId } from './entry-layout.ts';
@@ -29,6 +30,8 @@ import type {
 import { StoreDump } from './store-dump.ts';
 import { type DumpTotals, StoreRestore } from './store-restore.ts';
 
+export type { ArenaSizes };
+
 export interface ArenaStoreOptions {
   readonly tombstoneRetentionMs: number;
   readonly hash: KeyHash;
@@ -36,26 +39,9 @@ export interface ArenaStoreOptions {
   readonly ordered: boolean;
   /** For readers in other threads. */
   readonly share?: Share | undefined;
-  /** For tests, which have few keys. */
-  readonly sizes?: ArenaSizes;
+  readonly sizes?: ArenaSizes | undefined;
+  readonly limits?: DeadLimits | undefined;
 }
-
-export interface ArenaSizes {
-  /** A power of two. */
-  readonly chunkBytes: number;
-  /** A power of two. */
-  readonly segmentSlots: number;
-  readonly leafIds: number;
-  /** See `Compactor`. */
-  readonly deadBytesMin?: number;
-}
-
-const nodeSizes: ArenaSizes = {
-  chunkBytes: 64 * 1024 * 1024,
-  segmentSlots: 4_096,
-  leafIds: 1_024,
-  deadBytesMin: 4 * 1024 * 1024,
-};
 
 const empty = Buffer.alloc(0);
 const emptyView = new DataView(empty.buffer, 0, 0);
@@ -101,7 +87,7 @@ export class ArenaStore implements Store {
   #keyBytes = 0;
   #valueBytes = 0;
 
-  constructor({ tombstoneRetentionMs, hash, ordered, share, sizes = nodeSizes }: ArenaStoreOptions) {
+  constructor({ tombstoneRetentionMs, hash, ordered, share, sizes = nodeSizes, limits }: ArenaStoreOptions) {
     this.#share = share;
     this.tombstoneRetentionMs = tombstoneRetentionMs;
     this.#sizes = sizes;
@@ -111,11 +97,7 @@ export class ArenaStore implements Store {
     this.#table.show();
     this.#index = ordered ? new OrderedIndex(this.#entries, sizes.leafIds) : undefined;
     this.rows = this.#index && new Rows(this.#entries, this.#index);
-    this.#compactor = new Compactor(
-      this.#entries,
-      (reference, entry) => this.#relocate(reference, entry),
-      sizes.deadBytesMin,
-    );
+    this.#compactor = new Compactor(this.#entries, this.#relocate.bind(this), sizes.deadBytesMin, limits);
     this.#swept = new EntryWalk(this.#entries);
   }
 

@@ -2,20 +2,21 @@ import type { Chunk, ChunkArena } from './chunk-arena.ts';
 import type { Entries } from './entries.ts';
 import { EntryCursor } from './entry-layout.ts';
 
-/** Compaction starts when this share of the used memory is dead. */
-const deadPartMax = 0.2;
-/**
- * Bytes of the chunk to walk past for each byte written. A chosen chunk is at least a fifth dead, so five would keep
- * the balance.
- */
-const walkedPerWritten = 8;
+export const deadShareUsual = 0.2;
+/** Dead bytes to walk past for each byte written. One would keep the balance. */
+const reclaimedPerWritten = 1.6;
 /**
  * Limits of one call: some tens of microseconds, or a millisecond or two after a record of one MiB. With records that
- * large, more than a fifth may be dead for a while.
+ * large, more than a fifth may be dead for a while. A call moves more bytes if less may be dead.
  */
 const entriesPerCall = 128;
 const writtenBytesPerEntry = 256;
 const movedBytesPerCall = 2 * 1024 * 1024;
+
+export interface DeadLimits {
+  /** Compaction starts when this share of the used memory is dead. It may change at any time. */
+  readonly deadShareMax: number;
+}
 
 /** Moves a live entry out of its chunk and marks its old place as dead. */
 export type Relocate = (reference: number, entry: EntryCursor) => void;
@@ -23,13 +24,14 @@ export type Relocate = (reference: number, entry: EntryCursor) => void;
 /**
  * Reclaims the memory of dead entries. It picks the chunk with the largest dead share and moves the live entries to
  * where new ones go, which frees the chunk. It works in small steps as entries are written, so no call takes long and
- * about a fifth of the memory is dead.
+ * about `deadShareMax` of the memory is dead.
  */
 export class Compactor {
   readonly #arena: ChunkArena;
   readonly #relocate: Relocate;
   readonly #entry: EntryCursor;
   readonly #deadBytesMin: number;
+  readonly #limits: DeadLimits;
   #chunk: Chunk | undefined;
   #chunkNumber = 0;
   #position = 0;
@@ -38,7 +40,8 @@ export class Compactor {
   #deadBytesAtNextLook = 0;
 
   /** Less than `deadBytesMin` is not worth it: a small table that changes all the time would move four entries for each write. */
-  constructor({ arena, hasIds }: Entries, relocate: Relocate, deadBytesMin = 0) {
+  constructor({ arena, hasIds }: Entries, relocate: Relocate, deadBytesMin = 0, limits?: DeadLimits) {
+    this.#limits = limits ?? { deadShareMax: deadShareUsual };
     this.#deadBytesMin = deadBytesMin;
     this.#arena = arena;
     this.#entry = new EntryCursor(hasIds);
@@ -48,20 +51,21 @@ export class Compactor {
   /** Call this with the size of each entry that was written. */
   written(bytes: number): void {
     if (this.#chunk === undefined && !this.#isDue()) return;
-    this.#owedBytes += bytes * walkedPerWritten;
+    this.owe(bytes);
     this.work(entriesPerCall + bytes / writtenBytesPerEntry);
   }
 
   /** Adds work for entries that died without anything being written. */
   owe(bytes: number): void {
-    this.#owedBytes += bytes * walkedPerWritten;
+    this.#owedBytes += bytes * (reclaimedPerWritten / this.#limits.deadShareMax);
   }
 
   /** Walks past up to `entriesMax` entries, or fewer if less work is due. */
   work(entriesMax: number): void {
     const arena = this.#arena;
+    const movedBytesMax = movedBytesPerCall * (deadShareUsual / this.#limits.deadShareMax);
     let movedBytes = 0;
-    for (let walked = 0; walked < entriesMax && movedBytes < movedBytesPerCall && this.#owedBytes > 0; walked += 1) {
+    for (let walked = 0; walked < entriesMax && movedBytes < movedBytesMax && this.#owedBytes > 0; walked += 1) {
       if (this.#chunk === undefined || this.#chunk.isFree) {
         if (!this.#choose()) {
           this.#owedBytes = 0;
@@ -89,7 +93,7 @@ export class Compactor {
 
   #isDue(): boolean {
     const { deadBytes, usedBytes } = this.#arena;
-    return deadBytes >= usedBytes * deadPartMax && deadBytes >= this.#deadBytesMin;
+    return deadBytes >= usedBytes * this.#limits.deadShareMax && deadBytes >= this.#deadBytesMin;
   }
 
   #choose(): boolean {
@@ -98,7 +102,7 @@ export class Compactor {
     if (!this.#isDue() || deadBytes < this.#deadBytesAtNextLook) return false;
     const number = this.#arena.mostlyDead();
     const chunk = number === undefined ? undefined : this.#arena.chunkNumbered(number);
-    if (chunk === undefined || chunk.deadBytes < chunk.end * deadPartMax) {
+    if (chunk === undefined || chunk.deadBytes < chunk.end * this.#limits.deadShareMax) {
       this.#deadBytesAtNextLook = deadBytes + usedBytes / 64;
       return false;
     }

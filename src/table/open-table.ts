@@ -5,6 +5,7 @@ import type { Clock } from '../runtime/clock.ts';
 import type { FatalError } from '../runtime/errors.ts';
 import type { Logger } from '../runtime/logger.ts';
 import type { Metrics } from '../runtime/metrics.ts';
+import { sizesFor } from '../store/arena-sizes.ts';
 import { ArenaStore } from '../store/arena-store.ts';
 import { type HashSeed, keyHash } from '../store/key-hash.ts';
 import type { Share } from '../store/share.ts';
@@ -98,10 +99,10 @@ export function openTable(options: OpenTableOptions): Table {
   const bytes = randomBytes(8);
   const seed: HashSeed = [bytes.readInt32LE(0), bytes.readInt32LE(4)];
   const { share } = options;
-  const store = new ArenaStore({ tombstoneRetentionMs: 0, hash: keyHash(seed), ordered, share });
-  const homes = new Homes(partitioner, store);
   const { records, memory } = options;
-  memory?.add(store, records !== undefined);
+  const sizes = memory && sizesFor(memory.bytesMax, valueBytesMax);
+  const store = new ArenaStore({ tombstoneRetentionMs: 0, hash: keyHash(seed), ordered, share, sizes, limits: memory });
+  const homes = new Homes(partitioner, store);
   const window = records && new RecordWindow({ ...records, log, store, memory, clock: options.clock });
   const {
     waitsForTopic = false,
@@ -146,6 +147,7 @@ export function openTable(options: OpenTableOptions): Table {
     metrics,
     onFatal,
   });
+  memory?.add(store, window && (() => replica.trim()));
   const parts = { ...options, store, replica, homes, missLookup, window };
   const holders = shard && new Holders({ ...options, shard, peers: options.peers!, replica, homes });
   const table = shard === undefined ? new Table(parts) : new ShardedTable({ ...parts, shard, holders: holders! });

@@ -56,6 +56,8 @@ export class FieldIndex {
   failure: string | undefined;
   /** Set if it was given up for lack of memory: it is tried again once so much is free. */
   retryBytes: number | undefined;
+  /** Counts how often it has lost its entries. */
+  clearings = 0;
 
   constructor(fields: readonly string[]) {
     this.name = fields.join();
@@ -65,6 +67,11 @@ export class FieldIndex {
 
   get isBuilt(): boolean {
     return this.builtTo === Number.POSITIVE_INFINITY;
+  }
+
+  /** The memory of its entries, including those from a snapshot that are not loaded yet. */
+  get heldBytes(): number {
+    return this.texts.bytes + (this.saved?.pieces.reduce((sum, { length }) => sum + length, 0) ?? 0);
   }
 
   get bytes(): number {
@@ -124,6 +131,7 @@ export class FieldIndex {
   }
 
   clear(): void {
+    this.clearings += 1;
     this.texts.clear();
     this.builtTo = 0;
     this.sortedTo = 0;

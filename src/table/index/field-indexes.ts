@@ -2,13 +2,14 @@ import type { Format } from '../../formats/format.ts';
 import type { Document } from '../../formats/json/bytes.ts';
 import { DocumentReader, type NoDocument } from '../../formats/query/documents.ts';
 import type { Clock } from '../../runtime/clock.ts';
-import { BitacoraError, rootMessage } from '../../runtime/errors.ts';
+import { rootMessage } from '../../runtime/errors.ts';
+import { collectGarbageSoon } from '../../runtime/garbage.ts';
 import type { Logger } from '../../runtime/logger.ts';
 import { nextTurn, stepUnits, WorkBudget } from '../../runtime/turns.ts';
 import type { EntryCursor } from '../../store/entry-layout.ts';
 import type { RowObserver, Rows } from '../../store/rows.ts';
 import { IdSet, TextList, uint32Text } from '../../store/sorted-texts.ts';
-import type { MemoryBudget } from '../replica/memory-budget.ts';
+import type { Indexes, MemoryBudget } from '../replica/memory-budget.ts';
 import { Backlog } from './backlog.ts';
 import { FieldIndex, type SavedIndex, sections } from './field-index.ts';
 import { IndexBuilder } from './index-builder.ts';
@@ -49,7 +50,7 @@ const retryFactor = 1.1;
 const retryBytesMin = 64 * 1024;
 
 /** Keeps the indexes of a table equal to its store, and tells columns and running queries what changes. See docs/adr/0027-queries.md. */
-export class FieldIndexes implements RowObserver {
+export class FieldIndexes implements RowObserver, Indexes {
   all: readonly FieldIndex[] = [];
   /** Counts how often the store was cleared, or its values got another meaning. */
   clearings = 0;
@@ -80,11 +81,12 @@ export class FieldIndexes implements RowObserver {
     const { rows, format, memory, clock } = options;
     this.#builder = new IndexBuilder({ rows, format, memory, clock, documentOf: (entry) => this.#documentIn(entry) });
     options.rows.observer = this;
+    memory?.indexes.set(rows, this);
     options.format.schemas?.onChange(() => this.#rebuild());
   }
 
   get bytes(): number {
-    return this.all.reduce((sum, { texts }) => sum + texts.bytes, 0);
+    return this.all.reduce((sum, { heldBytes }) => sum + heldBytes, 0);
   }
 
   get runBytes(): number {
@@ -125,6 +127,13 @@ export class FieldIndexes implements RowObserver {
   stop(): void {
     this.#isComplete = false;
     this.#cancelLook();
+  }
+
+  giveUpLargest(): void {
+    const index = this.all.reduce((a, b) => (b.heldBytes > a.heldBytes ? b : a));
+    this.#giveUp([index]);
+    collectGarbageSoon(this.#options.clock);
+    void this.#build();
   }
 
   /** Adds the id of each key that changes, or is in the backlog, to the set, until the returned function is called. */
@@ -270,7 +279,8 @@ export class FieldIndexes implements RowObserver {
   async #build(): Promise<void> {
     if (this.#isBuilding) return;
     this.#isBuilding = true;
-    this.#options.memory?.builds.add(this);
+    const { memory } = this.#options;
+    memory?.builds.add(this);
     for (await nextTurn(); this.#isComplete; await nextTurn()) {
       if (this.backlog.size > 0) {
         this.#catchUp();
@@ -279,20 +289,20 @@ export class FieldIndexes implements RowObserver {
       const open = this.all.filter(isOpen);
       if (open.length === 0) break;
       try {
-        this.#options.memory?.requireRoom(0);
         // An index from a snapshot does not wait for new ones.
         const loaded = open.filter(({ sorter, saved }) => sorter === undefined && saved === undefined);
         const first = loaded.length > 0 ? undefined : open.find(({ saved }) => saved !== undefined);
         const next = loaded.length > 0 ? loaded : open;
-        await (first === undefined ? this.#builder.buildSome(next) : this.#loadSome(first, first.saved!));
-        this.#options.memory?.requireRoom(0);
+        if (memory?.hasRoomForIndex(0) !== false)
+          await (first === undefined ? this.#builder.buildSome(next) : this.#loadSome(first, first.saved!));
+        if (memory?.hasRoomForIndex(0) === false) this.#giveUp(open.filter(({ failure }) => failure === undefined));
+        memory?.takeBack();
       } catch (error) {
-        const takenBytes = open.reduce((sum, { texts }) => sum + texts.bytes, 0);
-        for (const index of open) this.#giveUp(index, error, takenBytes);
+        this.#giveUp(open, String(error));
       }
     }
     this.#isBuilding = false;
-    this.#options.memory?.builds.delete(this);
+    memory?.builds.delete(this);
     this.#cancelLook();
     if (this.#isComplete && this.all.some(({ retryBytes }) => retryBytes !== undefined))
       this.#cancelLook = this.#options.clock.after(lookForRoomMs, () => this.#retry());
@@ -301,7 +311,7 @@ export class FieldIndexes implements RowObserver {
   #retry(): void {
     const { memory, logger } = this.#options;
     for (const index of this.all) {
-      if (index.retryBytes === undefined || !memory?.hasRoom(index.retryBytes)) continue;
+      if (index.retryBytes === undefined || !memory?.hasRoomForIndex(index.retryBytes)) continue;
       logger.info(`there is more room now, so the index on ${index.name} is built again`);
       index.clear();
     }
@@ -328,12 +338,16 @@ export class FieldIndexes implements RowObserver {
     }
   }
 
-  #giveUp(index: FieldIndex, error: unknown, takenBytes: number): void {
-    index.clear();
-    const isFull = error instanceof BitacoraError && error.code === 'memory_full';
-    if (isFull) index.retryBytes = takenBytes * retryFactor + retryBytesMin;
-    index.failure = isFull ? 'it does not fit into 90% of MEMORY_MAX' : String(error);
-    this.#options.logger.error(`the index on ${index.name} was given up, so queries work without it: ${index.failure}`);
+  /** Without a `fault`, memory is short, and the indexes are tried again when there is room for them. */
+  #giveUp(indexes: readonly FieldIndex[], fault?: string): void {
+    const { logger } = this.#options;
+    const takenBytes = indexes.reduce((sum, { heldBytes }) => sum + heldBytes, 0);
+    for (const index of indexes) {
+      index.clear();
+      if (fault === undefined) index.retryBytes = takenBytes * retryFactor + retryBytesMin;
+      index.failure = fault ?? 'it does not fit into 90% of MEMORY_MAX';
+      logger.error(`the index on ${index.name} was given up, so queries work without it: ${index.failure}`);
+    }
   }
 }
 

@@ -24,10 +24,9 @@ export class IndexKeeper implements PartKeeper {
 
   beginDump(): { readonly parts: readonly DumpPart[]; end(): void } {
     const changed = new IdSet(Buffer.alloc(0));
-    const { clearings } = this.#indexes;
     const parts = this.#indexes.all
       .filter(({ isBuilt }) => isBuilt)
-      .map((index) => ({ ...this.#nameOf(index), pieces: this.#piecesOf(index, changed, clearings) }));
+      .map((index) => ({ ...this.#nameOf(index), pieces: this.#piecesOf(index, changed, index.clearings) }));
     return { parts, end: parts.length === 0 ? () => {} : this.#indexes.track(changed) };
   }
 
@@ -53,8 +52,8 @@ export class IndexKeeper implements PartKeeper {
 
   *#piecesOf(index: FieldIndex, changed: IdSet, clearings: number): Generator<Buffer, void> {
     yield* index.texts.pieces();
-    // An index that was removed from the settings meanwhile, or built again, has lost its entries.
-    const samples = index.isBuilt && clearings === this.#indexes.clearings ? this.#indexes.samples.list() : undefined;
+    // An index that was removed from the settings meanwhile, given up or built again, has lost its entries.
+    const samples = clearings === index.clearings ? this.#indexes.samples.list() : undefined;
     yield Buffer.from(changed.bits);
     yield Buffer.from(samples === undefined ? '' : JSON.stringify(samples));
   }

@@ -2,23 +2,30 @@ import { totalmem } from 'node:os';
 import { BitacoraError } from '../../runtime/errors.ts';
 import type { Metrics } from '../../runtime/metrics.ts';
 import { withCommas } from '../../runtime/with-commas.ts';
+import { deadShareUsual } from '../../store/compactor.ts';
 import type { Store } from '../../store/store.ts';
 
 /** The rest is for requests, snapshots, and overwritten values that are not cleared yet. */
 const defaultShare = 0.75;
-/** From here on, only deletions are taken. */
+/** The process needs this much besides its tables, which is more than a quarter of a small container. */
+const processBytes = 112 * 1024 * 1024;
+/** Writes are refused when rows alone take this share. Caches and builds of indexes end here too. */
 const writableShare = 0.9;
 /** Tables of records take this much together by default, and drop records to keep all tables below the second. */
 const [recordsShare, withRecordsShare] = [0.5, 0.8];
+/** Keeping overwritten values below this share moves about ten bytes for each byte that is written. */
+const deadShareMin = 0.05;
 
 /** The part of the container's or machine's memory that keys and values may take by default. */
 export function defaultMemoryMax(): number {
   // 0 or an enormous number if nothing limits the process.
   const constrained = process.constrainedMemory() || Number.POSITIVE_INFINITY;
-  return Math.floor(Math.min(constrained, totalmem()) * defaultShare);
+  const limitBytes = Math.min(constrained, totalmem());
+  const shareBytes = limitBytes * defaultShare;
+  return Math.floor(Math.max(shareBytes / 2, Math.min(shareBytes, limitBytes - processBytes)));
 }
 
-type Counted = Pick<Store, 'memory'>;
+type Counted = Pick<Store, 'memory' | 'rows'>;
 
 /** Memory that can be filled again from the stores. */
 export interface Cache {
@@ -29,27 +36,41 @@ export interface Cache {
   dropOldest(): void;
 }
 
-/** What the tables of a node may take together for their keys and values. */
+/** The indexes of one table. Their bytes are part of their store's. */
+export interface Indexes {
+  readonly bytes: number;
+  giveUpLargest(): void;
+}
+
+/**
+ * The memory that the tables of a node may take together. When rows need room, it takes back caches, then old records, and last indexes. None of
+ * these is limited by those before it. See docs/adr/0041-one-memory-budget.md.
+ */
 export class MemoryBudget {
   readonly bytesMax: number;
   /** They use the room that keys and values leave, and never keep those out. */
   readonly caches = new Set<Cache>();
   /** Builds of indexes borrow free room for their runs. No write is refused and no record dropped because of them. */
   readonly builds = new Set<{ readonly runBytes: number }>();
+  /** The indexes of each store, by its `rows`. */
+  readonly indexes = new WeakMap<object, Indexes>();
+  /** The share of a store that overwritten values may take. It falls as memory fills. */
+  deadShareMax = deadShareUsual;
   /** Called when a store has grown. It may `remove` stores, and returns false if this one has to be given up. */
   makeRoom: ((store: Counted) => boolean) | undefined;
   readonly #stores = new Set<Counted>();
   readonly #guests = new Set<Counted>();
-  /** Tables of records. They make room by themselves, so nothing is refused or given up because of them. */
-  readonly #yielding = new Set<Counted>();
+  /** Tables of records, each with the function that begins to drop what exceeds its share. */
+  readonly #yielding = new Map<Counted, () => void>();
 
   constructor(bytesMax: number) {
     this.bytesMax = bytesMax;
   }
 
-  add(store: Counted, yields = false): void {
+  /** Only a table of records has `trim`. */
+  add(store: Counted, trim?: () => void): void {
     this.#stores.add(store);
-    if (yields) this.#yielding.add(store);
+    if (trim !== undefined) this.#yielding.set(store, trim);
   }
 
   remove(store: Counted): void {
@@ -60,7 +81,7 @@ export class MemoryBudget {
 
   /** What a table of records may take now. If memory is short, each such table gives up the same part of what it has. */
   shareOf(store: Counted, wantedBytes = (this.bytesMax * recordsShare) / this.#yielding.size): number {
-    const yieldingBytes = bytesOf(this.#yielding);
+    const yieldingBytes = bytesOf(this.#yielding.keys());
     const roomBytes = Math.max(0, this.bytesMax * withRecordsShare - (this.usedBytes - yieldingBytes));
     return Math.min(wantedBytes, roomBytes * (yieldingBytes > roomBytes ? bytesOf([store]) / yieldingBytes : 1));
   }
@@ -86,6 +107,20 @@ export class MemoryBudget {
     return bytesOf(this.#stores);
   }
 
+  /** The stores of tables of keys. */
+  get #keyed(): Counted[] {
+    return [...this.#stores].filter((store) => !this.#yielding.has(store));
+  }
+
+  #indexesOf({ rows }: Counted): Indexes | undefined {
+    return rows && this.indexes.get(rows);
+  }
+
+  /** The memory that cannot be taken back from these stores. */
+  #rowBytes(stores = this.#keyed): number {
+    return stores.reduce((bytes, store) => bytes - (this.#indexesOf(store)?.bytes ?? 0), bytesOf(stores));
+  }
+
   get runBytes(): number {
     let bytes = 0;
     for (const { runBytes } of this.builds) bytes += runBytes;
@@ -105,7 +140,24 @@ export class MemoryBudget {
     }
   }
 
-  /** How much more keys and values may take until writes are refused. */
+  /** Call this when rows or indexes have grown. */
+  takeBack(): void {
+    this.shed();
+    for (const trim of this.#yielding.values()) trim();
+    // Records leave in steps. They count as gone, so that no index is lost because of them.
+    const keyed = this.#keyed;
+    while (bytesOf(keyed) > this.bytesMax) {
+      const indexed = keyed.filter((store) => this.#indexesOf(store)?.bytes);
+      const guests = indexed.filter((store) => this.#guests.has(store));
+      const holders = (guests.length > 0 ? guests : indexed).map((store) => this.#indexesOf(store)!);
+      if (holders.length === 0) break;
+      holders.reduce((a, b) => (b.bytes > a.bytes ? b : a)).giveUpLargest();
+    }
+    const freeShare = (this.roomBytes - this.#cachedBytes) / (this.bytesMax * writableShare);
+    this.deadShareMax = Math.min(deadShareUsual, Math.max(deadShareMin, freeShare));
+  }
+
+  /** The room below 90% of the budget that only caches use. */
   get roomBytes(): number {
     return this.bytesMax * writableShare - this.usedBytes;
   }
@@ -114,11 +166,17 @@ export class MemoryBudget {
     return bytes <= this.roomBytes;
   }
 
-  /** Throws `memory_full` unless there is room for another value. */
+  /** Old records make way for an index. */
+  hasRoomForIndex(bytes: number): boolean {
+    return bytesOf(this.#keyed) + bytes <= this.bytesMax * writableShare;
+  }
+
+  /** Throws `memory_full` unless there is room for another value, once all else has been taken back. */
   requireRoom(valueBytes: number): void {
     if (this.hasRoom(valueBytes)) return;
-    const { usedBytes } = this;
+    const usedBytes = this.#rowBytes();
     const bytesMax = Math.floor(this.bytesMax * writableShare);
+    if (usedBytes + valueBytes <= bytesMax) return;
     const detail = `Keys and values take ${mebibytes(usedBytes)}, and new values are taken up to ${mebibytes(bytesMax)}, which is 90% of MEMORY_MAX. Delete some, or raise MEMORY_MAX.`;
     throw new BitacoraError('memory_full', detail);
   }
@@ -126,11 +184,12 @@ export class MemoryBudget {
   /** Call this when the store has grown. Returns whether it has to be given up. */
   isExceededBy(store: Counted): boolean {
     if (this.makeRoom?.(store) === false) return true;
-    this.shed();
-    if (this.#yielding.has(store)) return false;
-    const usedBytes = this.usedBytes - bytesOf(this.#yielding);
-    if (this.#guests.has(store)) return usedBytes > this.bytesMax * writableShare;
-    return usedBytes - bytesOf(this.#guests) > this.bytesMax;
+    const isGuest = this.#guests.has(store);
+    const rowBytes = this.#rowBytes(this.#keyed.filter((each) => isGuest || !this.#guests.has(each)));
+    // A store that is given up frees its memory, so the others keep their indexes.
+    if (!this.#yielding.has(store) && rowBytes > this.bytesMax * (isGuest ? writableShare : 1)) return true;
+    this.takeBack();
+    return false;
   }
 
   /**
@@ -138,9 +197,9 @@ export class MemoryBudget {
    * takes.
    */
   excess(store: Counted, readPart: number): string {
-    const { usedBytes, bytesMax } = this;
+    const [usedBytes, bytesMax] = [this.#rowBytes(), this.bytesMax];
     const isGuest = this.#guests.has(store);
-    const wholeBytes = (usedBytes + bytesOf([store]) * (1 / readPart - 1)) / (isGuest ? writableShare : 1);
+    const wholeBytes = (usedBytes + this.#rowBytes([store]) * (1 / readPart - 1)) / (isGuest ? writableShare : 1);
     const needs = readPart > 0 ? `about ${mebibytes(wholeBytes)}` : `more than ${mebibytes(usedBytes)}`;
     const beside = isGuest ? ' beside those that the node serves' : '';
     return `the topic does not fit into memory${beside}: the node needs ${needs}, and MEMORY_MAX allows ${mebibytes(bytesMax)}`;

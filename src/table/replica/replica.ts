@@ -556,10 +556,17 @@ export class Replica implements Service {
     this.#options.onFatal(failure);
   }
 
+  /** Begins to drop the oldest records, if this is a table of records that takes more than its share. */
+  trim(): void {
+    const [{ window }, { lineage }] = [this.#options, this.#follower];
+    if (lineage === undefined || this.#dropping !== undefined || !window?.isFull) return;
+    void this.#dropDeleted(() => window.overflow(lineage), lineage);
+  }
+
   /** If the topic takes more than MEMORY_MAX, the node stays up and says so, since a restart would end the same way. */
   #checkMemory(lineage: Lineage): void {
-    const { memory, store, window } = this.#options;
-    if (window?.isFull && this.#dropping === undefined) void this.#dropDeleted(() => window.overflow(lineage), lineage);
+    const { memory, store } = this.#options;
+    if (memory === undefined) this.trim();
     if (this.#hasFailed || !memory?.isExceededBy(store)) return;
     const { offsetsDone, offsetsTotal } = lineage.progress;
     const excess = memory.excess(store, lineage.hasCaughtUp ? 1 : offsetsDone / offsetsTotal);

@@ -105,6 +105,26 @@ describe('indexes in a snapshot', function () {
     await table.save();
   }
 
+  it('are left out if they are given up and built again during the dump', async () => {
+    const table = new Indexed(rig, [['n']]);
+    for (let i = 0; i < 100; i += 1) table.put(`k${i}`, `{"n":${i}}`);
+    await table.build();
+    const { parts, end } = table.file.keeper!.beginDump();
+    table.indexes.all[0]!.clear();
+    await table.build();
+    expect([...parts[0]!.pieces].at(-1)).to.have.length(0);
+    end();
+  });
+
+  it('count as memory before they are loaded, and can be given up then', async () => {
+    await saveNumbers();
+    const table = new Indexed(rig, [['n']]);
+    await table.restore();
+    expect(table.indexes.bytes).to.be.above(100);
+    table.indexes.giveUpLargest();
+    expect([table.indexes.bytes, table.indexes.status[0]!.state]).to.deep.equal([0, 'failed']);
+  });
+
   it('are right if values change during the dump, before the load and during it', async () => {
     const [random, keys, list] = [new Random(1), 20_000, [['n'], ['tags', 'name']]];
     const value = () => {
