@@ -267,8 +267,8 @@ export const options = {
   memoryMax: {
     env: 'MEMORY_MAX',
     type: byteSize(1_048_576),
-    defaultNote: 'three quarters of what the container or machine allows',
-    help: 'Memory for keys and values. From 90% on, the node refuses all writes but deletions (507). If the topic does not fit, the node is not ready and says how much it needs.',
+    defaultNote: 'three quarters of what the container or machine allows, and less below 448 MiB',
+    help: 'Memory for tables. Once keys and values take 90% of it, the node refuses all writes but deletions (507). If the topic does not fit, the node is not ready and says how much it needs.',
   },
   valueBytesMax: {
     env: 'VALUE_BYTES_MAX',

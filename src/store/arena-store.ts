@@ -1,6 +1,6 @@
 import { type ArenaSizes, nodeSizes } from './arena-sizes.ts';
 import { copyBytes } from './chunk-arena.ts';
-import { Compactor, type DeadLimits } from './compactor.ts';
+import { Compactor, type Room } from './compactor.ts';
 import { bestOf, rankMs, valuesAmong } from './copies.ts';
 import { Entries, EntryWalk } from './entries.ts';
 import { type EntryCursor, entryBytes, markDead, toggleBeaten, writeEntry, writeId } from './entry-layout.ts';
@@ -30,7 +30,7 @@ import type {
 import { StoreDump } from './store-dump.ts';
 import { type DumpTotals, StoreRestore } from './store-restore.ts';
 
-export type { ArenaSizes };
+export { type ArenaSizes, sizesFor } from './arena-sizes.ts';
 
 export interface ArenaStoreOptions {
   readonly tombstoneRetentionMs: number;
@@ -40,7 +40,7 @@ export interface ArenaStoreOptions {
   /** For readers in other threads. */
   readonly share?: Share | undefined;
   readonly sizes?: ArenaSizes | undefined;
-  readonly limits?: DeadLimits | undefined;
+  readonly room?: Room | undefined;
 }
 
 const empty = Buffer.alloc(0);
@@ -87,7 +87,7 @@ export class ArenaStore implements Store {
   #keyBytes = 0;
   #valueBytes = 0;
 
-  constructor({ tombstoneRetentionMs, hash, ordered, share, sizes = nodeSizes, limits }: ArenaStoreOptions) {
+  constructor({ tombstoneRetentionMs, hash, ordered, share, sizes = nodeSizes, room }: ArenaStoreOptions) {
     this.#share = share;
     this.tombstoneRetentionMs = tombstoneRetentionMs;
     this.#sizes = sizes;
@@ -97,7 +97,7 @@ export class ArenaStore implements Store {
     this.#table.show();
     this.#index = ordered ? new OrderedIndex(this.#entries, sizes.leafIds) : undefined;
     this.rows = this.#index && new Rows(this.#entries, this.#index);
-    this.#compactor = new Compactor(this.#entries, this.#relocate.bind(this), sizes.deadBytesMin, limits);
+    this.#compactor = new Compactor(this.#entries, this.#relocate.bind(this), sizes.deadBytesMin, room);
     this.#swept = new EntryWalk(this.#entries);
   }
 

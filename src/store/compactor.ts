@@ -2,7 +2,10 @@ import type { Chunk, ChunkArena } from './chunk-arena.ts';
 import type { Entries } from './entries.ts';
 import { EntryCursor } from './entry-layout.ts';
 
-export const deadShareUsual = 0.2;
+/** Compaction starts when this share of the used memory is dead, or sooner if memory is short. */
+const deadShareUsual = 0.2;
+/** Keeping to this share moves about ten bytes for each byte that is written. */
+const deadShareMin = 0.05;
 /** Dead bytes to walk past for each byte written. One would keep the balance. */
 const reclaimedPerWritten = 1.6;
 /**
@@ -13,9 +16,9 @@ const entriesPerCall = 128;
 const writtenBytesPerEntry = 256;
 const movedBytesPerCall = 2 * 1024 * 1024;
 
-export interface DeadLimits {
-  /** Compaction starts when this share of the used memory is dead. It may change at any time. */
-  readonly deadShareMax: number;
+export interface Room {
+  /** The share of the node's memory that is free. It may change at any time. */
+  readonly freeShare: number;
 }
 
 /** Moves a live entry out of its chunk and marks its old place as dead. */
@@ -24,14 +27,14 @@ export type Relocate = (reference: number, entry: EntryCursor) => void;
 /**
  * Reclaims the memory of dead entries. It picks the chunk with the largest dead share and moves the live entries to
  * where new ones go, which frees the chunk. It works in small steps as entries are written, so no call takes long and
- * about `deadShareMax` of the memory is dead.
+ * at most about a fifth of the memory is dead.
  */
 export class Compactor {
   readonly #arena: ChunkArena;
   readonly #relocate: Relocate;
   readonly #entry: EntryCursor;
   readonly #deadBytesMin: number;
-  readonly #limits: DeadLimits;
+  readonly #room: Room;
   #chunk: Chunk | undefined;
   #chunkNumber = 0;
   #position = 0;
@@ -40,8 +43,8 @@ export class Compactor {
   #deadBytesAtNextLook = 0;
 
   /** Less than `deadBytesMin` is not worth it: a small table that changes all the time would move four entries for each write. */
-  constructor({ arena, hasIds }: Entries, relocate: Relocate, deadBytesMin = 0, limits?: DeadLimits) {
-    this.#limits = limits ?? { deadShareMax: deadShareUsual };
+  constructor({ arena, hasIds }: Entries, relocate: Relocate, deadBytesMin = 0, room: Room = { freeShare: 1 }) {
+    this.#room = room;
     this.#deadBytesMin = deadBytesMin;
     this.#arena = arena;
     this.#entry = new EntryCursor(hasIds);
@@ -57,13 +60,13 @@ export class Compactor {
 
   /** Adds work for entries that died without anything being written. */
   owe(bytes: number): void {
-    this.#owedBytes += bytes * (reclaimedPerWritten / this.#limits.deadShareMax);
+    this.#owedBytes += bytes * (reclaimedPerWritten / this.#deadShareMax);
   }
 
   /** Walks past up to `entriesMax` entries, or fewer if less work is due. */
   work(entriesMax: number): void {
     const arena = this.#arena;
-    const movedBytesMax = movedBytesPerCall * (deadShareUsual / this.#limits.deadShareMax);
+    const movedBytesMax = movedBytesPerCall * (deadShareUsual / this.#deadShareMax);
     let movedBytes = 0;
     for (let walked = 0; walked < entriesMax && movedBytes < movedBytesMax && this.#owedBytes > 0; walked += 1) {
       if (this.#chunk === undefined || this.#chunk.isFree) {
@@ -91,9 +94,13 @@ export class Compactor {
     this.#deadBytesAtNextLook = 0;
   }
 
+  get #deadShareMax(): number {
+    return Math.min(deadShareUsual, Math.max(deadShareMin, this.#room.freeShare));
+  }
+
   #isDue(): boolean {
     const { deadBytes, usedBytes } = this.#arena;
-    return deadBytes >= usedBytes * this.#limits.deadShareMax && deadBytes >= this.#deadBytesMin;
+    return deadBytes >= usedBytes * this.#deadShareMax && deadBytes >= this.#deadBytesMin;
   }
 
   #choose(): boolean {
@@ -102,7 +109,7 @@ export class Compactor {
     if (!this.#isDue() || deadBytes < this.#deadBytesAtNextLook) return false;
     const number = this.#arena.mostlyDead();
     const chunk = number === undefined ? undefined : this.#arena.chunkNumbered(number);
-    if (chunk === undefined || chunk.deadBytes < chunk.end * this.#limits.deadShareMax) {
+    if (chunk === undefined || chunk.deadBytes < chunk.end * this.#deadShareMax) {
       this.#deadBytesAtNextLook = deadBytes + usedBytes / 64;
       return false;
     }

@@ -5,8 +5,7 @@ import type { Clock } from '../runtime/clock.ts';
 import type { FatalError } from '../runtime/errors.ts';
 import type { Logger } from '../runtime/logger.ts';
 import type { Metrics } from '../runtime/metrics.ts';
-import { sizesFor } from '../store/arena-sizes.ts';
-import { ArenaStore } from '../store/arena-store.ts';
+import { ArenaStore, sizesFor } from '../store/arena-store.ts';
 import { type HashSeed, keyHash } from '../store/key-hash.ts';
 import type { Share } from '../store/share.ts';
 import { SnapshotFile } from '../store/snapshot/snapshot-file.ts';
@@ -101,7 +100,7 @@ export function openTable(options: OpenTableOptions): Table {
   const { share } = options;
   const { records, memory } = options;
   const sizes = memory && sizesFor(memory.bytesMax, valueBytesMax);
-  const store = new ArenaStore({ tombstoneRetentionMs: 0, hash: keyHash(seed), ordered, share, sizes, limits: memory });
+  const store = new ArenaStore({ tombstoneRetentionMs: 0, hash: keyHash(seed), ordered, share, sizes, room: memory });
   const homes = new Homes(partitioner, store);
   const window = records && new RecordWindow({ ...records, log, store, memory, clock: options.clock });
   const {

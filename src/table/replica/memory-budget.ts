@@ -2,7 +2,6 @@ import { totalmem } from 'node:os';
 import { BitacoraError } from '../../runtime/errors.ts';
 import type { Metrics } from '../../runtime/metrics.ts';
 import { withCommas } from '../../runtime/with-commas.ts';
-import { deadShareUsual } from '../../store/compactor.ts';
 import type { Store } from '../../store/store.ts';
 
 /** The rest is for requests, snapshots, and overwritten values that are not cleared yet. */
@@ -13,8 +12,6 @@ const processBytes = 112 * 1024 * 1024;
 const writableShare = 0.9;
 /** Tables of records take this much together by default, and drop records to keep all tables below the second. */
 const [recordsShare, withRecordsShare] = [0.5, 0.8];
-/** Keeping overwritten values below this share moves about ten bytes for each byte that is written. */
-const deadShareMin = 0.05;
 
 /** The part of the container's or machine's memory that keys and values may take by default. */
 export function defaultMemoryMax(): number {
@@ -54,8 +51,8 @@ export class MemoryBudget {
   readonly builds = new Set<{ readonly runBytes: number }>();
   /** The indexes of each store, by its `rows`. */
   readonly indexes = new WeakMap<object, Indexes>();
-  /** The share of a store that overwritten values may take. It falls as memory fills. */
-  deadShareMax = deadShareUsual;
+  /** The share of the writable memory that was free at the last `takeBack`. Stores compact sooner when it is small. */
+  freeShare = 1;
   /** Called when a store has grown. It may `remove` stores, and returns false if this one has to be given up. */
   makeRoom: ((store: Counted) => boolean) | undefined;
   readonly #stores = new Set<Counted>();
@@ -153,8 +150,7 @@ export class MemoryBudget {
       if (holders.length === 0) break;
       holders.reduce((a, b) => (b.bytes > a.bytes ? b : a)).giveUpLargest();
     }
-    const freeShare = (this.roomBytes - this.#cachedBytes) / (this.bytesMax * writableShare);
-    this.deadShareMax = Math.min(deadShareUsual, Math.max(deadShareMin, freeShare));
+    this.freeShare = (this.roomBytes - this.#cachedBytes) / (this.bytesMax * writableShare);
   }
 
   /** The room below 90% of the budget that only caches use. */

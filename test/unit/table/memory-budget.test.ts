@@ -100,7 +100,7 @@ describe('the memory budget', () => {
 
   it('leaves less memory to overwritten values when it is nearly full', () => {
     const sizes = { chunkBytes: 16_384, segmentSlots: 256, leafIds: 64 };
-    const options = { tombstoneRetentionMs: 0, hash: keyHash([1, 2]), ordered: false, sizes, limits: memory };
+    const options = { tombstoneRetentionMs: 0, hash: keyHash([1, 2]), ordered: false, sizes, room: memory };
     const store = new ArenaStore(options);
     memory.add(store);
     const [count, draws] = [1_700, seededBytes(10_000)];
