@@ -50,7 +50,6 @@ describe('with default settings, resident memory [limits]', function () {
       for (let at = 0; at < keys / 2; at += batchKeys)
         expect(await write((i) => draws.readUInt32LE(4 * (at + i)) % (keys - batchKeys))).to.equal(true);
       const peakKib = Number(/^VmHWM:\s+(\d+) kB$/m.exec(readFileSync(`/proc/${node.pid}/status`, 'utf8'))![1]);
-      console.log('PEAK', peakKib / 1024);
       expect(peakKib / 1024).to.be.below(containerMib);
     });
   }

@@ -6,7 +6,7 @@ import type { RetentionRule } from '../../kafka/follow/retention.ts';
 import type { TopicMemory } from '../../kafka/follow/topic-memory.ts';
 import type { Log, RecordSlices, TopicDescription, TopicSettings } from '../../kafka/log.ts';
 import { type Clock, pause } from '../../runtime/clock.ts';
-import { type BitacoraError, FatalError, rootMessage } from '../../runtime/errors.ts';
+import type { BitacoraError, FatalError } from '../../runtime/errors.ts';
 import type { Service } from '../../runtime/lifecycle.ts';
 import type { Logger } from '../../runtime/logger.ts';
 import type { Metrics } from '../../runtime/metrics.ts';
@@ -27,6 +27,7 @@ import { Overruns } from './overruns.ts';
 import { snapshotCoverage } from './resume.ts';
 import { type Skipped, SkippedRecords } from './skipped.ts';
 import { SnapshotKeeper, type SnapshotOptions, type StartedFrom } from './snapshot-keeper.ts';
+import { storeFailure } from './store-failure.ts';
 import { awaitValueSchemas } from './value-schemas.ts';
 
 export interface ReplicaOptions {
@@ -591,12 +592,4 @@ export class Replica implements Service {
     this.#options.arrivals?.abandon();
     this.changes.clear();
   }
-}
-
-function storeFailure(error: unknown): FatalError {
-  if (error instanceof FatalError) return error;
-  // What V8 throws when the system has no more memory.
-  const isFull = error instanceof RangeError && /allocation failed/i.test(error.message);
-  const what = isFull ? 'the topic does not fit into the memory of this machine' : 'a record could not be applied';
-  return new FatalError(`${what}: ${rootMessage(error)}`, { cause: error });
 }
