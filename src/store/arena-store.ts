@@ -4,6 +4,7 @@ import { Compactor, type Room } from './compactor.ts';
 import { bestOf, rankMs, valuesAmong } from './copies.ts';
 import { Entries, EntryWalk } from './entries.ts';
 import { type EntryCursor, entryBytes, markDead, toggleBeaten, writeEntry, writeId } from './entry-layout.ts';
+import { copyOf, pairOf, stateOf } from './entry-results.ts';
 import { buildIndex } from './index-build.ts';
 import type { KeyHash } from './key-hash.ts';
 import { hashesById, pageOf } from './key-pages.ts';
@@ -13,6 +14,7 @@ import { Rows } from './rows.ts';
 import type { NewsPort, Share, SharedStore } from './share.ts';
 import type {
   ChangedKeys,
+  DropGuard,
   Dropped,
   ExpiredValues,
   KeyCopy,
@@ -64,6 +66,7 @@ const unchangedPerPageMax = 2_000;
 export class ArenaStore implements Store {
   tombstoneRetentionMs: number;
   observer: KeyObserver | undefined;
+  guard: DropGuard | undefined;
   readonly rows: Rows | undefined;
   readonly #sizes: ArenaSizes;
   #hash: KeyHash;
@@ -272,6 +275,7 @@ export class ArenaStore implements Store {
     this.#keyBytes = 0;
     this.#valueBytes = 0;
     this.observer?.cleared();
+    this.guard?.cleared();
     this.rows?.cleared();
   }
 
@@ -499,6 +503,12 @@ export class ArenaStore implements Store {
 
   /** Returns whether that was the last entry. */
   #dropSome(nowMs: number, entriesMax: number, expired: ExpiredValues | undefined): boolean {
+    for (const { key, partition, offset } of this.guard?.take(entriesMax) ?? []) {
+      const copies = this.#copiesOf(this.#hash(key, 0, key.length), key, 0, key.length);
+      const reference = copies.find((each) => this.#entries.read(each).partition === partition);
+      if (reference === undefined || this.#entries.cursor.offset !== offset) continue;
+      if (!this.#isNeeded(this.#entries.cursor, nowMs)) this.#changing(() => this.#drop(reference));
+    }
     const { entry } = this.#swept;
     for (let looked = 0; looked < entriesMax; looked += 1) {
       if (!this.#swept.step()) return true;
@@ -513,9 +523,9 @@ export class ArenaStore implements Store {
         else expired.pending?.(expiresAtMs);
         if (expiresAtMs > expired.givenUpMs) continue;
       }
-      if (entry.droppableAtMs <= nowMs && !this.#isNeeded(entry, nowMs)) {
-        this.#changing(() => this.#drop(this.#swept.reference));
-      }
+      if (entry.droppableAtMs > nowMs || this.#isNeeded(entry, nowMs)) continue;
+      if (this.guard === undefined) this.#changing(() => this.#drop(this.#swept.reference));
+      else this.guard.offer(entry);
     }
     return false;
   }
@@ -563,18 +573,4 @@ export class ArenaStore implements Store {
     if (this.#entries.hasIds) this.#entries.moveId(id, moved);
     this.#release(reference, bytes);
   }
-}
-
-function stateOf(key: Buffer, entry: EntryCursor, nowMs: number): KeyState {
-  const gone = entry.goneBy(nowMs);
-  return { key, record: entry.copy(gone === undefined), gone };
-}
-
-function copyOf(entry: EntryCursor, nowMs: number): KeyCopy {
-  const { partition, offset, timestampMs, isTombstone } = entry;
-  return { partition, offset, timestampMs, isTombstone, isLive: entry.isLive(nowMs) };
-}
-
-function pairOf(entry: EntryCursor, withValue = true): [key: Buffer, value: StoredValue] {
-  return [entry.copyKey(), entry.copy(withValue)];
 }

@@ -46,6 +46,9 @@ export interface Store {
 
   observer: KeyObserver | undefined;
 
+  /** Set if the store has only some partitions. `sweep` then drops only what the guard allows. */
+  guard?: DropGuard | undefined;
+
   /** For queries. Absent: the store keeps no order. */
   readonly rows?: Rows | undefined;
 
@@ -148,6 +151,20 @@ export interface KeyObserver {
   needs(key: Buffer): boolean;
   /** Its memory, which counts as the store's. */
   readonly bytes: number;
+}
+
+/** A tombstone or an expired value that the store no longer needs for its own partitions. */
+export interface DeadCopy extends Copy {
+  readonly key: Buffer;
+}
+
+/** Decides whether a record without a value may go, although other partitions are at other nodes. */
+export interface DropGuard {
+  /** Asks whether the copy may go, in which case `take` returns it later. The entry is only valid during the call. */
+  offer(entry: Copy & { copyKey(): Buffer }): void;
+  /** Returns up to `count` of the offered copies that may go. */
+  take(count: number): readonly DeadCopy[];
+  cleared(): void;
 }
 
 /** Called for expired values, repeatedly until a tombstone has replaced them. */

@@ -20,6 +20,7 @@ import type { MemoryBudget } from './replica/memory-budget.ts';
 import { Replica, type ReplicaOptions } from './replica/replica.ts';
 import { Holders } from './shard/holders.ts';
 import type { Shard } from './shard/shard.ts';
+import { ShardGuard } from './shard/shard-guard.ts';
 import { ShardedTable } from './shard/sharded-table.ts';
 import { type IndexList, Table, type TableLimits } from './table.ts';
 import type { Operation } from './write/operation.ts';
@@ -150,6 +151,7 @@ export function openTable(options: OpenTableOptions): Table {
   const parts = { ...options, store, replica, homes, missLookup, window };
   const holders = shard && new Holders({ ...options, shard, peers: options.peers!, replica, homes });
   const table = shard === undefined ? new Table(parts) : new ShardedTable({ ...parts, shard, holders: holders! });
+  store.guard = holders && new ShardGuard({ holders, replica, finder: table.keys, clock });
   if (kept !== undefined && table.indexes !== undefined)
     kept.file.keeper = new IndexKeeper(table.indexes, table.format);
   return table;

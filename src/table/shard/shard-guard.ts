@@ -1,0 +1,142 @@
+import type { Clock } from '../../runtime/clock.ts';
+import { BitacoraError } from '../../runtime/errors.ts';
+import { nextTurn } from '../../runtime/turns.ts';
+import { beats, type Copy } from '../../store/copies.ts';
+import type { DeadCopy, DropGuard, KeyCopy } from '../../store/store.ts';
+import type { Replica } from '../replica/replica.ts';
+import type { KeyFinder } from '../rows/key-finder.ts';
+import { firstPartitions, type Holders } from './holders.ts';
+
+export interface ShardGuardParts {
+  readonly holders: Holders;
+  readonly replica: Replica;
+  /** undefined: keys are bytes. */
+  readonly finder: KeyFinder | undefined;
+  readonly clock: Clock;
+}
+
+const keysPerQuestion = 500;
+/** The sweep offers a copy again in its next pass if there was no room for it. */
+const offeredBytesMax = 8 * 1024 * 1024;
+/** An offered copy takes about this much memory besides its key. */
+const copyBytes = 250;
+const hidingMax = 100_000;
+const askAgainMs = 60_000;
+/** If the user has promised that keys are only in their homes, a node that is away holds memory back for this long. */
+const unansweredMsMax = 3_600_000;
+
+/** Keeps a tombstone or an expired value in memory while it hides a value at another node. See docs/adr/0019-tables-larger-than-one-node.md. */
+export class ShardGuard implements DropGuard {
+  readonly #parts: ShardGuardParts;
+  /** Names the copies that are waiting, asked for, or allowed to go. */
+  #offered = new Set<string>();
+  #offeredBytes = 0;
+  #waiting: DeadCopy[] = [];
+  #allowed: DeadCopy[] = [];
+  /** Names the copies that have to stay, so that not every pass of the sweep asks for them. */
+  readonly #hiding = new Set<string>();
+  #hidingSinceMs = 0;
+  #unansweredSinceMs: number | undefined;
+  #isAsking = false;
+
+  constructor(parts: ShardGuardParts) {
+    this.#parts = parts;
+  }
+
+  offer(entry: Copy & { copyKey(): Buffer }): void {
+    const name = nameOf(entry);
+    if (this.#offeredBytes >= offeredBytesMax || this.#offered.has(name) || this.#hiding.has(name)) return;
+    this.#offered.add(name);
+    const { partition, offset, timestampMs, isTombstone } = entry;
+    const key = entry.copyKey();
+    this.#offeredBytes += copyBytes + key.length;
+    this.#waiting.push({ key, partition, offset, timestampMs, isTombstone });
+    if (!this.#isAsking) void this.#askAll();
+  }
+
+  take(count: number): readonly DeadCopy[] {
+    const nowMs = this.#parts.clock.monotonicMs();
+    if (nowMs - this.#hidingSinceMs >= askAgainMs) {
+      this.#hiding.clear();
+      this.#hidingSinceMs = nowMs;
+    }
+    const copies = this.#allowed.splice(0, count);
+    for (const copy of copies) this.#release(copy);
+    return copies;
+  }
+
+  cleared(): void {
+    this.#offered = new Set();
+    this.#offeredBytes = 0;
+    this.#waiting = [];
+    this.#allowed = [];
+    this.#hiding.clear();
+  }
+
+  #release(copy: DeadCopy): void {
+    this.#offered.delete(nameOf(copy));
+    this.#offeredBytes -= copyBytes + copy.key.length;
+  }
+
+  /** Never rejects. */
+  async #askAll(): Promise<void> {
+    this.#isAsking = true;
+    // The store must not be read inside its sweep.
+    for (await nextTurn(); this.#waiting.length > 0; await nextTurn()) {
+      const [offered, copies] = [this.#offered, this.#waiting.splice(0, keysPerQuestion)];
+      const hides = await this.#whichHide(copies).catch(() => undefined);
+      if (offered !== this.#offered) continue;
+      if (hides === undefined) {
+        this.#unanswered([...copies, ...this.#waiting.splice(0)]);
+        continue;
+      }
+      this.#unansweredSinceMs = undefined;
+      for (const [i, copy] of copies.entries()) {
+        if (!hides[i]) this.#allowed.push(copy);
+        else this.#release(copy);
+        if (hides[i] && this.#hiding.size < hidingMax) this.#hiding.add(nameOf(copy));
+      }
+    }
+    this.#isAsking = false;
+  }
+
+  #unanswered(copies: readonly DeadCopy[]): void {
+    const { holders, replica, finder, clock } = this.#parts;
+    this.#unansweredSinceMs ??= clock.monotonicMs();
+    const isOverdue = clock.monotonicMs() - this.#unansweredSinceMs > unansweredMsMax;
+    const mayGo = isOverdue && !finder?.haveSpellings && holders.areHomesKept(replica.partitions ?? 0);
+    for (const copy of copies) {
+      if (mayGo) this.#allowed.push(copy);
+      else this.#release(copy);
+    }
+  }
+
+  /** Says for each copy whether it hides a value. Returns undefined or rejects if the other nodes cannot tell. */
+  async #whichHide(copies: readonly DeadCopy[]): Promise<boolean[] | undefined> {
+    const { holders, replica, finder } = this.#parts;
+    if (holders.orphan !== undefined) return undefined;
+    const count = replica.partitions ?? 0;
+    const partitions = firstPartitions(count).filter((partition) => !holders.holds(partition));
+    if (partitions.length === 0) return copies.map(() => false);
+    const keys = copies.map(({ key }) => key);
+    // A node that is behind may not have read the older value yet.
+    const held = await holders.copies(keys, { partitions, consistency: { level: 'linearizable' } });
+    if (held.partitions > count || held.copies.some((each) => each instanceof BitacoraError)) return undefined;
+    const positions = new Map([...held.places].map(([partition, { position }]) => [partition, position]));
+    const session = { level: 'session', positions } as const;
+    // Any answer shows this node whether others have keys with a schema, of which its plain keys may be spellings.
+    if (finder?.isPlain) await finder.gather!([], keys.slice(0, 1), session);
+    const lookup = finder?.haveSpellings ? await finder.gather!([], keys, session) : undefined;
+    return copies.map((copy, i) => {
+      const others = held.copies[i] as KeyCopy[];
+      // As in the store, a beaten tombstone may go, and an expired value stays beside any live one.
+      if (others.some((other) => other.isLive && (!copy.isTombstone || beats(copy, other)))) return true;
+      const [first, ...older] = lookup?.spellings(finder!.index.placeOf(copy.key)) ?? [];
+      return first?.key.equals(copy.key) === true && older.some((each) => each.copy.isLive);
+    });
+  }
+}
+
+function nameOf({ partition, offset }: Copy): string {
+  return `${partition}:${offset}`;
+}
