@@ -6,7 +6,7 @@ import type { Logger } from '../../runtime/logger.ts';
 import { includableOf } from '../relation-settings.ts';
 import type { TableList } from '../table-settings.ts';
 import type { Reading } from './reading.ts';
-import type { Slot } from './slot.ts';
+import type { Hold, Slot } from './slot.ts';
 
 export interface ChangeoverOptions {
   /** How long reads that are under way may take. */
@@ -26,13 +26,17 @@ interface Use {
   readonly index: string | undefined;
 }
 
+/** A table or an index that a relation is going to read. */
+interface Need extends Use {
+  /** The table that has the relation. */
+  readonly parent: string;
+  readonly relation: string;
+}
+
 /** Tables that change in one step, because relations between them change. */
 interface Group {
   readonly names: readonly string[];
-  /** The tables and indexes that the new relations read. */
-  readonly needs: readonly Use[];
-  /** Whether a relation that works now has to go on working, so that the group waits for `needs`. */
-  readonly replaces: boolean;
+  readonly needs: readonly Need[];
 }
 
 type View = (table: string) => Includable | undefined;
@@ -76,7 +80,7 @@ export class Changeover {
   }
 
   /** Returns the reason why a table that could switch waits for another one, or undefined if it does not. */
-  whyHeld(table: string): string | undefined {
+  whyHeld(table: string): Hold | undefined {
     const group = this.#groups.find(({ names }) => names.includes(table));
     return group && this.#whyWait(group);
   }
@@ -94,7 +98,7 @@ export class Changeover {
       else if (why === undefined) void this.#commitIfWhole(group, incoming);
       else
         for (const name of group.names)
-          if (this.#changes(name)) waits.add(`table "${name}" keeps its relations for now: ${why}`);
+          if (this.#changes(name)) waits.add(`table "${name}" keeps its relations for now: ${why.reason}`);
     }
     for (const wait of waits) if (!this.#said.has(wait)) this.#options.logger.info(wait);
     this.#said = waits;
@@ -110,23 +114,22 @@ export class Changeover {
       groups.push({
         names: [...new Set(joined.flatMap(({ names }) => names))],
         needs: joined.flatMap(({ needs }) => needs),
-        replaces: joined.some(({ replaces }) => replaces),
       });
     };
     for (const [table, { relations }] of this.#wanted) {
-      if (this.#changes(table) || isSwapped(table)) add({ names: [table], needs: [], replaces: false });
+      if (this.#changes(table) || isSwapped(table)) add({ names: [table], needs: [] });
       const [before, after] = [textsOf(this.relationsOf(table)), textsOf(relations)];
       for (const relation of new Set([...before.keys(), ...after.keys()])) {
         const used = usesOf(table, relation, this.#view('all'));
-        const needs = usesOf(table, relation, (name) => this.#wanted.get(name));
+        const coming = usesOf(table, relation, (name) => this.#wanted.get(name));
+        const needs = coming.map((use) => ({ ...use, parent: table, relation }));
         if (before.get(relation) === after.get(relation)) {
           // A relation that stays joins no tables, but needs its index in the new topic too.
-          for (const need of needs)
-            if (isSwapped(need.table)) add({ names: [need.table], needs: [need], replaces: true });
+          for (const need of needs) if (isSwapped(need.table)) add({ names: [need.table], needs: [need] });
           continue;
         }
         const names = [table, ...[...used, ...needs].map((use) => use.table)];
-        add({ names, needs, replaces: used.length > 0 && needs.length > 0 });
+        add({ names, needs });
       }
     }
     return groups;
@@ -141,17 +144,23 @@ export class Changeover {
     return names.flatMap((name) => this.#options.slots().get(name) ?? []);
   }
 
-  #whyWait(group: Group): string | undefined {
+  #whyWait(group: Group): Hold | undefined {
     const late = this.#slotsOf(group).find(({ incoming, canSwitch }) => incoming !== undefined && !canSwitch);
-    if (late !== undefined) return `table "${late.name}" cannot switch to topic "${late.next}" yet`;
-    for (const { table: name, index } of group.replaces ? group.needs : []) {
-      const slot = this.#options.slots().get(name)!;
-      const { table } = slot.incoming ?? slot.serving;
-      if (!table.isReadyHere) return `table "${name}" is not ready yet`;
-      if (index !== undefined && !table.indexes?.all.some((each) => each.name === index && each.isBuilt))
-        return `the index on ${index} of table "${name}" is not built yet`;
+    if (late !== undefined) return waiting(`table "${late.name}" cannot switch to topic "${late.next}" yet`);
+    for (const { table, index, parent, relation } of group.needs) {
+      const { incoming, serving } = this.#options.slots().get(table)!;
+      const why = whyUnusable(incoming ?? serving, index);
+      // A swap holds writes, so it waits only for a relation that it would break.
+      if (why !== undefined && this.#works(parent, relation)) return why;
     }
     return undefined;
+  }
+
+  /** Whether requests can use the relation at present. */
+  #works(parent: string, relation: string): boolean {
+    const uses = usesOf(parent, relation, this.#view('all'));
+    const slots = this.#options.slots();
+    return uses.length > 0 && uses.every(({ table, index }) => !whyUnusable(slots.get(table)!.serving, index));
   }
 
   async #commitIfWhole(group: Group, incoming: readonly Reading[]): Promise<void> {
@@ -221,6 +230,20 @@ export class Changeover {
       serving.dropIndexes(serving.spareIndexes.filter((index) => !isUsed(keyOf(name, index))));
     }
   }
+}
+
+function waiting(reason: string): Hold {
+  return { state: 'waiting', reason };
+}
+
+function whyUnusable({ table }: Reading, indexName: string | undefined): Hold | undefined {
+  if (!table.isReadyHere) return waiting(`table "${table.name}" is not ready yet`);
+  const index = table.indexes?.all.find(({ name }) => name === indexName);
+  if (indexName === undefined || index?.isBuilt) return undefined;
+  const subject = `the index on ${indexName} of table "${table.name}"`;
+  if (index?.failure === undefined) return waiting(`${subject} is not built yet`);
+  const advice = 'A relation needs it, so change the file back, or raise MEMORY_MAX and restart the node';
+  return { state: 'failed', reason: `${subject} was given up: ${index.failure}. ${advice}` };
 }
 
 function wantedIn(list: TableList): Map<string, Includable> {

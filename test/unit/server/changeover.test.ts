@@ -41,7 +41,9 @@ describe('a change of relations', () => {
         list = next;
       },
       get all() {
-        return list.map((fields) => ({ fields, name: fields.join(), isBuilt: !slow.has(fields.join()) }));
+        return list
+          .map((fields) => ({ fields, name: fields.join(), isBuilt: !slow.has(fields.join()) }))
+          .map((index) => ({ ...index, failure: !index.isBuilt && slow.has('memory') ? 'no room' : undefined }));
       },
       get status() {
         return this.all.map(({ fields, isBuilt }) => ({
@@ -153,8 +155,26 @@ describe('a change of relations', () => {
   it('does not switch to a topic whose index for a relation was given up', async () => {
     change([orders('o1', 'a'), table('lines', 'l2', ['a,b'])], 'a,b', 'memory');
     expect(await reads()).to.deep.equal(['o1 l1 a']);
-    expect(keeper.tables.changes.swapOf('lines')?.reason).to.include('the index on a,b');
+    const { state, reason } = keeper.tables.changes.swapOf('lines')!;
+    expect(state).to.equal('failed');
+    expect(reason).to.match(/the index on a,b .* given up: no room.* raise MEMORY_MAX/);
   });
+
+  const withParts = table('orders', 'o2', [], {
+    lines: { table: 'lines', on: { b: 'id' } },
+    parts: { table: 'parts', key: 'id' },
+  });
+  for (const [what, list, late, topics] of [
+    ['whose index is given up in both topics', [first[0]!, table('lines', 'l2', ['a'])], ['a', 'memory'], 'o1,l2'],
+    ['whose target is not served', [orders('o2', 'b'), table('lines', 'l1', ['b'])], ['l1'], 'o2,l1'],
+    ['that is new', [withParts, table('lines', 'l1', ['b']), table('parts', 'p1')], ['p1'], 'o2,l1,p1'],
+  ] as const) {
+    it(`does not hold up a swap for a relation ${what}`, async () => {
+      change([...list], ...late);
+      await reads();
+      expect(keeper.tables.all.map(({ topic }) => topic).join()).to.equal(topics);
+    });
+  }
 
   it('adds and removes relations at the switch', async () => {
     const parts = { table: 'lines', on: { b: 'id' } };
