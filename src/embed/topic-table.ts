@@ -345,11 +345,11 @@ export class TopicTable<V, K = string> extends Openable {
   changes(options: ChangesOptions & { readonly where: Where }): AsyncGenerator<MatchChange<V, K>, void>;
   changes(options?: ChangesOptions): AsyncGenerator<TableChange<V, K>, void>;
   async *changes(options: ChangesOptions = {}): AsyncGenerator<MatchChange<V, K>, void> {
-    const { filter, prefixes } = parseQuery(changesTexts(options));
+    const { filter, texts } = parseQuery(changesTexts(options));
     const { signal } = this.#closing;
     const leaving = new AbortController();
     const query = options.where === undefined ? undefined : this.#api.liveQuery(filter, leaving.signal);
-    const next = await this.#api.watchRows({ prefix: prefixes[0]! });
+    const next = await this.#api.watchRows({ prefix: texts.prefix ?? Buffer.alloc(0) });
     let after: WatchPosition | 'start' | 'now' = (options.initial ?? true) ? 'start' : 'now';
     let isSynced = false;
     try {

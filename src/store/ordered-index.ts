@@ -112,6 +112,15 @@ export class OrderedIndex {
     }
   }
 
+  /** Returns how many keys sort before this one. */
+  rankOf(key: Buffer): number {
+    if (this.#leaves.length === 0) return 0;
+    this.#seek(key, 0, key.length);
+    let rank = this.#at;
+    for (let number = 0; number < this.#leaf; number += 1) rank += this.#leaves[number]!.count;
+    return rank;
+  }
+
   /** Fills `target` with the ids of the keys from `first` on, as little-endian numbers of four bytes. Returns how many bytes they take. */
   copyFrom(first: Buffer, target: Buffer): number {
     if (this.#leaves.length === 0) return 0;

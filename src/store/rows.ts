@@ -54,6 +54,13 @@ export class Rows {
     return this.#index.from(key, 0, key.length);
   }
 
+  /** Counts the keys with the prefix, including those of tombstones. The keys must be sorted. */
+  countWithin(prefix: Buffer): number {
+    const end = Buffer.from(prefix.subarray(0, prefix.findLastIndex((byte) => byte < 0xff) + 1));
+    if (end.length > 0) end[end.length - 1]! += 1;
+    return (end.length === 0 ? this.#index.count : this.#index.rankOf(end)) - this.#index.rankOf(prefix);
+  }
+
   /** undefined: the store does not have the key. The keys must be sorted. */
   idOf(key: Buffer): number | undefined {
     const [id] = this.idsFrom(key);

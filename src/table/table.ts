@@ -1,6 +1,5 @@
 import { type Bytes, plain, type TableFormat } from '../formats/format.ts';
 import { Relations } from '../formats/query/include-plan.ts';
-import type { Query } from '../formats/query/query.ts';
 import { partitionAt } from '../formats/records/record-row.ts';
 import type { HeaderList } from '../kafka/log.ts';
 import type { Clock } from '../runtime/clock.ts';
@@ -26,7 +25,7 @@ import {
 } from './peers.ts';
 import { LocalQueries } from './query/local-queries.ts';
 import { QueryLog } from './query/query-log.ts';
-import type { QueryResult } from './query/query-run.ts';
+import type { QueryResult } from './query/result.ts';
 import { ConsistentReads, notYet } from './read/consistent-reads.ts';
 import { Lookups, type MissLookupPolicy, notCaughtUp, readingOf } from './read/lookup.ts';
 import { Scan } from './read/scan.ts';
@@ -41,6 +40,7 @@ import { Samples } from './samples.ts';
 import type { Shard } from './shard/shard.ts';
 import { errorAsAnswer, inSlices } from './slices.ts';
 import { SplitKeys } from './split-keys.ts';
+import type { ViewedQuery } from './view.ts';
 import type { ChangeListener, ChangePage, TableObserver, WatchRequest } from './watch/changes.ts';
 import { watchTable } from './watch/table-watch.ts';
 import type { Operation, OperationKeys, OwnedWrite, WriteGroup } from './write/operation.ts';
@@ -54,7 +54,7 @@ export type { Memory, StoredValue, ValueView } from '../store/store.ts';
 export type { IndexList } from './index/field-indexes.ts';
 export { keyBytesMax } from './keys.ts';
 export type { CallOutcome, Consistency, HolderAnswer, HolderQuestion, OwnerCall, Reading } from './peers.ts';
-export type { QueryResult } from './query/query-run.ts';
+export type { QueryResult } from './query/result.ts';
 export { type KeyRange, type Scan, type ScanPage, scanLimitMax } from './read/scan.ts';
 export { type SplitKey, splitExamplesMax } from './split-keys.ts';
 export type { Change, ChangeListener, ChangePage, WatchedKeys, WatchRequest } from './watch/changes.ts';
@@ -478,12 +478,12 @@ export class Table implements Service {
   }
 
   /** Rejects as `scan` does, or with `query_too_slow`, `too_many_groups` or `schema_unavailable`. */
-  query(query: Query, consistency: Consistency): Promise<QueryResult> {
+  query(query: ViewedQuery, consistency: Consistency): Promise<QueryResult> {
     return this.queries.result(query, consistency);
   }
 
   /** A local query that an index answers without any wait. undefined: use `query`. */
-  queryAtOnce(query: Query): QueryResult | undefined {
+  queryAtOnce(query: ViewedQuery): QueryResult | undefined {
     return this.shard === undefined ? this.queries.resultAtOnce(query) : undefined;
   }
 

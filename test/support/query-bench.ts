@@ -7,12 +7,13 @@ import { keyHash } from '../../src/store/key-hash.ts';
 import { Columns } from '../../src/table/columns/columns.ts';
 import { FieldIndexes } from '../../src/table/index/field-indexes.ts';
 import { KeyIndex } from '../../src/table/index/key-index.ts';
-import { EntryRun } from '../../src/table/query/entry-run.ts';
-import { groupPage } from '../../src/table/query/group-page.ts';
-import { GroupRun } from '../../src/table/query/group-run.ts';
-import { PagingIndex } from '../../src/table/query/paging-index.ts';
-import type { QueryParts, QueryResult } from '../../src/table/query/query-run.ts';
+import { Deadline } from '../../src/table/query/allowance.ts';
+import { PagingIndex } from '../../src/table/query/paths/paging-index.ts';
+import type { QueryResult } from '../../src/table/query/result.ts';
+import { runQuery } from '../../src/table/query/run.ts';
+import type { QueryParts } from '../../src/table/query/search.ts';
 import { MemoryBudget } from '../../src/table/replica/memory-budget.ts';
+import { View } from '../../src/table/view.ts';
 import { silentLogger } from './kafka-log.ts';
 import { PlainStore } from './plain-store.ts';
 
@@ -31,6 +32,8 @@ function formatWith(schema: { isHere: boolean }): Format {
   const isAsStored = (byte: number) => byte !== 0x54 && byte !== 0x4c;
   return { ...plain.value, lacksSchema, prepare, documents: { isAsStored, shown: comparable, comparable } };
 }
+
+type Changed = Partial<QueryParts> & { readonly timeoutMs?: number };
 
 /** A store with columns, whose time passes only when somebody looks at the clock. */
 export class QueryBench {
@@ -69,7 +72,24 @@ export class QueryBench {
     this.columns = new Columns({ ...shared, indexes: this.indexes, memory: this.memory, isOrdered });
     const { indexes, columns } = this;
     const paging = new PagingIndex({ ...shared, indexes, memory: this.memory });
-    this.parts = { ...shared, indexes, columns, paging, partitions: undefined, positions: () => [], timeoutMs: 1e12 };
+    const index = this.keys;
+    const keys = {
+      index,
+      haveSpellings: true,
+      get isWhole() {
+        return index.working === undefined;
+      },
+      ready: async () => index.working,
+    };
+    this.parts = {
+      ...shared,
+      keys,
+      indexes,
+      columns,
+      paging,
+      allowance: this.memory.queries.local,
+      positions: () => [],
+    };
   }
 
   async begin(): Promise<this> {
@@ -92,18 +112,18 @@ export class QueryBench {
     return this.begin();
   }
 
-  ask(texts: QueryTexts, parts: Partial<QueryParts> = {}): Promise<QueryResult> {
+  ask(texts: QueryTexts, parts: Changed = {}): Promise<QueryResult> {
     return this.run(parseQuery(texts), parts);
   }
 
-  async run(query: Query, changed: Partial<QueryParts>): Promise<QueryResult> {
+  /** A query without a view gets all rows. */
+  run(query: Query & { readonly view?: View }, { timeoutMs = 1e9, ...changed }: Changed): Promise<QueryResult> {
     const parts = { ...this.parts, ...changed };
-    if (query.grouping === undefined) return new EntryRun(parts, query).result();
-    return groupPage(query, await new GroupRun(parts, query).result());
+    return runQuery(parts, (query.view ?? View.all).ask(query), new Deadline(parts.clock, timeoutMs));
   }
 
   /** It reads all rows within this call, without columns and indexes. */
-  askRows(query: Query, nowMs = this.nowMs): Promise<QueryResult> {
+  askRows(query: Query & { readonly view?: View }, nowMs = this.nowMs): Promise<QueryResult> {
     return this.run(query, {
       columns: undefined,
       paging: undefined,

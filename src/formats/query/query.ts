@@ -30,12 +30,6 @@ export interface Query {
   readonly fields: Projection | undefined;
   readonly limit: number;
   readonly after: Place | undefined;
-  /** Only keys that begin with one of these. None begins with another, and they are in order. */
-  readonly prefixes: readonly Buffer[];
-  /** Nothing in the result may depend on keys outside of the prefixes, not even the choice of an index. */
-  readonly isPrivate: boolean;
-  /** In a table of records: only those whose own keys begin with one of these. Absent: all. */
-  readonly recordKeys?: readonly Buffer[];
   readonly isCount: boolean;
   /** The name of the only index to use. Absent: any. */
   readonly index?: string;
@@ -43,11 +37,10 @@ export interface Query {
 
 export const queryLimitMax = 10_000;
 const defaultLimit = 100;
-const everyKey = Buffer.alloc(0);
 
 /** Throws `parameter_invalid`. */
 export function parseQuery(texts: QueryTexts): Query {
-  const { where = '{}', sort = [], fields, limit = defaultLimit, after, prefix = everyKey, count = false } = texts;
+  const { where = '{}', sort = [], fields, limit = defaultLimit, after, count = false } = texts;
   const useless = count
     ? (['group', 'sort', 'fields', 'limit', 'after', 'include'] as const).find((name) => texts[name] !== undefined)
     : undefined;
@@ -66,8 +59,6 @@ export function parseQuery(texts: QueryTexts): Query {
     fields: fields && new Projection(fields),
     limit,
     after: after === undefined ? undefined : order.parse(after),
-    prefixes: [prefix],
-    isPrivate: false,
     isCount: count,
   };
 }
@@ -80,14 +71,6 @@ function checkGrouped({ names }: Grouping, order: Order, { fields, include }: Qu
   throw invalid(`Groups cannot be sorted by ${shown(stranger.path.name)}. They have ${names.map(shown).join(', ')}.`);
 }
 
-/** The query for those of its keys that begin with one of the prefixes. */
-export function withinPrefixes(query: Query, allowed: readonly Buffer[]): Query {
-  const both = query.prefixes.flatMap((asked) =>
-    allowed.flatMap((each) => (begins(asked, each) ? [asked] : begins(each, asked) ? [each] : [])),
-  );
-  return { ...query, prefixes: withoutOverlap(both), isPrivate: allowed.every(({ length }) => length > 0) };
-}
-
 /** The prefixes in order, without those that begin with another. */
 export function withoutOverlap(all: readonly Buffer[]): Buffer[] {
   const prefixes: Buffer[] = [];
@@ -97,6 +80,6 @@ export function withoutOverlap(all: readonly Buffer[]): Buffer[] {
   return prefixes;
 }
 
-function begins(key: Buffer, prefix: Buffer): boolean {
+export function begins(key: Buffer, prefix: Buffer): boolean {
   return key.subarray(0, prefix.length).equals(prefix);
 }

@@ -1,6 +1,6 @@
 import { backslash, type Document } from '../json/bytes.ts';
 import { tags } from '../sort-text.ts';
-import type { Clause } from './filter.ts';
+import type { Clause } from './expr.ts';
 
 /** One search covers this many bytes, unless the document is longer. */
 const searchBytes = 32 * 1024;

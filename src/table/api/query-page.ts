@@ -1,14 +1,15 @@
 import { shownJson } from '../../formats/query/documents.ts';
 import { type FieldFilter, Filter } from '../../formats/query/filter.ts';
 import type { Hint } from '../../formats/query/hints/field-check.ts';
-import type { Query } from '../../formats/query/query.ts';
 import { paced } from '../../runtime/turns.ts';
 import type { StoredValue } from '../../store/store.ts';
 import type { Included, IncludedTables, Inclusion } from '../include/inclusion.ts';
+import type { Deadline } from '../query/allowance.ts';
 import { hintsFor } from '../query/hints.ts';
-import type { QueryResult } from '../query/query-run.ts';
+import type { QueryResult } from '../query/result.ts';
 import { atOnce, inSteps, type Steps } from '../steps.ts';
 import type { Table } from '../table.ts';
+import type { ViewedQuery } from '../view.ts';
 
 export interface Match {
   readonly key: Buffer;
@@ -39,14 +40,16 @@ export interface PageOptions {
   readonly explains?: boolean;
   /** The client cannot ask for a next page, so slow includes must not end this one early. */
   readonly isLive?: boolean;
+  /** The search for hints ends with it. */
+  readonly deadline?: Deadline;
 }
 
-/** Decodes the values of a result, and adds what they include. `query` must be within the client's prefixes. */
+/** Decodes the values of a result, and adds what they include. */
 function* cut(
   table: Table,
-  query: Query,
+  query: ViewedQuery,
   result: QueryResult,
-  { lengthMax, showsKeys, explains, isLive }: PageOptions,
+  { lengthMax, showsKeys, explains, isLive, deadline }: PageOptions,
   inclusion?: Inclusion,
 ): Steps<QueryPage> {
   const { format } = table;
@@ -75,7 +78,7 @@ function* cut(
   const doubted = isDoubtful
     ? [...(isEmpty ? query.filter.fields : []), ...(result.idleFields ?? []).map(needing)]
     : [];
-  const hints = doubted.length === 0 ? [] : yield* hintsFor(table, query, doubted);
+  const hints = doubted.length === 0 ? [] : yield* hintsFor(table, query, doubted, deadline);
   return {
     entries,
     after: after && query.order.format(after),

@@ -1,28 +1,16 @@
-import { type Query, withoutOverlap } from '../../formats/query/query.ts';
-import { hasRecordKey } from '../../formats/records/record-row.ts';
 import { BitacoraError } from '../../runtime/errors.ts';
-import type { StoredValue } from '../../store/store.ts';
 import type { Consistency, Reading } from '../peers.ts';
 import { ValueRoom } from '../read/value-room.ts';
 import type { Key } from '../rows/row.ts';
 import { inSlices } from '../slices.ts';
+import type { View } from '../view.ts';
 import type { ChangePage, WatchRequest } from '../watch/changes.ts';
-import { bytesOf, type Use, withoutValue } from './rows-for.ts';
+import { bytesOf, type Use, viewOf, withoutValue } from './rows-for.ts';
 
-/*
- * What differs in a table of records: a client's prefixes judge the record's own key, and not that of the row. A record that the client
- * may not read is like one that does not exist.
- */
-
-/** undefined: the client may read all records. Throws if it may read none. */
-function recordKeysOf({ rights }: Use): Buffer[] | undefined {
-  if (rights === undefined || rights.allow('read')) return undefined;
-  rights.checkAny('read', 'read');
-  return withoutOverlap(rights.prefixes('read'));
-}
-
-function isWithin(stored: StoredValue | undefined, recordKeys: readonly Buffer[] | undefined): boolean {
-  return recordKeys === undefined || (stored !== undefined && hasRecordKey(stored.value, 0, recordKeys));
+/** Throws if the client may read no record. A record outside of the view is like one that does not exist. */
+function checkedView(use: Use): View {
+  use.rights?.checkAny('read', 'read');
+  return viewOf(use);
 }
 
 export function refusePrefix(prefix: Buffer | undefined): void {
@@ -31,20 +19,14 @@ export function refusePrefix(prefix: Buffer | undefined): void {
   throw new BitacoraError('parameter_invalid', detail);
 }
 
-export function readableRecords(use: Use, query: Query): Query {
-  refusePrefix(query.texts.prefix);
-  const recordKeys = recordKeysOf(use);
-  return recordKeys === undefined ? query : { ...query, recordKeys, isPrivate: true };
-}
-
 export async function readRecord(
   use: Use,
   text: Buffer,
   consistency: Consistency,
 ): Promise<{ key: Buffer; reading: Reading }> {
-  const [recordKeys, key] = [recordKeysOf(use), bytesOf(use.table, { text })];
+  const [view, key] = [checkedView(use), bytesOf(use.table, { text })];
   const reading = await use.table.read(key, consistency);
-  return { key, reading: isWithin(reading.found, recordKeys) ? reading : (withoutValue(reading) as Reading) };
+  return { key, reading: view.seesRecord(reading.found) ? reading : (withoutValue(reading) as Reading) };
 }
 
 export async function readRecords(
@@ -54,17 +36,17 @@ export async function readRecords(
   valueBytesMax: number,
 ): Promise<{ key: Buffer; reading: Reading | BitacoraError }[]> {
   const { table } = use;
-  const recordKeys = given.length === 0 ? undefined : recordKeysOf(use);
+  const view = given.length === 0 ? viewOf(use) : checkedView(use);
   // A row's key is always text.
   const keys = given.map((key) => bytesOf(table, Buffer.isBuffer(key) ? { text: key } : key));
-  const readings = await table.readMany(keys, consistency, recordKeys === undefined ? valueBytesMax : 0);
-  if (recordKeys === undefined) return readings.map((reading, i) => ({ key: keys[i]!, reading }));
+  const readings = await table.readMany(keys, consistency, view.hasAllRows ? valueBytesMax : 0);
+  if (view.hasAllRows) return readings.map((reading, i) => ({ key: keys[i]!, reading }));
   // The records of others must not use up the room of the response.
   const room = new ValueRoom(valueBytesMax);
   return inSlices([...keys.entries()], async ([i, key]) => {
     const reading = readings[i]!;
     const own = reading instanceof BitacoraError ? undefined : table.recall(key);
-    return { key, reading: own && isWithin(own.found, recordKeys) ? room.admit(own) : withoutValue(reading) };
+    return { key, reading: own && view.seesRecord(own.found) ? room.admit(own) : withoutValue(reading) };
   });
 }
 
@@ -75,11 +57,11 @@ export async function watchRecords(use: Use, request: WatchRequest): Promise<Cha
   if ('prefix' in request.keys) refusePrefix(request.keys.prefix);
   for (let next = request; ; ) {
     rights?.renew();
-    recordKeysOf(use);
+    checkedView(use);
     const page = await table.watch(next);
     rights?.renew();
-    const recordKeys = recordKeysOf(use);
-    const changes = page.changes.filter(({ gone, record }) => gone === undefined && isWithin(record, recordKeys));
+    const view = checkedView(use);
+    const changes = page.changes.filter(({ gone, record }) => gone === undefined && view.seesRecord(record));
     if (changes.length === page.changes.length) return page;
     const waitMs = untilMs - table.clock.monotonicMs();
     if (changes.length > 0 || waitMs <= 0 || request.signal?.aborted) return { ...page, changes };

@@ -1,10 +1,12 @@
 import type { Right } from '../../runtime/access.ts';
 import { BitacoraError } from '../../runtime/errors.ts';
+import { raisePosition } from '../../runtime/positions.ts';
 import type { Consistency, Reading } from '../peers.ts';
 import { type Key, type Row, rowOfBytes } from '../rows/row.ts';
 import { sees } from '../rows/scope.ts';
 import { inSlicesOfBytes } from '../slices.ts';
 import type { Table } from '../table.ts';
+import { View } from '../view.ts';
 import type { Rights } from './rights.ts';
 
 /** A table, and who uses it. */
@@ -23,6 +25,12 @@ export interface RowsToRead {
 }
 
 export const local: Consistency = { level: 'local' };
+
+/** The rows that the client may read. In a table of records, its prefixes judge the record's own key, and not that of the row. */
+export function viewOf({ table, rights }: Use): View {
+  if (rights === undefined || rights.allow('read')) return View.all;
+  return table.format.hasRecords ? View.ofRecords(rights.prefixes('read')) : View.ofKeys(rights.prefixes('read'));
+}
 
 /** The bytes of a key in a table whose keys have no values. Such formats need nothing that takes time. */
 export function bytesOf({ format }: Table, key: Key): Buffer {
@@ -54,7 +62,7 @@ export async function rowsToRead(
   const positions = new Map<number, number>();
   for (const { spellings } of rows) {
     const { partition, offset } = spellings[0]!.copy;
-    positions.set(partition, Math.max(offset + 1, positions.get(partition) ?? 0));
+    raisePosition(positions, partition, offset + 1);
   }
   return { rows, consistency: { level: 'session', positions } };
 }

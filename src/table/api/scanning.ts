@@ -3,7 +3,7 @@ import { rowKeyIn } from '../../formats/records/record-row.ts';
 import { BitacoraError } from '../../runtime/errors.ts';
 import type { KeyRange, ScanPage } from '../../store/store.ts';
 import type { Consistency } from '../peers.ts';
-import type { QueryResult } from '../query/query-run.ts';
+import type { QueryResult } from '../query/result.ts';
 import { type Scan, scanLimitMax } from '../read/scan.ts';
 import type { Table } from '../table.ts';
 import { refusePrefix } from './records.ts';

@@ -2,7 +2,7 @@ import type { TableFormat } from '../../formats/format.ts';
 import { membersOf } from '../../formats/json/text.ts';
 import { checkKeptQuery } from '../../formats/kept/kept-fields.ts';
 import type { Filter } from '../../formats/query/filter.ts';
-import { type Query, withinPrefixes, withoutOverlap } from '../../formats/query/query.ts';
+import { type Query, withoutOverlap } from '../../formats/query/query.ts';
 import type { HeaderList } from '../../kafka/log.ts';
 import type { Right } from '../../runtime/access.ts';
 import { BitacoraError } from '../../runtime/errors.ts';
@@ -13,13 +13,15 @@ import type { Included, IncludedTables } from '../include/inclusion.ts';
 import type { LiveRequest, LiveResults } from '../live/live-results.ts';
 import type { Subscription } from '../live/subscription.ts';
 import type { Consistency, Reading } from '../peers.ts';
+import { Deadline } from '../query/allowance.ts';
 import type { SlowQuery } from '../query/query-log.ts';
-import type { QueryResult } from '../query/query-run.ts';
+import type { QueryResult } from '../query/result.ts';
 import type { Key, Row } from '../rows/row.ts';
 import type { WatchedRows } from '../rows/row-watch.ts';
 import type { Shard } from '../shard/shard.ts';
 import { atOnce, inSteps, type Steps } from '../steps.ts';
 import type { Readings, Table } from '../table.ts';
+import type { ViewedQuery } from '../view.ts';
 import type { ChangeListener, ChangePage, WatchRequest } from '../watch/changes.ts';
 import { LiveQuery } from '../watch/live-query.ts';
 import type { Operation, WrittenRecord } from '../write/operation.ts';
@@ -29,9 +31,9 @@ import { encode, encodeAll, type PlainWrite, type Write } from './encoding.ts';
 import { historyOf, type KeyHistory } from './history.ts';
 import { PeerApi } from './peer-api.ts';
 import { type PageOptions, pageAtOnce, pageOf, type QueryPage } from './query-page.ts';
-import { readableRecords, readRecord, readRecords, watchRecords } from './records.ts';
+import { readRecord, readRecords, refusePrefix, watchRecords } from './records.ts';
 import { type Client, Rights, type RightsSummary } from './rights.ts';
-import { bytesOf, countingKey, isAllowed, local, rowsToRead, type Use, withoutValue } from './rows-for.ts';
+import { bytesOf, countingKey, isAllowed, local, rowsToRead, type Use, viewOf, withoutValue } from './rows-for.ts';
 import {
   checkLimit,
   countRows,
@@ -353,23 +355,25 @@ export class TableApi {
     const within = this.#readable(query);
     const includes = query.texts.include === undefined ? undefined : this.#includes(query.texts.include);
     const run = async (): Promise<QueryPage> => {
+      const deadline = new Deadline(table.clock, table.readTimeoutMs);
       const [result] = await Promise.all([table.query(within, consistency), includes?.reach(consistency)]);
-      return pageOf(table, within, result, options, includes?.begin());
+      return pageOf(table, within, result, { ...options, deadline }, includes?.begin());
     };
     return table.queryLog.measure(within, false, run);
   }
 
   /** A local query that takes little work and no wait. It logs no refusal. undefined: `queryPage` knows more. */
   queryPageAtOnce(query: Query, options: PageOptions): QueryPage | undefined {
-    const { table, rights } = this.#use;
+    const { table } = this.#use;
     checkKeptQuery(table.format.keep, query);
     const startMs = table.clock.monotonicMs();
-    const result = (rights?.allow('read') ?? true) && !table.format.hasRecords ? table.queryAtOnce(query) : undefined;
+    const within = viewOf(this.#use).ask(query);
+    const result = within.view.prefixes.length > 0 && !table.format.hasRecords ? table.queryAtOnce(within) : undefined;
     let bytes = 0;
     for (const [, { latin1 }] of result?.entries ?? []) bytes += latin1.length;
     if (result === undefined || bytes > atOnceBytesMax) return undefined;
     const inclusion = query.texts.include === undefined ? undefined : this.#includes(query.texts.include, true).begin();
-    const page = pageAtOnce(table, query, result, options, inclusion);
+    const page = pageAtOnce(table, within, result, options, inclusion);
     if (page !== undefined) table.queryLog.note(query, false, startMs, page);
     return page;
   }
@@ -381,7 +385,10 @@ export class TableApi {
   }
 
   /** Keeps the client up to date with the result of a query. See `LiveResults.subscribe`. */
-  async live(results: LiveResults, request: LiveRequest): Promise<Subscription> {
+  async live(
+    results: LiveResults,
+    request: Omit<LiveRequest, 'query'> & { readonly query: Query },
+  ): Promise<Subscription> {
     const { table, rights } = this.#use;
     const query = this.#readable(request.query);
     const includes = query.texts.include === undefined ? undefined : this.#includes(query.texts.include);
@@ -510,12 +517,12 @@ export class TableApi {
   }
 
   /** Narrows the query to the rows that the client may read. */
-  #readable(query: Query): Query {
+  #readable(query: Query): ViewedQuery {
     const { rights } = this.#use;
     checkKeptQuery(this.format.keep, query);
-    if (this.format.hasRecords) return readableRecords(this.#use, query);
-    const within = rights === undefined ? query : withinPrefixes(query, rights.prefixes('read'));
-    if (within.prefixes.length === 0) throw rights!.refusal('read');
+    if (this.format.hasRecords) refusePrefix(query.texts.prefix);
+    const within = viewOf(this.#use).ask(query);
+    if ((within.view.recordKeys ?? within.view.prefixes).length === 0) throw rights!.refusal('read');
     return within;
   }
 

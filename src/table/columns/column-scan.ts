@@ -1,6 +1,7 @@
-import type { Logic } from '../../formats/query/filter.ts';
+import type { Expr } from '../../formats/query/expr.ts';
 import type { Path } from '../../formats/query/path.ts';
-import type { Walk } from '../query/walks.ts';
+import type { Walk } from '../query/walk.ts';
+import type { View } from '../view.ts';
 import { type Column, pageBits, pageRows } from './column.ts';
 import type { Columns } from './columns.ts';
 import { Block, type RowPages } from './row-pages.ts';
@@ -41,12 +42,12 @@ export class ColumnScan {
   /** A column is here as often as a block may read it. */
   readonly #read: readonly Column[];
 
-  /** `read`: the fields that are read of each match. `used` has a column for these, and for those of `logic`. */
-  constructor(columns: Columns, rowPages: RowPages, used: readonly Column[], logic: Logic, read: readonly Path[]) {
+  /** `read`: the fields that are read of each match. `used` has a column for these, and for those of `where`. */
+  constructor(columns: Columns, rowPages: RowPages, used: readonly Column[], where: Expr, read: readonly Path[]) {
     this.used = used;
     this.#columns = columns;
     this.#rowPages = rowPages;
-    this.#selector = selectorFor(logic, (test) => {
+    this.#selector = selectorFor(where, (test) => {
       this.#tests.push(new ColumnTest(test, this.columnOf(test.path)));
       return this.#tests.at(-1)!;
     });
@@ -71,14 +72,15 @@ export class ColumnScan {
   }
 
   /**
-   * Goes through all ids below `idEnd` block by block, and examines only the rows that cells or the taker have left. Pages and rows come
+   * Goes through the view's ids below `idEnd` block by block, and examines only the rows that cells or the taker have left. Pages and rows come
    * in a mixed order, since ids often rise with a field, and each row would then displace another from the top of a sort.
    */
-  walk(idEnd: number, taker: Taker): Walk {
+  walk(idEnd: number, view: View, taker: Taker): Walk {
     const pages = Math.ceil(idEnd / pageRows);
     const searches = this.#tests.filter((test) => test.hasSearch).slice(0, searchesMax);
     let [donePages, from, to, decoded] = [0, 0, 0, 0];
     let left: number[] = [];
+    let hasSkipped = false;
     return (examine) => {
       do {
         while (left.length > 0) if (!examine(left.pop()!)) return false;
@@ -87,12 +89,16 @@ export class ColumnScan {
           continue;
         }
         if (from === to) {
-          if (donePages === pages) return this.#end();
+          if (donePages === pages) return this.#end(hasSkipped);
           from = ((donePages++ * pageStep) % pages) << pageBits;
           to = Math.min(idEnd, from + pageRows);
         }
         const decodedBefore = this.#rowPages.decoded;
-        if (this.#fill(from, Math.min(to, from + this.#rowsPerBlock(from >>> pageBits)), taker.nowMs())) {
+        const end = Math.min(to, from + this.#rowsPerBlock(from >>> pageBits));
+        const flags =
+          view.hasAllRows || !this.isUsable ? undefined : this.#rowPages.hiddenRows.flagsOf(view, from, end);
+        hasSkipped ||= flags !== undefined;
+        if (this.#fill(from, end, taker.nowMs(), flags)) {
           left = this.#take(taker);
           from = block.end;
         } else {
@@ -107,19 +113,19 @@ export class ColumnScan {
     };
   }
 
-  #end(): true {
-    if (this.isUsable) for (const column of this.used) column.isBuilt = true;
+  #end(hasSkipped: boolean): true {
+    if (this.isUsable && !hasSkipped) for (const column of this.used) column.isBuilt = true;
     this.isBuilding = this.storedRowsLeft <= 0;
     this.#columns.grown(this.used);
     return true;
   }
 
   /** Returns false if the columns are gone. */
-  #fill(from: number, to: number, nowMs: number): boolean {
+  #fill(from: number, to: number, nowMs: number, flags?: Buffer): boolean {
     if (!this.isUsable) return false;
     const rowPages = this.#rowPages;
     const { decoded, decodedAsStored } = rowPages;
-    rowPages.fill(block, from, to, this.used, this.#columns.all, nowMs);
+    rowPages.fill(block, from, to, this.used, this.#columns.all, nowMs, flags);
     this.storedRowsLeft -= rowPages.decodedAsStored - decodedAsStored;
     // Not for each single row.
     if (to - from > 1 ? rowPages.decoded !== decoded : rowPages.decoded >>> 5 !== decoded >>> 5)

@@ -1,4 +1,4 @@
-import type { Logic } from '../../formats/query/filter.ts';
+import type { Expr } from '../../formats/query/expr.ts';
 import { columnsMax } from '../../formats/query/index-list.ts';
 import { Path } from '../../formats/query/path.ts';
 import type { Clock } from '../../runtime/clock.ts';
@@ -8,6 +8,7 @@ import { nextTurn, stepUnits, WorkBudget } from '../../runtime/turns.ts';
 import type { StoredValue } from '../../store/store.ts';
 import type { FieldIndexes } from '../index/field-indexes.ts';
 import type { Cache, MemoryBudget } from '../replica/memory-budget.ts';
+import { View } from '../view.ts';
 import { Column } from './column.ts';
 import { ColumnScan } from './column-scan.ts';
 import { RowPages, type RowPagesOptions } from './row-pages.ts';
@@ -25,7 +26,7 @@ export interface ColumnsOptions extends RowPagesOptions {
 const restMs = 60_000;
 /** With less room, no column is begun. */
 const roomBytesMin = 256 * 1024;
-const everything: Logic = { all: [] };
+const everything: Expr = { op: 'and', args: [] };
 
 /** The columns of a table: a cache of decoded fields, which changes the speed of queries and never a result. See docs/adr/0031-columns.md. */
 export class Columns implements Cache {
@@ -54,7 +55,7 @@ export class Columns implements Cache {
   }
 
   get bytes(): number {
-    let bytes = this.#rowPages?.bytes ?? 0;
+    let bytes = this.#rowPages === undefined ? 0 : this.#rowPages.bytes + this.#rowPages.hiddenRows.bytes;
     for (const column of this.all) bytes += column.bytes;
     return bytes;
   }
@@ -82,8 +83,8 @@ export class Columns implements Cache {
     if (!this.#isBuilding) void this.#buildWanted();
   }
 
-  /** For a query that tests `tested` by `logic`, and reads `read` of each match. undefined: it has to do without columns. The keys must be sorted. */
-  scan(logic: Logic, tested: readonly Path[], read: readonly Path[]): ColumnScan | undefined {
+  /** For a query that tests `tested` by `where`, and reads `read` of each match. undefined: it has to do without columns. The keys must be sorted. */
+  scan(where: Expr, tested: readonly Path[], read: readonly Path[]): ColumnScan | undefined {
     const { rows, memory, clock } = this.#options;
     const fields = [...new Set([...tested, ...read].map(({ name }) => name))];
     const nowMs = clock.monotonicMs();
@@ -96,7 +97,7 @@ export class Columns implements Cache {
     const rowPages = this.#rowPages ?? this.#open();
     const used = fields.map((field) => this.all.find(({ path }) => path.name === field) ?? this.#add(field, fields));
     for (const column of used) this.#usedMs.set(column, nowMs);
-    return new ColumnScan(this, rowPages, used, logic, read);
+    return new ColumnScan(this, rowPages, used, where, read);
   }
 
   /** Whether nothing but single columns was dropped since a scan got these pages. */
@@ -196,7 +197,12 @@ export class Columns implements Cache {
     const scan = this.scan(everything, [], paths);
     let budget: WorkBudget;
     const spend = (units: number): boolean => budget.spend(units);
-    const walk = scan?.walk(rows.idEnd, { take: () => 0, passed: () => {}, spend, nowMs: () => clock.nowMs() });
+    const walk = scan?.walk(rows.idEnd, View.all, {
+      take: () => 0,
+      passed: () => {},
+      spend,
+      nowMs: () => clock.nowMs(),
+    });
     const lacking: StoredValue[] = [];
     const examine = (id: number): boolean => {
       const value = format.lacksSchema && rows.valueOf(id)?.copy();

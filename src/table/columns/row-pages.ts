@@ -5,6 +5,7 @@ import { documentIn } from '../index/field-indexes.ts';
 import type { KeyIndex } from '../index/key-index.ts';
 import { Cells, type Column, pageBits, pageRows } from './column.ts';
 import { codes } from './dictionary.ts';
+import { HiddenRows, hidden } from './hidden-rows.ts';
 
 /** What is known of an id. */
 const stale = 0;
@@ -59,24 +60,35 @@ export class RowPages {
   decoded = 0;
   /** How many of those were stored as JSON. */
   decodedAsStored = 0;
+  readonly hiddenRows: HiddenRows;
   readonly #options: RowPagesOptions;
   readonly #reader: DocumentReader;
   readonly #pages: (RowPage | undefined)[] = [];
 
   constructor(options: RowPagesOptions) {
     this.#options = options;
+    this.hiddenRows = new HiddenRows(options.rows);
     this.#reader = new DocumentReader(options.format);
   }
 
   mark(id: number): void {
+    this.hiddenRows.mark(id);
     const page = id >>> pageBits < this.#pages.length ? this.#pages[id >>> pageBits] : undefined;
     if (page === undefined) return;
     page.states[id & (pageRows - 1)] = stale;
     page.knownToAll = undefined;
   }
 
-  /** Fills the block from the id `from` on, up to `to` in the same page. `used`: the columns whose cells are needed, of `all`. */
-  fill(block: Block, from: number, to: number, used: readonly Column[], all: readonly Column[], nowMs: number): void {
+  /** Fills the block from the id `from` on, up to `to` in the same page. `used`: the columns whose cells are needed, of `all`. `flags` are those of `HiddenRows`. */
+  fill(
+    block: Block,
+    from: number,
+    to: number,
+    used: readonly Column[],
+    all: readonly Column[],
+    nowMs: number,
+    flags: Buffer | undefined,
+  ): void {
     const number = from >>> pageBits;
     const base = number << pageBits;
     const page = this.#pageFor(number, used);
@@ -87,14 +99,15 @@ export class RowPages {
     const { offsets, others } = block;
     others.length = 0;
     let [count, bytes, offset, end] = [0, 0, from - base, to - base];
-    const isWhole = end - offset === pageRows;
-    const isKnown = page.knownToAll !== undefined && (page.knownToAll & needed) === needed;
+    const isWhole = end - offset === pageRows && flags === undefined;
+    const isKnown = flags === undefined && page.knownToAll !== undefined && (page.knownToAll & needed) === needed;
     if (isKnown && (isWhole || (page.offsets === everyOffset && end - offset > 1))) {
       const all = isWhole ? page.offsets : everyOffset.subarray(offset, end);
       offsets.set(all);
       [count, offset] = [all.length, end];
     }
     for (; offset < end; offset += 1) {
+      if (flags !== undefined && flags[offset] === hidden) continue;
       if (states[offset] === plain && (known[offset]! & needed) === needed) offsets[count++] = offset;
       else if (states[offset] !== noRow) {
         const isHopeless = states[offset] === special || (states[offset] === plain && hasUnfit(used, number, offset));

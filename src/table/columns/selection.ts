@@ -1,5 +1,5 @@
 import { documentOf } from '../../formats/json/bytes.ts';
-import type { Logic, Test } from '../../formats/query/filter.ts';
+import type { Expr, Test } from '../../formats/query/expr.ts';
 import { type Column, lengthFor, noCodes, pageRows } from './column.ts';
 import { codes, sharedCodesMax } from './dictionary.ts';
 import { verdicts } from './folded-texts.ts';
@@ -14,9 +14,11 @@ export interface Selector {
 const rowsOneByOne = 32;
 
 /** `selectorOf` makes the selector of each test. */
-export function selectorFor(logic: Logic, selectorOf: (test: Test) => Selector): Selector {
-  if ('not' in logic) return new Opposite(selectorFor(logic.not, selectorOf));
-  return 'all' in logic ? new All(logic.all.map((each) => selectorFor(each, selectorOf))) : selectorOf(logic);
+export function selectorFor(expr: Expr, selectorOf: (test: Test) => Selector): Selector {
+  if (expr.op === 'test') return selectorOf(expr);
+  const parts = expr.args.map((each) => selectorFor(each, selectorOf));
+  if (expr.op === 'and') return new All(parts);
+  return new Opposite(expr.op === 'not' ? parts[0]! : new All(parts.map((part) => new Opposite(part))));
 }
 
 class All implements Selector {

@@ -10,7 +10,7 @@ import { workMs } from '../../runtime/clock.ts';
 import { BitacoraError } from '../../runtime/errors.ts';
 import { paced } from '../../runtime/turns.ts';
 import type { StoredValue } from '../../store/store.ts';
-import { missingSchema } from '../query/query-run.ts';
+import { missingSchema } from '../query/result.ts';
 import { awaited, type Steps } from '../steps.ts';
 import type { Table } from '../table.ts';
 import { foreignValues, keyTextOf } from './foreign-keys.ts';
@@ -48,7 +48,6 @@ export interface ReadListener {
 const entryLimits = { rows: 10_000, length: 16 * 1024 * 1024 } as const;
 const defaultLimit = 100;
 const byKey = new Order([]);
-const everyKey = [Buffer.alloc(0)];
 const nestedMember = '$included';
 
 /** Finds the included rows for one response. Its steps throw `include_too_large`, and as a query does. */
@@ -202,8 +201,6 @@ function queryOf({ order = byKey, index }: Planned, filter: Filter, limit: numbe
     fields: undefined,
     limit,
     after,
-    prefixes: everyKey,
-    isPrivate: false,
     isCount: false,
     index: index!.join(),
   };

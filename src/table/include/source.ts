@@ -1,11 +1,11 @@
 import type { Keep } from '../../formats/kept/kept-fields.ts';
 import type { Includable, Relations } from '../../formats/query/include-plan.ts';
-import { type Query, withinPrefixes } from '../../formats/query/query.ts';
+import type { Query } from '../../formats/query/query.ts';
 import { pause } from '../../runtime/clock.ts';
 import { BitacoraError } from '../../runtime/errors.ts';
 import type { StoredValue } from '../../store/store.ts';
-import { bytesOf, countingKey, isAllowed, local, rowsToRead, type Use } from '../api/rows-for.ts';
-import type { QueryResult } from '../query/query-run.ts';
+import { bytesOf, countingKey, isAllowed, local, rowsToRead, type Use, viewOf } from '../api/rows-for.ts';
+import type { QueryResult } from '../query/result.ts';
 import { awaited, type Steps } from '../steps.ts';
 import type { Table } from '../table.ts';
 
@@ -65,7 +65,7 @@ export class Source implements Includable {
 
   /** Runs a query with the index that it names. */
   *resultOf(query: Query, deadlineMs: number): Steps<QueryResult> {
-    const { table, rights } = this.use;
+    const { table } = this.use;
     this.checkWhole();
     while (!this.#isBuilt(query.index!)) {
       if (table.clock.monotonicMs() > deadlineMs) {
@@ -75,7 +75,7 @@ export class Source implements Includable {
       yield () => pause(table.clock, lookForIndexMs);
       this.checkWhole();
     }
-    const within = rights === undefined ? query : withinPrefixes(query, rights.prefixes('read'));
+    const within = viewOf(this.use).ask(query);
     return table.queryAtOnce(within) ?? (yield* awaited(() => table.query(within, local)));
   }
 

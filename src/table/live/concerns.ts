@@ -1,11 +1,10 @@
 import type { Document } from '../../formats/json/bytes.ts';
 import { DocumentReader } from '../../formats/query/documents.ts';
 import type { Place } from '../../formats/query/order.ts';
-import type { Query } from '../../formats/query/query.ts';
 import type { EntryCursor } from '../../store/entry-layout.ts';
 import { documentIn } from '../index/field-indexes.ts';
-import { hasPrefix } from '../query/walks.ts';
 import type { Table } from '../table.ts';
+import type { ViewedQuery } from '../view.ts';
 import { ConstantIndex, type Entered } from '../watch/constant-index.ts';
 import { IncludedReads } from './included-reads.ts';
 import type { Scheduler } from './scheduler.ts';
@@ -19,7 +18,7 @@ const sortPasses = 2;
 
 /** A query whose result is kept. */
 export interface Kept {
-  readonly query: Query;
+  readonly query: ViewedQuery;
   /** That of its result. undefined while it runs. */
   readonly horizon: Place | undefined;
   /** The result may have changed. This is called inside a write, so it must not read the store. */
@@ -190,9 +189,9 @@ export class Concerns {
 
   #try(queries: ReadonlySet<Kept>, entry: EntryCursor, document: Document): void {
     for (const kept of queries) {
-      const { filter, order, prefixes } = kept.query;
+      const { filter, order, view } = kept.query;
       const { horizon } = kept;
-      if (!prefixes.some((prefix) => hasPrefix(entry, prefix))) continue;
+      if (!view.sees(entry)) continue;
       this.#bytesLeft -=
         (filter.passes + sortPasses * order.fields.length) * Math.max(passBytesMin, document.end - document.start);
       const isInSight = (): boolean =>

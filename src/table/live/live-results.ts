@@ -1,5 +1,4 @@
 import { createHash } from 'node:crypto';
-import type { Query } from '../../formats/query/query.ts';
 import type { Clock } from '../../runtime/clock.ts';
 import { BitacoraError } from '../../runtime/errors.ts';
 import type { Logger } from '../../runtime/logger.ts';
@@ -9,6 +8,7 @@ import type { PageOptions } from '../api/query-page.ts';
 import type { Includes } from '../include/includes.ts';
 import type { Consistency } from '../peers.ts';
 import type { Table } from '../table.ts';
+import type { ViewedQuery } from '../view.ts';
 import { Concerns } from './concerns.ts';
 import { LiveIncludes } from './live-includes.ts';
 import { Scheduler } from './scheduler.ts';
@@ -28,7 +28,7 @@ export interface LiveResultsOptions {
 }
 
 export interface LiveRequest {
-  readonly query: Query;
+  readonly query: ViewedQuery;
   /** Holds for the first result. Later results are never older. */
   readonly consistency: Consistency;
   readonly options: PageOptions;
@@ -82,7 +82,7 @@ export class LiveResults {
   }
 
   /**
-   * The query must be within the client's prefixes. Rejects with `too_many_live_queries` or `scan_disabled`, or as a scan does if the
+   * Rejects with `too_many_live_queries` or `scan_disabled`, or as a scan does if the
    * consistency cannot be had. All other errors are outcomes. The caller must close the subscription.
    */
   async subscribe(
@@ -183,17 +183,17 @@ export class LiveResults {
   }
 }
 
-/** Clients share a query if this is equal. Rights change a result only through the prefixes, `recordKeys`, `isPrivate` and `includes`. */
+/** Clients share a query if this is equal. Rights change a result only through the view and `includes`. */
 function nameOf(
   lives: readonly LiveTable[],
-  { texts, prefixes, isPrivate, recordKeys = [] }: Query,
+  { texts, view }: ViewedQuery,
   consistency: Consistency,
   options: PageOptions,
   includes: Includes | undefined,
 ): string {
   const positions = consistency.level === 'session' ? [...consistency.positions] : [];
-  const keys = [texts.prefix, ...prefixes, ...recordKeys].map((prefix) => prefix?.toString('latin1'));
-  const facts = [isPrivate, consistency.level, positions, Object.values(options)];
+  const keys = [texts.prefix?.toString('latin1'), view.name];
+  const facts = [consistency.level, positions, Object.values(options)];
   // The name of includes has all relations of their tables, which must not count as the text of each query.
   const included = includes && createHash('sha256').update(includes.name).digest('base64');
   return JSON.stringify([lives.map(({ id }) => id), { ...texts, prefix: undefined }, keys, facts, included]);

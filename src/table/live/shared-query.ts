@@ -1,13 +1,14 @@
 import { createHash } from 'node:crypto';
 import type { Place } from '../../formats/query/order.ts';
-import type { Query } from '../../formats/query/query.ts';
 import { Backoff } from '../../runtime/clock.ts';
 import { BitacoraError } from '../../runtime/errors.ts';
 import type { Logger } from '../../runtime/logger.ts';
 import { paced } from '../../runtime/turns.ts';
 import { type PageOptions, pageOf, type QueryPage } from '../api/query-page.ts';
 import type { Consistency } from '../peers.ts';
+import { Deadline } from '../query/allowance.ts';
 import type { Table } from '../table.ts';
+import type { ViewedQuery } from '../view.ts';
 import type { Concerns, Kept } from './concerns.ts';
 import type { LiveIncludes } from './live-includes.ts';
 import { Job, type Scheduler } from './scheduler.ts';
@@ -20,8 +21,7 @@ export type LiveOutcome = { readonly digest: string } & (
 
 export interface SharedQueryParts {
   readonly table: Table;
-  /** It must be within the prefixes of its clients. */
-  readonly query: Query;
+  readonly query: ViewedQuery;
   readonly consistency: Consistency;
   readonly options: PageOptions;
   readonly concerns: Concerns;
@@ -43,7 +43,7 @@ const itemBytes = 300;
 
 /** One query with its latest result, for all clients that have asked the same with the same rights. */
 export class SharedQuery implements Kept {
-  readonly query: Query;
+  readonly query: ViewedQuery;
   horizon: Place | undefined;
   /** Each is called after a run whose outcome may be new to it. */
   readonly listeners = new Set<() => void>();
@@ -149,6 +149,7 @@ export class SharedQuery implements Kept {
   /** Returns the present outcome if nothing differs, unless `renews`. undefined: the run has to be repeated. */
   async #compute(renews: boolean): Promise<LiveOutcome | undefined> {
     const { table, query, consistency, options, includes } = this.#parts;
+    const deadline = new Deadline(table.clock, table.readTimeoutMs);
     const result = await table.queryLog.measure(query, true, () => table.query(query, consistency));
     this.horizon = result.horizon;
     // A page is cut short if its entries stop matching during the run. Clients would see a top 20 flicker.
@@ -162,7 +163,10 @@ export class SharedQuery implements Kept {
     // Hints take longer than many a query, so they are only made for a result that is sent.
     const explains = options.explains && page.entries.length === 0;
     if (!explains) return { digest, page };
-    return { digest, page: { ...(await pageOf(table, query, result, options)), included: page.included } };
+    return {
+      digest,
+      page: { ...(await pageOf(table, query, result, { ...options, deadline })), included: page.included },
+    };
   }
 
   #keep(outcome: LiveOutcome): void {

@@ -2,12 +2,13 @@ import { DocumentReader } from '../../formats/query/documents.ts';
 import type { FieldFilter } from '../../formats/query/filter.ts';
 import { FieldCheck, type Hint } from '../../formats/query/hints/field-check.ts';
 import { FieldNames } from '../../formats/query/hints/field-names.ts';
-import type { Query } from '../../formats/query/query.ts';
 import { paced } from '../../runtime/turns.ts';
 import type { Rows } from '../../store/rows.ts';
-import type { StoredValue } from '../../store/store.ts';
 import type { Table } from '../table.ts';
-import { hasRecordKeyOf, keyWalk } from './walks.ts';
+import type { View, ViewedQuery } from '../view.ts';
+import type { Deadline } from './allowance.ts';
+import { rowOf } from './search.ts';
+import { keyWalk } from './walk.ts';
 
 /** docs/QUERIES.md states these. */
 const limits = { fields: 16, values: 1_000, keys: 10_000, bytes: 2 * 1024 * 1024, valueBytes: 256 * 1024 } as const;
@@ -15,45 +16,42 @@ const limits = { fields: 16, values: 1_000, keys: 10_000, bytes: 2 * 1024 * 1024
 const idStep = 2_654_435_761;
 
 /**
- * Says why a query may have found nothing, from a sample of the values within its prefixes at this node. Most filters are sound, and
- * the first value shows that. It yields whatever it has to wait for.
+ * Says why a query may have found nothing, from a sample of the values in its view at this node. Most filters are sound, and
+ * the first value shows that. It yields whatever it has to wait for, and takes no further turn after the deadline.
  */
 export function* hintsFor(
   table: Table,
-  query: Query,
+  query: ViewedQuery,
   fields: readonly FieldFilter[],
+  deadline: Deadline | undefined,
 ): Generator<Promise<void>, Hint[]> {
   const { store, keys, clock } = table;
   // With SHARD, other nodes may have answered while this one still sorts its keys.
-  if (!store.isOrdered) return [];
+  if (!store.isOrdered || (deadline !== undefined && deadline.leftMs < 0)) return [];
   const rows = store.rows!;
   const reader = new DocumentReader(table.format.value);
   const names = new FieldNames();
-  const pace = paced(clock);
+  const isLate = (): boolean => deadline !== undefined && deadline.leftMs < 0;
+  const paceFreely = paced(clock);
+  const pace = (): Promise<void> | undefined => (isLate() ? undefined : paceFreely());
   const checks: FieldCheck[] = [];
   for (const field of fields.slice(0, limits.fields)) {
     checks.push(new FieldCheck(field));
     yield* turn(pace());
   }
   const nowMs = clock.nowMs();
-  const storedAt = (id: number): StoredValue | 'too large' | undefined => {
-    const entry = rows.valueOf(id);
-    if (entry === undefined || !entry.isLive(nowMs) || !hasRecordKeyOf(query, entry)) return undefined;
-    const stored = entry.bytes > limits.valueBytes ? 'too large' : entry.copy();
-    const isHidden = keys?.index.respelled && keys.index.isSuperseded(Buffer.from(entry.keyText, 'latin1'));
-    return isHidden ? undefined : stored;
-  };
   let [values, ids, bytes] = [0, 0, 0];
   let isAll = table.shard === undefined && !query.texts.prefix?.length;
-  for (const id of idsOf(rows, query.prefixes)) {
+  for (const id of idsOf(rows, query.view)) {
     const needsValue = values === 0 ? checks.length > 0 : checks.some(({ isOpen }) => isOpen);
     if (!needsValue || values === limits.values || ids === limits.keys || bytes >= limits.bytes) {
       isAll = false;
       break;
     }
     ids += 1;
-    const stored = storedAt(id);
-    if (stored === undefined) continue;
+    const entry = rowOf({ rows, keys }, query.view, id, nowMs);
+    if (entry === undefined) continue;
+    const stored = entry.bytes > limits.valueBytes ? 'too large' : entry.copy();
     const document = stored === 'too large' ? stored : reader.of(stored);
     // Decoding may make a value much larger.
     const size = typeof document === 'object' ? document.end - document.start : 0;
@@ -67,8 +65,8 @@ export function* hintsFor(
       if (checks.some(({ needsNames }) => needsNames)) names.add(document);
     } else if (document !== 'not JSON') isAll = false;
     yield* turn(pace());
-    // The table is being read again.
-    if (!store.isOrdered) return [];
+    // A table without order is being read again.
+    if (!store.isOrdered || isLate()) return [];
   }
   const hints = new Map<string, Hint>();
   for (const check of values === 0 ? [] : checks) {
@@ -84,8 +82,8 @@ function turn(waiting: Promise<void> | undefined): Promise<void>[] {
 }
 
 /** The store may change between two ids. Ids depend on all keys, so those within prefixes come in the order of their keys. */
-function* idsOf(rows: Rows, prefixes: readonly Buffer[]): Generator<number, void> {
-  if (prefixes[0]?.length === 0) {
+function* idsOf(rows: Rows, view: View): Generator<number, void> {
+  if (view.hasAllKeys) {
     for (let i = 0, { idEnd } = rows, id = 0; i < idEnd; i += 1, id = (id + idStep) % idEnd) yield id;
     return;
   }
@@ -94,8 +92,6 @@ function* idsOf(rows: Rows, prefixes: readonly Buffer[]): Generator<number, void
     next = id;
     return false;
   };
-  for (const prefix of prefixes) {
-    const walk = keyWalk(rows, prefix, prefix, () => false);
-    while (!walk(take)) yield next;
-  }
+  const walk = keyWalk(rows, view.prefixes);
+  while (!walk(take)) yield next;
 }

@@ -1,4 +1,4 @@
-import type { Clause } from '../../formats/query/filter.ts';
+import type { Clause } from '../../formats/query/expr.ts';
 import { indexesMax, indexFieldsMax } from '../../formats/query/index-list.ts';
 import type { Query } from '../../formats/query/query.ts';
 import type { FieldIndex } from '../index/field-index.ts';

@@ -1,5 +1,4 @@
 import type { TableFormat } from '../../formats/format.ts';
-import type { Query } from '../../formats/query/query.ts';
 import type { Logger } from '../../runtime/logger.ts';
 import type { Columns } from '../columns/columns.ts';
 import type { FieldIndexes } from '../index/field-indexes.ts';
@@ -8,11 +7,13 @@ import type { ConsistentReads } from '../read/consistent-reads.ts';
 import { Scan, type ScanOptions } from '../read/scan.ts';
 import type { MemoryBudget } from '../replica/memory-budget.ts';
 import type { KeyFinder } from '../rows/key-finder.ts';
-import { EntryRun } from './entry-run.ts';
-import { groupPage } from './group-page.ts';
-import { type Grouped, GroupRun } from './group-run.ts';
-import { PagingIndex } from './paging-index.ts';
-import type { QueryParts, QueryResult } from './query-run.ts';
+import type { ViewedQuery } from '../view.ts';
+import { Allowance, Deadline } from './allowance.ts';
+import { PagingIndex } from './paths/paging-index.ts';
+import type { QueryResult } from './result.ts';
+import { runAtOnce, runQuery } from './run.ts';
+import type { QueryParts } from './search.ts';
+import type { GroupsEnd } from './sinks/groups.ts';
 
 export interface LocalQueriesOptions extends ScanOptions {
   readonly format: TableFormat;
@@ -25,59 +26,44 @@ export interface LocalQueriesOptions extends ScanOptions {
   readonly logger: Logger;
 }
 
-/** Answers queries from this node's memory, whatever part of the table that is. With `partitions`, only values in those count. */
+/** Answers queries from this node's memory, whatever part of the table that is. */
 export class LocalQueries {
   readonly #options: LocalQueriesOptions;
-  readonly #paging: PagingIndex | undefined;
+  readonly #parts: QueryParts;
 
   constructor(options: LocalQueriesOptions) {
-    const { store, indexes, format } = options;
+    const { store, replica, indexes, columns, keys, memory, clock } = options;
+    const [rows, format] = [store.rows!, options.format.value];
     this.#options = options;
-    this.#paging = indexes && new PagingIndex({ ...options, rows: store.rows!, indexes, format: format.value });
+    this.#parts = {
+      ...{ rows, format, columns, clock },
+      indexes: indexes!,
+      paging: indexes && new PagingIndex({ ...options, rows, indexes, format }),
+      keys: keys?.values.areUnique ? undefined : keys,
+      allowance: memory?.queries.local ?? new Allowance(),
+      positions: () => replica.positions,
+    };
   }
 
-  async result(query: Query, consistency: Consistency, partitions?: ReadonlySet<number>): Promise<QueryResult> {
-    if (query.grouping !== undefined) return groupPage(query, await this.groups(query, consistency, partitions));
-    return this.#whenReady(consistency, () => new EntryRun(this.#partsFor(partitions), query).result());
-  }
-
-  groups(query: Query, consistency: Consistency, partitions?: ReadonlySet<number>): Promise<Grouped> {
-    return this.#whenReady(consistency, () => new GroupRun(this.#partsFor(partitions), query).result());
-  }
-
-  /** undefined: it would have to wait, or no index answers it. */
-  resultAtOnce(query: Query): QueryResult | undefined {
-    const { keys, replica, store } = this.#options;
-    if (query.grouping !== undefined || !replica.hasCaughtUp || !store.isOrdered) return undefined;
-    if (keys?.haveSpellings && !keys.isWhole) return undefined;
-    return new EntryRun(this.#partsFor(undefined), query).resultAtOnce();
-  }
-
-  async #whenReady<T>(consistency: Consistency, run: () => Promise<T>): Promise<T> {
-    const { keys, reads } = this.#options;
+  async result(
+    query: ViewedQuery,
+    consistency: Consistency,
+    timeoutMs?: number,
+    end?: GroupsEnd,
+  ): Promise<QueryResult> {
+    const { reads, clock, readTimeoutMs } = this.#options;
+    const deadline = new Deadline(clock, Math.min(readTimeoutMs, timeoutMs ?? readTimeoutMs));
     const scan = new Scan(this.#options);
     const sorted = scan.sorted();
     if (sorted !== undefined) await sorted;
     if (consistency.level !== 'local') await reads.reach(consistency);
-    if (keys?.haveSpellings) await keys.ready(true);
     scan.check();
-    return run();
+    return runQuery(this.#parts, query, deadline, end);
   }
 
-  #partsFor(partitions: ReadonlySet<number> | undefined): QueryParts {
-    const { store, replica, indexes, columns, format, keys, readTimeoutMs: timeoutMs, clock } = this.#options;
-    const [rows, positions] = [store.rows!, () => replica.positions];
-    return {
-      rows,
-      indexes: indexes!,
-      columns,
-      paging: this.#paging,
-      format: format.value,
-      keys: keys?.index,
-      partitions,
-      positions,
-      timeoutMs,
-      clock,
-    };
+  /** Returns undefined if the query would have to wait, or no index answers it. */
+  resultAtOnce(query: ViewedQuery): QueryResult | undefined {
+    const { replica, store } = this.#options;
+    return replica.hasCaughtUp && store.isOrdered ? runAtOnce(this.#parts, query) : undefined;
   }
 }

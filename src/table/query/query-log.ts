@@ -6,9 +6,9 @@ import type { Logger } from '../../runtime/logger.ts';
 import type { Metrics } from '../../runtime/metrics.ts';
 import type { FieldIndex } from '../index/field-index.ts';
 import { type IndexAdvice, indexAdvice, type WantedIndex, wantedIndexes } from './index-advice.ts';
-import { areMany } from './plan.ts';
 import { QueryCounts, type QueryOutcome } from './query-counts.ts';
-import type { QueryResult } from './query-run.ts';
+import type { QueryResult } from './result.ts';
+import { costs } from './search.ts';
 
 export interface QueryLogParts {
   readonly table: string;
@@ -123,7 +123,10 @@ export class QueryLog {
     if (end.examined < examinedMin)
       return 'It examined few rows, so no index helps. The node was busy or had to wait, or the values are large.';
     const matches = end.count ?? end.groupedRows;
-    if (matches !== undefined && (matches >= end.examined || areMany(matches, this.#parts.rowCount())))
+    if (
+      matches !== undefined &&
+      (matches >= end.examined || matches > Math.max(costs.fewRows, this.#parts.rowCount() / costs.jump))
+    )
       return 'It needs so many rows that no index helps. If only its first run is slow, name its fields in the table\'s "columns".';
     return wantedIndexes(query, end.after !== undefined);
   }

@@ -3,6 +3,7 @@ import { BitacoraError } from '../../runtime/errors.ts';
 import type { Metrics } from '../../runtime/metrics.ts';
 import { withCommas } from '../../runtime/with-commas.ts';
 import type { Store } from '../../store/store.ts';
+import { Allowance } from '../query/allowance.ts';
 
 /** The rest is for requests, snapshots, and overwritten values that are not cleared yet. */
 const defaultShare = 0.75;
@@ -45,6 +46,8 @@ export interface Indexes {
  */
 export class MemoryBudget {
   readonly bytesMax: number;
+  /** Running queries have room beside `bytesMax`. Those that merge the parts of nodes wait for local ones, so the two kinds must not share a turn. */
+  readonly queries: { readonly local: Allowance; readonly merging: Allowance };
   /** They use the room that keys and values leave, and never keep those out. */
   readonly caches = new Set<Cache>();
   /** Builds of indexes borrow free room for their runs. No write is refused and no record dropped because of them. */
@@ -62,6 +65,7 @@ export class MemoryBudget {
 
   constructor(bytesMax: number) {
     this.bytesMax = bytesMax;
+    this.queries = { local: new Allowance(bytesMax), merging: new Allowance(bytesMax) };
   }
 
   /** Only a table of records has `trim`. */

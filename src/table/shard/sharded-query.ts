@@ -1,17 +1,20 @@
 import type { Format } from '../../formats/format.ts';
 import type { Document } from '../../formats/json/bytes.ts';
 import { DocumentReader } from '../../formats/query/documents.ts';
-import { Groups } from '../../formats/query/groups/groups.ts';
 import { Order, type Place } from '../../formats/query/order.ts';
-import { type Query, queryLimitMax } from '../../formats/query/query.ts';
+import { queryLimitMax } from '../../formats/query/query.ts';
 import type { Clock } from '../../runtime/clock.ts';
 import { BitacoraError } from '../../runtime/errors.ts';
+import { raisePosition } from '../../runtime/positions.ts';
 import { paced } from '../../runtime/turns.ts';
 import type { StoredValue } from '../../store/store.ts';
 import type { Consistency, HolderQuery, Reading } from '../peers.ts';
-import { groupPage } from '../query/group-page.ts';
-import { missingSchema, type QueryFacts, type QueryResult } from '../query/query-run.ts';
+import { type Allowance, Deadline } from '../query/allowance.ts';
+import { missingSchema, pageBytesMax, type QueryFacts, type QueryResult } from '../query/result.ts';
+import { GroupSink } from '../query/sinks/groups.ts';
+import { PageSink } from '../query/sinks/page.ts';
 import type { KeyFinder } from '../rows/key-finder.ts';
+import type { ViewedQuery } from '../view.ts';
 import { firstPartitions, type Holders } from './holders.ts';
 
 export interface ShardedQueryParts {
@@ -37,32 +40,35 @@ interface Candidate {
 const valuesPerRead = 500;
 const byKey = new Order([]);
 
-/** Answers one query with the help of nodes that together keep all partitions. */
-export class ShardedQuery {
+/** Answers a query with the help of nodes that together keep all partitions. */
+export function queryShards(
+  parts: ShardedQueryParts,
+  query: ViewedQuery,
+  consistency: Consistency,
+  allowance: Allowance,
+): Promise<QueryResult> {
+  const deadline = new Deadline(parts.clock, parts.timeoutMs);
+  const attempt = (): ShardedQuery => new ShardedQuery(parts, query, deadline);
+  if (query.grouping !== undefined) return allowance.run(deadline, (fits) => attempt().groups(consistency, fits));
+  return query.isCount ? attempt().count(consistency) : attempt().page(consistency);
+}
+
+class ShardedQuery {
   readonly #parts: ShardedQueryParts;
-  readonly #query: Query;
+  readonly #query: ViewedQuery;
+  readonly #deadline: Deadline;
   readonly #positions = new Map<number, number>();
   readonly #indexes = new Set<string>();
   #examined = 0;
   #notJson = 0;
 
-  constructor(parts: ShardedQueryParts, query: Query) {
+  constructor(parts: ShardedQueryParts, query: ViewedQuery, deadline: Deadline) {
     this.#parts = parts;
     this.#query = query;
+    this.#deadline = deadline;
   }
 
-  async result(consistency: Consistency): Promise<QueryResult> {
-    const { grouping, isCount } = this.#query;
-    if (grouping !== undefined) {
-      const groups = new Groups(grouping);
-      await this.#addTo(groups, consistency);
-      return groupPage(this.#query, { groups, ...this.#facts });
-    }
-    const found = isCount ? await this.#count(consistency) : await this.#page(consistency);
-    return { ...found, ...this.#facts };
-  }
-
-  get #facts(): QueryFacts & Pick<QueryResult, 'positions'> {
+  get #facts(): QueryFacts {
     const positions = firstPartitions(this.#parts.partitions).map((partition) => this.#positions.get(partition) ?? 0);
     const index = this.#indexes.size === 0 ? undefined : [...this.#indexes].join(' or ');
     return { index, examined: this.#examined, notJson: this.#notJson, positions };
@@ -74,59 +80,86 @@ export class ShardedQuery {
     return finder === undefined && holders.areHomesKept(partitions);
   }
 
-  async #page(consistency: Consistency): Promise<Pick<QueryResult, 'entries' | 'after' | 'count'>> {
-    const { order, limit, after } = this.#query;
-    const page = { sort: this.#query.texts.sort, limit, after: after && order.format(after) };
-    const { candidates, end } = await this.#ask(consistency, page);
-    const entries = new Map<string, QueryResult['entries'][number]>();
-    for await (const [{ key }, value, document] of this.#matching(candidates)) {
-      const place = order.placeOf(document, key.toString('latin1'));
-      const isOnPage =
-        (after === undefined || place.text > after.text) && (end === undefined || place.text <= end.text);
-      if (isOnPage) entries.set(place.text, [key, value, place]);
-    }
-    return { entries: [...entries.keys()].sort().map((text) => entries.get(text)!), after: end, count: undefined };
+  /** A candidate may turn out to have a newer record at another node, so it asks for further ones until the page is full. */
+  async page(first: Consistency): Promise<QueryResult> {
+    const { order, limit, texts } = this.#query;
+    const matches: [key: Buffer, value: StoredValue][] = [];
+    const ids = new Map<string, number>();
+    const sink = new PageSink(this.#query, (id) => ({
+      copyKey: () => matches[id]![0],
+      copy: () => matches[id]![1],
+      bytes: 0,
+    }));
+    let [{ after }, consistency, asked, bytes] = [this.#query, first, limit, 0];
+    do {
+      const { candidates, end } = await this.#ask(consistency, {
+        sort: texts.sort,
+        limit: asked,
+        after: after && order.format(after),
+      });
+      for await (const [{ key }, value, document] of this.#matching(candidates)) {
+        const keyText = key.toString('latin1');
+        // Beyond the end, other rows may be missing.
+        if (ids.has(keyText) || (end !== undefined && order.placeOf(document, keyText).text > end.text)) continue;
+        ids.set(keyText, matches.length);
+        sink.add(matches.push([key, value]) - 1, document, { keyText });
+        bytes += value.latin1.length;
+      }
+      [after, consistency, asked] = [end, this.#session, Math.min(4 * asked, queryLimitMax)];
+    } while (
+      after !== undefined &&
+      sink.best.size < limit &&
+      bytes < pageBytesMax / 2 &&
+      this.#deadline.leftMs > this.#deadline.timeoutMs / 2
+    );
+    const page = sink.result(this.#facts);
+    return { ...page, after: page.after ?? after, horizon: undefined };
   }
 
-  async #count(consistency: Consistency): Promise<Pick<QueryResult, 'entries' | 'after' | 'count'>> {
-    if (this.#areApart)
-      return { entries: [], after: undefined, count: (await this.#ask(consistency, { count: true })).count };
+  async count(consistency: Consistency): Promise<QueryResult> {
     let count = 0;
-    for await (const candidates of this.#allCandidates(consistency, queryLimitMax)) {
-      const values = await this.#values(candidates, 0);
-      count += values.filter(([candidate, { partition }]) => candidate.partitions.includes(partition)).length;
+    if (this.#areApart) ({ count } = await this.#ask(consistency, { count: true }));
+    else {
+      for await (const candidates of this.#allCandidates(consistency, queryLimitMax)) {
+        const values = await this.#values(candidates, 0);
+        count += values.filter(([candidate, { partition }]) => candidate.partitions.includes(partition)).length;
+      }
     }
-    return { entries: [], after: undefined, count };
+    return { entries: [], after: undefined, count, ...this.#facts };
   }
 
-  async #addTo(groups: Groups, consistency: Consistency): Promise<void> {
+  /** See `Allowance.run`. */
+  async groups(consistency: Consistency, fits: (bytes: number) => boolean): Promise<QueryResult | undefined> {
+    const sink = new GroupSink(this.#query);
     if (this.#areApart) {
       const pace = paced();
-      for (const state of (await this.#ask(consistency, { count: true, group: groups.grouping.json })).states) {
-        groups.merge(state);
+      for (const state of (await this.#ask(consistency, { count: true, group: sink.groups.grouping.json })).states) {
+        sink.groups.merge(state);
+        if (!fits(sink.bytes)) return undefined;
         await pace();
       }
-      return;
+    } else {
+      for await (const candidates of this.#allCandidates(consistency, valuesPerRead)) {
+        for await (const [candidate, { partition }, document] of this.#matching(candidates))
+          if (candidate.partitions.includes(partition)) sink.add(-1, document);
+        if (!fits(sink.bytes)) return undefined;
+      }
     }
-    for await (const candidates of this.#allCandidates(consistency, valuesPerRead)) {
-      for await (const [candidate, { partition }, document] of this.#matching(candidates))
-        if (candidate.partitions.includes(partition)) groups.add(document);
-    }
+    return sink.result(this.#facts);
   }
 
   /** In the order of their keys, and up to `count` at a time. A key comes once for each node at which it matches. */
   async *#allCandidates(first: Consistency, count: number): AsyncGenerator<readonly Candidate[], void> {
-    const { timeoutMs, clock } = this.#parts;
-    const deadlineMs = clock.monotonicMs() + timeoutMs;
+    const { timeoutMs } = this.#deadline;
     let [after, consistency]: [string | undefined, Consistency] = [undefined, first];
     do {
       const { candidates, end } = await this.#ask(consistency, { limit: queryLimitMax, after });
       for (let from = 0; from < candidates.length; from += count) {
-        if (from > 0 && clock.monotonicMs() > deadlineMs) throw tooSlow(timeoutMs);
+        if (from > 0 && this.#deadline.leftMs < 0) throw tooSlow(timeoutMs);
         yield candidates.slice(from, from + count);
       }
       [after, consistency] = [end && byKey.format(end), this.#session];
-      if (after !== undefined && clock.monotonicMs() > deadlineMs) throw tooSlow(timeoutMs);
+      if (after !== undefined && this.#deadline.leftMs < 0) throw tooSlow(timeoutMs);
     } while (after !== undefined);
   }
 
@@ -147,10 +180,11 @@ export class ShardedQuery {
   /** Merges the pages of the nodes. `end`: where the merged page ends, if more follows. */
   async #ask(consistency: Consistency, page: Omit<HolderQuery, 'where' | 'prefixes'>) {
     const { holders, partitions: total } = this.#parts;
-    const { filter, prefixes } = this.#query;
+    const { filter, view } = this.#query;
     const order = page.sort === undefined ? byKey : this.#query.order;
-    const query = { ...page, where: filter.json, prefixes };
-    const shares = await holders.ask(firstPartitions(total), { consistency }, async (send) => {
+    const query = { ...page, where: filter.json, prefixes: view.prefixes };
+    const timeoutMs = Math.max(1, this.#deadline.leftMs);
+    const shares = await holders.ask(firstPartitions(total), { consistency, timeoutMs }, async (send) => {
       const answer = await send({ query });
       // Every node would refuse these groups, so it counts as a response, and is not tried again.
       return answer instanceof BitacoraError && answer.code === 'too_many_groups' ? { refusal: answer } : answer;
@@ -169,7 +203,7 @@ export class ShardedQuery {
           `The node with partition ${partitions[0]} is too old for this query. Upgrade it.`,
         );
       }
-      for (const [i, position] of positions.entries()) this.#saw(partitions[i]!, position);
+      for (const [i, position] of positions.entries()) raisePosition(this.#positions, partitions[i]!, position);
       all = all.concat(keys.map((key, i) => ({ key, place: order.parse(matches.places[i]!), partitions })));
       if (matches.after !== undefined) ends.push(order.parse(matches.after));
       if (matches.index !== undefined) this.#indexes.add(matches.index);
@@ -197,17 +231,13 @@ export class ShardedQuery {
     const readings = await read(keysOf(counting), this.#session, valueBytesMax);
     return readings.flatMap((reading, i): [Candidate, StoredValue][] => {
       if (reading instanceof BitacoraError) throw reading;
-      this.#saw(reading.partition, reading.position);
+      raisePosition(this.#positions, reading.partition, reading.position);
       return reading.found === undefined ? [] : [[counting[i]!, reading.found]];
     });
   }
 
   get #session(): Consistency {
     return { level: 'session', positions: this.#positions };
-  }
-
-  #saw(partition: number, position: number): void {
-    this.#positions.set(partition, Math.max(position, this.#positions.get(partition) ?? 0));
   }
 }
 

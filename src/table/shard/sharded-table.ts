@@ -1,4 +1,4 @@
-import { parseQuery, type Query, withinPrefixes } from '../../formats/query/query.ts';
+import { parseQuery } from '../../formats/query/query.ts';
 import { BitacoraError } from '../../runtime/errors.ts';
 import { bestOf } from '../../store/copies.ts';
 import type { KeyCopy, StoredValue } from '../../store/store.ts';
@@ -12,6 +12,8 @@ import {
   type Reading,
   topicIn,
 } from '../peers.ts';
+import { Allowance } from '../query/allowance.ts';
+import type { GroupsEnd } from '../query/sinks/groups.ts';
 import { notCaughtUp } from '../read/lookup.ts';
 import { Scan } from '../read/scan.ts';
 import { ValueRoom } from '../read/value-room.ts';
@@ -21,11 +23,12 @@ import { RowScan } from '../rows/row-scan.ts';
 import type { WatchedRows } from '../rows/row-watch.ts';
 import { errorAsAnswer, inSlices } from '../slices.ts';
 import { type QueryResult, type Readings, Table, type TableParts } from '../table.ts';
+import { View, type ViewedQuery } from '../view.ts';
 import type { ChangePage, WatchRequest } from '../watch/changes.ts';
 import { firstPartitions, type HeldCopies, type Holders } from './holders.ts';
 import type { Shard } from './shard.ts';
 import { gatherKeys } from './sharded-keys.ts';
-import { ShardedQuery } from './sharded-query.ts';
+import { queryShards } from './sharded-query.ts';
 import { ShardedScan } from './sharded-scan.ts';
 
 export interface ShardedTableParts extends TableParts {
@@ -48,6 +51,7 @@ const meetingMs = 10_000;
 export class ShardedTable extends Table {
   readonly #own: ShardedTableParts;
   readonly #startedMs: number;
+  readonly #allowance: Allowance;
   #hasMet = false;
 
   constructor(parts: ShardedTableParts) {
@@ -56,6 +60,7 @@ export class ShardedTable extends Table {
     this.#own = parts;
     const { shard, holders, clock } = parts;
     this.#startedMs = clock.monotonicMs();
+    this.#allowance = parts.memory?.queries.merging ?? new Allowance();
     const hold = (question: HolderQuestion) =>
       this.hold(question).catch((error: unknown) => {
         if (error instanceof BitacoraError) return error;
@@ -122,7 +127,7 @@ export class ShardedTable extends Table {
     return new ShardedScan(this.#own, { consistency, read: this.#readMany.bind(this), finder });
   }
 
-  override async query(query: Query, consistency: Consistency): Promise<QueryResult> {
+  override async query(query: ViewedQuery, consistency: Consistency): Promise<QueryResult> {
     const { holders, replica, readTimeoutMs: timeoutMs, clock } = this.#own;
     const { partitions } = replica;
     if (partitions === undefined) throw notCaughtUp('A query would leave keys out.');
@@ -130,7 +135,7 @@ export class ShardedTable extends Table {
     const finder = keys?.haveSpellings ? keys : undefined;
     const read = this.#readMany.bind(this);
     const parts = { holders, partitions, format: format.value, finder, read, timeoutMs, clock };
-    return new ShardedQuery(parts, query).result(consistency);
+    return queryShards(parts, query, consistency, this.#allowance);
   }
 
   /** Watches see only what this node keeps. */
@@ -184,7 +189,7 @@ export class ShardedTable extends Table {
     const spellings = meant && (await finder?.meant(meant.texts, meant.keys));
     if (range !== undefined) await scan.fetch(range);
     const page = range && scan.page({ ...range, keysOnly: true });
-    const found = question.query && (await this.#matches(question.query, partitions));
+    const found = question.query && (await this.#matches(question.query, partitions, question.timeoutMs));
     if (!replica.hasCaughtUp) throw notCaughtUp('Another node has to answer.');
     const copies: KeyCopy[][] = [];
     let bytes = 0;
@@ -212,26 +217,32 @@ export class ShardedTable extends Table {
   async #matches(
     { prefixes, ...texts }: HolderQuery,
     partitions: readonly number[],
+    timeoutMs: number | undefined,
   ): Promise<Pick<HolderAnswer, 'keys' | 'matches'>> {
-    // The sender may ask for a client with prefixes.
-    const query = withinPrefixes(parseQuery({ ...texts, count: texts.count && texts.group === undefined }), prefixes);
     const { replica, shard } = this.#own;
     const isAll = firstPartitions(replica.partitions!).every((each) => !shard.holds(each) || partitions.includes(each));
-    const only = isAll ? undefined : new Set(partitions);
-    if (query.grouping !== undefined) {
-      const { groups, index, examined, notJson } = await this.queries.groups(query, local, only);
-      const groups1 = await inSlices([...groups.counts.keys()], async (group) => groups.stateOf(group));
-      return {
-        keys: [],
-        matches: { places: [], after: undefined, count: undefined, groups1, index, examined, notJson },
-      };
-    }
+    // The sender may ask for a client with prefixes.
+    const view = isAll ? View.ofKeys(prefixes) : View.ofKeys(prefixes).inPartitions(partitions);
+    const query = view.ask(parseQuery({ ...texts, count: texts.count && texts.group === undefined }));
     const { order } = query;
-    const { entries, after, count, index, examined, notJson } = await this.queries.result(query, local, only);
+    const { entries, after, count, groups, index, examined, notJson } = await this.queries.result(
+      query,
+      local,
+      timeoutMs,
+      asStates,
+    );
     const places = entries.map(([, , place]) => order.format(place));
     return {
       keys: entries.map(([key]) => key),
-      matches: { places, after: after && order.format(after), count, index, examined, notJson },
+      matches: {
+        places,
+        after: after && order.format(after),
+        count,
+        ...(groups && { groups1: groups }),
+        index,
+        examined,
+        notJson,
+      },
     };
   }
 
@@ -261,6 +272,12 @@ export class ShardedTable extends Table {
     );
   }
 }
+
+/** The node that asks merges the states of all groups. */
+const asStates: GroupsEnd = async (_query, groups, facts) => {
+  const states = await inSlices([...groups.counts.keys()], async (group) => groups.stateOf(group));
+  return { ...facts, entries: [], after: undefined, count: undefined, groups: states };
+};
 
 function readingOf(copies: readonly KeyCopy[], home: number, { places }: HeldCopies): Reading {
   const best = bestOf(copies);

@@ -1,5 +1,6 @@
 import type { Document } from '../../formats/json/bytes.ts';
-import { type Clause, filterLimits } from '../../formats/query/filter.ts';
+import type { Clause } from '../../formats/query/expr.ts';
+import { filterLimits } from '../../formats/query/filter.ts';
 import type { Path, Visitor } from '../../formats/query/path.ts';
 import { textAt } from '../../formats/query/value-text.ts';
 

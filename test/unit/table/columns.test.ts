@@ -1,7 +1,7 @@
 import { expect } from 'chai';
 import { parseQuery, type QueryTexts } from '../../../src/formats/query/query.ts';
 import { nextTurn } from '../../../src/runtime/turns.ts';
-import type { QueryResult } from '../../../src/table/query/query-run.ts';
+import type { QueryResult } from '../../../src/table/query/result.ts';
 import { testCount } from '../../support/counts.ts';
 import { Random } from '../../support/protocol/mutations.ts';
 import { mebibyte, QueryBench } from '../../support/query-bench.ts';

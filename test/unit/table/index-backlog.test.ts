@@ -5,7 +5,9 @@ import { systemClock } from '../../../src/runtime/clock.ts';
 import { ArenaStore } from '../../../src/store/arena-store.ts';
 import { keyHash } from '../../../src/store/key-hash.ts';
 import { FieldIndexes } from '../../../src/table/index/field-indexes.ts';
-import { EntryRun } from '../../../src/table/query/entry-run.ts';
+import { Allowance, Deadline } from '../../../src/table/query/allowance.ts';
+import { runQuery } from '../../../src/table/query/run.ts';
+import { View } from '../../../src/table/view.ts';
 import { silentLogger } from '../../support/kafka-log.ts';
 import { SkippingClock } from '../../support/skipping-clock.ts';
 import { until } from '../../support/until.ts';
@@ -32,12 +34,19 @@ describe('a batch that takes long to index', () => {
   }
 
   async function keysOf(texts: QueryTexts): Promise<string[]> {
-    const parts = { rows: store.rows!, indexes, format: plain.value, clock: systemClock, timeoutMs: 60_000 };
-    const run = new EntryRun(
-      { ...parts, keys: undefined, partitions: undefined, positions: () => [] },
-      parseQuery(texts),
+    const parts = {
+      rows: store.rows!,
+      indexes,
+      format: plain.value,
+      clock: systemClock,
+      allowance: new Allowance(),
+      positions: () => [],
+    };
+    const { entries, index } = await runQuery(
+      parts,
+      View.all.ask(parseQuery(texts)),
+      new Deadline(systemClock, 60_000),
     );
-    const { entries, index } = await run.result();
     expect(index).to.equal('n');
     return entries.map(([key]) => key.toString());
   }

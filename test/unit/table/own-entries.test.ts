@@ -1,8 +1,9 @@
 import { expect } from 'chai';
-import { parseQuery, type Query, type QueryTexts, withinPrefixes } from '../../../src/formats/query/query.ts';
+import { parseQuery, type Query, type QueryTexts } from '../../../src/formats/query/query.ts';
 import { nextTurn } from '../../../src/runtime/turns.ts';
 import { SortedTexts } from '../../../src/store/sorted-texts.ts';
-import type { QueryResult } from '../../../src/table/query/query-run.ts';
+import type { QueryResult } from '../../../src/table/query/result.ts';
+import { View } from '../../../src/table/view.ts';
 import { Random } from '../../support/protocol/mutations.ts';
 import { QueryBench } from '../../support/query-bench.ts';
 import { until } from '../../support/until.ts';
@@ -26,10 +27,7 @@ const queries: QueryTexts[] = [
 ];
 
 const forOwner = (texts: QueryTexts): Query =>
-  withinPrefixes(
-    parseQuery(texts),
-    prefixes.map((prefix) => Buffer.from(prefix)),
-  );
+  View.ofKeys(prefixes.map((prefix) => Buffer.from(prefix))).ask(parseQuery(texts));
 const answerOf = ({ entries, after, count, groups }: QueryResult) => ({
   entries: entries.map(([key, { latin1 }]) => `${key} ${latin1}`),
   ...{ after: after?.text, count, groups },

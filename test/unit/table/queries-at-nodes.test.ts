@@ -4,6 +4,7 @@ import { parseQuery, type QueryTexts } from '../../../src/formats/query/query.ts
 import { partitioners } from '../../../src/kafka/partitioner.ts';
 import type { BitacoraError } from '../../../src/runtime/errors.ts';
 import { isTurnDue, nextTurn } from '../../../src/runtime/turns.ts';
+import { View } from '../../../src/table/view.ts';
 import { testCount } from '../../support/counts.ts';
 import { FakeClock } from '../../support/fake-clock.ts';
 import { Random } from '../../support/protocol/mutations.ts';
@@ -27,13 +28,30 @@ describe('queries at nodes that keep a part of the table each', () => {
       page += 1
     ) {
       const query = parseQuery({ ...texts, after });
-      const result = await nodes[page % nodes.length]!.table.query(query, linearizable);
+      const result = await nodes[page % nodes.length]!.table.query(View.all.ask(query), linearizable);
       expect(result.entries.length).to.be.at.most(query.limit);
       found.push(...result.entries.map(([, { latin1 }]) => JSON.parse(latin1).id));
       after = result.after && query.order.format(result.after);
     }
     return found;
   }
+
+  it('fill a page, though its first candidates have newer records at other nodes', async () => {
+    const rig = await shardNodes(2, { partitions: 2, replicas: 1, partitioner: 'auto' });
+    ({ nodes } = rig);
+    const write = (partition: number, id: number, price: number) =>
+      rig.topic.appendForeign(
+        partition,
+        Buffer.from(`k${id}`),
+        Buffer.from(JSON.stringify({ id, price })),
+        partition + 1,
+      );
+    for (let id = 0; id < 40; id += 1) write(0, id, 100 - id);
+    for (let id = 0; id < 30; id += 1) write(1, id, 1);
+    const page = await nodes[0]!.table.query(View.all.ask(parseQuery({ sort: ['-price'], limit: 3 })), linearizable);
+    expect(page.entries.map(([key]) => `${key}`)).to.deep.equal(['k30', 'k31', 'k32']);
+    expect(page.after).to.deep.equal(page.entries[2]![2]);
+  });
 
   for (const keys of ['at home', 'in any partition', 'in several spellings'] as const) {
     for (let seed = 1; seed <= testCount(10); seed += 1) {
@@ -71,7 +89,9 @@ describe('queries at nodes that keep a part of the table each', () => {
         expect(await ids({ where, sort: ['-price', 'id'], limit: 4 })).to.deep.equal(expected.map(([id]) => id));
         expect(await ids({ where, limit: 7 })).to.have.members(expected.map(([id]) => id));
         for (const { table } of nodes) {
-          expect((await table.query(parseQuery({ where, count: true }), linearizable)).count).to.equal(expected.length);
+          expect((await table.query(View.all.ask(parseQuery({ where, count: true })), linearizable)).count).to.equal(
+            expected.length,
+          );
         }
       });
     }
@@ -88,7 +108,7 @@ describe('queries at nodes that keep a part of the table each', () => {
     const examined: number[] = [];
     for (let page = 0, query = parseQuery({ sort: ['id'], limit }); page < 18; page += 1) {
       // Each node asks the others for different partitions, which one index has to serve.
-      const result = await nodes[page % nodes.length]!.table.query(query, linearizable);
+      const result = await nodes[page % nodes.length]!.table.query(View.all.ask(query), linearizable);
       const found = result.entries.map(([, { latin1 }]) => JSON.parse(latin1).id);
       expect(found).to.deep.equal(Array.from({ length: limit }, (_, i) => page * limit + i));
       examined.push(result.examined);
@@ -115,7 +135,7 @@ describe('queries at nodes that keep a part of the table each', () => {
           throw error;
         });
     }
-    const asked = nodes[0]!.table.query(parseQuery({ group: '{"by":["a"]}' }), linearizable);
+    const asked = nodes[0]!.table.query(View.all.ask(parseQuery({ group: '{"by":["a"]}' })), linearizable);
     expect(await asked.catch((error: BitacoraError) => error)).to.include({ code: 'too_many_groups' });
     // Another node is asked too if the first one is slow.
     expect(refusals).to.be.within(1, 2);
@@ -125,7 +145,7 @@ describe('queries at nodes that keep a part of the table each', () => {
     ({ nodes } = await shardNodes(3, { partitions, replicas: 1 }));
     nodes[2]!.reach = 'away';
     const refusal = await nodes[0]!.table
-      .query(parseQuery({}), { level: 'local' })
+      .query(View.all.ask(parseQuery({})), { level: 'local' })
       .catch((error: BitacoraError) => error);
     expect(refusal).to.include({ code: 'partition_unavailable' });
   });

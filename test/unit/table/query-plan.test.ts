@@ -1,7 +1,7 @@
 import { expect } from 'chai';
 import { parseQuery } from '../../../src/formats/query/query.ts';
 import { FieldIndex } from '../../../src/table/index/field-index.ts';
-import { planOf } from '../../../src/table/query/plan.ts';
+import { stretchesOf } from '../../../src/table/query/paths/stretches.ts';
 
 describe('the plan of a query', () => {
   it('stays small if each filter of an $or combines two lists', () => {
@@ -9,6 +9,6 @@ describe('the plan of a query', () => {
     index.builtTo = Number.POSITIVE_INFINITY;
     const list = { $in: Array.from({ length: 60 }, (_, i) => i) };
     const where = JSON.stringify({ $or: Array.from({ length: 90 }, () => ({ a: list, b: list })) });
-    expect(planOf(parseQuery({ where }), [index])!.length).to.be.within(90 * 60, 20_000);
+    expect(stretchesOf(parseQuery({ where }), [index])!.length).to.be.within(90 * 60, 20_000);
   });
 });

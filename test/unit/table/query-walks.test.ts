@@ -1,7 +1,8 @@
 import { expect } from 'chai';
-import { parseQuery, type Query, withinPrefixes } from '../../../src/formats/query/query.ts';
+import { parseQuery, type Query } from '../../../src/formats/query/query.ts';
 import { nextTurn } from '../../../src/runtime/turns.ts';
-import type { QueryResult } from '../../../src/table/query/query-run.ts';
+import type { QueryResult } from '../../../src/table/query/result.ts';
+import { View } from '../../../src/table/view.ts';
 import { Random } from '../../support/protocol/mutations.ts';
 import { QueryBench } from '../../support/query-bench.ts';
 import { until } from '../../support/until.ts';
@@ -45,7 +46,7 @@ describe('the walks of a query', () => {
     it(`end a page of a wide range early, for a client ${isPrivate ? 'with' : 'without'} prefixes`, async () => {
       await fill([['a']]);
       const asked = parseQuery({ where: '{"a":{"$gte":10}}' });
-      let query = isPrivate ? withinPrefixes(asked, [Buffer.from('{"id":1'), Buffer.from('{"id":7')]) : asked;
+      let query = isPrivate ? View.ofKeys([Buffer.from('{"id":1'), Buffer.from('{"id":7')]).ask(asked) : asked;
       for (let page = 0; page < 3; page += 1) {
         const { examined, after } = await checked(query);
         expect(examined).to.be.below(1_000);
@@ -66,11 +67,7 @@ describe('the walks of a query', () => {
     // The text covers the bytes at which a record has its key.
     await bench.fill(rowCount, (i) => ({ key: (String(i) >= '96' ? 'o' : 'x').repeat(80) }));
     await until(() => bench.indexes.all[0]!.isBuilt, { pause: nextTurn });
-    const query = {
-      ...parseQuery({ where: '{"key":{"$prefix":"o"}}' }),
-      recordKeys: [Buffer.from('o')],
-      isPrivate: true,
-    };
+    const query = View.ofRecords([Buffer.from('o')]).ask(parseQuery({ where: '{"key":{"$prefix":"o"}}' }));
     expect((await checked(query)).entries).to.have.length(query.limit);
     expect(await readsOf(query)).to.be.below(1_000);
   });
@@ -149,7 +146,7 @@ describe('the walks of a query', () => {
       const page = checked({ ...parseQuery({ sort: ['b'], limit: 5_000 }), after });
       await nextTurn();
       bench.parts.paging!.dropOldest();
-      expect((await page).examined).to.be.above(rowCount);
+      expect((await page).examined).to.equal(rowCount);
     });
 
     for (const sort of [['b'], ['-b']]) {
@@ -169,7 +166,7 @@ describe('the walks of a query', () => {
 
     it('make no index for a client with prefixes', async () => {
       await fill([]);
-      await pages(withinPrefixes(parseQuery({ sort: ['b'] }), [Buffer.from('{')]), 6);
+      await pages(View.ofKeys([Buffer.from('{')]).ask(parseQuery({ sort: ['b'] })), 6);
       expect(bench.parts.paging!.bytes).to.equal(0);
     });
   });

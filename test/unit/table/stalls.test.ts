@@ -7,6 +7,7 @@ import { Path } from '../../../src/formats/query/path.ts';
 import { parseQuery } from '../../../src/formats/query/query.ts';
 import { nextTurn } from '../../../src/runtime/turns.ts';
 import { TableApi } from '../../../src/table/api/table-api.ts';
+import { View } from '../../../src/table/view.ts';
 import { LiveQuery } from '../../../src/table/watch/live-query.ts';
 import { startReadyNode, type TestNode } from '../../support/http-node.ts';
 import { until } from '../../support/until.ts';
@@ -49,7 +50,7 @@ describe('a node with unusual records', () => {
   it('serves others between the conditions of a query on a large value', async () => {
     for (const id of [1, 2, 3]) produce(String(id), JSON.stringify({ padding, f0: id % 2 }));
     produce('7', `{"f0":1,"padding":"${padding}",}`);
-    const { count, notJson } = await node.table.query(parseQuery({ where, count: true }), linearizable);
+    const { count, notJson } = await node.table.query(View.all.ask(parseQuery({ where, count: true })), linearizable);
     expect({ count, notJson }).to.deep.equal({ count: 2, notJson: 1 });
     expect(searches.most).to.be.below(10);
   });
@@ -61,7 +62,7 @@ describe('a node with unusual records', () => {
       onSearch = undefined;
       produce('1', '{"f0":2}');
     };
-    const { entries } = await node.table.query(parseQuery({ where, sort: ['f0'] }), linearizable);
+    const { entries } = await node.table.query(View.all.ask(parseQuery({ where, sort: ['f0'] })), linearizable);
     expect(entries.map(([key]) => key.toString())).to.deep.equal(['2']);
   });
 
@@ -106,7 +107,9 @@ describe('a node with unusual records', () => {
     it('does not wait for a turn before each condition of a query', async () => {
       await fill();
       const query = parseQuery({ where, count: true });
-      const turns = await turnsOf(async () => expect((await node.table.query(query, local)).count).to.equal(rows));
+      const turns = await turnsOf(async () =>
+        expect((await node.table.query(View.all.ask(query), local)).count).to.equal(rows),
+      );
       expect(turns).to.be.within(rows / 2, 3 * rows);
     });
 
@@ -121,7 +124,9 @@ describe('a node with unusual records', () => {
     it('serves others during a query that needs none of its conditions', async () => {
       await fill();
       const query = parseQuery({ where: where.replace('[', '[{},'), count: true });
-      const turns = await turnsOf(async () => expect((await node.table.query(query, local)).count).to.equal(rows));
+      const turns = await turnsOf(async () =>
+        expect((await node.table.query(View.all.ask(query), local)).count).to.equal(rows),
+      );
       expect(turns).to.be.at.least(2);
     });
   });

@@ -39,6 +39,11 @@ export class Groups {
     if (grouping.by.length === 0) this.#addGroup();
   }
 
+  /** Estimates the memory that the groups take. */
+  get bytes(): number {
+    return 2 * this.#bytes + this.counts.length * (160 * this.#levels.length + 48 * this.totals.length);
+  }
+
   /** The fields of which no row has given a value. They may be misspelled. */
   get idleFields(): string[] {
     const { by, values } = this.grouping;

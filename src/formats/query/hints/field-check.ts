@@ -3,6 +3,7 @@ import { type Document, documentOf, missing } from '../../json/bytes.ts';
 import { itemsOf } from '../../json/text.ts';
 import { isClock, timeForms } from '../../times/time.ts';
 import { Constant } from '../constant.ts';
+import { holds } from '../expr.ts';
 import { type FieldFilter, operatorsIn } from '../filter.ts';
 import { type Path, shown, type Visitor } from '../path.ts';
 import { type Kind, kindAt, kinds, timeMarkAt } from '../value-text.ts';
@@ -69,9 +70,9 @@ export class FieldCheck {
   /** Values of one type compare with the same constants, so only the first one is tried. */
   readonly #tried = new Set<string>();
 
-  constructor({ path, json, clause }: FieldFilter) {
+  constructor({ path, json, expr }: FieldFilter) {
     this.#path = path;
-    this.#needsField = !clause.matches(noFields);
+    this.#needsField = !holds(expr, noFields);
     const comparisons = (operatorsIn(json) ?? [['$eq', json]])
       .filter(([name]) => comparing.has(name))
       .map(([name, value]): Comparison => {

@@ -2,6 +2,7 @@ import { expect } from 'chai';
 import { documentOf, isValid } from '../../../../src/formats/json/bytes.ts';
 import { parseQuery } from '../../../../src/formats/query/query.ts';
 import { MemoryBudget } from '../../../../src/table/replica/memory-budget.ts';
+import { View } from '../../../../src/table/view.ts';
 import { AccessFile, tokenOf } from '../../../support/access-file.ts';
 import { testCount } from '../../../support/counts.ts';
 import { fc } from '../../../support/fast-check.ts';
@@ -195,7 +196,7 @@ describe('/rpc/query', () => {
       };
       const where = '{"price":{"$gte":0}}';
       const [count, page] = [{ count: true }, { sort: ['price'] }].map((rest) =>
-        node.table.query(parseQuery({ where, ...rest }), { level: 'local' }),
+        node.table.query(View.all.ask(parseQuery({ where, ...rest })), { level: 'local' }),
       );
       for (let turn = 0; turn < 12; turn += 1) await new Promise(setImmediate);
       apply('p0', '{"price":-1}');

@@ -1,17 +1,17 @@
-import type { Format } from '../../formats/format.ts';
-import type { Document } from '../../formats/json/bytes.ts';
-import { DocumentReader, type NoDocument } from '../../formats/query/documents.ts';
-import type { Clock } from '../../runtime/clock.ts';
-import { rootMessage } from '../../runtime/errors.ts';
-import type { Logger } from '../../runtime/logger.ts';
-import { nextTurn, stepUnits, WorkBudget } from '../../runtime/turns.ts';
-import type { EntryCursor } from '../../store/entry-layout.ts';
-import type { Rows } from '../../store/rows.ts';
-import { TextList } from '../../store/sorted-texts.ts';
-import { FieldIndex } from '../index/field-index.ts';
-import { documentIn, type FieldIndexes } from '../index/field-indexes.ts';
-import { IndexBuilder } from '../index/index-builder.ts';
-import type { Cache, MemoryBudget } from '../replica/memory-budget.ts';
+import type { Format } from '../../../formats/format.ts';
+import type { Document } from '../../../formats/json/bytes.ts';
+import { DocumentReader, type NoDocument } from '../../../formats/query/documents.ts';
+import type { Clock } from '../../../runtime/clock.ts';
+import { rootMessage } from '../../../runtime/errors.ts';
+import type { Logger } from '../../../runtime/logger.ts';
+import { nextTurn, stepUnits, WorkBudget } from '../../../runtime/turns.ts';
+import type { EntryCursor } from '../../../store/entry-layout.ts';
+import type { Rows } from '../../../store/rows.ts';
+import { TextList } from '../../../store/sorted-texts.ts';
+import { FieldIndex } from '../../index/field-index.ts';
+import { documentIn, type FieldIndexes } from '../../index/field-indexes.ts';
+import { IndexBuilder } from '../../index/index-builder.ts';
+import type { Cache, MemoryBudget } from '../../replica/memory-budget.ts';
 
 export interface PagingIndexOptions {
   readonly rows: Rows;

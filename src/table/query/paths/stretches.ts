@@ -1,7 +1,7 @@
-import type { Clause, Condition, TextRange } from '../../formats/query/filter.ts';
-import type { Query } from '../../formats/query/query.ts';
-import { successor } from '../../formats/query/value-text.ts';
-import { cut, type FieldIndex, sections, textBytesMax } from '../index/field-index.ts';
+import type { Clause, Condition, TextRange } from '../../../formats/query/expr.ts';
+import type { Query } from '../../../formats/query/query.ts';
+import { successor } from '../../../formats/query/value-text.ts';
+import { cut, type FieldIndex, sections, textBytesMax } from '../../index/field-index.ts';
 
 /** Entries of an index to examine. */
 export interface Stretch {
@@ -17,82 +17,77 @@ export interface Stretch {
 }
 
 /** Stretches that have an entry for every document that matches. */
-export type Plan = readonly Stretch[];
+export type Stretches = readonly Stretch[];
 
 /** Limits the combinations of values in several `$in`. The filters of an `$or` share this limit. */
 const beginningsMax = 4_000;
 const entryBytes = 12;
-/** An entry of an index takes about as long as this many rows in columns. */
-const entryCost = 16;
-const wideEntriesMin = 20_000;
 const unindexedEnd = successor(sections.unindexed);
 
 /** The cheapest way through indexes. `costsOf` compares several; by default, by the sizes of their stretches. undefined: none helps. */
-export function planOf(
+export function stretchesOf(
   { filter, grouping, order, limit, isCount }: Query,
   indexes: readonly FieldIndex[],
-  costsOf = (plans: readonly Plan[]): readonly number[] => costsBySize(plans, isCount || grouping ? 0 : limit),
-): Plan | undefined {
+  costsOf = (choices: readonly Stretches[]): readonly number[] => costsBySize(choices, isCount || grouping ? 0 : limit),
+): Stretches | undefined {
   const built = indexes.filter(({ isBuilt }) => isBuilt);
-  const cheapest = (clause: Clause, sortedBy: string | undefined, combinationsMax: number): Plan | undefined => {
-    const plans: Plan[] = [];
+  const cheapest = (clause: Clause, sortedBy: string | undefined, combinationsMax: number): Stretches | undefined => {
+    const choices: Stretches[] = [];
     for (const index of built) {
       const { name } = index.paths[0]!;
       if (name !== sortedBy && !clause.conditions.some(({ path }) => path.name === name)) continue;
-      const plan = planIn(index, clause.conditions, clause === filter && filter.isExact, sortedBy, combinationsMax);
-      if (plan !== undefined) plans.push(plan);
+      const stretches = stretchesIn(
+        index,
+        clause.conditions,
+        clause === filter && filter.isExact,
+        sortedBy,
+        combinationsMax,
+      );
+      if (stretches !== undefined) choices.push(stretches);
     }
     for (const clauses of clause.alternatives) {
       const share = combinationsMax / clause.alternatives.length / clauses.length;
       const parts = clauses.map((each) => cheapest(each, undefined, share));
-      if (!parts.includes(undefined)) plans.push((parts as Plan[]).flat());
+      if (!parts.includes(undefined)) choices.push((parts as Stretches[]).flat());
     }
-    if (plans.length < 2) return plans[0];
-    const costs = costsOf(plans);
-    return plans[costs.indexOf(Math.min(...costs))];
+    if (choices.length < 2) return choices[0];
+    const costs = costsOf(choices);
+    return choices[costs.indexOf(Math.min(...costs))];
   };
   return built.length === 0
     ? undefined
     : cheapest(filter, grouping ? undefined : order.fields[0]?.path.name, beginningsMax);
 }
 
-export function isSorted(plan: Plan): boolean {
-  return plan.some(({ sortedAfter }) => sortedAfter !== undefined);
+export function isSorted(stretches: Stretches): boolean {
+  return stretches.some(({ sortedAfter }) => sortedAfter !== undefined);
 }
 
-/** Whether the plan has so many entries that columns would pass over all rows in less time. */
-export function isWide(plan: Plan, rowCount: number): boolean {
-  return areMany(entriesOf(plan), rowCount);
+/** Estimates the number of entries. */
+export function entriesOf(stretches: Stretches): number {
+  return sizeOf(stretches) / entryBytes;
 }
 
-/** An estimate. */
-export function entriesOf(plan: Plan): number {
-  return sizeOf(plan) / entryBytes;
+function sizeOf(stretches: Stretches): number {
+  return stretches.reduce((sum, { index, from, to }) => sum + index.texts.bytesBetween(from, to), 1);
 }
 
-/** The same for a number of entries. */
-export function areMany(entries: number, rowCount: number): boolean {
-  return entries > Math.max(wideEntriesMin, rowCount / entryCost);
-}
-
-function sizeOf(plan: Plan): number {
-  return plan.reduce((sum, { index, from, to }) => sum + index.texts.bytesBetween(from, to), 1);
-}
-
-function costsBySize(plans: readonly Plan[], limit: number): number[] {
-  const sizes = plans.map(sizeOf);
+function costsBySize(choices: readonly Stretches[], limit: number): number[] {
+  const sizes = choices.map(sizeOf);
   const smallest = Math.min(...sizes);
   // A sorted walk ends at the limit, which it reaches the sooner the more of its entries match.
-  return sizes.map((size, i) => (isSorted(plans[i]!) ? Math.min(size, (limit * entryBytes * size) / smallest) : size));
+  return sizes.map((size, i) =>
+    isSorted(choices[i]!) ? Math.min(size, (limit * entryBytes * size) / smallest) : size,
+  );
 }
 
-function planIn(
+function stretchesIn(
   index: FieldIndex,
   all: readonly Condition[],
   isExact: boolean,
   sortedBy: string | undefined,
   combinationsMax: number,
-): Plan | undefined {
+): Stretches | undefined {
   let beginnings = [''];
   // The size of a filter limits each list by itself.
   const areTooMany = ({ length }: readonly unknown[]): boolean =>
@@ -114,9 +109,9 @@ function planIn(
   if (fixed === 0 && conditions.length === 0 && !isInOrder) return undefined;
   const hasOnlyMatches = isExact && areUsed(all, index, fixed, conditions);
   const endsWithSort = isInOrder && fixed + 1 === index.paths.length;
-  const plan: Stretch[] = [];
+  const stretches: Stretch[] = [];
   const push = (from: string, to: string, sortedAfter: string | undefined, isSingle: boolean): void => {
-    plan.push({ index, from, to, sortedAfter, hasOnlyMatches: isSingle && hasOnlyMatches, endsWithSort });
+    stretches.push({ index, from, to, sortedAfter, hasOnlyMatches: isSingle && hasOnlyMatches, endsWithSort });
   };
   const add = (section: string, ranges: readonly TextRange[] | undefined): void => {
     const isSingle = section === sections.single;
@@ -135,7 +130,7 @@ function planIn(
   // Each condition may hold for another item of an array.
   add(sections.several, ranges[0]);
   push(sections.unindexed, unindexedEnd, undefined, false);
-  return plan;
+  return stretches;
 }
 
 /** Whether the stretches follow from all conditions, uncut: one for each of the first `fixed` fields, and `next` for the field after them. */

@@ -1,4 +1,4 @@
-import type { Place } from '../../formats/query/order.ts';
+import type { Place } from '../../../formats/query/order.ts';
 
 /** The first entries of a result, by their ids, from matches that come in any order. */
 export class Best {
@@ -45,34 +45,5 @@ export class Best {
     while (sorted.length > this.#limit) this.#places.delete(sorted.pop()![0]);
     this.#sorted = sorted;
     return sorted;
-  }
-}
-
-const noBits = new Uint8Array(0);
-
-/** A set of ids, such as those of all matches. Adding one twice changes nothing. */
-export class Counted {
-  count = 0;
-  #bits = noBits;
-
-  add(id: number): void {
-    const at = id >>> 3;
-    if (at >= this.#bits.length) {
-      const bits = new Uint8Array(2 * at + 1_024);
-      bits.set(this.#bits);
-      this.#bits = bits;
-    }
-    if ((this.#bits[at]! & (1 << (id & 7))) === 0) this.count += 1;
-    this.#bits[at]! |= 1 << (id & 7);
-  }
-
-  has(id: number): boolean {
-    return id >>> 3 < this.#bits.length && (this.#bits[id >>> 3]! & (1 << (id & 7))) !== 0;
-  }
-
-  remove(id: number): void {
-    if (!this.has(id)) return;
-    this.#bits[id >>> 3]! ^= 1 << (id & 7);
-    this.count -= 1;
   }
 }

@@ -1,11 +1,10 @@
-import type { Format } from '../../formats/format.ts';
-import { DocumentReader } from '../../formats/query/documents.ts';
-import type { Rows } from '../../store/rows.ts';
-import { SortedTexts, TextList, uint32Text } from '../../store/sorted-texts.ts';
-import { type FieldIndex, sections } from '../index/field-index.ts';
-import { documentIn } from '../index/field-indexes.ts';
-import type { Plan, Stretch } from './plan.ts';
-import { chained, keyWalk, type Walk } from './walks.ts';
+import { DocumentReader } from '../../../formats/query/documents.ts';
+import { SortedTexts, TextList, uint32Text } from '../../../store/sorted-texts.ts';
+import { type FieldIndex, sections } from '../../index/field-index.ts';
+import { documentIn } from '../../index/field-indexes.ts';
+import type { Search } from '../search.ts';
+import { keyWalk, type Walk } from '../walk.ts';
+import type { Stretch, Stretches } from './stretches.ts';
 
 /** Copying takes a turn after so many entries of others. */
 const turnEntries = 256;
@@ -30,31 +29,16 @@ interface Copy {
  * Rows that change meanwhile are the query's own concern.
  */
 export class OwnEntries {
-  readonly #plan: Plan;
-  readonly #prefixes: readonly Buffer[];
-  readonly #parts: { readonly rows: Rows; readonly format: Format };
-  readonly #goesOn: (bytes: number) => boolean;
+  readonly #stretches: Stretches;
+  readonly #search: Search;
   #copy: Copy | undefined;
   #state: 'copying' | 'whole' | 'given up' = 'copying';
   /** The work that copying may still take, in entries of others. Each one that a walk passes over adds to it. */
   #credit = 0;
 
-  /** `goesOn` hears of work on a row with so many bytes, and tells whether the slice goes on. */
-  constructor(
-    plan: Plan,
-    prefixes: readonly Buffer[],
-    parts: { readonly rows: Rows; readonly format: Format },
-    goesOn: (bytes: number) => boolean,
-  ) {
-    this.#plan = plan;
-    this.#prefixes = prefixes;
-    this.#parts = parts;
-    this.#goesOn = goesOn;
-  }
-
-  /** A walk has come to a row. */
-  pass(isOwn: boolean): void {
-    this.#credit += isOwn ? -othersPerOwn : 1;
+  constructor(stretches: Stretches, search: Search) {
+    this.#stretches = stretches;
+    this.#search = search;
   }
 
   textsOf({ index }: Stretch): SortedTexts {
@@ -66,7 +50,9 @@ export class OwnEntries {
     return (examine) => {
       let goesOn = true;
       const untilDue: typeof examine = (id, first) => {
+        const { examined } = this.#search;
         goesOn = examine(id, first);
+        this.#credit += this.#search.examined > examined ? -othersPerOwn : 1;
         return goesOn && !this.#isDue;
       };
       do {
@@ -88,7 +74,7 @@ export class OwnEntries {
     const isWhole = this.#copy.keys((id) => {
       const cost = this.#copyRow(id, this.#copy!);
       this.#credit -= cost;
-      goesOn = this.#goesOn(cost * bytesPerEntry);
+      goesOn = this.#search.goesOn(cost * bytesPerEntry);
       return goesOn && this.#credit > 0 && this.#state === 'copying';
     });
     if (isWhole) this.#state = 'whole';
@@ -98,7 +84,7 @@ export class OwnEntries {
 
   /** Returns the cost, in entries of others. */
   #copyRow(id: number, { texts, reader, list }: Copy): number {
-    const entry = this.#parts.rows.valueOf(id);
+    const entry = this.#search.parts.rows.valueOf(id);
     if (entry === undefined) return 1;
     const document = documentIn(reader, entry);
     // Only the index knows whether the row lacked its schema when it was read.
@@ -119,11 +105,11 @@ export class OwnEntries {
   }
 
   #newCopy(): Copy {
-    const { rows, format } = this.#parts;
-    const indexes = new Set(this.#plan.map(({ index }) => index));
+    const { rows, format } = this.#search.parts;
+    const indexes = new Set(this.#stretches.map(({ index }) => index));
     return {
       texts: new Map([...indexes].map((index) => [index, new SortedTexts()])),
-      keys: chained(this.#prefixes.map((prefix) => keyWalk(rows, prefix, prefix, () => false))),
+      keys: keyWalk(rows, this.#search.query.view.prefixes),
       reader: new DocumentReader(format),
       list: new TextList(),
     };

@@ -1,0 +1,94 @@
+import { type Clock, withDeadline, workMs } from '../../runtime/clock.ts';
+import { BitacoraError } from '../../runtime/errors.ts';
+
+/** The time of one request. */
+export class Deadline {
+  readonly clock: Clock;
+  readonly timeoutMs: number;
+  readonly #endMs: number;
+
+  constructor(clock: Clock, timeoutMs: number) {
+    this.clock = clock;
+    this.timeoutMs = timeoutMs;
+    this.#endMs = workMs(clock) + timeoutMs;
+  }
+
+  get leftMs(): number {
+    return this.#endMs - workMs(this.clock);
+  }
+}
+
+/** A query that holds no more than this is never kept waiting. */
+const lightBytesMax = 64 * 1024;
+const mebibyte = 1024 * 1024;
+
+/**
+ * The memory of the queries that run at a time. They share a fixed amount, and one at a time has the *turn*, in which only its own limits apply.
+ * A query that finds no room drops what it has, waits for the turn, and begins again.
+ */
+export class Allowance {
+  #freeBytes: number;
+  #isTurnTaken = false;
+  readonly #waiting = new Set<(hasTurn: true) => void>();
+
+  /** Queries share a sixteenth of `memoryMax`, within the bounds that docs/QUERIES.md states. */
+  constructor(memoryMax = Number.POSITIVE_INFINITY) {
+    this.#freeBytes = Math.min(Math.max(memoryMax / 16, 4 * mebibyte), 128 * mebibyte);
+  }
+
+  /** Repeats `attempt` until it has a result. It must end without one as soon as `fits` refuses the bytes that it holds. */
+  async run<Result>(
+    deadline: Deadline,
+    attempt: (fits: (bytes: number) => boolean) => Promise<Result | undefined>,
+  ): Promise<Result> {
+    const own = { bytes: 0, hasTurn: false, needsTurn: false };
+    const hold = (bytes: number): void => {
+      this.#freeBytes += own.bytes - bytes;
+      own.bytes = bytes;
+    };
+    const fits = (bytes: number): boolean => {
+      if (own.hasTurn || bytes <= lightBytesMax) hold(0);
+      else if (bytes - own.bytes <= this.#freeBytes) hold(bytes);
+      else {
+        hold(0);
+        [own.hasTurn, own.needsTurn] = [!this.#isTurnTaken, this.#isTurnTaken];
+        this.#isTurnTaken = true;
+      }
+      return !own.needsTurn;
+    };
+    try {
+      for (;;) {
+        const result = await attempt(fits);
+        if (result !== undefined) return result;
+        hold(0);
+        if (own.needsTurn) await this.#takeTurn(deadline);
+        [own.hasTurn, own.needsTurn] = [own.hasTurn || own.needsTurn, false];
+      }
+    } finally {
+      hold(0);
+      if (own.hasTurn) this.#passTurn();
+    }
+  }
+
+  async #takeTurn({ leftMs, timeoutMs, clock }: Deadline): Promise<void> {
+    if (this.#isTurnTaken) {
+      let give!: (hasTurn: true) => void;
+      const given = new Promise<true>((resolve) => {
+        give = resolve;
+      });
+      this.#waiting.add(give);
+      await withDeadline(given, Math.max(0, leftMs), clock);
+      if (this.#waiting.delete(give)) {
+        const detail = `The query needs much memory, and others like it have kept it waiting for ${timeoutMs} ms. Try again later, ask for fewer groups or entries, or raise READ_TIMEOUT_MS.`;
+        throw new BitacoraError('query_too_slow', detail);
+      }
+    }
+    this.#isTurnTaken = true;
+  }
+
+  #passTurn(): void {
+    const [next] = this.#waiting;
+    this.#isTurnTaken = next !== undefined && this.#waiting.delete(next);
+    next?.(true);
+  }
+}

@@ -1,0 +1,128 @@
+import { BitacoraError } from '../../runtime/errors.ts';
+import type { EntryCursor } from '../../store/entry-layout.ts';
+import { IdSet } from '../../store/id-set.ts';
+import type { StoredValue } from '../../store/store.ts';
+import { pageBits } from '../columns/column.ts';
+import type { Block } from '../columns/row-pages.ts';
+
+/** Keeps a result that of one moment, although rows change between the slices of its query. */
+export interface Moment {
+  /** Estimates the memory that it holds. */
+  readonly bytes: number;
+  /** Returns whether to examine a row that a walk has come to. */
+  enters(id: number): boolean;
+  /** Calls `add` for the rows of the block that enter, and returns what it does. See `Taker.take`. */
+  take(block: Block, add: () => number): number;
+  /** The row is about to change, or is new. */
+  changing(id: number, isNew: boolean): void;
+  /** The schema of the row is missing, and will be here in the next slice. */
+  putOff(id: number, value: StoredValue): void;
+  /** Works on what `changing` and `putOff` have left. Returns false if the slice has ended. */
+  catchUp(isWalkDone: boolean): boolean;
+}
+
+/** The moment at which the query ends: rows that change are examined again. */
+export class End implements Moment {
+  readonly #again = new Set<number>();
+  readonly #examineAgain: (id: number) => boolean;
+
+  constructor(examineAgain: (id: number) => boolean) {
+    this.#examineAgain = examineAgain;
+  }
+
+  get bytes(): number {
+    return 32 * this.#again.size;
+  }
+
+  enters(): boolean {
+    return true;
+  }
+
+  take(_block: Block, add: () => number): number {
+    return add();
+  }
+
+  changing(id: number): void {
+    this.#again.add(id);
+  }
+
+  putOff(id: number): void {
+    this.#again.add(id);
+  }
+
+  catchUp(isWalkDone: boolean): boolean {
+    if (!isWalkDone) return true;
+    for (const id of this.#again) {
+      this.#again.delete(id);
+      if (!this.#examineAgain(id)) return false;
+    }
+    return true;
+  }
+}
+
+/** Copies of rows that have changed before the walk came to them. */
+const savedBytesMax = 64 * 1024 * 1024;
+
+/** The moment at which the query begins: the value of a row that is about to change is saved. */
+export class Beginning implements Moment {
+  /** Rows that must not be added (again). One that has not matched may be missing. */
+  readonly #done = new IdSet();
+  readonly #saved: StoredValue[] = [];
+  readonly #rowOf: (id: number) => EntryCursor | undefined;
+  readonly #examineSaved: (value: StoredValue) => boolean;
+  #savedBytes = 0;
+
+  constructor(rowOf: (id: number) => EntryCursor | undefined, examineSaved: (value: StoredValue) => boolean) {
+    this.#rowOf = rowOf;
+    this.#examineSaved = examineSaved;
+  }
+
+  get bytes(): number {
+    return this.#savedBytes + this.#done.bits.length;
+  }
+
+  enters(id: number): boolean {
+    if (this.#done.has(id)) return false;
+    this.#done.add(id);
+    return true;
+  }
+
+  take(block: Block, add: () => number): number {
+    const { offsets } = block;
+    const base = block.page << pageBits;
+    if (this.#done.addRange(block.start, block.end)) for (const id of block.others) this.#done.delete(id);
+    else {
+      let count = 0;
+      for (const offset of offsets.subarray(0, block.count)) if (this.enters(base + offset)) offsets[count++] = offset;
+      block.count = count;
+    }
+    const left = add();
+    for (let i = 0; i < left; i += 1) this.#done.delete(base + offsets[i]!);
+    return left;
+  }
+
+  changing(id: number, isNew: boolean): void {
+    const entry = this.enters(id) && !isNew ? this.#rowOf(id) : undefined;
+    if (entry !== undefined) this.putOff(id, entry.copy());
+  }
+
+  putOff(_id: number, value: StoredValue): void {
+    this.#savedBytes += value.latin1.length;
+    if (this.#savedBytes <= savedBytesMax) this.#saved.push(value);
+  }
+
+  /** Saved values go before the walk, so that they do not pile up. */
+  catchUp(): boolean {
+    if (this.#savedBytes > savedBytesMax)
+      throw new BitacoraError(
+        'query_too_slow',
+        'Rows change faster than the query can add them to its groups. Try again later.',
+      );
+    while (this.#saved.length > 0) {
+      const value = this.#saved.pop()!;
+      this.#savedBytes -= value.latin1.length;
+      if (!this.#examineSaved(value)) return false;
+    }
+    return true;
+  }
+}

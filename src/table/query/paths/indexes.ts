@@ -1,0 +1,128 @@
+import { successor } from '../../../formats/query/value-text.ts';
+import { shortText } from '../../../formats/sort-text.ts';
+import type { Visited } from '../../../store/sorted-texts.ts';
+import { idBytes } from '../../index/field-index.ts';
+import { type AccessPath, costs, keyCountOf, type Offer, type Search } from '../search.ts';
+import type { Best } from '../sinks/best.ts';
+import { chained, compare, listWalk, type Walk } from '../walk.ts';
+import { OwnEntries } from './own-entries.ts';
+import { OwnSample } from './own-sample.ts';
+import { entriesOf, isSorted, type Stretch, type Stretches, stretchesOf } from './stretches.ts';
+
+/** Goes through the table's indexes. The size of a stretch tells of other rows, so a private view goes by a sample of its own. */
+export const throughIndexes: AccessPath = (search) => {
+  const {
+    query,
+    parts: { indexes },
+    best,
+  } = search;
+  const usable = query.index === undefined ? indexes.all : indexes.all.filter(({ name }) => name === query.index);
+  const sample = query.view.isPrivate ? new OwnSample(search) : undefined;
+  const stretches = stretchesOf(query, usable, sample && ((choices) => choices.map((each) => sample.costOf(each))));
+  if (stretches === undefined) return undefined;
+  const offer = offerOf(stretches, search, () => indexes.backlog.ids, nameOf(stretches));
+  if (sample === undefined) return offer;
+  let rows: number | undefined;
+  const expectedRows = (): number => (rows ??= sample.partIn(stretches) * keyCountOf(search));
+  return { ...offer, cost: tryCost, expectedRows: best === undefined ? expectedRows : offer.expectedRows };
+};
+
+/** Without an index in the order of the sort, each further page would pass over all matches again. Clients need not know of this index. */
+export const throughPagingIndex: AccessPath = (search, costToBeat) => {
+  const {
+    query,
+    parts: { rows, paging },
+    best,
+  } = search;
+  const [field] = query.order.fields;
+  if (field === undefined || query.after === undefined || best === undefined || query.index !== undefined)
+    return undefined;
+  if (query.view.isPrivate || !query.view.hasAllKeys) return undefined;
+  if (rows.idEnd <= costs.fewRows || costToBeat <= costs.fewRows * costs.jump) return undefined;
+  const index = paging?.forPage(field.path.name);
+  const stretches = index && stretchesOf(query, [index])?.map((stretch) => ({ ...stretch, hasOnlyMatches: false }));
+  return stretches && offerOf(stretches, search, () => paging!.changed, undefined);
+};
+
+function tryCost(): number {
+  return costs.triedRows * costs.jump;
+}
+
+/** `lacking` returns the ids whose present entries the indexes do not have yet. */
+function offerOf(
+  stretches: Stretches,
+  search: Search,
+  lacking: () => Iterable<number>,
+  index: string | undefined,
+): Offer {
+  const { query, best } = search;
+  let entries: number | undefined;
+  const size = (): number => (entries ??= entriesOf(stretches));
+  const mayEndEarly = best !== undefined && (query.order.fields.length === 0 || isSorted(stretches));
+  const open = (): Walk => {
+    const own = query.view.hasAllKeys ? undefined : new OwnEntries(stretches, search);
+    const walks = [listWalk(lacking())];
+    // Most indexes have entries in only one section. A row that enters another one during the query is examined as a change.
+    for (const stretch of stretches)
+      if (stretch.index.texts.mayBeginWith(stretch.from.charCodeAt(0))) walks.push(indexWalk(stretch, search, own));
+    return own?.beside(chained(walks)) ?? chained(walks);
+  };
+  return {
+    index,
+    open,
+    cost: mayEndEarly ? tryCost : () => size() * costs.jump,
+    expectedRows: best && ((examined) => Math.min(examined, size())),
+    isIntact: () => stretches.every((stretch) => stretch.index.isBuilt),
+  };
+}
+
+function indexWalk(
+  stretch: Stretch,
+  { query: { order, after, grouping }, best }: Search,
+  own: OwnEntries | undefined,
+): Walk {
+  const { index, sortedAfter } = stretch;
+  let { from, to } = stretch;
+  const sorts = order.fields.length;
+  const decides =
+    grouping === undefined && stretch.hasOnlyMatches && (sorts === 0 || (sorts === 1 && stretch.endsWithSort));
+  const descends = sortedAfter !== undefined && order.fields[0]!.isDescending;
+  /** Leaves out the entries whose first sort field is lower than `low`, or higher than `high`. */
+  const narrow = (low: string | undefined, high: string | undefined): void => {
+    if (low !== undefined && sortedAfter + low > from) from = sortedAfter + low;
+    const end = high === undefined ? to : successor(sortedAfter + high);
+    if (end < to) to = end;
+  };
+  let bound: Best['bound'];
+  if (sortedAfter !== undefined) narrow(descends ? undefined : after?.first, descends ? after?.first : undefined);
+  return (examine) => {
+    let isDone = true;
+    const visit = ({ text, length, id }: Visited): boolean => {
+      if (sortedAfter !== undefined && bound !== best!.bound) {
+        ({ bound } = best!);
+        narrow(descends ? bound!.first : undefined, descends ? undefined : bound!.first);
+      }
+      if (descends ? compare(text, 0, length, from) < 0 : compare(text, 0, length, to) >= 0) return false;
+      const first = !decides
+        ? undefined
+        : sortedAfter === undefined
+          ? ''
+          : shortText(text, sortedAfter.length, length - idBytes);
+      // The columns that a row fills may push a paging index out of memory.
+      if (examine(id, first) && index.isBuilt) return true;
+      if (descends) to = shortText(text, 0, length);
+      else from = `${shortText(text, 0, length)}\0`;
+      isDone = false;
+      return false;
+    };
+    const texts = own?.textsOf(stretch) ?? index.texts;
+    if (descends) texts.walkDown(to, visit);
+    else texts.walkUp(from, visit);
+    return isDone;
+  };
+}
+
+function nameOf(stretches: Stretches): string {
+  if (stretches.every(({ index }) => index === stretches[0]!.index)) return stretches[0]?.index.name ?? '';
+  return [...new Set(stretches.map(({ index }) => index.name))].join(' or ');
+}

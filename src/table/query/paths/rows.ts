@@ -1,0 +1,41 @@
+import { type AccessPath, costs, keyCountOf } from '../search.ts';
+import { compareKey } from '../sinks/page.ts';
+import { idWalk, keyWalk } from '../walk.ts';
+
+/** A view with so few keys is always walked by key. */
+const fewKeys = 1_024;
+
+/** A page without a sort ends as soon as the first keys have filled it. */
+export const byKey: AccessPath = ({ parts: { rows }, query: { view, order, after, limit }, best }) => {
+  if (best === undefined || order.fields.length > 0) return undefined;
+  const isBeyondPage = (id: number): boolean =>
+    best.bound !== undefined && compareKey(rows.entryOf(id)!, best.bound.text) > 0;
+  return {
+    cost: () => 2 * costs.triedRows * costs.jump,
+    open: () => keyWalk(rows, view.prefixes, after && Buffer.from(after.text, 'latin1'), isBeyondPage),
+    // The end of the page is far away if matches are rare.
+    expectedRows: (examined) => (best.bound === undefined ? (examined * limit) / (best.size + 1) : 0),
+  };
+};
+
+/**
+ * Passes over all rows of the view: by their keys if they are a small part of the table, else through columns, or by id without them. All three
+ * examine the same rows, so the choice tells a private view nothing.
+ */
+export const throughAllRows: AccessPath = (search, costToBeat) => {
+  const { rows, columns } = search.parts;
+  const { view } = search.query;
+  const leastCost = costs.fewRows * costs.jump;
+  if (costToBeat <= leastCost) return undefined;
+  const keys = view.hasAllKeys ? Number.POSITIVE_INFINITY : keyCountOf(search);
+  if (keys <= fewKeys || keys * costs.jump < rows.idEnd)
+    return { cost: () => leastCost + keys * costs.jump, open: () => keyWalk(rows, view.prefixes) };
+  const cost = leastCost + rows.idEnd;
+  if (cost >= costToBeat) return undefined;
+  const scan = search.useColumns();
+  if (costToBeat === Number.POSITIVE_INFINITY || search.hasColumns)
+    return { cost: () => cost, open: () => (scan === undefined ? idWalk(rows) : search.walkCells(scan)) };
+  // The other path serves until the columns are built.
+  columns?.build(scan?.used.map(({ path }) => path.name) ?? []);
+  return undefined;
+};

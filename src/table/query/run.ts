@@ -1,0 +1,348 @@
+import type { Document } from '../../formats/json/bytes.ts';
+import { DocumentReader, type NoDocument } from '../../formats/query/documents.ts';
+import { holdsInSteps } from '../../formats/query/expr.ts';
+import { searchBytesPerTurn } from '../../formats/query/filter.ts';
+import { Sieve } from '../../formats/query/sieve.ts';
+import { BitacoraError } from '../../runtime/errors.ts';
+import { nextTurn, WorkBudget } from '../../runtime/turns.ts';
+import type { EntryCursor } from '../../store/entry-layout.ts';
+import type { StoredValue } from '../../store/store.ts';
+import type { ColumnScan } from '../columns/column-scan.ts';
+import { documentIn } from '../index/field-indexes.ts';
+import { notCaughtUp } from '../read/lookup.ts';
+import type { ViewedQuery } from '../view.ts';
+import type { Deadline } from './allowance.ts';
+import { indexAdvice, wantedIndexes } from './index-advice.ts';
+import { Beginning, End, type Moment } from './moments.ts';
+import { cheapestPlan, type Plan, planThroughAllRows, planThroughIndexes } from './planner.ts';
+import { missingSchema, type QueryResult } from './result.ts';
+import { type QueryParts, rowOf, type Search } from './search.ts';
+import type { Best } from './sinks/best.ts';
+import { CountSink } from './sinks/count.ts';
+import { GroupSink, type GroupsEnd } from './sinks/groups.ts';
+import { PageSink } from './sinks/page.ts';
+import type { Sink } from './sinks/sink.ts';
+import type { Walk } from './walk.ts';
+
+/** A query keeps the event loop for this long at a time. */
+const sliceMs = 2;
+/** It looks at the clock after its conditions have searched so many bytes. */
+const bytesPerLook = 32 * 1024;
+/** A walk by keys or an index uses columns only after so many rows, so that a small query makes none. */
+const rowsWithoutColumns = 1_024;
+/** A filter reads a row of plain JSON several times faster than it is put into columns. So a query leaves further ones for later. */
+const storedRowsMax = 50_000;
+
+/** The run asks whether its plan still pays after so many rows. */
+const rowsPerLook = 256;
+/** A row of few bytes may count in many groups, which takes as long as so many searches of it. */
+const groupPasses = 32;
+
+/** Answers a query from sorted keys. Rejects with `query_too_slow`, `too_many_groups`, `schema_unavailable` or `not_caught_up`. */
+export function runQuery(
+  parts: QueryParts,
+  query: ViewedQuery,
+  deadline: Deadline,
+  end?: GroupsEnd,
+): Promise<QueryResult> {
+  const { indexes, keys, allowance } = parts;
+  const { clearings } = indexes;
+  const check = (): void => {
+    if (indexes.clearings !== clearings) throw notCaughtUp('The query would leave keys out.');
+  };
+  let plan = cheapestPlan;
+  let attempts = 0;
+  return allowance.run(deadline, async (fits) => {
+    if (indexes.backlog.size > 0 && attempts === 0) await indexes.backlog.workedOff(deadline.timeoutMs / 4);
+    while (lacksKeys(parts) && deadline.leftMs > 0) await keys!.ready(true);
+    check();
+    const sink = query.grouping ? new GroupSink(query, end) : sinkOf(parts, query);
+    const run = new Run<QueryResult | Promise<QueryResult>>(parts, query, sink);
+    if (lacksKeys(parts) || (attempts++ > 0 && deadline.leftMs < 0)) throw run.tooSlow(deadline);
+    const result = await run.inSlices(plan, deadline, check, fits);
+    if (run.hasLostPlan) plan = planThroughAllRows;
+    return result;
+  });
+}
+
+/** Answers a query without groups if an index does so within one slice, and otherwise returns undefined. */
+export function runAtOnce(parts: QueryParts, query: ViewedQuery): QueryResult | undefined {
+  if (query.grouping !== undefined || parts.indexes.backlog.size > 0 || lacksKeys(parts)) return undefined;
+  return new Run(parts, query, sinkOf(parts, query)).atOnce();
+}
+
+/** Without all keys in their index, nobody knows which spelling of a key is current. */
+function lacksKeys({ keys }: QueryParts): boolean {
+  return keys?.haveSpellings === true && !keys.isWhole;
+}
+
+function sinkOf({ rows }: QueryParts, query: ViewedQuery): Sink<QueryResult> {
+  return query.isCount ? new CountSink() : new PageSink(query, (id) => rows.valueOf(id)!);
+}
+
+/** One attempt at a query. It follows a plan in slices, applies the view and the filter to each row, and gives the matches to a sink. */
+class Run<Result> implements Search {
+  readonly parts: QueryParts;
+  readonly query: ViewedQuery;
+  readonly best: Best | undefined;
+  examined = 0;
+  hasLostPlan = false;
+  readonly #sink: Sink<Result>;
+  readonly #moment: Moment;
+  readonly #reader: DocumentReader;
+  /** How often a row may be searched. */
+  readonly #passes: number;
+  #plan: Plan | undefined;
+  #isWalkDone = false;
+  #notJson = 0;
+  #hasLostKeys = false;
+  #scan: ColumnScan | undefined;
+  #hasAskedForColumns = false;
+  /** Only without an index, whose keys mostly match. */
+  #sieve: Sieve | undefined;
+  #lacking: StoredValue | undefined;
+  /** A copy of a value on which the filter would take longer than a slice. */
+  #large: { readonly id: number; readonly key: string; readonly document: Document } | undefined;
+  /** Values count that had not expired when the run began. */
+  #nowMs = 0;
+  /** Set if the result is that of the beginning. */
+  #positions: readonly number[] | undefined;
+  #budget!: WorkBudget;
+  /** The bytes of large values that conditions have searched in this slice. */
+  #largeBytes = 0;
+  #bytes = 0;
+
+  constructor(parts: QueryParts, query: ViewedQuery, sink: Sink<Result>) {
+    this.parts = parts;
+    this.query = query;
+    this.best = sink.best;
+    this.#sink = sink;
+    this.#reader = new DocumentReader(parts.format);
+    this.#passes = query.filter.passes + (query.grouping === undefined ? 0 : groupPasses);
+    this.#moment =
+      sink.remove === undefined
+        ? new Beginning(
+            (id) => rowOf(parts, query.view, id, this.#nowMs),
+            (value) => this.#examineSaved(value),
+          )
+        : new End((id) => {
+            sink.remove!(id);
+            return this.#examine(id);
+          });
+  }
+
+  /** Returns undefined if the query has to begin again. `check` throws if the rows are gone. See `Allowance.run` for `fits`. */
+  async inSlices(
+    planOf: (search: Search) => Plan,
+    deadline: Deadline,
+    check: () => void,
+    fits: (bytes: number) => boolean,
+  ): Promise<Awaited<Result> | undefined> {
+    const plan = planOf(this);
+    if (plan.index === undefined) this.#sieve = Sieve.of(this.query.filter);
+    let stopListening: (() => void) | undefined;
+    const pause = async (): Promise<void> => {
+      if (deadline.leftMs < 0) throw this.tooSlow(deadline);
+      await (this.#lacking === undefined ? nextTurn() : this.#getSchema());
+      this.#beginSlice();
+    };
+    this.#begin(plan);
+    let result: Result;
+    try {
+      while (!this.#slice()) {
+        if (this.hasLostPlan || !fits(this.#sink.bytes + this.#moment.bytes)) return undefined;
+        stopListening ??= this.#listen();
+        await (this.#large === undefined ? pause() : this.#considerLarge(pause));
+        check();
+        this.hasLostPlan = plan.isIntact?.() === false;
+        if (this.hasLostPlan || this.#hasLostKeys) return undefined;
+      }
+      result = this.#result();
+    } finally {
+      stopListening?.();
+      if (this.#scan?.isBuilding) this.parts.columns!.build(this.#scan.used.map(({ path }) => path.name));
+    }
+    return await result;
+  }
+
+  atOnce(): Result | undefined {
+    const plan = planThroughIndexes(this);
+    if (plan === undefined) return undefined;
+    this.#begin(plan);
+    return this.#slice() ? this.#result() : undefined;
+  }
+
+  get hasColumns(): boolean {
+    return this.#scan?.used.every(({ isBuilt }) => isBuilt) ?? false;
+  }
+
+  useColumns(): ColumnScan | undefined {
+    if (this.#hasAskedForColumns) return this.#scan;
+    this.#hasAskedForColumns = true;
+    const { filter, grouping } = this.query;
+    this.#scan = this.parts.columns?.scan(
+      filter.expr,
+      filter.fields.map(({ path }) => path),
+      this.#sink.paths,
+    );
+    // A count of all rows has no column that could be built later.
+    if (this.#scan?.used.length && grouping === undefined) this.#scan.storedRowsLeft = storedRowsMax;
+    return this.#scan;
+  }
+
+  walkCells(scan: ColumnScan): Walk {
+    return scan.walk(this.parts.rows.idEnd, this.query.view, {
+      take: (block) => this.#moment.take(block, () => this.#sink.addCells(scan, block)),
+      passed: (count) => {
+        this.examined += count;
+      },
+      spend: (units) => this.#budget.spend(units),
+      nowMs: () => this.#nowMs,
+    });
+  }
+
+  goesOn(bytes: number): boolean {
+    if (this.#lacking !== undefined || this.#large !== undefined || this.hasLostPlan) return false;
+    this.#bytes += bytes * this.#passes;
+    if (this.#bytes < bytesPerLook) return true;
+    const goesOn = this.#budget.spend(this.#bytes);
+    this.#bytes = 0;
+    return goesOn;
+  }
+
+  tooSlow({ timeoutMs }: Deadline): BitacoraError {
+    const cure = indexAdvice(wantedIndexes(this.query), this.parts.indexes.all).advice;
+    const name = this.#plan?.index;
+    const how = name === undefined ? 'without an index' : `with the index on ${name}`;
+    const hope = this.#scan?.isBuilding
+      ? ' Its columns are being built, and that goes on: try again in some seconds.'
+      : '';
+    return new BitacoraError('query_too_slow', `The query did not end within ${timeoutMs} ms ${how}.${hope} ${cure}`);
+  }
+
+  #begin(plan: Plan): void {
+    this.#plan = plan;
+    this.#beginSlice();
+    this.#nowMs = this.parts.clock.nowMs();
+    if (this.#sink.remove === undefined) this.#positions = [...this.parts.positions()];
+    if (this.parts.format.documents?.comparableAt === undefined) return;
+    const paths = [...this.query.filter.fields.map(({ path }) => path), ...this.#sink.paths];
+    this.#reader.parts = paths.reduce((parts, { rowParts }) => parts | rowParts, 0);
+  }
+
+  #beginSlice(): void {
+    this.#budget = new WorkBudget(this.parts.clock, sliceMs);
+    this.#largeBytes = 0;
+  }
+
+  /** Works until the slice ends or a value needs a wait. Returns whether the run is done. */
+  #slice(): boolean {
+    this.#sieve?.forget();
+    this.#isWalkDone ||= this.#moment.catchUp(false) && this.#plan!.walk(this.#visit);
+    return this.#isWalkDone && this.#moment.catchUp(true);
+  }
+
+  #result(): Result {
+    const positions = this.#positions ?? [...this.parts.positions()];
+    return this.#sink.result({ index: this.#plan!.index, examined: this.examined, notJson: this.#notJson, positions });
+  }
+
+  readonly #visit = (id: number, first?: string): boolean =>
+    this.#moment.enters(id) ? this.#examine(id, first) : this.goesOn(1);
+
+  /** Returns whether the slice goes on. See `Walk` for `first`. */
+  #examine(id: number, first?: string): boolean {
+    const entry = rowOf(this.parts, this.query.view, id, this.#nowMs);
+    if (entry === undefined) return this.goesOn(64);
+    const { bytes } = entry;
+    this.examined += 1;
+    if (this.#sink.wants?.(entry) !== false) this.#consider(id, entry, first);
+    if (this.examined % rowsPerLook === 0 && !this.#isWalkDone) this.hasLostPlan ||= !this.#plan!.pays();
+    return this.goesOn(bytes);
+  }
+
+  #examineSaved(value: StoredValue): boolean {
+    const bytes = value.value;
+    this.#judge(-1, this.#reader.read(bytes, 0, bytes.length, value.contentType), { keyText: '', copy: () => value });
+    return this.goesOn(bytes.length + 1);
+  }
+
+  /** Tries the row's cells, then its entry in the index, and reads the row only if both fail. */
+  #consider(id: number, entry: EntryCursor, first: string | undefined): void {
+    const { rows, indexes } = this.parts;
+    const sink = this.#sink;
+    const scan = this.examined > rowsWithoutColumns ? this.useColumns() : this.#scan;
+    const block = scan?.one(id);
+    if (block !== undefined) {
+      if (block.count === 0 || sink.addCells(scan!, block) === 0 || sink.addCell?.(id, block, rows.valueOf(id)!))
+        return;
+    }
+    const isIndexed = first !== undefined && !indexes.backlog.has(id);
+    if (isIndexed && sink.addIndexed?.(id, entry, first, () => indexes.isSurelyDocument(id, entry))) return;
+    this.#judge(id, documentIn(this.#reader, entry), entry);
+  }
+
+  /** Applies the filter, and keeps a match. */
+  #judge(id: number, document: Document | NoDocument, entry: Pick<EntryCursor, 'keyText' | 'copy'>): void {
+    const { filter } = this.query;
+    if (document === 'lacking') {
+      this.#lacking = entry.copy();
+      this.#moment.putOff(id, this.#lacking);
+    } else if (document === 'not JSON') this.#notJson += 1;
+    if (typeof document === 'string' || this.#sieve?.mayMatch(document) === false) return;
+    const { bytes, start, end, isTyped } = document;
+    if ((end - start) * filter.passes > searchBytesPerTurn && filter.passes > 1) {
+      const copy = { bytes: Buffer.from(bytes.subarray(start, end)), start: 0, end: end - start, isTyped };
+      this.#large = { id, key: entry.keyText, document: copy };
+    } else if (filter.matches(document) && !this.#sink.add(id, document, entry)) this.#notJson += 1;
+  }
+
+  /** If the value changes meanwhile, that is a change like any other. */
+  async #considerLarge(pause: () => Promise<void>): Promise<void> {
+    const { id, key, document } = this.#large!;
+    this.#large = undefined;
+    // On a busy node each turn is a wait, so a query that took one for each condition would time out.
+    const step = async (): Promise<void> => {
+      this.#largeBytes += document.end;
+      if (!this.#budget.spend(document.end) || this.#largeBytes > searchBytesPerTurn) await pause();
+    };
+    const matches = await holdsInSteps(this.query.filter.expr, document, step);
+    if (matches && !this.#sink.add(id, document, { keyText: key })) this.#notJson += 1;
+    // The filter may have needed no condition.
+    await step();
+  }
+
+  async #getSchema(): Promise<void> {
+    const { format } = this.parts;
+    const { latin1, contentType } = this.#lacking!;
+    this.#lacking = undefined;
+    await format.prepare?.(latin1, contentType);
+    if (format.lacksSchema?.(latin1, contentType)) throw missingSchema();
+  }
+
+  /** A change to one spelling of a key decides whether the others count. */
+  #listen(): () => void {
+    const { rows, indexes } = this.parts;
+    const keys = this.parts.keys?.index;
+    const changing = (id: number, isNew: boolean): void => {
+      this.#moment.changing(id, isNew);
+      if (keys === undefined || !keys.isBuilt || (!isNew && keys.respelled === 0)) return;
+      const key = Buffer.from(rows.entryOf(id)!.keyText, 'latin1');
+      for (const other of isNew ? keys.siblings(key) : keys.respelledAs(key)) {
+        const otherId = other.key.equals(key) ? undefined : rows.idOf(other.key);
+        if (otherId !== undefined) this.#moment.changing(otherId, false);
+      }
+    };
+    const stopRows = indexes.listen({
+      changing: (id) => changing(id, false),
+      changed: (id, isNew) => void (isNew && changing(id, true)),
+    });
+    const stopKeys = keys?.listen([], () => {
+      this.#hasLostKeys ||= !keys.isBuilt || keys.working !== undefined;
+    });
+    return () => {
+      stopRows();
+      stopKeys?.();
+    };
+  }
+}

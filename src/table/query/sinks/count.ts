@@ -1,0 +1,55 @@
+import type { Document } from '../../../formats/json/bytes.ts';
+import { isJson } from '../../../formats/query/documents.ts';
+import { pageBits } from '../../columns/column.ts';
+import type { ColumnScan } from '../../columns/column-scan.ts';
+import type { Block } from '../../columns/row-pages.ts';
+import type { QueryFacts, QueryResult } from '../result.ts';
+import type { Keyed, Sink } from './sink.ts';
+
+const noBits = new Uint8Array(0);
+
+/** Counts matches. It keeps a bit for each id, because a walk may come to a row twice. */
+export class CountSink implements Sink<QueryResult> {
+  readonly paths = [];
+  #count = 0;
+  #bits = noBits;
+
+  get bytes(): number {
+    return this.#bits.length;
+  }
+
+  add(id: number, document: Document): boolean {
+    return isJson(document) && this.#add(id);
+  }
+
+  addIndexed(id: number, _row: Keyed, _first: string, isSurelyJson: () => boolean): boolean {
+    return isSurelyJson() && this.#add(id);
+  }
+
+  addCells(_scan: ColumnScan, { page, offsets, count }: Block): number {
+    for (let i = 0; i < count; i += 1) this.#add((page << pageBits) + offsets[i]!);
+    return 0;
+  }
+
+  remove(id: number): void {
+    if (id >>> 3 >= this.#bits.length || (this.#bits[id >>> 3]! & (1 << (id & 7))) === 0) return;
+    this.#bits[id >>> 3]! ^= 1 << (id & 7);
+    this.#count -= 1;
+  }
+
+  result(facts: QueryFacts): QueryResult {
+    return { entries: [], after: undefined, count: this.#count, ...facts };
+  }
+
+  #add(id: number): true {
+    const at = id >>> 3;
+    if (at >= this.#bits.length) {
+      const bits = new Uint8Array(2 * at + 1_024);
+      bits.set(this.#bits);
+      this.#bits = bits;
+    }
+    if ((this.#bits[at]! & (1 << (id & 7))) === 0) this.#count += 1;
+    this.#bits[at]! |= 1 << (id & 7);
+    return true;
+  }
+}

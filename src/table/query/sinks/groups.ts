@@ -1,0 +1,92 @@
+import { createHash } from 'node:crypto';
+import type { Document } from '../../../formats/json/bytes.ts';
+import { isJson } from '../../../formats/query/documents.ts';
+import { Groups } from '../../../formats/query/groups/groups.ts';
+import type { Path } from '../../../formats/query/path.ts';
+import type { Query } from '../../../formats/query/query.ts';
+import { textBytesMax } from '../../../formats/query/sort-values.ts';
+import { paced } from '../../../runtime/turns.ts';
+import type { ColumnScan } from '../../columns/column-scan.ts';
+import { GroupCells } from '../../columns/group-cells.ts';
+import type { Block } from '../../columns/row-pages.ts';
+import { pageBytesMax, type QueryFacts, type QueryResult } from '../result.ts';
+import { Best } from './best.ts';
+import type { Sink } from './sink.ts';
+
+/** Turns all groups of a query into its result. */
+export type GroupsEnd = (query: Query, groups: Groups, facts: QueryFacts) => Promise<QueryResult>;
+
+/** Adds matches to groups. It has no `remove`, because a row cannot be taken out of a minimum again. */
+export class GroupSink implements Sink<Promise<QueryResult>> {
+  readonly groups: Groups;
+  readonly paths: readonly Path[];
+  readonly result: (facts: QueryFacts) => Promise<QueryResult>;
+  #cells: GroupCells | undefined;
+
+  /** The query must have a grouping. */
+  constructor(query: Query, end: GroupsEnd = groupPage) {
+    this.groups = new Groups(query.grouping!);
+    this.paths = query.grouping!.paths;
+    this.result = (facts) => end(query, this.groups, facts);
+  }
+
+  get bytes(): number {
+    return this.groups.bytes;
+  }
+
+  add(_id: number, document: Document): boolean {
+    if (!isJson(document)) return false;
+    this.groups.add(document);
+    return true;
+  }
+
+  addCells(scan: ColumnScan, block: Block): number {
+    this.#cells ??= new GroupCells(scan, this.groups);
+    const added = block.count === 0 ? 0 : this.#cells.add(block);
+    block.offsets.copyWithin(0, added, block.count);
+    return block.count - added;
+  }
+}
+
+/** Sorts the groups, and returns the page that the query asks for. Rejects with `too_many_groups`. */
+async function groupPage({ order, limit, after }: Query, groups: Groups, facts: QueryFacts): Promise<QueryResult> {
+  const { by, names } = groups.grouping;
+  const sorted = order.fields.map(({ path }) => names.indexOf(path.name));
+  const best = new Best(limit);
+  const pace = paced();
+  for (let group = 0; group < groups.counts.length; group += 1) {
+    const turn = pace();
+    if (turn !== undefined) await turn;
+    const textOf = (member: number): string => shortened(groups.textOf(group, member));
+    const place = order.placeOfTexts(sorted.map(textOf), by.map((_, field) => textOf(field)).join(''));
+    const { bound } = best;
+    if ((after === undefined || place.text > after.text) && (bound === undefined || place.text <= bound.text))
+      best.add(group, place);
+  }
+  const page: string[] = [];
+  const chosen = best.sorted();
+  let bytes = 0;
+  for (const [group] of chosen) {
+    if (bytes >= pageBytesMax) break;
+    const turn = pace();
+    if (turn !== undefined) await turn;
+    page.push(groups.jsonOf(group));
+    bytes += page.at(-1)!.length;
+  }
+  const end = page.length < chosen.length ? chosen[page.length - 1]![1] : best.bound;
+  return {
+    ...facts,
+    entries: [],
+    groups: page,
+    idleFields: groups.idleFields,
+    groupedRows: groups.counts.reduce((sum, count) => sum + count, 0),
+    after: end,
+    count: undefined,
+  };
+}
+
+/** Keeps `after` short, and different values apart. */
+function shortened(text: string): string {
+  if (text.length <= textBytesMax) return text;
+  return text.slice(0, textBytesMax) + createHash('sha256').update(text, 'latin1').digest().toString('latin1', 0, 16);
+}

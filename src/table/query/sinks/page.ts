@@ -1,0 +1,114 @@
+import type { Document } from '../../../formats/json/bytes.ts';
+import { isJson } from '../../../formats/query/documents.ts';
+import type { Place } from '../../../formats/query/order.ts';
+import type { Path } from '../../../formats/query/path.ts';
+import type { EntryCursor } from '../../../store/entry-layout.ts';
+import type { ColumnScan } from '../../columns/column-scan.ts';
+import type { Block } from '../../columns/row-pages.ts';
+import { SortCells } from '../../columns/sort-cells.ts';
+import type { ViewedQuery } from '../../view.ts';
+import { pageBytesMax, type QueryFacts, type QueryResult } from '../result.ts';
+import { compare } from '../walk.ts';
+import { Best } from './best.ts';
+import type { Keyed, Sink } from './sink.ts';
+
+/** The objects of a place take about this much, beside its text. */
+const placeBytes = 120;
+
+/** Gives the key, the value and the size of a match. */
+type MatchReader = (id: number) => Pick<EntryCursor, 'copyKey' | 'copy' | 'bytes'>;
+
+/** Finds the first matches in the order of the query. */
+export class PageSink implements Sink<QueryResult> {
+  readonly best: Best;
+  readonly paths: readonly Path[];
+  readonly #query: ViewedQuery;
+  readonly #read: MatchReader;
+  #sortCells: SortCells | undefined;
+  #textLengthMax = 0;
+
+  constructor(query: ViewedQuery, read: MatchReader) {
+    this.best = new Best(query.limit);
+    this.paths = query.order.fields.map(({ path }) => path);
+    this.#query = query;
+    this.#read = read;
+  }
+
+  get bytes(): number {
+    return this.best.size * (placeBytes + 2 * this.#textLengthMax);
+  }
+
+  wants(entry: EntryCursor): boolean {
+    const { after } = this.#query;
+    const { bound } = this.best;
+    if (this.paths.length > 0) return true;
+    return (
+      (bound === undefined || compareKey(entry, bound.text) <= 0) &&
+      (after === undefined || compareKey(entry, after.text) > 0)
+    );
+  }
+
+  add(id: number, document: Document, row: Keyed): boolean {
+    const { order, view } = this.#query;
+    const { bound } = this.best;
+    const [field] = order.fields;
+    const first = field?.textOf(document) ?? '';
+    const isBeyond = bound !== undefined && (field?.isDescending ? first < bound.first : first > bound.first);
+    const place = isBeyond ? undefined : order.placeOf(document, row.keyText, first);
+    // The order of a walk may depend on other rows, so a private view checks each match: else `notJson` would show that order.
+    if (place === undefined || !this.#isOnPage(place)) return !view.isPrivate || isJson(document);
+    return isJson(document) && this.#add(id, place);
+  }
+
+  addIndexed(id: number, row: Keyed, first: string, isSurelyJson: () => boolean): boolean {
+    const place = this.#query.order.placeOfTexts(this.paths.length === 0 ? [] : [first], row.keyText);
+    return !this.#isOnPage(place) || (isSurelyJson() && this.#add(id, place));
+  }
+
+  addCells(scan: ColumnScan, block: Block): number {
+    this.#sortCells ??= new SortCells(scan, this.#query.order, this.#query.after);
+    return this.#sortCells.select(block, this.best.bound);
+  }
+
+  addCell(id: number, block: Block, row: Keyed): boolean {
+    const place = this.#sortCells!.placeOf(block, row.keyText);
+    return place !== undefined && (!this.#isOnPage(place) || this.#add(id, place));
+  }
+
+  remove(id: number): void {
+    this.best.remove(id);
+  }
+
+  result({ index, examined, notJson, positions }: QueryFacts, bytesMax = pageBytesMax): QueryResult {
+    const entries: QueryResult['entries'][number][] = [];
+    const sorted = this.best.sorted();
+    let after = this.best.bound;
+    let bytes = 0;
+    for (const [id, place] of sorted) {
+      if (bytes >= bytesMax) {
+        after = entries.at(-1)![2];
+        break;
+      }
+      const entry = this.#read(id);
+      entries.push([entry.copyKey(), entry.copy(), place]);
+      bytes += entry.bytes;
+    }
+    return { entries, after, horizon: this.best.beyond, count: undefined, index, examined, notJson, positions };
+  }
+
+  #add(id: number, place: Place): true {
+    this.#textLengthMax = Math.max(this.#textLengthMax, place.text.length);
+    this.best.add(id, place);
+    return true;
+  }
+
+  #isOnPage({ text }: Place): boolean {
+    const { bound } = this.best;
+    const { after } = this.#query;
+    return (bound === undefined || text <= bound.text) && (after === undefined || text > after.text);
+  }
+}
+
+export function compareKey({ chunk: { bytes }, keyStart, keyEnd }: EntryCursor, text: string): number {
+  return compare(bytes, keyStart, keyEnd, text);
+}

@@ -1,0 +1,66 @@
+import type { Rows } from '../../store/rows.ts';
+import { hasPrefix } from '../view.ts';
+
+/**
+ * Gives ids to `examine` until that returns false, and returns whether none is left. The next call goes on from there, and the store may
+ * change in between. With `first`, an index says that the row matches, and that this is `Place.first` and all that the sort needs.
+ */
+export type Walk = (examine: (id: number, first?: string) => boolean) => boolean;
+
+export function chained(walks: readonly Walk[]): Walk {
+  if (walks.length === 1) return walks[0]!;
+  let done = 0;
+  return (examine) => {
+    for (; done < walks.length; done += 1) if (!walks[done]!(examine)) return false;
+    return true;
+  };
+}
+
+/** Walks the ids that the collection has now. */
+export function listWalk(ids: Iterable<number>): Walk {
+  const left = [...ids];
+  return (examine) => {
+    while (left.length > 0) if (!examine(left.pop()!)) return false;
+    return true;
+  };
+}
+
+/** Entries of neighboring ids mostly lie side by side in memory. */
+export function idWalk(rows: Rows): Walk {
+  let next = 0;
+  return (examine) => {
+    while (next < rows.idEnd) if (!examine(next++)) return false;
+    return true;
+  };
+}
+
+/** Walks the keys with the prefixes in their order, from `first` on. */
+export function keyWalk(
+  rows: Rows,
+  prefixes: readonly Buffer[],
+  first?: Buffer,
+  hasEnough?: (id: number) => boolean,
+): Walk {
+  const walkOf = (prefix: Buffer): Walk => {
+    let from = first !== undefined && first.compare(prefix) > 0 ? first : prefix;
+    return (examine) => {
+      for (const id of rows.idsFrom(from)) {
+        if (hasEnough?.(id) || (prefix.length > 0 && !hasPrefix(rows.entryOf(id)!, prefix))) break;
+        if (examine(id)) continue;
+        from = Buffer.from(`${rows.entryOf(id)!.keyText}\0`, 'latin1');
+        return false;
+      }
+      return true;
+    };
+  };
+  return chained(prefixes.map(walkOf));
+}
+
+/** Compares bytes with a text that has one character for each byte. */
+export function compare(bytes: Buffer, start: number, end: number, text: string): number {
+  const length = Math.min(end - start, text.length);
+  for (let i = 0; i < length; i += 1) {
+    if (bytes[start + i] !== text.charCodeAt(i)) return bytes[start + i]! - text.charCodeAt(i);
+  }
+  return end - start - text.length;
+}
