@@ -1,15 +1,21 @@
 import { type Clock, systemClock, workMs } from './clock.ts';
 
 const waiting: (() => void)[] = [];
+const waitingQueries: (() => void)[] = [];
+let isScheduled = false;
 
 /**
  * Resolves in a later turn of the event loop. Each turn resolves one call only, so that many tasks that work in steps
  * do not add up to one long stall.
  */
 export function nextTurn(): Promise<void> {
+  return new Promise(enqueue);
+}
+
+/** Works like `nextTurn`, but all callers together take one place in the line. So no other task waits for a slice of each running query. */
+export function nextQueryTurn(): Promise<void> {
   return new Promise((resolve) => {
-    waiting.push(resolve);
-    if (waiting.length === 1) setImmediate(giveTurn);
+    if (waitingQueries.push(resolve) === 1) enqueue(giveQueryTurn);
   });
 }
 
@@ -18,10 +24,22 @@ export function isTurnDue(): boolean {
   return waiting.length > 0;
 }
 
+function enqueue(task: () => void): void {
+  waiting.push(task);
+  if (!isScheduled) setImmediate(giveTurn);
+  isScheduled = true;
+}
+
 function giveTurn(): void {
   waiting.shift()?.();
+  isScheduled = waiting.length > 0;
   // Events that have arrived meanwhile are handled before the next call.
-  if (waiting.length > 0) setImmediate(giveTurn);
+  if (isScheduled) setImmediate(giveTurn);
+}
+
+function giveQueryTurn(): void {
+  waitingQueries.shift()!();
+  if (waitingQueries.length > 0) enqueue(giveQueryTurn);
 }
 
 /** How long one task may keep the event loop from others. */

@@ -4,7 +4,7 @@ import { holdsInSteps } from '../../formats/query/expr.ts';
 import { searchBytesPerTurn } from '../../formats/query/filter.ts';
 import { Sieve } from '../../formats/query/sieve.ts';
 import { BitacoraError } from '../../runtime/errors.ts';
-import { nextTurn, WorkBudget } from '../../runtime/turns.ts';
+import { nextQueryTurn, WorkBudget } from '../../runtime/turns.ts';
 import type { EntryCursor } from '../../store/entry-layout.ts';
 import type { StoredValue } from '../../store/store.ts';
 import type { ColumnScan } from '../columns/column-scan.ts';
@@ -143,7 +143,7 @@ class Run<Result> implements Search {
     let stopListening: (() => void) | undefined;
     const pause = async (): Promise<void> => {
       if (deadline.leftMs < 0) throw this.tooSlow(deadline);
-      await (this.#lacking === undefined ? nextTurn() : this.#getSchema());
+      await (this.#lacking === undefined ? nextQueryTurn() : this.#getSchema());
       this.#beginSlice();
     };
     this.#begin(plan);

@@ -36,6 +36,18 @@ describe('the allowance of queries', () => {
     expect(start(allowance, clock, 10 * mebibyte).isRunning).to.equal(true);
   });
 
+  it('lets another task wait for one slice, however many queries run', async () => {
+    const bench = await new QueryBench().fill(500, (a) => ({ a, text: 'x'.repeat(500) }));
+    let looks = 0;
+    const clock = { ...bench.parts.clock, workMs: (units: number) => (looks += Math.sign(units)) * 3 };
+    const asked = Array.from({ length: 20 }, () => bench.ask({ count: true }, { clock, columns: undefined }));
+    await nextTurn();
+    const before = looks;
+    await nextTurn();
+    expect(looks - before).to.equal(1);
+    for (const { count } of await Promise.all(asked)) expect(count).to.equal(500);
+  });
+
   it('makes large groups begin again in their turn, with the same result', async () => {
     const bench = await new QueryBench().fill(12_000, (a) => ({ a, b: a % 7 }));
     const texts = { group: '{"by":["a"],"values":{"sum":{"$sum":"b"}}}', sort: ['-sum'], limit: 3 };
