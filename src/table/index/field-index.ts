@@ -69,6 +69,11 @@ export class FieldIndex {
     return this.builtTo === Number.POSITIVE_INFINITY;
   }
 
+  /** Whether its entries come from a snapshot. */
+  get isRestored(): boolean {
+    return this.sortedTo === Number.MAX_SAFE_INTEGER;
+  }
+
   /** The memory of its entries, including those from a snapshot that are not loaded yet. */
   get heldBytes(): number {
     return this.texts.bytes + (this.saved?.pieces.reduce((sum, { length }) => sum + length, 0) ?? 0);

@@ -293,9 +293,11 @@ export class FieldIndexes implements RowObserver, Indexes {
         const loaded = open.filter(({ sorter, saved }) => sorter === undefined && saved === undefined);
         const first = loaded.length > 0 ? undefined : open.find(({ saved }) => saved !== undefined);
         const next = loaded.length > 0 ? loaded : open;
-        if (memory?.hasRoomForIndex(0) !== false)
+        // An index from a snapshot has its memory already, so it goes only when a built one would.
+        const fresh = open.filter(({ isRestored }) => !isRestored);
+        if (fresh.length < open.length || memory?.hasRoomForIndex(0) !== false)
           await (first === undefined ? this.#builder.buildSome(next) : this.#loadSome(first, first.saved!));
-        if (memory?.hasRoomForIndex(0) === false) this.#giveUp(open.filter(({ failure }) => failure === undefined));
+        if (memory?.hasRoomForIndex(0) === false) this.#giveUp(fresh.filter(({ failure }) => failure === undefined));
         memory?.takeBack();
       } catch (error) {
         this.#giveUp(open, String(error));

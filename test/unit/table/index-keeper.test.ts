@@ -10,6 +10,7 @@ import type { SnapshotFile } from '../../../src/store/snapshot/snapshot-file.ts'
 import { footerBytes, tailBytes } from '../../../src/store/snapshot/snapshot-format.ts';
 import { FieldIndexes, type IndexList } from '../../../src/table/index/field-indexes.ts';
 import { IndexKeeper } from '../../../src/table/index/index-keeper.ts';
+import { MemoryBudget } from '../../../src/table/replica/memory-budget.ts';
 import { PlainStore } from '../../support/plain-store.ts';
 import { Random } from '../../support/protocol/mutations.ts';
 import { nodeSizes, reach, SnapshotRig, subject } from '../../support/snapshot-rig.ts';
@@ -29,8 +30,13 @@ class Indexed {
   #offset = 0;
 
   /** With `schema`, a value is framing and a number, and the schema names its field once `prepare` has fetched it. */
-  constructor(rig: SnapshotRig, list: IndexList, { name = 'auto', schema = '' } = {}) {
+  constructor(
+    rig: SnapshotRig,
+    list: IndexList,
+    { name = 'auto', schema = '', memory = new MemoryBudget(2 ** 30) } = {},
+  ) {
     ({ store: this.store, file: this.file } = rig.empty());
+    memory.add(this.store);
     let hasSchema = false;
     const decode = (latin1: string) => (hasSchema ? `{"${schema}":${latin1.slice(framing.length)}}` : undefined);
     const isAsStored = (): boolean => {
@@ -50,7 +56,7 @@ class Indexed {
     // Each turn is short, so that writes come between the steps.
     const clock = { ...systemClock, monotonicMs: () => (nowMs += 3) };
     const logger = jsonLogger('warn', (line) => this.warnings.push(line));
-    this.indexes = new FieldIndexes({ rows: this.store.rows!, format, clock, logger });
+    this.indexes = new FieldIndexes({ rows: this.store.rows!, format, memory, clock, logger });
     this.indexes.set(list);
     this.file.keeper = new IndexKeeper(this.indexes, { ...plain, names: { key: 'auto', value: name }, value: format });
   }
@@ -123,6 +129,21 @@ describe('indexes in a snapshot', function () {
     expect(table.indexes.bytes).to.be.above(100);
     table.indexes.giveUpLargest();
     expect([table.indexes.bytes, table.indexes.status[0]!.state]).to.deep.equal([0, 'failed']);
+  });
+
+  it('are loaded in a node that is nearly full, where a new one is not built', async () => {
+    await saveNumbers();
+    const memory = new MemoryBudget(2 ** 30);
+    const table = new Indexed(rig, [['m'], ['n']], { memory });
+    await table.restore();
+    while (!table.store.buildIndex());
+    const liveBytes = 0.95 * memory.bytesMax;
+    memory.add({ memory: { ...table.store.memory, liveBytes } });
+    table.indexes.begin();
+    const states = (): string[] => table.indexes.status.map(({ state }) => state);
+    await until(() => !states().includes('building'));
+    table.indexes.stop();
+    expect(states()).to.deep.equal(['failed', 'ready']);
   });
 
   it('are right if values change during the dump, before the load and during it', async () => {
