@@ -157,6 +157,9 @@ class Run<Result> implements Search {
         this.hasLostPlan = plan.isIntact?.() === false;
         if (this.hasLostPlan || this.#hasLostKeys) return undefined;
       }
+      // The columns of this slice may have pushed a paging index out of memory before the walk came to it.
+      this.hasLostPlan = plan.isIntact?.() === false;
+      if (this.hasLostPlan) return undefined;
       result = this.#result();
     } finally {
       stopListening?.();

@@ -164,6 +164,21 @@ describe('the walks of a query', () => {
       });
     }
 
+    it('miss no row if the columns of changed rows push the index out of memory', async () => {
+      await fill([]);
+      await pages(parseQuery({ sort: ['b'] }), 8);
+      const { after } = await bench.ask({ sort: ['b'] });
+      const { memory, parts } = bench;
+      // The index lacks these rows, so the page begins with them.
+      for (let i = 0; i < 64; i += 1) bench.write(keyOf(rowCount + i), JSON.stringify({ a: 3, b: rowCount + i }));
+      const cachedBytes = [...memory.caches].reduce((sum, { bytes }) => sum + bytes, 0);
+      const liveBytes = Math.floor(memory.bytesMax * 0.9) - memory.usedBytes - cachedBytes;
+      memory.add({ memory: { ...bench.store.memory, tableBytes: 0, indexBytes: 0, liveBytes } });
+      bench.msPerLook = 1e-6;
+      await checked({ ...parseQuery({ where: '{"a":3}', sort: ['b'] }), after });
+      expect(parts.paging!.bytes).to.equal(0);
+    });
+
     it('make no index for a client with prefixes', async () => {
       await fill([]);
       await pages(View.ofKeys([Buffer.from('{')]).ask(parseQuery({ sort: ['b'] })), 6);
