@@ -121,6 +121,13 @@ export class OrderedIndex {
     return rank;
   }
 
+  /** Returns the id of the key that so many others sort before. There must be one. */
+  idAt(rank: number): number {
+    let [number, at] = [0, rank];
+    while (at >= this.#leaves[number]!.count) at -= this.#leaves[number++]!.count;
+    return this.#leaves[number]!.ids[at]!;
+  }
+
   /** Fills `target` with the ids of the keys from `first` on, as little-endian numbers of four bytes. Returns how many bytes they take. */
   copyFrom(first: Buffer, target: Buffer): number {
     if (this.#leaves.length === 0) return 0;

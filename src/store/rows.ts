@@ -61,6 +61,11 @@ export class Rows {
     return (end.length === 0 ? this.#index.count : this.#index.rankOf(end)) - this.#index.rankOf(prefix);
   }
 
+  /** Returns the id of a key with the prefix. `rank` must be below `countWithin(prefix)`. */
+  idWithin(prefix: Buffer, rank: number): number {
+    return this.#index.idAt(this.#index.rankOf(prefix) + rank);
+  }
+
   /** undefined: the store does not have the key. The keys must be sorted. */
   idOf(key: Buffer): number | undefined {
     const [id] = this.idsFrom(key);

@@ -76,6 +76,9 @@ describe('a query in a view', () => {
     const ask = (where: string) => bench.run(viewOf('a').ask(parseQuery({ where, count: true })), {});
     expect(await ask('{"b":{"$gte":0}}')).to.include({ index: undefined, count: 22_000 - 44 });
     expect(await ask('{"b":{"$gte":17000}}')).to.include({ index: 'b', count: 5_000 - 10 });
+    // These include the first keys, which must not stand for all.
+    const first = await ask('{"$or":[{"b":{"$lt":2000}},{"b":{"$gte":10000,"$lt":13000}}]}');
+    expect(first).to.include({ index: 'b', count: 5_000 - 10 });
     bench.indexes.stop();
   });
 

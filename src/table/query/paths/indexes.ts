@@ -2,11 +2,11 @@ import { successor } from '../../../formats/query/value-text.ts';
 import { shortText } from '../../../formats/sort-text.ts';
 import type { Visited } from '../../../store/sorted-texts.ts';
 import { idBytes } from '../../index/field-index.ts';
-import { type AccessPath, costs, keyCountOf, type Offer, type Search } from '../search.ts';
+import { type AccessPath, costs, type Offer, type Search } from '../search.ts';
 import type { Best } from '../sinks/best.ts';
 import { chained, compare, listWalk, type Walk } from '../walk.ts';
 import { OwnEntries } from './own-entries.ts';
-import { OwnSample } from './own-sample.ts';
+import { OwnSample, ownEntryCount } from './own-sample.ts';
 import { entriesOf, isSorted, type Stretch, type Stretches, stretchesOf } from './stretches.ts';
 
 /** Goes through the table's indexes. The size of a stretch tells of other rows, so a private view goes by a sample of its own. */
@@ -23,7 +23,7 @@ export const throughIndexes: AccessPath = (search) => {
   const offer = offerOf(stretches, search, () => indexes.backlog.ids, nameOf(stretches));
   if (sample === undefined) return offer;
   let rows: number | undefined;
-  const expectedRows = (): number => (rows ??= sample.partIn(stretches) * keyCountOf(search));
+  const expectedRows = (): number => (rows ??= ownEntryCount(search, stretches));
   return { ...offer, cost: tryCost, expectedRows: best === undefined ? expectedRows : offer.expectedRows };
 };
 
