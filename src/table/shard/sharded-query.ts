@@ -92,11 +92,13 @@ class ShardedQuery {
     }));
     let [{ after }, consistency, asked, bytes] = [this.#query, first, limit, 0];
     do {
-      const { candidates, end } = await this.#ask(consistency, {
-        sort: texts.sort,
-        limit: asked,
-        after: after && order.format(after),
+      const question = { sort: texts.sort, limit: asked, after: after && order.format(after) };
+      const answer = await this.#ask(consistency, question).catch((error: unknown) => {
+        // The rounds so far make a short page, from which the client can go on.
+        if (after === this.#query.after || (error as BitacoraError).code !== 'query_too_slow') throw error;
       });
+      if (answer === undefined) break;
+      const { candidates, end } = answer;
       for await (const [{ key }, value, document] of this.#matching(candidates)) {
         const keyText = key.toString('latin1');
         // Beyond the end, other rows may be missing.

@@ -2,7 +2,7 @@ import { expect } from 'chai';
 import { tableFormat } from '../../../src/formats/formats.ts';
 import { parseQuery, type QueryTexts } from '../../../src/formats/query/query.ts';
 import { partitioners } from '../../../src/kafka/partitioner.ts';
-import type { BitacoraError } from '../../../src/runtime/errors.ts';
+import { BitacoraError } from '../../../src/runtime/errors.ts';
 import { isTurnDue, nextTurn } from '../../../src/runtime/turns.ts';
 import { View } from '../../../src/table/view.ts';
 import { testCount } from '../../support/counts.ts';
@@ -51,6 +51,15 @@ describe('queries at nodes that keep a part of the table each', () => {
     const page = await nodes[0]!.table.query(View.all.ask(parseQuery({ sort: ['-price'], limit: 3 })), linearizable);
     expect(page.entries.map(([key]) => `${key}`)).to.deep.equal(['k30', 'k31', 'k32']);
     expect(page.after).to.deep.equal(page.entries[2]![2]);
+
+    // If the time runs out in a further round, the page is short, and leads to the next one.
+    const { table } = nodes[0]!;
+    const hold = table.hold.bind(table);
+    table.hold = (question) =>
+      question.query?.after === undefined ? hold(question) : Promise.reject(new BitacoraError('query_too_slow', ''));
+    const short = await table.query(View.all.ask(parseQuery({ sort: ['-price'], limit: 31 })), linearizable);
+    expect(short.entries.map(([key]) => `${key}`)).to.deep.equal(['k30']);
+    expect(short.after).to.deep.equal(short.entries[0]![2]);
   });
 
   for (const keys of ['at home', 'in any partition', 'in several spellings'] as const) {
