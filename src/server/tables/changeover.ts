@@ -6,7 +6,7 @@ import type { Logger } from '../../runtime/logger.ts';
 import { includableOf } from '../relation-settings.ts';
 import type { TableList } from '../table-settings.ts';
 import type { Reading } from './reading.ts';
-import type { Hold, Slot } from './slot.ts';
+import type { Slot } from './slot.ts';
 
 export interface ChangeoverOptions {
   /** How long reads that are under way may take. */
@@ -39,6 +39,7 @@ interface Group {
   readonly needs: readonly Need[];
 }
 
+type Index = NonNullable<Reading['table']['indexes']>['all'][number];
 type View = (table: string) => Includable | undefined;
 
 const none = new Relations();
@@ -80,7 +81,7 @@ export class Changeover {
   }
 
   /** Returns the reason why a table that could switch waits for another one, or undefined if it does not. */
-  whyHeld(table: string): Hold | undefined {
+  whyHeld(table: string): string | undefined {
     const group = this.#groups.find(({ names }) => names.includes(table));
     return group && this.#whyWait(group);
   }
@@ -98,7 +99,7 @@ export class Changeover {
       else if (why === undefined) void this.#commitIfWhole(group, incoming);
       else
         for (const name of group.names)
-          if (this.#changes(name)) waits.add(`table "${name}" keeps its relations for now: ${why.reason}`);
+          if (this.#changes(name)) waits.add(`table "${name}" keeps its relations for now: ${why}`);
     }
     for (const wait of waits) if (!this.#said.has(wait)) this.#options.logger.info(wait);
     this.#said = waits;
@@ -144,11 +145,13 @@ export class Changeover {
     return names.flatMap((name) => this.#options.slots().get(name) ?? []);
   }
 
-  #whyWait(group: Group): Hold | undefined {
+  #whyWait(group: Group): string | undefined {
     const late = this.#slotsOf(group).find(({ incoming, canSwitch }) => incoming !== undefined && !canSwitch);
-    if (late !== undefined) return waiting(`table "${late.name}" cannot switch to topic "${late.next}" yet`);
+    if (late !== undefined) return `table "${late.name}" cannot switch to topic "${late.next}" yet`;
     for (const { table, index, parent, relation } of group.needs) {
       const { incoming, serving } = this.#options.slots().get(table)!;
+      // An index that does not fit beside the old topic may fit once that is gone, so the swap goes on without it.
+      if (incoming !== undefined && indexOf(incoming, index)?.failure !== undefined) continue;
       const why = whyUnusable(incoming ?? serving, index);
       // A swap holds writes, so it waits only for a relation that it would break.
       if (why !== undefined && this.#works(parent, relation)) return why;
@@ -232,18 +235,17 @@ export class Changeover {
   }
 }
 
-function waiting(reason: string): Hold {
-  return { state: 'waiting', reason };
+function indexOf({ table }: Reading, name: string | undefined): Index | undefined {
+  return table.indexes?.all.find((each) => each.name === name);
 }
 
-function whyUnusable({ table }: Reading, indexName: string | undefined): Hold | undefined {
-  if (!table.isReadyHere) return waiting(`table "${table.name}" is not ready yet`);
-  const index = table.indexes?.all.find(({ name }) => name === indexName);
+function whyUnusable(reading: Reading, indexName: string | undefined): string | undefined {
+  const { table } = reading;
+  if (!table.isReadyHere) return `table "${table.name}" is not ready yet`;
+  const index = indexOf(reading, indexName);
   if (indexName === undefined || index?.isBuilt) return undefined;
-  const subject = `the index on ${indexName} of table "${table.name}"`;
-  if (index?.failure === undefined) return waiting(`${subject} is not built yet`);
-  const advice = 'A relation needs it, so change the file back, or raise MEMORY_MAX and restart the node';
-  return { state: 'failed', reason: `${subject} was given up: ${index.failure}. ${advice}` };
+  const state = index?.failure === undefined ? 'is not built yet' : `was given up: ${index.failure}`;
+  return `the index on ${indexName} of table "${table.name}" ${state}`;
 }
 
 function wantedIn(list: TableList): Map<string, Includable> {

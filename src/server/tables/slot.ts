@@ -11,12 +11,6 @@ import type { Reading } from './reading.ts';
 /** `start`: with the node. `added`: while it runs. `again`: with other settings. `retry`: after memory was short at the start. `swap`: beside another topic. */
 export type Occasion = 'start' | 'added' | 'again' | 'retry' | 'swap';
 
-/** Why a table does not switch although it has read its new topic. */
-export interface Hold {
-  readonly state: 'waiting' | 'failed';
-  readonly reason: string;
-}
-
 /** What a slot needs of the node. */
 export interface SlotHost {
   readonly ownId: string;
@@ -33,7 +27,7 @@ export interface SlotHost {
   /** Whether any table is being read into memory. */
   isLoading(): boolean;
   /** The reason why the table waits for another one before it switches. It is undefined if it does not. */
-  whyHeld(name: string): Hold | undefined;
+  whyHeld(name: string): string | undefined;
   /** Requests go to the present readings from now on. */
   publish(): void;
 }
@@ -267,9 +261,8 @@ export class Slot {
     if (state === 'refused') return { state: 'failed', reason };
     if (!table.isReadyHere) return { state: 'reading', reason: reason ?? 'the node is sorting the keys', progress };
     if (isBuildingIndexes(incoming)) return { state: 'reading', reason: 'the node is building the indexes' };
-    const why = this.#whyNotSwitch(incoming);
-    if (why !== undefined) return { state: 'waiting', reason: why };
-    return this.#host.whyHeld(this.name) ?? { state: 'waiting', reason: 'the node is reading the last records' };
+    const why = this.#whyNotSwitch(incoming) ?? this.#host.whyHeld(this.name);
+    return { state: 'waiting', reason: why ?? 'the node is reading the last records' };
   }
 
   #whyNotSwitch(incoming: Reading): string | undefined {

@@ -152,20 +152,13 @@ describe('a change of relations', () => {
     expect(await reads()).to.deep.equal(['o1 l1 a', 'o2 l1 a']);
   });
 
-  it('does not switch to a topic whose index for a relation was given up', async () => {
-    change([orders('o1', 'a'), table('lines', 'l2', ['a,b'])], 'a,b', 'memory');
-    expect(await reads()).to.deep.equal(['o1 l1 a']);
-    const { state, reason } = keeper.tables.changes.swapOf('lines')!;
-    expect(state).to.equal('failed');
-    expect(reason).to.match(/the index on a,b .* given up: no room.* raise MEMORY_MAX/);
-  });
-
   const withParts = table('orders', 'o2', [], {
     lines: { table: 'lines', on: { b: 'id' } },
     parts: { table: 'parts', key: 'id' },
   });
   for (const [what, list, late, topics] of [
     ['whose index is given up in both topics', [first[0]!, table('lines', 'l2', ['a'])], ['a', 'memory'], 'o1,l2'],
+    ['whose new index does not fit', [orders('o1', 'a'), table('lines', 'l2', ['a,b'])], ['a,b', 'memory'], 'o1,l2'],
     ['whose target is not served', [orders('o2', 'b'), table('lines', 'l1', ['b'])], ['l1'], 'o2,l1'],
     ['that is new', [withParts, table('lines', 'l1', ['b']), table('parts', 'p1')], ['p1'], 'o2,l1,p1'],
   ] as const) {
