@@ -278,7 +278,7 @@ function memoryFaults(
   const enough = Math.ceil((usedBytes * 2) / mebibyte) * mebibyte;
   return [
     {
-      problem: `Node ${id} has used ${percent}% of its memory for keys and values. From 90% on, it refuses all writes but deletions.`,
+      problem: `Node ${id} has used ${percent}% of its memory. Once keys and values alone take 90%, it refuses all writes but deletions.`,
       advice:
         `Set MEMORY_MAX=${enough} on all nodes, on machines with at least ${Math.ceil(enough / 0.75 / mebibyte)} MiB. ` +
         'Or have each node keep a part: see "Tables larger than one node" in docs/CLUSTER.md.',

@@ -47,7 +47,7 @@ export interface Search {
 
 /**
  * A way to the rows of a query. It returns undefined if it does not serve the query, and may do so if it cannot go below `costToBeat`. With a
- * private view, its offer must not depend on the rows of others. planner.ts lists all paths.
+ * private view, its offer must not depend on the rows of others. planner.ts lists all paths. A query that an index answers within one slice asks no other.
  */
 export type AccessPath = (search: Search, costToBeat: number) => Offer | undefined;
 
@@ -64,7 +64,7 @@ export interface Offer {
   isIntact?(): boolean;
 }
 
-/** The unit is one row in columns. */
+/** The unit is one row in columns. A walk that may end early offers `triedRows * jump`, and a pass over all rows at least `fewRows * jump`. */
 export const costs = {
   /** A row that an index or the order of keys leads to, which lies anywhere in memory. */
   jump: 16,

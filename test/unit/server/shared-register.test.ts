@@ -83,9 +83,18 @@ describe('nodes that share the register of a table', () => {
       };
       const fits = (other: TableSettings) => other.topic === settings.topic;
       const loaded = { isWhole: async () => true, whyNotLoaded: async () => undefined };
-      return { table, settings, fits, adopt: nothing, ...loaded } as unknown as Reading;
+      return { table, settings, fits, adopt: nothing, dropIndexes: nothing, ...loaded } as unknown as Reading;
     };
-    const host = { ownId: id, graceMs: 0, standings, isLoading: () => false, handover, open, clock };
+    const host = {
+      ownId: id,
+      graceMs: 0,
+      standings,
+      isLoading: () => false,
+      whyHeld: () => undefined,
+      handover,
+      open,
+      clock,
+    };
     const slot = new Slot({ ...host, close: nothing, publish: nothing, logger: silentLogger }, named(topic), 'start');
     nodes.set(id, { slot, isOpen: false, isFrozen: false });
   }
@@ -111,6 +120,7 @@ describe('nodes that share the register of a table', () => {
         const exists = !missingTopics.has(slot.serving.table.topic);
         node.isOpen ||= (await slot.whyWait(slot.serving, exists)) === undefined && exists;
         slot.advance();
+        if (slot.canSwitch) slot.switch();
       }
       await clock.pass(stepMs);
       const state = watched && writesAt(watched);

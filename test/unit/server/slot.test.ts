@@ -14,7 +14,14 @@ describe('a table whose new topic has been read', () => {
       const { topic } = settings;
       const calls = { status: () => ({ state: 'serving', ready: true }), withdraw: nothing, offer: nothing };
       const table = { topic, isReadyHere: true, rowCount: 0, indexes: { status: [index] }, ...calls };
-      return { table, settings, fits: () => true, adopt: nothing, isWhole: async () => true } as unknown as Reading;
+      return {
+        table,
+        settings,
+        fits: () => true,
+        adopt: nothing,
+        dropIndexes: nothing,
+        isWhole: async () => true,
+      } as unknown as Reading;
     };
     const handover = {
       register: {
@@ -35,11 +42,15 @@ describe('a table whose new topic has been read', () => {
       catchUp: { pending: () => undefined, attempted: async () => {} },
       clock,
     };
-    const alone = { ownId: 'own:1', graceMs: 0, standings: () => [], isLoading: () => false };
+    const alone = { ownId: 'own:1', graceMs: 0, standings: () => [], isLoading: () => false, whyHeld: () => undefined };
     const host = { ...alone, handover, open, close: nothing, publish: nothing, clock, logger: silentLogger };
     const slot = new Slot(host, { name: 'rows', topic: 'old' } as TableSettings, 'start');
     const topicAfterAWhile = async (): Promise<string> => {
-      for (let step = 0; step < 10; step += 1) await Promise.all([slot.advance(), clock.pass(1_000)]);
+      for (let step = 0; step < 10; step += 1) {
+        slot.advance();
+        if (slot.canSwitch) slot.switch();
+        await clock.pass(1_000);
+      }
       return slot.serving.table.topic;
     };
     slot.want({ name: 'rows', topic: 'new' } as TableSettings);

@@ -39,7 +39,11 @@ describe('the allowance of queries', () => {
   it('lets another task wait for one slice, however many queries run', async () => {
     const bench = await new QueryBench().fill(500, (a) => ({ a, text: 'x'.repeat(500) }));
     let looks = 0;
-    const clock = { ...bench.parts.clock, workMs: (units: number) => (looks += Math.sign(units)) * 3 };
+    const workMs = (units: number): number => {
+      looks += Math.sign(units);
+      return looks * 3;
+    };
+    const clock = { ...bench.parts.clock, workMs };
     const asked = Array.from({ length: 20 }, () => bench.ask({ count: true }, { clock, columns: undefined }));
     await nextTurn();
     const before = looks;

@@ -122,7 +122,7 @@ describe('a plain read over HTTP', () => {
       ['a count', post('{"where":{"n":1},"count":true}'), 200, true],
       ['a filter without an index', post('{"where":{"m":1}}'), 200],
       ['a linearizable query', get(`${where}&consistency=linearizable`, login('all')), 200],
-      ['a token for some keys', post(body, login('some')), 200],
+      ['a token for some keys', post(body, login('some')), 200, true],
       ['no token', post(body, ''), 401],
       ['an unknown operator', post('{"where":{"n":{"$near":1}}}'), 400],
       ['two lengths', post(body, `Content-Length: 3\r\n${login('all')}`), 400],
