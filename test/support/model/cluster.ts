@@ -10,6 +10,7 @@ import { linesOf, tokenOf } from '../access-file.ts';
 import { countingClock } from '../counted-work.ts';
 import { freePort } from '../kafka/ports.ts';
 import { silentLogger } from '../kafka-log.ts';
+import { until } from '../until.ts';
 import { Doors, type Ports } from './doors.ts';
 
 export type Environment = Readonly<Record<string, string>>;
@@ -119,6 +120,12 @@ export class Cluster {
     }
     await Promise.all(numbers.map((number) => this.#start(number)));
     await this.catchUp();
+    // With SHARD, other nodes answer the scan of a node that keeps no partition, even while that one is still starting.
+    for (const number of this.#options.shard ? numbers : []) {
+      const url = `http://127.0.0.1:${this.#ports[number]!.http}/health/ready`;
+      const isReady = async (): Promise<boolean> => (await fetch(url, { method: 'HEAD' })).ok;
+      await until(isReady, { what: `node ${number} to be ready` });
+    }
   }
 
   /** Resolves when each node has applied all that the topic has now. */
