@@ -61,7 +61,7 @@ podLabels: {}
 nodeSelector: {}
 tolerations: []
 
-# Memory of each node. Keys and values may take three quarters of it, and less below 448Mi.
+# Memory of each node. Keys and values may take three quarters of it.
 memory: 2Gi
 # Processors that each node is sure to get. It may use more.
 cpu: 500m

@@ -267,7 +267,7 @@ export const options = {
   memoryMax: {
     env: 'MEMORY_MAX',
     type: byteSize(1_048_576),
-    defaultNote: 'three quarters of what the container or machine allows, and less below 448 MiB',
+    defaultNote: 'three quarters of what the container or machine allows',
     help: 'Memory for tables. Once keys and values take 90% of it, the node refuses all writes but deletions (507). If the topic does not fit, the node is not ready and says how much it needs.',
   },
   valueBytesMax: {

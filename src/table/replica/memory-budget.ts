@@ -7,8 +7,6 @@ import { Allowance } from '../query/allowance.ts';
 
 /** The rest is for requests, snapshots, and overwritten values that are not cleared yet. */
 const defaultShare = 0.75;
-/** The process needs this much besides its tables, which is more than a quarter of a small container. */
-const processBytes = 112 * 1024 * 1024;
 /** Writes are refused when rows alone take this share. Caches and builds of indexes end here too. */
 const writableShare = 0.9;
 /** Tables of records take this much together by default, and drop records to keep all tables below the second. */
@@ -18,9 +16,7 @@ const [recordsShare, withRecordsShare] = [0.5, 0.8];
 export function defaultMemoryMax(): number {
   // 0 or an enormous number if nothing limits the process.
   const constrained = process.constrainedMemory() || Number.POSITIVE_INFINITY;
-  const limitBytes = Math.min(constrained, totalmem());
-  const shareBytes = limitBytes * defaultShare;
-  return Math.floor(Math.max(shareBytes / 2, Math.min(shareBytes, limitBytes - processBytes)));
+  return Math.floor(Math.min(constrained, totalmem()) * defaultShare);
 }
 
 type Counted = Pick<Store, 'memory' | 'rows'>;

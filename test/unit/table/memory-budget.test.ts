@@ -114,13 +114,13 @@ describe('the memory budget', () => {
     expect(deadBytesMax / store.memory.liveBytes).to.be.within(0.04, 0.08);
   });
 
-  it('leaves the process room in a small container by default', () => {
+  it('is three quarters of a container by default, however small that is', () => {
     const { constrainedMemory } = process;
     const defaults = [128, 256, 512].map((mib) => {
       process.constrainedMemory = () => mib * mebibyte;
       return defaultMemoryMax() / mebibyte;
     });
     process.constrainedMemory = constrainedMemory;
-    expect(defaults).to.deep.equal([48, 144, 384]);
+    expect(defaults).to.deep.equal([96, 192, 384]);
   });
 });
