@@ -55,7 +55,7 @@ export interface PeerRequest {
   readonly trace?: Readonly<Record<string, string>> | undefined;
 }
 
-/** So many requests are under way at a time; the rest wait. */
+/** A `PeerHttp` sends this many requests at a time, and further ones wait. */
 const connections = 32;
 const waitingMax = 2_048;
 /** A node names its position in each partition. */

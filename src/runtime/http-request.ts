@@ -12,7 +12,7 @@ export interface HttpRequest extends RequestOptions {
 export interface HttpResponse {
   readonly status: number;
   readonly headers: IncomingHttpHeaders;
-  /** undefined: the body has more than `responseBytesMax`, and the rest was not read. */
+  /** The body is undefined if it has more than `responseBytesMax` bytes. Its rest is then not read. */
   readonly body: Buffer | undefined;
 }
 

@@ -1,7 +1,8 @@
-import { begins, type Query, withoutOverlap } from '../formats/query/query.ts';
+import { type Query, withoutOverlap } from '../formats/query/query.ts';
 import { hasRecordKey } from '../formats/records/record-row.ts';
 import type { EntryCursor } from '../store/entry-layout.ts';
 import type { StoredValue } from '../store/store.ts';
+import { beginsWith } from './rows/scope.ts';
 
 /** A query, and the rows that exist for it. Only `View.ask` makes one, so no query reaches a table without a view. */
 export interface ViewedQuery extends Query {
@@ -67,7 +68,7 @@ export class View {
     const { prefix } = query.texts;
     if (!prefix?.length) return { ...query, view: this };
     const both = this.prefixes.flatMap((each) =>
-      begins(prefix, each) ? [prefix] : begins(each, prefix) ? [each] : [],
+      beginsWith(prefix, each) ? [prefix] : beginsWith(each, prefix) ? [each] : [],
     );
     return { ...query, view: new View(both, this.isPrivate, this.recordKeys, this.#partitions) };
   }

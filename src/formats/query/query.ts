@@ -80,6 +80,6 @@ export function withoutOverlap(all: readonly Buffer[]): Buffer[] {
   return prefixes;
 }
 
-export function begins(key: Buffer, prefix: Buffer): boolean {
+function begins(key: Buffer, prefix: Buffer): boolean {
   return key.subarray(0, prefix.length).equals(prefix);
 }

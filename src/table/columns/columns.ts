@@ -83,7 +83,7 @@ export class Columns implements Cache {
     if (!this.#isBuilding) void this.#buildWanted();
   }
 
-  /** For a query that tests `tested` by `where`, and reads `read` of each match. undefined: it has to do without columns. The keys must be sorted. */
+  /** Opens the columns of the fields that `where` tests, and of those that a query reads. Returns undefined if they cannot be had. The keys must be sorted. */
   scan(where: Expr, tested: readonly Path[], read: readonly Path[]): ColumnScan | undefined {
     const { rows, memory, clock } = this.#options;
     const fields = [...new Set([...tested, ...read].map(({ name }) => name))];

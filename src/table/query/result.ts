@@ -5,9 +5,9 @@ import type { StoredValue } from '../../store/store.ts';
 export interface QueryResult {
   /** In the order of the query; none for a count or groups. */
   readonly entries: readonly (readonly [key: Buffer, value: StoredValue, place: Place])[];
-  /** Where the next page begins; undefined: this is the last one. */
+  /** The next page begins after this place. The last page has none. */
   readonly after: Place | undefined;
-  /** No change to a row after this place alters the page, or `after`. undefined: any may. */
+  /** A change to a row after this place cannot alter the page or `after`. Without a horizon, any change can. */
   readonly horizon?: Place | undefined;
   /** Only for a count. */
   readonly count: number | undefined;
@@ -17,7 +17,7 @@ export interface QueryResult {
   readonly groupedRows?: number | undefined;
   /** See `Groups.idleFields`. */
   readonly idleFields?: readonly string[];
-  /** The fields of the index, separated by commas; of several, by ` or `. undefined: none was used. */
+  /** Names the index that was used, if any, by its fields. Commas separate the fields, and ` or ` separates several indexes. */
   readonly index: string | undefined;
   readonly examined: number;
   /** How many of the examined values were found not to be JSON. */
@@ -25,7 +25,7 @@ export interface QueryResult {
   readonly positions: readonly number[];
 }
 
-/** What every result says of the work. */
+/** Every result has these members, which describe how it was made. */
 export type QueryFacts = Pick<QueryResult, 'index' | 'examined' | 'notJson' | 'positions'>;
 
 /** Keys and values of one page, unless it has only one entry. */

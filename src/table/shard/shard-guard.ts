@@ -10,7 +10,7 @@ import { firstPartitions, type Holders } from './holders.ts';
 export interface ShardGuardParts {
   readonly holders: Holders;
   readonly replica: Replica;
-  /** undefined: keys are bytes. */
+  /** A table whose keys are only bytes has no finder. */
   readonly finder: KeyFinder | undefined;
   readonly clock: Clock;
 }
@@ -129,7 +129,7 @@ export class ShardGuard implements DropGuard {
     const lookup = finder?.haveSpellings ? await finder.gather!([], keys, session) : undefined;
     return copies.map((copy, i) => {
       const others = held.copies[i] as KeyCopy[];
-      // As in the store, a beaten tombstone may go, and an expired value stays beside any live one.
+      // A tombstone stays if it is later than a live value elsewhere. An expired value stays if there is any live one. The store has the same rule.
       if (others.some((other) => other.isLive && (!copy.isTombstone || beats(copy, other)))) return true;
       const [first, ...older] = lookup?.spellings(finder!.index.placeOf(copy.key)) ?? [];
       return first?.key.equals(copy.key) === true && older.some((each) => each.copy.isLive);

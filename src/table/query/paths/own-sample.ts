@@ -24,7 +24,7 @@ export class OwnSample {
     // A client's first records may lie anywhere, so a table of records has no sample.
     if (this.#search.query.view.recordKeys !== undefined) return 0;
     let rows = this.#countIn(stretches);
-    // Of two values that the sample lacks, that of the field with more different values is likely the rarer one.
+    // If the sample has a match in neither index, the index with more different values is likely to have fewer matches.
     for (const index of indexesOf(stretches)) rows += 1 / (new Set(this.#entriesIn(index)).size + 1);
     return isSorted(stretches) ? rows / sortedFactor : rows;
   }
