@@ -348,7 +348,7 @@ export class TopicTable<V, K = string> extends Openable {
     const { filter, texts } = parseQuery(changesTexts(options));
     const { signal } = this.#closing;
     const leaving = new AbortController();
-    const query = options.where === undefined ? undefined : this.#api.liveQuery(filter, leaving.signal);
+    const query = options.where === undefined ? undefined : this.#api.watchFilter(filter, leaving.signal);
     const next = await this.#api.watchRows({ prefix: texts.prefix ?? Buffer.alloc(0) });
     let after: WatchPosition | 'start' | 'now' = (options.initial ?? true) ? 'start' : 'now';
     let isSynced = false;

@@ -11,7 +11,7 @@ import type { Share } from '../store/share.ts';
 import { SnapshotFile } from '../store/snapshot/snapshot-file.ts';
 import { Homes, type PartitionerChoice } from './homes.ts';
 import { IndexKeeper } from './index/index-keeper.ts';
-import { keyBytesMax } from './keys.ts';
+import { keyBytesMax } from './key-limits.ts';
 import type { Peers } from './peers.ts';
 import type { MissLookupPolicy } from './read/lookup.ts';
 import { RecordWindow, type WindowLimits } from './records/record-window.ts';

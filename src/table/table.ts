@@ -12,7 +12,11 @@ import { Columns } from './columns/columns.ts';
 import { History } from './history/history.ts';
 import type { Partitioning } from './homes.ts';
 import { FieldIndexes, type IndexList } from './index/field-indexes.ts';
-import { checkKey } from './keys.ts';
+import { checkKey } from './key-limits.ts';
+import { KeyFinder } from './keys/key-finder.ts';
+import { RowScan } from './keys/row-scan.ts';
+import type { WatchedRows } from './keys/row-watch.ts';
+import { RowWrites } from './keys/row-writes.ts';
 import {
   type CallOutcome,
   type Consistency,
@@ -32,10 +36,6 @@ import { Scan } from './read/scan.ts';
 import { ValueRoom } from './read/value-room.ts';
 import type { RecordWindow } from './records/record-window.ts';
 import type { ReplicaStatus } from './replica/replica.ts';
-import { KeyFinder } from './rows/key-finder.ts';
-import { RowScan } from './rows/row-scan.ts';
-import type { WatchedRows } from './rows/row-watch.ts';
-import { RowWrites } from './rows/row-writes.ts';
 import { Samples } from './samples.ts';
 import type { Shard } from './shard/shard.ts';
 import { errorAsAnswer, inSlices } from './slices.ts';
@@ -52,7 +52,7 @@ import { type Executed, type Ownership, type Wait, Writes, type WritesOptions, t
 export type { HeaderList } from '../kafka/log.ts';
 export type { Memory, StoredValue, ValueView } from '../store/store.ts';
 export type { IndexList } from './index/field-indexes.ts';
-export { keyBytesMax } from './keys.ts';
+export { keyBytesMax } from './key-limits.ts';
 export type { CallOutcome, Consistency, HolderAnswer, HolderQuestion, OwnerCall, Reading } from './peers.ts';
 export type { QueryResult } from './query/result.ts';
 export { type KeyRange, type Scan, type ScanPage, scanLimitMax } from './read/scan.ts';

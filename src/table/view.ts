@@ -2,7 +2,7 @@ import { type Query, withoutOverlap } from '../formats/query/query.ts';
 import { hasRecordKey } from '../formats/records/record-row.ts';
 import type { EntryCursor } from '../store/entry-layout.ts';
 import type { StoredValue } from '../store/store.ts';
-import { beginsWith } from './rows/scope.ts';
+import { beginsWith } from './keys/scope.ts';
 
 /** A query, and the rows that exist for it. Only `View.ask` makes one, so no query reaches a table without a view. */
 export interface ViewedQuery extends Query {

@@ -1,5 +1,5 @@
 import type { Clock } from '../../src/runtime/clock.ts';
-import { KeyFinder } from '../../src/table/rows/key-finder.ts';
+import { KeyFinder } from '../../src/table/keys/key-finder.ts';
 
 const lookEveryMs = 10;
 

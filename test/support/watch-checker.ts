@@ -11,7 +11,7 @@ import {
   type Table,
   type WatchedKeys,
 } from '../../src/table/table.ts';
-import { LiveQuery } from '../../src/table/watch/live-query.ts';
+import { WatchFilter } from '../../src/table/watch/watch-filter.ts';
 import { FakeClock, settled } from './fake-clock.ts';
 import { MemoryLog } from './memory-log.ts';
 import { Random } from './protocol/mutations.ts';
@@ -317,7 +317,7 @@ class Watcher {
       const { table } = this.#random.pick(stage.nodes);
       stage.tally.resumes += 1;
       const connection = new AbortController();
-      const query = this.#where && new LiveQuery(Filter.parse(this.#where[0]), table.format.value, connection.signal);
+      const query = this.#where && new WatchFilter(Filter.parse(this.#where[0]), table.format.value, connection.signal);
       try {
         // Until it is killed.
         while (!stage.isOver && (await this.#readPage(table, query)));
@@ -339,7 +339,7 @@ class Watcher {
   }
 
   /** Returns false if the watcher is killed with a part of the page. */
-  async #readPage(table: Table, query: LiveQuery | undefined): Promise<boolean> {
+  async #readPage(table: Table, query: WatchFilter | undefined): Promise<boolean> {
     const random = this.#random;
     if (this.#id === undefined) {
       this.#values.clear();

@@ -2,7 +2,7 @@ import type { MatchesParameters, WatchParameters } from '../../client/wire/datab
 import { parseQuery } from '../../formats/query/query.ts';
 import type { Clock } from '../../runtime/clock.ts';
 import { BitacoraError } from '../../runtime/errors.ts';
-import type { LiveQuery, NextChanges, TableApi } from '../../table/api/table-api.ts';
+import type { NextChanges, TableApi, WatchFilter } from '../../table/api/table-api.ts';
 import { type ChangePage, parseWatchPosition } from '../../table/table.ts';
 import { namedTopic } from '../other-topic.ts';
 import type { WithTopic } from './encoders.ts';
@@ -20,7 +20,7 @@ const partialWatch = new BitacoraError(
 );
 
 interface KeptFilter {
-  readonly query: LiveQuery;
+  readonly query: WatchFilter;
   readonly ending: AbortController;
   calls: number;
   cancelEnd?: () => void;
@@ -76,7 +76,7 @@ export class Watches {
 
   #keep(name: string, where: string, table: TableApi): KeptFilter {
     const ending = new AbortController();
-    const kept = { query: table.liveQuery(parseQuery({ where }).filter, ending.signal), ending, calls: 0 };
+    const kept = { query: table.watchFilter(parseQuery({ where }).filter, ending.signal), ending, calls: 0 };
     this.#filters.set(name, kept);
     ending.signal.addEventListener('abort', () => this.#filters.delete(name));
     return kept;

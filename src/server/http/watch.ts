@@ -89,7 +89,7 @@ export async function watchKeys(call: Call<WatchValues>): Promise<void> {
   const watcher = new AbortController();
   const { signal } = watcher;
   const stopListening = abortWhenClientLeaves(call, watcher);
-  const query = parsed && table.liveQuery(parsed.filter, signal);
+  const query = parsed && table.watchFilter(parsed.filter, signal);
   let last: WatchPosition | undefined;
   try {
     const changes = await watchOf(values, table);

@@ -1,7 +1,7 @@
 import type { Encoded, Form, Likeness } from '../../formats/format.ts';
 import type { HeaderList } from '../../kafka/log.ts';
 import { BitacoraError } from '../../runtime/errors.ts';
-import type { Key } from '../rows/row.ts';
+import type { Key } from '../keys/row.ts';
 import { errorAsAnswer, fitOneSlice, inSlicesOfBytes } from '../slices.ts';
 import type { Condition, OwnedWrite } from '../write/operation.ts';
 import { refuseDerivedRows, ttlMsMax } from '../write/write-checks.ts';

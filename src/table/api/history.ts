@@ -1,6 +1,6 @@
 import { BitacoraError } from '../../runtime/errors.ts';
 import type { HistoryPage, HistoryRequest } from '../history/history.ts';
-import type { Row } from '../rows/row.ts';
+import type { Row } from '../keys/row.ts';
 import { isAllowed, rowsToRead, type Use } from './rows-for.ts';
 
 export interface KeyHistory extends HistoryPage {

@@ -1,7 +1,7 @@
 import { BitacoraError } from '../../runtime/errors.ts';
+import type { Key } from '../keys/row.ts';
 import type { Consistency, Reading } from '../peers.ts';
 import { ValueRoom } from '../read/value-room.ts';
-import type { Key } from '../rows/row.ts';
 import { inSlices } from '../slices.ts';
 import type { View } from '../view.ts';
 import type { ChangePage, WatchRequest } from '../watch/changes.ts';

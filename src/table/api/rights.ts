@@ -1,7 +1,7 @@
 import { withoutOverlap } from '../../formats/query/query.ts';
 import { allows, type Entry, prefixesOf, type Right } from '../../runtime/access.ts';
 import { BitacoraError } from '../../runtime/errors.ts';
-import type { Scope } from '../rows/scope.ts';
+import type { Scope } from '../keys/scope.ts';
 
 /** Who sends a request, where there is an access file. */
 export interface Client {

@@ -1,9 +1,9 @@
 import type { Right } from '../../runtime/access.ts';
 import { BitacoraError } from '../../runtime/errors.ts';
 import { raisePosition } from '../../runtime/positions.ts';
+import { type Key, type Row, rowOfBytes } from '../keys/row.ts';
+import { sees } from '../keys/scope.ts';
 import type { Consistency, Reading } from '../peers.ts';
-import { type Key, type Row, rowOfBytes } from '../rows/row.ts';
-import { sees } from '../rows/scope.ts';
 import { inSlicesOfBytes } from '../slices.ts';
 import type { Table } from '../table.ts';
 import { View } from '../view.ts';

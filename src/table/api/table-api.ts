@@ -10,20 +10,20 @@ import type { ValueView } from '../../store/store.ts';
 import type { HistoryRequest } from '../history/history.ts';
 import { Includes } from '../include/includes.ts';
 import type { Included, IncludedTables } from '../include/inclusion.ts';
+import type { Key, Row } from '../keys/row.ts';
+import type { WatchedRows } from '../keys/row-watch.ts';
 import type { LiveRequest, LiveResults } from '../live/live-results.ts';
 import type { Subscription } from '../live/subscription.ts';
 import type { Consistency, Reading } from '../peers.ts';
 import { Deadline } from '../query/allowance.ts';
 import type { SlowQuery } from '../query/query-log.ts';
 import type { QueryResult } from '../query/result.ts';
-import type { Key, Row } from '../rows/row.ts';
-import type { WatchedRows } from '../rows/row-watch.ts';
 import type { Shard } from '../shard/shard.ts';
 import { atOnce, inSteps, type Steps } from '../steps.ts';
 import type { Readings, Table } from '../table.ts';
 import type { ViewedQuery } from '../view.ts';
 import type { ChangeListener, ChangePage, WatchRequest } from '../watch/changes.ts';
-import { LiveQuery } from '../watch/live-query.ts';
+import { WatchFilter } from '../watch/watch-filter.ts';
 import type { Operation, WrittenRecord } from '../write/operation.ts';
 import { checkValueSize, checkWrittenKey, refuseDerivedRows } from '../write/write-checks.ts';
 import type { Executed, Wait, WriteOutcome, Written } from '../write/writes.ts';
@@ -60,12 +60,12 @@ import {
 
 export type { KeyVersion } from '../history/history.ts';
 export type { Included, IncludedTables } from '../include/inclusion.ts';
+export type { Key } from '../keys/row.ts';
 export { LiveResults } from '../live/live-results.ts';
 export type { LiveOutcome } from '../live/shared-query.ts';
 export type { Subscription } from '../live/subscription.ts';
 export { slowLimits } from '../query/query-log.ts';
-export type { Key } from '../rows/row.ts';
-export type { LiveQuery } from '../watch/live-query.ts';
+export type { WatchFilter } from '../watch/watch-filter.ts';
 export { noRecordNames, type PlainWrite, type Write } from './encoding.ts';
 export type { QueryPage } from './query-page.ts';
 export type { Client } from './rights.ts';
@@ -396,9 +396,9 @@ export class TableApi {
   }
 
   /** The filter of one watcher, until the signal aborts. */
-  liveQuery(filter: Filter, signal: AbortSignal): LiveQuery {
+  watchFilter(filter: Filter, signal: AbortSignal): WatchFilter {
     checkKeptQuery(this.format.keep, { filter });
-    return new LiveQuery(filter, this.format.value, signal);
+    return new WatchFilter(filter, this.format.value, signal);
   }
 
   /** Watches the keys that the store has. */

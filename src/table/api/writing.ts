@@ -1,8 +1,8 @@
 import { patchText } from '../../formats/edit.ts';
 import { BitacoraError } from '../../runtime/errors.ts';
-import { type Key, type Row, rowOfBytes } from '../rows/row.ts';
-import type { FoundRows, RowChange, RowRequest } from '../rows/row-writes.ts';
-import { ambiguous, planWrite, type WritePlan } from '../rows/write-plan.ts';
+import { type Key, type Row, rowOfBytes } from '../keys/row.ts';
+import type { FoundRows, RowChange, RowRequest } from '../keys/row-writes.ts';
+import { ambiguous, planWrite, type WritePlan } from '../keys/write-plan.ts';
 import { asAnswer, beginInSlices, fitOneSlice, inSlicesOfBytes } from '../slices.ts';
 import type { Condition, Operation, OwnedWrite } from '../write/operation.ts';
 import { expireOperation } from '../write/operations.ts';

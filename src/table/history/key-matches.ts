@@ -1,9 +1,9 @@
 import type { KeyValues } from '../../formats/key-values.ts';
 import type { RecordSlices } from '../../kafka/log.ts';
 import { paced } from '../../runtime/turns.ts';
-import { keyBytesMax } from '../keys.ts';
-import type { Row } from '../rows/row.ts';
-import { type Scope, sees } from '../rows/scope.ts';
+import { keyBytesMax } from '../key-limits.ts';
+import type { Row } from '../keys/row.ts';
+import { type Scope, sees } from '../keys/scope.ts';
 import type { SearchParts } from './partition-search.ts';
 
 /** Finds the records of a row, in each spelling that is within the scope. Rejects with `schema_unavailable`. */

@@ -4,7 +4,7 @@ import type { Link } from '../../formats/query/include.ts';
 import type { Path } from '../../formats/query/path.ts';
 import { kindAt, kinds, timeMarkAt } from '../../formats/query/value-text.ts';
 import { readableText, timeForms, withoutTimeMarks } from '../../formats/times/time.ts';
-import { keyBytesMax } from '../keys.ts';
+import { keyBytesMax } from '../key-limits.ts';
 
 /** The JSON of each field that leads to other rows. undefined: one is missing, null, a list or too long, and so matches nothing. */
 export function foreignValues({ parentFields }: Link, parent: Document | undefined): string[] | undefined {

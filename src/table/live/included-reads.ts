@@ -1,7 +1,7 @@
 import type { Document } from '../../formats/json/bytes.ts';
 import type { Condition } from '../../formats/query/expr.ts';
 import { cut, FieldIndex, sections } from '../index/field-index.ts';
-import type { Scope } from '../rows/scope.ts';
+import type { Scope } from '../keys/scope.ts';
 import type { Table } from '../table.ts';
 
 /** A name takes about this much beside its characters. */

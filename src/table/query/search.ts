@@ -5,7 +5,7 @@ import type { Rows } from '../../store/rows.ts';
 import type { ColumnScan } from '../columns/column-scan.ts';
 import type { Columns } from '../columns/columns.ts';
 import type { FieldIndexes } from '../index/field-indexes.ts';
-import type { KeyFinder } from '../rows/key-finder.ts';
+import type { KeyFinder } from '../keys/key-finder.ts';
 import type { View, ViewedQuery } from '../view.ts';
 import type { Allowance } from './allowance.ts';
 import type { PagingIndex } from './paths/paging-index.ts';

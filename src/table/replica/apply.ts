@@ -5,7 +5,7 @@ import { excessiveHeaders, type RecordHeaders, type RecordSlices } from '../../k
 import { readTime } from '../../store/expiry.ts';
 import type { RecordView, Store } from '../../store/store.ts';
 import type { Homes } from '../homes.ts';
-import { keyBytesMax } from '../keys.ts';
+import { keyBytesMax } from '../key-limits.ts';
 import type { Changes } from '../watch/changes.ts';
 import { readEnding } from '../write/ending.ts';
 import type { FirstRecords } from '../write/first-records.ts';

@@ -1,6 +1,6 @@
 import type { Logger } from '../../runtime/logger.ts';
 import { withCommas } from '../../runtime/with-commas.ts';
-import { keyBytesMax } from '../keys.ts';
+import { keyBytesMax } from '../key-limits.ts';
 import type { ApplyCounters } from './apply.ts';
 
 /** Why a node leaves records out, and what the user can do. */

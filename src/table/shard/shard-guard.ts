@@ -3,8 +3,8 @@ import { BitacoraError } from '../../runtime/errors.ts';
 import { nextTurn } from '../../runtime/turns.ts';
 import { beats, type Copy } from '../../store/copies.ts';
 import type { DeadCopy, DropGuard, KeyCopy } from '../../store/store.ts';
+import type { KeyFinder } from '../keys/key-finder.ts';
 import type { Replica } from '../replica/replica.ts';
-import type { KeyFinder } from '../rows/key-finder.ts';
 import { firstPartitions, type Holders } from './holders.ts';
 
 export interface ShardGuardParts {

@@ -1,11 +1,11 @@
 import { BitacoraError } from '../../runtime/errors.ts';
 import { beats } from '../../store/copies.ts';
 import { ranked, type Spelled, spelledOf } from '../index/spelled.ts';
-import { keyBytesMax } from '../keys.ts';
+import { keyBytesMax } from '../key-limits.ts';
+import type { KeyFinder } from '../keys/key-finder.ts';
+import type { Lookup } from '../keys/row.ts';
 import type { Consistency } from '../peers.ts';
 import type { Replica } from '../replica/replica.ts';
-import type { KeyFinder } from '../rows/key-finder.ts';
-import type { Lookup } from '../rows/row.ts';
 import { firstPartitions, type Holders } from './holders.ts';
 
 /** Of texts and keys in one question, so that the spellings fit into the answer. */

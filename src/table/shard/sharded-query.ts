@@ -8,12 +8,12 @@ import { BitacoraError } from '../../runtime/errors.ts';
 import { raisePosition } from '../../runtime/positions.ts';
 import { paced } from '../../runtime/turns.ts';
 import type { StoredValue } from '../../store/store.ts';
+import type { KeyFinder } from '../keys/key-finder.ts';
 import type { Consistency, HolderQuery, Reading } from '../peers.ts';
 import { type Allowance, Deadline } from '../query/allowance.ts';
 import { missingSchema, pageBytesMax, type QueryFacts, type QueryResult } from '../query/result.ts';
 import { GroupSink } from '../query/sinks/groups.ts';
 import { PageSink } from '../query/sinks/page.ts';
-import type { KeyFinder } from '../rows/key-finder.ts';
 import type { ViewedQuery } from '../view.ts';
 import { firstPartitions, type Holders } from './holders.ts';
 

@@ -1,10 +1,10 @@
 import { BitacoraError } from '../../runtime/errors.ts';
 import { raisePosition } from '../../runtime/positions.ts';
 import type { KeyRange, ScanPage } from '../../store/store.ts';
+import type { KeyFinder } from '../keys/key-finder.ts';
+import { beginsWith } from '../keys/scope.ts';
 import type { Consistency, Reading } from '../peers.ts';
 import { pageEntriesMax, Scan, type ScanOptions } from '../read/scan.ts';
-import type { KeyFinder } from '../rows/key-finder.ts';
-import { beginsWith } from '../rows/scope.ts';
 import { firstPartitions, type Holders } from './holders.ts';
 
 interface ShardedScanParts extends ScanOptions {

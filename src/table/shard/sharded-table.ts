@@ -2,6 +2,9 @@ import { parseQuery } from '../../formats/query/query.ts';
 import { BitacoraError } from '../../runtime/errors.ts';
 import { bestOf } from '../../store/copies.ts';
 import type { KeyCopy, StoredValue } from '../../store/store.ts';
+import type { KeyFinder } from '../keys/key-finder.ts';
+import { RowScan } from '../keys/row-scan.ts';
+import type { WatchedRows } from '../keys/row-watch.ts';
 import {
   type Consistency,
   type HolderAnswer,
@@ -18,9 +21,6 @@ import { notCaughtUp } from '../read/lookup.ts';
 import { Scan } from '../read/scan.ts';
 import { ValueRoom } from '../read/value-room.ts';
 import type { ReplicaStatus } from '../replica/replica.ts';
-import type { KeyFinder } from '../rows/key-finder.ts';
-import { RowScan } from '../rows/row-scan.ts';
-import type { WatchedRows } from '../rows/row-watch.ts';
 import { errorAsAnswer, inSlices } from '../slices.ts';
 import { type QueryResult, type Readings, Table, type TableParts } from '../table.ts';
 import { View, type ViewedQuery } from '../view.ts';

@@ -9,10 +9,10 @@ import { topicName } from '../peers.ts';
 import { tombstonesLast } from '../replica/resume.ts';
 import { Decoded, firstSight, type Transition } from './decoded.ts';
 import { Interests } from './interests.ts';
-import type { LiveQuery } from './live-query.ts';
 import { pageBytesMax, RecentChanges, Recorded, type RecordVersion, type Selection } from './recent-changes.ts';
 import { Removals } from './removals.ts';
 import { namesOf, WaitingWatchers, type WatchedKeys } from './waiting-watchers.ts';
+import type { WatchFilter } from './watch-filter.ts';
 import { type WatchPosition, withinPartitions } from './watch-position.ts';
 
 export type { WatchedKeys };
@@ -41,7 +41,7 @@ export interface WatchRequest {
   /** `start`: all keys that have a value, then changes. `now`: only changes from now on. */
   readonly after: WatchPosition | 'start' | 'now';
   /** Only values that match count. */
-  readonly query?: LiveQuery | undefined;
+  readonly query?: WatchFilter | undefined;
   /** With `query`: a change may concern it whatever its own values are. */
   readonly needsAll?: boolean;
   /** The most changes in a page. */

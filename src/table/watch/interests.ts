@@ -1,7 +1,7 @@
 import type { DocumentReader } from '../../formats/query/documents.ts';
 import { ConstantIndex } from './constant-index.ts';
 import type { Decoded, Transition } from './decoded.ts';
-import type { LiveQuery } from './live-query.ts';
+import type { WatchFilter } from './watch-filter.ts';
 
 /** With more lists, it is cheaper to merge them once than to look into each for every change. */
 const listsMax = 16;
@@ -25,7 +25,7 @@ export interface Interest {
 /** The live queries of a table by the constants that they compare with, so that a change finds its watchers and a watcher its changes. */
 export class Interests {
   /** undefined: the filter needs no constant, so any change may concern it. */
-  readonly #queries = new Map<LiveQuery, Interest | undefined>();
+  readonly #queries = new Map<WatchFilter, Interest | undefined>();
   readonly #constants = new ConstantIndex<Posting>(
     () => ({ name: String(this.#names++), numbers: [] }),
     (posting) => this.#note(posting),
@@ -48,7 +48,7 @@ export class Interests {
   }
 
   /** Enters the query if it is new. `next` is the number that the next change will have. */
-  of(query: LiveQuery, next: number): Interest | undefined {
+  of(query: WatchFilter, next: number): Interest | undefined {
     const known = this.#queries.get(query);
     if (known !== undefined || this.#queries.has(query) || query.signal.aborted) return known;
     this.#reader = query.reader;

@@ -1,11 +1,11 @@
 import { BitacoraError } from '../../runtime/errors.ts';
+import type { KeyFinder } from '../keys/key-finder.ts';
+import { type WatchedRows, watchRows } from '../keys/row-watch.ts';
 import type { ConsistentReads } from '../read/consistent-reads.ts';
 import { Scan } from '../read/scan.ts';
-import type { KeyFinder } from '../rows/key-finder.ts';
-import { type WatchedRows, watchRows } from '../rows/row-watch.ts';
 import type { TableParts } from '../table.ts';
 import { type ChangePage, gone, type WatchRequest } from './changes.ts';
-import { watchMatches } from './live-query.ts';
+import { watchMatches } from './watch-filter.ts';
 
 /** A client can send a position with any number of partitions, and the wait for each takes a timer. */
 const waitsAtOnceMax = 1_000;

@@ -2,7 +2,7 @@ import { isJson } from '../../formats/codec.ts';
 import type { TableFormat } from '../../formats/format.ts';
 import { type HeaderList, wholeBatch } from '../../kafka/log.ts';
 import { BitacoraError } from '../../runtime/errors.ts';
-import { checkKey } from '../keys.ts';
+import { checkKey } from '../key-limits.ts';
 import { isReserved } from './old-records.ts';
 import type { KeyWrite, WriteGroup } from './operation.ts';
 import { type Authorship, headersOf, isOwnHeader } from './records.ts';

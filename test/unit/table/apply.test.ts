@@ -2,7 +2,7 @@ import { expect } from 'chai';
 import { excessiveHeaders, type RecordHeaders, type RecordSlices } from '../../../src/kafka/log.ts';
 import type { ArenaStore } from '../../../src/store/arena-store.ts';
 import { Homes } from '../../../src/table/homes.ts';
-import { keyBytesMax } from '../../../src/table/keys.ts';
+import { keyBytesMax } from '../../../src/table/key-limits.ts';
 import { type ApplyContext, applyRecords } from '../../../src/table/replica/apply.ts';
 import { KeyArrivals } from '../../../src/table/replica/key-arrivals.ts';
 import { FirstRecords } from '../../../src/table/write/first-records.ts';

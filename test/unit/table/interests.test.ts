@@ -4,8 +4,8 @@ import { Filter } from '../../../src/formats/query/filter.ts';
 import type { StoredValue } from '../../../src/store/store.ts';
 import { Decoded } from '../../../src/table/watch/decoded.ts';
 import { type Interest, Interests, nextOfInterest } from '../../../src/table/watch/interests.ts';
-import { LiveQuery } from '../../../src/table/watch/live-query.ts';
 import { RecentChanges, Recorded } from '../../../src/table/watch/recent-changes.ts';
+import { WatchFilter } from '../../../src/table/watch/watch-filter.ts';
 
 const stored = (latin1: string): StoredValue => ({ latin1, contentType: undefined }) as StoredValue;
 
@@ -21,7 +21,7 @@ describe('the interests of live queries', () => {
         searches += 1;
         return some(...args);
       };
-      return interests.of(new LiveQuery(filter, plain.value, new AbortController().signal), 0)!;
+      return interests.of(new WatchFilter(filter, plain.value, new AbortController().signal), 0)!;
     };
     const rare = Array.from({ length: 20 }, (_, i) => enter({ [`f${i}`]: 1 }));
     const common = [1, 2].map((n) => enter({ n }));

@@ -135,7 +135,7 @@ describe('writes to a row that overlap with others', () => {
     for (const key of [b, other]) produce(key, '{"state":"on"}');
     await node.table.reachEnd();
     const ending = new AbortController();
-    const query = api.liveQuery(parseQuery({ where: '{"state":"on"}' }).filter, ending.signal);
+    const query = api.watchFilter(parseQuery({ where: '{"state":"on"}' }).filter, ending.signal);
     const next = await api.watchRows({ prefix: Buffer.alloc(0) }, true);
     const rows = new Set<string>();
     let after: Parameters<typeof next>[0]['after'] = 'start';

@@ -8,7 +8,7 @@ import { parseQuery } from '../../../src/formats/query/query.ts';
 import { nextTurn } from '../../../src/runtime/turns.ts';
 import { TableApi } from '../../../src/table/api/table-api.ts';
 import { View } from '../../../src/table/view.ts';
-import { LiveQuery } from '../../../src/table/watch/live-query.ts';
+import { WatchFilter } from '../../../src/table/watch/watch-filter.ts';
 import { startReadyNode, type TestNode } from '../../support/http-node.ts';
 import { until } from '../../support/until.ts';
 
@@ -68,7 +68,7 @@ describe('a node with unusual records', () => {
 
   it('serves others between the conditions of a live query on a large value', async () => {
     const stop = new AbortController();
-    const query = new LiveQuery(Filter.parse(where), node.table.format.value, stop.signal);
+    const query = new WatchFilter(Filter.parse(where), node.table.format.value, stop.signal);
     const request = { keys: { prefix: Buffer.alloc(0) }, query, limit: 10, waitMs: 0 };
     let page = await node.table.watch({ ...request, after: 'now' });
     for (const f0 of [2, 1]) produce(String(f0), JSON.stringify({ padding, f0 }));

@@ -84,7 +84,7 @@ describe('a large request', () => {
     const filter = Filter.parse('{"n":{"$gt":0}}');
     turns.count(filter as { matches: Filter['matches'] }, 'matches');
     const api = new TableApi(node.table);
-    const query = api.liveQuery(filter, AbortSignal.abort());
+    const query = api.watchFilter(filter, AbortSignal.abort());
     const { changes } = await api.watchBytes({ prefix: Buffer.alloc(0) })({
       query,
       after: 'start',

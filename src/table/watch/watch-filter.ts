@@ -11,7 +11,7 @@ import { Decoded } from './decoded.ts';
 const largeValueBytes = 64 * 1024;
 
 /** The filter of one watcher, for all of its requests. */
-export class LiveQuery {
+export class WatchFilter {
   readonly filter: Filter;
   readonly format: Format;
   readonly reader: DocumentReader;
@@ -66,13 +66,13 @@ export async function watchMatches(
 }
 
 /** Most values need no promise. */
-function matches(query: LiveQuery, value: Decoded): boolean | Promise<boolean> {
+function matches(query: WatchFilter, value: Decoded): boolean | Promise<boolean> {
   const document = value.document(query.reader);
   if (document === 'lacking') return matchesWithSchema(query, value);
   return document !== 'not JSON' && query.filter.matchesInTurns(document);
 }
 
-async function matchesWithSchema(query: LiveQuery, value: Decoded): Promise<boolean> {
+async function matchesWithSchema(query: WatchFilter, value: Decoded): Promise<boolean> {
   await query.format.prepare?.(value.stored.latin1, value.stored.contentType);
   if (value.document(query.reader) !== 'lacking') return matches(query, value);
   throw new BitacoraError('schema_unavailable', 'The registry has not returned the schema of a value that may match.');
