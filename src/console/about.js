@@ -1,5 +1,5 @@
-// How the node finds a table's rows: its indexes and columns, and what the last query cost.
-import { bytes, count, h, rowCount } from './dom.js';
+// Notes about a table: its indexes and columns, what the last query cost, and what a write does to its topic.
+import { bytes, count, factList, h, rowCount } from './dom.js';
 import { curlView } from './terminal.js';
 
 /** @param {import('./query.js').Page} page */
@@ -22,13 +22,27 @@ export function keepNote(table) {
   return `Read-only: the node keeps only ${table.keepFields ? `the fields ${table.keepFields.join(', ')}` : 'the rows'}.`;
 }
 
+/** Changes in the console are conditional writes, which make a node the owner. @param {import('./api.js').Table | undefined} table */
+export function oldRecordsWarning(table) {
+  const why = table?.ownership.whyOldRecords;
+  return (
+    why !== undefined &&
+    h(
+      'p.problem',
+      { id: 'old-records', role: 'status' },
+      'With this change, a node may write records of its own into the topic, with keys that begin with \\0bitacora/. ',
+      `Other consumers that deserialize every record may fail on them. It has to, because ${why}.`,
+    )
+  );
+}
+
 /**
  * A button, and the panel that it opens.
  * @param {import('./api.js').Table} table
  * @param {import('./query.js').Page} page
- * @param {() => void} render
+ * @param {import('./app.js').Host} host
  */
-export function aboutTable(table, { sent }, render) {
+export function aboutTable(table, { sent }, host) {
   const { format, keys, memoryBytes, topic, indexes = [], columns = [], rights } = table;
   const facts = Object.entries({
     Topic: topic ?? table.table,
@@ -43,10 +57,7 @@ export function aboutTable(table, { sent }, render) {
       'div.panel',
       { id: 'about', popover: true, role: 'region', 'aria-label': 'Indexes and columns', tabindex: 0 },
       h('h2', table.table),
-      h(
-        'dl',
-        facts.map(([name, value]) => value && h('div', h('dt', name), h('dd', value))),
-      ),
+      factList(facts),
       h('h3', 'Indexes'),
       partList(
         indexes.map(({ fields, state, reason, bytes }) => ({ name: fields.join(' + '), state, reason, size: bytes })),
@@ -64,7 +75,7 @@ export function aboutTable(table, { sent }, render) {
           : 'None. The node makes one for each field that a query reads in many rows.',
       ),
       h('h3', 'These rows in a terminal'),
-      curlView(table, sent, render),
+      curlView(host, sent),
     ),
   ];
 }

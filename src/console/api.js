@@ -1,4 +1,6 @@
-// Speaks the public HTTP API (docs/API.md) and keeps the login.
+// Speaks the public HTTP API (docs/API.md) and keeps the login. The client of `src/web` cannot serve here: it parses values, which loses
+// their exact text, and it has no scans, watches, history or bytes.
+import { pause } from './dom.js';
 
 /**
  * @typedef {{ key: string, keyEncoding?: 'base64', value?: any, valueJson?: string, encoding?: 'base64', schema?: { id?: number, type: string },
@@ -25,7 +27,7 @@ export class ApiError extends Error {
   constructor(status, { title = `The node responded with status ${status}`, detail = '', code = '' }) {
     super(`${title}. ${detail}`.trim());
     this.status = status;
-    this.code = code;
+    this.code = /** @type {import('../web/error.ts').ErrorCode | ''} */ (code);
     this.detail = detail || title;
   }
 }
@@ -67,6 +69,16 @@ export async function request(path, { headers = {}, ...options } = {}) {
 /** @param {string} path @param {Parameters<typeof request>[1]} [options] */
 export async function json(path, options) {
   return (await request(path, options)).json();
+}
+
+/** @param {string} path @param {Parameters<typeof request>[1]} [options] */
+export async function readEntries(path, options) {
+  return parseEntries(await (await request(path, options)).text());
+}
+
+/** A version as an ETag has it, without the quotes. @param {import('../web/types.ts').Version} version */
+export function versionOf({ partition, offset, topic }) {
+  return `${partition}-${offset}${topic === undefined ? '' : `@${topic}`}`;
 }
 
 /**
@@ -205,7 +217,6 @@ export async function watch(query, { signal, onEvents, onProblem, onOpen }) {
     } finally {
       document.removeEventListener('visibilitychange', hide);
     }
-    do await new Promise((resolve) => setTimeout(resolve, 1_000));
-    while (document.hidden && !signal.aborted);
+    await pause(1_000, signal);
   }
 }

@@ -1,13 +1,14 @@
 // Chooses the page that the address names, and asks the node every two seconds how it is.
 import { ApiError, json, login, request, setLogin } from './api.js';
-import { changesPage, closeChanges, openChanges } from './changes.js';
-import { addSample } from './charts.js';
-import { button, h, show } from './dom.js';
-import { closeKeys, keysPage, openKeys, reloadKeys } from './keys.js';
+import { ChangesPage, changesView } from './changes.js';
+import { addSample, Traffic } from './charts.js';
+import { button, h, part, show } from './dom.js';
+import { KeysPage } from './keys.js';
+import { keysView } from './keys-view.js';
 import { lacksKafka, overview, stateOf } from './overview.js';
 import { newestFirst } from './query.js';
 import { may, readablePrefix } from './rights.js';
-import { refreshQueries } from './slow-queries.js';
+import { Queries, refreshQueries } from './slow-queries.js';
 
 const pollEveryMs = 2_000;
 const progressEveryMs = 250;
@@ -16,40 +17,63 @@ const pollTimeoutMs = 10_000;
 const withoutKafka =
   'Kafka does not respond to this node, so writes fail and reads may be out of date. Run "bitacora status" to find the cause.';
 
-/** @type {{ tables: import('./api.js').Table[], members: import('./api.js').Member[] } | undefined} */
-let status;
-/** Why there is none. @type {Error | undefined} */
-let problem;
-let page = '';
-/** The table that the page with keys or changes shows. */
-let shown = '';
-/** The address of the last page with keys or changes. The links at the top lead to its table. */
-let last = { table: '', prefix: '' };
-/** The last address of the page with keys, to which the user returns from the changes. */
-let lastKeys = { table: '', prefix: '', hash: '' };
-/** A table that is closed must not give way to another one, which may have the same keys. @type {Set<string>} */
-const seen = new Set();
-/** The pages of `bitacora explore`. undefined: this is a node. @type {typeof import('./explore.js') | undefined} */
-let explore;
-/** How often the login has changed. The responses to an earlier one do not count. */
-let logins = 0;
-/** Ends the pause before the next poll. */
-let pollSoon = () => {};
-
-/** @param {string} id */
-function part(id) {
-  return /** @type {HTMLElement} */ (document.getElementById(id));
+/** The state of one login. */
+export class Session {
+  /** @type {{ tables: import('./api.js').Table[], members: import('./api.js').Member[] } | undefined} */
+  status;
+  /** The name of the page in the address. */
+  name = '';
+  /** The table that the page with keys or changes shows. */
+  shown = '';
+  /** The state of that page, while it is open. @type {KeysPage | ChangesPage | undefined} */
+  page;
+  /** The address of the last page with keys or changes. The links at the top lead to its table. */
+  last = { table: '', prefix: '' };
+  /** The last address of the page with keys, to which the user returns from the changes. */
+  lastKeys = { table: '', prefix: '', hash: '' };
+  /** A table that is closed must not give way to another one, which may have the same keys. @type {Set<string>} */
+  seen = new Set();
+  queries = new Queries();
 }
+
+/** The pages with keys and changes get this from the app. It has the choices that outlive a page. */
+export class Host {
+  isLive = true;
+  /** The text in the chooser of columns. */
+  soughtField = '';
+  /** The token that the user has asked to see. Others may look at the screen, so it is hidden at first. @type {string | undefined} */
+  revealed;
+  /** @type {ReturnType<typeof setTimeout> | undefined} */
+  prefixTimer;
+  render = () => render();
+  table = shownTable;
+  /** @returns {import('./api.js').Table[]} */
+  tables = () => app.session.status?.tables ?? [];
+}
+
+/** All state of the console is reached from here. */
+const app = {
+  session: new Session(),
+  host: new Host(),
+  traffic: new Traffic(),
+  /** Why there is no status. @type {Error | undefined} */
+  problem: undefined,
+  /** The pages of `bitacora explore`. undefined: this is a node. @type {import('./explore.js').Explore | undefined} */
+  explore: undefined,
+  /** Ends the pause before the next poll. */
+  pollSoon: () => {},
+};
 
 /** `#/keys/TABLE?prefix=P&search=T&filter=F&sort=S&columns=C&fields=F&key=K`. Keys may have any bytes, so they stay percent-encoded. */
 function route() {
+  const { status, seen } = app.session;
   const [path = '', query = ''] = location.hash.slice(1).split('?');
   const [, name = '', table = ''] = path.split('/');
   const values = new Map(query.split('&').map((each) => /** @type {[string, string]} */ (each.split(/=(.*)/s))));
   const value = (/** @type {string} */ key) => canonical(values.get(key) ?? '');
   const first = status?.tables.find((each) => may(each, 'read')) ?? status?.tables[0];
-  const known = explore ? canonical(table) : seen.has(table) ? table : (first?.table ?? '');
-  const isList = explore && (table === '' || !['keys', 'changes'].includes(name));
+  const known = app.explore ? canonical(table) : seen.has(table) ? table : (first?.table ?? '');
+  const isList = app.explore && (table === '' || !['keys', 'changes'].includes(name));
   const about = status?.tables.find((each) => each.table === known);
   const prefix = readablePrefix(about, { prefix: value('prefix'), key: value('key') });
   const sort = value('sort') || (about?.rows === 'records' ? newestFirst : '');
@@ -62,6 +86,7 @@ function route() {
 
 /** The address of a link at the top. @param {string} name */
 function addressOf(name) {
+  const { last, lastKeys, name: page } = app.session;
   const { table, prefix } = last;
   if ((name !== 'keys' && name !== 'changes') || table === '') return `#/${name}`;
   if (name === 'keys' && page !== 'keys' && lastKeys.table === table && lastKeys.prefix === prefix)
@@ -88,41 +113,45 @@ function takeToken() {
 
 /** @param {string | undefined} mode */
 async function enterMode(mode) {
-  if (mode !== 'explore' || explore !== undefined) return;
-  const pages = await import('./explore.js');
-  await pages.start({ render: () => render(), open, begin, pollSoon: () => pollSoon() });
-  explore = pages;
+  if (mode !== 'explore' || app.explore !== undefined) return;
+  const { Explore } = await import('./explore.js');
+  const pages = new Explore({ render: () => render(), open, begin, pollSoon: () => app.pollSoon() });
+  await pages.start();
+  app.explore = pages;
 }
 
 function open() {
   const user = takeToken();
   if (user !== undefined) begin(user);
-  if (status === undefined) return;
+  const { session } = app;
+  if (session.status === undefined) return;
   const { name, place } = route();
-  if (name !== page) {
-    if (page === 'keys') closeKeys();
-    if (page === 'changes') closeChanges();
-    page = name;
-    scrollTo(0, 0);
+  if (name !== session.name) scrollTo(0, 0);
+  session.name = name;
+  session.shown = name === 'keys' || name === 'changes' ? place.table : '';
+  if (session.shown !== '') session.last = place;
+  if (name === 'keys') session.lastKeys = { ...place, hash: location.hash };
+  const hasTable = app.explore?.visit(name, place.table) !== false;
+  const before = session.page instanceof KeysPage ? session.page.place : undefined;
+  if (!hasTable || name !== 'keys' || before?.table !== place.table) {
+    session.page?.close();
+    session.page = undefined;
+    if (hasTable && name === 'keys') session.page = new KeysPage(app.host, before ?? place);
+    if (hasTable && name === 'changes') session.page = new ChangesPage(app.host, place);
   }
-  shown = name === 'keys' || name === 'changes' ? place.table : '';
-  if (shown !== '') last = place;
-  if (name === 'keys') lastKeys = { ...place, hash: location.hash };
-  if (explore?.visit(name, place.table) === false) {
-    closeKeys();
-    closeChanges();
-  } else if (name === 'keys') openKeys(place, () => render(), shownTable);
-  else if (name === 'changes') openChanges(place, () => render(), shownTable);
+  if (session.page instanceof KeysPage) session.page.visit(place);
   render();
 }
 
 function needsLogin() {
-  return problem instanceof ApiError && problem.status === 401;
+  return app.problem instanceof ApiError && app.problem.status === 401;
 }
 
 /** The pages with keys and with changes know themselves when they have something new. */
 function render(withMain = true) {
-  if (explore !== undefined) return renderExplore(explore, withMain);
+  const { status, name: page, queries } = app.session;
+  const { explore, problem } = app;
+  if (explore) return explore.render(app.session, { problem, needsLogin: needsLogin(), withMain, pageView });
   const titles = /** @type {const} */ ([
     ['', 'Overview'],
     ['keys', 'Keys'],
@@ -150,29 +179,17 @@ function render(withMain = true) {
   if (!withMain) return;
   if (needsLogin()) show(part('main'), loginForm());
   else if (status === undefined) show(part('main'), h('p.hint', 'Loading …'));
-  else if (page === 'keys') show(part('main'), keysPage(status.tables));
-  else if (page === 'changes') show(part('main'), changesPage(status.tables));
-  else show(part('main'), overview(status));
+  else show(part('main'), pageView() ?? overview(status, { traffic: app.traffic, queries, render }));
 }
 
-/** @param {NonNullable<typeof explore>} pages @param {boolean} withMain */
-function renderExplore(pages, withMain) {
-  const tables = status?.tables;
-  document.title = tables ? `${pages.title()} · bitacora` : 'bitacora';
-  show(part('nav'), tables && pages.navigation(lastKeys));
-  show(part('node'), tables && pages.corner());
-  const notice = problem?.message ?? pages.notice();
-  show(part('notice'), notice !== undefined && !needsLogin() && h('p.problem', notice));
-  if (!withMain) return;
-  if (tables)
-    show(
-      part('main'),
-      pages.main(() => (page === 'keys' ? keysPage(tables) : changesPage(tables))),
-    );
-  else show(part('main'), needsLogin() ? pages.withoutToken() : h('p.hint', 'Loading …'));
+/** Returns undefined unless the page with keys or changes is open. */
+function pageView() {
+  const { page } = app.session;
+  return page instanceof KeysPage ? keysView(page) : page && changesView(page);
 }
 
 function tableNotice() {
+  const { status, shown } = app.session;
   if (status === undefined || shown === '') return undefined;
   const table = shownTable();
   if (table === undefined) return `This node no longer serves the table “${shown}”.`;
@@ -182,9 +199,9 @@ function tableNotice() {
   return `The table “${shown}” is switching to topic “${table.swap.topic}”. Writes are refused until all nodes have switched.`;
 }
 
-/** undefined if the table that the page shows is closed. */
+/** undefined if the table that the page shows is closed. @returns {import('./api.js').Table | undefined} */
 function shownTable() {
-  return status?.tables.find((each) => each.table === shown);
+  return app.host.tables().find((each) => each.table === app.session.shown);
 }
 
 /** When this changes, the keys on the screen are outdated. */
@@ -200,7 +217,7 @@ function shownFacts() {
 }
 
 function tableNames() {
-  return status?.tables.map(({ table }) => table).join();
+  return app.session.status?.tables.map(({ table }) => table).join();
 }
 
 function loginForm() {
@@ -241,20 +258,15 @@ function loginForm() {
 /** Asks everything again, as another user. @param {Parameters<typeof setLogin>[0]} [user] */
 function begin(user) {
   setLogin(user);
-  logins += 1;
-  closeKeys();
-  closeChanges();
-  status = undefined;
-  page = shown = '';
-  last = { table: '', prefix: '' };
-  lastKeys = { ...last, hash: '' };
-  seen.clear();
+  app.session.page?.close();
+  app.session = new Session();
   void poll();
 }
 
 async function poll() {
-  const isFirst = status === undefined;
-  const loginsBefore = logins;
+  // The responses to an earlier login do not count.
+  const { session } = app;
+  const isFirst = session.status === undefined;
   const namesBefore = tableNames();
   const factsBefore = shownFacts();
   const options = { signal: AbortSignal.timeout(pollTimeoutMs) };
@@ -263,38 +275,38 @@ async function poll() {
     const [{ tables, mode }, { members }, metrics] = await Promise.all([
       json('/tables', options),
       json('/cluster', options),
-      page === '' ? request('/metrics', options).then((response) => response.text()) : undefined,
+      session.name === '' ? request('/metrics', options).then((response) => response.text()) : undefined,
     ]);
     await enterMode(mode);
-    if (logins !== loginsBefore) return;
+    if (session !== app.session) return;
     const sourceBefore = shownSource();
-    status = { tables, members };
-    for (const { table } of tables) seen.add(table);
-    if (explore) explore.observe(tables, askedAtMs);
-    else if (!isFirst && page === 'keys' && shownSource() !== sourceBefore) {
+    session.status = { tables, members };
+    for (const { table } of tables) session.seen.add(table);
+    if (app.explore) app.explore.observe(tables, askedAtMs);
+    else if (!isFirst && session.page instanceof KeysPage && shownSource() !== sourceBefore) {
       open();
-      reloadKeys();
+      if (session.page instanceof KeysPage) session.page.reload();
     }
-    problem = undefined;
-    if (metrics !== undefined) addSample(metrics);
-    if (metrics !== undefined) await refreshQueries(metrics, options);
+    app.problem = undefined;
+    if (metrics !== undefined) addSample(app.traffic, metrics);
+    if (metrics !== undefined) await refreshQueries(session.queries, metrics, options);
   } catch (error) {
-    const silence = new Error(explore?.silence ?? 'The node does not respond. Trying again every two seconds.');
+    const silence = new Error(app.explore?.silence ?? 'The node does not respond. Trying again every two seconds.');
     // Without a login, only this path tells the mode: it leads to the console, and a node does not have it.
     if (error instanceof ApiError && error.status === 401)
       await fetch('/explore/enter', options)
         .then(({ url }) => enterMode(url === `${location.origin}/` ? 'explore' : undefined))
         .catch(() => {});
-    if (logins !== loginsBefore) return;
-    problem = error instanceof ApiError ? error : silence;
-    if (needsLogin()) status = undefined;
-    if (needsLogin() && explore?.borrowToken()) return;
+    if (session !== app.session) return;
+    app.problem = error instanceof ApiError ? error : silence;
+    if (needsLogin()) session.status = undefined;
+    if (needsLogin() && app.explore?.borrowToken()) return;
     // The last response may have said that all is well.
-    for (const each of [...(status?.tables ?? []), ...(status?.members ?? [])]) each.state = 'outdated';
+    for (const each of [...(session.status?.tables ?? []), ...(session.status?.members ?? [])]) each.state = 'outdated';
   }
-  if (isFirst && status !== undefined) open();
-  else if (explore?.showsStatus()) render();
-  else render(page === '' || needsLogin() || tableNames() !== namesBefore || shownFacts() !== factsBefore);
+  if (isFirst && session.status !== undefined) open();
+  else if (app.explore?.showsStatus()) render();
+  else render(session.name === '' || needsLogin() || tableNames() !== namesBefore || shownFacts() !== factsBefore);
 }
 
 addEventListener('hashchange', open);
@@ -303,7 +315,7 @@ for (;;) {
   // While the login form is open, there is nothing to ask.
   if (!document.hidden && !needsLogin()) await poll();
   await new Promise((resolve) => {
-    pollSoon = () => resolve(undefined);
-    setTimeout(resolve, explore?.isLoading() && problem === undefined ? progressEveryMs : pollEveryMs);
+    app.pollSoon = () => resolve(undefined);
+    setTimeout(resolve, app.explore?.isLoading() && app.problem === undefined ? progressEveryMs : pollEveryMs);
   });
 }

@@ -1,23 +1,20 @@
 // A card for each column that the user has chosen, with bars that filter on a click.
 import { ApiError, keyText } from './api.js';
 import { isAbout, narrowed, quotedName, rangeConditions, valueCondition, widened } from './conditions.js';
-import { button, count, h, rowCount, svg } from './dom.js';
+import { button, count, factList, h, rowCount, svg } from './dom.js';
 import { buildingNote } from './query.js';
 import { readSummary } from './summary.js';
 import { fieldView } from './value.js';
 import { splitConditions, splitFields } from './where.js';
 
 /**
- * @typedef {import('./query.js').Search & { columns: string }} Place
+ * @typedef {import('./keys.js').Place} Place
  * @typedef {{ summary?: import('./summary.js').Summary | undefined, problem?: Error | undefined, isBusy?: boolean, isBuilding?: boolean,
  *   wantsRanges?: boolean }} Card
  * @typedef {{ filter: string, apply: (filter: string) => void, toggle: (field: string) => void, reload: () => void }} Actions
  */
 
 const cardsMax = 6;
-
-/** @type {Map<string, Card>} */
-const cards = new Map();
 
 /** @param {Place} place */
 export function chosenFields({ columns }) {
@@ -31,21 +28,12 @@ export function toggledColumns(place, field) {
   return encodeURIComponent(next.slice(0, cardsMax).map(quotedName).join());
 }
 
-export function forgetCards() {
-  cards.clear();
-}
-
-/** Dims the bars until they fit the new address. */
-export function outdateCards() {
-  for (const card of cards.values()) card.isBusy = true;
-}
-
 /**
- * @param {Place} place
- * @param {{ isUpdate: boolean, shown: import('./fields.js').Row[], render: () => void }} page
+ * @param {import('./keys.js').KeysPage} page
+ * @param {{ isUpdate: boolean, shown: import('./fields.js').Row[] }} load
  * @param {import('./query.js').Options} options
  */
-export async function loadCards(place, { isUpdate, shown, render }, options) {
+export async function loadCards({ place, cards, host }, { isUpdate, shown }, options) {
   const fields = chosenFields(place);
   for (const field of cards.keys()) if (!fields.includes(field)) cards.delete(field);
   for (const field of fields) {
@@ -64,7 +52,7 @@ export async function loadCards(place, { isUpdate, shown, render }, options) {
     );
     if (options.signal.aborted) return;
     Object.assign(card, outcome, { isBusy: false, isBuilding: false });
-    render();
+    host.render();
   }
 }
 
@@ -73,8 +61,8 @@ export function cardId(field) {
   return `card-${encodeURIComponent(quotedName(field))}`;
 }
 
-/** @param {Place} place @param {Actions} actions */
-export function cardList(place, actions) {
+/** @param {import('./keys.js').KeysPage} page @param {Actions} actions */
+export function cardList({ place, cards }, actions) {
   return h(
     'div',
     { id: 'cards' },
@@ -197,10 +185,7 @@ function histogramView(field, { ranges, min, max, average }, { filter, apply }) 
       bars,
     ),
     h('div.axis', { 'aria-hidden': 'true' }, h('span', ranges[0]?.from), h('span', ranges.at(-1)?.to)),
-    h(
-      'dl',
-      facts.map(([name, value]) => value && h('div', h('dt', name), h('dd', value))),
-    ),
+    factList(facts),
   );
 }
 

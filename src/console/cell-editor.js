@@ -1,12 +1,15 @@
-// The dialog in which the user changes one cell. It lies outside of the page, whose rows may change and move meanwhile.
-import { ApiError, keyParameter, keyText } from './api.js';
-import { cellAt, isPatchable, patchCell } from './cell-patch.js';
+// The dialog in which the user changes one cell, and the write. The dialog lies outside of the page, whose rows may change and move meanwhile.
+import { oldRecordsWarning } from './about.js';
+import { ApiError, keyParameter, keyText, readEntries, request, versionOf } from './api.js';
 import { button, h, show } from './dom.js';
-import { oldRecordsWarning } from './key.js';
+import { fieldsOf, membersOf } from './fields.js';
 import { numberPattern } from './types.js';
 import { compact } from './value.js';
 import { parses } from './where.js';
 
+/** @typedef {import('./fields.js').Row} Row */
+
+const attemptsMax = 5;
 const kinds = { text: 'Text', number: 'Number', json: 'JSON' };
 
 /** The JSON of what the user has typed. Throws if it is not of the chosen kind. @param {string} text @param {string} kind */
@@ -35,7 +38,7 @@ export function closeCellEditor() {
 
 /**
  * @param {import('./api.js').Table} table
- * @param {{ row: import('./fields.js').Row, path: string[], type: string, opener: Element }} cell `type` is that of its column
+ * @param {{ row: Row, path: string[], type: string, opener: Element }} cell `type` is that of its column
  * @param {() => void} onSaved
  */
 export function editCell(table, { row, path, type, opener }, onSaved) {
@@ -154,4 +157,61 @@ export function editCell(table, { row, path, type, opener }, onSaved) {
   draw();
   open();
   input.select();
+}
+
+/**
+ * The JSON at a path. undefined: the row lacks the field.
+ * `isBlocked`: something other than an object stands on the way, and a patch would replace it.
+ * @param {Row} row
+ * @param {string[]} path
+ * @returns {{ json: string | undefined, isBlocked: boolean }}
+ */
+function cellAt({ fields }, [first = '', ...rest]) {
+  if (fields === undefined) return { json: undefined, isBlocked: true };
+  let json = fields.get(first);
+  for (const member of rest) {
+    if (json === undefined || json === 'null') return { json: undefined, isBlocked: false };
+    if (!json.startsWith('{')) return { json: undefined, isBlocked: true };
+    json = membersOf(json).get(member);
+  }
+  return { json, isBlocked: false };
+}
+
+/** A patch merges objects and cannot replace one, so those are edited with the whole value. @param {Row} row @param {string[]} path */
+export function isPatchable(row, path) {
+  const { json, isBlocked } = cellAt(row, path);
+  return !isBlocked && !json?.startsWith('{');
+}
+
+/**
+ * Writes a merge patch on the version of the row that the user has seen. Values stay JSON text, so no number is rounded.
+ * Sets the cell to `json`; `null` removes the field. If others have changed only other fields, it tries again on their version.
+ * Returns undefined if the cell has the value now, and otherwise the row that was in the way. Throws what `request` throws.
+ * @param {import('./api.js').Table} table
+ * @param {{ row: Row, path: string[], json: string }} edit
+ * @returns {Promise<Row | undefined>}
+ */
+async function patchCell({ table, format }, { row, path, json }) {
+  const url = `/rpc?table=${table}&key=${keyParameter(row.key, row.keyEncoding)}`;
+  const body = path.reduceRight((inner, member) => `{${JSON.stringify(member)}:${inner}}`, json);
+  const seen = cellAt(row, path).json;
+  let based = row;
+  for (let attempt = 1; ; attempt += 1) {
+    const { topic } = based;
+    const headers = { 'Content-Type': 'application/merge-patch+json', 'If-Match': `"${versionOf(based)}"` };
+    try {
+      await request(url, { method: 'PATCH', headers, body });
+      return undefined;
+    } catch (error) {
+      if (!(error instanceof ApiError && error.status === 412) || attempt === attemptsMax) throw error;
+    }
+    const entry = await readEntries(`${url}&consistency=linearizable`);
+    based = { ...entry, fields: fieldsOf(entry, format.value) };
+    if (!isPatchable(based, path)) return based;
+    const stored = cellAt(based, path).json;
+    // An earlier attempt may have written the value although it got no response.
+    if (stored === (json === 'null' ? undefined : json)) return undefined;
+    // After a swap, the key names a row of another topic.
+    if (stored !== seen || based.topic !== topic) return based;
+  }
 }

@@ -12,14 +12,10 @@ const membersMax = 24;
 export const recordTime = '$record.time';
 export const recordKey = '$record.key';
 
-/** @type {WeakMap<Row, Map<string, Cell>>} */
-const known = new WeakMap();
-
 /** @param {Row} row */
 export function cellsOf(row) {
-  const cells = known.get(row) ?? addCells(new Map(), row.fields ?? new Map(), []);
-  known.set(row, cells);
-  return cells;
+  row.cells ??= addCells(new Map(), row.fields ?? new Map(), []);
+  return row.cells;
 }
 
 /** @param {Map<string, Cell>} cells @param {import('./fields.js').Fields} fields @param {string[]} above */

@@ -13,101 +13,109 @@ import { fieldView } from './value.js';
 const knownMax = { rows: 10_000, characters: 4_000_000 };
 const fieldsMax = 20;
 
-let place = { table: '', prefix: '' };
-/** The newest first. @type {(import('./api.js').Entry & { event: string, reason?: string })[]} */
-let changes = [];
-/** The latest version of each key that the page has seen. @type {Map<string, import('./fields.js').Row>} */
-const known = new Map();
-let knownCharacters = 0;
-let isPaused = false;
-let wasReset = false;
-/** @type {Error | undefined} */
-let problem;
-let leave = new AbortController();
-/** @type {() => void} */
-let render = () => {};
-/** @type {ReturnType<typeof setTimeout> | undefined} */
-let drawing;
+/** The state of the page for one address. */
+export class ChangesPage {
+  // What is shown: `place` is the address.
+  isPaused = false;
 
-/** @param {typeof place} next @param {() => void} draw @param {() => import('./api.js').Table | undefined} table */
-export function openChanges(next, draw, table) {
-  closeChanges();
-  place = next;
-  render = draw;
+  // What the node has said about the place.
+  /** The newest first. @type {(import('./api.js').Entry & { event: string, reason?: string })[]} */
+  changes = [];
+  /** The latest version of each key that the page has seen. @type {Map<string, import('./fields.js').Row>} */
+  known = new Map();
+  knownCharacters = 0;
+  wasReset = false;
+  /** @type {Error | undefined} */
+  problem;
+
+  // Transient.
   leave = new AbortController();
-  const { signal } = leave;
-  const format = () => table()?.format.value;
+  /** @type {ReturnType<typeof setTimeout> | undefined} */
+  drawing;
+
+  /** @param {import('./app.js').Host} host @param {import('./keys.js').Place} place */
+  constructor(host, place) {
+    this.host = host;
+    this.place = place;
+    if (host.table() === undefined || may(host.table(), 'read')) follow(this);
+  }
+
+  close() {
+    this.leave.abort();
+    clearTimeout(this.drawing);
+  }
+}
+
+/** @param {ChangesPage} page */
+function follow(page) {
+  const { host, place } = page;
+  const { signal } = page.leave;
   // A record has no earlier version.
-  const isRecords = () => table()?.rows === 'records';
-  if (table() !== undefined && !may(table(), 'read')) return;
+  const isRecords = () => host.table()?.rows === 'records';
   let hasRead = false;
-  void watch(`table=${next.table}&prefix=${next.prefix}`, {
+  void watch(`table=${place.table}&prefix=${place.prefix}`, {
     signal,
     onProblem: (error) => {
-      problem = error;
-      render();
+      page.problem = error;
+      host.render();
     },
     onOpen: async () => {
       // Without earlier values, the page shows whole ones.
-      if (!hasRead && !isRecords()) await readKnown({ signal, format: format() }).catch(() => {});
+      if (!hasRead && !isRecords()) await readKnown(page).catch(() => {});
       hasRead = true;
     },
     onEvents: (events) => {
       if (signal.aborted) return;
       for (const event of events) {
         if (isRecords()) event.fields = fieldsOf(event, 'json');
-        else compare(event, format());
+        else compare(page, event);
       }
-      if (events.length === 0 || (isPaused && events[0].event !== 'reset')) return;
+      if (events.length === 0 || (page.isPaused && events[0].event !== 'reset')) return;
       if (events[0].event === 'reset') {
-        [changes, wasReset] = [[], true];
-        forgetAll();
-      } else changes = [...events.reverse(), ...changes].slice(0, eventsMax);
+        [page.changes, page.wasReset, page.knownCharacters] = [[], true, 0];
+        page.known.clear();
+      } else page.changes = [...events.reverse(), ...page.changes].slice(0, eventsMax);
       // A table may change a thousand times a second.
-      drawing ??= setTimeout(() => {
-        drawing = undefined;
-        render();
+      page.drawing ??= setTimeout(() => {
+        page.drawing = undefined;
+        host.render();
       }, 200);
     },
   });
 }
 
-/** @param {import('./query.js').Options} options */
-async function readKnown(options) {
-  const search = { ...place, search: '', filter: '', sort: '', after: '' };
+/** @param {ChangesPage} page */
+async function readKnown(page) {
+  const search = { ...page.place, search: '', filter: '', sort: '', after: '' };
+  const options = { signal: page.leave.signal, format: page.host.table()?.format.value, sample: { fields: new Map() } };
   if (!(await readPage(search, 100, options)).rows.some(({ fields }) => fields)) return;
-  for (const row of (await readAll(search, knownMax, options)).rows) remember(row);
+  for (const row of (await readAll(search, knownMax, options)).rows) remember(page, row);
 }
 
-/** Forgets the keys that have not changed for the longest time, to make room. @param {import('./fields.js').Row} row */
-function remember(row) {
+/** Forgets the keys that have not changed for the longest time, to make room. @param {ChangesPage} page @param {import('./fields.js').Row} row */
+function remember(page, row) {
   const length = (/** @type {typeof row | undefined} */ each) => (each?.valueJson ?? each?.value ?? '').length;
   const forget = (/** @type {string} */ key) => {
-    knownCharacters -= length(known.get(key));
-    known.delete(key);
+    page.knownCharacters -= length(page.known.get(key));
+    page.known.delete(key);
   };
   forget(row.key);
   if (row.fields === undefined) return;
-  known.set(row.key, row);
-  knownCharacters += length(row);
-  for (const key of known.keys()) {
-    if (known.size <= knownMax.rows && knownCharacters <= knownMax.characters) break;
+  page.known.set(row.key, row);
+  page.knownCharacters += length(row);
+  for (const key of page.known.keys()) {
+    if (page.known.size <= knownMax.rows && page.knownCharacters <= knownMax.characters) break;
     forget(key);
   }
 }
 
-function forgetAll() {
-  known.clear();
-  knownCharacters = 0;
-}
-
-/** Gives the event a view of the fields that it changes. @param {any} event @param {string | undefined} format */
-function compare(event, format) {
-  const { fields: before, partition, offset = 0 } = known.get(event.key) ?? {};
+/** Gives the event a view of the fields that it changes. @param {ChangesPage} page @param {any} event */
+function compare(page, event) {
+  const { fields: before, partition, offset = 0 } = page.known.get(event.key) ?? {};
   // The page may have read a later version than this event has.
   if (partition === event.partition && offset >= event.offset) return;
-  const after = event.event === 'put' ? fieldsOf(event, format) : undefined;
-  remember({ ...event, fields: after });
+  const after = event.event === 'put' ? fieldsOf(event, page.host.table()?.format.value) : undefined;
+  remember(page, { ...event, fields: after });
   const names = changedNames(before, after);
   if (names.length === 0) return;
   const side = (/** @type {string} */ tag, /** @type {string | undefined} */ json) =>
@@ -120,23 +128,14 @@ function compare(event, format) {
   ];
 }
 
-export function closeChanges() {
-  leave.abort();
-  clearTimeout(drawing);
-  drawing = undefined;
-  changes = [];
-  forgetAll();
-  isPaused = wasReset = false;
-  problem = undefined;
-}
-
-/** @param {import('./api.js').Table[]} tables */
-export function changesPage(tables) {
+/** @param {ChangesPage} page */
+export function changesView(page) {
+  const { host, place, changes, problem, isPaused, wasReset } = page;
   const toggle = () => {
-    isPaused = !isPaused;
-    render();
+    page.isPaused = !page.isPaused;
+    host.render();
   };
-  const table = tables.find((each) => each.table === place.table);
+  const table = host.table();
   const isRecords = table?.rows === 'records';
   const waiting = isRecords
     ? 'Waiting for records. They appear here as soon as somebody produces one.'
@@ -144,7 +143,7 @@ export function changesPage(tables) {
   const address = (/** @type {string} */ key) => `#/keys/${place.table}?key=${key}`;
   return [
     h('h1.hidden', 'Changes'),
-    ...toolbar('changes', tables, place, button('Pause', toggle, { 'aria-pressed': String(isPaused) })),
+    ...toolbar('changes', host, place, button('Pause', toggle, { 'aria-pressed': String(isPaused) })),
     problem !== undefined && h('p.problem', { id: 'watch-problem', role: 'alert' }, problem.message),
     wasReset &&
       h('p.hint', { role: 'status' }, 'The list began again: the table was replaced, or changes were missed.'),

@@ -11,18 +11,22 @@ const windowMs = 5 * 60_000;
 export const readNames =
   /route="\/rpc(\/scan)?",method="(GET|HEAD)"|route="\/rpc\/(batch|query)"|message="(get|multiGet|scan|query|count|getValue)"|command="(h?(get|mget|strlen|exists|scan|keys)|h(getall|vals|len|randfield)|getrange|type|ttl|pttl|dbsize)"/;
 
-/** @type {Sample[]} */
-let samples = [];
-/** The last counts of writes and queries of each table, by their labels. @type {Record<'writes' | 'queries', Map<string, number>>} */
-let ofTables = { writes: new Map(), queries: new Map() };
-/** Where the pointer is on a chart, from 0 to 1. @type {{ title: string, at: number } | undefined} */
-let pointer;
-
-/** @param {string} text in Prometheus' format */
-export function addSample(text) {
-  const last = samples.at(-1);
-  const before = ofTables;
+/** The state of the charts. It outlives the overview, so that the lines go on when the user returns. */
+export class Traffic {
+  /** @type {Sample[]} */
+  samples = [];
+  /** The last counts of writes and queries of each table, by their labels. @type {Record<'writes' | 'queries', Map<string, number>>} */
   ofTables = { writes: new Map(), queries: new Map() };
+  /** Where the pointer is on a chart, from 0 to 1. @type {{ title: string, at: number } | undefined} */
+  pointer;
+}
+
+/** @param {Traffic} traffic @param {string} text in Prometheus' format */
+export function addSample(traffic, text) {
+  const last = traffic.samples.at(-1);
+  const before = traffic.ofTables;
+  const ofTables = { writes: new Map(), queries: new Map() };
+  traffic.ofTables = ofTables;
   /** @type {Sample} */
   const sample = {
     atMs: Date.now(),
@@ -51,28 +55,24 @@ export function addSample(text) {
   }
   const requests = (/** @type {Sample} */ { slow }) => slow.writes.get(Infinity) ?? 0;
   // The node has started again.
-  if (last !== undefined && (sample.reads < last.reads || requests(sample) < requests(last))) samples = [];
-  samples = [...samples.filter(({ atMs }) => atMs > sample.atMs - windowMs - 5_000), sample];
+  if (last !== undefined && (sample.reads < last.reads || requests(sample) < requests(last))) traffic.samples = [];
+  traffic.samples = [...traffic.samples.filter(({ atMs }) => atMs > sample.atMs - windowMs - 5_000), sample];
 }
 
-export function memoryBytes() {
-  return samples.at(-1)?.memoryBytes ?? 0;
-}
-
-/** @param {(before: Sample, after: Sample) => number | undefined} measure @returns {Point[]} */
-function points(measure) {
+/** @param {Traffic} traffic @param {(before: Sample, after: Sample) => number | undefined} measure @returns {Point[]} */
+function points({ samples }, measure) {
   return samples.slice(1).map((after, i) => {
     return { atMs: after.atMs, value: measure(/** @type {Sample} */ (samples[i]), after) };
   });
 }
 
-/** @param {'reads' | 'writes' | 'queries'} kind */
-const rate = (kind) =>
-  points((before, after) => ((after[kind] - before[kind]) * 1000) / Math.max(1, after.atMs - before.atMs));
+/** @param {Traffic} traffic @param {'reads' | 'writes' | 'queries'} kind */
+const rate = (traffic, kind) =>
+  points(traffic, (before, after) => ((after[kind] - before[kind]) * 1000) / Math.max(1, after.atMs - before.atMs));
 
-/** The time in ms that 99 of 100 requests took at most. @param {'reads' | 'writes'} kind */
-const percentile99 = (kind) =>
-  points(({ slow: { [kind]: before } }, { slow: { [kind]: after } }) => {
+/** The time in ms that 99 of 100 requests took at most. @param {Traffic} traffic @param {'reads' | 'writes'} kind */
+const percentile99 = (traffic, kind) =>
+  points(traffic, ({ slow: { [kind]: before } }, { slow: { [kind]: after } }) => {
     const rows = [...after].map(([bound, value]) => ({ bound, below: value - (before.get(bound) ?? 0) }));
     rows.sort((a, b) => a.bound - b.bound);
     const wanted = (rows.at(-1)?.below ?? 0) * 0.99;
@@ -84,21 +84,23 @@ const percentile99 = (kind) =>
     return (low + ((high - low) * (wanted - belowLow)) / (belowHigh - belowLow)) * 1000;
   });
 
-export function charts() {
+/** @param {Traffic} traffic */
+export function charts(traffic) {
   const perSecond = (/** @type {number} */ value) => `${digits(value)}/s`;
   const time = (/** @type {number} */ ms) => (ms < 1000 ? `${digits(ms)} ms` : duration(ms));
   return h(
     'div.charts',
-    chart('Reads', rate('reads'), perSecond),
-    chart('Read latency, p99', percentile99('reads'), time),
-    chart('Writes', rate('writes'), perSecond),
-    chart('Write latency, p99', percentile99('writes'), time),
-    chart('Queries', rate('queries'), perSecond),
+    chart(traffic, 'Reads', rate(traffic, 'reads'), perSecond),
+    chart(traffic, 'Read latency, p99', percentile99(traffic, 'reads'), time),
+    chart(traffic, 'Writes', rate(traffic, 'writes'), perSecond),
+    chart(traffic, 'Write latency, p99', percentile99(traffic, 'writes'), time),
+    chart(traffic, 'Queries', rate(traffic, 'queries'), perSecond),
   );
 }
 
-/** @param {string} title @param {Point[]} line @param {(value: number) => string} format */
-function chart(title, line, format) {
+/** @param {Traffic} traffic @param {string} title @param {Point[]} line @param {(value: number) => string} format */
+function chart(traffic, title, line, format) {
+  const { pointer } = traffic;
   const known = line.flatMap(({ value }) => (value === undefined ? [] : [value]));
   const top = roundUp(Math.max(...known, 0));
   const firstMs = line[0]?.atMs ?? 0;
@@ -132,9 +134,9 @@ function chart(title, line, format) {
       {
         onpointermove: ({ currentTarget, clientX }) => {
           const { left, width } = currentTarget.getBoundingClientRect();
-          point({ title, at: (clientX - left) / width });
+          point(traffic, { title, at: (clientX - left) / width });
         },
-        onpointerleave: () => point(undefined),
+        onpointerleave: () => point(traffic, undefined),
       },
       svg(
         'svg',
@@ -160,11 +162,11 @@ function distance(point, atMs) {
   return Math.abs((point?.atMs ?? 0) - atMs);
 }
 
-/** @param {typeof pointer} next */
-function point(next) {
-  pointer = next;
+/** @param {Traffic} traffic @param {Traffic['pointer']} next */
+function point(traffic, next) {
+  traffic.pointer = next;
   const section = document.getElementById('traffic');
-  if (section !== null) show(section, charts());
+  if (section !== null) show(section, charts(traffic));
 }
 
 /** To 1, 2 or 5 times a power of ten, so that the scale seldom changes. @param {number} value */

@@ -10,8 +10,6 @@ const listedMax = 300;
 /** The address's `fields` for no column at all. An empty one stands for the usual columns. */
 const none = '%2C';
 
-let sought = '';
-
 /**
  * The columns to show. A record's time is not among them, since it heads the row.
  * @param {string[]} all the columns that the rows have
@@ -44,12 +42,13 @@ function choices(all, isRecords) {
 /**
  * A button, and the panel that it opens.
  * @param {{ all: string[], shown: string[], isRecords: boolean, typeOf: (name: string) => string }} columns
- * @param {{ choose: (fields: string) => void, render: () => void }} page
+ * @param {(fields: string) => void} choose
+ * @param {import('./app.js').Host} host
  */
-export function columnChooser({ all, shown, isRecords, typeOf }, { choose, render }) {
+export function columnChooser({ all, shown, isRecords, typeOf }, choose, host) {
   const names = [...new Set([...choices(all, isRecords), ...shown])];
   const set = (/** @type {string[]} */ next) => choose(encodeURIComponent(next.map(quotedName).join()) || none);
-  const matching = names.filter((name) => name.toLowerCase().includes(sought.toLowerCase()));
+  const matching = names.filter((name) => name.toLowerCase().includes(host.soughtField.toLowerCase()));
   const isFull = shown.length === columnsMax;
   const boxes = matching.slice(0, listedMax).map((name) => {
     const checked = shown.includes(name);
@@ -63,8 +62,8 @@ export function columnChooser({ all, shown, isRecords, typeOf }, { choose, rende
     );
   });
   const seek = (/** @type {{ target: HTMLInputElement }} */ { target }) => {
-    sought = target.value;
-    render();
+    host.soughtField = target.value;
+    host.render();
   };
   const title = shown.length < names.length ? `Columns: ${shown.length} of ${count(names.length)}` : 'Columns';
   return [
@@ -74,7 +73,12 @@ export function columnChooser({ all, shown, isRecords, typeOf }, { choose, rende
       { id: 'chooser', popover: true, role: 'group', 'aria-label': 'Columns to show' },
       h(
         'div.toolbar',
-        h('input', { placeholder: 'Find a field', 'aria-label': 'Find a field', value: sought, oninput: seek }),
+        h('input', {
+          placeholder: 'Find a field',
+          'aria-label': 'Find a field',
+          value: host.soughtField,
+          oninput: seek,
+        }),
         button('None', () => set([])),
         button('Reset', () => choose('')),
       ),

@@ -56,7 +56,9 @@ export function show(parent, ...children) {
     (focused?.isConnected ? focused : keeper).focus({ preventScroll: true });
 }
 
-const handlers = 'onclick oninput onchange onsubmit onkeydown onpointermove onpointerleave'.split(' ');
+const handlers = 'onclick oninput onchange onsubmit onkeydown onpointermove onpointerleave onblur onmousedown'.split(
+  ' ',
+);
 
 /** @param {Element} parent @param {ChildNode[]} wanted */
 function morph(parent, wanted) {
@@ -98,6 +100,45 @@ function update(old, next) {
 /** @param {Node} node */
 function idOf(node) {
   return node instanceof Element ? node.id : '';
+}
+
+/** The properties of an input for text that is no prose. */
+export const verbatim = { spellcheck: 'false', autocapitalize: 'none', autocomplete: 'off' };
+
+/** Leaves out the facts without a value. @param {[Child, Child | Child[]][]} facts */
+export function factList(facts) {
+  const rows = facts.map(([name, value]) => value && h('div', h('dt', name), h('dd', value)));
+  return h('dl', rows);
+}
+
+/** Makes a whole row a link. A click that ends a selection of text opens nothing. @param {string} href */
+export function opening(href) {
+  return (/** @type {MouseEvent & { target: Element }} */ { target }) => {
+    if (!target.closest('a, button') && getSelection()?.isCollapsed) location.assign(href);
+  };
+}
+
+/** A part of index.html. @param {string} id */
+export function part(id) {
+  return /** @type {HTMLElement} */ (document.getElementById(id));
+}
+
+/** @param {string} selector */
+export function focus(selector) {
+  /** @type {HTMLElement | null} */ (document.querySelector(selector))?.focus();
+}
+
+/** @param {string} name @param {string} text @param {string} type */
+export function saveFile(name, text, type) {
+  const href = URL.createObjectURL(new Blob([text], { type }));
+  h('a', { href, download: name }).click();
+  setTimeout(() => URL.revokeObjectURL(href), 60_000);
+}
+
+/** Waits for `ms`, and again while the page is hidden. @param {number} ms @param {AbortSignal} signal */
+export async function pause(ms, signal) {
+  do await new Promise((resolve) => setTimeout(resolve, ms));
+  while (document.hidden && !signal.aborted);
 }
 
 const whole = new Intl.NumberFormat('en');

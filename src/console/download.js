@@ -1,49 +1,72 @@
-// Saves all pages of a result as a file.
-import { columnsOf, recordKey, recordTime } from './cells.js';
-import { csvOf } from './csv.js';
-import { count, h, rowCount } from './dom.js';
+// Saves all pages of a result as a file for spreadsheets.
+import { keyParameter, keyText } from './api.js';
+import { cellsOf, columnsOf, recordKey, recordTime } from './cells.js';
+import { count, rowCount, saveFile } from './dom.js';
+import { namesOf } from './fields.js';
 import { readAll } from './query.js';
 
 const limits = { rows: 100_000, characters: 50_000_000 };
+/** Objects with more names than this are maps, not rows. */
+const columnsMax = 200;
 
-/** @type {{ isBusy?: boolean, text?: string, problem?: string }} */
-let state = {};
-let leave = new AbortController();
+/** @typedef {{ stop?: AbortController, text?: string, problem?: string }} Download it runs while it has `stop` */
 
-export const downloadState = () => state;
-
-export function cancelDownload() {
-  leave.abort();
-  leave = new AbortController();
-  state = {};
-}
-
-/**
- * @param {import('./query.js').Search} search
- * @param {{ table: import('./api.js').Table, chosen: string[] | undefined, render: () => void }} page without `chosen`, the file has all fields
- */
-export async function download(search, { table, chosen, render }) {
-  if (state.isBusy) return;
-  const { signal } = leave;
-  state = { isBusy: true, text: 'Reading the rows …' };
-  render();
+/** @param {import('./keys.js').KeysPage} page @param {import('./api.js').Table} table */
+export async function download(page, table) {
+  if (page.download.stop) return;
+  const { place, sample, host } = page;
+  // Without a choice of fields, the file has all.
+  const chosen = place.fields === '' ? undefined : [...(page.isRecords ? [recordTime] : []), ...page.shownNames];
+  const stop = new AbortController();
+  const { signal } = stop;
+  page.download = { stop, text: 'Reading the rows …' };
+  host.render();
   try {
-    const { rows, isWhole } = await readAll(search, limits, { signal, format: table.format.value });
+    const { rows, isWhole } = await readAll(place, limits, { signal, sample, format: table.format.value });
     // Other pages may have fields that this one lacks.
     const names = chosen ?? (table.rows === 'records' ? recordColumns(rows) : undefined);
-    const href = URL.createObjectURL(new Blob([csvOf(rows, names)], { type: 'text/csv' }));
-    h('a', { href, download: `${search.table}.csv` }).click();
-    setTimeout(() => URL.revokeObjectURL(href), 60_000);
+    saveFile(`${place.table}.csv`, csvOf(rows, names), 'text/csv');
     const cut = `The file has only the first ${count(rows.length)} rows: a download ends at 100,000 rows or 50 MB. Narrow the filter, or run "bitacora dump".`;
-    state = isWhole ? { text: `Downloaded ${rowCount(rows.length)}.` } : { problem: cut };
+    page.download = isWhole ? { text: `Downloaded ${rowCount(rows.length)}.` } : { problem: cut };
   } catch (error) {
     if (signal.aborted) return;
-    state = { problem: `Nothing was downloaded. ${/** @type {Error} */ (error).message}` };
+    page.download = { problem: `Nothing was downloaded. ${/** @type {Error} */ (error).message}` };
   }
-  render();
+  host.render();
 }
 
 /** @param {import('./fields.js').Row[]} rows */
 function recordColumns(rows) {
   return [...new Set([recordTime, recordKey, ...columnsOf(rows, new Map(), undefined).keys()])];
+}
+
+/** A column for each field. A value that has no fields stands in the column `_value`. @param {import('./fields.js').Row[]} rows @param {string[]} [chosen] only these columns */
+export function csvOf(rows, chosen) {
+  const all = chosen ?? namesOf(rows);
+  const names = all.length > columnsMax ? [] : all;
+  const isWhole = (/** @type {import('./fields.js').Row} */ row) => row.fields === undefined || all.length > columnsMax;
+  const hasWhole = rows.some(isWhole);
+  const lines = rows.map((row) => {
+    const cells = names.map((name) => cell(chosen ? cellsOf(row).get(name)?.json : row.fields?.get(name)));
+    if (hasWhole) cells.push(isWhole(row) ? cell(row.valueJson ?? JSON.stringify(row.value)) : '');
+    return line([guarded(row.keyEncoding ? keyText(keyParameter(row.key, row.keyEncoding)) : row.key), ...cells]);
+  });
+  const text = line(['_key', ...names.map(guarded), ...(hasWhole ? ['_value'] : [])]) + lines.join('');
+  // Without a BOM, Excel does not read the file as UTF-8.
+  return /[^\0-~]/.test(text) ? `\ufeff${text}` : text;
+}
+
+/** @param {string} [json] */
+function cell(json = 'null') {
+  return json === 'null' ? '' : json.startsWith('"') ? guarded(JSON.parse(json)) : json;
+}
+
+/** An apostrophe keeps a spreadsheet from running text as a formula, as in `bitacora dump`. @param {string} text */
+function guarded(text) {
+  return /^(?:[=+\-@'\s]|$)/.test(text) ? `'${text}` : text;
+}
+
+/** A spreadsheet may split at semicolons and tabs too. @param {string[]} cells */
+function line(cells) {
+  return `${cells.map((each) => (/[",;\t\r\n]/.test(each) ? `"${each.replaceAll('"', '""')}"` : each)).join()}\n`;
 }

@@ -1,5 +1,5 @@
 // One topic under `bitacora explore`: opens it as a table, and shows how it is read until its rows are there.
-import { ApiError, keyText, parseEntries, request } from './api.js';
+import { ApiError, keyText, readEntries } from './api.js';
 import { button, count, duration, h } from './dom.js';
 import { previewTable } from './explore-preview.js';
 
@@ -32,9 +32,6 @@ const spans = {
   '30d': '30 days ago',
 };
 
-/** @type {Visit | undefined} */
-let visit;
-
 /** The settings that the user has chosen for a topic. They outlast a reload, and the closing of its table. @param {string} topic @returns {Settings} */
 function choicesOf(topic) {
   return JSON.parse(sessionStorage.getItem(`bitacora-choices:${topic}`) ?? '{}');
@@ -42,25 +39,10 @@ function choicesOf(topic) {
 
 /** @param {string} topic @param {boolean} isOpen @param {import('./explore.js').Host} host */
 export function openTopic(topic, isOpen, host) {
-  if (visit?.topic === topic) return;
-  closeTopic();
-  visit = { topic, host, phase: 'asking', sinceMs: 0, leave: new AbortController() };
+  /** @type {Visit} */
+  const visit = { topic, host, phase: 'asking', sinceMs: 0, leave: new AbortController() };
   void ask(visit, isOpen ? undefined : choicesOf(topic));
-}
-
-/** The table stays open in the node. */
-export function closeTopic() {
-  visit?.leave.abort();
-  visit = undefined;
-}
-
-/** Whether the page with keys or changes has to wait. */
-export function isWaiting() {
-  return visit?.phase !== 'ready';
-}
-
-export function isLoading() {
-  return visit?.phase === 'reading';
+  return visit;
 }
 
 /** Opens the table with these choices. Without any, it asks how the table was opened. @param {Visit} at @param {Settings} [choices] */
@@ -75,8 +57,7 @@ async function ask(at, choices) {
     body: JSON.stringify(choices),
   };
   try {
-    const response = await request(`/explore/table?topic=${encodeURIComponent(at.topic)}`, { ...put, signal });
-    at.opening = parseEntries(await response.text());
+    at.opening = await readEntries(`/explore/table?topic=${encodeURIComponent(at.topic)}`, { ...put, signal });
     if (choices) sessionStorage.setItem(`bitacora-choices:${at.topic}`, JSON.stringify(choices));
   } catch (error) {
     if (signal.aborted) return;
@@ -106,9 +87,8 @@ function choose(at, change) {
   reopen(at, choices);
 }
 
-/** @param {import('./api.js').Table[]} tables @param {number} askedAtMs */
-export function observeTopic(tables, askedAtMs) {
-  const at = visit;
+/** @param {Visit | undefined} at @param {import('./api.js').Table[]} tables @param {number} askedAtMs */
+export function observeTopic(at, tables, askedAtMs) {
   if (at?.opening === undefined || at.phase === 'asking' || askedAtMs < at.sinceMs) return;
   const before = at.phase;
   const table = tables.find((each) => each.table === at.topic);
@@ -125,8 +105,8 @@ export function observeTopic(tables, askedAtMs) {
   if (at.phase !== before) at.host.open();
 }
 
-/** @param {() => import('./dom.js').Child[]} ordinary draws the page with keys or changes */
-export function topicPage(ordinary) {
+/** @param {Visit | undefined} visit @param {import('./dom.js').Child[]} [ordinary] the page with keys or changes */
+export function topicPage(visit, ordinary = []) {
   if (visit === undefined) return [];
   const { phase, opening, problem } = visit;
   const notes = opening?.guess.notes ?? [];
@@ -140,7 +120,7 @@ export function topicPage(ordinary) {
     closed.length > 0 && h('p.note', `Closed to make room: ${closed.join(', ')}.`),
     opening && problem && h('p.problem', { role: 'alert' }, `The table was not changed. ${problem.message}`),
   );
-  if (phase === 'ready') return [head, ...ordinary()];
+  if (phase === 'ready') return [head, ...ordinary];
   return [head, phase === 'asking' || phase === 'reading' ? loadingView(visit) : obstacleView(visit)];
 }
 

@@ -1,6 +1,6 @@
 // The list of all topics under `bitacora explore`.
 import { json, request } from './api.js';
-import { button, bytes, count, h } from './dom.js';
+import { button, bytes, count, focus, h, opening, verbatim } from './dom.js';
 import { moveFocus } from './list.js';
 
 /**
@@ -28,37 +28,40 @@ const columns = [
 const isNumber = (/** @type {Column} */ column) => column !== 'name' && column !== 'kind';
 const byName = new Intl.Collator('en', { numeric: true });
 
-/** @type {{ kafka: string, topics: Topic[] } | undefined} */
-let listed;
-/** @type {Error | undefined} */
-let problem;
-let isBusy = false;
-let search = '';
-/** @type {{ column: Column, sign: number }} */
-let order = { column: 'name', sign: 1 };
-let showsInternal = false;
-let shownMax = pageTopics;
+/** The state of the list. It outlives its page, so that the user returns from a topic to the same search. */
+export class TopicList {
+  // What is shown.
+  search = '';
+  /** @type {{ column: Column, sign: number }} */
+  order = { column: 'name', sign: 1 };
+  showsInternal = false;
+  shownMax = pageTopics;
 
-export function kafkaAddress() {
-  return listed?.kafka;
+  // What the node has said.
+  /** @type {{ kafka: string, topics: Topic[] } | undefined} */
+  listed;
+  /** @type {Error | undefined} */
+  problem;
+  isBusy = false;
 }
 
-/** The earlier list stays until the new one is there. @param {() => void} render */
-export async function loadTopics(render) {
-  if (isBusy) return;
-  isBusy = true;
+/** The earlier list stays until the new one is there. @param {TopicList} list @param {() => void} render */
+export async function loadTopics(list, render) {
+  if (list.isBusy) return;
+  list.isBusy = true;
   try {
-    listed = await json('/explore/topics');
-    problem = undefined;
-    sortTopics();
+    list.listed = await json('/explore/topics');
+    list.problem = undefined;
+    sortTopics(list);
   } catch (error) {
-    problem = /** @type {Error} */ (error);
+    list.problem = /** @type {Error} */ (error);
   }
-  isBusy = false;
+  list.isBusy = false;
   render();
 }
 
-function sortTopics() {
+/** @param {TopicList} list */
+function sortTopics({ order, listed }) {
   const { column, sign } = order;
   listed?.topics.sort((a, b) => {
     const [first = -1, second = -1] = [a[column], b[column]];
@@ -67,8 +70,8 @@ function sortTopics() {
   });
 }
 
-/** The topics whose names have all words of the search. One with exactly that name comes first. @param {Topic[]} topics */
-function matching(topics) {
+/** The topics whose names have all words of the search. One with exactly that name comes first. @param {Topic[]} topics @param {string} search */
+function matching(topics, search) {
   const text = search.trim().toLowerCase();
   const words = text.split(/\s+/);
   const found = topics.filter(({ name }) => words.every((word) => name.toLowerCase().includes(word)));
@@ -81,26 +84,27 @@ function topicCount(topics, kind = '') {
   return `${count(topics)} ${kind}${topics === 1 ? 'topic' : 'topics'}`;
 }
 
-/** @param {Table[]} tables those that are open @param {import('./explore.js').Host} host */
-export function topicsPage(tables, host) {
+/** @param {TopicList} list @param {Table[]} tables those that are open @param {import('./explore.js').Host} host */
+export function topicsPage(list, tables, host) {
+  const { listed, problem, isBusy, showsInternal, shownMax } = list;
   const { render } = host;
   const all = listed?.topics ?? [];
   const open = new Map(tables.map((table) => [table.table, table]));
   const isVisible = (/** @type {Topic} */ { kind, name }) => showsInternal || kind !== 'internal' || open.has(name);
-  const found = matching(all);
+  const found = matching(all, list.search);
   const visible = found.filter(isVisible);
   const total = all.filter(isVisible).length;
   const internal = found.filter(({ kind }) => kind === 'internal').length;
   const refresh = () => {
-    void loadTopics(render);
+    void loadTopics(list, render);
     render();
   };
   const toggle = () => {
-    showsInternal = !showsInternal;
+    list.showsInternal = !showsInternal;
     render();
   };
   const more = () => {
-    shownMax += 5 * pageTopics;
+    list.shownMax += 5 * pageTopics;
     render();
   };
   const summary = visible.length === total ? topicCount(total) : `${count(visible.length)} of ${topicCount(total)}`;
@@ -112,14 +116,14 @@ export function topicsPage(tables, host) {
       h('div.title', h('h1', 'Topics'), h('span.muted', { role: 'status' }, listed && summary)),
       h(
         'div.toolbar',
-        searchField(visible[0], render),
+        searchField(list, visible[0], render),
         internal > 0 &&
           button(`Internal (${count(internal)})`, toggle, { id: 'internal', 'aria-pressed': String(showsInternal) }),
         button('Refresh', refresh, { id: 'refresh', 'aria-disabled': isBusy && 'true' }),
       ),
       problem && h('p.problem', { role: 'alert' }, `The topics cannot be listed. ${problem.message}`),
       listed === undefined && problem === undefined && h('p.empty', 'Asking Kafka for its topics …'),
-      visible.length > 0 && topicTable(visible.slice(0, shownMax), open, host),
+      visible.length > 0 && topicTable(list, visible.slice(0, shownMax), open, host),
       listed &&
         visible.length === 0 &&
         h(
@@ -138,22 +142,23 @@ export function topicsPage(tables, host) {
   ];
 }
 
-/** @param {Topic | undefined} first Enter opens it @param {() => void} render */
-function searchField(first, render) {
+/** @param {TopicList} list @param {Topic | undefined} first Enter opens it @param {() => void} render */
+function searchField(list, first, render) {
   return h('input', {
-    ...{ type: 'search', value: search, placeholder: 'Search topics', 'aria-label': 'Search topics' },
-    ...{ spellcheck: 'false', autocapitalize: 'none', autocomplete: 'off', maxlength: 500 },
+    ...{ type: 'search', value: list.search, placeholder: 'Search topics', 'aria-label': 'Search topics' },
+    ...verbatim,
+    maxlength: 500,
     // On a phone, the keyboard would cover the list.
     autofocus: matchMedia('(pointer: fine)').matches,
     oninput: ({ target }) => {
-      [search, shownMax] = [target.value, pageTopics];
+      [list.search, list.shownMax] = [target.value, pageTopics];
       render();
     },
     onkeydown: (event) => {
       if (event.key === 'Enter' && first !== undefined) location.assign(addressOf(first));
       if (event.key !== 'ArrowDown') return;
       event.preventDefault();
-      /** @type {HTMLElement | null} */ (document.querySelector('#topics tbody a'))?.focus();
+      focus('#topics tbody a');
     },
   });
 }
@@ -163,8 +168,9 @@ function addressOf({ name }) {
   return `#/keys/${encodeURIComponent(name)}`;
 }
 
-/** @param {Topic[]} topics @param {Map<string, Table>} open @param {import('./explore.js').Host} host */
-function topicTable(topics, open, host) {
+/** @param {TopicList} list @param {Topic[]} topics @param {Map<string, Table>} open @param {import('./explore.js').Host} host */
+function topicTable(list, topics, open, host) {
+  const { listed, order } = list;
   // Kafka tells sizes only to a login that may describe the cluster.
   const hasSizes = listed?.topics.some((topic) => topic.bytes !== undefined);
   const shown = columns.filter(([column]) => column !== 'bytes' || hasSizes);
@@ -172,8 +178,8 @@ function topicTable(topics, open, host) {
   const titles = shown.map(([column, title]) => {
     const isCurrent = order.column === column;
     const choose = () => {
-      order = { column, sign: isCurrent ? -order.sign : isNumber(column) ? -1 : 1 };
-      sortTopics();
+      list.order = { column, sign: isCurrent ? -order.sign : isNumber(column) ? -1 : 1 };
+      sortTopics(list);
       host.render();
     };
     const hint = column === 'records' && 'At most so many: compaction and transactions leave gaps';
@@ -194,12 +200,8 @@ function topicTable(topics, open, host) {
       records: topic.records === undefined ? '–' : count(topic.records),
       bytes: topic.bytes === undefined ? '–' : bytes(topic.bytes),
     };
-    // A click that ends a selection of text opens nothing.
-    const onclick = (/** @type {MouseEvent & { target: Element }} */ { target }) => {
-      if (!target.closest('a, button') && getSelection()?.isCollapsed) location.assign(addressOf(topic));
-    };
     const line = shown.map(([column]) => h('td', { class: classOf(column) }, cells[column]));
-    return h('tr', { id: `topic-${topic.name}`, onclick }, line);
+    return h('tr', { id: `topic-${topic.name}`, onclick: opening(addressOf(topic)) }, line);
   });
   const table = h('table', { onkeydown: moveFocus }, h('thead', h('tr', titles)), h('tbody', lines));
   return h('div.scroll', { id: 'topic-list' }, table);

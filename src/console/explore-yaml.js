@@ -1,6 +1,6 @@
 // The dialog with the configuration that serves the open tables.
 import { ApiError, request } from './api.js';
-import { button, h, show } from './dom.js';
+import { button, h, saveFile, show } from './dom.js';
 
 export async function showYaml() {
   const dialog = /** @type {HTMLDialogElement} */ (
@@ -34,18 +34,13 @@ function yamlView(yaml, close) {
       show(outcome, 'The browser does not let this page copy. The text is selected for you.');
     }
   };
-  const download = () => {
-    const href = URL.createObjectURL(new Blob([yaml], { type: 'text/yaml' }));
-    h('a', { href, download: 'bitacora.yaml' }).click();
-    setTimeout(() => URL.revokeObjectURL(href), 60_000);
-  };
   return [
     h('p', 'With this file, ', h('code', 'bitacora start'), ' serves them to your programs. It has no secrets.'),
     text,
     h(
       'div.actions',
       button('Copy', copy, { class: 'primary', autofocus: true }),
-      button('Download', download),
+      button('Download', () => saveFile('bitacora.yaml', yaml, 'text/yaml')),
       close,
       outcome,
     ),

@@ -1,8 +1,8 @@
 // The console under `bitacora explore`. Only that mode loads this file and those that it imports.
 import { login } from './api.js';
-import { button, h } from './dom.js';
-import { closeTopic, isWaiting, observeTopic, openTopic, topicPage } from './explore-table.js';
-import { kafkaAddress, loadTopics, topicsPage } from './explore-topics.js';
+import { button, h, part, show } from './dom.js';
+import { observeTopic, openTopic, topicPage } from './explore-table.js';
+import { loadTopics, TopicList, topicsPage } from './explore-topics.js';
 import { showYaml } from './explore-yaml.js';
 import { lacksKafka } from './overview.js';
 
@@ -14,106 +14,124 @@ import { lacksKafka } from './overview.js';
  * @property {(user: { name: string, token: string }) => void} begin
  */
 
-export { isLoading } from './explore-table.js';
-
-export const silence =
-  '“bitacora explore” does not respond. If you have stopped it, start it again and open its new link.';
-
 /** Tabs do not share a login, so a topic that is opened in a new tab finds the token here. It is void once the command ends. */
 const tokenName = 'bitacora-explore-token';
+const withoutKafka = 'Kafka does not respond, so the rows may be out of date.';
 
-/** @type {Host} */
-let host;
-let page = '';
-/** The topic that was shown last. */
-let topic = '';
-/** @type {import('./api.js').Table[]} */
-let tables = [];
-/** The token with which the pages were loaded. @type {string | undefined} */
-let token;
+/** The state that the pages of this mode share. */
+export class Explore {
+  silence = '“bitacora explore” does not respond. If you have stopped it, start it again and open its new link.';
+  page = '';
+  /** The topic that was shown last. */
+  topic = '';
+  /** The state of the page of a topic, while that is shown. @type {import('./explore-table.js').Visit | undefined} */
+  opened;
+  list = new TopicList();
+  /** @type {import('./api.js').Table[]} */
+  tables = [];
+  /** The token with which the pages were loaded. @type {string | undefined} */
+  token;
 
-/** Resolves when the pages can be drawn. @param {Host} of */
-export function start(of) {
-  host = of;
-  addEventListener('storage', ({ key }) => key === tokenName && borrowToken());
-  return new Promise((resolve) => {
-    document.head.append(
-      h('link', { rel: 'stylesheet', href: '/console/explore.css', onload: resolve, onerror: resolve }),
-    );
-  });
-}
-
-/** Logs in with the token that another tab has, unless this one has tried it. Returns whether it does. */
-export function borrowToken() {
-  const shared = localStorage.getItem(tokenName);
-  if (shared === null || shared === login()?.token) return false;
-  host.begin({ name: 'explore', token: shared });
-  return true;
-}
-
-/** Follows the address. Returns whether the page with keys or changes has a table to show. @param {string} name @param {string} table */
-export function visit(name, table) {
-  const isNewLogin = token !== login()?.token;
-  if (isNewLogin) {
-    token = login()?.token;
-    localStorage.setItem(tokenName, token ?? '');
+  /** @param {Host} host */
+  constructor(host) {
+    this.host = host;
   }
-  if (isNewLogin || (name === 'topics' && page !== name)) void loadTopics(host.render);
-  if (isNewLogin || name === 'topics') closeTopic();
-  page = name;
-  if (name === 'topics') return false;
-  topic = table;
-  const isOpen = tables.some((each) => each.table === table);
-  openTopic(table, isOpen, host);
-  return !isWaiting();
+
+  /** Resolves when the pages can be drawn. */
+  start() {
+    addEventListener('storage', ({ key }) => key === tokenName && this.borrowToken());
+    return new Promise((resolve) => {
+      document.head.append(
+        h('link', { rel: 'stylesheet', href: '/console/explore.css', onload: resolve, onerror: resolve }),
+      );
+    });
+  }
+
+  /** Logs in with the token that another tab has, unless this one has tried it. Returns whether it does. */
+  borrowToken() {
+    const shared = localStorage.getItem(tokenName);
+    if (shared === null || shared === login()?.token) return false;
+    this.host.begin({ name: 'explore', token: shared });
+    return true;
+  }
+
+  /** Follows the address. Returns whether the page with keys or changes has a table to show. @param {string} name @param {string} table */
+  visit(name, table) {
+    const isNewLogin = this.token !== login()?.token;
+    if (isNewLogin) {
+      this.token = login()?.token;
+      localStorage.setItem(tokenName, this.token ?? '');
+    }
+    if (isNewLogin || (name === 'topics' && this.page !== name)) void loadTopics(this.list, this.host.render);
+    if (isNewLogin || name === 'topics' || table !== this.topic) {
+      // The table stays open in the node.
+      this.opened?.leave.abort();
+      this.opened = undefined;
+    }
+    this.page = name;
+    if (name === 'topics') return false;
+    this.topic = table;
+    const isOpen = this.tables.some((each) => each.table === table);
+    this.opened ??= openTopic(table, isOpen, this.host);
+    return this.opened.phase === 'ready';
+  }
+
+  /** @param {import('./api.js').Table[]} all @param {number} askedAtMs by `performance.now()` */
+  observe(all, askedAtMs) {
+    this.tables = all;
+    observeTopic(this.opened, all, askedAtMs);
+  }
+
+  /** Whether each poll may change the page. */
+  showsStatus() {
+    return this.page === 'topics' || this.opened?.phase !== 'ready';
+  }
+
+  isLoading() {
+    return this.opened?.phase === 'reading';
+  }
+
+  /**
+   * @param {import('./app.js').Session} session
+   * @param {{ problem: Error | undefined, needsLogin: boolean, withMain: boolean, pageView: () => import('./dom.js').Child[] | undefined }} app
+   */
+  render({ status, lastKeys }, { problem, needsLogin, withMain, pageView }) {
+    const isList = this.page === 'topics';
+    document.title = status ? `${isList ? 'Topics' : this.topic} · bitacora` : 'bitacora';
+    show(part('nav'), status && this.navigation(lastKeys));
+    show(part('node'), status && corner(this.list.listed?.kafka));
+    const notice = problem?.message ?? (this.tables.some(lacksKafka) ? withoutKafka : undefined);
+    show(part('notice'), notice !== undefined && !needsLogin && h('p.problem', notice));
+    if (!withMain) return;
+    if (!status) show(part('main'), needsLogin ? withoutToken() : h('p.hint', 'Loading …'));
+    else if (isList) show(part('main'), topicsPage(this.list, this.tables, this.host));
+    else show(part('main'), topicPage(this.opened, pageView()));
+  }
+
+  /** @param {{ table: string, hash: string }} lastKeys the last address of the page with keys */
+  navigation(lastKeys) {
+    const { page, topic, tables } = this;
+    const link = (/** @type {string} */ name, /** @type {string} */ text, /** @type {string} */ href) =>
+      h('a', { href, 'aria-current': name === page ? 'page' : undefined }, text);
+    const hasTopic = page !== 'topics' || tables.some(({ table }) => table === topic);
+    return [
+      link('topics', 'Topics', '#/'),
+      hasTopic && link('keys', 'Rows', lastKeys.table === topic ? lastKeys.hash : `#/keys/${topic}`),
+      hasTopic && link('changes', 'Changes', `#/changes/${topic}`),
+    ];
+  }
 }
 
-/** @param {import('./api.js').Table[]} all @param {number} askedAtMs by `performance.now()` */
-export function observe(all, askedAtMs) {
-  tables = all;
-  observeTopic(all, askedAtMs);
-}
-
-/** Whether each poll may change the page. */
-export function showsStatus() {
-  return page === 'topics' || isWaiting();
-}
-
-export function title() {
-  return page === 'topics' ? 'Topics' : topic;
-}
-
-/** @param {{ table: string, hash: string }} lastKeys the last address of the page with keys */
-export function navigation(lastKeys) {
-  const link = (/** @type {string} */ name, /** @type {string} */ text, /** @type {string} */ href) =>
-    h('a', { href, 'aria-current': name === page ? 'page' : undefined }, text);
-  const hasTopic = page !== 'topics' || tables.some(({ table }) => table === topic);
+/** The right side of the header. @param {string | undefined} kafka */
+function corner(kafka) {
   return [
-    link('topics', 'Topics', '#/'),
-    hasTopic && link('keys', 'Rows', lastKeys.table === topic ? lastKeys.hash : `#/keys/${topic}`),
-    hasTopic && link('changes', 'Changes', `#/changes/${topic}`),
-  ];
-}
-
-/** The right side of the header. */
-export function corner() {
-  return [
-    h('span.id', { title: kafkaAddress() }, kafkaAddress()),
+    h('span.id', { title: kafka }, kafka),
     h('span.badge', { title: 'Nothing is written to Kafka' }, 'Read-only'),
     button('Get YAML', showYaml, { title: 'The configuration that serves the open tables' }),
   ];
 }
 
-export function notice() {
-  return tables.some(lacksKafka) ? 'Kafka does not respond, so the rows may be out of date.' : undefined;
-}
-
-/** @param {() => import('./dom.js').Child[]} ordinary draws the page with keys or changes */
-export function main(ordinary) {
-  return page === 'topics' ? topicsPage(tables, host) : topicPage(ordinary);
-}
-
-export function withoutToken() {
+function withoutToken() {
   return h(
     'div',
     { id: 'login' },

@@ -2,7 +2,7 @@
 
 /**
  * @typedef {Map<string, string>} Fields the compact JSON of each field, by its name
- * @typedef {import('./api.js').Entry & { fields?: Fields | undefined }} Row
+ * @typedef {import('./api.js').Entry & { fields?: Fields | undefined, cells?: Map<string, import('./cells.js').Cell> }} Row `cellsOf` fills in `cells`
  */
 
 import { compact } from './value.js';

@@ -1,9 +1,23 @@
-// The filter bar, and its help.
-import { completing, offerList } from './complete.js';
-import { h } from './dom.js';
+// The filter bar, with its help and the completion of fields' names.
+import { cellsOf, namesInLists } from './cells.js';
+import { quotedName } from './conditions.js';
+import { factList, h, show, verbatim } from './dom.js';
 
-/** @param {string} filter @param {(filter: string) => void} apply */
-export function filterBar(filter, apply) {
+const offersMax = 8;
+const namesMax = 2_000;
+
+export class Completion {
+  /** The fields of the rows that the page has shown of this table. @type {Set<string>} */
+  known = new Set();
+  /** @type {string[]} */
+  offers = [];
+  active = -1;
+  /** The part of the text that an offer replaces. */
+  word = { start: 0, end: 0 };
+}
+
+/** @param {Completion} completion @param {string} filter @param {(filter: string) => void} apply */
+export function filterBar(completion, filter, apply) {
   const submit = (/** @type {SubmitEvent} */ event) => {
     event.preventDefault();
     apply(String(new FormData(/** @type {HTMLFormElement} */ (event.target)).get('filter')).trim());
@@ -22,25 +36,131 @@ export function filterBar(filter, apply) {
     { id: 'filter', onsubmit: submit },
     h('input', {
       ...{ type: 'search', name: 'filter', value: filter, 'aria-label': 'Filter' },
-      ...{
-        placeholder: 'Filter: city=Porto price<500',
-        spellcheck: 'false',
-        autocapitalize: 'none',
-        autocomplete: 'off',
-      },
-      ...completing((text) => text === '' && apply('')),
+      placeholder: 'Filter: city=Porto price<500',
+      ...verbatim,
+      ...completing(completion, (text) => text === '' && apply('')),
     }),
-    h('div', { id: 'offers' }, offerList()),
+    h('div', { id: 'offers' }, offerList(completion)),
     h('button', 'Filter'),
     h('button', { type: 'button', popovertarget: 'syntax', 'aria-label': 'How to write a filter' }, '?'),
     h(
       'div.panel',
       { id: 'syntax', popover: true },
       h('h2', 'Filters'),
-      h(
-        'dl',
-        examples.map(([example, meaning]) => h('div', h('dt', h('code', example)), h('dd', meaning))),
-      ),
+      factList(examples.map(([example, meaning]) => [h('code', example), meaning])),
     ),
   );
+}
+
+/** @param {Completion} state @param {import('./fields.js').Row[]} rows */
+export function learnNames({ known }, rows) {
+  for (const row of rows) {
+    const leaves = [...cellsOf(row)].filter(([, { isParent }]) => !isParent).map(([name]) => name);
+    for (const name of [...leaves, ...namesInLists(row)])
+      if (known.size < namesMax && !/^(\$(?!record\.)|$)/.test(name)) known.add(name);
+  }
+}
+
+/**
+ * The beginning of a field's name at the end of `text`. undefined: a value or JSON is being typed.
+ * @param {string} text
+ */
+export function typedName(text) {
+  if (text.trimStart().startsWith('{')) return undefined;
+  // No name is completed in or right after a text or a list, whatever spaces it has.
+  const bare = text.replace(/"(?:[^"\\]|\\.)*"|\[[^\]]*\]?/g, '=');
+  const [, before = '', typed = ''] = /^(.*?)("[^"]*|[^\s"]*)$/s.exec(bare) ?? [];
+  const isValue = /\S$|\s[!^~]?[=<>]+\s+$/.test(before) || (!typed.startsWith('"') && /[=<>!^~]/.test(typed));
+  return isValue ? undefined : typed;
+}
+
+/** @param {Completion} state @param {HTMLInputElement} input @param {boolean} isAsked the user wants offers although no name has begun */
+function offer(state, input, isAsked) {
+  const caret = input.selectionStart ?? 0;
+  const typed = typedName(input.value.slice(0, caret));
+  const sought = (typed ?? '').replace(/^"/, '').toLowerCase();
+  const place = (/** @type {string} */ name) => Math.min(1, name.toLowerCase().indexOf(sought));
+  const names =
+    typed === undefined || (typed === '' && !isAsked) ? [] : [...state.known].filter((name) => place(name) >= 0);
+  state.offers = names.sort((a, b) => place(a) - place(b)).slice(0, offersMax);
+  const rest = /^[^\s=<>!^~]*/.exec(input.value.slice(caret))?.[0] ?? '';
+  state.word = { start: caret - (typed ?? '').length, end: caret + rest.length };
+  state.active = -1;
+}
+
+/** @param {Completion} state @param {HTMLInputElement} input @param {string} name */
+function accept(state, input, name) {
+  input.setRangeText(quotedName(name), state.word.start, state.word.end, 'end');
+  state.offers = [];
+}
+
+const filterInput = () => /** @type {HTMLInputElement} */ (document.querySelector('#filter input'));
+const activeId = (/** @type {Completion} */ { offers, active }) => (active in offers ? `offer-${active}` : undefined);
+
+/** Draws only the offers, since the rows would take too long for each letter. @param {Completion} state */
+function draw(state) {
+  const list = document.getElementById('offers');
+  if (list === null) return;
+  show(list, offerList(state));
+  const id = activeId(state);
+  if (id === undefined) filterInput().removeAttribute('aria-activedescendant');
+  else filterInput().setAttribute('aria-activedescendant', id);
+}
+
+/** @param {Completion} state */
+function offerList(state) {
+  const options = state.offers.map((name, at) => {
+    // A click would take the focus from the input first.
+    const onmousedown = (/** @type {MouseEvent & { currentTarget: Element }} */ event) => {
+      event.preventDefault();
+      accept(state, filterInput(), event.currentTarget.textContent ?? '');
+      draw(state);
+    };
+    return h(
+      'li',
+      { id: `offer-${at}`, role: 'option', 'aria-selected': String(at === state.active), onmousedown },
+      name,
+    );
+  });
+  return options.length > 0 && h('ul', { role: 'listbox', 'aria-label': 'Fields' }, options);
+}
+
+/** The properties of the input. @param {Completion} state @param {(text: string) => void} onText */
+function completing(state, onText) {
+  return {
+    'aria-autocomplete': 'list',
+    'aria-controls': 'offers',
+    'aria-activedescendant': activeId(state),
+    oninput: (/** @type {{ target: HTMLInputElement }} */ { target }) => {
+      offer(state, target, false);
+      draw(state);
+      onText(target.value);
+    },
+    onclick: (/** @type {{ target: HTMLInputElement }} */ { target }) => {
+      offer(state, target, target.value === '');
+      draw(state);
+    },
+    onblur: () => {
+      state.offers = [];
+      // The input also loses the focus while the page removes it.
+      queueMicrotask(() => draw(state));
+    },
+    onkeydown: (/** @type {KeyboardEvent & { target: HTMLInputElement }} */ event) => {
+      const { key, target, shiftKey } = event;
+      const { offers, active } = state;
+      const chosen =
+        key === 'Tab' && !shiftKey ? offers[Math.max(0, active)] : key === 'Enter' ? offers[active] : undefined;
+      const isOpen = offers.length > 0;
+      if (chosen !== undefined) accept(state, target, chosen);
+      else if (key === 'ArrowDown') {
+        if (!isOpen) offer(state, target, true);
+        state.active = (state.active + 1) % Math.max(1, state.offers.length);
+      } else if (key === 'ArrowUp' && isOpen) state.active = (Math.max(0, active) + offers.length - 1) % offers.length;
+      else if (/^(Escape|Enter|Arrow|Home|End)/.test(key)) state.offers = [];
+      else return;
+      if (chosen !== undefined || (isOpen && /^(Escape|ArrowUp)$/.test(key)) || key === 'ArrowDown')
+        event.preventDefault();
+      draw(state);
+    },
+  };
 }

@@ -1,5 +1,6 @@
 // The tab "History" of a key: its versions in Kafka, what each has changed, and how to restore one.
-import { ApiError, fromBase64, parseEntries, request } from './api.js';
+import { oldRecordsWarning } from './about.js';
+import { ApiError, fromBase64, readEntries, request } from './api.js';
 import { button, count, dateTime, h } from './dom.js';
 import { changedNames, fieldsOf } from './fields.js';
 import { preview } from './value.js';
@@ -7,9 +8,9 @@ import { preview } from './value.js';
 /**
  * @typedef {import('./api.js').Entry & { deleted?: true, author?: string, current?: true, lost?: string, spelling?: string, bytes?: string }} Version
  * @typedef {{ versions: Version[], after?: string, searched?: { offsetsLeft: number }, note?: string, mayWrite?: boolean, topic?: string }} Page
- * @typedef {{ path: string, render: () => void, onRestored: () => void }} Host `path` is that of the key, `/rpc?…`
+ * @typedef {import('./key.js').KeyPanel} KeyPanel
  * @typedef {object} View
- * @property {Host} host
+ * @property {KeyPanel} panel
  * @property {Page} page the last one, with the versions of all
  * @property {boolean} isLoading
  * @property {string} [problem]
@@ -21,36 +22,30 @@ import { preview } from './value.js';
 const pagesAtOnce = 5;
 const versionsAtOnce = 20;
 const changesMax = 50;
-/** undefined: the tab is closed. @type {View | undefined} */
-let view;
 
-export const showsHistory = () => view !== undefined;
-
-export function closeHistory() {
-  view = undefined;
+/** @param {KeyPanel} panel @param {Pick<View, 'problem' | 'message'>} [news] */
+export function openHistory(panel, news) {
+  panel.history = { panel, page: { versions: [] }, isLoading: true, ...news };
+  return search(panel.history);
 }
 
-/** @param {Host} host @param {Pick<View, 'problem' | 'message'>} [news] */
-export function openHistory(host, news) {
-  view = { host, page: { versions: [] }, isLoading: true, ...news };
-  return search(view);
-}
-
-/** Shows a new version. While the user decides, the list stays, since the restore is conditional on it. */
-export function refreshHistory() {
-  if (view !== undefined && view.chosen === undefined) void openHistory(view.host, { message: view.message ?? '' });
+/** Shows a new version. While the user decides, the list stays, since the restore is conditional on it. @param {KeyPanel} panel */
+export function refreshHistory(panel) {
+  const { history } = panel;
+  if (history && history.chosen === undefined) void openHistory(panel, { message: history.message ?? '' });
 }
 
 /** @param {View} own */
 async function search(own) {
+  const { panel } = own;
   const wanted = own.page.versions.length + versionsAtOnce;
   own.isLoading = true;
   try {
-    for (let pages = 0; pages < pagesAtOnce && view === own; pages += 1) {
-      own.host.render();
+    for (let pages = 0; pages < pagesAtOnce && panel.history === own; pages += 1) {
+      panel.host.render();
       const { versions, after } = own.page;
-      const path = `${own.host.path.replace('?', '/history?')}&bytes=true${after ? `&after=${after}` : ''}`;
-      const next = parseEntries(await (await request(path)).text());
+      const path = `${panel.path().replace('?', '/history?')}&bytes=true${after ? `&after=${after}` : ''}`;
+      const next = await readEntries(path);
       own.page = { ...next, versions: [...versions, ...next.versions] };
       if (next.after === undefined || own.page.versions.length >= wanted) break;
     }
@@ -58,12 +53,12 @@ async function search(own) {
     own.problem = /** @type {Error} */ (error).message;
   }
   own.isLoading = false;
-  if (view === own) own.host.render();
+  if (panel.history === own) panel.host.render();
 }
 
 /** Writes the stored bytes again, but only over the version that the list shows as current. @param {View} own @param {Version} version @param {string} format */
 async function restore(own, { bytes = '', contentType, schema, decodeError }, format) {
-  const { host, page } = own;
+  const { panel, page } = own;
   const current = page.versions.find((each) => each.current && !each.deleted);
   const isLive = current !== undefined && (current.expiresAt ?? Number.POSITIVE_INFINITY) > Date.now();
   /** @type {Record<string, string>} */
@@ -77,23 +72,23 @@ async function restore(own, { bytes = '', contentType, schema, decodeError }, fo
   if (type !== undefined) headers['Content-Type'] = type;
   const keep = isLive && (isText || parameters === '') ? '&keepHeaders=true' : '';
   try {
-    await request(host.path + keep, { method: 'PUT', headers, body: fromBase64(bytes) });
-    if (view !== own) return;
-    host.onRestored();
-    await openHistory(host, { message: 'Restored.' });
+    await request(panel.path() + keep, { method: 'PUT', headers, body: fromBase64(bytes) });
+    if (panel.history !== own) return;
+    panel.page.showWritten(panel.key);
+    await openHistory(panel, { message: 'Restored.' });
   } catch (error) {
     const isConflict = error instanceof ApiError && error.status === 412;
     const changed = 'Somebody has changed this key meanwhile. Nothing was written. This is its history now.';
-    if (view === own) await openHistory(host, { problem: isConflict ? changed : /** @type {Error} */ (error).message });
+    const problem = isConflict ? changed : /** @type {Error} */ (error).message;
+    if (panel.history === own) await openHistory(panel, { problem });
   }
 }
 
 const nameOf = (/** @type {Version} */ { partition, offset }) => `${partition}-${offset}`;
 
-/** @param {string} format of the table's values @param {import('./dom.js').Child} warning to show before a write */
-export function historyView(format, warning) {
-  const own = view;
-  if (own === undefined) return [];
+/** @param {View} own */
+export function historyView(own) {
+  const format = own.panel.host.table()?.format.value ?? 'auto';
   const { page, isLoading, problem, message } = own;
   const { versions, after, searched, note } = page;
   const left = `${count(searched?.offsetsLeft ?? 0)} offsets are left to search.`;
@@ -103,7 +98,7 @@ export function historyView(format, warning) {
     h(
       'ol.versions',
       versions.map((version, i) =>
-        h('li', heading(version), changes(version, versions[i + 1], format), actions(own, version, format, warning)),
+        h('li', heading(version), changes(version, versions[i + 1], format), actions(own, version, format)),
       ),
     ),
     isLoading && h('p.hint', { role: 'status' }, 'Searching the topic…'),
@@ -152,12 +147,12 @@ function changes(version, older, format) {
   return [h('dl', rows), names.length > changesMax && h('p.hint', `And ${count(names.length - changesMax)} more.`)];
 }
 
-/** @param {View} own @param {Version} version @param {string} format @param {import('./dom.js').Child} warning */
-function actions(own, version, format, warning) {
+/** @param {View} own @param {Version} version @param {string} format */
+function actions(own, version, format) {
   if (!own.page.mayWrite || version.deleted || (version.current && version.expiresAt === undefined)) return undefined;
   const choose = (/** @type {Version | undefined} */ next) => {
     own.chosen = next;
-    own.host.render();
+    own.panel.host.render();
   };
   if (own.chosen !== version)
     return h(
@@ -171,6 +166,6 @@ function actions(own, version, format, warning) {
       button('Restore', () => restore(own, version, format), { class: 'primary' }),
       h('span', 'This writes the value again, without an expiry.'),
     ),
-    warning,
+    oldRecordsWarning(own.panel.host.table()),
   ];
 }

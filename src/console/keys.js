@@ -1,272 +1,268 @@
-// The key browser: a page of keys, and one of them in detail.
-import { aboutTable, completeNote, costNote, keepNote } from './about.js';
-import { ApiError, keyParameter, keyText, watch } from './api.js';
-import { cardId, cardList, chosenFields, forgetCards, loadCards, outdateCards, toggledColumns } from './cards.js';
-import { closeCellEditor, editCell } from './cell-editor.js';
-import { isPatchable } from './cell-patch.js';
-import { cellsOf, changedCells, columnsOf, recordTime } from './cells.js';
-import { columnChooser, shownColumns } from './chooser.js';
-import { forgetNames, knowsNames, learnNames } from './complete.js';
-import { button, count, h, rowCount } from './dom.js';
-import { cancelDownload, download, downloadState } from './download.js';
-import { filterBar } from './filter.js';
-import { beginNew, closeKey, keyDetail, openKey } from './key.js';
-import { entryTable, toolbar } from './list.js';
-import { isMisfit } from './misfit-key.js';
-import { buildingNote, forgetSample, isQuery, readCount, readPage, watchParameters } from './query.js';
-import { may, noRightNote, prefixesOf } from './rights.js';
-import { rowTable } from './rows.js';
-import { learnFields, numberAdvice, searchBox, searchNote, showSearch } from './search.js';
-import { curlView } from './terminal.js';
-import { forgetTypes, learnTypes, typeOf } from './types.js';
+// The page with keys: its state, which follows the address and the node's changes. keys-view.js draws it.
+import { ApiError, keyText, watch } from './api.js';
+import { loadCards } from './cards.js';
+import { closeCellEditor } from './cell-editor.js';
+import { changedCells, columnsOf } from './cells.js';
+import { shownColumns } from './chooser.js';
+import { Completion, learnNames } from './filter.js';
+import { KeyPanel } from './key.js';
+import { isQuery, readCount, readPage, watchParameters } from './query.js';
+import { noRightNote, prefixesOf } from './rights.js';
+import { learnFields, showSearch } from './search.js';
+import { learnTypes, typeOf } from './types.js';
 
 /** @typedef {import('./query.js').Search & { columns: string, fields: string, key: string }} Place percent-encoded. `columns` have cards, `fields` are shown */
 /** @typedef {{ query: string, stop: AbortController, problem?: Error | undefined }} Live */
 
 const pageKeys = 100;
-/** @type {Place} */
-const nowhere = {
-  table: '',
-  prefix: '',
-  search: '',
-  filter: '',
-  sort: '',
-  columns: '',
-  fields: '',
-  after: '',
-  key: '',
-};
 
-let place = nowhere;
-/** @type {import('./query.js').Page | undefined} */
-let list;
-/** Whether most values of the last page were JSON objects. */
-let hasObjects = false;
-/** The path of each column, by its name. They keep their order from page to page. @type {Map<string, string[]>} */
-let columns = new Map();
-/** A click on a cell edits it. */
-let isEditing = false;
-/** @type {Map<string, string[]>} */
-let changed = new Map();
-/** The count of all pages, or why the node could not count. @type {number | Error | undefined} */
-let total;
-/** The rows on the screen are those of an earlier address. */
-let isBusy = false;
-/** The rows or their count wait for the node's columns. */
-let isBuilding = false;
-let isLive = true;
-/** The watch that keeps the rows current. @type {Live | undefined} */
-let live;
-/** Something has changed since the last load began. */
-let isStale = false;
-/** Until a load has ended and the node has had a rest, changes only set `isStale`. */
-let isResting = false;
-/** @type {() => import('./api.js').Table | undefined} */
-let shownTable = () => undefined;
-/** @type {Error | undefined} */
-let problem;
-/** Where the pages up to this one begin. @type {string[]} */
-let trail = [''];
-let leave = new AbortController();
-/** @type {() => void} */
-let render = () => {};
+/** The state of the page for one table. */
+export class KeysPage {
+  // What is shown: `place` is the address. The user's other choices are not in the address.
+  /** A click on a cell edits it. */
+  isEditing = false;
+  /** Where the pages up to this one begin. */
+  trail = [''];
 
-/** @param {Partial<Place>} change */
-function address(change) {
-  const { table, ...query } = { ...place, ...change };
-  const parts = Object.entries(query).filter(([, value]) => value !== '');
-  return `#/keys/${table}?${parts.map((part) => part.join('=')).join('&')}`;
-}
-
-/** Loads what the address names. @param {Place} next @param {() => void} draw @param {typeof shownTable} table */
-export function openKeys(next, draw, table) {
-  render = draw;
-  shownTable = table;
-  const isSameKeys = next.table === place.table && next.prefix === place.prefix;
-  const isSameMatches = isSameKeys && next.search === place.search && next.filter === place.filter;
-  const isSameList = isSameMatches && next.sort === place.sort;
-  const isSamePage = isSameList && next.after === place.after;
-  const isSameKey = next.table === place.table && next.key === place.key;
-  const isSameCards = next.columns === place.columns;
-  const isSameFields = next.fields === place.fields;
-  const left = address({});
-  if (next.table !== place.table) {
-    [list, problem, hasObjects, isEditing] = [undefined, undefined, false, false];
-    forgetCards();
-    forgetNames();
-    forgetTypes();
-    closeCellEditor();
-  }
-  if (next.search !== place.search || next.table !== place.table) showSearch(next.search);
-  // The browser's Back button changes the filter while its field may have the focus.
-  const input = /** @type {HTMLInputElement | null} */ (document.querySelector('#filter input'));
-  if (input !== null && next.filter !== place.filter) input.value = keyText(next.filter);
-  place = next;
-  if (!isSameKeys) {
-    columns = new Map();
-    forgetSample();
-  }
-  if (!isSameMatches) {
-    total = undefined;
-    outdateCards();
-  }
-  if (!isSameList) {
-    trail = [''];
-    cancelDownload();
-  }
-  if (!trail.includes(next.after)) trail.push(next.after);
-  isBusy ||= !isSamePage;
-  if (!isSamePage) document.getElementById('rows')?.scrollTo({ top: 0 });
-  if (!isSamePage || !isSameCards || (next.key === '' && isSameFields)) void load();
-  else if (!isSameFields) void loadTypes(leave.signal);
-  if (isSameKey) return;
-  // On a phone, the list and the key take turns, and the focus must not be on what is hidden or gone.
-  queueMicrotask(() => {
-    const { activeElement, body } = document;
-    if (activeElement !== body && activeElement?.checkVisibility()) return;
-    const link = [...document.querySelectorAll('#list a')].find((each) => each.getAttribute('href') === left);
-    /** @type {HTMLElement | null | undefined} */ (next.key === '' ? link : document.querySelector('#detail'))?.focus();
-  });
-  openKey(next, {
-    render,
-    shownTable,
-    onLoaded: (entry) => {
-      if (list && !showsRows()) list.rows = list.rows.map((each) => (each.key === entry.key ? entry : each));
-    },
-    onWritten: (key) => {
-      void load();
-      location.assign(address({ key }));
-    },
-  });
-}
-
-export function closeKeys() {
-  leave.abort();
-  cancelDownload();
-  closeCellEditor();
-  closeKey();
-  place = nowhere;
-  list = problem = undefined;
+  // What the node has said about the place.
+  /** @type {import('./query.js').Page | undefined} */
+  list;
+  /** The count of all pages, or why the node could not count. @type {number | Error | undefined} */
+  total;
+  /** @type {Error | undefined} */
+  problem;
+  /** Whether most values of the last page were JSON objects. */
   hasObjects = false;
-  follow();
+  /** The path of each column, by its name. They keep their order from page to page. @type {Map<string, string[]>} */
+  columns = new Map();
+  /** @type {Map<string, import('./cards.js').Card>} */
+  cards = new Map();
+  /** @type {import('./types.js').QuotedNumbers} */
+  quotedNumbers = new Map();
+  /** @type {import('./query.js').Sample} */
+  sample = { fields: new Map() };
+
+  // Transient: requests that are under way, and what the user is typing.
+  /** The cells that the last update has changed, by key. @type {Map<string, string[]>} */
+  changed = new Map();
+  /** The rows on the screen are those of an earlier address. */
+  isBusy = false;
+  /** The rows or their count wait for the node's columns. */
+  isBuilding = false;
+  /** Something has changed since the last load began. */
+  isStale = false;
+  /** Until a load has ended and the node has had a rest, changes only set `isStale`. */
+  isResting = false;
+  isClosed = false;
+  loading = new AbortController();
+  /** The watch that keeps the rows current. @type {Live | undefined} */
+  live;
+  /** @type {import('./download.js').Download} */
+  download = {};
+  /** @type {import('./search.js').Box} */
+  searchBox = {};
+  completion = new Completion();
+  /** What has just been done to a key. */
+  done = { key: '', text: '' };
+
+  /** `visit` gives the page its table. @param {import('./app.js').Host} host @param {Place} before the address until now */
+  constructor(host, before) {
+    this.host = host;
+    this.place = { ...before, table: '' };
+    this.panel = new KeyPanel(this, '');
+  }
+
+  get isRecords() {
+    return this.host.table()?.rows === 'records';
+  }
+
+  get showsRows() {
+    return this.hasObjects || isQuery(this.place) || this.place.columns !== '' || this.place.fields !== '';
+  }
+
+  get shownNames() {
+    return shownColumns([...this.columns.keys()], this.place.fields, this.isRecords);
+  }
+
+  /** Whether the address names all rows. Unlike values, records are always JSON, so their order leaves none out. */
+  get isWholeTable() {
+    const { place } = this;
+    if (!this.isRecords) return place.prefix === '' && !isQuery(place);
+    return place.search === '' && place.filter === '' && prefixesOf(this.host.table(), 'read').includes('');
+  }
+
+  /** @param {string} name of a column */
+  typeOf(name) {
+    return typeOf(this.list?.rows ?? [], name, this.quotedNumbers);
+  }
+
+  /** @param {Partial<Place>} change */
+  address(change) {
+    const { table, ...query } = { ...this.place, ...change };
+    const parts = Object.entries(query).filter(([, value]) => value !== '');
+    return `#/keys/${table}?${parts.map((part) => part.join('=')).join('&')}`;
+  }
+
+  /** Loads what the address names. @param {Place} next */
+  visit(next) {
+    const { place } = this;
+    const keeps = (/** @type {(keyof Place)[]} */ ...names) =>
+      next.table === place.table && names.every((name) => next[name] === place[name]);
+    const isSameList = keeps('prefix', 'search', 'filter', 'sort');
+    const isSamePage = isSameList && keeps('after');
+    const left = this.address({});
+    if (!keeps('search')) showSearch(this.searchBox, next.search);
+    // The browser's Back button changes the filter while its field may have the focus.
+    const input = /** @type {HTMLInputElement | null} */ (document.querySelector('#filter input'));
+    if (input !== null && next.filter !== place.filter) input.value = keyText(next.filter);
+    this.place = next;
+    if (!keeps('prefix')) [this.columns, this.sample] = [new Map(), { fields: new Map() }];
+    if (!keeps('prefix', 'search', 'filter')) {
+      this.total = undefined;
+      // The bars are dimmed until they fit the new address.
+      for (const card of this.cards.values()) card.isBusy = true;
+    }
+    if (!isSameList) {
+      this.download.stop?.abort();
+      [this.trail, this.download] = [[''], {}];
+    }
+    if (!this.trail.includes(next.after)) this.trail.push(next.after);
+    this.isBusy ||= !isSamePage;
+    if (!isSamePage) document.getElementById('rows')?.scrollTo({ top: 0 });
+    if (!isSamePage || !keeps('columns') || (next.key === '' && keeps('fields'))) void load(this);
+    else if (!keeps('fields')) void loadTypes(this);
+    if (keeps('key')) return;
+    // On a phone, the list and the key take turns, and the focus must not be on what is hidden or gone.
+    queueMicrotask(() => {
+      const { activeElement, body } = document;
+      if (activeElement !== body && activeElement?.checkVisibility()) return;
+      const link = [...document.querySelectorAll('#list a')].find((each) => each.getAttribute('href') === left);
+      /** @type {HTMLElement | undefined} */ (next.key === '' ? link : document.querySelector('#detail'))?.focus();
+    });
+    this.panel.close();
+    this.panel = new KeyPanel(this, next.key);
+  }
+
+  /** The table was closed, opened, or switched to another topic. The open key has a watch of its own. */
+  reload() {
+    this.quotedNumbers.clear();
+    void load(this);
+  }
+
+  /** Shows a key that the user has written. @param {string} key */
+  showWritten(key) {
+    void load(this);
+    location.assign(this.address({ key }));
+  }
+
+  close() {
+    this.isClosed = true;
+    this.loading.abort();
+    this.download.stop?.abort();
+    clearTimeout(this.searchBox.timer);
+    closeCellEditor();
+    this.panel.close();
+    follow(this);
+  }
 }
 
-/** The table was closed, opened, or switched to another topic. The open key has a watch of its own. */
-export function reloadKeys() {
-  forgetTypes();
-  void load();
+/** @param {KeysPage} page */
+async function loadTypes({ host, list, shownNames: names, quotedNumbers, loading: { signal } }) {
+  const table = host.table();
+  if (table && list && (await learnTypes(table, { rows: list.rows, names, quotedNumbers, signal }))) host.render();
 }
 
-function showsRows() {
-  return hasObjects || isQuery(place) || place.columns !== '' || place.fields !== '';
-}
-
-const isRecords = () => shownTable()?.rows === 'records';
-const shownNames = () => shownColumns([...columns.keys()], place.fields, isRecords());
-
-/** @param {AbortSignal} signal */
-async function loadTypes(signal) {
-  const table = shownTable();
-  if (table === undefined || list === undefined) return;
-  if (await learnTypes(table, { rows: list.rows, names: shownNames(), signal })) render();
-}
-
-/** @param {boolean} [isUpdate] a change has caused it, not the user */
-async function load(isUpdate = false) {
-  leave.abort();
-  leave = new AbortController();
-  const { signal } = leave;
-  if (noRightNote(shownTable()) !== undefined) {
-    list = undefined;
-    return follow();
+/** @param {KeysPage} page @param {boolean} [isUpdate] a change has caused it, not the user */
+export async function load(page, isUpdate = false) {
+  if (page.isClosed) return;
+  page.loading.abort();
+  page.loading = new AbortController();
+  const { signal } = page.loading;
+  const { host, place, sample, completion } = page;
+  if (noRightNote(host.table()) !== undefined) {
+    page.list = undefined;
+    return follow(page);
   }
   let startMs = performance.now();
-  [isStale, isResting, isBuilding] = [false, true, false];
+  [page.isStale, page.isResting, page.isBuilding] = [false, true, false];
   // Columns are built once, so that time says nothing about the next load.
   const waitForColumns = (/** @type {boolean} */ isForRows) => {
     if (signal.aborted) return;
-    [startMs, isBuilding] = [performance.now(), isForRows];
-    render();
+    [startMs, page.isBuilding] = [performance.now(), isForRows];
+    host.render();
   };
-  const options = { signal, format: shownTable()?.format.value, onBuilding: () => waitForColumns(true) };
+  const options = { signal, sample, format: host.table()?.format.value, onBuilding: () => waitForColumns(true) };
   try {
-    const page = await readPage(place, pageKeys, options);
-    if (place.search === '') learnFields(page.rows);
-    learnNames(page.rows);
-    const before = new Map(isUpdate ? list?.rows.map((row) => [row.key, row]) : []);
-    changed = new Map(page.rows.map((row) => [row.key, changedCells(before.get(row.key), row)]));
-    [list, isBusy] = [page, false];
+    const found = await readPage(place, pageKeys, options);
+    if (place.search === '') learnFields(sample.fields, found.rows);
+    learnNames(completion, found.rows);
+    const before = new Map(isUpdate ? page.list?.rows.map((row) => [row.key, row]) : []);
+    page.changed = new Map(found.rows.map((row) => [row.key, changedCells(before.get(row.key), row)]));
+    [page.list, page.isBusy] = [found, false];
     // Rows that lack the field come first, and the user needs its column to change the order.
     const sortedBy = /^-?([^,]+)$/.exec(keyText(place.sort))?.[1];
-    if (page.rows.length > 0) columns = columnsOf(page.rows, columns, sortedBy);
-    if (page.rows.length > 0) hasObjects = page.rows.filter(({ fields }) => fields).length > page.rows.length / 2;
-    problem = undefined;
-    void loadTypes(signal);
+    if (found.rows.length > 0) page.columns = columnsOf(found.rows, page.columns, sortedBy);
+    if (found.rows.length > 0)
+      page.hasObjects = found.rows.filter(({ fields }) => fields).length > found.rows.length / 2;
+    page.problem = undefined;
+    void loadTypes(page);
     // The user is about to correct a filter that finds nothing.
-    if (page.rows.length === 0 && place.filter !== '' && !knowsNames()) {
+    if (found.rows.length === 0 && place.filter !== '' && completion.known.size === 0) {
       const all = { ...place, search: '', filter: '', sort: '', after: '' };
       readPage(all, pageKeys, options).then(
-        ({ rows }) => learnNames(rows),
+        ({ rows }) => learnNames(completion, rows),
         () => {},
       );
     }
-    if (place.after === '' && page.next === undefined) total = page.rows.length;
+    if (place.after === '' && found.next === undefined) page.total = found.rows.length;
     // The node's status has the count of a whole table.
-    else if (isWholeTable()) total = undefined;
+    else if (page.isWholeTable) page.total = undefined;
     // A count that ran out of time would do so after every change.
-    else if (showsRows() && !(isUpdate && total instanceof Error)) {
-      render();
+    else if (page.showsRows && !(isUpdate && page.total instanceof Error)) {
+      host.render();
       const counted = await readCount(place, options).catch((error) => error);
       if (signal.aborted) return;
-      total = counted;
+      page.total = counted;
     }
-    isBuilding = false;
-    if (place.columns !== '') render();
-    await loadCards(
-      place,
-      { isUpdate, shown: page.rows, render },
-      { ...options, onBuilding: () => waitForColumns(false) },
-    );
+    page.isBuilding = false;
+    if (page.place.columns !== '') host.render();
+    const onBuilding = () => waitForColumns(false);
+    await loadCards(page, { isUpdate, shown: found.rows }, { ...options, onBuilding });
     if (signal.aborted) return;
   } catch (error) {
     if (signal.aborted) return;
-    [problem, isBuilding] = [/** @type {Error} */ (error), false];
+    [page.problem, page.isBuilding] = [/** @type {Error} */ (error), false];
     // The node is still reading the topic.
-    if (error instanceof ApiError && error.status === 503) setTimeout(() => signal.aborted || load(), 2_000);
+    if (error instanceof ApiError && error.status === 503) setTimeout(() => signal.aborted || load(page), 2_000);
   }
   // However busy the table is, this page takes at most a tenth of the node's time.
   const restMs = Math.max(1_000, 9 * (performance.now() - startMs));
   setTimeout(() => {
     if (signal.aborted) return;
-    isResting = false;
-    if (isStale && live !== undefined) void load(true);
+    page.isResting = false;
+    if (page.isStale && page.live !== undefined) void load(page, true);
   }, restMs);
-  follow();
-  render();
+  follow(page);
+  host.render();
 }
 
-/** Whether the address names all rows. Unlike values, records are always JSON, so their order leaves none out. */
-function isWholeTable() {
-  if (!isRecords()) return place.prefix === '' && !isQuery(place);
-  return place.search === '' && place.filter === '' && prefixesOf(shownTable(), 'read').includes('');
-}
-
-/** Starts or stops the watch, as the page needs it. */
-function follow() {
+/** Starts or stops the watch, as the page needs it. @param {KeysPage} page */
+export function follow(page) {
+  const { host, problem } = page;
   // The node would refuse the same request again.
   const isRefused = problem !== undefined && !(problem instanceof TypeError);
-  const query =
-    isLive && showsRows() && !isRefused && noRightNote(shownTable()) === undefined ? watchParameters(place) : undefined;
-  if (query === live?.query) return;
-  live?.stop.abort();
-  live = undefined;
+  const isWanted = !page.isClosed && host.isLive && page.showsRows && noRightNote(host.table()) === undefined;
+  const query = isWanted && !isRefused ? watchParameters(page.place) : undefined;
+  if (query === page.live?.query) return;
+  page.live?.stop.abort();
+  page.live = undefined;
   if (query === undefined) return;
   /** @type {Live} */
   const own = { query, stop: new AbortController() };
-  live = own;
+  page.live = own;
   const update = () => {
-    isStale = true;
-    if (!isResting) void load(true);
+    page.isStale = true;
+    if (!page.isResting) void load(page, true);
   };
   void watch(query, {
     signal: own.stop.signal,
@@ -275,228 +271,7 @@ function follow() {
     onOpen: update,
     onProblem: (error) => {
       own.problem = error;
-      render();
+      host.render();
     },
   });
-}
-
-/** @param {string} text */
-function applyFilter(text) {
-  const filter = encodeURIComponent(text);
-  if (filter === place.filter) void load();
-  else location.assign(address({ filter, after: '' }));
-}
-
-/** The Back button undoes a whole search, not each letter. @param {string} search */
-function applySearch(search) {
-  if (search !== place.search) location[place.search === '' ? 'assign' : 'replace'](address({ search, after: '' }));
-}
-
-/** Opens or closes the card of a column. The focus goes to the card, or back to the column. @param {string} field */
-function toggleCard(field) {
-  const moveFocus = () => {
-    const opener = [...document.querySelectorAll('th button')].find(
-      ({ ariaLabel }) => ariaLabel === `Values of ${field}`,
-    );
-    /** @type {HTMLElement | undefined} */ (document.getElementById(cardId(field)) ?? opener)?.focus();
-  };
-  addEventListener('hashchange', moveFocus, { once: true });
-  location.assign(address({ columns: toggledColumns(place, field) }));
-}
-
-/** @param {import('./api.js').Table[]} tables */
-export function keysPage(tables) {
-  const table = tables.find((each) => each.table === place.table);
-  const detail = keyDetail(table, address({ key: '' }), tables);
-  const create = may(table, 'write') && button('New key', beginNew, { id: 'new', class: 'primary' });
-  const boxes = showsRows()
-    ? [searchBox(place.search, applySearch), filterBar(keyText(place.filter), applyFilter)]
-    : [];
-  return [
-    h('h1.hidden', 'Keys'),
-    h(
-      'div',
-      { id: 'browser', class: detail ? 'open' : showsRows() && 'wide' },
-      h(
-        'section',
-        { id: 'list', 'aria-label': 'Keys' },
-        toolbar('keys', tables, place, ...boxes, create),
-        listView(table),
-      ),
-      h(
-        'section',
-        { id: 'detail', 'aria-label': 'Chosen key', tabindex: -1 },
-        detail ?? h('p.empty', 'Choose a key to see its value.'),
-      ),
-    ),
-  ];
-}
-
-/** @param {import('./api.js').Table | undefined} table */
-function listView(table) {
-  if (table === undefined) return h('p.empty', 'Choose another table.');
-  if (noRightNote(table) !== undefined) return h('p.empty', noRightNote(table));
-  if (isBuilding && (list === undefined || problem !== undefined)) return h('p.hint', { role: 'status' }, buildingNote);
-  if (problem !== undefined) {
-    const all =
-      isQuery(place) && h('a', { href: address({ search: '', filter: '', sort: '', after: '' }) }, 'Show all rows');
-    return [h('p.problem', { role: 'alert' }, problem.message), all];
-  }
-  if (list === undefined) return h('p.hint', 'Loading …');
-  const { rows, next } = list;
-  const isPart = place.after !== '' || next !== undefined;
-  if (rows.length === 0 && !isPart && (!isQuery(place) || isWholeTable())) return emptyList(table);
-  const previous = trail[trail.indexOf(place.after) - 1];
-  const links = [
-    previous !== undefined && h('a', { href: address({ after: previous, key: '' }) }, '← Previous'),
-    next && h('a', { href: address({ after: next, key: '' }) }, 'Next →'),
-  ];
-  const pages = (/** @type {import('./dom.js').Child} */ text) =>
-    h('nav.pages', { id: 'pages', 'aria-label': 'Pages of keys' }, text, links);
-  const all = isWholeTable() && isPart ? table.keys : undefined;
-  if (showsRows())
-    return [
-      ...rowsView(table, list, all ?? total),
-      isPart && pages(h('span', `${rowCount(rows.length)} on this page`)),
-    ];
-  return [
-    entryTable(rows, (key) => address({ key }), table, place.key),
-    pages(h('span', { role: 'status' }, `${count(rows.length)}${all === undefined ? '' : ` of ${count(all)}`} keys`)),
-  ];
-}
-
-/** @param {import('./api.js').Table} table @param {import('./fields.js').Row} row @param {string} name */
-function editorOf(table, row, name) {
-  if (!isEditing || isMisfit(row, table)) return undefined;
-  const path = cellsOf(row).get(name)?.path ?? columns.get(name);
-  const key = keyParameter(row.key, row.keyEncoding);
-  if (path === undefined || !isPatchable(row, path) || !may(table, 'write', key)) return undefined;
-  return (/** @type {Element} */ opener) =>
-    editCell(table, { row, path, type: typeOf(list?.rows ?? [], name), opener }, () => {
-      if (place.table === table.table) void load(true);
-    });
-}
-
-/** @param {import('./api.js').Table} table @param {import('./query.js').Page} page @param {typeof total} all */
-function rowsView(table, page, all) {
-  const { rows, next, notJson, hints = [] } = page;
-  const saving = downloadState();
-  const names = shownNames();
-  const toggleEditing = () => {
-    isEditing = !isEditing;
-    render();
-  };
-  const mayEdit = rows.some((row) => row.fields && may(table, 'write', keyParameter(row.key, row.keyEncoding)));
-  const save = () => {
-    const chosen = place.fields === '' ? undefined : isRecords() ? [recordTime, ...names] : names;
-    void download(place, { table, chosen, render });
-  };
-  const toggle = () => {
-    isLive = !isLive;
-    follow();
-    render();
-  };
-  const counted = typeof all === 'number' ? rowCount(all) : all === undefined ? 'Counting …' : 'Not counted';
-  const problems = [all instanceof Error && all.message, live?.problem?.message, saving.problem];
-  const notes = [
-    isBuilding ? buildingNote : place.search !== '' && searchNote(),
-    completeNote(page.completeSince ?? table.completeSince),
-    keepNote(table),
-    costNote(page),
-    notJson && 'Values that are not JSON are left out.',
-    isEditing && mayEdit && 'Click a cell to edit it.',
-    saving.text,
-  ];
-  const view = {
-    table,
-    names,
-    isRecords: isRecords(),
-    editorOf: editorOf.bind(undefined, table),
-    sort: keyText(place.sort),
-    current: place.key,
-    changed,
-    isBusy,
-    chosen: chosenFields(place),
-    toggle: toggleCard,
-    address,
-  };
-  const filter = keyText(place.filter);
-  const reload = () => {
-    void load();
-    render();
-  };
-  // Hints on the fields that the search has chosen would not help the user.
-  const reasons = hints.filter(({ field }) => place.search === '' || filter.includes(field));
-  return [
-    h(
-      'div.result',
-      { id: 'result' },
-      h(
-        'p',
-        { role: 'status' },
-        h('strong', counted),
-        notes.map((note) => Boolean(note) && h('span.muted', note, ' ')),
-      ),
-      h(
-        'div.tools',
-        columnChooser(
-          { all: [...columns.keys()], shown: names, isRecords: isRecords(), typeOf: (name) => typeOf(rows, name) },
-          { choose: (fields) => location.replace(address({ fields })), render },
-        ),
-        aboutTable(table, page, render),
-        mayEdit && button('Edit cells', toggleEditing, { id: 'editing', 'aria-pressed': String(isEditing) }),
-        button('Live', toggle, { id: 'live', class: live && !live.problem && 'on', 'aria-pressed': String(isLive) }),
-        h(
-          'button',
-          {
-            type: 'button',
-            id: 'download',
-            onclick: save,
-            'aria-label': 'Download CSV',
-            title: 'All pages, up to 100,000 rows or 50 MB',
-          },
-          h('span', 'Download '),
-          'CSV',
-        ),
-      ),
-    ),
-    h(
-      'div',
-      { id: 'troubles' },
-      problems.map((text) => text && h('p.problem', { role: 'alert' }, text)),
-    ),
-    h(
-      'div',
-      { id: 'data' },
-      cardList(place, { filter, apply: applyFilter, toggle: toggleCard, reload }),
-      rows.length > 0
-        ? rowTable(rows, view)
-        : h(
-            'div.empty',
-            { role: 'status' },
-            h('p', next ? 'No row on this page matches.' : 'No row matches.'),
-            reasons.map(({ message }) => h('p.why', message)),
-            /\d/.test(keyText(place.search)) && h('p.why', `The search finds only text. ${numberAdvice}`),
-          ),
-    ),
-  ];
-}
-
-/** @param {import('./api.js').Table} shown */
-function emptyList(shown) {
-  const { skipped, completeSince } = shown;
-  const { table, prefix } = place;
-  if (isRecords())
-    return h('div.empty', h('p', `The table “${table}” has no records.`), h('p', completeNote(completeSince)));
-  if (prefix !== '') return h('p.empty', `No key begins with “${keyText(prefix)}”.`);
-  if (skipped) {
-    const why = `The node has skipped ${skipped.summary}. ${skipped.advice}`;
-    return h('div.empty', h('p', `The table “${table}” has no keys.`), h('p.why', why));
-  }
-  if (!may(shown, 'write', 'city')) return h('p.empty', `The table “${table}” has no keys yet.`);
-  return h(
-    'div.empty',
-    h('p', `The table “${table}” has no keys yet. Create one here, or in a terminal:`),
-    curlView(shown, { method: 'PUT', path: `/rpc?table=${table}&key=city&value=Sevilla` }, render),
-  );
 }

@@ -1,28 +1,25 @@
 // What the pages with keys and with changes have in common.
 import { keyText } from './api.js';
-import { h, shortTime } from './dom.js';
+import { h, shortTime, verbatim } from './dom.js';
 import { keyFields, keyLabel } from './key-label.js';
 import { linkedKey } from './misfit-key.js';
 import { beginsWith, prefixesOf } from './rights.js';
 import { preview } from './value.js';
 
-/** @type {ReturnType<typeof setTimeout> | undefined} */
-let typing;
-
 /**
  * The choice of a table and a prefix.
  * @param {string} page
- * @param {import('./api.js').Table[]} tables
+ * @param {import('./app.js').Host} host
  * @param {{ table: string, prefix: string, search?: string, filter?: string, sort?: string, columns?: string, fields?: string }} chosen
  * @param {...import('./dom.js').Child} more
  */
-export function toolbar(page, tables, { table, prefix, search, filter, sort, columns, fields }, ...more) {
+export function toolbar(page, host, { table, prefix, search, filter, sort, columns, fields }, ...more) {
   const kept = Object.entries({ search, filter, sort, columns, fields }).map(([name, value]) =>
     value ? `&${name}=${value}` : '',
   );
   const within = (/** @type {string} */ keys) => `#/${page}/${table}?prefix=${keys}${kept.join('')}`;
   const narrow = (/** @type {string} */ text) => location.replace(within(encodeURIComponent(text)));
-  const shown = tables.find((each) => each.table === table);
+  const [tables, shown] = [host.tables(), host.table()];
   const isRecords = shown?.rows === 'records';
   const own = prefixesOf(shown, 'read').filter((each) => each !== '');
   const parts = own.map((each) =>
@@ -33,8 +30,7 @@ export function toolbar(page, tables, { table, prefix, search, filter, sort, col
   const choose = (/** @type {Event & { target: HTMLSelectElement }} */ { target }) =>
     location.assign(`#/${page}/${target.value}`);
   const options = tables.map((each) => h('option', { selected: each.table === table }, each.table));
-  if (!tables.some((each) => each.table === table))
-    options.unshift(h('option', { selected: true, disabled: true }, table));
+  if (shown === undefined) options.unshift(h('option', { selected: true, disabled: true }, table));
   const bar = h(
     'div.toolbar',
     { role: 'search' },
@@ -42,10 +38,10 @@ export function toolbar(page, tables, { table, prefix, search, filter, sort, col
     !isRecords &&
       h('input', {
         ...{ type: 'search', placeholder: 'Prefix of keys', 'aria-label': 'Prefix of keys', value: keyText(prefix) },
-        ...{ spellcheck: 'false', autocapitalize: 'none', autocomplete: 'off' },
+        ...verbatim,
         oninput: ({ target }) => {
-          clearTimeout(typing);
-          typing = setTimeout(narrow, 150, target.value);
+          clearTimeout(host.prefixTimer);
+          host.prefixTimer = setTimeout(narrow, 150, target.value);
         },
       }),
     more,

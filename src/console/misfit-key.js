@@ -1,5 +1,5 @@
 // A key whose bytes do not fit the table's format. In a URL, the node would take them for the text of another key.
-import { base64, keyParameter, parseEntries, request } from './api.js';
+import { base64, keyParameter, readEntries } from './api.js';
 import { h } from './dom.js';
 import { curlView } from './terminal.js';
 import { preview } from './value.js';
@@ -28,20 +28,20 @@ export function misfitRequest({ table, key }) {
 
 /** @param {Sent} sent @returns {Promise<Entry>} */
 export async function readMisfit({ path, ...options }) {
-  const [entry] = parseEntries(await (await request(path, { method: 'POST', ...options })).text()).values;
+  const [entry] = (await readEntries(path, { method: 'POST', ...options })).values;
   if (entry.code) throw new Error(entry.detail);
   return entry;
 }
 
-/** @param {Entry | undefined} entry @param {Sent} sent @param {Table} table @param {() => void} render */
-export function misfitView(entry, sent, table, render) {
+/** @param {Entry | undefined} entry @param {Sent} sent @param {import('./app.js').Host} host */
+export function misfitView(entry, sent, host) {
   return [
     h(
       'p.problem',
-      `The bytes of this key do not fit the format ${table?.format.key}, so the console cannot change it. A batch can.`,
+      `The bytes of this key do not fit the format ${host.table()?.format.key}, so the console cannot change it. A batch can.`,
     ),
     entry && h('pre.value', { role: 'region', 'aria-label': 'Value' }, preview(entry, 100_000)),
     h('h3', 'In a terminal'),
-    curlView(table, sent, render),
+    curlView(host, sent),
   ];
 }

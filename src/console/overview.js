@@ -1,5 +1,5 @@
 // The first page: how the node, its tables and the other nodes are.
-import { charts, memoryBytes } from './charts.js';
+import { charts } from './charts.js';
 import { bytes, count, duration, h } from './dom.js';
 import { failureNotice, queryState, recentOf, slowSection } from './slow-queries.js';
 
@@ -34,16 +34,20 @@ export function stateOf(of) {
   return h('span', { class: `state ${color}` }, text);
 }
 
-/** @param {{ tables: Table[], members: Member[] }} status */
-export function overview({ tables, members }) {
+/**
+ * @param {{ tables: Table[], members: Member[] }} status
+ * @param {{ traffic: import('./charts.js').Traffic, queries: import('./slow-queries.js').Queries, render: () => void }} page
+ */
+export function overview({ tables, members }, { traffic, queries, render }) {
+  const nodeBytes = traffic.samples.at(-1)?.memoryBytes ?? 0;
   const self = members.find((member) => member.self);
   const partitionsOf = (/** @type {string} */ name, served = name) =>
     self?.partitions?.filter(({ table, topic = table }) => table === name && topic === served) ?? [];
   const command = h('code', 'API_PORT=8083 npm start');
   return [
     h('h1.hidden', 'Overview'),
-    failureNotice(),
-    h('section', { id: 'traffic', 'aria-label': 'Traffic of this node' }, charts()),
+    failureNotice(queries),
+    h('section', { id: 'traffic', 'aria-label': 'Traffic of this node' }, charts(traffic)),
     section(
       'Tables',
       ['Table', 'State', '#Keys', '#Memory', '#Queries, 5 min', '#Lag', '#Partitions', 'Format'],
@@ -71,7 +75,7 @@ export function overview({ tables, members }) {
           ],
           [
             stateOf(state),
-            queryState(table),
+            queryState(recentOf(queries, table)),
             progress && progressOf(progress),
             reason !== undefined && h('p.reason', reason),
             skipped && h('p.reason', h('span.warn', `Skipped ${skipped.summary}.`), ` ${skipped.advice}`),
@@ -79,7 +83,7 @@ export function overview({ tables, members }) {
           ],
           keys === undefined ? '–' : count(keys),
           memoryBytes === undefined ? '–' : bytes(memoryBytes),
-          count(recentOf(table).all),
+          count(recentOf(queries, table).all),
           isLagKnown(state) ? lag(partitionsOf(table, topic), lagMs) : '–',
           count(partitionsOf(table, topic).length),
           [
@@ -90,13 +94,13 @@ export function overview({ tables, members }) {
         ],
       ),
     ),
-    slowSection(self?.lastSeen ?? Date.now()),
+    slowSection(queries, self?.lastSeen ?? Date.now(), render),
     ...tables.map(({ table, swap }) => swap && swapSection(table, swap, self?.id)),
     section(
       'Nodes',
       ['Node', 'State', '#Lag', '#Last response'],
       members.map(({ id, url, partitions, lagMs, shard, lastSeen, ...state }) => [
-        state.self ? [id, h('span.muted', ` this node, ${bytes(memoryBytes())} of memory`)] : nodeLink(id, url),
+        state.self ? [id, h('span.muted', ` this node, ${bytes(nodeBytes)} of memory`)] : nodeLink(id, url),
         [stateOf(state), shard !== undefined && h('span.muted', ` keeps ${shard}`)],
         lagMs === undefined || !isLagKnown(state) ? '–' : lag(partitions ?? [], lagMs),
         state.self

@@ -2,7 +2,7 @@
 import { ApiError, keyParameter, keyText, parseEntries, request } from './api.js';
 import { jsonOf } from './conditions.js';
 import { fieldsOf, itemsOf, membersOf } from './fields.js';
-import { forgetFields, learnFields, numberAdvice, searchedFields, searchFilters } from './search.js';
+import { learnFields, numberAdvice, searchedFields, searchFilters } from './search.js';
 import { compact } from './value.js';
 import { splitConditions } from './where.js';
 
@@ -11,7 +11,8 @@ import { splitConditions } from './where.js';
  * @typedef {{ rows: import('./fields.js').Row[], next: string | undefined, characters: number, count?: number, notJson?: number,
  *   hints?: { field: string, message: string }[], index?: string | null, examined?: number, completeSince?: string, sent: Sent }} Page
  * @typedef {{ path: string, body?: string }} Sent a request
- * @typedef {{ signal: AbortSignal, format: string | undefined, onBuilding?: () => void }} Options `onBuilding` runs before a query is tried again
+ * @typedef {{ fields: import('./search.js').TextFields, scope?: string | undefined }} Sample `scope` is the prefix and the filter of the rows that had the fields
+ * @typedef {{ signal: AbortSignal, format: string | undefined, sample: Sample, onBuilding?: () => void }} Options `onBuilding` runs before a query is tried again
  */
 
 export const buildingNote =
@@ -20,14 +21,6 @@ export const buildingNote =
 export const newestFirst = encodeURIComponent('-$record.time,-$record.offset');
 const attemptsMax = 30;
 const sampleRows = 1_000;
-
-/** The prefix and the filter whose rows the search has learned its fields from. @type {string | undefined} */
-let sampled;
-
-export function forgetSample() {
-  sampled = undefined;
-  forgetFields();
-}
 
 /** Without a search, a filter and an order, a scan also shows the values that are not JSON. @param {Search} search */
 export function isQuery({ search, filter, sort }) {
@@ -42,17 +35,18 @@ function whereOf({ filter }) {
 /** The filters for the text in the search box. @param {Search} search @param {Options} options @returns {Promise<string[]>} */
 async function textFilters(search, options) {
   if (search.search === '') return [];
+  const { sample } = options;
   const scope = `${search.prefix}&${search.filter}`;
-  if (sampled !== scope) {
+  if (sample.scope !== scope) {
     const { rows } = pageOf(await query({ ...search, search: '' }, { limit: sampleRows }, options), 'json');
     // The filter alone matches nothing.
     if (rows.length === 0) return [];
-    learnFields(rows);
-    sampled = scope;
+    learnFields(sample.fields, rows);
+    sample.scope = scope;
   }
-  const fields = searchedFields();
+  const fields = searchedFields(sample.fields);
   if (fields.length > 0) return searchFilters(keyText(search.search), fields);
-  sampled = undefined;
+  sample.scope = undefined;
   throw new Error(`These rows have no field with text to search. ${numberAdvice}`);
 }
 

@@ -1,6 +1,6 @@
 // The rows that the relations of a table find for the open key.
 import { parseEntries, request } from './api.js';
-import { count, h, rowCount } from './dom.js';
+import { count, h, pause, rowCount } from './dom.js';
 import { fieldsOf, itemsOf, membersOf } from './fields.js';
 import { compact, fieldView } from './value.js';
 
@@ -15,28 +15,12 @@ const columnsMax = 12;
 /** A watch of the key does not tell of changes in other tables. */
 const refreshEveryMs = 3_000;
 
-/** @type {Related[]} */
-let all = [];
-let leave = new AbortController();
-
-export function closeRelated() {
-  leave.abort();
-  all = [];
-}
-
-/**
- * Reads the related rows now, and again from time to time.
- * @param {string} path of the key's look-up
- * @param {() => import('./api.js').Table | undefined} shownTable
- * @param {() => void} render
- */
-export async function followRelated(path, shownTable, render) {
-  leave.abort();
-  leave = new AbortController();
-  const { signal } = leave;
+/** Reads the related rows now, and again from time to time. @param {import('./key.js').KeyPanel} panel @param {AbortSignal} signal */
+export async function followRelated(panel, signal) {
+  const path = panel.path();
   while (!signal.aborted) {
     const startMs = performance.now();
-    const table = shownTable();
+    const table = panel.host.table();
     const next = [];
     // Each relation has a request of its own, so that one that fails does not hide the others.
     for (const [name, relation] of Object.entries(table?.relations ?? {})) {
@@ -47,13 +31,11 @@ export async function followRelated(path, shownTable, render) {
       next.push({ name, relation, ...found });
     }
     if (signal.aborted) return;
-    if (JSON.stringify(next) !== JSON.stringify(all)) {
-      all = next;
-      render();
+    if (JSON.stringify(next) !== JSON.stringify(panel.related)) {
+      panel.related = next;
+      panel.host.render();
     }
-    const restMs = Math.max(refreshEveryMs, 9 * (performance.now() - startMs));
-    do await new Promise((resolve) => setTimeout(resolve, restMs));
-    while (document.hidden && !signal.aborted);
+    await pause(Math.max(refreshEveryMs, 9 * (performance.now() - startMs)), signal);
   }
 }
 
@@ -115,8 +97,8 @@ function searchOf({ relation: { table, key, on, sort }, values = [], where }, ta
   return `filter=${encodeURIComponent(filter)}${sort ? `&sort=${encodeURIComponent(sort.join())}` : ''}`;
 }
 
-/** @param {import('./api.js').Table[]} tables */
-export function relatedView(tables) {
+/** @param {Related[]} all @param {import('./api.js').Table[]} tables */
+export function relatedView(all, tables) {
   return h(
     'div',
     { id: 'related' },

@@ -1,41 +1,34 @@
 // Values that are JSON objects, with a column for each field.
 import { keyParameter, keyText } from './api.js';
+import { chosenFields } from './cards.js';
+import { editCell, isPatchable } from './cell-editor.js';
 import { cellsOf, recordKey, recordTime } from './cells.js';
-import { button, h, svg } from './dom.js';
+import { button, h, opening, svg } from './dom.js';
 import { keyFields, keyLabel } from './key-label.js';
-import { linkedKey } from './misfit-key.js';
-import { typeOf } from './types.js';
+import { load } from './keys.js';
+import { isMisfit, linkedKey } from './misfit-key.js';
+import { may } from './rights.js';
 import { fieldView, preview } from './value.js';
 
 /**
  * @typedef {import('./fields.js').Row} Row
- * @typedef {object} View
- * @property {import('./api.js').Table} table
- * @property {string[]} names of the columns
- * @property {boolean} isRecords the time heads each row, and not the key
- * @property {string} sort as in a query: `price`, `-price`, or nothing
- * @property {string} current the open key
- * @property {Map<string, string[]>} changed the cells that the last update has changed, by key
- * @property {boolean} isBusy other rows are on their way
- * @property {string[]} chosen the fields whose values a card shows
- * @property {(field: string) => void} toggle opens or closes a card
- * @property {(row: Row, name: string) => ((opener: Element) => void) | undefined} editorOf undefined: a click does not edit this cell
- * @property {(change: { key?: string, sort?: string, after?: string }) => string} address
+ * @typedef {import('./keys.js').KeysPage} KeysPage
+ * @typedef {{ table: import('./api.js').Table, toggle: (field: string) => void }} View `toggle` opens or closes a card
  */
 
-/** @param {Row[]} rows @param {View} view */
-export function rowTable(rows, view) {
-  const { names, isRecords, current, changed, isBusy, editorOf, address } = view;
-  const types = names.map((name) => typeOf(rows, name));
+/** In a table of records, the time heads each row, and not the key. @param {Row[]} rows @param {KeysPage} page @param {View} view */
+export function rowTable(rows, page, view) {
+  const { shownNames: names, isRecords, changed, isBusy } = page;
+  const types = names.map((name) => page.typeOf(name));
   const ownKeys = rows.map((row) => (isRecords ? cellsOf(row).get(recordKey)?.json : keyOf(row)) ?? 'null');
   const fieldsOfKeys = keyFields(ownKeys.filter((key) => key !== 'null' || !isRecords));
   const isKey = (/** @type {string} */ name) => isRecords && name === recordKey;
   const body = rows.map((row) => {
     const key = linkedKey(row, view.table);
-    const href = address({ key });
+    const href = page.address({ key });
     const cells = names.map((name, at) => {
       const json = cellsOf(row).get(name)?.json;
-      const edit = editorOf(row, name);
+      const edit = editorOf(page, view.table, row, name);
       const shown = isKey(name) ? recordKeyView(json, fieldsOfKeys !== '') : fieldView(json);
       const classes = [
         types[at] === 'number' && 'number',
@@ -50,26 +43,22 @@ export function rowTable(rows, view) {
         edit ? h('button.cell', { type: 'button', tabindex: -1, 'aria-label': label, onclick }, shown) : shown,
       );
     });
-    // A click that ends a selection of text opens nothing.
-    const open = (/** @type {MouseEvent & { target: Element }} */ { target }) => {
-      if (!target.closest('a, button') && getSelection()?.isCollapsed) location.assign(href);
-    };
     const label = isRecords ? timeLabel(row) : keyLabel(keyText(key), fieldsOfKeys !== '');
     return h(
       'tr',
-      { id: `row-${key}-${row.partition}`, onclick: open },
+      { id: `row-${key}-${row.partition}`, onclick: opening(href) },
       h(
         'th',
         { scope: 'row' },
-        h('a', { href, title: keyText(key), 'aria-current': key === current && 'true' }, label),
+        h('a', { href, title: keyText(key), 'aria-current': key === page.place.key && 'true' }, label),
       ),
       row.fields ? cells : h('td.whole', { colspan: Math.max(1, names.length) }, preview(row)),
     );
   });
   const head = h(
     'tr',
-    isRecords ? title(recordTime, 'time', view) : h('th', { scope: 'col', 'data-type': fieldsOfKeys }, 'Key'),
-    names.map((name, at) => title(name, (isKey(name) && fieldsOfKeys) || (types[at] ?? ''), view)),
+    isRecords ? title(recordTime, 'time', page, view) : h('th', { scope: 'col', 'data-type': fieldsOfKeys }, 'Key'),
+    names.map((name, at) => title(name, (isKey(name) && fieldsOfKeys) || (types[at] ?? ''), page, view)),
     names.length === 0 &&
       h('th', { scope: 'col' }, rows.some(({ fields }) => !fields) ? 'Value' : 'No column is chosen'),
   );
@@ -78,6 +67,16 @@ export function rowTable(rows, view) {
     { id: 'rows', 'aria-busy': isBusy && 'true' },
     h('table.rows', h('thead', head), h('tbody', { onkeydown: moveFocus }, body)),
   );
+}
+
+/** Returns undefined if a click does not edit this cell. @param {KeysPage} page @param {View['table']} table @param {Row} row @param {string} name */
+function editorOf(page, table, row, name) {
+  if (!page.isEditing || isMisfit(row, table)) return undefined;
+  const path = cellsOf(row).get(name)?.path ?? page.columns.get(name);
+  const key = keyParameter(row.key, row.keyEncoding);
+  if (path === undefined || !isPatchable(row, path) || !may(table, 'write', key)) return undefined;
+  return (/** @type {Element} */ opener) =>
+    editCell(table, { row, path, type: page.typeOf(name), opener }, () => void load(page, true));
 }
 
 /** @param {Row} row */
@@ -97,15 +96,15 @@ export function timeLabel(row) {
   return time === null ? row.key : [h('span.part', time.slice(0, 11)), h('span.part', time.slice(11))];
 }
 
-/** The head of a column. @param {string} name @param {string} type @param {View} view */
-function title(name, type, { isRecords, sort, chosen, toggle, address }) {
-  const [first] = sort.split(',');
+/** The head of a column. @param {string} name @param {string} type @param {KeysPage} page @param {View} view */
+function title(name, type, page, { toggle }) {
+  const [first] = keyText(page.place.sort).split(',');
   const order = first === name ? 'ascending' : first === `-${name}` ? 'descending' : undefined;
-  const isTime = isRecords && name === recordTime;
+  const isTime = page.isRecords && name === recordTime;
   // Without a sort, records come newest first.
   const orders = isTime ? { ascending: '', descending: name } : { ascending: `-${name}`, descending: '' };
   const next = order === undefined ? (isTime ? '' : name) : orders[order];
-  const choose = () => location.assign(address({ sort: encodeURIComponent(next), after: '' }));
+  const choose = () => location.assign(page.address({ sort: encodeURIComponent(next), after: '' }));
   // A query cannot name such a field.
   const canName = !/^(\$(?!record\.)|$)/.test(name);
   const canSort = canName && !/^-|,/.test(name);
@@ -117,7 +116,7 @@ function title(name, type, { isRecords, sort, chosen, toggle, address }) {
       onclick: () => toggle(name),
       title: label,
       'aria-label': label,
-      'aria-expanded': String(chosen.includes(name)),
+      'aria-expanded': String(chosenFields(page.place).includes(name)),
     },
     svg('svg', { viewBox: '0 0 12 12', 'aria-hidden': 'true' }, svg('path', { d: 'M2 11V6M6 11V1M10 11V4' })),
   );

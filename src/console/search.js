@@ -1,6 +1,6 @@
 // The search box: it finds words in the fields that hold text.
 import { keyText } from './api.js';
-import { h, svg } from './dom.js';
+import { h, svg, verbatim } from './dom.js';
 
 /** The node keeps a column for each field, and a filter may have 200 conditions. */
 const fieldsMax = 16;
@@ -10,47 +10,41 @@ const pauseMs = 150;
 /** It also holds for the decimals and longs of a schema, which look like text in a row. */
 export const numberAdvice = 'To find a number, use the filter: price=500.';
 
-/** The fields in which the page has seen text, and whether that had a letter. @type {Map<string, boolean>} */
-const textFields = new Map();
-/** @type {ReturnType<typeof setTimeout> | undefined} */
-let typing;
-/** The last text that the box has put into the address. @type {string | undefined} */
-let sent;
+/**
+ * @typedef {Map<string, boolean>} TextFields the fields in which the page has seen text, and whether that had a letter
+ * @typedef {{ timer?: ReturnType<typeof setTimeout>, sent?: string | undefined }} Box `sent` is the last text that the box has put into the address
+ */
 
-/** A table has no list of its fields, so the page learns them from rows. @param {import('./fields.js').Row[]} rows */
-export function learnFields(rows) {
+/** A table has no list of its fields, so the page learns them from rows. @param {TextFields} textFields @param {import('./fields.js').Row[]} rows */
+export function learnFields(textFields, rows) {
   for (const { fields = new Map() } of rows) {
     // A filter cannot name such a field.
-    for (const [name, json] of fields) if (!/^(\$|$)/.test(name)) learn(name, JSON.parse(json), 1);
+    for (const [name, json] of fields) if (!/^(\$|$)/.test(name)) learn(textFields, name, JSON.parse(json), 1);
     const { key, value, headers } = JSON.parse(fields.get('$record') ?? 'null') ?? {};
-    if (key !== undefined) learn('$record', { key, value, headers }, 1);
+    if (key !== undefined) learn(textFields, '$record', { key, value, headers }, 1);
   }
 }
 
-/** @param {string} path @param {unknown} value @param {number} depth */
-function learn(path, value, depth) {
+/** @param {TextFields} textFields @param {string} path @param {unknown} value @param {number} depth */
+function learn(textFields, path, value, depth) {
   if (path.length > 200 || textFields.size >= 1_000) return;
   for (const item of Array.isArray(value) ? value : [value]) {
     if (typeof item === 'string') textFields.set(path, textFields.get(path) || /\p{L}/u.test(item));
     if (typeof item !== 'object' || item === null || Array.isArray(item) || depth === depthMax) continue;
     for (const [name, inner] of Object.entries(item))
-      if (/^[^.]+$/.test(name)) learn(`${path}.${name}`, inner, depth + 1);
+      if (/^[^.]+$/.test(name)) learn(textFields, `${path}.${name}`, inner, depth + 1);
   }
 }
 
-export function forgetFields() {
-  textFields.clear();
-}
-
-/** Fields without letters come last, because schemas show their decimals and longs as text. */
-export function searchedFields() {
+/** Fields without letters come last, because schemas show their decimals and longs as text. @param {TextFields} textFields */
+export function searchedFields(textFields) {
   const sorted = [...textFields].sort(([, a], [, b]) => Number(b) - Number(a));
   return sorted.slice(0, fieldsMax).map(([path]) => path);
 }
 
-/** Tells the user where the search has looked. */
-export function searchNote() {
-  const fields = searchedFields();
+/** Tells the user where the search has looked. @param {TextFields} textFields */
+export function searchNote(textFields) {
+  const fields = searchedFields(textFields);
   const left = textFields.size - fields.length;
   const rest = left > 0 ? `, but not in ${left} more. The filter searches any field: name~=text` : '';
   return fields.length > 0 && `Searched in ${fields.join(', ')}${rest}.`;
@@ -64,23 +58,23 @@ export function searchFilters(text, fields) {
   );
 }
 
-/** Follows the address, as after the browser's Back button, but leaves alone what the user is typing. @param {string} search percent-encoded */
-export function showSearch(search) {
-  const isOwn = search === sent;
-  sent = undefined;
+/** Follows the address, as after the browser's Back button, but leaves alone what the user is typing. @param {Box} box @param {string} search percent-encoded */
+export function showSearch(box, search) {
+  const isOwn = search === box.sent;
+  box.sent = undefined;
   if (isOwn) return;
-  clearTimeout(typing);
+  clearTimeout(box.timer);
   const input = /** @type {HTMLInputElement | null} */ (document.querySelector('#search input'));
   if (input !== null) input.value = keyText(search);
 }
 
-/** @param {string} search percent-encoded @param {(search: string) => void} apply */
-export function searchBox(search, apply) {
+/** @param {Box} box @param {string} search percent-encoded @param {(search: string) => void} apply */
+export function searchBox(box, search, apply) {
   const send = (/** @type {HTMLInputElement} */ input) => {
     // The user may have left the page meanwhile.
     if (!input.isConnected) return;
-    sent = encodeURIComponent(input.value.trim());
-    apply(sent);
+    box.sent = encodeURIComponent(input.value.trim());
+    apply(box.sent);
   };
   return h(
     'div',
@@ -92,10 +86,11 @@ export function searchBox(search, apply) {
     ),
     h('input', {
       ...{ type: 'search', value: keyText(search), placeholder: 'Search text', 'aria-label': 'Search text' },
-      ...{ spellcheck: 'false', autocapitalize: 'none', autocomplete: 'off', maxlength: 500 },
+      ...verbatim,
+      maxlength: 500,
       oninput: ({ target }) => {
-        clearTimeout(typing);
-        typing = setTimeout(send, pauseMs, target);
+        clearTimeout(box.timer);
+        box.timer = setTimeout(send, pauseMs, target);
       },
     }),
   );

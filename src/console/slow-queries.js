@@ -1,6 +1,6 @@
 // The queries of this node on the overview: how many have failed lately, and for admins the slowest ones.
-import { ApiError, json, login } from './api.js';
-import { count, digits, duration, h } from './dom.js';
+import { ApiError, json } from './api.js';
+import { button, count, digits, duration, h } from './dom.js';
 
 /**
  * @typedef {{ table: string, query: string, live: boolean, runs: number, failures: number, lastTime: string, durationMs: number,
@@ -10,42 +10,42 @@ import { count, digits, duration, h } from './dom.js';
 
 const shownMax = 10;
 
-/** The queries of the last five minutes, by table. @type {Map<string, Recent>} */
-let recent = new Map();
-/** @type {SlowQuery[]} */
-let slowest = [];
-/** The node logs each refusal, so a login is refused only once. */
-let isRefused = false;
-/** @type {string | undefined} */
-let token;
-let showsAll = false;
-
-/** @param {string} metrics in Prometheus' format @param {{ signal: AbortSignal }} options */
-export async function refreshQueries(metrics, options) {
-  if (token !== login()?.token) [token, slowest, isRefused] = [login()?.token, [], false];
+/** The queries of this node, as one login sees them. */
+export class Queries {
+  showsAll = false;
+  /** The queries of the last five minutes, by table. @type {Map<string, Recent>} */
   recent = new Map();
+  /** @type {SlowQuery[]} */
+  slowest = [];
+  /** The node logs each refusal, so a login is refused only once. */
+  isRefused = false;
+}
+
+/** @param {Queries} queries @param {string} metrics in Prometheus' format @param {{ signal: AbortSignal }} options */
+export async function refreshQueries(queries, metrics, options) {
+  queries.recent = new Map();
   for (const [, labels = '', number] of metrics.matchAll(/^bitacora_recent_queries\{(.*)\} (\S+)$/gm)) {
     const table = /table="(.*?)"/.exec(labels)?.[1] ?? '';
-    const counts = recent.get(table) ?? { all: 0, slow: 0, failed: 0 };
+    const counts = queries.recent.get(table) ?? { all: 0, slow: 0, failed: 0 };
     counts.all += Number(number);
     if (labels.includes('outcome="slow"')) counts.slow += Number(number);
     else if (!labels.includes('outcome="ok"')) counts.failed += Number(number);
-    recent.set(table, counts);
+    queries.recent.set(table, counts);
   }
-  if (isRefused || !/^bitacora_queries_total\{.*outcome="(?!ok").*\} [1-9]/m.test(metrics)) {
-    slowest = [];
+  if (queries.isRefused || !/^bitacora_queries_total\{.*outcome="(?!ok").*\} [1-9]/m.test(metrics)) {
+    queries.slowest = [];
     return;
   }
   try {
-    slowest = (await json('/queries/slow', options)).queries;
+    queries.slowest = (await json('/queries/slow', options)).queries;
   } catch (error) {
     if (!(error instanceof ApiError) || error.status !== 403) throw error;
-    [slowest, isRefused] = [[], true];
+    [queries.slowest, queries.isRefused] = [[], true];
   }
 }
 
-/** Says so if queries have failed lately. */
-export function failureNotice() {
+/** Says so if queries have failed lately. @param {Queries} queries */
+export function failureNotice({ recent, slowest, isRefused }) {
   const sum = (/** @type {keyof Recent} */ name) => [...recent.values()].reduce((all, each) => all + each[name], 0);
   if (sum('failed') === 0) return undefined;
   const what = `${count(sum('failed'))} of ${count(sum('all'))} queries failed in the last 5 minutes.`;
@@ -57,24 +57,27 @@ export function failureNotice() {
   return h('p.problem', { id: 'query-failures' }, h('strong.bad', what), ` ${where}`);
 }
 
-/** The line below a table's state. @param {string} table */
-export function queryState(table) {
-  const { all, slow, failed } = recentOf(table);
+/** The line below a table's state. @param {Recent} recent */
+export function queryState({ all, slow, failed }) {
   if (failed > 0)
     return h('div', h('span', { class: 'state bad' }, `${count(failed)} of ${count(all)} queries failed`));
   return slow > 0 && h('div', h('span', { class: 'state warn' }, `${count(slow)} of ${count(all)} queries were slow`));
 }
 
-/** @param {string} table @returns {Recent} */
-export function recentOf(table) {
+/** @param {Queries} queries @param {string} table @returns {Recent} */
+export function recentOf({ recent }, table) {
   return recent.get(table) ?? recent.get('') ?? { all: 0, slow: 0, failed: 0 };
 }
 
-/** @param {number} nowMs by the node's clock */
-export function slowSection(nowMs) {
+/** @param {Queries} queries @param {number} nowMs by the node's clock @param {() => void} render */
+export function slowSection(queries, nowMs, render) {
+  const { slowest, showsAll } = queries;
   if (slowest.length === 0) return undefined;
   const rest = slowest.length - shownMax;
-  const more = h('button', { type: 'button', onclick: showAll }, `Show ${rest} more`);
+  const more = button(`Show ${rest} more`, () => {
+    queries.showsAll = true;
+    render();
+  });
   return h(
     'section',
     { id: 'slow-queries' },
@@ -86,11 +89,6 @@ export function slowSection(nowMs) {
     ),
     rest > 0 && !showsAll && h('p', more),
   );
-}
-
-function showAll() {
-  showsAll = true;
-  dispatchEvent(new HashChangeEvent('hashchange'));
 }
 
 /** @param {SlowQuery} slow @param {number} nowMs */

@@ -2,23 +2,19 @@
 import { login } from './api.js';
 import { button, h } from './dom.js';
 
-/** The login whose token the user has asked to see. Others may look at the screen, so it is hidden at first. @type {string | undefined} */
-let revealed;
-
 /** @param {string} text */
 function quoted(text) {
   return `'${text.replaceAll("'", String.raw`'\''`)}'`;
 }
 
 /**
- * @param {import('./api.js').Table | undefined} table
+ * @param {import('./app.js').Host} host
  * @param {{ path: string, method?: string, body?: string | undefined, headers?: Record<string, string> }} sent
- * @param {() => void} render
  */
-export function curlView(table, { path, method, body, headers = {} }, render) {
+export function curlView(host, { path, method, body, headers = {} }) {
   const token = login()?.token;
-  const name = table?.rights?.name ?? login()?.name;
-  const isShown = token !== undefined && revealed === token;
+  const name = host.table()?.rights?.name ?? login()?.name;
+  const isShown = token !== undefined && host.revealed === token;
   const words = [
     'curl',
     name !== undefined && `-u ${quoted(isShown ? `${name}:${token}` : name)}`,
@@ -28,8 +24,8 @@ export function curlView(table, { path, method, body, headers = {} }, render) {
     body && `-d ${quoted(body)}`,
   ];
   const toggle = () => {
-    revealed = isShown ? undefined : token;
-    render();
+    host.revealed = isShown ? undefined : token;
+    host.render();
   };
   return h(
     'div.curl',

@@ -4,21 +4,15 @@ import { cellsOf } from './cells.js';
 import { isMisfit } from './misfit-key.js';
 
 /** @typedef {import('./fields.js').Row} Row */
+/** @typedef {Map<string, boolean>} QuotedNumbers whether a field's texts are numbers by their schema, as decimals and longs are */
 
 export const numberPattern = /^-?(0|[1-9]\d*)(\.\d+)?(e[-+]?\d+)?$/i;
 const timePattern = /^"\d{4}-\d\d-\d\d([T ]\d\d:\d\d[\d:.]*(Z|[-+][\d:]+)?)?"$/;
 /** @type {Record<string, string>} */
 const typesByStart = { '"': 'text', '[': 'list', '{': 'object', t: 'boolean', f: 'boolean' };
 
-/** Whether a field's texts are numbers by their schema, as decimals and longs are. @type {Map<string, boolean>} */
-const quotedNumbers = new Map();
-
-export function forgetTypes() {
-  quotedNumbers.clear();
-}
-
-/** Returns '' if no row has a value. @param {Row[]} rows @param {string} name */
-export function typeOf(rows, name) {
+/** Returns '' if no row has a value. @param {Row[]} rows @param {string} name @param {QuotedNumbers} quotedNumbers */
+export function typeOf(rows, name, quotedNumbers) {
   const types = new Set(
     valuesOf(rows, name).map((json) => {
       if (quotedNumbers.get(name) && isQuotedNumber(json)) return 'number';
@@ -43,9 +37,9 @@ function isQuotedNumber(json = '') {
  * A decimal and a postal code look alike in JSON, so the page asks the node whether one row's value compares as a number.
  * It asks by a watch of that key, because a query for a text field would examine the whole table. Returns whether it has found a number.
  * @param {import('./api.js').Table} about
- * @param {{ rows: Row[], names: string[], signal: AbortSignal }} shown
+ * @param {{ rows: Row[], names: string[], quotedNumbers: QuotedNumbers, signal: AbortSignal }} shown
  */
-export async function learnTypes(about, { rows, names, signal }) {
+export async function learnTypes(about, { rows, names, quotedNumbers, signal }) {
   const { table, format, rows: kind, keep } = about;
   const mayHaveSchema = format.value === 'auto' && (kind === 'records' || keep || rows.some(({ schema }) => schema));
   if (!mayHaveSchema && !/^(registry|connect|debezium)$/.test(format.value)) return false;

@@ -69,19 +69,21 @@ describe("a click on one of the console's bars", () => {
 });
 
 describe("the console's search", () => {
-  const learn = (value: object) => search.learnFields([{ fields: fieldsOf({ valueJson: JSON.stringify(value) }) }]);
-  afterEach(() => search.forgetFields());
+  const fields = new Map();
+  const learn = (value: object) =>
+    search.learnFields(fields, [{ fields: fieldsOf({ valueJson: JSON.stringify(value) }) }]);
+  afterEach(() => fields.clear());
 
   it('looks in text, also inside arrays and objects', () => {
     learn({ zip: '41001', n: 1, $a: 'x', tags: ['a'], maker: { name: 'b' }, items: [{ sku: 'c', n: 2 }] });
-    expect(search.searchedFields()).to.deep.equal(['tags', 'maker.name', 'items.sku', 'zip']);
+    expect(search.searchedFields(fields)).to.deep.equal(['tags', 'maker.name', 'items.sku', 'zip']);
   });
 
   it('stays within the limits of a filter, and says which fields it leaves out', () => {
     learn(Object.fromEntries(Array.from({ length: 40 }, (_, i) => [`f${i}`, 'text'])));
-    expect(search.searchNote()).to.include('f15, but not in 24 more');
+    expect(search.searchNote(fields)).to.include('f15, but not in 24 more');
     const finds = (text: string, f3: string) =>
-      matches(conditions.jsonOf(search.searchFilters(text, search.searchedFields())), JSON.stringify({ f3 }));
+      matches(conditions.jsonOf(search.searchFilters(text, search.searchedFields(fields))), JSON.stringify({ f3 }));
     expect([finds('a b c d e f g h', 'hgfedcba'), finds('"a b"', 'b a')]).to.deep.equal([true, false]);
     const long = 'a b c d e f g h i j k l m';
     expect([finds(long, long), finds(long, 'a')]).to.deep.equal([true, false]);

@@ -6,8 +6,8 @@ const load = (name: string) => createRequire(import.meta.url)(`../../../../src/c
 const [{ fieldsOf }, { cellsOf, columnsOf }, { isPatchable }, { typedName }, { readablePrefix, may }] = [
   'fields',
   'cells',
-  'cell-patch',
-  'complete',
+  'cell-editor',
+  'filter',
   'rights',
 ].map(load);
 const row = (valueJson: string) => ({ fields: fieldsOf({ valueJson }, 'json') });

@@ -5,7 +5,7 @@ import { filterOf, splitConditions } from '../../../../src/console/where.js';
 
 // The console's modules are JavaScript, so they have no types here.
 const load = (name: string) => createRequire(import.meta.url)(`../../../../src/console/${name}.js`);
-const [{ fieldsOf }, { csvOf }] = ['fields', 'csv'].map(load);
+const [{ fieldsOf }, { csvOf }] = ['fields', 'download'].map(load);
 
 describe("the console's filter bar", () => {
   for (const [text, conditions] of Object.entries({

@@ -1,0 +1,240 @@
+// Draws one key: its value, its editor, and a conflict with somebody else's write.
+import { keepNote, oldRecordsWarning } from './about.js';
+import { fromBase64, hex, keyText, versionOf } from './api.js';
+import { button, bytes, dateTime, duration, factList, h, verbatim } from './dom.js';
+import { historyView, openHistory } from './history.js';
+import { begin, cancel, load, write } from './key.js';
+import { misfitRequest, misfitView } from './misfit-key.js';
+import { relatedView } from './related.js';
+import { may } from './rights.js';
+import { curlView } from './terminal.js';
+import { compact, comparison, editable, formNames, indent, valueView } from './value.js';
+import { parses } from './where.js';
+
+/** @import { Found, Header, KeyPanel, Task } from './key.js' */
+
+/** Returns undefined if there is nothing to show. @param {KeyPanel} panel */
+export function keyDetail(panel) {
+  const { page, host, key, task } = panel;
+  const table = host.table();
+  if (task?.conflict) return conflictView(panel, task, task.conflict);
+  if (task !== undefined && task.kind !== 'delete') return editor(panel, task);
+  if (key === '') return undefined;
+  const head = [h('a.back', { href: page.address({ key: '' }) }, '← Keys'), h('h2.key', keyText(key))];
+  const batch = misfitRequest(panel);
+  if (batch) return [...head, ...valueTab(panel), ...misfitView(panel.misfit, batch, host)];
+  return [
+    ...head,
+    h('p.message', { role: 'status' }, page.done.key === key && page.done.text),
+    task === undefined && !page.isRecords && may(table, 'history', key) && tabs(panel),
+    ...(panel.history ? historyView(panel.history) : valueTab(panel)),
+  ];
+}
+
+/** @param {KeyPanel} panel */
+function tabs(panel) {
+  const showValue = () => {
+    panel.history = undefined;
+    panel.host.render();
+  };
+  return h(
+    'div.tabs',
+    button('Current', showValue, { 'aria-pressed': String(!panel.history) }),
+    button('History', () => openHistory(panel), { 'aria-pressed': String(panel.history !== undefined) }),
+  );
+}
+
+/** @param {KeyPanel} panel */
+function valueTab(panel) {
+  const { problem, found } = panel;
+  return [
+    problem !== undefined && h('p.problem', { role: 'alert' }, problem.message),
+    found === null && h('p.empty', 'This key has no value. It was never written, was deleted, or has expired.'),
+    ...(found ? valueDetail(panel, found) : []),
+  ];
+}
+
+/** @param {KeyPanel} panel @param {Found} shown */
+function valueDetail(panel, { entry, forms, headers }) {
+  const { host, task } = panel;
+  const table = host.table();
+  const { partition, offset, timestamp, expiresAt, contentType, schema, decodeError } = entry;
+  const names = formNames(forms);
+  const chosen = names.find((name) => name === panel.form) ?? names[0] ?? 'Hex';
+  const left = expiresAt !== undefined && duration(Math.max(0, expiresAt - Date.now()));
+  const facts = Object.entries({
+    Version: [`${partition}-${offset}`, h('span.muted', ` partition ${partition}, offset ${offset}`)],
+    Written: dateTime(timestamp),
+    Expires: expiresAt === undefined ? 'never' : `${dateTime(expiresAt)} (in ${left})`,
+    'Content type': contentType ?? 'not given',
+    Size: bytes(forms.bytes.length),
+    Schema: schema ? `${schema.type} ${schema.id ?? ''}` : 'none',
+  });
+  const choose = (/** @type {typeof chosen} */ name) => {
+    panel.form = name;
+    panel.host.render();
+  };
+  // With `auto`, the node would store JSON in place of a value whose schema is not of the topic's subject.
+  const canEdit = (forms.json ?? forms.text) !== undefined && !(schema && table?.format.value === 'auto');
+  return [
+    task === undefined
+      ? may(table, 'write', panel.key) &&
+        h(
+          'div.actions',
+          canEdit && button('Edit', () => begin(panel, 'edit'), { id: 'edit' }),
+          button('Delete', () => begin(panel, 'delete'), { id: 'delete' }),
+        )
+      : confirmation(panel, task),
+    task !== undefined && oldRecordsWarning(table),
+    table?.keep && h('p.hint', keepNote(table)),
+    factList(facts),
+    decodeError !== undefined && h('p.problem', `The value does not fit the format of the table: ${decodeError}`),
+    h(
+      'div.forms',
+      { role: 'group', 'aria-label': 'Show the value as' },
+      names.map((name) => button(name, () => choose(name), { 'aria-pressed': String(name === chosen) })),
+    ),
+    h('div', valueView(forms, chosen)),
+    relatedView(panel.related, host.tables()),
+    headersView(headers),
+    h('h3', 'In a terminal'),
+    curlView(host, { path: panel.path() }),
+  ];
+}
+
+/** @param {Header[] | Error | undefined} headers */
+function headersView(headers) {
+  if (headers instanceof Error) return h('p.muted', `The headers cannot be shown. ${headers.message}`);
+  if (headers === undefined || headers.length === 0) return undefined;
+  const rows = factList(headers.map((header) => [header.name, headerValue(header)]));
+  return h('div', h('h3', 'Headers'), rows);
+}
+
+/** @param {Header} header */
+function headerValue({ value, encoding }) {
+  if (value === null || value === '') return h('span.muted', value === null ? 'null' : 'empty');
+  return encoding === undefined ? value : [hex(fromBase64(value)).join(' '), h('span.muted', ' hex')];
+}
+
+/** @param {Task} current */
+function problemOf({ problem: text }) {
+  return text !== undefined && h('p.problem', { id: 'problem', role: 'alert', tabindex: -1 }, text);
+}
+
+/** @param {KeyPanel} panel @param {Task} current */
+function confirmation(panel, current) {
+  return h(
+    'div.actions',
+    { id: 'task', role: 'group', 'aria-label': 'Delete this key?' },
+    problemOf(current),
+    h('span', 'Delete this key?'),
+    button('Delete', () => write(panel, current, current.based), { class: 'danger' }),
+    button('Cancel', () => cancel(panel)),
+  );
+}
+
+/** @param {KeyPanel} panel @param {Task} current */
+function editor(panel, current) {
+  const table = panel.host.table();
+  const { id, based, mine, seconds } = current;
+  const format = table?.format.value ?? 'auto';
+  const isPlain = format === 'auto' || format === 'bytes';
+  const save = (/** @type {SubmitEvent} */ event) => {
+    event.preventDefault();
+    const data = new FormData(/** @type {HTMLFormElement} */ (event.target));
+    const given = (/** @type {string} */ name) => String(data.get(name) ?? '');
+    // A form ends lines in CRLF.
+    const hasCrlf = based?.forms.text?.includes('\r\n');
+    const written = hasCrlf ? given('value') : given('value').replaceAll('\r\n', '\n');
+    const isJson = parses(written);
+    const wasCompact = based?.forms.json !== undefined && !based.forms.json.includes('\n');
+    // A table with a format makes its own bytes of JSON.
+    const guess = isJson && format !== 'string' ? 'application/json' : isPlain ? '' : 'text/plain';
+    const key = based === undefined ? encodeURIComponent(given('key')) : panel.key;
+    const text = isJson && wasCompact ? compact(written) : written;
+    const type = given('type') || (isPlain && based !== undefined ? '' : guess);
+    void write(panel, { ...current, mine: { key, text, type, seconds: given('seconds') } }, based);
+  };
+  const input = (/** @type {string} */ title, /** @type {import('./dom.js').Props} */ props) =>
+    h('label', title, h('input', { ...verbatim, ...props }));
+  return h(
+    'form',
+    { id: 'task', onsubmit: save },
+    h('h2.key', based === undefined ? 'New key' : keyText(panel.key)),
+    oldRecordsWarning(table),
+    panel.isOutdated &&
+      h(
+        'p.problem',
+        { id: 'outdated', role: 'status' },
+        'This value has changed since you opened it. You can compare both when you save.',
+      ),
+    problemOf(current),
+    h(
+      'div',
+      { id: `fields-${id}` },
+      based === undefined && input('Key', { name: 'key', required: true, value: mine && keyText(mine.key) }),
+      h(
+        'label',
+        'Value',
+        h('textarea', { ...verbatim, name: 'value', rows: 14 }, mine?.text ?? (based && editable(based.forms))),
+      ),
+      h(
+        'div.row',
+        input('Expires in seconds', {
+          name: 'seconds',
+          type: 'number',
+          min: 1,
+          placeholder: 'never',
+          value: mine?.seconds ?? seconds,
+        }),
+        isPlain &&
+          input('Content type', {
+            name: 'type',
+            maxlength: 256,
+            placeholder: 'not given',
+            value: mine?.type ?? based?.entry.contentType,
+          }),
+      ),
+    ),
+    h(
+      'div.actions',
+      h('button.primary', 'Save'),
+      button('Cancel', () => cancel(panel)),
+    ),
+  );
+}
+
+/** Both versions, and the choice between them. @param {KeyPanel} panel @param {Task} current @param {{ theirs: Found | undefined }} conflict */
+function conflictView(panel, current, { theirs }) {
+  const { kind, based, mine } = current;
+  const key = mine?.key ?? panel.key;
+  const stored = theirs ? (editable(theirs.forms) ?? `${bytes(theirs.forms.bytes.length)} that are not text`) : '';
+  const own = mine && (parses(mine.text) ? indent(mine.text) : mine.text);
+  const keep = () => {
+    panel.task = undefined;
+    panel.page.showWritten(key);
+    void load(panel);
+  };
+  return h(
+    'div',
+    { id: 'task' },
+    h('h2.key', keyText(key)),
+    h(
+      'p.problem',
+      { id: 'problem', role: 'alert', tabindex: -1 },
+      kind === 'new' ? 'This key exists already.' : 'Somebody has changed this key since you opened it.',
+      ' Nothing was written.',
+    ),
+    theirs
+      ? comparison(`Stored now: version ${versionOf(theirs.entry)}`, stored, own ?? stored)
+      : h('p', 'The key was deleted or has expired.'),
+    own !== undefined && comparison(based ? `Yours, based on version ${versionOf(based.entry)}` : 'Yours', own, stored),
+    h(
+      'div.actions',
+      button(mine ? 'Save mine' : 'Delete anyway', () => write(panel, current, theirs), {
+        class: mine ? 'primary' : 'danger',
+      }),
+      button('Keep the stored one', keep),
+    ),
+  );
+}

@@ -1,0 +1,221 @@
+// Draws the page with keys: a page of keys or rows, and one of them in detail.
+import { aboutTable, completeNote, costNote, keepNote } from './about.js';
+import { keyParameter, keyText } from './api.js';
+import { cardId, cardList, toggledColumns } from './cards.js';
+import { columnChooser } from './chooser.js';
+import { button, count, h, rowCount } from './dom.js';
+import { download } from './download.js';
+import { filterBar } from './filter.js';
+import { begin } from './key.js';
+import { keyDetail } from './key-view.js';
+import { follow, load } from './keys.js';
+import { entryTable, toolbar } from './list.js';
+import { buildingNote, isQuery } from './query.js';
+import { may, noRightNote } from './rights.js';
+import { rowTable } from './rows.js';
+import { numberAdvice, searchBox, searchNote } from './search.js';
+import { curlView } from './terminal.js';
+
+/** @typedef {import('./keys.js').KeysPage} KeysPage @typedef {import('./api.js').Table} Table */
+
+/** @param {KeysPage} page @param {string} text */
+function applyFilter(page, text) {
+  const filter = encodeURIComponent(text);
+  if (filter === page.place.filter) void load(page);
+  else location.assign(page.address({ filter, after: '' }));
+}
+
+/** The Back button undoes a whole search, not each letter. @param {KeysPage} page @param {string} search */
+function applySearch(page, search) {
+  const { place } = page;
+  if (search !== place.search)
+    location[place.search === '' ? 'assign' : 'replace'](page.address({ search, after: '' }));
+}
+
+/** Opens or closes the card of a column. The focus goes to the card, or back to the column. @param {KeysPage} page @param {string} field */
+function toggleCard(page, field) {
+  const moveFocus = () => {
+    const opener = [...document.querySelectorAll('th button')].find(
+      ({ ariaLabel }) => ariaLabel === `Values of ${field}`,
+    );
+    /** @type {HTMLElement | undefined} */ (document.getElementById(cardId(field)) ?? opener)?.focus();
+  };
+  addEventListener('hashchange', moveFocus, { once: true });
+  location.assign(page.address({ columns: toggledColumns(page.place, field) }));
+}
+
+/** @param {KeysPage} page */
+export function keysView(page) {
+  const { host, place, panel } = page;
+  const table = host.table();
+  const detail = keyDetail(panel);
+  const create = may(table, 'write') && button('New key', () => begin(panel, 'new'), { id: 'new', class: 'primary' });
+  const search = searchBox(page.searchBox, place.search, (text) => applySearch(page, text));
+  const filter = filterBar(page.completion, keyText(place.filter), (text) => applyFilter(page, text));
+  const boxes = page.showsRows ? [search, filter] : [];
+  return [
+    h('h1.hidden', 'Keys'),
+    h(
+      'div',
+      { id: 'browser', class: detail ? 'open' : page.showsRows && 'wide' },
+      h(
+        'section',
+        { id: 'list', 'aria-label': 'Keys' },
+        toolbar('keys', host, place, ...boxes, create),
+        listView(page, table),
+      ),
+      h(
+        'section',
+        { id: 'detail', 'aria-label': 'Chosen key', tabindex: -1 },
+        detail ?? h('p.empty', 'Choose a key to see its value.'),
+      ),
+    ),
+  ];
+}
+
+/** @param {KeysPage} page @param {Table | undefined} table */
+function listView(page, table) {
+  const { place, list, problem, isBuilding, trail, total } = page;
+  if (table === undefined) return h('p.empty', 'Choose another table.');
+  if (noRightNote(table) !== undefined) return h('p.empty', noRightNote(table));
+  if (isBuilding && (list === undefined || problem !== undefined)) return h('p.hint', { role: 'status' }, buildingNote);
+  if (problem !== undefined) {
+    const all =
+      isQuery(place) &&
+      h('a', { href: page.address({ search: '', filter: '', sort: '', after: '' }) }, 'Show all rows');
+    return [h('p.problem', { role: 'alert' }, problem.message), all];
+  }
+  if (list === undefined) return h('p.hint', 'Loading …');
+  const { rows, next } = list;
+  const isPart = place.after !== '' || next !== undefined;
+  if (rows.length === 0 && !isPart && (!isQuery(place) || page.isWholeTable)) return emptyList(page, table);
+  const previous = trail[trail.indexOf(place.after) - 1];
+  const links = [
+    previous !== undefined && h('a', { href: page.address({ after: previous, key: '' }) }, '← Previous'),
+    next && h('a', { href: page.address({ after: next, key: '' }) }, 'Next →'),
+  ];
+  const pages = (/** @type {import('./dom.js').Child} */ text) =>
+    h('nav.pages', { id: 'pages', 'aria-label': 'Pages of keys' }, text, links);
+  const all = page.isWholeTable && isPart ? table.keys : undefined;
+  if (page.showsRows)
+    return [
+      ...rowsView(page, table, list, all ?? total),
+      isPart && pages(h('span', `${rowCount(rows.length)} on this page`)),
+    ];
+  return [
+    entryTable(rows, (key) => page.address({ key }), table, place.key),
+    pages(h('span', { role: 'status' }, `${count(rows.length)}${all === undefined ? '' : ` of ${count(all)}`} keys`)),
+  ];
+}
+
+/** @param {KeysPage} page @param {Table} table @param {import('./query.js').Page} list @param {KeysPage['total']} all */
+function rowsView(page, table, list, all) {
+  const { host, place, isRecords, columns, live, isEditing, isBuilding, download: saving } = page;
+  const { rows, next, notJson, hints = [] } = list;
+  const toggleEditing = () => {
+    page.isEditing = !page.isEditing;
+    host.render();
+  };
+  const mayEdit = rows.some((row) => row.fields && may(table, 'write', keyParameter(row.key, row.keyEncoding)));
+  const toggle = () => {
+    host.isLive = !host.isLive;
+    follow(page);
+    host.render();
+  };
+  const counted = typeof all === 'number' ? rowCount(all) : all === undefined ? 'Counting …' : 'Not counted';
+  const problems = [all instanceof Error && all.message, live?.problem?.message, saving.problem];
+  const notes = [
+    isBuilding ? buildingNote : place.search !== '' && searchNote(page.sample.fields),
+    completeNote(list.completeSince ?? table.completeSince),
+    keepNote(table),
+    costNote(list),
+    notJson && 'Values that are not JSON are left out.',
+    isEditing && mayEdit && 'Click a cell to edit it.',
+    saving.text,
+  ];
+  const filter = keyText(place.filter);
+  const toggleField = (/** @type {string} */ field) => toggleCard(page, field);
+  const reload = () => {
+    void load(page);
+    host.render();
+  };
+  // Hints on the fields that the search has chosen would not help the user.
+  const reasons = hints.filter(({ field }) => place.search === '' || filter.includes(field));
+  return [
+    h(
+      'div.result',
+      { id: 'result' },
+      h(
+        'p',
+        { role: 'status' },
+        h('strong', counted),
+        notes.map((note) => Boolean(note) && h('span.muted', note, ' ')),
+      ),
+      h(
+        'div.tools',
+        columnChooser(
+          { all: [...columns.keys()], shown: page.shownNames, isRecords, typeOf: (name) => page.typeOf(name) },
+          (fields) => location.replace(page.address({ fields })),
+          host,
+        ),
+        aboutTable(table, list, host),
+        mayEdit && button('Edit cells', toggleEditing, { id: 'editing', 'aria-pressed': String(isEditing) }),
+        button('Live', toggle, {
+          id: 'live',
+          class: live && !live.problem && 'on',
+          'aria-pressed': String(host.isLive),
+        }),
+        h(
+          'button',
+          {
+            type: 'button',
+            id: 'download',
+            onclick: () => download(page, table),
+            'aria-label': 'Download CSV',
+            title: 'All pages, up to 100,000 rows or 50 MB',
+          },
+          h('span', 'Download '),
+          'CSV',
+        ),
+      ),
+    ),
+    h(
+      'div',
+      { id: 'troubles' },
+      problems.map((text) => text && h('p.problem', { role: 'alert' }, text)),
+    ),
+    h(
+      'div',
+      { id: 'data' },
+      cardList(page, { filter, apply: (text) => applyFilter(page, text), toggle: toggleField, reload }),
+      rows.length > 0
+        ? rowTable(rows, page, { table, toggle: toggleField })
+        : h(
+            'div.empty',
+            { role: 'status' },
+            h('p', next ? 'No row on this page matches.' : 'No row matches.'),
+            reasons.map(({ message }) => h('p.why', message)),
+            /\d/.test(keyText(place.search)) && h('p.why', `The search finds only text. ${numberAdvice}`),
+          ),
+    ),
+  ];
+}
+
+/** @param {KeysPage} page @param {Table} shown */
+function emptyList(page, shown) {
+  const { skipped, completeSince } = shown;
+  const { table, prefix } = page.place;
+  if (page.isRecords)
+    return h('div.empty', h('p', `The table “${table}” has no records.`), h('p', completeNote(completeSince)));
+  if (prefix !== '') return h('p.empty', `No key begins with “${keyText(prefix)}”.`);
+  if (skipped) {
+    const why = `The node has skipped ${skipped.summary}. ${skipped.advice}`;
+    return h('div.empty', h('p', `The table “${table}” has no keys.`), h('p.why', why));
+  }
+  if (!may(shown, 'write', 'city')) return h('p.empty', `The table “${table}” has no keys yet.`);
+  return h(
+    'div.empty',
+    h('p', `The table “${table}” has no keys yet. Create one here, or in a terminal:`),
+    curlView(page.host, { method: 'PUT', path: `/rpc?table=${table}&key=city&value=Sevilla` }),
+  );
+}
