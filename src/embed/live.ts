@@ -77,7 +77,7 @@ export async function* liveResults<Entry>(
   await parts.whenReady(async () => {});
   results ??= new LiveResults({ clock: systemClock, logger: loggerTo(undefined) });
   const request = { query, consistency: { level: 'local' }, options: pageOptions, onNews } as const;
-  const subscription = await parts.api.live(results, request);
+  const subscription = await parts.api.queries.live(results, request);
   let latest: LiveOutcome | undefined;
   const take = async (): Promise<void> => {
     if (hasEnded()) return;

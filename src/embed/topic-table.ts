@@ -267,7 +267,7 @@ export class TopicTable<V, K = string> extends Openable {
     let after: Buffer | undefined;
     do {
       const page = await this.#whenReady(async () =>
-        (await (await this.#api.scanRows({ ...range, after }, local)).first())(),
+        (await (await this.#api.scans.rows({ ...range, after }, local)).first())(),
       );
       for (const [key, stored] of page.entries) {
         const name = this.#nameOf(key);
@@ -338,7 +338,7 @@ export class TopicTable<V, K = string> extends Openable {
   }
 
   #query(query: Query): Promise<QueryResult> {
-    return this.#whenReady(() => this.#api.query(query, local));
+    return this.#whenReady(() => this.#api.queries.result(query, local));
   }
 
   /** The entries that exist, then `synced`, then every change. Ends with `break`, or when the table is closed. */
@@ -348,8 +348,8 @@ export class TopicTable<V, K = string> extends Openable {
     const { filter, texts } = parseQuery(changesTexts(options));
     const { signal } = this.#closing;
     const leaving = new AbortController();
-    const query = options.where === undefined ? undefined : this.#api.watchFilter(filter, leaving.signal);
-    const next = await this.#api.watchRows({ prefix: texts.prefix ?? Buffer.alloc(0) });
+    const query = options.where === undefined ? undefined : this.#api.watches.filter(filter, leaving.signal);
+    const next = await this.#api.watches.rows({ prefix: texts.prefix ?? Buffer.alloc(0) });
     let after: WatchPosition | 'start' | 'now' = (options.initial ?? true) ? 'start' : 'now';
     let isSynced = false;
     try {
@@ -409,7 +409,7 @@ export class TopicTable<V, K = string> extends Openable {
     // Unlike the other doors, this one takes any time to live, such as what is left until a deadline that has passed.
     const expiresAtMs =
       ttlMs === undefined ? undefined : Math.max(1, Date.now() + Math.min(Math.ceil(ttlMs), ttlMsMax));
-    const { key: _, ...written } = await this.#api.write({ key: given, value, expiresAtMs }, 'applied');
+    const { key: _, ...written } = await this.#api.writes.one({ key: given, value, expiresAtMs }, 'applied');
     return written;
   }
 
@@ -418,7 +418,7 @@ export class TopicTable<V, K = string> extends Openable {
     // After a commit, the last stable offset follows some milliseconds later.
     const ends = await this.#log.highWatermarks();
     const positions = new Map([[partition, ends[partition] ?? 0]]);
-    await this.#api.read(anyKey, { level: 'session', positions });
+    await this.#api.reads.read(anyKey, { level: 'session', positions });
   }
 
   protected override async end(): Promise<void> {
@@ -432,7 +432,7 @@ export class TopicTable<V, K = string> extends Openable {
     const { onProgress } = this.#options;
     let isReady = false;
     await this.#table.run();
-    const ready = this.#table.caughtUp.then(() => {
+    const ready = this.#table.replica.caughtUp.then(() => {
       isReady = true;
     });
     while (!isReady && !this.isClosed) {
@@ -443,14 +443,14 @@ export class TopicTable<V, K = string> extends Openable {
     // A snapshot has values whose schemas were never asked for in this process.
     if (this.#options.snapshotPath !== undefined) await this.#prepareStored();
     const { keys, columns } = this.#table;
-    if (keys !== undefined) await this.#whenReady(() => keys.ready(true));
+    await this.#whenReady(async () => keys.finder?.ready(true));
     while (columns?.isPreparing && !this.isClosed) await pause(systemClock, 10, this.#closing.signal);
   }
 
   async #prepareStored(): Promise<void> {
     const [key, value] = [this.#key, this.#value];
     if (key.prepare === undefined && value.prepare === undefined) return;
-    const scan = await this.#whenReady(() => this.#api.scanBytes({}, local));
+    const scan = await this.#whenReady(() => this.#api.scans.bytes({}, local));
     for await (const entries of scan.all()) {
       await Promise.all(
         entries.flatMap(([name, stored]) => [key.prepare?.(name), value.prepare?.(stored.value, stored.contentType)]),
@@ -483,14 +483,14 @@ export class TopicTable<V, K = string> extends Openable {
     const bytes = this.#bytesOf(key);
     if (bytes === undefined) return undefined;
     // Without peers and consistency, there is nothing to wait for.
-    const { found } = this.#api.read(bytes) as { found: StoredValue | undefined };
+    const { found } = this.#api.reads.read(bytes) as { found: StoredValue | undefined };
     return found && this.#entryOf(bytes, found);
   }
 
   /** undefined: the key has no value. */
   #bytesOf(key: K): Buffer | undefined {
     this.#checkOpen();
-    if (this.#byValue !== undefined) return this.#api.keyAtOnce({ text: this.#byValue.textOf(key) });
+    if (this.#byValue !== undefined) return this.#api.reads.keyAtOnce(this.#byValue.textOf(key));
     const encoded = this.#key.encode(key);
     if (!(encoded instanceof Promise)) return asBuffer(encoded);
     throw new BitacoraError('parameter_invalid', 'The format of the keys takes time to encode them. Use `entries`.');

@@ -345,6 +345,16 @@ export class BitacoraError extends Error {
   }
 }
 
+export function hasCode<Code extends ErrorCode>(error: unknown, code: Code): error is BitacoraError & { code: Code } {
+  return error instanceof BitacoraError && error.code === code;
+}
+
+/** Returns the result, unless it is an error. */
+export function orThrow<T>(result: T | BitacoraError): T {
+  if (result instanceof BitacoraError) throw result;
+  return result;
+}
+
 export function outcomeUnknown(): BitacoraError {
   return new BitacoraError(
     'write_outcome_unknown',

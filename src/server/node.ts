@@ -148,7 +148,7 @@ export function createNode(
     : undefined;
   ReaderThreads.register(metrics, threads);
   const leave = async (): Promise<void> => {
-    const hasOwners = !config.readOnly && tables.all.some(({ ownership }) => ownership.partitions !== undefined);
+    const hasOwners = !config.readOnly && tables.all.some(({ writes }) => writes.ownership.partitions !== undefined);
     await Promise.all([cluster.drain(), hasOwners ? cluster.awaitNoticed() : undefined]);
   };
   const mentionExplore = async (): Promise<void> => {
@@ -278,8 +278,8 @@ export async function runNode(config: Config): Promise<void> {
 
   try {
     await node.run();
-    for (const { topic, store, caughtUp } of node.tables.all) {
-      void caughtUp.then(() => {
+    for (const { topic, store, replica } of node.tables.all) {
+      void replica.caughtUp.then(() => {
         const served = `topic "${topic}" (${withCommas(store.size.values)} keys) from ${node.kafkaPlace()}`;
         if (!stopping && !failed) logger.info(`ready: ${url} serves ${served}`);
       });

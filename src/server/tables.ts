@@ -68,7 +68,8 @@ export class Tables implements ClientTables {
   replace(tables: readonly Table[], beside: readonly Table[]): void {
     const [former, first] = [this.all[0], tables[0]];
     // Clients of Redis, the only ones that listen, use the first table.
-    if (first !== undefined && first !== former) former?.passListeners(first);
+    if (first !== undefined && first !== former)
+      former?.replica.changes.passListeners(first.replica.changes, first.name === former.name);
     this.all = tables;
     this.#beside = beside;
     this.#byName = new Map(tables.map((table) => [table.name, table]));
@@ -90,7 +91,7 @@ export class Tables implements ClientTables {
   for(client: Client): ClientTables {
     const named: ClientTables['named'] = (name, need, mayBeTopic = false) => {
       const table = new TableApi(this.find(name, mayBeTopic), client, this);
-      if (need !== 'login' && need !== 'nothing') table.checkRight(need);
+      if (need !== 'login' && need !== 'nothing') table.rights.checkAny(need);
       return table;
     };
     return { named };

@@ -123,7 +123,7 @@ export class TopicLoad {
   async storedKeys(): Promise<Set<string>> {
     const ids = new Set<string>();
     if (this.#table === undefined) return ids;
-    const scan = await new TableApi(this.#table).scanRows({ keysOnly: true }, { level: 'linearizable' });
+    const scan = await new TableApi(this.#table).scans.rows({ keysOnly: true }, { level: 'linearizable' });
     for await (const entries of scan.all()) for (const [key] of entries) ids.add(key.toString('latin1'));
     return ids;
   }
@@ -132,7 +132,7 @@ export class TopicLoad {
     const table = this.#table;
     const keys = await (table === undefined
       ? Promise.all(rows.map((row) => this.#checkAlone(row)))
-      : new TableApi(table).plan(rows.map((row) => this.#writeOf(row))));
+      : new TableApi(table).writes.plan(rows.map((row) => this.#writeOf(row))));
     return keys.map((key) => key.toString('latin1'));
   }
 
@@ -156,7 +156,7 @@ export class TopicLoad {
     const outcomes = await Promise.allSettled(
       entries.map((entry) => {
         try {
-          return table === undefined ? this.#append(entry, nowMs) : table.write(this.#writeOf(entry), 'logged');
+          return table === undefined ? this.#append(entry, nowMs) : table.writes.one(this.#writeOf(entry), 'logged');
         } catch (error) {
           return Promise.reject(error);
         }
@@ -242,7 +242,7 @@ export class TopicLoad {
       if (logAnswers && state !== 'refused') answeredAtMs = clock.monotonicMs();
       if (clock.monotonicMs() - answeredAtMs > timeoutMs) throw new FatalError(`cannot read ${this.name}: ${reason}`);
     }
-    await table.keys?.ready(true);
+    await table.keys.finder?.ready(true);
   }
 
   async #mark(state: 'started' | 'finished'): Promise<void> {

@@ -1,7 +1,7 @@
 import { createHash } from 'node:crypto';
-import type { Keeper } from '../formats/format.ts';
 import type { TopicDescription } from '../kafka/log.ts';
 import type { BitacoraError } from '../runtime/errors.ts';
+import { raisePosition } from '../runtime/positions.ts';
 import type { KeyCopy, KeyRange, StoredValue } from '../store/store.ts';
 import type { Shard } from './shard/shard.ts';
 import type { NamedCall, Outcome } from './write/operation.ts';
@@ -46,7 +46,7 @@ export interface Holder {
 
 /** Asks for keys, or for what they have, in partitions that the other node keeps. */
 export interface HolderQuestion {
-  /** From `memoryName`. */
+  /** From `Replica.memoryName`. */
   readonly topic: string;
   readonly partitions: readonly number[];
   readonly consistency: Consistency;
@@ -123,6 +123,16 @@ export type Consistency =
   | { readonly level: 'session'; readonly positions: ReadonlyMap<number, number> }
   | { readonly level: 'linearizable' };
 
+export const local = { level: 'local' } as const;
+export const linearizable = { level: 'linearizable' } as const;
+
+/** A read that sees these records. */
+export function sessionAfter(records: readonly Pick<KeyCopy, 'partition' | 'offset'>[]) {
+  const positions = new Map<number, number>();
+  for (const { partition, offset } of records) raisePosition(positions, partition, offset + 1);
+  return { level: 'session', positions } as const;
+}
+
 export interface Peer {
   /** `host:port`. */
   readonly id: string;
@@ -150,7 +160,7 @@ export interface OwnerCall {
 
 export interface PeerQuestion {
   readonly key: Buffer;
-  /** Names the topic as `memoryName` does: an answer from another topic counts for nothing. */
+  /** Names the topic as `Replica.memoryName` does: an answer from another topic counts for nothing. */
   readonly topic: string;
 }
 
@@ -180,7 +190,7 @@ export interface Peeked extends Reading {
   /** By partition. */
   readonly positions: readonly number[];
   readonly caughtUp: boolean;
-  /** As `memoryName` writes it. */
+  /** As `Replica.memoryName` writes it. */
   readonly topic: string;
 }
 
@@ -189,16 +199,12 @@ export function topicName({ clusterId, topic }: Pick<TopicDescription, 'clusterI
   return `${encodeURIComponent(clusterId ?? '-')}/${topic}`;
 }
 
-const keptNames = new WeakMap<Keeper, string>();
-
-/** Names what a node has in memory. Nodes that keep other things of a topic's records take no values from each other. */
-export function memoryName(topic: Parameters<typeof topicName>[0], keep: Keeper | undefined): string {
-  if (keep === undefined) return topicName(topic);
-  if (!keptNames.has(keep)) keptNames.set(keep, createHash('sha256').update(keep.settings).digest('hex').slice(0, 12));
-  return `keep=${keptNames.get(keep)};${topicName(topic)}`;
+/** Begins the name of what a node has in memory, before the `topicName`. Nodes that keep other things of a topic's records take no values from each other. */
+export function memoryPrefix(kept: string | undefined): string {
+  return kept === undefined ? '' : `keep=${createHash('sha256').update(kept).digest('hex').slice(0, 12)};`;
 }
 
-/** The `topicName` in a `memoryName`. */
+/** The `topicName` in a `Replica.memoryName`. */
 export function topicIn(name: string): string {
   return name.replace(/^keep=\w+;/, '');
 }

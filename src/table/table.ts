@@ -1,31 +1,28 @@
-import { type Bytes, plain, type TableFormat } from '../formats/format.ts';
+import { plain, type TableFormat } from '../formats/format.ts';
 import { Relations } from '../formats/query/include-plan.ts';
-import { partitionAt } from '../formats/records/record-row.ts';
 import type { HeaderList } from '../kafka/log.ts';
 import type { Clock } from '../runtime/clock.ts';
 import { BitacoraError } from '../runtime/errors.ts';
 import type { Service } from '../runtime/lifecycle.ts';
 import type { Metrics } from '../runtime/metrics.ts';
-import { raisePosition } from '../runtime/positions.ts';
 import type { Store, StoredValue, ValueView } from '../store/store.ts';
 import { Columns } from './columns/columns.ts';
 import { History } from './history/history.ts';
 import type { Partitioning } from './homes.ts';
 import { FieldIndexes, type IndexList } from './index/field-indexes.ts';
 import { checkKey } from './key-limits.ts';
-import { KeyFinder } from './keys/key-finder.ts';
-import { RowScan } from './keys/row-scan.ts';
+import { Keys, RecordKeys } from './keys/keys.ts';
+import { KeysByValue } from './keys/keys-by-value.ts';
 import type { WatchedRows } from './keys/row-watch.ts';
-import { RowWrites } from './keys/row-writes.ts';
+import type { TableKind } from './kind.ts';
 import {
-  type CallOutcome,
   type Consistency,
   type HolderAnswer,
   type HolderQuestion,
-  memoryName,
-  type OwnerCall,
+  local,
   type Peeked,
   type Reading,
+  sessionAfter,
 } from './peers.ts';
 import { LocalQueries } from './query/local-queries.ts';
 import { QueryLog } from './query/query-log.ts';
@@ -35,19 +32,17 @@ import { Lookups, type MissLookupPolicy, notCaughtUp, readingOf } from './read/l
 import { Scan } from './read/scan.ts';
 import { ValueRoom } from './read/value-room.ts';
 import type { RecordWindow } from './records/record-window.ts';
-import type { ReplicaStatus } from './replica/replica.ts';
+import type { Replica, ReplicaStatus } from './replica/replica.ts';
 import { Samples } from './samples.ts';
 import type { Shard } from './shard/shard.ts';
 import { errorAsAnswer, inSlices } from './slices.ts';
 import { SplitKeys } from './split-keys.ts';
 import type { ViewedQuery } from './view.ts';
-import type { ChangeListener, ChangePage, TableObserver, WatchRequest } from './watch/changes.ts';
-import { watchTable } from './watch/table-watch.ts';
-import type { Operation, OperationKeys, OwnedWrite, WriteGroup } from './write/operation.ts';
+import type { ChangeListener, ChangePage, WatchRequest } from './watch/changes.ts';
+import { watchStoredKeys } from './watch/stored-keys.ts';
+import { changesOfMatches, watchSelected } from './watch/watch-filter.ts';
 import { isOwnHeader } from './write/records.ts';
-import type { Rehomed, RehomeRequest } from './write/rehome.ts';
-import type { LoadMark } from './write/side-records.ts';
-import { type Executed, type Ownership, type Wait, Writes, type WritesOptions, type Written } from './write/writes.ts';
+import { Writes, type WritesOptions } from './write/writes.ts';
 
 export type { HeaderList } from '../kafka/log.ts';
 export type { Memory, StoredValue, ValueView } from '../store/store.ts';
@@ -86,18 +81,12 @@ export interface TableParts extends TableLimits, WritesOptions {
   readonly metrics: Metrics;
 }
 
-export interface WriteOptions extends Omit<OwnedWrite, 'key' | 'value'> {
-  readonly wait: Wait;
-}
-
 /** What each of many keys has, or why that is not known. */
 export type Readings = readonly (Reading | BitacoraError)[];
 
-const local: Consistency = { level: 'local' };
-
 /**
- * One topic as a map: keys and values in bytes, with versions. Every method throws or rejects with a `BitacoraError`; writes as
- * `Log.append` does, or with `topic_unusable`. Clients use it through `TableApi`, which knows of rights, rows and formats.
+ * One topic as a map: keys and values in bytes, with versions. Every method throws or rejects with a `BitacoraError`.
+ * Clients use it through `TableApi`, which knows of rights, rows and formats.
  */
 export class Table implements Service {
   /** What clients call it. */
@@ -106,10 +95,12 @@ export class Table implements Service {
   readonly format: TableFormat;
   readonly valueBytesMax: number;
   readonly store: Store;
-  /** undefined: a key is its bytes. */
-  readonly keys: KeyFinder | undefined;
-  /** Set together with `keys`. */
-  readonly rowWrites: RowWrites | undefined;
+  readonly replica: Replica;
+  readonly kind: TableKind;
+  readonly keys: Keys;
+  readonly reads: ConsistentReads;
+  readonly writes: Writes;
+  readonly samples: Samples;
   readonly clock: Clock;
   /** undefined: the table keeps no order, and so has no queries. */
   readonly indexes: FieldIndexes | undefined;
@@ -124,10 +115,7 @@ export class Table implements Service {
   protected readonly queries: LocalQueries;
   readonly #parts: TableParts;
   readonly #lookups: Lookups | undefined;
-  protected readonly reads: ConsistentReads;
   readonly #nowMs = () => this.#parts.clock.nowMs();
-  readonly writes: Writes;
-  readonly #samples: Samples;
 
   constructor(parts: TableParts) {
     const { log, store, replica, peers, missLookup: policy, clock, metrics } = parts;
@@ -137,40 +125,43 @@ export class Table implements Service {
     this.valueBytesMax = parts.valueBytesMax;
     this.readTimeoutMs = parts.readTimeoutMs;
     this.store = store;
+    this.replica = replica;
+    this.kind = replica.kind;
     this.splitKeys = new SplitKeys(store);
     this.#parts = parts;
     this.reads = new ConsistentReads(parts);
     this.clock = clock;
-    this.#samples = new Samples({ store, format: this.format, clock });
+    this.samples = new Samples({ store, format: this.format, clock });
     const latest = async (key: Buffer) => (await this.read(key, { level: 'linearizable' })).found;
     this.writes = new Writes(parts, {
       read: latest,
-      keyIndex: () => this.keys?.index,
-      expire: async (tombstone) => this.rowWrites?.expire(tombstone) ?? this.writes.write(tombstone, 'logged'),
+      keyIndex: () => this.keys.finder?.index,
+      expire: (tombstone) => this.keys.expire(tombstone),
     });
-    this.#lookups =
-      peers && new Lookups({ policy, keep: this.format.keep, peers, log, store, replica, clock, metrics });
-    const { format, reads, writes: agreement } = this;
-    const [values, read] = [format.keyValues, this.read.bind(this)];
-    this.keys = values && new KeyFinder({ ...parts, format, values, reads, agreement, read });
-    this.rowWrites = this.keys && new RowWrites({ ...parts, finder: this.keys, writes: this.writes, read: latest });
-    replica.changes.spellingsOf = this.keys?.index.fewSpellings.bind(this.keys.index);
+    this.#lookups = peers && new Lookups({ policy, peers, log, store, replica, clock, metrics });
+    const { format, kind, reads, writes } = this;
+    const [values, keyParts] = [format.keyValues, { ...parts, format, reads, writes, latest }];
+    this.keys = values
+      ? new KeysByValue({ ...keyParts, values, agreement: writes, read: this.read.bind(this) })
+      : new (kind.hasRecords ? RecordKeys : Keys)(keyParts);
+    const keys = this.keys.finder;
+    replica.changes.spellingsOf = keys?.index.fewSpellings.bind(keys.index);
     this.indexes = store.rows && new FieldIndexes({ ...parts, rows: store.rows, format: format.value });
     this.indexes?.set(parts.indexes ?? []);
-    const { indexes, keys } = this;
+    const { indexes } = this;
     const rowParts = { rows: store.rows!, format: format.value, keys: keys?.index };
     this.columns = indexes && new Columns({ ...parts, ...rowParts, indexes, isOrdered: () => store.isOrdered });
     this.columns?.set(parts.columns ?? []);
     this.queries = new LocalQueries({ ...parts, format, reads, keys, indexes, columns: this.columns });
-    this.history = new History({ ...parts, format, reads, finder: keys });
+    this.history = new History({ ...parts, kind, reads, finder: keys });
     this.recordsAuthors = parts.recordsAuthors ?? false;
     this.queryLog = new QueryLog({ ...parts, table: this.name, indexes, rowCount: () => this.rowCount });
     replica.onComplete = () => {
-      this.keys?.begin();
+      keys?.begin();
       this.indexes?.begin();
       this.columns?.begin();
       // Only a node has a log that people read, and these settings.
-      if (parts.isOwner !== false) void this.#samples.advise(this.topic, parts.logger);
+      if (parts.isOwner !== false) void this.samples.advise(this.topic, parts.logger);
     };
     metrics.counter({
       name: 'bitacora_undecodable_total',
@@ -182,52 +173,27 @@ export class Table implements Service {
   /** Starts to read the topic. `status` says when the table is ready. */
   async run(): Promise<void> {
     await this.#parts.log.run();
-    await this.#parts.replica.run();
+    await this.replica.run();
     this.writes.run();
   }
 
-  /** Leaves its partitions to other nodes from now on. */
-  retire(): void {
-    this.writes.retire();
-  }
-
   stop(): Promise<void> {
-    return this.#end(this.#parts.replica.stop());
+    return this.#end(this.replica.stop());
   }
 
   /** Stops, and frees the memory. */
   close(writesSnapshot: boolean): Promise<void> {
-    return this.#end(this.#parts.replica.close(writesSnapshot));
+    return this.#end(this.replica.close(writesSnapshot));
   }
 
   async #end(replicaEnded: Promise<void>): Promise<void> {
     const { log } = this.#parts;
-    this.keys?.index.stop();
+    this.keys.finder?.index.stop();
     this.indexes?.stop();
     // Side by side, so that a write that hangs does not cost the last snapshot.
     await Promise.all([log.drain?.(), replicaEnded]);
     await this.writes.stop();
     await log.stop();
-  }
-
-  /** Clients no longer use this table: watches end with the error, and reader threads leave it alone. */
-  withdraw(error: BitacoraError): void {
-    this.#parts.replica.withdraw(error);
-  }
-
-  /** Undoes `withdraw`. */
-  offer(): void {
-    this.#parts.replica.withdraw(undefined);
-  }
-
-  /** Another table takes the place of this one for those who `listen`. */
-  passListeners(to: Table): void {
-    this.#parts.replica.changes.passListeners(to.#parts.replica.changes, to.name === this.name);
-  }
-
-  /** Resolves when everything has been read that the topic held at the start. */
-  get caughtUp(): Promise<void> {
-    return this.#parts.replica.caughtUp;
   }
 
   /** undefined: this node keeps the whole table. */
@@ -253,12 +219,12 @@ export class Table implements Service {
 
   /** How many keys have a value, with those that have expired and are not removed yet. undefined: only a scan can tell. */
   count(): number | undefined {
-    return this.shard === undefined && this.#parts.replica.hasCaughtUp ? this.store.size.values : undefined;
+    return this.shard === undefined && this.replica.hasCaughtUp ? this.store.size.values : undefined;
   }
 
   /** How many rows this node keeps, with those that have expired and are not removed yet. */
   get rowCount(): number {
-    return this.store.size.values - (this.keys?.index.hidden ?? 0);
+    return this.store.size.values - (this.keys.finder?.index.hidden ?? 0);
   }
 
   /** One character for each byte. undefined: only a scan can tell. */
@@ -266,13 +232,8 @@ export class Table implements Service {
     return this.count() === undefined ? undefined : this.store.rows?.randomKey(this.#parts.clock.nowMs());
   }
 
-  /** See `Expiry.remove`. */
-  removeExpired(keys?: readonly Buffer[]): Promise<boolean> {
-    return this.writes.removeExpired(keys);
-  }
-
   get expiring(): Readonly<TableParts['replica']['expiring']> {
-    return this.#parts.replica.expiring;
+    return this.replica.expiring;
   }
 
   get partitioning(): Partitioning | undefined {
@@ -280,47 +241,21 @@ export class Table implements Service {
     return homes.partitioning(replica.partitions ?? 1);
   }
 
-  /** See `Samples`. */
-  get betterFormats(): string | undefined {
-    return this.#samples.betterFormats;
+  /** Whether a text may name a row under other bytes. */
+  get hasKeysByValue(): boolean {
+    return this.keys.finder?.isPlain === false;
   }
 
-  /** Some values of the table. */
-  get samples(): readonly Bytes[] {
-    return this.#samples.values;
-  }
-
-  get ownership(): Ownership {
-    return this.writes.ownership;
-  }
-
-  get isReadOnly(): boolean {
-    return this.writes.isReadOnly;
-  }
-
-  setReadOnly(isReadOnly: boolean): void {
-    this.writes.isReadOnly = isReadOnly;
-  }
-
-  /** What `bitacora load --topic` has last said of the topic. Rejects with `log_unavailable`. */
-  lastLoad(): Promise<LoadMark | undefined> {
-    return this.writes.lastLoad();
-  }
-
-  /** Why the topic is not read yet, or not used, as text for users. */
-  get delay(): string | undefined {
-    return this.#parts.replica.delay;
-  }
-
-  set delay(reason: string | undefined) {
-    this.#parts.replica.delay = reason;
+  /** For doors that serve keys and values as bytes. */
+  checkHasBytes(): void {
+    this.kind.refuse?.('bytes', this.name);
   }
 
   /** Whether this node can answer every kind of read from what it keeps, without a wait. */
   get isReadyHere(): boolean {
     const { store } = this;
-    const isPrepared = this.keys?.delay === undefined && !this.columns?.isPreparing;
-    return this.#parts.replica.status().ready && isPrepared && (store.isOrdered || !store.keepsOrder);
+    const isPrepared = this.keys.finder?.delay === undefined && !this.columns?.isPreparing;
+    return this.replica.status().ready && isPrepared && (store.isOrdered || !store.keepsOrder);
   }
 
   /** The first partition that no known node keeps. */
@@ -328,19 +263,9 @@ export class Table implements Service {
     return this.#parts.holders?.orphan;
   }
 
-  /** Resolves when memory has all that the topic had at the call. Rejects as a linearizable read does. */
-  reachEnd(): Promise<void> {
-    return this.reads.reach({ level: 'linearizable' });
-  }
-
-  /** By partition, the next offset to apply. */
-  get positions(): readonly number[] {
-    return this.#parts.replica.positions;
-  }
-
   /** How old the answers of local reads are, while Kafka has not answered since the start; undefined at other times. */
   get staleMs(): number | undefined {
-    return this.#parts.replica.staleMs;
+    return this.replica.staleMs;
   }
 
   /** See `RecordWindow`. undefined: the rows are keys. */
@@ -349,9 +274,9 @@ export class Table implements Service {
   }
 
   status(): ReplicaStatus {
-    const status = this.#parts.replica.status();
+    const status = this.replica.status();
     const building = this.columns?.isPreparing ? 'the node is building columns' : undefined;
-    const reason = status.ready ? (this.keys?.whyNotReady ?? building) : undefined;
+    const reason = status.ready ? (this.keys.finder?.whyNotReady ?? building) : undefined;
     return reason === undefined ? status : { ...status, ready: false, reason };
   }
 
@@ -375,19 +300,19 @@ export class Table implements Service {
    */
   async headersOf(key: Buffer, { partition, offset, hasHeaders }: StoredValue): Promise<HeaderList | undefined> {
     if (hasHeaders === false) return [];
-    const headers = await this.#parts.log.headersAt(partition, offset, this.format.hasRecords ? undefined : key);
+    const headers = await this.#parts.log.headersAt(partition, offset, this.kind.hasRecords ? undefined : key);
     return headers?.filter(([name]) => !isOwnHeader(name, this));
   }
 
   /** The value in memory, without copying it: only valid until other code runs. undefined: `read` knows more. */
   view(key: Buffer): ValueView | undefined {
-    return this.#parts.replica.partitions === undefined ? undefined : this.#parts.store.view(key, this.#nowMs);
+    return this.replica.partitions === undefined ? undefined : this.#parts.store.view(key, this.#nowMs);
   }
 
   /** The value in memory, with its version. undefined: `read` knows more. */
   recall(key: Buffer): Reading | undefined {
     const found = this.view(key)?.copy();
-    return found && readingOf(found, 0, this.#parts.replica);
+    return found && readingOf(found, 0, this.replica);
   }
 
   /** What this node has in memory, whether or not it has read everything: for peers, which weigh it by its positions. */
@@ -398,7 +323,7 @@ export class Table implements Service {
       ...readingOf(store.look(key, clock.nowMs()), home, replica),
       positions: replica.positions,
       caughtUp: replica.hasCaughtUp && replica.staleMs === undefined,
-      topic: memoryName(replica.topic!, this.format.keep),
+      topic: replica.memoryName!,
     };
   }
 
@@ -441,11 +366,9 @@ export class Table implements Service {
   async #catchUpWith(readings: readonly (Reading | BitacoraError | undefined)[]): Promise<void> {
     const { replica, peers } = this.#parts;
     if (readings.length < 2 || peers === undefined || !replica.hasCaughtUp) return;
-    const positions = new Map<number, number>();
-    for (const reading of readings) {
-      if (reading instanceof BitacoraError || reading?.source !== 'peer' || reading.found === undefined) continue;
-      raisePosition(positions, reading.found.partition, reading.found.offset + 1);
-    }
+    const { positions } = sessionAfter(
+      readings.flatMap((each) => (each instanceof BitacoraError || each?.source !== 'peer' ? [] : (each.found ?? []))),
+    );
     await Promise.all([...positions].map(([partition, to]) => replica.reaches(partition, to, peers.timeoutMs)));
   }
 
@@ -465,10 +388,7 @@ export class Table implements Service {
 
   /** The same for whatever part of the table this node keeps. */
   scanRowsHere(consistency: Consistency): Promise<Scan> {
-    return this.#opened(
-      this.keys === undefined ? new Scan(this.#parts) : new RowScan(this.#parts, this.keys),
-      consistency,
-    );
+    return this.#opened(this.keys.scan(), consistency);
   }
 
   async #opened(scan: Scan, consistency: Consistency): Promise<Scan> {
@@ -492,73 +412,21 @@ export class Table implements Service {
    * `position_not_reached`, or with `position_gone`: the client must start again. Without `rows`, keys are bytes.
    */
   watch(request: WatchRequest, rows?: WatchedRows): Promise<ChangePage> {
-    const { keys: finder, reads } = this;
-    return watchTable({ parts: this.#parts, finder, reads, check: (key) => this.check(key) }, request, rows);
+    const ofBytes = (each: WatchRequest): Promise<ChangePage> => watchStoredKeys(this.#parts, this.reads, each);
+    const watch = rows === undefined ? ofBytes : this.keys.watch(ofBytes, rows);
+    const { query } = request;
+    return query ? watchSelected(watch, request, this.clock, (all) => changesOfMatches(query, all)) : watch(request);
   }
 
   /** Calls the listener for each change that this node applies to a key with the prefix, until the returned function is called. */
   listen(prefix: Buffer, listener: ChangeListener): () => void {
-    return this.#parts.replica.changes.listen(prefix, listener);
-  }
-
-  observe(observer: TableObserver): () => void {
-    return this.#parts.replica.changes.observe(observer);
-  }
-
-  /** Writes one record. Deleting a key that does not exist is a write like any other. Without `async`, which would take a fifth of the time. */
-  write(write: OwnedWrite, wait: Wait): Promise<Written> {
-    try {
-      return this.writes.write(write, wait);
-    } catch (error) {
-      return Promise.reject(error);
-    }
-  }
-
-  put(key: Buffer, value: Buffer, options: WriteOptions): Promise<Written> {
-    return this.write({ ...options, key, value }, options.wait);
-  }
-
-  delete(key: Buffer, options: WriteOptions): Promise<Written> {
-    return this.write({ ...options, key, value: null }, options.wait);
-  }
-
-  /** Makes all writes or none; no reader sees only some of them. Rejects with `partitions_differ` unless the keys belong to one partition. */
-  writeTogether(group: WriteGroup, { wait }: Pick<WriteOptions, 'wait'>): Promise<readonly Written[]> {
-    return this.writes.writeTogether(group, wait);
-  }
-
-  /**
-   * Runs the operation at the owner of its keys' partition. Rejects with what it throws, with `partitions_differ`, or with
-   * `condition_unconfirmed` if another producer wrote one of its keys at the same moment.
-   */
-  execute<Args, Result>(
-    operation: Operation<Args, Result>,
-    args: Args,
-    { wait, author }: Pick<WriteOptions, 'wait' | 'author'>,
-  ): Promise<Executed<Result>> {
-    try {
-      return this.writes.execute(operation, args, wait, author);
-    } catch (error) {
-      return Promise.reject(error);
-    }
-  }
-
-  /** Has all nodes write keys by the topic's present number of partitions. Rejects with `rehome_refused` if they cannot. */
-  rehome(request: RehomeRequest): Promise<Rehomed> {
-    return this.writes.rehome(request);
+    return this.replica.changes.listen(prefix, listener);
   }
 
   /** Answers a node that keeps another part of the table. */
   async hold(_question: HolderQuestion): Promise<HolderAnswer> {
-    throw new BitacoraError(
-      'path_not_found',
-      'This node has no SHARD. Only nodes that have one ask each other for keys.',
-    );
-  }
-
-  /** Runs what another node has forwarded to this one as the owner of the partition. `guard` throws if the sender may not use the keys. */
-  async writeAsOwner(request: OwnerCall, guard?: (keys: OperationKeys) => void): Promise<readonly CallOutcome[]> {
-    return this.writes.runForwarded(request, guard);
+    const detail = 'This node has no SHARD. Only nodes that have one ask each other for keys.';
+    throw new BitacoraError('path_not_found', detail);
   }
 
   /** `reached`: what memory has been waited for. */
@@ -574,9 +442,10 @@ export class Table implements Service {
     return readingOf(undefined, home, replica);
   }
 
-  /** Where a missing row would be. The key of a record's row names its partition. */
+  /** Where a missing row would be. */
   #partitionOf(key: Buffer): number {
-    return this.format.hasRecords ? Math.min(partitionAt(key, 0), this.check(key) - 1) : this.homeOf(key);
+    const named = this.keys.partitionOf(key);
+    return named === undefined ? this.homeOf(key) : Math.min(named, this.check(key) - 1);
   }
 
   /** The only partition that a read has to wait for; undefined: all that it names, or that there are. */
@@ -584,14 +453,14 @@ export class Table implements Service {
     const { replica, homes } = this.#parts;
     const partitions = this.check(key);
     const isHomeEnough = level === 'linearizable' && replica.hasCaughtUp && homes.areKept(partitions);
-    return isHomeEnough && !this.format.hasRecords ? homes.of(key, partitions) : undefined;
+    return isHomeEnough && !this.kind.hasRecords ? homes.of(key, partitions) : undefined;
   }
 
   /** Throws for a key that cannot be, and while the topic is not known. Returns how many partitions there are. */
   protected check(key: Buffer): number {
-    const { partitions } = this.#parts.replica;
+    const { partitions } = this.replica;
     checkKey(key);
-    if (partitions === undefined) throw notYet(this.#parts.replica, 'not_caught_up');
+    if (partitions === undefined) throw notYet(this.replica, 'not_caught_up');
     return partitions;
   }
 }

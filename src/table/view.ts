@@ -1,76 +1,88 @@
-import { type Query, withoutOverlap } from '../formats/query/query.ts';
+import type { Query } from '../formats/query/query.ts';
 import { hasRecordKey } from '../formats/records/record-row.ts';
 import type { EntryCursor } from '../store/entry-layout.ts';
 import type { StoredValue } from '../store/store.ts';
-import { beginsWith } from './keys/scope.ts';
 
 /** A query, and the rows that exist for it. Only `View.ask` makes one, so no query reaches a table without a view. */
 export interface ViewedQuery extends Query {
   readonly view: View;
 }
 
+type Prefixes = readonly Buffer[];
+
 const everyKey = [Buffer.alloc(0)];
 
-/** The rows of a table that exist for a client. */
+/** The rows of a table that exist for a client, in reads, scans, queries, watches, history, includes and writes. */
 export class View {
-  static readonly all = new View(everyKey, false);
-  /** The key of each row begins with one of these. They are in order, and none begins with another. */
-  readonly prefixes: readonly Buffer[];
-  /** Whether the client must learn nothing of other rows, not even from `examined`, `index` or a hint. */
-  readonly isPrivate: boolean;
+  static readonly all = new View(everyKey);
+  /** A row exists if the spelling of its key that counts begins with one of these. They are in order, and none begins with another. */
+  readonly prefixes: Prefixes;
+  /** The prefixes to which the client has the right, in the order of the access file. undefined: it has the right to all keys. */
+  readonly granted: Prefixes | undefined;
   /** In a table of records, the record's own key begins with one of these. */
-  readonly recordKeys: readonly Buffer[] | undefined;
+  readonly recordKeys: Prefixes | undefined;
+  readonly hasAllKeys: boolean;
   /** With SHARD, another node may ask for the rows of some partitions only. */
   readonly #partitions: readonly number[] | undefined;
   #name: string | undefined;
 
-  static ofKeys(prefixes: readonly Buffer[]): View {
-    return prefixes.some(({ length }) => length === 0) ? View.all : new View(withoutOverlap(prefixes), true);
+  /** `known`: the prefixes of further rows that the client knows of, such as those that a writer may only read. */
+  static ofKeys(granted: Prefixes, known: Prefixes = []): View {
+    return granted.some(isEmpty) ? View.all : new View(withoutOverlap([...granted, ...known]), granted);
   }
 
-  static ofRecords(recordKeys: readonly Buffer[]): View {
-    return new View(everyKey, true, withoutOverlap(recordKeys));
+  /** The prefixes judge the record's own key, and say nothing about the keys of rows. */
+  static ofRecords(granted: Prefixes): View {
+    if (granted.some(isEmpty)) return View.all;
+    return new View(granted.length === 0 ? [] : everyKey, [], withoutOverlap(granted));
   }
 
-  private constructor(
-    prefixes: readonly Buffer[],
-    isPrivate: boolean,
-    recordKeys?: readonly Buffer[],
-    partitions?: readonly number[],
-  ) {
+  private constructor(prefixes: Prefixes, granted?: Prefixes, recordKeys?: Prefixes, partitions?: readonly number[]) {
     this.prefixes = prefixes;
-    this.isPrivate = isPrivate;
+    this.granted = granted;
     this.recordKeys = recordKeys;
+    this.hasAllKeys = prefixes.some(isEmpty);
     this.#partitions = partitions;
   }
 
-  get hasAllKeys(): boolean {
-    return this.prefixes[0]?.length === 0;
+  /** Whether the client must learn nothing of other rows, not even from `examined`, `index` or a hint. */
+  get isPrivate(): boolean {
+    return this.granted !== undefined;
+  }
+
+  get isEmpty(): boolean {
+    return this.prefixes.length === 0;
   }
 
   get hasAllRows(): boolean {
     return this.hasAllKeys && this.recordKeys === undefined && this.#partitions === undefined;
   }
 
-  /** Views with equal names are equal. */
+  /** Views with equal names have the same rows. */
   get name(): string {
-    const texts = (keys: readonly Buffer[] | undefined) => keys?.map((key) => key.toString('latin1'));
+    const texts = (keys: Prefixes | undefined) => keys?.map((key) => key.toString('latin1'));
     this.#name ??= JSON.stringify([texts(this.prefixes), this.isPrivate, texts(this.recordKeys), this.#partitions]);
     return this.#name;
   }
 
   inPartitions(partitions: readonly number[]): View {
-    return new View(this.prefixes, this.isPrivate, this.recordKeys, partitions);
+    return new View(this.prefixes, this.granted, this.recordKeys, partitions);
   }
 
-  /** Puts the query into this view, narrowed to the query's own `prefix`. */
-  ask(query: Query): ViewedQuery {
-    const { prefix } = query.texts;
-    if (!prefix?.length) return { ...query, view: this };
-    const both = this.prefixes.flatMap((each) =>
-      beginsWith(prefix, each) ? [prefix] : beginsWith(each, prefix) ? [each] : [],
-    );
-    return { ...query, view: new View(both, this.isPrivate, this.recordKeys, this.#partitions) };
+  /** Puts the query into this view, narrowed to the query's own `prefix`. It names each member, because a spread is slow. */
+  ask({ texts, filter, grouping, order, fields, limit, after, isCount, index }: Query): ViewedQuery {
+    const view = texts.prefix?.length ? this.#within(texts.prefix) : this;
+    return { texts, filter, grouping, order, fields, limit, after, isCount, index, view };
+  }
+
+  /** Whether a row with this key exists for the client. In a table of records, `seesRecord` has to agree. */
+  has(key: Buffer): boolean {
+    return this.hasAllKeys || beginsWithAny(key, this.prefixes);
+  }
+
+  /** Whether the client has the right to all rows whose keys begin with these bytes. */
+  grants(keys: Buffer): boolean {
+    return this.granted === undefined || beginsWithAny(keys, this.granted);
   }
 
   sees(entry: EntryCursor): boolean {
@@ -80,14 +92,45 @@ export class View {
     return false;
   }
 
-  /** Works like `sees` for a value that was read from a table of records. */
+  /** Whether a value that was read under a key of this view exists for the client. */
   seesRecord(stored: StoredValue | undefined): boolean {
     return this.recordKeys === undefined || (stored !== undefined && hasRecordKey(stored.value, 0, this.recordKeys));
   }
+
+  #within(prefix: Buffer): View {
+    const both = this.prefixes.flatMap((each) =>
+      beginsWith(prefix, each) ? [prefix] : beginsWith(each, prefix) ? [each] : [],
+    );
+    return new View(both, this.granted, this.recordKeys, this.#partitions);
+  }
 }
 
-export function hasPrefix({ chunk: { bytes }, keyStart, keyEnd }: EntryCursor, prefix: Buffer): boolean {
-  if (keyEnd - keyStart < prefix.length) return false;
-  for (let i = 0; i < prefix.length; i += 1) if (bytes[keyStart + i] !== prefix[i]) return false;
+/** The prefixes in order, without those that begin with another. */
+export function withoutOverlap(all: Prefixes): Buffer[] {
+  const prefixes: Buffer[] = [];
+  for (const prefix of all.toSorted(Buffer.compare))
+    if (prefixes.length === 0 || !beginsWith(prefix, prefixes.at(-1)!)) prefixes.push(prefix);
+  return prefixes;
+}
+
+function isEmpty({ length }: Buffer): boolean {
+  return length === 0;
+}
+
+function beginsWithAny(key: Buffer, prefixes: Prefixes): boolean {
+  return prefixes.some((prefix) => beginsWith(key, prefix));
+}
+
+export function beginsWith(key: Buffer, prefix: Buffer): boolean {
+  return hasPrefixAt(key, 0, key.length, prefix);
+}
+
+export function hasPrefix({ chunk, keyStart, keyEnd }: EntryCursor, prefix: Buffer): boolean {
+  return hasPrefixAt(chunk.bytes, keyStart, keyEnd, prefix);
+}
+
+function hasPrefixAt(bytes: Buffer, start: number, end: number, prefix: Buffer): boolean {
+  if (end - start < prefix.length) return false;
+  for (let i = 0; i < prefix.length; i += 1) if (bytes[start + i] !== prefix[i]) return false;
   return true;
 }

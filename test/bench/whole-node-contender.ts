@@ -1,3 +1,4 @@
+import { putIn } from '../support/table-writes.ts';
 import type { LoadResult } from './closed-loop.ts';
 import { taskOf, tell } from './contender.ts';
 import { metricOf, startWholeNode } from './whole-node.ts';
@@ -35,7 +36,7 @@ async function outcomes(): Promise<WriteOutcomes> {
 
 function put(writers: number, durationMs: number): Promise<LoadResult> {
   return putLoad(writers, durationMs, async (key, value) => {
-    const { applied } = await node.tables.first.put(key, value, { wait: 'applied' });
+    const { applied } = await putIn(node.tables.first, key, value, { wait: 'applied' });
     if (!applied) throw new Error('a write was answered before the node had applied it');
   });
 }

@@ -37,7 +37,7 @@ export async function startWholeNode(environment: Readonly<Record<string, string
   const startedMs = performance.now();
   await node.run();
   for (const table of node.tables.all) {
-    while (table.status().state !== 'serving' || table.keys?.delay !== undefined) await delay(2);
+    while (table.status().state !== 'serving' || table.keys.finder?.delay !== undefined) await delay(2);
   }
   return { node, port, startMs: performance.now() - startedMs };
 }

@@ -5,6 +5,7 @@ import { ask } from '../support/http-client.ts';
 import { startReadyNode, type TestNode } from '../support/http-node.ts';
 import { Random } from '../support/protocol/mutations.ts';
 import { seedOf } from '../support/seeds.ts';
+import { putIn } from '../support/table-writes.ts';
 
 // ICU's collation judges which texts differ only in case and accents. mongodb.test.ts judges `$contains` on arrays and paths.
 
@@ -37,7 +38,7 @@ describe('$contains, compared with ICU', function () {
   after(() => agent.destroy());
 
   const put = (key: string, json: string): Promise<unknown> =>
-    node.table.put(Buffer.from(key), Buffer.from(json), { wait: 'applied' });
+    putIn(node.table, Buffer.from(key), Buffer.from(json), { wait: 'applied' });
 
   /** A sort by a missing field keeps the order of the keys, but makes even a small table use columns. */
   async function keysWith(text: string, sort: readonly string[] = []): Promise<string[]> {

@@ -7,6 +7,7 @@ import { kafkaTools } from '../support/kafka/tools.ts';
 import { createTopic, freshTopicName, produceRaw, rawRecords } from '../support/kafka/topics.ts';
 import { nodeInProcess } from '../support/node-in-process.ts';
 import { NodeProcess } from '../support/node-process.ts';
+import { deleteIn, putIn } from '../support/table-writes.ts';
 import { patiently, until } from '../support/until.ts';
 
 const compacted = { 'cleanup.policy': 'compact' };
@@ -73,8 +74,8 @@ describe('replay of a real topic', () => {
     await Promise.all([untilReady(one), untilReady(two)]);
     const write = async (node: Node, i: number) => {
       const key = Buffer.from(`key-${i % 97}`);
-      if (i % 5 === 0) await node.tables.first.delete(key, { wait: 'logged' });
-      else await node.tables.first.put(key, Buffer.from(`${i}`), { wait: 'logged' });
+      if (i % 5 === 0) await deleteIn(node.tables.first, key, { wait: 'logged' });
+      else await putIn(node.tables.first, key, Buffer.from(`${i}`), { wait: 'logged' });
     };
     await Promise.all(Array.from({ length: 4_000 }, (_, i) => write(i % 2 === 0 ? one : two, i)));
     const ends = (await rawRecords(kafka, topic)).length;

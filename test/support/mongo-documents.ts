@@ -2,6 +2,7 @@ import { BSONRegExp, type Collection, Decimal128, Double, Long } from 'mongodb';
 import type { TestNode } from './http-node.ts';
 import type { Random } from './protocol/mutations.ts';
 import { Digits, type Members, type RandomQueries, type Value } from './random-queries.ts';
+import { deleteIn, putIn } from './table-writes.ts';
 import { until } from './until.ts';
 
 export type Documents = Collection<{ _id: string }>;
@@ -80,7 +81,9 @@ export class MongoDocuments {
       if (document !== undefined) inserted.push(new Map([['_id', key], ...document]));
       for (const { table } of this.#nodes) {
         const [bytes, options] = [Buffer.from(key), { wait: 'applied' } as const];
-        writes.push(json === undefined ? table.delete(bytes, options) : table.put(bytes, Buffer.from(json), options));
+        writes.push(
+          json === undefined ? deleteIn(table, bytes, options) : putIn(table, bytes, Buffer.from(json), options),
+        );
       }
     }
     await Promise.all(writes);

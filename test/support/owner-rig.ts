@@ -64,7 +64,7 @@ export class OwnerNode {
       if (this.reach === 'away') return 'unsent';
       // As over HTTP.
       const received = parseCalls(JSON.parse(String(encodeCalls(call))))!;
-      const body = Buffer.from(encodeOutcomes(received, await this.table.writeAsOwner(received)));
+      const body = Buffer.from(encodeOutcomes(received, await this.table.writes.runForwarded(received)));
       return this.reach === 'mute' ? [] : parseOutcomes({ status: 200, headers: {}, body }, call);
     },
   };
@@ -99,6 +99,6 @@ export async function ownerNodes(
   const clock = new SkippingClock(factor);
   const nodes: OwnerNode[] = [];
   for (let i = 1; i <= count; i += 1) nodes.push(new OwnerNode(`node${i}:1`, topic, nodes, clock));
-  await Promise.all(nodes.map(({ table }) => table.run().then(() => table.caughtUp)));
+  await Promise.all(nodes.map(({ table }) => table.run().then(() => table.replica.caughtUp)));
   return { topic, nodes, clock };
 }

@@ -55,7 +55,7 @@ export class ReplicaRig {
   readonly fatal: FatalError[] = [];
   readonly replica: Replica;
   readonly #partitions: number;
-  readonly #window: RecordWindow | undefined;
+  readonly #ofRecords: Pick<TableParts, 'window' | 'format'> | undefined;
 
   constructor({
     partitions = 1,
@@ -74,9 +74,12 @@ export class ReplicaRig {
     this.#partitions = partitions;
     this.store = store;
     this.homes = new Homes(partitioner, store);
-    this.#window = records && new RecordWindow({ ...records, log, store, memory: undefined, clock });
+    this.#ofRecords = records && {
+      window: new RecordWindow({ ...records, log, store, memory: undefined, clock }),
+      format: recordsFormat({ topic: 'test', key: 'auto', value: 'auto', registry: undefined }),
+    };
     this.replica = new Replica({
-      window: this.#window,
+      ...this.#ofRecords,
       log: this.log,
       store,
       homes: this.homes,
@@ -102,10 +105,7 @@ export class ReplicaRig {
       replica,
       homes: this.homes,
       missLookup: 'never',
-      ...(this.#window && {
-        window: this.#window,
-        format: recordsFormat({ topic: 'test', key: 'auto', value: 'auto', registry: undefined }),
-      }),
+      ...this.#ofRecords,
       logger: keepingLogger(this.lines),
       clock,
       metrics,

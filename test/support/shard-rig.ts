@@ -87,7 +87,7 @@ export class ShardNode {
     id: '',
     ask: async () => undefined,
     write: async (call) => {
-      const outcomes = await this.table.writeAsOwner(call);
+      const outcomes = await this.table.writes.runForwarded(call);
       return this.reach === 'mute' ? [] : outcomes;
     },
   };
@@ -133,6 +133,6 @@ export async function shardNodes(
   for (let i = 0; i < count; i += 1) {
     nodes.push(new ShardNode(new Shard(i, count, replicas), topic, nodes, partitioner, clock, format()));
   }
-  await Promise.all(nodes.map(({ table }) => table.run().then(() => table.caughtUp)));
+  await Promise.all(nodes.map(({ table }) => table.run().then(() => table.replica.caughtUp)));
   return { topic, nodes, clock };
 }

@@ -32,7 +32,7 @@ export interface Query {
   readonly after: Place | undefined;
   readonly isCount: boolean;
   /** The name of the only index to use. Absent: any. */
-  readonly index?: string;
+  readonly index?: string | undefined;
 }
 
 export const queryLimitMax = 10_000;
@@ -69,17 +69,4 @@ function checkGrouped({ names }: Grouping, order: Order, { fields, include }: Qu
   const stranger = order.fields.find(({ path }) => !names.includes(path.name));
   if (stranger === undefined) return;
   throw invalid(`Groups cannot be sorted by ${shown(stranger.path.name)}. They have ${names.map(shown).join(', ')}.`);
-}
-
-/** The prefixes in order, without those that begin with another. */
-export function withoutOverlap(all: readonly Buffer[]): Buffer[] {
-  const prefixes: Buffer[] = [];
-  for (const prefix of all.toSorted(Buffer.compare)) {
-    if (prefixes.length === 0 || !begins(prefix, prefixes.at(-1)!)) prefixes.push(prefix);
-  }
-  return prefixes;
-}
-
-function begins(key: Buffer, prefix: Buffer): boolean {
-  return key.subarray(0, prefix.length).equals(prefix);
 }

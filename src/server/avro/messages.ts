@@ -51,7 +51,7 @@ export function databaseMessages(clock: Clock, responseBytesMax: number): Served
   /** Throws or rejects. */
   const write = (table: TableApi, data: WriteData, wait: WaitSymbol): Promise<Written> => {
     const asked = writeOf(data, table);
-    return explained(table.write(asked, waits[wait]), asked.onlyIf, table);
+    return explained(table.writes.one(asked, waits[wait]), asked.onlyIf, table);
   };
   const watches = new Watches(clock);
   const watch: Handler = {
@@ -81,7 +81,7 @@ export function databaseMessages(clock: Clock, responseBytesMax: number): Served
       get: {
         needs: 'read',
         run: (parameters: ReadParameters & { key: Buffer }, table) => {
-          const reading = inSession(parameters, table, (consistency) => table.read(parameters.key, consistency));
+          const reading = inSession(parameters, table, (consistency) => table.reads.read(parameters.key, consistency));
           const topic = namedTopic(table);
           if (topic === undefined) return reading;
           return reading instanceof Promise
@@ -103,7 +103,7 @@ export function databaseMessages(clock: Clock, responseBytesMax: number): Served
         needs: 'write',
         run: async ({ key, ttlMs, wait, onlyIf }: Omit<WriteData, 'value' | 'contentType'> & Wait, table) => {
           const asked = { key, ttlMs: ttlMs ?? undefined, onlyIf: conditionOf(onlyIf, table) };
-          return writtenData(await explained(table.amend(asked, waits[wait]), asked.onlyIf, table), table);
+          return writtenData(await explained(table.writes.amend(asked, waits[wait]), asked.onlyIf, table), table);
         },
       },
       multiGet: {
@@ -111,7 +111,7 @@ export function databaseMessages(clock: Clock, responseBytesMax: number): Served
         run: async (parameters: ReadParameters & { keys: readonly Buffer[] }, table) => {
           checkCount(parameters.keys);
           const readings = await inSession(parameters, table, (consistency) =>
-            table.readMany(parameters.keys, consistency, responseBytesMax),
+            table.reads.readMany(parameters.keys, consistency, responseBytesMax),
           );
           const topic = namedTopic(table);
           if (topic === undefined) return readings;
@@ -127,8 +127,10 @@ export function databaseMessages(clock: Clock, responseBytesMax: number): Served
           if (atomic && writes.length > 0) {
             const group = writes.map((each) => writeOf(each, table));
             const foreign = group.find(({ onlyIf }) => onlyIf === foreignVersion)?.onlyIf;
-            const response = explained(table.writeAll(group, waits[wait]), foreign, table).then(dataOf);
-            return table.beginsAtOnce(group) ? response : new StartedCall(response.then(ignore, ignore), response);
+            const response = explained(table.writes.all(group, waits[wait]), foreign, table).then(dataOf);
+            return table.writes.beginsAtOnce(group)
+              ? response
+              : new StartedCall(response.then(ignore, ignore), response);
           }
           const { begun, results } = beginInSlices(writes, (each) => errorAsAnswer(() => write(table, each, wait)));
           return new StartedCall(begun, results.then(dataOf));
@@ -140,7 +142,7 @@ export function databaseMessages(clock: Clock, responseBytesMax: number): Served
         run: async ({ prefix, fromKey, toKey, after, limit, keysOnly, ...read }: ScanParameters, table) => {
           const [from, to, behind] = [fromKey, toKey, after].map((bound) => bound ?? undefined);
           const range = { prefix, from, to, after: behind, limit, keysOnly };
-          const scan = await inSession(read, table, (consistency) => table.scanBytes(range, consistency));
+          const scan = await inSession(read, table, (consistency) => table.scans.bytes(range, consistency));
           return new LazyPage(scan, await scan.first(), namedTopic(table));
         },
       },
@@ -174,7 +176,7 @@ export const originalMessages = (): ServedProtocol => ({
     getValue: {
       needs: 'read',
       run: ({ key }: { key: string }, table) => {
-        const reading = table.read(Buffer.from(key));
+        const reading = table.reads.read(Buffer.from(key));
         return reading instanceof Promise
           ? reading.then(({ found }) => textOf(found?.value))
           : textOf(reading.found?.value);
@@ -183,14 +185,14 @@ export const originalMessages = (): ServedProtocol => ({
     setValue: {
       needs: 'write',
       run: async ({ key, value }: { key: string; value: string }, table) => {
-        await table.write({ key: Buffer.from(key), value: Buffer.from(value) }, 'applied');
+        await table.writes.one({ key: Buffer.from(key), value: Buffer.from(value) }, 'applied');
         return null;
       },
     },
     delete: {
       needs: 'write',
       run: async ({ key }: { key: string }, table) => {
-        await table.write({ key: Buffer.from(key), value: null }, 'applied');
+        await table.writes.one({ key: Buffer.from(key), value: null }, 'applied');
         return null;
       },
     },

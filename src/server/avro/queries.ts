@@ -35,7 +35,7 @@ export async function queryPage(
     limit,
     after: parameters.after ?? undefined,
   });
-  const page = await table.queryPage({ ...query, limit: Math.min(limit, pageEntriesMax) }, consistency, pageOptions);
+  const page = await table.queries.page({ ...query, limit: Math.min(limit, pageEntriesMax) }, consistency, pageOptions);
   const entries = page.entries.map(({ key, json, stored, included }) => ({
     key,
     json,
@@ -61,7 +61,7 @@ export async function counted(
   table: TableApi,
   consistency: Consistency,
 ): Promise<CountedData> {
-  const result = await table.query(parseQuery({ where, prefix, count: true }), consistency);
+  const result = await table.queries.result(parseQuery({ where, prefix, count: true }), consistency);
   return Object.assign(factsOf(result, table), { count: result.count! });
 }
 
@@ -72,7 +72,7 @@ export async function groupPage(
   consistency: Consistency,
 ): Promise<GroupPageData> {
   const query = parseQuery({ group, where, sort, prefix, limit, after: after ?? undefined });
-  const page = await table.queryPage(query, consistency, pageOptions);
+  const page = await table.queries.page(query, consistency, pageOptions);
   return Object.assign(factsOf(page, table), { groups: page.groups!, after: page.after ?? null });
 }
 

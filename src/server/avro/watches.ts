@@ -43,11 +43,11 @@ export class Watches {
     if (waitMs < 0 || waitMs > waitMsMax) throw invalid(`waitMs must be from 0 to ${waitMsMax}.`);
     if (key !== null && prefix.length > 0) throw invalid('Watch a key or a prefix, not both.');
     const after = position === null ? (initial ? 'start' : 'now') : parseWatchPosition(position);
-    if (table.shard !== undefined && (key === null || !table.info.areHomesKept)) throw partialWatch;
+    if (table.facts.shard !== undefined && (key === null || !table.facts.areHomesKept)) throw partialWatch;
     const keys = key === null ? { prefix } : { key };
     // A filter is about rows, as in a query. For one key, the client has chosen the spelling.
     const changes =
-      'where' in parameters && key === null ? await table.watchRows({ prefix }, true) : table.watchBytes(keys);
+      'where' in parameters && key === null ? await table.watches.rows({ prefix }, true) : table.watches.bytes(keys);
     const next = 'where' in parameters ? this.#filtered(changes, parameters.where, table) : changes;
     const topic = namedTopic(table);
     const page = await next({ after, limit, waitMs: 0 });
@@ -76,7 +76,7 @@ export class Watches {
 
   #keep(name: string, where: string, table: TableApi): KeptFilter {
     const ending = new AbortController();
-    const kept = { query: table.watchFilter(parseQuery({ where }).filter, ending.signal), ending, calls: 0 };
+    const kept = { query: table.watches.filter(parseQuery({ where }).filter, ending.signal), ending, calls: 0 };
     this.#filters.set(name, kept);
     ending.signal.addEventListener('abort', () => this.#filters.delete(name));
     return kept;

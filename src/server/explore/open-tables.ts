@@ -106,7 +106,9 @@ export class OpenTables<About> {
     this.#open.delete(name);
     this.#publish();
     memory.remove(reading.table.store);
-    reading.table.withdraw(new BitacoraError('table_unknown', `The table "${name}" ${why}. Open its topic again.`));
+    reading.table.replica.withdraw(
+      new BitacoraError('table_unknown', `The table "${name}" ${why}. Open its topic again.`),
+    );
     const closed: Promise<void> = reading
       .close('remove')
       .catch((error: unknown) => logger.warn({ err: error }, `topic "${name}" was not closed cleanly`))

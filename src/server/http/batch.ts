@@ -37,11 +37,11 @@ export async function runBatch(call: Call<BatchValues>): Promise<void> {
   const { format } = table;
   const topic = namedTopic(table);
   const { keys, writes, dryRun } = parseBatch(body, table);
-  if (dryRun) await table.checkValues(writes);
+  if (dryRun) await table.writes.checkValues(writes);
   // A key that is refused must not leave the writes made.
-  else if (writes.length > 0 && keys.length > 0) await table.checkKeys(keys);
+  else if (writes.length > 0 && keys.length > 0) await table.reads.checkKeys(keys);
   const written = dryRun || writes.length === 0 ? [] : await write(table, writes, values);
-  const found = await table.getMany(keys, consistency, batchValueBytesMax).catch((error: unknown) => {
+  const found = await table.reads.getMany(keys, consistency, batchValueBytesMax).catch((error: unknown) => {
     // An error for the whole request would say that nothing was written.
     if (written.length === 0 || !(error instanceof BitacoraError)) throw error;
     const reading = explained(error, request, table);
@@ -71,7 +71,7 @@ export async function runBatch(call: Call<BatchValues>): Promise<void> {
   });
   const position = formatPositions(positions, topic);
   const opening = `{${written.length === 0 ? '' : `"written":[${outcomes.join()}],`}"values":[`;
-  const json = new LongResponse(call, positionField(position) + ageFields(table), opening);
+  const json = new LongResponse(call, positionField(position) + ageFields(table.facts), opening);
   const resultJson = ({ key, reading }: EachFound, given: Key): string => {
     if (reading instanceof BitacoraError) return jsonProblem(format, key, given, reading);
     if (reading.found === undefined) return jsonProblem(format, key, given, notFound);
@@ -97,8 +97,8 @@ function write(
   writes: readonly Write[],
   { wait, atomic }: BatchValues,
 ): Promise<readonly (Written | Failed)[]> {
-  if (!atomic) return table.writeEach(writes, wait);
-  return table.writeAll(writes, wait).catch((error: unknown) => {
+  if (!atomic) return table.writes.each(writes, wait);
+  return table.writes.all(writes, wait).catch((error: unknown) => {
     throw writes.some(({ onlyIf }) => onlyIf === foreignVersion) ? explainVersion(error, table) : error;
   });
 }

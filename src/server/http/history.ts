@@ -20,7 +20,7 @@ const compactedNote =
 export async function showHistory(call: Call<HistoryValues>): Promise<void> {
   const { table, values } = call;
   const { format } = table;
-  const { key, versions, ...rest } = await table.history({
+  const { key, versions, ...rest } = await table.reads.history({
     text: values.key,
     limit: values.limit,
     after: values.after,

@@ -309,9 +309,9 @@ export class HttpServer implements Service {
 
   #recall({ table: name, key, include, credentials }: PlainRead): Recalled | undefined {
     const table = this.#plainTable(name, credentials);
-    if (table === undefined || table.staleMs !== undefined) return undefined;
+    if (table === undefined || table.facts.staleMs !== undefined) return undefined;
     const found: FoundIncluding | undefined =
-      include === undefined ? table.recall(key) : table.recallIncluding(key, include);
+      include === undefined ? table.reads.recall(key) : table.reads.recall(key, include);
     if (found === undefined || found.tables?.staleMs !== undefined) return undefined;
     return {
       key: found.key,

@@ -107,7 +107,7 @@ class ResultStream {
         feed.subscription = subscription;
       };
       const onNews = this.#notify.bind(this, feed);
-      const subscribing = table.live(api.liveResults, { query, consistency, options: pageOptions, onNews });
+      const subscribing = table.queries.live(api.liveResults, { query, consistency, options: pageOptions, onNews });
       // All attempts must end before one fails the request, or their subscriptions would stay.
       attempts.push(subscribing.then(subscribed, (error: unknown) => error));
       await pace();

@@ -79,8 +79,8 @@ function showReady({ tables, cluster, identity, mode, isShuttingDown }: ApiConte
     const swap = tables.changes.swapOf(name);
     return swap === undefined ? [] : [{ table: name, topic: swap.topic, state: swap.state, reason: swap.reason }];
   });
-  const stopped = tables.all.flatMap(({ name, isReadOnly }) => {
-    const reason = isReadOnly ? undefined : tables.changes.whyNoWrites(name);
+  const stopped = tables.all.flatMap(({ name, writes }) => {
+    const reason = writes.isReadOnly ? undefined : tables.changes.whyNoWrites(name);
     return reason === undefined ? [] : [{ table: name, reason }];
   });
   if (!serves) response.setHeader('Retry-After', '1');
@@ -97,7 +97,7 @@ function showReady({ tables, cluster, identity, mode, isShuttingDown }: ApiConte
     splitKeys,
     writeProtocol,
     heartbeatsThrottled: cluster.isThrottled || undefined,
-    readOnly: tables.all.every(({ isReadOnly }) => isReadOnly) || undefined,
+    readOnly: tables.all.every(({ writes }) => writes.isReadOnly) || undefined,
     tables: Object.fromEntries(tables.all.map((table) => [table.name, standingOf(table, tables)])),
     swaps: swaps.length === 0 ? undefined : swaps,
     writesStopped: stopped.length === 0 ? undefined : stopped,
@@ -108,12 +108,16 @@ function showReady({ tables, cluster, identity, mode, isShuttingDown }: ApiConte
 
 /** Other nodes learn of a swap by this. */
 function standingOf(table: Table, { changes }: ApiContext['tables']) {
-  const { name, isReadOnly } = table;
+  const { name } = table;
   const swapping = changes.swapOf(name) && 'swap_in_progress';
   const { ready, skipped } = table.status();
   const { values, tombstones } = table.store.size;
   return {
-    ...{ topic: namedTopic(table), next: changes.nextOf(name), refuses: isReadOnly ? 'read_only' : swapping },
+    ...{
+      topic: namedTopic(table),
+      next: changes.nextOf(name),
+      refuses: table.writes.isReadOnly ? 'read_only' : swapping,
+    },
     // For "bitacora status", which has no login. With SHARD, another node may have skipped records.
     ...((skipped || table.shard) && { skipped, empty: ready && values + tombstones === 0 }),
   };
@@ -128,11 +132,11 @@ async function showNode({ tables, cluster, facts }: ApiContext, response: Server
   const { version, settings, maxMessageBytes, memory } = facts;
   const members = cluster.members();
   const reachable = members.filter(({ state }) => !['unreachable', 'misaddressed', 'unknown'].includes(state));
-  const better = tables.all.flatMap(({ topic, betterFormats }) =>
+  const better = tables.all.flatMap(({ topic, samples: { betterFormats } }) =>
     betterFormats === undefined ? [] : [[topic, betterFormats]],
   );
   const ratios = tables.all.flatMap((table) => {
-    const ratio = envelopeRatio(table.format, table.samples);
+    const ratio = envelopeRatio(table.format, table.samples.values);
     return ratio === undefined ? [] : [[table.topic, ratio]];
   });
   const shown: NodeFacts = {
@@ -153,7 +157,7 @@ async function showNode({ tables, cluster, facts }: ApiContext, response: Server
 }
 
 /** A node that takes no writes never becomes an owner, so it needs no right to the side topic. */
-function ownershipOf({ ownership, isReadOnly }: Table): Ownership {
+function ownershipOf({ writes: { ownership, isReadOnly } }: Table): Ownership {
   return isReadOnly ? { ...ownership, whyOldRecords: undefined } : ownership;
 }
 
@@ -175,6 +179,7 @@ async function showTables({ tables, mode }: ApiContext, response: ServerResponse
       complete: isBuilt,
       bytes,
     }));
+    const isPartial = own.rights.shown.isPrivate;
     const indexes = table.indexes?.all.length ? table.indexes.status : undefined;
     const json = JSON.stringify({
       table: table.name,
@@ -182,22 +187,22 @@ async function showTables({ tables, mode }: ApiContext, response: ServerResponse
       format: table.format.names,
       ...(table.format.hasRecords && { rows: 'records', completeSince: table.completeSince }),
       ...(table.format.keep && { keep: 'rows', keepFields: table.format.keep.fields }),
-      readOnly: table.isReadOnly || undefined,
-      ...{ state, ready, reason, keys: await own.rowCount() },
+      readOnly: table.writes.isReadOnly || undefined,
+      ...{ state, ready, reason, keys: await own.scans.rowCount() },
       // These tell of all rows.
-      ...(!own.isPartial && { splitKeys, memoryBytes, skipped }),
+      ...(!isPartial && { splitKeys, memoryBytes, skipped }),
       ...{ lagMs: Math.round(lagMs), logAnswers, progress, ownership: ownershipOf(table) },
-      startedFrom: own.isPartial ? undefined : startedFrom,
+      startedFrom: isPartial ? undefined : startedFrom,
       retention: retention && { ...retention, effect: retentionEffect(retention) },
-      indexes: own.isPartial ? indexes?.map(({ fields, state }) => ({ fields, state })) : indexes,
+      indexes: isPartial ? indexes?.map(({ fields, state }) => ({ fields, state })) : indexes,
       // Their fields tell what other clients ask.
-      columns: own.isPartial || !columns?.length ? undefined : columns,
-      rights: own.rights,
+      columns: isPartial || !columns?.length ? undefined : columns,
+      rights: own.rights.summary,
       swap: tables.changes.swapOf(table.name),
-      betterFormats: own.isPartial ? undefined : table.betterFormats,
+      betterFormats: isPartial ? undefined : table.samples.betterFormats,
     });
     // Relations are JSON already, and parsing would round the numbers in their filters.
-    const { relations } = own;
+    const { relations } = own.queries;
     return relations ? `${json.slice(0, -1)},"relations":${relations}}` : json;
   });
   sendJson(response, `{${mode ? `"mode":"${mode}",` : ''}"tables":[${await Promise.all(shown)}]}`);
@@ -209,7 +214,7 @@ function showCluster(
   client: ClientTables,
 ): void {
   const { state, ready, partitions, lagMs, logAnswers, splitKeys } = tables.status();
-  const isPartial = tables.all.some(({ name }) => client.named(name, 'login').isPartial);
+  const isPartial = tables.all.some(({ name }) => client.named(name, 'login').rights.shown.isPrivate);
   const own = isShuttingDown() ? { state: 'draining', ready: false } : { state, ready };
   const shard = tables.all[0]?.shard?.toString();
   const self = { id: identity.id, url: cluster.ownUrl, ...own, partitions, lagMs, logAnswers, splitKeys, shard };

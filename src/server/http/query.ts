@@ -83,7 +83,7 @@ function namesIn(value: unknown, place: string): readonly string[] | undefined {
 
 async function respond({ api, table, values, request, response }: Call<QueryValues>, texts: QueryTexts): Promise<void> {
   const query = parseQuery(texts);
-  const page = await table.queryPage(query, consistencyOf(values.consistency, request, table), pageOptions);
+  const page = await table.queries.page(query, consistencyOf(values.consistency, request, table), pageOptions);
   const { fields, body } = responseOf(table, page);
   api.responses.send(request, response, 200, fields, Buffer.from(body));
 }
@@ -100,7 +100,7 @@ export function responseAtOnce(
   body: Buffer | undefined,
 ): QueryResponse | undefined {
   if (values.consistency !== 'local') return undefined;
-  const page = table.queryPageAtOnce(
+  const page = table.queries.pageAtOnce(
     parseQuery(body === undefined ? values : textsInBody(body, values.prefix)),
     pageOptions,
   );
@@ -127,11 +127,11 @@ export function responseOf(
     (count === undefined ? '' : `,"count":${count}`) +
     `,"position":"${position}","index":${JSON.stringify(index ?? null)},"examined":${examined}` +
     positionsMember(included) +
-    sinceMember(table) +
+    sinceMember(table.facts) +
     (hints.length === 0 ? '' : `,"hints":${JSON.stringify(hints)}`) +
     (notJson === 0 ? '}\n' : `,"notJson":${notJson}}\n`);
   return {
-    fields: `Content-Type: application/json; charset=utf-8\r\n${positionField(position)}${ageFields(table, included?.staleMs)}`,
+    fields: `Content-Type: application/json; charset=utf-8\r\n${positionField(position)}${ageFields(table.facts, included?.staleMs)}`,
     body,
   };
 }

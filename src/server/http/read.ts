@@ -41,7 +41,7 @@ export function readKey(
     throw new BitacoraError('parameter_invalid', detail);
   }
   const read = (wanted: Consistency) =>
-    include === undefined ? table.get(key, wanted) : table.getIncluding(key, include, wanted);
+    include === undefined ? table.reads.get(key, wanted) : table.reads.getIncluding(key, include, wanted);
   if (headers) return readWithHeaders(call, read, consistency);
   const found = read(consistency);
   return found instanceof Promise ? found.then((each) => showReading(call, each)) : showReading(call, found);
@@ -56,7 +56,7 @@ async function readWithHeaders(
   // If compaction has removed the record, the key has a newer one, which the second read finds.
   for (const wanted of [consistency, { level: 'linearizable' } as const]) {
     const found = await read(wanted);
-    const headers = await table.headersOf(found);
+    const headers = await table.reads.headersOf(found);
     if (headers !== undefined) return showReading(call, found, headers);
   }
   const detail =
@@ -70,7 +70,7 @@ function showReading(call: Call, found: FoundIncluding, headers?: HeaderList): v
   const { format } = table;
   const representation = representationOf(request);
   const topic = namedTopic(table);
-  const fields = fieldsOf(reading, topic) + ageFields(table, found.tables?.staleMs);
+  const fields = fieldsOf(reading, topic) + ageFields(table.facts, found.tables?.staleMs);
   const more = moreOf(found);
   const send = () => sendReading(call, key, reading, { fields, representation, format, topic, headers, more });
   const pending = representation === 'json' ? prepareEntries(format, [[key, reading.found]]) : undefined;

@@ -30,13 +30,13 @@ export async function scanKeys(call: Call<ScanValues>): Promise<void> {
   const topic = namedTopic(table);
   const consistency = consistencyOf(values.consistency, request, table);
   const scan = await (values.where === undefined
-    ? table.scanRows(values, consistency)
-    : table.scanMatches(values, values.where, consistency));
+    ? table.scans.rows(values, consistency)
+    : table.scans.matches(values, values.where, consistency));
   // The header has the position, which is known only after the last page.
   const pages: ScanPage[] = [];
   for await (const page of scan.pages()) pages.push(page);
   const position = formatAllPositions(scan.positions, topic);
-  const json = new LongResponse(call, positionField(position) + ageFields(table), '{"entries":[');
+  const json = new LongResponse(call, positionField(position) + ageFields(table.facts), '{"entries":[');
   const { keysOnly } = values;
   let after: Buffer | undefined;
   for (const page of pages) {
@@ -49,5 +49,5 @@ export async function scanKeys(call: Call<ScanValues>): Promise<void> {
   // The client sends it back as it is, so it is bytes in every format.
   const next = after === undefined ? '' : `,${bytesMember('after', after.toString('latin1'))}`;
   const notJson = 'notJson' in scan && scan.notJson > 0 ? `,"notJson":${scan.notJson}` : '';
-  json.send(`]${next},"position":"${position}"${notJson}${sinceMember(table)}}\n`);
+  json.send(`]${next},"position":"${position}"${notJson}${sinceMember(table.facts)}}\n`);
 }

@@ -4,10 +4,10 @@ import type { Call } from './operation.ts';
 
 /** `GET /queries/slow`: those of the tables that the client is an admin of. */
 export function listSlowQueries({ api, table, tables, request, response }: Call): void {
-  const lists = api.tables.all.map(({ name }) => tables.named(name, 'login').slowQueries);
+  const lists = api.tables.all.map(({ name }) => tables.named(name, 'login').queries.slowest);
   if (lists.length > 0 && lists.every((list) => list === undefined)) {
     // This logs the refusal. It lets an admin of a prefix pass.
-    table.checkRight('admin');
+    table.rights.checkAny('admin');
     throw new BitacoraError('access_denied', 'The list of slow queries needs the right admin to a whole table.');
   }
   const all = lists.flatMap((list) => list ?? []).sort((a, b) => b.durationMs - a.durationMs);

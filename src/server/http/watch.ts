@@ -83,13 +83,13 @@ export async function watchKeys(call: Call<WatchValues>): Promise<void> {
   const parsed = where === undefined && names === undefined ? undefined : parseQuery({ where, fields: names });
   if (parsed !== undefined) checkKeptQuery(table.format.keep, parsed);
   const open = () => {
-    openStream(call, format.contentType, table.shard && { 'Bitacora-Shard': String(table.shard) });
+    openStream(call, format.contentType, table.facts.shard && { 'Bitacora-Shard': String(table.facts.shard) });
     if (request.method !== 'HEAD') sendText(response, format.opening());
   };
   const watcher = new AbortController();
   const { signal } = watcher;
   const stopListening = abortWhenClientLeaves(call, watcher);
-  const query = parsed && table.watchFilter(parsed.filter, signal);
+  const query = parsed && table.watches.filter(parsed.filter, signal);
   let last: WatchPosition | undefined;
   try {
     const changes = await watchOf(values, table);
@@ -137,10 +137,10 @@ async function sendChanges(
   const output = response.socket ?? response;
   let isSynced = false;
   // The client does not hear of changes to other keys.
-  const { shard } = table;
+  const { shard } = table.facts;
   // Records may leave the table while the first ones are sent.
   const coverage = (): string =>
-    JSON.stringify({ shard: shard?.toString(), replicas: shard?.replicas, completeSince: table.completeSince });
+    JSON.stringify({ shard: shard?.toString(), replicas: shard?.replicas, completeSince: table.facts.completeSince });
   for (let page = first; !signal.aborted; page = await next(page.position, isSynced ? bookmarkEveryMs : 0)) {
     const { changes, position, isCurrent } = page;
     if (changes.length > 0) {
@@ -198,8 +198,8 @@ function jsonChange(
 }
 
 function watchOf({ key, prefix }: WatchValues, table: TableApi): Promise<NextChanges> {
-  if (key === undefined) return table.watchRows({ prefix: prefix ?? Buffer.alloc(0) });
-  if (prefix === undefined) return table.watchRows({ text: key });
+  if (key === undefined) return table.watches.rows({ prefix: prefix ?? Buffer.alloc(0) });
+  if (prefix === undefined) return table.watches.rows({ text: key });
   throw new BitacoraError('parameter_invalid', 'Watch a "key" or a "prefix", not both.');
 }
 

@@ -57,7 +57,7 @@ export async function putKey(call: Call<PutValues>): Promise<void> {
     headers,
     keepsHeaders: keepHeaders,
   };
-  sendWritten(call, await table.write(write, wait));
+  sendWritten(call, await table.writes.one(write, wait));
 }
 
 /** `PATCH /rpc`. Without `ttlMs`, a patch keeps the expiry, and a request without a body removes it. */
@@ -65,7 +65,10 @@ export async function patchKey(call: Call<Pick<PutValues, 'key' | 'wait' | 'ttlM
   const { key: text, wait, ttlMs } = call.values;
   const { table, request, body } = call;
   const patch = body === undefined || body.length === 0 ? undefined : checkedPatch(body, call);
-  sendWritten(call, await table.amend({ key: { text }, patch, ttlMs, onlyIf: conditionOf(request, table) }, wait));
+  sendWritten(
+    call,
+    await table.writes.amend({ key: { text }, patch, ttlMs, onlyIf: conditionOf(request, table) }, wait),
+  );
 }
 
 function checkedPatch(body: Buffer, { request }: Call): Buffer {
@@ -81,7 +84,7 @@ function checkedPatch(body: Buffer, { request }: Call): Buffer {
 export async function deleteKey(call: Call<DeleteValues>): Promise<void> {
   const { key: text, wait, headers, keepHeaders: keepsHeaders } = call.values;
   const write = { key: { text }, value: null, onlyIf: conditionOf(call.request, call.table), headers, keepsHeaders };
-  sendWritten(call, await call.table.write(write, wait));
+  sendWritten(call, await call.table.writes.one(write, wait));
 }
 
 /** Whether the body is what the client wants to store, whatever the format of the table. */

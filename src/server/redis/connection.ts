@@ -190,7 +190,7 @@ export class Connection implements Session {
   #tableFor(need: Need): TableApi {
     const { tracking } = this;
     const table = this.#enter(need).named(undefined, need);
-    if (need !== 'nothing') table.checkHasBytes();
+    if (need !== 'nothing') table.facts.checkHasBytes();
     return tracking?.options.noLoop ? table.telling((record) => tracking.wrote(record)) : table;
   }
 
@@ -309,7 +309,7 @@ export class Connection implements Session {
   /** Returns false if the command has to run by itself. */
   #addSet({ command, index, plainWriteOf }: Served, key: number, args: readonly Buffer[]): boolean {
     if (plainWriteOf === undefined || this.pending.queue !== undefined || isTracing()) return false;
-    if (this.#sets === undefined && !this.#options.tables.named(undefined, 'nothing').setsQuickly) return false;
+    if (this.#sets === undefined && !this.#options.tables.named(undefined, 'nothing').writes.setsQuickly) return false;
     const isWhole = this.#reader.excess === undefined && fits(command, args);
     const write = isWhole ? plainWriteOf(args, this.#options.shared.clock) : undefined;
     if (write === undefined) return false;
@@ -326,7 +326,7 @@ export class Connection implements Session {
     try {
       const table = this.#tableFor('write');
       this.tracking?.begins([]);
-      const outcomes = await table.setEach(writes, 'applied');
+      const outcomes = await table.writes.setEach(writes, 'applied');
       for (let i = 0; i < changes.length; i += 1)
         this.#changes.end(changes[i]!, outcomes[i] instanceof BitacoraError ? this.replyTo(outcomes[i]) : ok);
     } catch (error) {

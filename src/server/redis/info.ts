@@ -41,7 +41,8 @@ const sections: Readonly<Record<string, Section>> = {
       ]),
     ),
   Cluster: () => ({ cluster_enabled: 0 }),
-  Keyspace: ({ table: { totals } }) => {
+  Keyspace: ({ table }) => {
+    const { totals } = table.scans;
     const count = totals?.count();
     if (!count) return {};
     const { values, ttlMs } = totals!.expiring;

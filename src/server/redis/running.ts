@@ -31,7 +31,7 @@ export function runAlone(call: Call, command: Command): Reply | Promise<Reply> {
     return isScript(request) ? whenRested(apply) : apply();
   };
   if (keys.length === 0) return reply(undefined);
-  const reading = call.table.read(keys[0]!, levelOf(call));
+  const reading = call.table.reads.read(keys[0]!, levelOf(call));
   const itemOf = ({ found }: Reading) => (readsRows(call, command) ? asRow(call, keys[0]!, found) : found);
   const item = reading instanceof Promise ? reading.then(itemOf) : itemOf(reading);
   return item instanceof Promise ? item.then(reply) : reply(item);
@@ -56,7 +56,11 @@ export async function runTogether(
   if (requests.reduce((sum, each) => sum + (isScript(each) ? each.args[0]!.length : 0), 0) > valuesBytesMax) {
     throw new Refusal(`The scripts of a transaction may have up to ${valuesBytesMax} bytes, counted for each call.`);
   }
-  const { result } = await table.execute(runOperation, run, table.hasKeysByValue ? replacedBy(requests) : undefined);
+  const { result } = await table.writes.execute(
+    runOperation,
+    run,
+    table.facts.hasKeysByValue ? replacedBy(requests) : undefined,
+  );
   return result?.map((bytes) => new Encoded(bytes.toString('latin1')));
 }
 
@@ -91,7 +95,7 @@ async function readTogether(call: Call, requests: readonly Request[]): Promise<r
   );
   // With no room for values, they come back empty.
   const needsValues = requests.some(({ command }) => command.name !== 'exists' && command.name !== 'touch');
-  const readings = await call.table.readMany(keys, levelOf(call), needsValues ? resultBytesMax : 0);
+  const readings = await call.table.reads.readMany(keys, levelOf(call), needsValues ? resultBytesMax : 0);
   const items = new Map<Buffer, Item | undefined>();
   for (const [i, reading] of readings.entries()) {
     if (reading instanceof BitacoraError) {
@@ -141,7 +145,7 @@ function readsRows({ table }: Call, { readsFields }: Request['command']): boolea
 /** The value as the table's formats show it, so that `HGETALL 42` returns row 42 of a topic of Debezium's. */
 function asRow(call: Call, key: Buffer, found: StoredValue | undefined): Item | undefined | Promise<Item | undefined> {
   if (found !== undefined) return decoded(call, found);
-  return !call.table.hasKeysByValue ? undefined : byValue(call, key);
+  return !call.table.facts.hasKeysByValue ? undefined : byValue(call, key);
 }
 
 function decoded({ table }: Call, found: StoredValue): Item | Promise<Item> {
@@ -161,7 +165,7 @@ async function byValue(call: Call, text: Buffer): Promise<Item | undefined> {
   const { table, session } = call;
   let found: StoredValue | undefined;
   try {
-    ({ found } = (await table.get(text, levelOf(call))).reading);
+    ({ found } = (await table.reads.get(text, levelOf(call))).reading);
   } catch (error) {
     // The client may read these bytes, so it has no row that they name.
     const isNoRow =

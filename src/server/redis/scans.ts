@@ -16,8 +16,8 @@ const bytesOfKey = 64;
 export const scanCommands: readonly Command[] = [
   { name: 'scan', arity: -2, needs: 'read', run: scan },
   { name: 'keys', arity: 2, needs: 'read', run: keys },
-  { name: 'dbsize', arity: 1, needs: 'read', run: ({ table }) => table.totals?.count() ?? countKeys(table) },
-  { name: 'randomkey', arity: 1, needs: 'read', run: ({ table }) => table.totals?.randomKey() ?? drawKey(table) },
+  { name: 'dbsize', arity: 1, needs: 'read', run: ({ table }) => table.scans.totals?.count() ?? countKeys(table) },
+  { name: 'randomkey', arity: 1, needs: 'read', run: ({ table }) => table.scans.totals?.randomKey() ?? drawKey(table) },
   { name: 'flushdb', arity: -1, needs: 'admin', run: flush },
   { name: 'flushall', arity: -1, needs: 'admin', run: flush },
 ];
@@ -33,7 +33,7 @@ async function scan({ table, args, shared: { cursors } }: Call): Promise<Reply> 
   }
   // With SHARD, keys come without their content types unless their values come too.
   const range = { prefix: glob?.prefix, after, limit: Math.min(limit, scanLimitMax), keysOnly: type === undefined };
-  const page = (await (await table.scanBytes(range, local)).first())();
+  const page = (await (await table.scans.bytes(range, local)).first())();
   const typed = page.entries.flatMap(([key, value]) =>
     type === undefined || typeOf(value) === type ? [key.toString('latin1')] : [],
   );
@@ -89,7 +89,7 @@ async function flush({ table, args, shared }: Call): Promise<Reply> {
       );
     }
     // DBSIZE counts expired values until this node has read their tombstones.
-    if (await table.removeExpired()) await table.scanBytes({ keysOnly: true, limit: 1 }, linearizable);
+    if (await table.writes.removeExpired()) await table.scans.bytes({ keysOnly: true, limit: 1 }, linearizable);
   } catch (error) {
     if (count === 0 || !(error instanceof BitacoraError)) throw error;
     throw new BitacoraError(error.code, `${count} keys are deleted. Of the next ones: ${error.detail}`);
@@ -99,6 +99,6 @@ async function flush({ table, args, shared }: Call): Promise<Reply> {
 
 /** All keys with the prefix. Each page has a turn of its own, so that other requests need not wait. */
 async function* keyPages(table: TableApi, level: Consistency, prefix?: Buffer): AsyncGenerator<Buffer[], void> {
-  const scan = await table.scanBytes({ prefix, keysOnly: true }, level);
+  const scan = await table.scans.bytes({ prefix, keysOnly: true }, level);
   for await (const entries of scan.all()) yield entries.map(([key]) => key);
 }

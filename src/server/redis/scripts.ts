@@ -75,7 +75,7 @@ function script({
 }: Call): Reply | Promise<Reply> {
   const name = nameOf(subcommand!);
   // All clients share the scripts. A client that may run scripts can push the others out with new ones, so it may drop them too.
-  if (name === 'flush' || name === 'load') table.checkRight('read', 'write');
+  if (name === 'flush' || name === 'load') table.rights.checkAny('read', 'write');
   if (name === 'load') {
     if (args.length !== 1) return wrongCount('script|load');
     const flags = flagsOf(args[0]!);

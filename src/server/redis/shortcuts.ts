@@ -76,7 +76,7 @@ export const plainWrites: ReadonlyMap<string, PlainWriteOf> = new Map(
 );
 
 function get(call: Call): ReturnType<Run> {
-  const view = call.session.pending.isWatching ? undefined : call.table.view(call.args[0]!);
+  const view = call.session.pending.isWatching ? undefined : call.table.reads.view(call.args[0]!);
   if (view === undefined) return runAlone(call, getCommand);
   return showsHash(view) ? wrongType : view;
 }
@@ -84,28 +84,28 @@ function get(call: Call): ReturnType<Run> {
 async function set(table: TableApi, name: string, asked: Swap): Promise<Reply> {
   const { key, value, expiresAtMs, onlyIf, returnsOld } = asked;
   if (expiresAtMs !== 'kept' && expiresAtMs !== 0 && !returnsOld) {
-    const isWritten = await unlessRefused(table.write({ key, value, expiresAtMs, onlyIf }, 'applied'));
+    const isWritten = await unlessRefused(table.writes.one({ key, value, expiresAtMs, onlyIf }, 'applied'));
     return swapReply(name, asked, { isWritten, old: undefined });
   }
-  const { result } = await table.execute(swapOperation, asked);
+  const { result } = await table.writes.execute(swapOperation, asked);
   return result.isHash ? wrongType : swapReply(name, asked, result);
 }
 
 function add({ table, args }: Call, amount: bigint): Promise<Reply> {
-  return table
+  return table.writes
     .execute(addOperation, { key: args[0]!, amount, knowsHashes: true })
     .then(({ result }) => (typeof result === 'bigint' ? result : additionErrors[result]));
 }
 
 async function expire(table: TableApi, change: ExpiryChange): Promise<Reply> {
-  return Number((await table.execute(expiryOperation, change)).result);
+  return Number((await table.writes.execute(expiryOperation, change)).result);
 }
 
 async function mset({ table, args }: Call): Promise<Reply> {
   const writes = pairsOf('mset', args);
-  const isOneBatch = table.info.hasOwners && fitOneBatch(args, writes.length);
-  if (isOneBatch && (await unlessApart(table.writeAll(writes, 'applied'))) !== undefined) return ok;
-  await each(writes, (write) => table.write(write, 'applied'));
+  const isOneBatch = table.facts.hasOwners && fitOneBatch(args, writes.length);
+  if (isOneBatch && (await unlessApart(table.writes.all(writes, 'applied'))) !== undefined) return ok;
+  await each(writes, (write) => table.writes.one(write, 'applied'));
   return ok;
 }
 
@@ -118,7 +118,7 @@ async function del(call: Call): Promise<Reply> {
 /** Returns how many keys had a value. */
 export async function removeEach(table: TableApi, keys: readonly Buffer[]): Promise<number> {
   const deleted = await each(keys, (key) =>
-    unlessRefused(table.write({ key, value: null, onlyIf: 'present' }, 'applied')),
+    unlessRefused(table.writes.one({ key, value: null, onlyIf: 'present' }, 'applied')),
   );
   return deleted.filter(Boolean).length;
 }

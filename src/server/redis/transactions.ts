@@ -82,11 +82,11 @@ async function watch({ args, table, session: { pending } }: Call): Promise<Reply
   if (pending.watched.size + keys.length > togetherMax || pending.bytes + bytes > resultBytesMax) {
     return new ErrorReply(`ERR A client may watch up to ${togetherMax} keys, of ${resultBytesMax / 2} bytes together`);
   }
-  let readings = await table.readMany(keys, linearizable, 0);
+  let readings = await table.reads.readMany(keys, linearizable, 0);
   // Refusals come first: the time that tombstones take would tell a client about keys that it may not read.
   for (const reading of readings) if (reading instanceof BitacoraError) throw reading;
   // The node would soon write the tombstone of an expired value, and EXEC would take that for a change.
-  if (await table.removeExpired(keys)) readings = await table.readMany(keys, linearizable, 0);
+  if (await table.writes.removeExpired(keys)) readings = await table.reads.readMany(keys, linearizable, 0);
   for (const [i, reading] of readings.entries()) {
     if (reading instanceof BitacoraError) throw reading;
     const { partition, position, found } = reading;
@@ -108,7 +108,7 @@ async function exec(call: Call): Promise<Reply> {
   if (isWatching && topic !== table.topic) return aborted[session.version];
   const read = queue.flatMap(keysReadBy);
   // A client must not hear of keys that it may not read.
-  if (session.tracking !== undefined) for (const key of read) table.view(key);
+  if (session.tracking !== undefined) for (const key of read) table.reads.view(key);
   session.tracking?.begins(read);
   const resolved = queue.map((request) => shared.scripts.resolve(request));
   const requests = resolved.filter((each): each is Request => !(each instanceof ErrorReply) && !!each.command.apply);
@@ -129,7 +129,7 @@ async function exec(call: Call): Promise<Reply> {
 /** Runs the commands of each partition as one transaction. One with keys in several partitions runs by itself, in its turn. */
 async function runByPartition(call: Call, requests: readonly Request[]): Promise<readonly Reply[] | undefined> {
   const { table, session } = call;
-  const homes = requests.map((request) => new Set(keysOf(request).map((key) => table.info.homeOf(key))));
+  const homes = requests.map((request) => new Set(keysOf(request).map((key) => table.facts.homeOf(key))));
   if (new Set(homes.flatMap((each) => [...each])).size < 2) return runTogether(call, requests, []);
   const replies: Reply[] = [];
   const groups = new Map<number | undefined, number[]>();

@@ -118,7 +118,7 @@ export class TableKeeper implements Service {
   retire(): void {
     this.#isRetired = true;
     this.#options.source?.stop();
-    for (const { table } of this.#readings) table.retire();
+    for (const { table } of this.#readings) table.writes.retire();
   }
 
   async stop(): Promise<void> {

@@ -40,7 +40,7 @@ export class Reading {
   adopt(settings: TableSettings): void {
     const { indexes, columns } = this.table;
     this.settings = settings;
-    this.table.setReadOnly(settings.readOnly);
+    this.table.writes.isReadOnly = settings.readOnly;
     indexes?.set([...settings.indexes, ...this.#spare.map(({ fields }) => fields)]);
     columns?.set(settings.columns);
   }
@@ -75,24 +75,24 @@ export class Reading {
   /** Whether the topic is being read into memory, or is about to be. */
   get isLoading(): boolean {
     const { state } = this.table.status();
-    return state === 'catching-up' || (state === 'connecting' && this.table.delay === undefined);
+    return state === 'catching-up' || (state === 'connecting' && this.table.replica.delay === undefined);
   }
 
   /** Rejects with `log_unavailable`. */
   async whyNotLoaded(): Promise<string | undefined> {
-    return (await this.table.lastLoad())?.isFinished === false ? this.#unfinished : undefined;
+    return (await this.table.writes.lastLoad())?.isFinished === false ? this.#unfinished : undefined;
   }
 
   /** Shows users why the topic is not read yet. If Kafka does not say, the table itself reports that. */
   async delayed(asked: Promise<string | undefined>): Promise<string | undefined> {
     const { table } = this;
     const delay = await asked.catch((error: unknown) => {
-      table.delay = undefined;
+      table.replica.delay = undefined;
       throw error;
     });
-    if (delay !== undefined && delay !== table.delay)
+    if (delay !== undefined && delay !== table.replica.delay)
       this.#options.logger.info(`table "${table.name}" waits: ${delay}`);
-    table.delay = delay;
+    table.replica.delay = delay;
     return delay;
   }
 
@@ -100,11 +100,11 @@ export class Reading {
   async isWhole(): Promise<boolean> {
     const { table } = this;
     try {
-      const load = await table.lastLoad();
-      table.delay = load?.isFinished === false ? this.#unfinished : undefined;
-      if (table.delay !== undefined) return false;
-      await table.reachEnd();
-      return (await table.lastLoad())?.offset === load?.offset;
+      const load = await table.writes.lastLoad();
+      table.replica.delay = load?.isFinished === false ? this.#unfinished : undefined;
+      if (table.replica.delay !== undefined) return false;
+      await table.reads.reach({ level: 'linearizable' });
+      return (await table.writes.lastLoad())?.offset === load?.offset;
     } catch (error) {
       if (error instanceof BitacoraError) return false;
       throw error;

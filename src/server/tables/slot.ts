@@ -145,7 +145,7 @@ export class Slot {
 
   /** The caller publishes. */
   close(): void {
-    this.serving.table.withdraw(new BitacoraError('table_unknown', `The table "${this.name}" was closed.`));
+    this.serving.table.replica.withdraw(new BitacoraError('table_unknown', `The table "${this.name}" was closed.`));
     this.#host.close(this.serving, 'keep');
     for (const reading of this.beside) this.#host.close(reading, 'remove');
     this.#incoming = undefined;
@@ -218,7 +218,7 @@ export class Slot {
   }
 
   #reopen(settings: TableSettings, occasion: Occasion, detail: string): void {
-    this.serving.table.withdraw(new BitacoraError('not_caught_up', detail));
+    this.serving.table.replica.withdraw(new BitacoraError('not_caught_up', detail));
     this.#host.close(this.serving, 'keep');
     this.serving = this.#host.open(this, settings, occasion);
   }
@@ -257,7 +257,7 @@ export class Slot {
   #progressOf(incoming: Reading): Pick<SwapStatus, 'state' | 'reason' | 'progress'> {
     const { table } = incoming;
     const { state, reason, progress } = table.status();
-    if (table.delay !== undefined) return { state: 'waiting', reason: table.delay };
+    if (table.replica.delay !== undefined) return { state: 'waiting', reason: table.replica.delay };
     if (state === 'refused') return { state: 'failed', reason };
     if (!table.isReadyHere) return { state: 'reading', reason: reason ?? 'the node is sorting the keys', progress };
     if (isBuildingIndexes(incoming)) return { state: 'reading', reason: 'the node is building the indexes' };
@@ -281,12 +281,12 @@ export class Slot {
     const { serving, name } = this;
     const { topic, rowCount } = incoming.table;
     const detail = `The table has switched to topic "${topic}". Forget all entries, and start again without a position.`;
-    serving.table.withdraw(new BitacoraError('position_gone', detail));
+    serving.table.replica.withdraw(new BitacoraError('position_gone', detail));
     serving.hasMetrics = false;
     this.#outgoing.set(serving, clock.monotonicMs());
     [this.serving, this.#incoming] = [incoming, undefined];
     this.#handover!.begin();
-    incoming.table.offer();
+    incoming.table.replica.withdraw(undefined);
     incoming.hasMetrics = true;
     this.#host.publish();
     logger.info(`table "${name}" has switched to topic "${topic}" (${withCommas(rowCount)} keys)`);

@@ -2,10 +2,12 @@ import type { Encoded, Form, Likeness } from '../../formats/format.ts';
 import type { HeaderList } from '../../kafka/log.ts';
 import { BitacoraError } from '../../runtime/errors.ts';
 import type { Key } from '../keys/row.ts';
+import { checkTakesWrites } from '../kind.ts';
+import { local } from '../peers.ts';
+import type { Rights } from '../rights.ts';
 import { errorAsAnswer, fitOneSlice, inSlicesOfBytes } from '../slices.ts';
 import type { Condition, OwnedWrite } from '../write/operation.ts';
-import { refuseDerivedRows, ttlMsMax } from '../write/write-checks.ts';
-import { isAllowed, local, rowsToRead, type Use } from './rows-for.ts';
+import { ttlMsMax } from '../write/write-checks.ts';
 
 /** A value as text that the table's format encodes. `recordName`: the type that the client has named. */
 export interface ValueText {
@@ -45,32 +47,40 @@ export interface EncodedWrite extends Omit<OwnedWrite, 'key' | 'beatsMs' | 'auth
 }
 
 /** Returns a promise only if the format has to look at stored values or ask the registry. Throws or rejects. */
-export function encode(use: Use, write: Write): EncodedWrite | Promise<EncodedWrite> {
+export function encode(rights: Rights, write: Write): EncodedWrite | Promise<EncodedWrite> {
   const { key, value } = write;
-  const { format } = use.table;
-  refuseDerivedRows(format);
+  const { format, kind } = rights.table;
+  if (kind.refusesRequests) checkTakesWrites(kind);
   const text = value === null || Buffer.isBuffer(value) ? undefined : value;
   // The table refuses the write.
-  if (format.deletions !== undefined) return encoded(use, write, text?.text ?? (value as Buffer | null));
+  if (kind.whyReadOnly !== undefined) return encoded(rights, write, text?.text ?? (value as Buffer | null));
   if (text?.recordName !== undefined && format.value.jsonOf === undefined) throw noRecordNames();
   const mayNeedHeaders = !Buffer.isBuffer(key) && format.key.keyHeaders !== undefined;
-  if (mayNeedHeaders || (text !== undefined && format.value.followsStored)) return encodeLikeStored(use, write, text);
-  return encoded(use, write, text ? (format.value.bytesOf(text.text, text.form) as Buffer) : (value as Buffer | null));
+  if (mayNeedHeaders || (text !== undefined && format.value.followsStored))
+    return encodeLikeStored(rights, write, text);
+  return encoded(
+    rights,
+    write,
+    text ? (format.value.bytesOf(text.text, text.form) as Buffer) : (value as Buffer | null),
+  );
 }
 
 /** Like `encode`. It also returns a promise if there is too much text for one turn. */
 export function encodeAll(
-  use: Use,
+  rights: Rights,
   writes: readonly Write[],
 ): readonly EncodedWrite[] | Promise<readonly EncodedWrite[]> {
-  if (use.table.format.isPlain || fitOneSlice(writes, textBytesOf)) return encodeSlice(use, writes);
-  return inSlicesOfBytes(writes, textBytesOf, (slice) => encodeSlice(use, slice));
+  if (rights.table.format.isPlain || fitOneSlice(writes, textBytesOf)) return encodeSlice(rights, writes);
+  return inSlicesOfBytes(writes, textBytesOf, (slice) => encodeSlice(rights, slice));
 }
 
-function encodeSlice(use: Use, writes: readonly Write[]): readonly EncodedWrite[] | Promise<readonly EncodedWrite[]> {
+function encodeSlice(
+  rights: Rights,
+  writes: readonly Write[],
+): readonly EncodedWrite[] | Promise<readonly EncodedWrite[]> {
   const all: ReturnType<typeof encode>[] = [];
   try {
-    for (const write of writes) all.push(encode(use, write));
+    for (const write of writes) all.push(encode(rights, write));
   } catch (error) {
     // The rejections of the earlier ones must not count as unhandled.
     all.push(Promise.reject(error));
@@ -86,7 +96,7 @@ function textBytesOf({ key, value }: Write): number {
 }
 
 /** When a value expires that is written now. Throws `parameter_invalid`. */
-export function expiryOf({ table }: Use, ttlMs: number | undefined): number | undefined {
+export function expiryOf({ table }: Rights, ttlMs: number | undefined): number | undefined {
   if (ttlMs === undefined) return undefined;
   if (Number.isInteger(ttlMs) && ttlMs >= 1 && ttlMs <= ttlMsMax) return table.clock.nowMs() + ttlMs;
   throw new BitacoraError('parameter_invalid', `ttlMs must be from 1 to ${ttlMsMax}.`);
@@ -97,12 +107,12 @@ export function noRecordNames(): BitacoraError {
   return new BitacoraError('parameter_invalid', detail);
 }
 
-async function encodeLikeStored(use: Use, write: Write, text: ValueText | undefined): Promise<EncodedWrite> {
+async function encodeLikeStored(rights: Rights, write: Write, text: ValueText | undefined): Promise<EncodedWrite> {
   const { key, value } = write;
-  const { format } = use.table;
+  const { format } = rights.table;
   let looked: Promise<Likeness | undefined> | undefined;
   const likeness = (): Promise<Likeness | undefined> => {
-    looked ??= likenessOf(use, key);
+    looked ??= likenessOf(rights, key);
     return looked;
   };
   let bytes: Encoded | null = text?.text ?? (value as Buffer | null);
@@ -113,15 +123,15 @@ async function encodeLikeStored(use: Use, write: Write, text: ValueText | undefi
   }
   const ofKey = async (): Promise<Likeness> => (await likeness()) ?? { stored: undefined, others: [] };
   const keyHeaders = Buffer.isBuffer(key) ? undefined : await format.key.keyHeaders?.(ofKey);
-  return encoded(use, write, bytes, keyHeaders);
+  return encoded(rights, write, bytes, keyHeaders);
 }
 
 /** What tells the type of a new value for the key. undefined: the client may not write it. */
-async function likenessOf(use: Use, key: Key): Promise<Likeness | undefined> {
-  const { table, rights } = use;
+async function likenessOf(rights: Rights, key: Key): Promise<Likeness | undefined> {
+  const { table } = rights;
   const look = async () => {
-    const [row] = (await rowsToRead(use, [key], local, 'write')).rows;
-    if (!isAllowed(rights, 'write', row!)) return 'refused';
+    const [row] = (await table.keys.rowsToRead([key], rights.view('write'), local)).rows;
+    if (row!.isRefused || !rights.allow('write', row!.key)) return 'refused';
     if (row!.isAbsent) return undefined;
     return (table.shard === undefined ? table.recall(row!.key) : await table.read(row!.key))?.found;
   };
@@ -129,17 +139,17 @@ async function likenessOf(use: Use, key: Key): Promise<Likeness | undefined> {
   // After an error, the write itself says what is wrong.
   return found === 'refused'
     ? undefined
-    : { stored: found instanceof BitacoraError ? undefined : found, others: table.samples };
+    : { stored: found instanceof BitacoraError ? undefined : found, others: table.samples.values };
 }
 
 /** Names each field, because a spread is slow. */
-function encoded(use: Use, write: Write, value: Encoded | null, keyHeaders?: HeaderList): EncodedWrite {
+function encoded(rights: Rights, write: Write, value: Encoded | null, keyHeaders?: HeaderList): EncodedWrite {
   const { key, onlyIf, keepsHeaders } = write;
   if (value === null && write.ttlMs !== undefined)
     throw new BitacoraError('parameter_invalid', 'A deletion has no ttlMs.');
   const isConverted = value !== null && value !== write.value && value !== (write.value as ValueText).text;
   const headers = replaced(replaced(write.headers, value?.headers), keyHeaders);
-  const expiresAtMs = write.expiresAtMs ?? expiryOf(use, write.ttlMs);
+  const expiresAtMs = write.expiresAtMs ?? expiryOf(rights, write.ttlMs);
   return {
     key,
     value,

@@ -1,4 +1,3 @@
-import type { TableFormat } from '../../formats/format.ts';
 import type { Log, PartitionEnds } from '../../kafka/log.ts';
 import { type Clock, workMs } from '../../runtime/clock.ts';
 import { BitacoraError } from '../../runtime/errors.ts';
@@ -8,12 +7,14 @@ import type { Homes } from '../homes.ts';
 import type { Spelled } from '../index/spelled.ts';
 import type { KeyFinder } from '../keys/key-finder.ts';
 import type { Row } from '../keys/row.ts';
-import { type Scope, sees } from '../keys/scope.ts';
+import type { TableKind } from '../kind.ts';
+import { linearizable } from '../peers.ts';
 import type { ConsistentReads } from '../read/consistent-reads.ts';
 import { notCaughtUp } from '../read/lookup.ts';
 import type { Replica } from '../replica/replica.ts';
 import { firstPartitions, type Holders } from '../shard/holders.ts';
 import { inSlices } from '../slices.ts';
+import type { View } from '../view.ts';
 import { checkWrittenKey } from '../write/write-checks.ts';
 import { badCursor, type Cursor, formatCursor, parseCursor, searchName } from './cursor.ts';
 import { matchesOf } from './key-matches.ts';
@@ -26,7 +27,7 @@ export interface HistoryParts {
   readonly replica: Replica;
   readonly homes: Homes;
   readonly holders?: Holders | undefined;
-  readonly format: TableFormat;
+  readonly kind: TableKind;
   readonly finder: KeyFinder | undefined;
   readonly reads: ConsistentReads;
   readonly clock: Clock;
@@ -65,7 +66,6 @@ const patienceMs = 500;
 const pageBytesMax = 2 * 1024 * 1024;
 /** After all times that `rankMs` returns. */
 const firstMs = 2 ** 42;
-const linearizable = { level: 'linearizable' } as const;
 
 /** Reads the records of a key from Kafka, on demand. It writes nothing there, and keeps nothing between requests. */
 export class History {
@@ -76,26 +76,26 @@ export class History {
     this.#parts = parts;
   }
 
-  /** `find` reads the row linearizably. Only records within `scope` exist for the client. */
-  async page(request: HistoryRequest, find: () => Promise<Row>, scope: Scope | undefined): Promise<HistoryPage> {
+  /** `find` reads the row linearizably. Only records within `view` exist for the client. */
+  async page(request: HistoryRequest, find: () => Promise<Row>, view: View): Promise<HistoryPage> {
     if (this.#searches >= searchesMax) {
       const detail = `The node searches this table for ${searchesMax} histories already. Try again in a moment.`;
       throw new BitacoraError('too_many_histories', detail);
     }
     this.#searches += 1;
     try {
-      return await this.#page(request, find, scope);
+      return await this.#page(request, find, view);
     } finally {
       this.#searches -= 1;
     }
   }
 
-  async #page(request: HistoryRequest, find: () => Promise<Row>, scope: Scope | undefined): Promise<HistoryPage> {
+  async #page(request: HistoryRequest, find: () => Promise<Row>, view: View): Promise<HistoryPage> {
     const { log, replica, finder } = this.#parts;
     if (!replica.hasCaughtUp) throw notCaughtUp('It cannot tell yet which version of a key counts.');
     const row = await find();
     checkWrittenKey(row.key);
-    const contest = await this.#contestOf(row, scope);
+    const contest = await this.#contestOf(row, view);
     // These come last, so that they are beyond all that memory has told of.
     const ends = await log.ends();
     const { topic } = replica;
@@ -104,7 +104,7 @@ export class History {
     const { after, limit } = request;
     const start = after === undefined ? this.#start(row, contest, ends) : parseCursor(name, after, ends.length);
     if (start.places.some(({ below }, partition) => below > ends[partition]!.end)) throw badCursor();
-    const parts = { log, matches: matchesOf(row, finder?.values, scope), recordsMax: limit };
+    const parts = { log, matches: matchesOf(row, finder?.values, view), recordsMax: limit };
     const searches = start.places.map((place, i) => new PartitionSearch(parts, i, ends[i]!.earliest, place));
     const left = (): number => searches.reduce((sum, { offsetsLeft }) => sum + offsetsLeft, 0);
     const leftBefore = left();
@@ -156,10 +156,8 @@ export class History {
     return records;
   }
 
-  async #contestOf({ key, spellings }: Row, scope: Scope | undefined): Promise<Contest> {
-    const keys = (spellings.length === 0 ? [key] : spellings.map((each) => each.key)).filter((each) =>
-      sees(scope, each),
-    );
+  async #contestOf({ key, spellings }: Row, view: View): Promise<Contest> {
+    const keys = (spellings.length === 0 ? [key] : spellings.map((each) => each.key)).filter((each) => view.has(each));
     const copies = await this.#copiesOf(keys);
     const lasts = keys.flatMap((each, i) => copies[i]!.map((copy): Spelled => ({ key: each, copy })));
     const counting = spellings[0]?.key ?? key;
@@ -203,19 +201,16 @@ export class History {
     value,
     contentType,
   }: KeyRecord): Promise<Pick<KeyVersion, 'value' | 'contentType' | 'isDeletion'>> {
-    const { deletions, keep } = this.#parts.format;
-    const decoder = keep?.source ?? deletions?.format;
-    if (value === null || decoder === undefined) return { value, contentType, isDeletion: value === null };
+    const { decoding, kept } = this.#parts.kind;
+    if (value === null || decoding === undefined) return { value, contentType, isDeletion: value === null };
     const latin1 = value.toString('latin1');
-    await decoder.prepare?.(latin1, contentType);
-    if (keep === undefined) return { value, contentType, isDeletion: deletions!.kindOf(value, contentType) !== 'row' };
-    if (decoder.lacksSchema?.(latin1, contentType)) {
-      throw new BitacoraError(
-        'schema_unavailable',
-        'The registry has not returned the schema of a version. Try again later.',
-      );
+    await decoding.format.prepare?.(latin1, contentType);
+    if (kept !== undefined && decoding.format.lacksSchema?.(latin1, contentType)) {
+      const detail = 'The registry has not returned the schema of a version. Try again later.';
+      throw new BitacoraError('schema_unavailable', detail);
     }
-    const row = keep.rowOf(value, contentType);
+    const row = decoding.rowOf(value, contentType);
+    if (kept === undefined) return { value, contentType, isDeletion: row !== 'row' };
     if (typeof row === 'string') return { value: null, contentType: undefined, isDeletion: true };
     return { value: Buffer.from(row.value), contentType: row.note, isDeletion: false };
   }

@@ -3,11 +3,11 @@ import type { RecordSlices } from '../../kafka/log.ts';
 import { paced } from '../../runtime/turns.ts';
 import { keyBytesMax } from '../key-limits.ts';
 import type { Row } from '../keys/row.ts';
-import { type Scope, sees } from '../keys/scope.ts';
+import type { View } from '../view.ts';
 import type { SearchParts } from './partition-search.ts';
 
-/** Finds the records of a row, in each spelling that is within the scope. Rejects with `schema_unavailable`. */
-export function matchesOf(row: Row, values: KeyValues | undefined, scope: Scope | undefined): SearchParts['matches'] {
+/** Finds the records of a row, in each spelling that is within the view. Rejects with `schema_unavailable`. */
+export function matchesOf(row: Row, values: KeyValues | undefined, view: View): SearchParts['matches'] {
   if (values === undefined || row.value === undefined) return async (slices) => withBytes(slices, row.key);
   const pace = paced();
   let [version, wanted] = [Number.NaN, values.valueOf(row.key, false)];
@@ -16,7 +16,7 @@ export function matchesOf(row: Row, values: KeyValues | undefined, scope: Scope 
     for (let i = 0; i < count; i += 1) {
       if (keyLengths[i]! <= 0 || keyLengths[i]! > keyBytesMax) continue;
       const key = buffer.subarray(keyStarts[i]!, keyStarts[i]! + keyLengths[i]!);
-      if (!sees(scope, key)) continue;
+      if (!view.has(key)) continue;
       const waiting = values.prepare(key) ?? pace();
       if (waiting !== undefined) await waiting;
       // A new order of fields changes all sort texts.

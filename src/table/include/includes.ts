@@ -2,14 +2,17 @@ import { parseIncludes } from '../../formats/query/include.ts';
 import { type PlannedInclude, planIncludes } from '../../formats/query/include-plan.ts';
 import { invalid, shown } from '../../formats/query/path.ts';
 import { BitacoraError } from '../../runtime/errors.ts';
-import type { Use } from '../api/rows-for.ts';
 import type { Consistency } from '../peers.ts';
+import { Rights } from '../rights.ts';
 import type { Table } from '../table.ts';
 import { Inclusion, type ReadListener } from './inclusion.ts';
 import { Source } from './source.ts';
 
-/** The other tables of a node, as one client may use them. Throws `table_unknown`. */
-export type Neighbors = (name: string) => Use;
+/** The other tables of a node. */
+export interface OtherTables {
+  /** Throws `table_unknown`. */
+  find(name: string): Table;
+}
 
 /** The includes of one request, with the tables and the rights that it has at its start. See docs/adr/0036-includes.md. */
 export class Includes {
@@ -18,20 +21,21 @@ export class Includes {
   /** The tables that rows are included from, each once. */
   readonly sources: readonly Source[];
   readonly #text: string;
-  readonly #neighbors: Neighbors;
+  readonly #others: OtherTables;
 
-  /** Throws `parameter_invalid`, `table_unknown`, `access_denied` or `index_missing`. */
-  constructor(text: string, own: Use, neighbors: Neighbors) {
+  /** Throws `parameter_invalid`, `table_unknown`, `access_denied` or `index_missing`. `isQuiet`: it logs no refusal. */
+  constructor(text: string, own: Rights, others: OtherTables | undefined, isQuiet = false) {
+    if (others === undefined) throw invalid('"include" needs a node, which has the other tables. Leave it out here.');
     const sources: Source[] = [];
     this.own = new Source(own);
     this.sources = sources;
     this.#text = text;
-    this.#neighbors = neighbors;
+    this.#others = others;
     this.plan = planIncludes(parseIncludes(text), this.own, (name) => {
       const known = sources.find((source) => source.name === name);
       if (known !== undefined) return known;
-      const source = name === this.own.name ? this.own : new Source(neighbors(name));
-      source.use.rights?.checkAny('read', 'read');
+      const source = name === this.own.name ? this.own : new Source(new Rights(others.find(name), own.client, isQuiet));
+      source.rights.checkAny('read');
       sources.push(source);
       return source;
     });
@@ -44,21 +48,21 @@ export class Includes {
 
   /** Equal for clients that get the same included rows from the same tables. */
   get name(): string {
-    const parts = [this.own, ...this.sources].map(({ table, relations, use }) => [
+    const parts = [this.own, ...this.sources].map(({ table, relations, view }) => [
       table.name,
       table.topic,
       relations.json,
-      use.rights?.prefixes('read').map((prefix) => prefix.toString('latin1')),
+      view.name,
     ]);
     return JSON.stringify([this.#text, parts, flattened(this.plan).map(({ index }) => index)]);
   }
 
   /** Returns a function that tells whether a table, its relations, an index in use, or the client's right to read it is no longer as at the start. */
   watch(): () => boolean {
-    const rights = this.sources.map(({ use }) => use.rights?.watch('read'));
+    const rights = this.sources.map(({ rights }) => rights.watch());
     const isOutdated = ({ table, relations }: Source): boolean => {
       try {
-        return table.relations !== relations || this.#neighbors(table.name).table !== table;
+        return table.relations !== relations || this.#others.find(table.name) !== table;
       } catch (error) {
         if (error instanceof BitacoraError) return true;
         throw error;
@@ -71,7 +75,7 @@ export class Includes {
       isOutdated(this.own) ||
       this.sources.some(isOutdated) ||
       lists.some(lacksIndex) ||
-      rights.some((changed) => changed?.());
+      rights.some((changed) => changed());
   }
 
   /** Waits until the included tables are as the client asks. The positions of a session belong to the request's own table. */
@@ -93,12 +97,13 @@ function flattened(plan: readonly PlannedInclude<Source>[]): PlannedInclude<Sour
 function checkKeyParts({ name, link: { by, names }, source, include }: PlannedInclude<Source>): void {
   include.forEach(checkKeyParts);
   if (by !== 'key' || names.length === 0) return;
-  const { table, rights } = source.use;
+  const { table, view } = source;
+  const { finder } = table.keys;
   const refusal = `The include ${shown(name)} names the parts of a key, but the keys of table "${table.name}"`;
-  if (table.keys === undefined || table.keys.values.areUnique)
+  if (finder === undefined || finder.values.areUnique)
     throw invalid(`${refusal} have none. Name one field in "key", or set the table's keyFormat.`);
   // The keys of others must not change what a client with prefixes gets.
-  const shapes = table.keys.isWhole && (rights?.allow('read') ?? true) ? [...table.keys.values.orders.shapes] : [];
+  const shapes = finder.isWhole && !view.isPrivate ? [...finder.values.orders.shapes] : [];
   const fits = (parts: readonly string[]): boolean =>
     parts.length === names.length && names.every((part) => parts.includes(part));
   if (shapes.length === 0 || shapes.some((shape) => fits(shape.names))) return;

@@ -72,7 +72,7 @@ export class Inclusion {
     this.#pace = paced(table.clock);
     this.#beganMs = workMs(table.clock);
     this.#deadlineMs = table.clock.monotonicMs() + table.readTimeoutMs;
-    this.#positions = includes.sources.map((source) => [...source.table.positions]);
+    this.#positions = includes.sources.map((source) => [...source.table.replica.positions]);
   }
 
   get hasUsedHalfOfTime(): boolean {

@@ -4,16 +4,20 @@ import type { Query } from '../../formats/query/query.ts';
 import { pause } from '../../runtime/clock.ts';
 import { BitacoraError } from '../../runtime/errors.ts';
 import type { StoredValue } from '../../store/store.ts';
-import { bytesOf, countingKey, isAllowed, local, rowsToRead, type Use, viewOf } from '../api/rows-for.ts';
+import { countingKey, isWithin } from '../keys/row.ts';
+import { linearizable, local } from '../peers.ts';
 import type { QueryResult } from '../query/result.ts';
+import type { Rights } from '../rights.ts';
 import { awaited, type Steps } from '../steps.ts';
 import type { Table } from '../table.ts';
+import type { View } from '../view.ts';
 
 const lookForIndexMs = 20;
 
 /** A table as one client includes it. Only this node's memory counts, and a row that the client may not read does not exist. */
 export class Source implements Includable {
-  readonly use: Use;
+  readonly rights: Rights;
+  readonly view: View;
   readonly table: Table;
   readonly name: string;
   readonly relations: Relations;
@@ -21,9 +25,10 @@ export class Source implements Includable {
   readonly hasRecords: boolean;
   readonly isSharded: boolean;
 
-  constructor(use: Use) {
-    const { table } = use;
-    this.use = use;
+  constructor(rights: Rights) {
+    const { table } = rights;
+    this.rights = rights;
+    this.view = rights.view('read');
     this.table = table;
     this.name = table.name;
     this.relations = table.relations;
@@ -45,27 +50,22 @@ export class Source implements Includable {
 
   /** Waits until reads find all that the topic had at the call. Rejects as a linearizable read does. */
   async reachEnd(): Promise<void> {
-    const { keys } = this.table;
-    await this.table.reachEnd();
-    // A key that waits for its schema may be a new row, or the latest spelling of one.
-    if (keys?.haveSpellings) await keys.ready(true);
+    await this.table.reads.reach(linearizable);
+    await this.table.keys.whole();
   }
 
   /** The value that `?key=` finds with this text. */
   *valueOf(text: Buffer): Steps<StoredValue | undefined> {
-    const { table, rights } = this.use;
+    const { table, view } = this;
     this.checkWhole();
-    const key =
-      table.keys === undefined
-        ? bytesOf(table, { text })
-        : (table.keys.recall(text, rights?.scope('read'))?.key ?? (yield* awaited(() => this.#keyOf(text))));
+    const key = table.keys.recall(text, view) ?? (yield* awaited(() => this.#keyOf(text)));
     this.checkWhole();
-    return key !== undefined && (rights?.allow('read', key) ?? true) ? table.view(key)?.copy() : undefined;
+    return key !== undefined && view.has(key) ? table.view(key)?.copy() : undefined;
   }
 
   /** Runs a query with the index that it names. */
   *resultOf(query: Query, deadlineMs: number): Steps<QueryResult> {
-    const { table } = this.use;
+    const { table } = this;
     this.checkWhole();
     while (!this.#isBuilt(query.index!)) {
       if (table.clock.monotonicMs() > deadlineMs) {
@@ -75,7 +75,7 @@ export class Source implements Includable {
       yield () => pause(table.clock, lookForIndexMs);
       this.checkWhole();
     }
-    const within = viewOf(this.use).ask(query);
+    const within = this.view.ask(query);
     return table.queryAtOnce(within) ?? (yield* awaited(() => table.query(within, local)));
   }
 
@@ -90,14 +90,15 @@ export class Source implements Includable {
   }
 
   async #keyOf(text: Buffer): Promise<Buffer | undefined> {
-    const { rights } = this.use;
+    const { table, view } = this;
     try {
-      const [row] = (await rowsToRead(this.use, [{ text }], local)).rows;
-      return isAllowed(rights, 'read', row!) ? countingKey(rights, row!) : undefined;
+      const [row] = (await table.keys.rowsToRead([{ text }], view, local)).rows;
+      return isWithin(view, row!) ? countingKey(view, row!) : undefined;
     } catch (error) {
       const code = error instanceof BitacoraError ? error.code : undefined;
       // No row has a key that does not fit the format. If all stored keys are known, only a new one would need the schema.
-      if (code === 'parameter_invalid' || (code === 'schema_unavailable' && this.table.keys!.isWhole)) return undefined;
+      if (code === 'parameter_invalid' || (code === 'schema_unavailable' && table.keys.finder!.isWhole))
+        return undefined;
       throw error;
     }
   }

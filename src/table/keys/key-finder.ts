@@ -3,18 +3,19 @@ import type { TableFormat } from '../../formats/format.ts';
 import type { KeyValues } from '../../formats/key-values.ts';
 import { integerText } from '../../formats/sort-text.ts';
 import { type Clock, withDeadline } from '../../runtime/clock.ts';
-import { BitacoraError } from '../../runtime/errors.ts';
+import { BitacoraError, orThrow } from '../../runtime/errors.ts';
 import type { Store } from '../../store/store.ts';
 import { KeyIndex } from '../index/key-index.ts';
 import { type Spelled, spelledOf } from '../index/spelled.ts';
 import type { Consistency, Peers, Reading } from '../peers.ts';
+import { local } from '../peers.ts';
 import type { ConsistentReads } from '../read/consistent-reads.ts';
 import { notCaughtUp } from '../read/lookup.ts';
 import type { Replica } from '../replica/replica.ts';
+import { View } from '../view.ts';
 import type { Agreement } from '../write/agreement.ts';
 import { NewKeys } from './new-keys.ts';
 import { type Key, type Lookup, type Row, rowOfBytes } from './row.ts';
-import { beginsWithAny, type Scope, sees } from './scope.ts';
 
 /** `put`: a write without a condition. `change`: a deletion or a new expiry. `condition`: any write with one. */
 export type Purpose = 'read' | 'put' | 'change' | 'condition';
@@ -22,8 +23,7 @@ export type Purpose = 'read' | 'put' | 'change' | 'condition';
 export interface Search {
   readonly purpose: Purpose;
   readonly consistency: Consistency;
-  /** undefined: the whole table. */
-  readonly scope: Scope | undefined;
+  readonly view: View;
 }
 
 export interface KeyFinderOptions {
@@ -45,7 +45,6 @@ export interface KeyFinderOptions {
 /** Asks the nodes that keep the table for all that the texts and keys may mean. */
 export type Gather = (texts: readonly Buffer[], keys: readonly Buffer[], consistency: Consistency) => Promise<Lookup>;
 
-const local: Consistency = { level: 'local' };
 const sampledKeys = 16;
 
 /** Finds the row that a key names, with the bytes that the topic has for it. See docs/adr/0025-keys-by-value.md. */
@@ -127,46 +126,46 @@ export class KeyFinder implements Lookup {
   }
 
   /** A row that has a value in this node's memory. undefined: `find` knows more. */
-  recall(text: Buffer, scope?: Scope): Row | undefined {
-    const row = this.#isHere ? this.#stored(text, this, scope) : undefined;
+  recall(text: Buffer, view: View): Row | undefined {
+    const row = this.#isHere ? this.#stored(text, this, view) : undefined;
     return row?.isAbsent ? undefined : row;
   }
 
   /** For readers that cannot wait: the bytes of a row that has a value. Throws `not_caught_up`. */
   recallOrAbsent(text: Buffer): Buffer | undefined {
     if (!this.index.isBuilt) throw notCaughtUp('It does not know all keys yet.');
-    const stored = this.#stored(text, this, undefined);
+    const stored = this.#stored(text, this, View.all);
     if (stored !== undefined) return stored.isAbsent ? undefined : stored.key;
     const key = attempt(() => this.#options.format.key.bytesOf(text, 'text'));
     if (key instanceof Promise) key.catch(() => {});
     const value = Buffer.isBuffer(key) ? this.values.valueOf(key, false) : undefined;
-    return typeof value === 'string' ? liveAmong([value], this, undefined)?.key : undefined;
+    return typeof value === 'string' ? liveAmong([value], this, View.all)?.key : undefined;
   }
 
   /** The row of a key in bytes, if this node can tell it without a wait. undefined: `find` knows more. */
-  rowAtOnce(key: Buffer, scope: Scope | undefined): Row | undefined {
+  rowAtOnce(key: Buffer, view: View): Row | undefined {
     if (this.values.areUnique || (this.isPlain && !this.values.mayHaveValue(key))) return rowOfBytes(key);
     // A key whose schema is on its way may be another spelling.
     const isWhole = this.index.working === undefined || this.index.problem !== undefined;
     const value = this.#isHere && isWhole ? this.values.valueOf(key, false) : null;
-    return value === null ? undefined : this.#rowOfKey(key, value, this, scope);
+    return value === null ? undefined : this.#rowOfKey(key, value, this, view);
   }
 
   /** The row of a key in bytes, by the spellings that this node has indexed so far. */
-  rowSoFar(key: Buffer, scope: Scope | undefined): Row {
-    return this.#rowOfKey(key, this.values.valueOf(key, false) ?? undefined, this, scope);
+  rowSoFar(key: Buffer, view: View): Row {
+    return this.#rowOfKey(key, this.values.valueOf(key, false) ?? undefined, this, view);
   }
 
   /** One row for each key. Rejects with `parameter_invalid` if a text is no key of the table, as reads do, and with `schema_unavailable`. */
   async find(keys: readonly Key[], search: Search): Promise<readonly Row[]> {
     const { replica, reads, readTimeoutMs, clock } = this.#options;
-    const { purpose, consistency, scope } = search;
+    const { purpose, consistency, view } = search;
     if (!this.haveSpellings) {
       const encoded = await this.#encoded(keys);
       const isAsGiven = (key: Key, i: number): boolean =>
         Buffer.isBuffer(key) ? !this.values.mayHaveValue(key) : encoded[i] === key.text;
       if (this.values.areUnique || keys.every(isAsGiven)) {
-        return encoded.map((key) => rowOfBytes(scope === undefined ? this.#newKeys.orThrow(key) : orThrow(key)));
+        return encoded.map((key) => rowOfBytes(view.isPrivate ? orThrow(key) : this.#newKeys.orThrow(key)));
       }
     }
     let lookup: Lookup = this;
@@ -185,16 +184,16 @@ export class KeyFinder implements Lookup {
     }
     const rows: Row[] = [];
     for (const key of keys) {
-      if (Buffer.isBuffer(key)) rows.push(this.#rowOfKey(key, await this.valueOf(key), lookup, scope));
+      if (Buffer.isBuffer(key)) rows.push(this.#rowOfKey(key, await this.valueOf(key), lookup, view));
       else rows.push(await this.#rowOfText(key.text, search, lookup));
     }
     return rows;
   }
 
   /** The values of the rows that the text names, or would name if they were written, the closest first. */
-  candidates(text: Buffer, scope: Scope | undefined): readonly string[] {
+  candidates(text: Buffer, view: View): readonly string[] {
     const { exact, short } = this.values.meanings(text);
-    const value = this.#stored(text, this, scope)?.value;
+    const value = this.#stored(text, this, view)?.value;
     return value !== undefined && exact.includes(value)
       ? exact.slice(0, exact.indexOf(value) + 1)
       : [...exact, ...short];
@@ -216,6 +215,12 @@ export class KeyFinder implements Lookup {
     throw index.problem === undefined
       ? new BitacoraError('not_caught_up', 'The node is indexing its keys. Try again later, or ask another node.')
       : new BitacoraError('schema_unavailable', `The node cannot read some of its keys. ${index.problem}`);
+  }
+
+  /** With SHARD: for each stored key, the spellings of its row in all partitions, the one that counts first. */
+  async spellingsEverywhere(keys: readonly Buffer[], consistency: Consistency): Promise<(readonly Spelled[])[]> {
+    const lookup = await this.gather!([], keys, consistency);
+    return keys.map((key) => lookup.spellings(this.index.placeOf(key)));
   }
 
   /** The stored keys here that any of the texts may mean, and those with the value of any of the keys. */
@@ -274,94 +279,94 @@ export class KeyFinder implements Lookup {
    * The stored row that the text names. A row that is exactly the text counts even if it is deleted, or the same request would go on to
    * delete the next closest one.
    */
-  #stored(text: Buffer, lookup: Lookup, scope: Scope | undefined): Row | undefined {
+  #stored(text: Buffer, lookup: Lookup, view: View): Row | undefined {
     const likely = this.#shortMeaning(text);
-    const found = likely === undefined ? undefined : liveAmong([likely], lookup, scope);
+    const found = likely === undefined ? undefined : liveAmong([likely], lookup, view);
     if (found !== undefined) return found;
     const { exact, short } = this.values.meanings(text);
     for (const value of exact) {
       const spellings = lookup.spellings(value);
       const [first] = spellings;
-      if (first === undefined || !sees(scope, first.key)) continue;
+      if (first === undefined || !view.has(first.key)) continue;
       if (first.copy.isLive) return { key: first.key, value, spellings };
       // Beside records with a schema, a bare key was a mistake, and its tombstone must not go on hiding a row.
       const isMistake = short.length > 0 && this.#options.format.names.key !== 'json';
       if (!isMistake) return { key: first.key, value, spellings, isAbsent: true };
     }
-    const mayBeBytes = this.values.takesText && sees(scope, text) && !this.values.valueOf(text, false);
-    return mayBeBytes && lookup.exactly(text)?.copy.isLive ? rowOfBytes(text) : liveAmong(short, lookup, scope);
+    const mayBeBytes = this.values.takesText && view.has(text) && !this.values.valueOf(text, false);
+    return mayBeBytes && lookup.exactly(text)?.copy.isLive ? rowOfBytes(text) : liveAmong(short, lookup, view);
   }
 
-  #rowOfKey(key: Buffer, value: string | undefined, lookup: Lookup, scope: Scope | undefined): Row {
+  #rowOfKey(key: Buffer, value: string | undefined, lookup: Lookup, view: View): Row {
     const spellings = value === undefined ? [] : withCopies(lookup.spellings(value), lookup);
     const isNew =
       key[0]! > 1 &&
-      !spellings.some((each) => each.copy.isLive && sees(scope, each.key)) &&
+      !spellings.some((each) => each.copy.isLive && view.has(each.key)) &&
       !lookup.exactly(key)?.copy.isLive;
-    const named = isNew ? this.#stored(key, lookup, scope) : undefined;
+    const named = isNew ? this.#stored(key, lookup, view) : undefined;
     const wouldHide = named !== undefined && !named.isAbsent && named.value !== value;
     const [first] = spellings;
-    const isElsewhere = first?.copy.isLive === true && !first.key.equals(key) && sees(scope, first.key);
+    const isElsewhere = first?.copy.isLive === true && !first.key.equals(key) && view.has(first.key);
     return { key, value, spellings, isElsewhere, wouldHide };
   }
 
-  async #rowOfText(text: Buffer, { purpose, scope }: Search, lookup: Lookup): Promise<Row> {
-    const stored = this.#stored(text, lookup, scope) ?? (await this.#byDefaults(text, lookup, scope));
+  async #rowOfText(text: Buffer, { purpose, view }: Search, lookup: Lookup): Promise<Row> {
+    const stored = this.#stored(text, lookup, view) ?? (await this.#byDefaults(text, lookup, view));
     const found = stored?.isAbsent ? undefined : stored;
     if (found !== undefined && (purpose === 'read' || found.value === undefined)) return found;
-    if (purpose === 'condition') await this.#agree(text, found, scope);
+    if (purpose === 'condition') await this.#agree(text, found, view);
     const agreed = this.#options.agreement.spelling;
     if (agreed !== undefined) await this.values.prepare(agreed);
     const like = agreed && this.values.spell(text, agreed, true);
-    const home = like && (scope === undefined || beginsWithAny(like, scope.prefixes)) ? like : undefined;
+    const home = like && view.grants(like) ? like : undefined;
     if (found !== undefined) {
       const isAstray = this.isAgreed && !home?.equals(found.key);
       return { key: found.key, value: found.value, spellings: withCopies(found.spellings, lookup), isAstray };
     }
     // A value that has expired is about to get a tombstone, whose condition protects only these bytes.
     const isExpired = stored !== undefined && !stored.spellings[0]!.copy.isTombstone;
-    let key = home ?? (isExpired ? stored.key : await this.#newKey(text, scope, stored));
+    let key = home ?? (isExpired ? stored.key : await this.#newKey(text, view, stored));
     if (key === undefined) return { ...rowOfBytes(text), isRefused: true };
     let value = await this.valueOf(key);
     if (stored !== undefined && value !== stored.value) ({ key, value } = stored);
     const spellings = value === undefined ? [] : withCopies(lookup.spellings(value), lookup);
     const [first] = spellings;
     // The schema of a new key has led to a row that the text did not.
-    if (first?.copy.isLive && sees(scope, first.key)) return { key: first.key, value, spellings };
+    if (first?.copy.isLive && view.has(first.key)) return { key: first.key, value, spellings };
     return { key, value, spellings, isAbsent: value !== undefined };
   }
 
   /** A row that was deleted can be written again, even if no new key could be spelled like its text. */
-  async #newKey(text: Buffer, scope: Scope | undefined, deleted: Row | undefined): Promise<Buffer | undefined> {
-    if (deleted === undefined) return this.#newKeys.spell(text, scope);
-    return (await this.#newKeys.spell(text, scope).catch(() => undefined)) ?? deleted.key;
+  async #newKey(text: Buffer, view: View, deleted: Row | undefined): Promise<Buffer | undefined> {
+    if (deleted === undefined) return this.#newKeys.spell(text, view);
+    return (await this.#newKeys.spell(text, view).catch(() => undefined)) ?? deleted.key;
   }
 
-  async #agree(text: Buffer, found: Row | undefined, scope: Scope | undefined): Promise<void> {
+  async #agree(text: Buffer, found: Row | undefined, view: View): Promise<void> {
     const { agreement } = this.#options;
     if (agreement.spelling !== undefined) return;
-    const own = found?.key ?? (await this.#newKeys.spell(text, scope));
+    const own = found?.key ?? (await this.#newKeys.spell(text, view));
     // A request that is going to be refused agrees on nothing.
-    if (own === undefined || (scope !== undefined && !beginsWithAny(own, scope.prefixes))) return;
-    const example = this.#newKeys.example(scope) ?? own;
+    if (own === undefined || !view.grants(own)) return;
+    const example = this.#newKeys.example(view) ?? own;
     if (this.values.mayHaveValue(example) && (await this.valueOf(example)) !== undefined) {
       await agreement.agreeOnSpelling(example);
     }
   }
 
   /** The latest schema may fill in fields that the text leaves out. */
-  async #byDefaults(text: Buffer, lookup: Lookup, scope: Scope | undefined): Promise<Row | undefined> {
+  async #byDefaults(text: Buffer, lookup: Lookup, view: View): Promise<Row | undefined> {
     const key = await this.#newKeys.encoded(text);
     const value = Buffer.isBuffer(key) ? await this.valueOf(key) : undefined;
-    return value === undefined ? undefined : liveAmong([value], lookup, scope);
+    return value === undefined ? undefined : liveAmong([value], lookup, view);
   }
 
   /** While the node reads the topic, only bytes find a key, and it cannot know that there is no other spelling. */
-  async #findEarly(keys: readonly Key[], { purpose, scope }: Search): Promise<readonly Row[]> {
+  async #findEarly(keys: readonly Key[], { purpose, view }: Search): Promise<readonly Row[]> {
     const encoded = await this.#encoded(keys);
     const isUsable = async (key: Buffer | BitacoraError): Promise<boolean> =>
       Buffer.isBuffer(key) &&
-      sees(scope, key) &&
+      view.has(key) &&
       (purpose === 'put' || (purpose === 'read' && (await this.#options.read(key, local)).found !== undefined));
     const areUsable = await Promise.all(encoded.map(isUsable));
     if (areUsable.includes(false)) throw notCaughtUp('It does not know all keys yet.');
@@ -373,11 +378,11 @@ export class KeyFinder implements Lookup {
   }
 }
 
-function liveAmong(values: readonly string[], lookup: Lookup, scope: Scope | undefined): Row | undefined {
+function liveAmong(values: readonly string[], lookup: Lookup, view: View): Row | undefined {
   for (const value of values) {
     const spellings = lookup.spellings(value);
     const [first] = spellings;
-    if (first?.copy.isLive && sees(scope, first.key)) return { key: first.key, value, spellings };
+    if (first?.copy.isLive && view.has(first.key)) return { key: first.key, value, spellings };
   }
   return undefined;
 }
@@ -385,9 +390,4 @@ function liveAmong(values: readonly string[], lookup: Lookup, scope: Scope | und
 /** Reads need only the record that counts for each spelling. Writes also have to know what a tombstone hides. */
 function withCopies(spellings: readonly Spelled[], lookup: Lookup): readonly Spelled[] {
   return spellings.map((each) => (each.copy.isTombstone ? (lookup.exactly(each.key) ?? each) : each));
-}
-
-function orThrow(key: Buffer | BitacoraError): Buffer {
-  if (Buffer.isBuffer(key)) return key;
-  throw key;
 }

@@ -4,7 +4,7 @@ import type { Clock } from '../../runtime/clock.ts';
 import { BitacoraError } from '../../runtime/errors.ts';
 import type { Store } from '../../store/store.ts';
 import type { KeyIndex } from '../index/key-index.ts';
-import { beginsWithAny, type Scope } from './scope.ts';
+import type { View } from '../view.ts';
 
 export interface NewKeysOptions {
   readonly format: TableFormat;
@@ -33,11 +33,11 @@ export class NewKeys {
   }
 
   /** A key to spell new ones like: the newest, or one of the client's own, since those of others must not change what it gets. */
-  example(scope: Scope | undefined): Buffer | undefined {
+  example(view: View): Buffer | undefined {
     const { index, values, store, clock } = this.#options;
     // With SHARD, only other nodes may have keys.
-    if (scope === undefined) return index.example ?? (store.size.values === 0 ? values.example : undefined);
-    for (const prefix of store.isOrdered ? scope.prefixes : []) {
+    if (!view.isPrivate) return index.example ?? (store.size.values === 0 ? values.example : undefined);
+    for (const prefix of store.isOrdered ? view.granted! : []) {
       const [key] = store.scan({ prefix, limit: 1, keysOnly: true }, clock.nowMs()).entries[0] ?? [];
       if (key !== undefined && values.mayHaveValue(key) && !index.isSuperseded(key)) return key;
     }
@@ -46,22 +46,22 @@ export class NewKeys {
 
   /**
    * As the example is written, or else as the format does it, or else like any key or as a prefix of the client begins. undefined: none of these is
-   * within the scope. Rejects with `parameter_invalid` or `schema_unavailable`.
+   * within the view. Rejects with `parameter_invalid` or `schema_unavailable`.
    */
-  async spell(text: Buffer, scope: Scope | undefined): Promise<Buffer | undefined> {
+  async spell(text: Buffer, view: View): Promise<Buffer | undefined> {
     const { values, format } = this.#options;
-    const example = this.example(scope);
+    const example = this.example(view);
     const encoded = await this.encoded(text);
     // These bytes name their schema themselves.
     const isFramed = encoded === text && text[0]! < 2;
     const like = example && !isFramed ? values.spell(text, example, false) : undefined;
-    if (scope === undefined) {
+    if (!view.isPrivate) {
       const isUnfit = encoded instanceof BitacoraError && encoded.code === 'parameter_invalid' && !isFramed;
       return like ?? (isUnfit ? values.spellLikeAny(text) : undefined) ?? this.orThrow(encoded);
     }
-    const own = [like, encoded].find((key) => Buffer.isBuffer(key) && beginsWithAny(key, scope.prefixes));
+    const own = [like, encoded].find((key) => Buffer.isBuffer(key) && view.grants(key));
     if (own !== undefined) return own as Buffer;
-    for (const prefix of isFramed ? [] : scope.prefixes) {
+    for (const prefix of isFramed ? [] : view.granted!) {
       if (prefix[0]! < 2) await values.prepare(prefix);
       const key = values.spellWith(text, prefix);
       if (key !== undefined) return key;

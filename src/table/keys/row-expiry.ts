@@ -1,6 +1,6 @@
-import { raisePosition } from '../../runtime/positions.ts';
 import type { StoredValue } from '../../store/store.ts';
-import type { Consistency } from '../peers.ts';
+import { type Consistency, linearizable, local, sessionAfter } from '../peers.ts';
+import { View } from '../view.ts';
 import type { OwnedWrite } from '../write/operation.ts';
 import { expireOperation } from '../write/operations.ts';
 import type { Writes, Written } from '../write/writes.ts';
@@ -14,7 +14,7 @@ export interface RowExpiryParts extends TombstoneParts {
   readonly finder: KeyFinder;
   readonly writes: Pick<Writes, 'write' | 'execute'>;
   /** Reads linearizably. */
-  read(key: Buffer): Promise<StoredValue | undefined>;
+  latest(key: Buffer): Promise<StoredValue | undefined>;
 }
 
 /** By then, a write that another node began before the value expired has arrived. */
@@ -27,8 +27,8 @@ const graceMs = 2_000;
 export async function expireRow(parts: RowExpiryParts, turns: RowTurns, tombstone: OwnedWrite): Promise<void> {
   const { finder, writes, clock } = parts;
   const find = async (consistency: Consistency): Promise<readonly Row[]> =>
-    finder.find([tombstone.key], { purpose: 'change', consistency, scope: undefined });
-  const rows = await find({ level: 'local' });
+    finder.find([tombstone.key], { purpose: 'change', consistency, view: View.all });
+  const rows = await find(local);
   const isShared = rows[0]!.spellings.length > 1;
   if (hasValue(rows[0]!) || (isShared && clock.nowMs() < tombstone.expiresAtMs! + graceMs)) return;
   if (rows[0]!.value === undefined) return void (await writes.write(tombstone, 'logged'));
@@ -43,7 +43,7 @@ export async function expireRow(parts: RowExpiryParts, turns: RowTurns, tombston
       if (written.length > 0) await restore(parts, row!, (await find(sessionAfter(written)))[0]!, written);
     }
   };
-  const findAgain = () => find({ level: isShared ? 'linearizable' : 'local' });
+  const findAgain = () => find(isShared ? linearizable : local);
   await turns.take({
     rows,
     needsRowsAlone: () => true,
@@ -58,7 +58,7 @@ function hasValue({ spellings }: Row): boolean {
 
 /** Writes a value again that came under any spelling while the row expired, if one of the tombstones hides it. */
 async function restore(
-  { writes, read }: RowExpiryParts,
+  { writes, latest }: RowExpiryParts,
   before: Row,
   now: Row,
   tombstones: readonly Written[],
@@ -67,16 +67,9 @@ async function restore(
   const known = new Set(before.spellings.map(({ copy }) => versionOf(copy)));
   const hidden = others.find(({ copy }) => copy.isLive && !known.has(versionOf(copy)));
   if (hidden === undefined || !tombstones.some((each) => versionOf(each) === versionOf(first!.copy))) return;
-  const value = await read(hidden.key);
+  const value = await latest(hidden.key);
   if (value === undefined) return;
   const { key, beatsMs } = planWrite({ ...now, key: hidden.key }, { effect: 'put' });
   const onlyIf = { partition: value.partition, offset: value.offset };
   await writes.execute(expireOperation, { key, expiresAtMs: value.expiresAtMs, onlyIf, beatsMs }, 'logged');
-}
-
-/** A read that sees the records. */
-function sessionAfter(written: readonly Written[]): Consistency {
-  const positions = new Map<number, number>();
-  for (const { partition, offset } of written) raisePosition(positions, partition, offset + 1);
-  return { level: 'session', positions };
 }

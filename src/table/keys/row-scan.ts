@@ -3,8 +3,8 @@ import { BitacoraError } from '../../runtime/errors.ts';
 import { nextTurn } from '../../runtime/turns.ts';
 import type { KeyRange, ScanPage, StoredValue } from '../../store/store.ts';
 import { pageEntriesMax, Scan, type ScanOptions } from '../read/scan.ts';
+import { beginsWith } from '../view.ts';
 import type { KeyFinder } from './key-finder.ts';
-import { beginsWith } from './scope.ts';
 
 const pageBytesMax = 256 * 1024;
 const passedPerTurn = 1_000;

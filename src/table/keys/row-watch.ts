@@ -1,11 +1,11 @@
 import type { Clock } from '../../runtime/clock.ts';
 import type { Store } from '../../store/store.ts';
 import { ranked, type Spelled } from '../index/spelled.ts';
+import { beginsWith, type View } from '../view.ts';
 import type { Change, ChangePage, WatchedKeys, WatchRequest } from '../watch/changes.ts';
 import { Decoded, firstSight } from '../watch/decoded.ts';
 import type { WatchPosition } from '../watch/watch-position.ts';
 import type { KeyFinder } from './key-finder.ts';
-import { beginsWith, type Scope, sees } from './scope.ts';
 
 /** Says that a watch is of rows. */
 export interface WatchedRows {
@@ -13,7 +13,7 @@ export interface WatchedRows {
   readonly text: Buffer | undefined;
   /** The watcher gets the bytes of keys, so two spellings differ even if their texts do not. */
   readonly showsBytes: boolean;
-  readonly scope: Scope | undefined;
+  readonly view: View;
 }
 
 export interface RowWatchOptions extends WatchedRows {
@@ -26,9 +26,9 @@ export interface RowWatchOptions extends WatchedRows {
 
 /** Returns the next changes of rows: a watcher that keeps the last event of each text has what a scan lists. */
 export async function watchRows(options: RowWatchOptions, request: WatchRequest): Promise<ChangePage> {
-  const { finder, scope, clock } = options;
+  const { finder, view, clock } = options;
   const { keys } = request;
-  const isWatched = (key: Buffer): boolean => ('prefix' in keys ? beginsWith(key, keys.prefix) : sees(scope, key));
+  const isWatched = (key: Buffer): boolean => ('prefix' in keys ? beginsWith(key, keys.prefix) : view.has(key));
   const untilMs = clock.monotonicMs() + request.waitMs;
   for (let { after } = request; ; ) {
     const page = await nextPage(options, { ...request, after, waitMs: Math.max(0, untilMs - clock.monotonicMs()) });
@@ -49,22 +49,20 @@ export async function watchRows(options: RowWatchOptions, request: WatchRequest)
 
 /** The changes of all keys that may spell the watched rows. undefined: these are others by now, so the same request has to be made again. */
 async function nextPage(options: RowWatchOptions, request: WatchRequest): Promise<ChangePage | undefined> {
-  const { finder, text, scope, watch } = options;
+  const { finder, text, view, watch } = options;
   const { index } = finder;
   const given = request.keys;
   const { after } = request;
   // A walk has come to only a part of the keys.
   const isWalking = after === 'start' || (after !== 'now' && after.walk !== undefined);
-  const isPart = isWalking || ('prefix' in given ? given.prefix.length > 0 : scope !== undefined);
+  const isPart = isWalking || ('prefix' in given ? given.prefix.length > 0 : view.isPrivate);
   const needsIndex = text !== undefined || isPart || request.query !== undefined;
   if (needsIndex && !finder.isPlain) await finder.ready(true);
   // A change of one spelling may hide or uncover the value of another, whatever its own bytes and value are.
   const needsAll = index.respelled > 0;
   const spellingsOf = isPart && needsAll ? (key: Buffer) => index.respelledAs(key) : undefined;
-  const values = text === undefined ? [] : finder.candidates(text, scope);
-  const others = values.flatMap((value) =>
-    index.spellings(value).flatMap(({ key }) => (sees(scope, key) ? [key] : [])),
-  );
+  const values = text === undefined ? [] : finder.candidates(text, view);
+  const others = values.flatMap((value) => index.spellings(value).flatMap(({ key }) => (view.has(key) ? [key] : [])));
   const keys: WatchedKeys =
     'key' in given ? { key: given.key, others, spellingsOf } : { prefix: given.prefix, spellingsOf };
   const news = needsIndex ? listen(finder, values, request.signal) : undefined;

@@ -1,16 +1,17 @@
-import { BitacoraError } from '../../runtime/errors.ts';
+import { BitacoraError, hasCode } from '../../runtime/errors.ts';
 import { rankMs } from '../../store/copies.ts';
 import type { Spelled } from '../index/spelled.ts';
 import type { Consistency } from '../peers.ts';
+import { linearizable, local } from '../peers.ts';
 import type { Replica } from '../replica/replica.ts';
+import { View } from '../view.ts';
 import type { OwnedWrite, WrittenRecord } from '../write/operation.ts';
 import type { Wait, Writes, Written } from '../write/writes.ts';
 import type { Purpose } from './key-finder.ts';
 import type { Key, Row } from './row.ts';
 import { expireRow, type RowExpiryParts } from './row-expiry.ts';
 import { RowTurns } from './row-turns.ts';
-import type { Scope } from './scope.ts';
-import { buryAll, hasCode, versionOf } from './tombstones.ts';
+import { buryAll, versionOf } from './tombstones.ts';
 import { type Intent, leftoversOf, planWrite, type WritePlan } from './write-plan.ts';
 
 export interface RowWritesOptions extends RowExpiryParts {
@@ -26,7 +27,7 @@ export interface RowChange extends Intent {
 /** Writes that are made together or not at all. */
 export interface RowRequest<T> {
   readonly changes: readonly RowChange[];
-  readonly scope: Scope | undefined;
+  readonly view: View;
   /** The tombstones of other spellings get this name too. */
   readonly author: string | undefined;
   readonly wait: Wait;
@@ -57,8 +58,6 @@ interface Made<T> {
 }
 
 const nothingBuried: ReadonlySet<string> = new Set();
-const local: Consistency = { level: 'local' };
-const linearizable: Consistency = { level: 'linearizable' };
 const attemptsMax = 8;
 
 /** Carries out the plans of all writes to a table whose rows may have several spellings. */
@@ -78,14 +77,14 @@ export class RowWrites {
   }
 
   write<T>(request: RowRequest<T>, found?: FoundRows): Promise<T> {
-    const { changes, scope } = request;
+    const { changes, view } = request;
     if (found !== undefined) return this.#begin(request, found.rows, found.mayBeOld);
     if (!changes.every(({ key }) => Buffer.isBuffer(key))) {
-      return this.find(changes, scope).then((rows) => this.#begin(request, rows));
+      return this.find(changes, view).then((rows) => this.#begin(request, rows));
     }
-    const known = changes.map(({ key }) => this.#options.finder.rowAtOnce(key as Buffer, scope));
+    const known = changes.map(({ key }) => this.#options.finder.rowAtOnce(key as Buffer, view));
     if (this.#finding === undefined && !known.includes(undefined)) return this.#begin(request, known as Row[]);
-    const [earlier, finding] = [this.#finding, this.find(changes, scope)];
+    const [earlier, finding] = [this.#finding, this.find(changes, view)];
     const begun = Promise.allSettled([earlier, finding])
       .then(() => finding)
       .then((rows) => ({ result: this.#begin(request, rows) }));
@@ -98,19 +97,19 @@ export class RowWrites {
   }
 
   /** One row for each change. */
-  async find(changes: readonly RowChange[], scope: Scope | undefined, consistency = local): Promise<readonly Row[]> {
+  async find(changes: readonly RowChange[], view: View, consistency: Consistency = local): Promise<readonly Row[]> {
     const { finder } = this.#options;
     const keys = changes.map(({ key }) => key);
     const areBytes = keys.every((key) => Buffer.isBuffer(key));
     // Writes by bytes wait for each other, so none waits for a registry that is down. They go by the spellings that are known.
-    const soFar = (): Row[] => keys.map((key) => finder.rowSoFar(key as Buffer, scope));
+    const soFar = (): Row[] => keys.map((key) => finder.rowSoFar(key as Buffer, view));
     if (areBytes && finder.gather === undefined && consistency === local) {
-      const known = keys.map((key) => finder.rowAtOnce(key, scope));
+      const known = keys.map((key) => finder.rowAtOnce(key, view));
       if (!known.includes(undefined)) return known as Row[];
       if (finder.index.problem !== undefined) return soFar();
     }
     try {
-      return await finder.find(keys, { purpose: purposeOf(changes), consistency, scope });
+      return await finder.find(keys, { purpose: purposeOf(changes), consistency, view });
     } catch (error) {
       if (areBytes && hasCode(error, 'schema_unavailable')) return soFar();
       throw error;
@@ -122,7 +121,7 @@ export class RowWrites {
   }
 
   #begin<T>(request: RowRequest<T>, rows: readonly Row[], mayBeOld?: boolean): Promise<T> {
-    const { changes, scope } = request;
+    const { changes, view } = request;
     const { clock, writeTimeoutMs } = this.#options;
     const deadlineMs = clock.monotonicMs() + writeTimeoutMs;
     const needsRowsAlone = (found: readonly Row[]): boolean =>
@@ -135,7 +134,7 @@ export class RowWrites {
         return dependsOnRow || before.length > 0 || (after.length > 0 && change.effect === 'delete');
       });
     const find = async (): Promise<readonly Row[]> => {
-      if (clock.monotonicMs() < deadlineMs) return this.find(changes, scope);
+      if (clock.monotonicMs() < deadlineMs) return this.find(changes, view);
       throw new BitacoraError(
         'overloaded',
         'Earlier writes to the same row took too long. Nothing was written. Try again.',
@@ -153,10 +152,10 @@ export class RowWrites {
 
   /** `isAlone`: no later write to the rows has begun, so none can come before a tombstone that this one writes last. */
   async #make<T>(request: RowRequest<T>, found: readonly Row[], isAlone: boolean): Promise<Made<T>> {
-    const { changes, scope } = request;
+    const { changes, view } = request;
     let rows = withOneSpellingEach(found, changes);
     const findAgain = async (): Promise<readonly Row[]> =>
-      withOneSpellingEach(await this.find(changes, scope, linearizable), changes);
+      withOneSpellingEach(await this.find(changes, view, linearizable), changes);
     for (let attempt = 1; attempt <= attemptsMax; attempt += 1) {
       request.check(rows);
       const planned = rows.map((row, i) => planWrite(row, changes[i]!));
@@ -232,9 +231,9 @@ export class RowWrites {
   /** Deletes the spellings that are left, such as those that the node has read only together with the tombstone that hides them. */
   async #sweep<T>({ result, deleted, buried }: Made<T>, manner: Manner): Promise<T> {
     const changes = deleted.map(({ key }): RowChange => ({ key, effect: 'delete' }));
-    const findHere = (): Promise<readonly Row[]> => this.find(changes, undefined);
+    const findHere = (): Promise<readonly Row[]> => this.find(changes, View.all);
     // A later write may be acknowledged, and not applied yet. A tombstone after it would hide it.
-    const find = (): Promise<readonly Row[]> => this.find(changes, undefined, linearizable);
+    const find = (): Promise<readonly Row[]> => this.find(changes, View.all, linearizable);
     const leftIn = (rows: readonly Row[]): Spelled[] =>
       rows.flatMap(leftoversOf).filter(({ copy }) => !buried.has(versionOf(copy)));
     try {

@@ -1,4 +1,5 @@
 import type { Spelled } from '../index/spelled.ts';
+import type { View } from '../view.ts';
 
 /** A key as its exact bytes, or as text in the format of the table. */
 export type Key = Buffer | { readonly text: Buffer };
@@ -35,4 +36,15 @@ const none: readonly Spelled[] = [];
 /** The row of a key that has no other spellings. */
 export function rowOfBytes(key: Buffer): Row {
   return { key, value: undefined, spellings: none };
+}
+
+/** Whether the client may ask for the row. */
+export function isWithin(view: View, { key, isRefused }: Row): boolean {
+  return !isRefused && view.has(key);
+}
+
+/** The bytes that tell the state of a row for a reader. undefined: the row is another client's, and so it has no value for this one. */
+export function countingKey(view: View, { key, spellings: [first] }: Row): Buffer | undefined {
+  if (first === undefined) return key;
+  return view.has(first.key) ? first.key : undefined;
 }

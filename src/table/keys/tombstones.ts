@@ -1,5 +1,5 @@
 import type { Clock } from '../../runtime/clock.ts';
-import { BitacoraError } from '../../runtime/errors.ts';
+import { hasCode } from '../../runtime/errors.ts';
 import type { Spelled } from '../index/spelled.ts';
 import type { Wait, Writes, Written } from '../write/writes.ts';
 
@@ -45,8 +45,4 @@ export function buryAll(
 /** Names the record that counts for a spelling. */
 export function versionOf({ partition, offset }: Pick<Written, 'partition' | 'offset'>): string {
   return `${partition}:${offset}`;
-}
-
-export function hasCode(error: unknown, code: BitacoraError['code']): boolean {
-  return error instanceof BitacoraError && error.code === code;
 }

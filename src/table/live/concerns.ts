@@ -57,12 +57,13 @@ export class Concerns {
     this.#scheduler = scheduler;
     this.#reader = new DocumentReader(table.format.value);
     this.included = new IncludedReads(table, () => this.changes);
-    const { indexes, keys, shard } = table;
+    const { indexes, shard } = table;
+    const keys = table.keys.finder;
     const expired = (key: Buffer): void => {
       if (shard === undefined) this.#later(this.#expiredKeys, key.toString('latin1'));
       if (this.included.hasKeys) this.#noteKey(key.toString('latin1'));
     };
-    this.#stops.push(table.observe({ expired, withdrawn }));
+    this.#stops.push(table.replica.changes.observe({ expired, withdrawn }));
     // Most changes to a table with SHARD happen at other nodes, so its queries run at an interval.
     if (shard !== undefined) return;
     const invalidated = (): void => this.#outdateAll();
@@ -113,7 +114,8 @@ export class Concerns {
   #hear(id: number, isNew: boolean): void {
     this.changes += 1;
     if (!this.#isArmed) return;
-    const { keys, store } = this.#table;
+    const { store } = this.#table;
+    const keys = this.#table.keys.finder;
     if (this.included.hasKeys) this.#noteKey(store.rows!.entryOf(id)?.keyText);
     const wasRespelled = this.#wasRespelled;
     this.#wasRespelled = keys !== undefined && keys.index.respelled > 0;
@@ -150,7 +152,7 @@ export class Concerns {
   }
 
   #siftLaterKeys(): void {
-    const index = this.#table.keys?.index;
+    const index = this.#table.keys.finder?.index;
     const [expired, spelled] = [this.#expiredKeys.splice(0), this.#spelledKeys.splice(0)];
     for (const key of expired) this.#sift(() => this.#siftKey(Buffer.from(key, 'latin1')));
     for (const key of index?.respelled ? spelled : []) {

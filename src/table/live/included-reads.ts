@@ -1,8 +1,8 @@
 import type { Document } from '../../formats/json/bytes.ts';
 import type { Condition } from '../../formats/query/expr.ts';
 import { cut, FieldIndex, sections } from '../index/field-index.ts';
-import type { Scope } from '../keys/scope.ts';
 import type { Table } from '../table.ts';
+import type { View } from '../view.ts';
 
 /** A name takes about this much beside its characters. */
 const nameBytes = 120;
@@ -113,14 +113,15 @@ export class IncludedReads {
   }
 
   /** Notes each key that the text may name, now or after a write. If a text comes to mean more, the index of keys outdates all queries. */
-  noteRow(reader: Reader, text: Buffer, scope: Scope | undefined): void {
+  noteRow(reader: Reader, text: Buffer, view: View): void {
     if (!this.#armed.has(reader)) return;
-    const { keys, format } = this.#table;
+    const { format } = this.#table;
+    const keys = this.#table.keys.finder;
     reader.enter(this.#byBytes, text.toString('latin1'));
     if (keys?.haveSpellings) {
       const { exact, short } = keys.values.meanings(text);
       for (const value of [...exact, ...short]) reader.enter(this.#byValue, value);
-      if (keys.recall(text, scope) !== undefined) return;
+      if (keys.recall(text, view) !== undefined) return;
     }
     try {
       const key = format.key.bytesOf(text, 'text');
@@ -134,7 +135,7 @@ export class IncludedReads {
   /** The latest schema may fill in fields that a text leaves out. The registry has to be asked for it, so this may end after the read. */
   async #noteEncoded(reader: Reader, encoded: Buffer | Promise<Buffer>): Promise<void> {
     const [changes, key] = [this.#changes(), await encoded];
-    const value = await this.#table.keys?.valueOf(key);
+    const value = await this.#table.keys.finder?.valueOf(key);
     if (!this.#armed.has(reader)) return;
     const { bytes } = reader;
     if (value === undefined) reader.enter(this.#byBytes, key.toString('latin1'));
@@ -156,7 +157,7 @@ export class IncludedReads {
   siftKey(latin1: string): void {
     this.#byBytes.outdate(latin1);
     if (this.#byValue.isEmpty) return;
-    const value = this.#table.keys!.values.valueOf(Buffer.from(latin1, 'latin1'), false);
+    const value = this.#table.keys.finder!.values.valueOf(Buffer.from(latin1, 'latin1'), false);
     if (value === null) this.outdateAll();
     else if (value !== undefined) this.#byValue.outdate(value);
   }

@@ -47,15 +47,13 @@ export class LiveIncludes {
   /** Rejects with `not_caught_up` or `schema_unavailable`. */
   async begin(): Promise<Inclusion> {
     for (const source of this.#includes.sources) {
-      const { keys } = source.table;
       source.checkWhole();
-      // A key that waits for its schema becomes a row without a further change.
-      if (keys?.haveSpellings) await keys.ready(true);
+      await source.table.keys.whole();
     }
     return this.#includes.begin({
-      key: ({ table, use }, text) => {
+      key: ({ table, view }, text) => {
         const [reads, reader] = this.#readers.get(table)!;
-        reads.noteRow(reader, text, use.rights?.scope('read'));
+        reads.noteRow(reader, text, view);
       },
       children: ({ table }, equal) => {
         const [reads, reader] = this.#readers.get(table)!;

@@ -4,9 +4,10 @@ import { BitacoraError } from '../../runtime/errors.ts';
 import type { Logger } from '../../runtime/logger.ts';
 import type { Metrics } from '../../runtime/metrics.ts';
 import { paced } from '../../runtime/turns.ts';
-import type { PageOptions } from '../api/query-page.ts';
 import type { Includes } from '../include/includes.ts';
 import type { Consistency } from '../peers.ts';
+import { local } from '../peers.ts';
+import type { PageOptions } from '../query-page.ts';
 import type { Table } from '../table.ts';
 import type { ViewedQuery } from '../view.ts';
 import { Concerns } from './concerns.ts';
@@ -45,8 +46,6 @@ interface LiveTable {
   readonly queries: Set<SharedQuery>;
   readonly state: { isWithdrawn: boolean };
 }
-
-const local: Consistency = { level: 'local' };
 
 /** The live queries of one main thread. A query runs again after a change that may concern it. See docs/adr/0032-live-results.md. */
 export class LiveResults {

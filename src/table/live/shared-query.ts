@@ -4,9 +4,10 @@ import { Backoff } from '../../runtime/clock.ts';
 import { BitacoraError } from '../../runtime/errors.ts';
 import type { Logger } from '../../runtime/logger.ts';
 import { paced } from '../../runtime/turns.ts';
-import { type PageOptions, pageOf, type QueryPage } from '../api/query-page.ts';
 import type { Consistency } from '../peers.ts';
 import { Deadline } from '../query/allowance.ts';
+import { cutPage, type PageOptions, type QueryPage } from '../query-page.ts';
+import { inSteps } from '../steps.ts';
 import type { Table } from '../table.ts';
 import type { ViewedQuery } from '../view.ts';
 import type { Concerns, Kept } from './concerns.ts';
@@ -157,7 +158,7 @@ export class SharedQuery implements Kept {
     this.#hasWithheld = isShort && this.#isOutdated && !this.#hasWithheld;
     if (this.#hasWithheld) return undefined;
     const inclusion = await includes?.begin();
-    const page = await pageOf(table, query, result, { ...options, explains: false, isLive: true }, inclusion);
+    const page = await inSteps(cutPage(table, query, result, { ...options, explains: false, isLive: true }, inclusion));
     const digest = digestOf(table, page, options.showsKeys);
     if (digest === this.#outcome?.digest && !renews) return this.#outcome;
     // Hints take longer than many a query, so they are only made for a result that is sent.
@@ -165,7 +166,7 @@ export class SharedQuery implements Kept {
     if (!explains) return { digest, page };
     return {
       digest,
-      page: { ...(await pageOf(table, query, result, { ...options, deadline })), included: page.included },
+      page: { ...(await inSteps(cutPage(table, query, result, { ...options, deadline }))), included: page.included },
     };
   }
 
@@ -216,7 +217,7 @@ function digestOf({ keys, format }: Table, { entries, groups, count, after }: Qu
   let text = `${count} ${after} ${groups?.join()}`;
   for (const { key, stored, json, included } of entries) {
     // A partition and an offset stand for one key, but a schema may show it in another way.
-    const name = showsKeys && keys !== undefined ? format.key.members(key.toString('latin1')) : key.toString('latin1');
+    const name = showsKeys && !keys.areBytes ? format.key.members(key.toString('latin1')) : key.toString('latin1');
     text += `\n${stored.partition} ${stored.offset} ${stored.timestampMs} ${name.length} ${json.length} ${name}${json}`;
     if (included !== undefined) text += ` ${included.cut.join()} ${included.json.length} ${included.json}`;
   }

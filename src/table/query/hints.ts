@@ -25,7 +25,7 @@ export function* hintsFor(
   fields: readonly FieldFilter[],
   deadline: Deadline | undefined,
 ): Generator<Promise<void>, Hint[]> {
-  const { store, keys, clock } = table;
+  const { store, clock } = table;
   // With SHARD, other nodes may have answered while this one still sorts its keys.
   if (!store.isOrdered || (deadline !== undefined && deadline.leftMs < 0)) return [];
   const rows = store.rows!;
@@ -49,7 +49,7 @@ export function* hintsFor(
       break;
     }
     ids += 1;
-    const entry = rowOf({ rows, keys }, query.view, id, nowMs);
+    const entry = rowOf({ rows, keys: table.keys.finder }, query.view, id, nowMs);
     if (entry === undefined) continue;
     const stored = entry.bytes > limits.valueBytes ? 'too large' : entry.copy();
     const document = stored === 'too large' ? stored : reader.of(stored);

@@ -1,4 +1,3 @@
-import type { Keeper } from '../../formats/format.ts';
 import type { Log } from '../../kafka/log.ts';
 import type { Clock } from '../../runtime/clock.ts';
 import { BitacoraError } from '../../runtime/errors.ts';
@@ -7,7 +6,7 @@ import { raisePosition } from '../../runtime/positions.ts';
 import { beats } from '../../store/copies.ts';
 import { hasExpired } from '../../store/expiry.ts';
 import type { Store, StoredValue } from '../../store/store.ts';
-import { memoryName, type Peer, type PeerAnswer, type Peers, type Reading } from '../peers.ts';
+import type { Peer, PeerAnswer, Peers, Reading } from '../peers.ts';
 import type { Replica } from '../replica/replica.ts';
 
 /** What this node knows of the topic at one moment. */
@@ -266,7 +265,6 @@ export type MissLookupPolicy = 'always' | 'behind' | 'never';
 
 export interface LookupsOptions {
   readonly policy: MissLookupPolicy;
-  readonly keep?: Keeper | undefined;
   readonly peers: Peers;
   readonly store: Store;
   readonly replica: Replica;
@@ -319,7 +317,7 @@ export class Lookups {
 
   async #lookUp(key: Buffer, home: number, asked: readonly Peer[]): Promise<Reading> {
     const { log, peers, replica, clock } = this.#options;
-    const topic = memoryName(replica.topic!, this.#options.keep);
+    const topic = replica.memoryName!;
     const view = {
       position: (partition: number) => replica.position(partition),
       end: (partition: number) => replica.end(partition),

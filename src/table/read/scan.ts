@@ -16,6 +16,12 @@ const responseBytesMax = 1024 * 1024;
 /** A response ends after this many pages, even if most entries were expired or deleted. */
 const responsePagesMax = 64;
 
+/** Throws unless a page may have this many entries. */
+export function checkLimit(limit: number): void {
+  if (limit >= 1 && limit <= scanLimitMax) return;
+  throw new BitacoraError('parameter_invalid', `limit must be from 1 to ${scanLimitMax}.`);
+}
+
 export interface ScanOptions {
   readonly store: Store;
   readonly replica: Replica;

@@ -1,4 +1,4 @@
-import type { Deletions, Keeper, RecordKind } from '../../formats/format.ts';
+import type { KeptRow } from '../../formats/format.ts';
 import { isFailure, isNote } from '../../formats/kept/row-note.ts';
 import { withSchemaId } from '../../formats/schema-id.ts';
 import { excessiveHeaders, type RecordHeaders, type RecordSlices } from '../../kafka/log.ts';
@@ -6,6 +6,7 @@ import { readTime } from '../../store/expiry.ts';
 import type { RecordView, Store } from '../../store/store.ts';
 import type { Homes } from '../homes.ts';
 import { keyBytesMax } from '../key-limits.ts';
+import type { Decoding } from '../kind.ts';
 import type { Changes } from '../watch/changes.ts';
 import { readEnding } from '../write/ending.ts';
 import type { FirstRecords } from '../write/first-records.ts';
@@ -62,8 +63,7 @@ export interface ApplyContext extends Authorship {
   readonly partitions: number;
   /** false: only records that nodes write for each other count. */
   readonly isKept?: boolean;
-  readonly deletions?: Deletions | undefined;
-  readonly keep?: Keeper | undefined;
+  readonly decoding?: Decoding | undefined;
   readonly counters: ApplyCounters;
   readonly arrivals: ArrivalListener;
   readonly firstRecords: FirstRecords;
@@ -78,18 +78,7 @@ export interface ApplyContext extends Authorship {
  * tombstones.
  */
 export function applyRecords(context: ApplyContext, slices: RecordSlices, nowMs: number): void {
-  const {
-    store,
-    homes,
-    partitions,
-    isKept = true,
-    deletions,
-    keep,
-    counters,
-    arrivals,
-    firstRecords,
-    changes,
-  } = context;
+  const { store, homes, partitions, isKept = true, decoding, counters, arrivals, firstRecords, changes } = context;
   const { partition, count, buffer, offsets, timestampsMs, keyStarts, keyLengths, valueStarts, valueLengths } = slices;
   const record = emptyRecord(buffer, partition);
   const isWatched = homes.watches(partitions);
@@ -147,12 +136,13 @@ export function applyRecords(context: ApplyContext, slices: RecordSlices, nowMs:
     record.valueStart = valueStarts[i]!;
     record.valueEnd = record.valueStart + valueLengths[i]!;
     record.contentType = contentType;
-    let kind: RecordKind = valueLengths[i]! < 0 ? 'deletion' : 'row';
-    if (kind === 'row' && keep !== undefined) kind = keepRow(record, keep, counters);
-    else if (kind === 'row' && deletions !== undefined)
-      kind = deletions.kindOf(buffer.subarray(record.valueStart, record.valueEnd), contentType);
+    const row =
+      valueLengths[i]! < 0
+        ? 'deletion'
+        : (decoding?.rowOf(buffer.subarray(record.valueStart, record.valueEnd), contentType) ?? 'row');
+    if (typeof row === 'object') keepRow(record, row, counters);
     // Compaction keeps such a record in place of earlier ones, so it must replace them here too.
-    const isDeletion = kind !== 'row';
+    const isDeletion = row === 'deletion' || row === 'other';
     if (isFirstWatched) firstRecords.applied(record);
     if (valueLengths[i]! < 0 && headers !== undefined) {
       const ending = readEnding(headers, context.topicId, slices);
@@ -161,7 +151,7 @@ export function applyRecords(context: ApplyContext, slices: RecordSlices, nowMs:
     const key = changes && buffer.subarray(keyStart, keyEnd);
     const before = key && changes!.before(key, nowMs);
     const changed = isDeletion ? store.delete(record, nowMs) : store.put(record);
-    if (kind === 'other') counters.notRows += 1;
+    if (row === 'other') counters.notRows += 1;
     else if (changed) counters.applied += 1;
     else counters.superseded += 1;
     if (changed && key !== undefined) changes!.applied(key, record, before);
@@ -169,12 +159,9 @@ export function applyRecords(context: ApplyContext, slices: RecordSlices, nowMs:
   }
 }
 
-/** Makes the record one that has only its row, if it has one. */
-function keepRow(record: RecordView, keep: Keeper, counters: ApplyCounters): RecordKind {
+/** Makes the record one that has only its row. */
+function keepRow(record: RecordView, { value, note }: KeptRow, counters: ApplyCounters): void {
   const { buffer, keyStart, keyEnd } = record;
-  const row = keep.rowOf(buffer.subarray(record.valueStart, record.valueEnd), record.contentType);
-  if (typeof row === 'string') return row;
-  const { value, note } = row;
   const keyLength = keyEnd - keyStart;
   const fits = keyLength + utf8BytesMax * value.length <= scratch.length;
   const to = fits ? scratch : Buffer.allocUnsafe(keyLength + Buffer.byteLength(value));
@@ -186,7 +173,6 @@ function keepRow(record: RecordView, keep: Keeper, counters: ApplyCounters): Rec
   record.valueEnd = keyLength + (typeof value === 'string' ? to.write(value, keyLength) : value.copy(to, keyLength));
   record.contentType = note;
   if (isFailure(note)) counters.undecodable += 1;
-  return 'row';
 }
 
 /** Prepares the store for the records from `first` on, and fills in the hashes of their keys. */

@@ -1,5 +1,5 @@
 import { setImmediate as yieldToEventLoop } from 'node:timers/promises';
-import type { Deletions, Format, Keeper } from '../../formats/format.ts';
+import { plain, type TableFormat } from '../../formats/format.ts';
 import { Follower, type FollowerOptions, type FollowerStatus } from '../../kafka/follow/follower.ts';
 import type { Lineage, Opening, ResumePoint } from '../../kafka/follow/lineage.ts';
 import type { RetentionRule } from '../../kafka/follow/retention.ts';
@@ -13,6 +13,8 @@ import type { Metrics } from '../../runtime/metrics.ts';
 import type { Share } from '../../store/share.ts';
 import type { ExpiredValues, Store } from '../../store/store.ts';
 import type { Homes } from '../homes.ts';
+import { kindOf, type TableKind } from '../kind.ts';
+import { memoryPrefix, topicName } from '../peers.ts';
 import { applyAsRows } from '../records/apply-records.ts';
 import type { RecordWindow } from '../records/record-window.ts';
 import type { Shard } from '../shard/shard.ts';
@@ -38,6 +40,7 @@ export interface ReplicaOptions {
   readonly homes: Homes;
   /** How the topic is created if it does not exist. */
   readonly settings: TopicSettings;
+  /** Why a topic that does not exist is not created, for a person; undefined: it is. Absent: it always is. */
   readonly whyNotCreate?: (() => Promise<string | undefined>) | undefined;
   readonly whyWait?: FollowerOptions['whyWait'];
   /** By default, a topic whose values would vanish is refused. */
@@ -53,14 +56,11 @@ export interface ReplicaOptions {
   readonly onMemoryFull?: (() => void) | undefined;
   /** The partitions to keep in memory. undefined: all. */
   readonly shard?: Shard | undefined;
-  readonly deletions?: Deletions | undefined;
-  readonly keep?: Keeper | undefined;
+  readonly format?: TableFormat;
   /** See `Authorship`. */
   readonly recordsAuthors?: boolean | undefined;
   /** Set for a table of records. */
   readonly window?: RecordWindow | undefined;
-  /** The schemas of keys and values, which are kept equal to the registry's while the replica runs. */
-  readonly schemas?: readonly Format['schemas'][];
   /** See `ChangesOptions`. */
   readonly recentBytesMax?: number;
   /** In place of look-ups at peers. */
@@ -101,6 +101,7 @@ const sweepsPerRound = 200;
 export class Replica implements Service {
   readonly name = 'replica';
   readonly arrivals = new KeyArrivals();
+  readonly kind: TableKind;
   readonly changes: Changes;
   /** Writes tombstones for expired values; undefined: they are only dropped from memory. */
   expired: Pick<ExpiredValues, 'found'> | undefined;
@@ -115,6 +116,7 @@ export class Replica implements Service {
   /** Resolves when everything has been applied that the topic held at the start. */
   readonly caughtUp: Promise<void>;
   readonly #options: ReplicaOptions;
+  readonly #memoryPrefix: string;
   readonly #follower: Follower;
   readonly #waits: OffsetWaits;
   readonly #snapshots: SnapshotKeeper | undefined;
@@ -136,15 +138,16 @@ export class Replica implements Service {
     this.#options = options;
     const { log, store, homes, settings, whyNotCreate, whyWait, snapshots, clock, logger, metrics, onFatal } = options;
     const { recentBytesMax, shard, share, window, retention = { isAllowed: false } } = options;
-    const { deletions, keep } = options;
-    /** Memory depends on the schemas by which this format has read the records. */
-    const decoder = keep?.source ?? deletions?.format;
+    this.kind = kindOf(options.format ?? plain);
+    const { kept } = this.kind;
+    const decoder = this.kind.decoding?.format;
+    this.#memoryPrefix = memoryPrefix(kept);
     const coverage = shard?.coverage;
     this.#waits = new OffsetWaits(clock);
     this.overruns = new Overruns(store, logger);
     const lineage = () => this.#follower.lineage;
     const onlyGrows = window !== undefined;
-    this.changes = new Changes({ store, lineage, clock, recentBytesMax, coverage, kept: keep?.settings, onlyGrows });
+    this.changes = new Changes({ store, lineage, clock, recentBytesMax, coverage, kept, onlyGrows });
     if (snapshots !== undefined) {
       const source = () => this.#snapshotSource();
       this.#snapshots = new SnapshotKeeper({
@@ -154,7 +157,7 @@ export class Replica implements Service {
         source,
         skipped: this.#skipped,
         overruns: this.overruns,
-        coverage: snapshotCoverage(coverage, deletions !== undefined, keep),
+        coverage: snapshotCoverage(coverage, this.kind.settings),
         schemas: decoder?.schemas,
         clock,
         logger,
@@ -244,7 +247,8 @@ export class Replica implements Service {
   }
 
   async run(): Promise<void> {
-    for (const schemas of this.#options.schemas ?? []) void schemas?.follow(this.#stopping.signal);
+    const { key, value } = this.#options.format ?? plain;
+    for (const { schemas } of [key, value]) void schemas?.follow(this.#stopping.signal);
     this.#snapshots?.run();
     this.#sweeping = this.#sweep();
     await this.#follower.run();
@@ -328,6 +332,11 @@ export class Replica implements Service {
     return this.#follower.lineage?.topic;
   }
 
+  /** Names what is in memory, for other nodes. */
+  get memoryName(): string | undefined {
+    return this.topic && this.#memoryPrefix + topicName(this.topic);
+  }
+
   /** Why writes are refused, for a person; undefined when they are not. */
   get refusal(): string | undefined {
     return this.#follower.refusal;
@@ -369,28 +378,16 @@ export class Replica implements Service {
   }
 
   #apply(records: RecordSlices, lineage: Lineage): void {
-    const { store, homes, shard, share, deletions, keep, recordsAuthors, window, clock } = this.#options;
+    const { store, homes, shard, share, recordsAuthors, window, clock } = this.#options;
     const { firstRecords, overruns } = this;
     const arrivals = this.#options.arrivals ?? this.arrivals;
     const changes = this.changes.isWatched ? this.changes : undefined;
     store.tombstoneRetentionMs = lineage.deleteRetentionMs;
     const partitions = lineage.positions.length;
     const isKept = shard?.holds(records.partition) ?? true;
-    const context = {
-      store,
-      homes,
-      partitions,
-      isKept,
-      deletions,
-      keep,
-      recordsAuthors,
-      counters: this.#counters,
-      arrivals,
-      firstRecords,
-      overruns,
-      topicId: lineage.topic.topicId,
-      changes,
-    };
+    const [counters, { decoding }, { topicId }] = [this.#counters, this.kind, lineage.topic];
+    const hearers = { arrivals, firstRecords, overruns, changes };
+    const context = { store, homes, partitions, isKept, decoding, recordsAuthors, counters, topicId, ...hearers };
     // Readers in other threads see all records of a batch or none, because the batch may be atomic.
     share?.begin();
     try {
@@ -410,8 +407,7 @@ export class Replica implements Service {
   #readAgain(): void {
     this.#isOutdated = true;
     this.#snapshots?.giveUp();
-    const what = this.#options.keep ? 'records, which may be other rows' : 'change events, which may delete other rows';
-    this.#follower.lineage?.lose(`the registry has another schema for some ${what}`);
+    this.#follower.lineage?.lose(`the registry has another schema for some ${this.kind.decoding!.dependents}`);
     this.#follower.look();
   }
 

@@ -1,5 +1,4 @@
-import type { Format, Keeper } from '../../formats/format.ts';
-import { snapshotSettings } from '../../formats/kept/kept-fields.ts';
+import type { Format } from '../../formats/format.ts';
 import { recognize } from '../../kafka/follow/landmarks.ts';
 import type { Log, PartitionEnds, TopicDescription } from '../../kafka/log.ts';
 import { entryLayoutVersion } from '../../store/entry-layout.ts';
@@ -88,16 +87,8 @@ export async function unrecognized(header: SnapshotHeader, log: Log): Promise<Re
   return { code: 'no_topic_id', reason };
 }
 
-/** With Debezium's format, memory has tombstones where it would otherwise have delete events. Raise the number when other records count as those. */
-export function snapshotCoverage(
-  coverage: string | undefined,
-  hasDeleteEvents: boolean,
-  keep?: Keeper,
-): string | undefined {
-  const settings = [
-    ...(hasDeleteEvents ? ['VALUE_FORMAT=debezium (rules 2)'] : []),
-    ...(keep ? [snapshotSettings(keep)] : []),
-  ];
+/** Adds the `TableKind.settings` to the partitions that a node keeps. */
+export function snapshotCoverage(coverage: string | undefined, settings: readonly string[]): string | undefined {
   return settings.length === 0 ? coverage : [coverage ?? whole, ...settings].join(' and ');
 }
 

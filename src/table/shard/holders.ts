@@ -1,24 +1,15 @@
-import type { TableFormat } from '../../formats/format.ts';
 import { type Clock, pause, withDeadline } from '../../runtime/clock.ts';
 import { BitacoraError } from '../../runtime/errors.ts';
 import { raisePosition } from '../../runtime/positions.ts';
 import type { KeyCopy } from '../../store/store.ts';
 import type { Homes } from '../homes.ts';
-import {
-  type Consistency,
-  type Holder,
-  type HolderAnswer,
-  memoryName,
-  type Peers,
-  type SentQuestion,
-} from '../peers.ts';
+import type { Consistency, Holder, HolderAnswer, Peers, SentQuestion } from '../peers.ts';
 import { ValueRoom } from '../read/value-room.ts';
 import type { Replica } from '../replica/replica.ts';
 import type { Shard } from './shard.ts';
 
 export interface HoldersOptions {
   readonly shard: Shard;
-  readonly format?: TableFormat;
   readonly peers: Pick<Peers, 'timeoutMs' | 'holders' | 'recheck'>;
   readonly replica: Replica;
   readonly homes: Homes;
@@ -209,7 +200,7 @@ export class Holders {
     ask: (send: Send, partitions: readonly number[]) => Promise<T | BitacoraError | undefined>,
   ): Promise<readonly Share<T>[]> {
     const { replica, peers, clock } = this.#options;
-    const { topic } = replica;
+    const topic = replica.memoryName;
     if (topic === undefined)
       throw new BitacoraError('not_caught_up', 'The node is opening the topic. Try again later.');
     const startedMs = clock.monotonicMs();
@@ -219,11 +210,7 @@ export class Holders {
     const leftMs = () => Math.max(1, Math.ceil(deadlineMs - clock.monotonicMs()));
     const probeMs = Math.max(peers.timeoutMs, probeTimeoutMsMin);
     const askOne: AskHolder<T> = (holder, part) => {
-      const question = {
-        topic: memoryName(topic, this.#options.format?.keep),
-        partitions: part,
-        consistency: this.#narrowed(consistency, part),
-      };
+      const question = { topic, partitions: part, consistency: this.#narrowed(consistency, part) };
       let isQuery = false;
       const send: Send = async (what) => {
         isQuery ||= what.query !== undefined;

@@ -126,12 +126,12 @@ export class ShardGuard implements DropGuard {
     const session = { level: 'session', positions } as const;
     // Any answer shows this node whether others have keys with a schema, of which its plain keys may be spellings.
     if (finder?.isPlain) await finder.gather!([], keys.slice(0, 1), session);
-    const lookup = finder?.haveSpellings ? await finder.gather!([], keys, session) : undefined;
+    const spellings = finder?.haveSpellings ? await finder.spellingsEverywhere(keys, session) : [];
     return copies.map((copy, i) => {
       const others = held.copies[i] as KeyCopy[];
       // A tombstone stays if it is later than a live value elsewhere. An expired value stays if there is any live one. The store has the same rule.
       if (others.some((other) => other.isLive && (!copy.isTombstone || beats(copy, other)))) return true;
-      const [first, ...older] = lookup?.spellings(finder!.index.placeOf(copy.key)) ?? [];
+      const [first, ...older] = spellings[i] ?? [];
       return first?.key.equals(copy.key) === true && older.some((each) => each.copy.isLive);
     });
   }

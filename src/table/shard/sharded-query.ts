@@ -226,10 +226,8 @@ class ShardedQuery {
   async #values(candidates: readonly Candidate[], valueBytesMax: number): Promise<[Candidate, StoredValue][]> {
     const { finder, read } = this.#parts;
     const keysOf = (some: readonly Candidate[]): Buffer[] => some.map(({ key }) => key);
-    const lookup = finder && (await finder.gather!([], keysOf(candidates), this.#session));
-    const counting = candidates.filter(
-      ({ key }) => lookup?.spellings(finder!.index.placeOf(key))[0]?.key.equals(key) ?? true,
-    );
+    const spellings = await finder?.spellingsEverywhere(keysOf(candidates), this.#session);
+    const counting = candidates.filter(({ key }, i) => spellings?.[i]?.[0]?.key.equals(key) ?? true);
     const readings = await read(keysOf(counting), this.#session, valueBytesMax);
     return readings.flatMap((reading, i): [Candidate, StoredValue][] => {
       if (reading instanceof BitacoraError) throw reading;

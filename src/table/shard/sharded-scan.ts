@@ -2,9 +2,9 @@ import { BitacoraError } from '../../runtime/errors.ts';
 import { raisePosition } from '../../runtime/positions.ts';
 import type { KeyRange, ScanPage } from '../../store/store.ts';
 import type { KeyFinder } from '../keys/key-finder.ts';
-import { beginsWith } from '../keys/scope.ts';
 import type { Consistency, Reading } from '../peers.ts';
 import { pageEntriesMax, Scan, type ScanOptions } from '../read/scan.ts';
+import { beginsWith } from '../view.ts';
 import { firstPartitions, type Holders } from './holders.ts';
 
 interface ShardedScanParts extends ScanOptions {
@@ -44,8 +44,8 @@ export class ShardedScan extends Scan {
     const { keys: found, after } = await this.#keysIn({ ...range, limit: Math.min(range.limit, pageEntriesMax) });
     let keys = found;
     if (finder?.haveSpellings) {
-      const lookup = await finder.gather!([], found, { level: 'session', positions: this.#positions });
-      const counting = found.map((key) => lookup.spellings(finder.index.placeOf(key))[0]?.key ?? key);
+      const spellings = await finder.spellingsEverywhere(found, { level: 'session', positions: this.#positions });
+      const counting = found.map((key, i) => spellings[i]![0]?.key ?? key);
       const { prefix = Buffer.alloc(0) } = range;
       keys = range.byValue
         ? counting.filter((key) => beginsWith(key, prefix))

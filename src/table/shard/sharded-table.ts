@@ -3,14 +3,13 @@ import { BitacoraError } from '../../runtime/errors.ts';
 import { bestOf } from '../../store/copies.ts';
 import type { KeyCopy, StoredValue } from '../../store/store.ts';
 import type { KeyFinder } from '../keys/key-finder.ts';
-import { RowScan } from '../keys/row-scan.ts';
 import type { WatchedRows } from '../keys/row-watch.ts';
 import {
   type Consistency,
   type HolderAnswer,
   type HolderQuery,
   type HolderQuestion,
-  memoryName,
+  local,
   type Peeked,
   type Reading,
   topicIn,
@@ -38,7 +37,6 @@ export interface ShardedTableParts extends TableParts {
 
 /** Values in one answer to another node, unless a single one is larger. */
 const heldBytesMax = 4 * 1024 * 1024;
-const local: Consistency = { level: 'local' };
 /**
  * A node that has just started is not ready before it knows who keeps the rest. It waits for longer only if it cannot meet other nodes,
  * because the first node is alone.
@@ -67,8 +65,8 @@ export class ShardedTable extends Table {
         throw error;
       });
     holders.self = { shard, areHomesKept: true, isLeftAlone: false, hold };
-    const { keys } = this;
-    if (keys !== undefined) keys.gather = (...asked) => gatherKeys(parts, keys, ...asked);
+    const { finder } = this.keys;
+    if (finder !== undefined) finder.gather = (...asked) => gatherKeys(parts, finder, ...asked);
   }
 
   override get shard(): Shard {
@@ -119,7 +117,7 @@ export class ShardedTable extends Table {
   }
 
   override async scanRows(consistency: Consistency): Promise<Scan> {
-    return this.#scan(consistency, this.keys);
+    return this.#scan(consistency, this.keys.finder);
   }
 
   #scan(consistency: Consistency, finder: KeyFinder | undefined): Scan {
@@ -132,7 +130,7 @@ export class ShardedTable extends Table {
     const { partitions } = replica;
     if (partitions === undefined) throw notCaughtUp('A query would leave keys out.');
     const { keys, format } = this;
-    const finder = keys?.haveSpellings ? keys : undefined;
+    const finder = keys.finder?.haveSpellings ? keys.finder : undefined;
     const read = this.#readMany.bind(this);
     const parts = { holders, partitions, format: format.value, finder, read, timeoutMs, clock };
     return queryShards(parts, query, consistency, this.#allowance);
@@ -157,7 +155,7 @@ export class ShardedTable extends Table {
   override async hold(question: HolderQuestion): Promise<HolderAnswer> {
     const { partitions, consistency, keys, withValues, range, meant, orders = [], example } = question;
     const { store, replica, shard, clock } = this.#own;
-    const topic = replica.topic === undefined ? undefined : memoryName(replica.topic, this.format.keep);
+    const topic = replica.memoryName;
     if (topic !== undefined && topic !== question.topic) {
       const detail =
         topicIn(topic) === topicIn(question.topic)
@@ -173,13 +171,13 @@ export class ShardedTable extends Table {
       );
     }
     if (!replica.hasCaughtUp || replica.staleMs !== undefined) throw notCaughtUp('Another node has to answer.');
-    const finder = this.keys;
+    const { finder } = this.keys;
     if (finder === undefined && range?.byValue) {
       throw new BitacoraError('topic_unusable', 'The nodes of this table have different values of KEY_FORMAT.');
     }
     if (example !== undefined && finder?.values.hasAny === false) await finder.valueOf(example, true);
     finder?.index.learn(orders);
-    const scan = range?.byValue ? new RowScan(this.#own, finder!) : new Scan(this.#own);
+    const scan = range?.byValue ? this.keys.scan() : new Scan(this.#own);
     const only = partitions.length === 1 ? partitions[0] : undefined;
     await Promise.all([
       range && scan.sorted(),

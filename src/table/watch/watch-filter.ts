@@ -2,8 +2,8 @@ import type { Format } from '../../formats/format.ts';
 import { DocumentReader } from '../../formats/query/documents.ts';
 import type { Filter } from '../../formats/query/filter.ts';
 import type { Clock } from '../../runtime/clock.ts';
-import { BitacoraError } from '../../runtime/errors.ts';
 import { nextTurn, paced } from '../../runtime/turns.ts';
+import { missingSchema } from '../query/result.ts';
 import type { Change, ChangePage, WatchRequest } from './changes.ts';
 import { Decoded } from './decoded.ts';
 
@@ -27,42 +27,46 @@ export class WatchFilter {
   }
 }
 
-/** Returns the next changes to the result of the request's query. `watch` returns the changes that may concern it. */
-export async function watchMatches(
-  watch: (request: WatchRequest) => Promise<ChangePage>,
+type Watch = (request: WatchRequest) => Promise<ChangePage>;
+
+/** Returns the next changes that `select` makes of those of `watch`, and goes on waiting while it makes none. */
+export async function watchSelected(
+  watch: Watch,
   request: WatchRequest,
   clock: Clock,
+  select: (changes: readonly Change[]) => readonly Change[] | Promise<readonly Change[]>,
 ): Promise<ChangePage> {
-  const query = request.query!;
   const untilMs = clock.monotonicMs() + request.waitMs;
   for (let next = request; ; ) {
     const page = await watch(next);
     if (page.changes.length === 0) return page;
-    const changes: Change[] = [];
-    const pace = paced();
-    for (const change of page.changes) {
-      const { key, record, gone, position, transition } = change;
-      const bytes = record.latin1.length + (transition?.former?.stored.latin1.length ?? 0);
-      const turn = bytes >= largeValueBytes ? nextTurn() : pace();
-      if (turn !== undefined) await turn;
-      const value = gone === undefined ? (transition?.value ?? new Decoded(record)) : undefined;
-      const isMatch = value !== undefined && matches(query, value);
-      if (isMatch === true || (isMatch !== false && (await isMatch))) {
-        changes.push({ key, record, gone, position, match: value });
-        continue;
-      }
-      if (transition !== undefined) {
-        const { former } = transition;
-        const wasMatch = former !== undefined && matches(query, former);
-        if (wasMatch === false || (wasMatch !== true && !(await wasMatch))) continue;
-      }
-      changes.push({ key, record, gone: gone ?? 'deleted', position, isUnmatched: gone === undefined });
-    }
     const { position, isCurrent } = page;
+    const changes = await select(page.changes);
     const waitMs = untilMs - clock.monotonicMs();
     if (changes.length > 0 || waitMs <= 0 || request.signal?.aborted) return { changes, position, isCurrent };
     next = { ...request, after: position, waitMs };
   }
+}
+
+/** Turns changes that may concern the filter into the changes of what it matches. */
+export async function changesOfMatches(query: WatchFilter, all: readonly Change[]): Promise<Change[]> {
+  const changes: Change[] = [];
+  const pace = paced();
+  for (const { key, record, gone, position, transition } of all) {
+    const bytes = record.latin1.length + (transition?.former?.stored.latin1.length ?? 0);
+    const turn = bytes >= largeValueBytes ? nextTurn() : pace();
+    if (turn !== undefined) await turn;
+    const value = gone === undefined ? (transition?.value ?? new Decoded(record)) : undefined;
+    const isMatch = value !== undefined && matches(query, value);
+    if (isMatch === true || (isMatch !== false && (await isMatch))) {
+      changes.push({ key, record, gone, position, match: value });
+      continue;
+    }
+    const wasMatch = transition === undefined || (transition.former !== undefined && matches(query, transition.former));
+    if (wasMatch === true || (wasMatch !== false && (await wasMatch)))
+      changes.push({ key, record, gone: gone ?? 'deleted', position, isUnmatched: gone === undefined });
+  }
+  return changes;
 }
 
 /** Most values need no promise. */
@@ -75,5 +79,5 @@ function matches(query: WatchFilter, value: Decoded): boolean | Promise<boolean>
 async function matchesWithSchema(query: WatchFilter, value: Decoded): Promise<boolean> {
   await query.format.prepare?.(value.stored.latin1, value.stored.contentType);
   if (value.document(query.reader) !== 'lacking') return matches(query, value);
-  throw new BitacoraError('schema_unavailable', 'The registry has not returned the schema of a value that may match.');
+  throw missingSchema();
 }

@@ -1,5 +1,4 @@
 import { isJson } from '../../formats/codec.ts';
-import type { TableFormat } from '../../formats/format.ts';
 import { type HeaderList, wholeBatch } from '../../kafka/log.ts';
 import { BitacoraError } from '../../runtime/errors.ts';
 import { checkKey } from '../key-limits.ts';
@@ -16,18 +15,6 @@ export const headerBytesMax = 2_048;
 
 export interface WriteRules extends Authorship {
   readonly valueBytesMax: number;
-}
-
-/** Throws for a table that does not store the values of its records as they are. */
-export function refuseDerivedRows(format: TableFormat | undefined): void {
-  if (format?.keep !== undefined && format.deletions === undefined) {
-    throw new BitacoraError(
-      'read_only',
-      'This table keeps only rows (keep: rows), and so takes no writes. Write to its topic with a Kafka client.',
-    );
-  }
-  if (!format?.hasRecords) return;
-  throw new BitacoraError('read_only', 'A table of records takes no writes. Write to its topic with a Kafka client.');
 }
 
 export function checkWrittenKey(key: Buffer): void {

@@ -9,6 +9,7 @@ import { isTracing, traced } from '../../runtime/tracing.ts';
 import { rankMs } from '../../store/copies.ts';
 import type { KeyCopy, Store } from '../../store/store.ts';
 import type { Homes } from '../homes.ts';
+import { checkTakesWrites } from '../kind.ts';
 import { type CallOutcome, type OwnerCall, type Peers, topicName } from '../peers.ts';
 import { checkTopic } from '../read/consistent-reads.ts';
 import { notCaughtUp } from '../read/lookup.ts';
@@ -39,7 +40,7 @@ import { Restorer, type RestorerOptions } from './restorer.ts';
 import { Router } from './router.ts';
 import type { LoadMark } from './side-records.ts';
 import { SideTopic } from './side-topic.ts';
-import { checkGroup, checkValueSize, checkWrite, checkWrittenKey, refuseDerivedRows } from './write-checks.ts';
+import { checkGroup, checkValueSize, checkWrite, checkWrittenKey } from './write-checks.ts';
 
 export interface WritesOptions extends Authorship {
   readonly topic: string;
@@ -58,11 +59,13 @@ export interface WritesOptions extends Authorship {
   readonly store: Store;
   readonly replica: Replica;
   readonly homes: Homes;
+  /** Other nodes that hold the same topic. */
   readonly peers?: Peers | undefined;
   /** undefined: this node keeps the whole table. */
   readonly holders?: Holders | undefined;
   readonly shard?: Shard | undefined;
-  readonly memory?: MemoryBudget;
+  /** Shared with other tables. Absent: memory is not limited. */
+  readonly memory?: MemoryBudget | undefined;
   readonly valueBytesMax: number;
   /** Includes the wait until this node has applied the write. */
   readonly writeTimeoutMs: number;
@@ -180,8 +183,8 @@ export class Writes {
   }
 
   set isReadOnly(isReadOnly: boolean) {
-    const { format, replica } = this.#options;
-    this.#isReadOnly = isReadOnly || (format?.deletions ?? format?.keep) !== undefined || format?.hasRecords === true;
+    const { replica } = this.#options;
+    this.#isReadOnly = isReadOnly || replica.kind.whyReadOnly !== undefined;
     replica.expired = this.#mayOwn ? this.#expiry : undefined;
     replica.overruns.restorer = this.#mayOwn ? this.#restorer : undefined;
     if (this.#isRunning) this.run();
@@ -201,7 +204,7 @@ export class Writes {
     this.#begin();
   }
 
-  /** Rejects with `log_unavailable`. */
+  /** What `bitacora load --topic` has last said of the topic. Rejects with `log_unavailable`. */
   async lastLoad(): Promise<LoadMark | undefined> {
     await this.#side.refresh();
     return this.#side.records.load;
@@ -212,6 +215,7 @@ export class Writes {
     return this.#mayOwn && this.#expiry.remove(keys);
   }
 
+  /** Leaves its partitions to other nodes from now on. */
   retire(): void {
     this.#router.isRetiring = true;
   }
@@ -239,7 +243,7 @@ export class Writes {
     return this.#agreement.ownerOf(partition)?.node;
   }
 
-  /** Throws or rejects. */
+  /** Writes one record. Throws or rejects as `Log.append` does, or with `topic_unusable`. */
   write(write: OwnedWrite, wait: Wait, notAfterMs?: number): Promise<Written> {
     const { log, replica, homes, clock } = this.#options;
     const deadlineMs = this.#begin(notAfterMs);
@@ -330,6 +334,7 @@ export class Writes {
     return isLate ? Promise.all(outcomes) : (outcomes as WriteOutcome[]);
   }
 
+  /** Makes all writes or none; no reader sees only some of them. Rejects with `partitions_differ` unless the keys belong to one partition. */
   async writeTogether(group: WriteGroup, wait: Wait): Promise<readonly Written[]> {
     const { replica, homes } = this.#options;
     this.#begin();
@@ -339,7 +344,10 @@ export class Writes {
     return executed.records.map((record) => writtenOf(record, executed));
   }
 
-  /** Throws or rejects. */
+  /**
+   * Runs the operation at the owner of its keys' partition. Throws or rejects with what it throws, with `partitions_differ`, or with
+   * `condition_unconfirmed` if another producer wrote one of its keys at the same moment.
+   */
   execute<Args, Result>(
     operation: Operation<Args, Result>,
     args: Args,
@@ -363,7 +371,7 @@ export class Writes {
   }
 
   /** Runs the calls that another node has forwarded. `guard` throws if the sender may not use the keys. */
-  runForwarded(
+  async runForwarded(
     request: OwnerCall,
     guard?: (keys: OperationKeys) => void,
     notAfterMs?: number,
@@ -393,6 +401,7 @@ export class Writes {
     return Promise.all(calls.map((call) => errorAsAnswer(() => run(call))));
   }
 
+  /** Rejects with `rehome_refused` if the nodes cannot move to other homes. */
   async rehome(request: RehomeRequest): Promise<Rehomed> {
     const deadlineMs = this.#begin();
     const held = this.#options.holdWrites?.();
@@ -416,13 +425,7 @@ export class Writes {
   /** Throws unless the table takes writes. Returns the deadline of one that begins now. A write that was held keeps its own, `notAfterMs`. */
   #begin(notAfterMs?: number): number {
     const { refuseWrites, replica, clock, writeTimeoutMs } = this.#options;
-    if (this.#options.format?.deletions !== undefined) {
-      throw new BitacoraError(
-        'read_only',
-        'This table follows a database (VALUE_FORMAT=debezium). Change the row there.',
-      );
-    }
-    refuseDerivedRows(this.#options.format);
+    checkTakesWrites(replica.kind);
     const refused = refuseWrites?.();
     if (refused !== undefined) throw refused;
     if (this.#isReadOnly) {

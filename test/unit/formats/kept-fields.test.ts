@@ -1,7 +1,7 @@
 import { expect } from 'chai';
 import { tableFormat } from '../../../src/formats/formats.ts';
 import { documentOf } from '../../../src/formats/json/bytes.ts';
-import { KeptFields, keptFieldsProblem, unkeptField } from '../../../src/formats/kept/kept-fields.ts';
+import { KeptFields, keptFieldsProblem, snapshotSettings, unkeptField } from '../../../src/formats/kept/kept-fields.ts';
 import { Filter } from '../../../src/formats/query/filter.ts';
 import { Grouping } from '../../../src/formats/query/groups/grouping.ts';
 import { Groups } from '../../../src/formats/query/groups/groups.ts';
@@ -69,7 +69,9 @@ describe('keepFields', () => {
       tableFormat({ topic: 'test', key: 'string', value: 'json', registry: undefined, keep: { fields } }).keep!;
     const released = (field: string): string => `KEEP=rows (of json, rules 1), KEEP_FIELDS=["${field}"]`;
     expect(keeperOf(['a.b']).settings).to.equal(released('a.b'));
-    expect(snapshotCoverage(undefined, false, keeperOf(['a']))).to.equal(`no SHARD and ${released('a')}`);
-    expect(snapshotCoverage(undefined, false, keeperOf(['a.b']))).to.not.equal(`no SHARD and ${released('a.b')}`);
+    expect(snapshotCoverage(undefined, [snapshotSettings(keeperOf(['a']))])).to.equal(`no SHARD and ${released('a')}`);
+    expect(snapshotCoverage(undefined, [snapshotSettings(keeperOf(['a.b']))])).to.not.equal(
+      `no SHARD and ${released('a.b')}`,
+    );
   });
 });

@@ -6,6 +6,7 @@ import { fenceKey, fenceValue, homesKey, homesValue } from '../../../src/table/w
 import { agreementRecord } from '../../../src/table/write/side-records.ts';
 import { MemoryLog } from '../../support/memory-log.ts';
 import { type OwnerNode, ownerNodes } from '../../support/owner-rig.ts';
+import { putIn } from '../../support/table-writes.ts';
 import { until } from '../../support/until.ts';
 
 describe('the agreement of owners', () => {
@@ -18,7 +19,7 @@ describe('the agreement of owners', () => {
   /** Its home is one of the partitions that are added to three. */
   const moving = ['a', 'b', 'c', 'd', 'e', 'f'].find((key) => partitioners.murmur2(bytes(key), 6) >= 3)!;
   const incr = async (at = node, key = moving) => {
-    const { result, records } = await at.table.execute(add, { key: bytes(key), amount: 1n }, { wait: 'applied' });
+    const { result, records } = await at.table.writes.execute(add, { key: bytes(key), amount: 1n }, 'applied');
     return { count: Number(result), partition: records[0]!.partition };
   };
   const ours = () => topic.keys.filter((key) => key.startsWith('\0'));
@@ -39,7 +40,7 @@ describe('the agreement of owners', () => {
 
   it('is not made by plain writes, which need no side topic', async () => {
     await start();
-    await node.table.put(bytes('k'), bytes('v'), { wait: 'applied' });
+    await putIn(node.table, bytes('k'), bytes('v'), { wait: 'applied' });
     expect([await side.describe(), topic.epochs.size]).to.deep.equal([undefined, 0]);
   });
 
@@ -62,7 +63,7 @@ describe('the agreement of owners', () => {
       while (counts.length < 30) counts.push((await incr(each)).count);
       return counts;
     });
-    expect((await nodes[1]!.table.rehome({})).after).to.deep.equal({ partitioner: 'murmur2', partitions: 6 });
+    expect((await nodes[1]!.table.writes.rehome({})).after).to.deep.equal({ partitioner: 'murmur2', partitions: 6 });
     expect((await Promise.all(counting)).flat()).to.have.members(Array.from({ length: 90 }, (_, i) => i + 3));
     expect(await incr()).to.deep.equal({ count: 93, partition: partitioners.murmur2(bytes(moving), 6) });
     expect(ours()).to.deep.equal([]);
@@ -75,8 +76,8 @@ describe('the agreement of owners', () => {
     // As if it had not looked at the topic since.
     Object.defineProperty(node.replica, 'partitions', { value: 3, configurable: true });
     node.replica.look = () => void setTimeout(() => Reflect.deleteProperty(node.replica, 'partitions'), 5);
-    await nodes[1]!.table.rehome({});
-    expect((await node.table.rehome({})).after).to.deep.equal({ partitioner: 'murmur2', partitions: 6 });
+    await nodes[1]!.table.writes.rehome({});
+    expect((await node.table.writes.rehome({})).after).to.deep.equal({ partitioner: 'murmur2', partitions: 6 });
   });
 
   it('keeps an owner that has not heard of a rehome from answering by the old home', async () => {
@@ -85,11 +86,11 @@ describe('the agreement of owners', () => {
     await grow();
     await node.log.side.holdReader();
     node.reach = 'away';
-    await nodes[1]!.table.rehome({});
+    await nodes[1]!.table.writes.rehome({});
     // It reads the markers, but not the new home.
     await node.table.read(bytes(moving), { level: 'linearizable' });
     await node.log.holdReader();
-    await nodes[1]!.table.put(bytes(moving), bytes('new'), { wait: 'applied' });
+    await putIn(nodes[1]!.table, bytes(moving), bytes('new'), { wait: 'applied' });
     const { found } = await nodes[1]!.table.read(bytes(moving));
     const { highWatermark } = node.log;
     node.log.highWatermark = (partition) => {
@@ -97,7 +98,7 @@ describe('the agreement of owners', () => {
       return highWatermark.call(node.log, partition);
     };
     node.reach = 'well';
-    const written = await node.table.put(bytes(moving), bytes('v'), { wait: 'logged', onlyIf: found });
+    const written = await putIn(node.table, bytes(moving), bytes('v'), { wait: 'logged', onlyIf: found });
     expect(written.partition).to.be.at.least(3);
   });
 
@@ -127,8 +128,8 @@ describe('the agreement of owners', () => {
     topic.appendForeign(0, homesKey, homesValue({ partitioner: 'fnv1a', partitions: 2 }), Date.now());
     await until(() => nodes.every(({ homes }) => homes.agreed?.partitioner === 'fnv1a'));
     expect(await incr()).to.deep.equal({ count: 2, partition: partitioners.fnv1a(bytes(moving), 2) });
-    expect(await node.table.rehome({}).catch(({ detail }) => detail)).to.contain('--remove-old-records');
-    const rehomed = await node.table.rehome({ removesOldRecords: true });
+    expect(await node.table.writes.rehome({}).catch(({ detail }) => detail)).to.contain('--remove-old-records');
+    const rehomed = await node.table.writes.rehome({ removesOldRecords: true });
     expect(rehomed).to.deep.include({ after: { partitioner: 'fnv1a', partitions: 3 }, removedRecords: 1 });
     expect(await incr(nodes[1])).to.deep.equal({ count: 3, partition: partitioners.fnv1a(bytes(moving), 3) });
   });
@@ -138,14 +139,14 @@ describe('the agreement of owners', () => {
     const refuse = () => Promise.reject(new BitacoraError('log_rejected', 'Kafka refused the transactional id'));
     Object.assign(node.log, { checkTakeOver: refuse, takeOver: refuse });
     expect(await incr().catch(({ code }) => code)).to.equal('log_rejected');
-    expect(await node.table.put(bytes('a'), bytes('1'), { wait: 'applied' })).to.include({ applied: true });
+    expect(await putIn(node.table, bytes('a'), bytes('1'), { wait: 'applied' })).to.include({ applied: true });
   });
 
   it('is not needed to remove the record of an old owner', async () => {
     await start(1);
     topic.appendForeign(1, fenceKey(1), fenceValue({ producerId: 7, producerEpoch: 0, node: 'old' }), Date.now());
     await until(() => node.homes.records.all.length === 1);
-    const rehomed = await node.table.rehome({ removesOldRecords: true });
+    const rehomed = await node.table.writes.rehome({ removesOldRecords: true });
     expect(rehomed).to.deep.equal({ before: undefined, after: undefined, removedRecords: 1 });
     expect(node.homes.records.all).to.have.length(0);
   });
@@ -158,14 +159,14 @@ describe('the agreement of owners', () => {
     const append = node.log.append.bind(node.log);
     const refusal = new BitacoraError('log_rejected', 'Kafka refused the record. Nothing was written.');
     node.log.append = (record) => (node.homes.records.all.length === 2 ? append(record) : Promise.reject(refusal));
-    const failure = () => node.table.rehome({ removesOldRecords: true }).catch(({ code }) => code);
+    const failure = () => node.table.writes.rehome({ removesOldRecords: true }).catch(({ code }) => code);
     expect([await failure(), await failure()]).to.deep.equal(['write_outcome_unknown', 'log_rejected']);
   });
 
   it('is written into the table while an old node is a member, which gets no operation', async () => {
     await start();
     node.isOld = true;
-    node.table.writeAsOwner = () => expect.fail('the old node got an operation');
+    node.table.writes.runForwarded = () => expect.fail('the old node got an operation');
     const { partition } = await incr(nodes[1]);
     expect(ours()).to.include.members(['\0bitacora/homes', `\0bitacora/owner/${partition}`]);
     expect(await side.describe()).to.equal(undefined);

@@ -23,7 +23,7 @@ describe('a deletion by bytes at a node that still reads the topic', () => {
   afterEach(() => node.stop());
 
   it('waits for the rest, and then deletes all spellings', async () => {
-    const deleting = (await startBehind(30_000)).write({ key: spellings[0]!, value: null }, 'applied');
+    const deleting = (await startBehind(30_000)).writes.one({ key: spellings[0]!, value: null }, 'applied');
     await settled();
     node.log.release();
     await deleting;
@@ -32,7 +32,7 @@ describe('a deletion by bytes at a node that still reads the topic', () => {
 
   it('is refused if the node does not catch up in time', async () => {
     const api = await startBehind(10);
-    const refusal = await api.write({ key: spellings[0]!, value: null }, 'applied').catch((error) => error);
+    const refusal = await api.writes.one({ key: spellings[0]!, value: null }, 'applied').catch((error) => error);
     expect([refusal.code, node.log.appends]).to.deep.equal(['not_caught_up', 0]);
   });
 });

@@ -9,6 +9,7 @@ import { MemoryLog } from '../../support/memory-log.ts';
 import { OwnerNode, writeTimeoutMs } from '../../support/owner-rig.ts';
 import { maxMessageBytes } from '../../support/replica-rig.ts';
 import { ShardNode } from '../../support/shard-rig.ts';
+import { putIn } from '../../support/table-writes.ts';
 
 type Node = OwnerNode | ShardNode;
 
@@ -19,13 +20,13 @@ const older = [key, Buffer.from('second key')].map((each) => ({ key: each, value
 /** Other ways to write the key. Each rejects with the error of that key. */
 const kinds: Record<string, (api: TableApi) => Promise<unknown>> = {
   'a batch': async (api) => {
-    const [outcome] = await api.writeEach(older, 'logged');
+    const [outcome] = await api.writes.each(older, 'logged');
     if ('error' in outcome!) throw outcome.error;
   },
-  'an atomic batch': (api) => api.writeAll(older, 'logged'),
+  'an atomic batch': (api) => api.writes.all(older, 'logged'),
   'a Redis transaction': (api) => {
     const commands = older.map((each) => ['set', [each.key, each.value]] as const);
-    return api.execute(runOperationOf(), { commands, watched: [], version: 2 });
+    return api.writes.execute(runOperationOf(), { commands, watched: [], version: 2 });
   },
 };
 
@@ -60,8 +61,10 @@ for (const isSharded of [false, true]) {
         const epoch = await topic.takeOver(partition);
         return { ...epoch, send: (batch) => Promise.resolve(beforeSend).then(() => epoch.send(batch)) };
       };
-      await done(Promise.all([owner, successor, sender].map(({ table }) => table.run().then(() => table.caughtUp))));
-      await done(owner.table.put(key, Buffer.from('first'), { wait: 'applied', onlyIf: 'absent' }));
+      await done(
+        Promise.all([owner, successor, sender].map(({ table }) => table.run().then(() => table.replica.caughtUp))),
+      );
+      await done(putIn(owner.table, key, Buffer.from('first'), { wait: 'applied', onlyIf: 'absent' }));
       await pass(2_000);
     });
 
@@ -85,7 +88,7 @@ for (const isSharded of [false, true]) {
     }
 
     const put = (node: Node, value: string): Promise<string> =>
-      node.table.put(key, Buffer.from(value), { wait: 'logged' }).then(
+      putIn(node.table, key, Buffer.from(value), { wait: 'logged' }).then(
         () => 'written',
         ({ code }: BitacoraError) => code,
       );
@@ -97,11 +100,11 @@ for (const isSharded of [false, true]) {
 
     /** The node does not answer the next request. Returns the function with which it reads that request. */
     function loseNextResponse({ table }: Node, readsAtOnce = false): () => Promise<readonly CallOutcome[]> {
-      const writeAsOwner = table.writeAsOwner.bind(table);
+      const writeAsOwner = table.writes.runForwarded.bind(table.writes);
       let request: OwnerCall;
       let outcomes: Promise<readonly CallOutcome[]> | undefined;
-      table.writeAsOwner = async (each) => {
-        [table.writeAsOwner, request] = [writeAsOwner, each];
+      table.writes.runForwarded = async (each) => {
+        [table.writes.runForwarded, request] = [writeAsOwner, each];
         if (!readsAtOnce) return [];
         outcomes = writeAsOwner(request);
         await new Promise<void>((resolve) => clock.after(stepMs, resolve));
@@ -131,7 +134,7 @@ for (const isSharded of [false, true]) {
         expect(await done(put(sender, 'newer'))).to.equal('written');
         [owner.reach, successor.reach, running] = ['well', 'away', [ownerClock, clock]];
         // The node owns the partition again when it reads the request.
-        await done(owner.table.put(Buffer.from('other'), Buffer.from('v'), { wait: 'logged' }));
+        await done(putIn(owner.table, Buffer.from('other'), Buffer.from('v'), { wait: 'logged' }));
         await wake();
         expect(await lastValue()).to.equal('newer');
       });
@@ -188,7 +191,7 @@ for (const isSharded of [false, true]) {
       it(`does not undo a later write if it waited ${where}`, async () => {
         await done(put(sender, 'second'));
         const release = holdBatches();
-        const own = isQueued && owner.table.put(Buffer.from('other'), Buffer.from('v'), { wait: 'logged' });
+        const own = isQueued && putIn(owner.table, Buffer.from('other'), Buffer.from('v'), { wait: 'logged' });
         await pass(stepMs);
         const wake = loseNextResponse(owner, true);
         expect(await done(put(sender, 'older'))).to.equal('write_outcome_unknown');
@@ -217,7 +220,7 @@ for (const isSharded of [false, true]) {
     it('keeps its place among others while the sender gets new tickets', async () => {
       for (const pauseMs of [0, 120_000]) {
         await pass(pauseMs);
-        const writes = ['a', 'b', 'c'].map((value) => sender.table.put(key, Buffer.from(value), { wait: 'logged' }));
+        const writes = ['a', 'b', 'c'].map((value) => putIn(sender.table, key, Buffer.from(value), { wait: 'logged' }));
         const offsets = (await done(Promise.all(writes))).map(({ offset }) => offset);
         expect(offsets).to.deep.equal([0, 1, 2].map((i) => offsets[0]! + i));
       }

@@ -4,6 +4,7 @@ import type { ArenaStore } from '../../../src/store/arena-store.ts';
 import { settled } from '../../support/fake-clock.ts';
 import { rejection } from '../../support/log-contract.ts';
 import { ReplicaRig, testStore } from '../../support/replica-rig.ts';
+import { putIn } from '../../support/table-writes.ts';
 
 /** References of this store reach one chunk, the first of which has 64 KiB. */
 const sizes = { chunkBytes: 2 ** 34, segmentSlots: 64, leafIds: 32 };
@@ -52,7 +53,7 @@ describe('a replica whose store takes no more', () => {
       expect(await rejection((async () => table.read(key))())).to.equal('not_caught_up');
       expect(await rejection((async () => table.peek(key))())).to.equal('not_caught_up');
       expect(await rejection(table.scan({ level: 'local' }))).to.equal('not_caught_up');
-      expect(await rejection(table.put(key, key, { wait: 'logged' }))).to.equal('topic_unusable');
+      expect(await rejection(putIn(table, key, key, { wait: 'logged' }))).to.equal('topic_unusable');
     };
     await expectSilent();
     const { size } = store;

@@ -22,11 +22,16 @@ describe('a write that has to wait until the node has learned what others have d
 
   const pauseOf = (ms: number) => new Promise<void>((resolve) => rig.clock.after(ms, resolve));
   const kinds: Record<string, () => Promise<unknown>> = {
-    'a plain write': () => table.write(write, 'applied'),
-    'an operation': () => table.execute(writeOperation, [write], { wait: 'applied' }),
+    'a plain write': () => table.writes.write(write, 'applied'),
+    'an operation': () => table.writes.execute(writeOperation, [write], 'applied'),
     'a forwarded write': () => {
       const calls = [{ name: writeOperation.name, args: [write] }];
-      return table.writeAsOwner({ topic: topicName(rig.replica.topic!), partition: 0, timeoutMs: 60_000, calls });
+      return table.writes.runForwarded({
+        topic: topicName(rig.replica.topic!),
+        partition: 0,
+        timeoutMs: 60_000,
+        calls,
+      });
     },
   };
   const holds = {
@@ -54,7 +59,7 @@ describe('a write that has to wait until the node has learned what others have d
       hold = () => undefined;
     });
     hold = () => held;
-    const written = table.write(write, 'logged');
+    const written = table.writes.write(write, 'logged');
     await rig.clock.pass(1_000);
     expect(await written).to.include({ offset: 0 });
   });

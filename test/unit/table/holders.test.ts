@@ -29,7 +29,7 @@ describe('a query for a partition that two other nodes keep', () => {
     const holders = new Holders({
       ...{ shard: new Shard(0, 1, 0), readTimeoutMs: 5_000, clock },
       peers: { timeoutMs: 250, holders: () => nodes },
-      replica: { topic: { topic: 't' } },
+      replica: { topic: { topic: 't' }, memoryName: 't' },
     } as unknown as HoldersOptions);
     const query = { where: '{}', prefixes: [] };
     const shares = holders.ask([0], { consistency: { level: 'linearizable' } }, (send) => send({ query }));

@@ -8,6 +8,7 @@ import { settled } from '../../support/fake-clock.ts';
 import { staticPeers } from '../../support/peers.ts';
 import { keepingLogger, ReplicaRig } from '../../support/replica-rig.ts';
 import { type NodeAnswer, notFoundAnswer, ScriptedPeer, valueAnswer } from '../../support/scripted-peer.ts';
+import { putIn } from '../../support/table-writes.ts';
 import { until } from '../../support/until.ts';
 
 const timeoutMs = 250;
@@ -240,7 +241,7 @@ describe('a key that is not in memory', () => {
   it('is absent when this node has its value and that has expired, and nobody is asked', async () => {
     await rig.run();
     const expiresAtMs = rig.clock.nowMs() + 1;
-    await table.put(Buffer.from('k'), Buffer.from('v'), { wait: 'applied', expiresAtMs });
+    await putIn(table, Buffer.from('k'), Buffer.from('v'), { wait: 'applied', expiresAtMs });
     await rig.clock.leap(1);
     expect(await read()).to.equal('nothing@1 from log');
     expect(peer.requests).to.have.length(0);

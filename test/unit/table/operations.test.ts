@@ -6,6 +6,7 @@ import { addOperation as add } from '../../../src/server/redis/operations.ts';
 import type { Condition, Operation } from '../../../src/table/table.ts';
 import type { MemoryLog } from '../../support/memory-log.ts';
 import { type OwnerNode, ownerNodes } from '../../support/owner-rig.ts';
+import { putIn } from '../../support/table-writes.ts';
 import { until } from '../../support/until.ts';
 
 describe('operations at the owner', () => {
@@ -18,9 +19,9 @@ describe('operations at the owner', () => {
   const codeOf = ({ code }: BitacoraError) => code;
   const wait = 'applied';
   const incr = (key = 'n', at = node) =>
-    at.table.execute(add, { key: bytes(key), amount: 1n }, { wait }).then(({ result }) => Number(result), codeOf);
+    at.table.writes.execute(add, { key: bytes(key), amount: 1n }, wait).then(({ result }) => Number(result), codeOf);
   const put = (key: string, value: string, onlyIf?: Condition, at = node) =>
-    at.table.put(bytes(key), bytes(value), { wait, onlyIf }).then(() => 'written', codeOf);
+    putIn(at.table, bytes(key), bytes(value), { wait, onlyIf }).then(() => 'written', codeOf);
   const stored = (key: string) => node.table.store.get(bytes(key), clock.nowMs())?.latin1;
 
   async function start(count = 1): Promise<void> {
@@ -101,7 +102,7 @@ describe('operations at the owner', () => {
     };
     const outcomes = await inOneBatch<unknown>(
       () => [
-        ...[incr('n'), node.table.execute(copy, undefined, { wait }).catch(codeOf), incr('copy'), incr('other')],
+        ...[incr('n'), node.table.writes.execute(copy, undefined, wait).catch(codeOf), incr('copy'), incr('other')],
         ...[put('plain', 'mine'), put('lock', 'mine', 'present')],
       ],
       (attempt) => {
@@ -114,7 +115,7 @@ describe('operations at the owner', () => {
 
   it('name the version that a pending write has got in the end', async () => {
     await start();
-    const write = () => node.table.put(bytes('k'), bytes('v'), { wait, onlyIf: 'absent' }).catch((error) => error);
+    const write = () => putIn(node.table, bytes('k'), bytes('v'), { wait, onlyIf: 'absent' }).catch((error) => error);
     const [{ partition, offset }, refusal] = await inOneBatch(
       () => [write(), write()],
       () => void topic.appendForeign(0, bytes('unrelated'), bytes('v'), 1),
@@ -153,7 +154,7 @@ describe('operations at the owner', () => {
       (transaction) => transaction.write({ key: bytes('k'), value: Buffer.alloc(1_000_001) }),
     ];
     const outcomes = await inOneBatch<unknown>(() => [
-      ...runs.map((run) => node.table.execute(writing(run), undefined, { wait }).catch(codeOf)),
+      ...runs.map((run) => node.table.writes.execute(writing(run), undefined, wait).catch(codeOf)),
       incr('k'),
     ]);
     expect(outcomes).to.deep.equal(['value_mismatch', 'internal', 'internal', 'value_too_large', 1]);
@@ -186,7 +187,7 @@ describe('operations at the owner', () => {
 
   it('move to another node when the owner is about to stop', async () => {
     await start(2);
-    node.table.retire();
+    node.table.writes.retire();
     expect([await incr('n', nodes[1]), await incr(), await incr('n', nodes[1])]).to.deep.equal([1, 2, 3]);
     expect(topic.epochs.get(0)).to.equal(2);
   });
@@ -197,7 +198,7 @@ describe('operations at the owner', () => {
       { name: 'nothing', args: {} },
       { name: add.name, args: { key: 'text', amount: 1n } },
     ];
-    const outcomes = await node.table.writeAsOwner({ topic: '-/topic', partition: 0, calls, timeoutMs: 1_000 });
+    const outcomes = await node.table.writes.runForwarded({ topic: '-/topic', partition: 0, calls, timeoutMs: 1_000 });
     expect(outcomes.map((each) => codeOf(each as BitacoraError))).to.deep.equal(['message_unknown', 'message_unknown']);
   });
 });

@@ -18,6 +18,7 @@ import { MemoryLog } from '../../support/memory-log.ts';
 import { keepingLogger, maxMessageBytes } from '../../support/replica-rig.ts';
 import { shardNodes } from '../../support/shard-rig.ts';
 import { SteeredLog } from '../../support/steered-log.ts';
+import { deleteIn, putIn } from '../../support/table-writes.ts';
 
 const bytes = (text: string) => Buffer.from(text);
 const headersOf = (texts: Record<string, string>) =>
@@ -78,7 +79,7 @@ describe('a record that comes just before the tombstone of an expired value', ()
     });
     tables.push(table);
     await table.run();
-    await table.caughtUp;
+    await table.replica.caughtUp;
     await clock.pass(100);
     return { table, log };
   }
@@ -102,7 +103,7 @@ describe('a record that comes just before the tombstone of an expired value', ()
   async function expire(table: Table): Promise<void> {
     produce('brief', { headers: { 'bitacora-expires-at': String(clock.nowMs() + 1_000) } });
     await clock.pass(1_500);
-    void table.removeExpired();
+    void table.writes.removeExpired();
     await clock.pass(100);
   }
 
@@ -133,7 +134,7 @@ describe('a record that comes just before the tombstone of an expired value', ()
   }
 
   function valueAt(table: Table): string | undefined {
-    const counting = table.keys?.index.siblings(bytes(key))[0]?.key ?? bytes(key);
+    const counting = table.keys.finder?.index.siblings(bytes(key))[0]?.key ?? bytes(key);
     return table.store.get(counting, clock.nowMs())?.latin1;
   }
 
@@ -208,7 +209,7 @@ describe('a record that comes just before the tombstone of an expired value', ()
   it('is restored by a read-only node only when that takes writes', async () => {
     await overrun('newer');
     expect(await valueAtNewNode({ readOnly: true })).to.equal(undefined);
-    tables[0]!.setReadOnly(false);
+    tables[0]!.writes.isReadOnly = false;
     await clock.pass(longMs);
     expect(valueAt(tables[0]!)).to.equal('newer');
   });
@@ -231,7 +232,7 @@ describe('a record that comes just before the tombstone of an expired value', ()
         produce(later);
         log.down = true;
       };
-      table.setReadOnly(false);
+      table.writes.isReadOnly = false;
       await clock.pass(2_000);
       expect(valueAt(table)).to.equal('newer');
       await stop(table);
@@ -320,7 +321,7 @@ describe('a record that comes just before the tombstone of an expired value', ()
       offset === latest.offset
         ? Promise.reject(new BitacoraError('log_unavailable', 'Later.'))
         : headersAt(partition, offset);
-    table.setReadOnly(false);
+    table.writes.isReadOnly = false;
     await clock.pass(longMs);
     log.headersAt = headersAt;
     await clock.pass(2 * longMs);
@@ -348,8 +349,8 @@ describe('a record that comes just before the tombstone of an expired value', ()
     topic.addPartitions(partitions - 1);
     const { table, log } = await start({ readOnly: true });
     log.readStretch = () => Promise.reject(new BitacoraError('log_unavailable', 'This node cannot restore.'));
-    table.setReadOnly(false);
-    await Promise.all([table.rehome({}), clock.pass(longMs)]);
+    table.writes.isReadOnly = false;
+    await Promise.all([table.writes.rehome({}), clock.pass(longMs)]);
     expect(await valueAtNewNode()).to.equal('newer');
     expect(table.store.get(bytes(key), clock.nowMs())?.partition)
       .to.equal(table.homeOf(bytes(key)))
@@ -377,7 +378,7 @@ describe('a record that comes just before the tombstone of an expired value', ()
     await overrun('newer');
     const { table } = await start({ readOnly: true });
     topic.compact(await topic.highWatermarks(), 0);
-    table.setReadOnly(false);
+    table.writes.isReadOnly = false;
     await clock.pass(longMs);
     expect(valueAt(table)).to.equal(undefined);
     expect(
@@ -405,11 +406,11 @@ describe('a record that comes just before the tombstone of an expired value', ()
   it('cannot be feigned by a client, and the header is not kept', async () => {
     const { table } = await start();
     const headers = [[endingHeader, bytes('1 id 1000 0 0 0 0')]] as const;
-    expect(await rejection(table.delete(bytes(key), { wait: 'applied', headers }))).to.equal('parameter_invalid');
+    expect(await rejection(deleteIn(table, bytes(key), { wait: 'applied', headers }))).to.equal('parameter_invalid');
     produce('foreign', { headers: { [endingHeader]: '1 id 1000 0 0 0 0', trace: 't' } });
     await clock.pass(10);
     const [{ offset }] = await Promise.all([
-      table.put(bytes(key), bytes('v'), { wait: 'applied', keepsHeaders: true }),
+      putIn(table, bytes(key), bytes('v'), { wait: 'applied', keepsHeaders: true }),
       clock.pass(100),
     ]);
     expect(await topic.headersAt(home, offset)).to.deep.equal([['trace', bytes('t')]]);

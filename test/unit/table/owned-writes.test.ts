@@ -7,6 +7,7 @@ import { KeyWatch } from '../../../src/table/write/first-records.ts';
 import { MemoryLog } from '../../support/memory-log.ts';
 import { OwnerNode, ownerNodes, writeTimeoutMs } from '../../support/owner-rig.ts';
 import { SteeredLog } from '../../support/steered-log.ts';
+import { deleteIn, putIn } from '../../support/table-writes.ts';
 import { until } from '../../support/until.ts';
 
 describe('conditional writes', () => {
@@ -21,7 +22,7 @@ describe('conditional writes', () => {
 
   const bytes = (text: string) => Buffer.from(text);
   const put = (node: OwnerNode, key: string, value: string, onlyIf?: Condition) =>
-    node.table.put(bytes(key), bytes(value), { wait: 'applied', onlyIf });
+    putIn(node.table, bytes(key), bytes(value), { wait: 'applied', onlyIf });
   const outcome = (promise: Promise<Written | readonly Written[]>) =>
     promise.then(
       () => 'written',
@@ -47,9 +48,9 @@ describe('conditional writes', () => {
   it('keep a plain write behind a first tombstone that another node writes, which might not have read it', async () => {
     await start(2);
     const [, node] = nodes as [OwnerNode, OwnerNode];
-    await node.table.write({ key: bytes('a'), value: bytes('old'), expiresAtMs: clock.nowMs() + 10 }, 'applied');
+    await node.table.writes.write({ key: bytes('a'), value: bytes('old'), expiresAtMs: clock.nowMs() + 10 }, 'applied');
     await until(() => valueAt(node, 'a') === undefined);
-    await Promise.all([node.table.removeExpired([bytes('a')]), put(node, 'a', 'new')]);
+    await Promise.all([node.table.writes.removeExpired([bytes('a')]), put(node, 'a', 'new')]);
     // After the new value, the tombstone would not have been written.
     expect([topic.keys, valueAt(node, 'a')]).to.deep.equal([['a', 'a', 'a'], 'new']);
   });
@@ -62,7 +63,7 @@ describe('conditional writes', () => {
     const second = await put(node, 'a', '2', first);
     expect(await outcome(put(node, 'a', '3', first))).to.equal('condition_failed');
     expect(await outcome(put(node, 'b', '3', 'present'))).to.equal('condition_failed');
-    await node.table.delete(bytes('a'), { wait: 'applied', onlyIf: second });
+    await deleteIn(node.table, bytes('a'), { wait: 'applied', onlyIf: second });
     expect(valueAt(node, 'a')).to.equal(undefined);
     await put(node, 'a', '4', 'absent');
     expect(valueAt(node, 'a')).to.equal('4');
@@ -239,7 +240,7 @@ describe('conditional writes', () => {
     await put(node, 'a', '1', 'absent');
     await node.log.holdReader();
     const write = (key: string, onlyIf?: Condition) =>
-      outcome(node.table.put(bytes(key), bytes('2'), { wait: 'logged', onlyIf }));
+      outcome(putIn(node.table, bytes(key), bytes('2'), { wait: 'logged', onlyIf }));
     expect(await write('b')).to.equal('written');
     const [conditional, plain] = [write('c', 'absent'), write('d')];
     expect(await plain).to.equal('written');
@@ -255,7 +256,7 @@ describe('conditional writes', () => {
     await second.log.holdReader();
     second.log.latestEnds = async () => second.replica.positions;
     first.reach = 'away';
-    const write = (key: string) => outcome(second.table.put(bytes(key), bytes('2'), { wait: 'logged' }));
+    const write = (key: string) => outcome(putIn(second.table, bytes(key), bytes('2'), { wait: 'logged' }));
     expect([await write('b'), await write('c')]).to.deep.equal(['written', 'written']);
     const conditional = put(second, 'b', '3', 'absent');
     second.log.releaseReader();
@@ -269,7 +270,7 @@ describe('conditional writes', () => {
     await node.log.holdReader();
     const value = Buffer.alloc(900_000);
     const writes = Array.from({ length: 100 }, (_, i) =>
-      outcome(node.table.put(bytes(`k${i}`), value, { wait: 'logged', onlyIf: 'present' })),
+      outcome(putIn(node.table, bytes(`k${i}`), value, { wait: 'logged', onlyIf: 'present' })),
     );
     const refused = (await Promise.all(writes)).filter((code) => code === 'overloaded');
     expect(refused).to.have.length(100 - Math.floor((64 * 1024 * 1024) / value.length));
@@ -289,7 +290,7 @@ describe('conditional writes', () => {
     expect(await outcome(put(late, 'a', '1', 'absent'))).to.equal('not_caught_up');
     const calls = [{ name: 'write', args: [{ key: bytes('a'), value: bytes('1') }] }];
     const call = { topic: '-/topic', partition: 0, calls, timeoutMs: writeTimeoutMs };
-    expect((await late.table.writeAsOwner(call))[0]).to.include({ code: 'not_caught_up' });
+    expect((await late.table.writes.runForwarded(call))[0]).to.include({ code: 'not_caught_up' });
     expect(topic.epochs.size).to.equal(0);
     late.log.releaseReader();
     await put(node, 'a', '1', 'absent');
@@ -303,7 +304,7 @@ describe('conditional writes', () => {
       { key: bytes('a'), value: bytes('2'), onlyIf: 'present' as const },
       { key: bytes('a2'), value: bytes('2'), onlyIf: 'present' as const },
     ];
-    const code = await outcome(second.table.writeTogether(group, { wait: 'applied' }));
+    const code = await outcome(second.table.writes.writeTogether(group, 'applied'));
     expect(['condition_failed', 'partitions_differ']).to.include(code);
     expect(valueAt(first, 'a')).to.equal('1');
   });
@@ -317,9 +318,9 @@ describe('conditional writes', () => {
     const near = others.find((key) => homeOf(key) === homeOf(a))!;
     const far = others.find((key) => homeOf(key) !== homeOf(a))!;
     const together = (...names: string[]) =>
-      second.table.writeTogether(
+      second.table.writes.writeTogether(
         names.map((key) => ({ key: bytes(key), value: bytes('v') })),
-        { wait: 'applied' },
+        'applied',
       );
     const written = await together(a, near);
     expect(written[1]!.offset).to.equal(written[0]!.offset + 1);
@@ -332,7 +333,7 @@ describe('conditional writes', () => {
     const [node] = nodes as [OwnerNode];
     const wallMs = () => clock.nowMs();
     const put = (key: string, ttlMs: number) =>
-      node.table.put(bytes(key), bytes('v'), { wait: 'applied', expiresAtMs: wallMs() + ttlMs });
+      putIn(node.table, bytes(key), bytes('v'), { wait: 'applied', expiresAtMs: wallMs() + ttlMs });
     await put('gone', 100);
     await put('written again', 100);
     let foreignOffset = Number.POSITIVE_INFINITY;
@@ -357,7 +358,7 @@ describe('conditional writes', () => {
       return keys.find((key) => node.homes.of(bytes(key), 2) === home)!;
     }) as [string, string];
     await put(node, there, '0', 'absent');
-    await node.table.put(bytes(here), bytes('v'), { wait: 'applied', expiresAtMs: clock.nowMs() + 100 });
+    await putIn(node.table, bytes(here), bytes('v'), { wait: 'applied', expiresAtMs: clock.nowMs() + 100 });
     let overtaken = Number.POSITIVE_INFINITY;
     topic.beforeAppend = (batch) => {
       if (!batch.some(({ key, value }) => value === null && String(key) === here)) return;
@@ -379,12 +380,12 @@ describe('conditional writes', () => {
     await put(first, 'a', '1', 'absent');
     await until(() => second.homes.agreed);
     const { table } = first;
-    const writeAsOwner = table.writeAsOwner.bind(table);
+    const writeAsOwner = table.writes.runForwarded.bind(table.writes);
     let release = (): void => {};
     const released = new Promise<void>((resolve) => {
       release = resolve;
     });
-    table.writeAsOwner = (call) => released.then(() => writeAsOwner(call));
+    table.writes.runForwarded = (call) => released.then(() => writeAsOwner(call));
     const early = outcome(put(second, 'a', '2'));
     const late = outcome(put(second, 'b', '2'));
     const endMs = clock.monotonicMs() + writeTimeoutMs;
@@ -421,7 +422,7 @@ describe('conditional writes', () => {
     await second.log.holdReader();
     const version = await put(first, 'a', 'new');
     const changes = [version, 'present' as const].map((onlyIf) =>
-      outcome(new TableApi(second.table).amend({ key: bytes('a'), ttlMs: undefined, onlyIf }, 'applied')),
+      outcome(new TableApi(second.table).writes.amend({ key: bytes('a'), ttlMs: undefined, onlyIf }, 'applied')),
     );
     second.log.releaseReader();
     expect(await Promise.all(changes)).to.include('written');
@@ -435,7 +436,7 @@ describe('conditional writes', () => {
     const forged = ['\0bitacora/homes', '\0bitacora/owner/0'].map((key) => [{ key: bytes(key), value: bytes('{}') }]);
     const calls = [...forged, [{ key: bytes('a'), value: bytes('1') }]].map((args) => ({ name: 'write', args }));
     const call = { topic: '-/topic', partition: 0, calls };
-    const outcomes = await node.table.writeAsOwner({ ...call, timeoutMs: 1_000 });
+    const outcomes = await node.table.writes.runForwarded({ ...call, timeoutMs: 1_000 });
     expect(outcomes.map((each) => 'code' in each && each.code)).to.deep.equal(['key_reserved', 'key_reserved', false]);
   });
 });

@@ -12,6 +12,7 @@ import { silentLogger } from '../../support/kafka-log.ts';
 import { ownerNodes } from '../../support/owner-rig.ts';
 import { registered, scriptedRegistry } from '../../support/scripted-registry.ts';
 import { shardNodes } from '../../support/shard-rig.ts';
+import { putIn } from '../../support/table-writes.ts';
 
 describe('patches at several nodes', () => {
   const key = Buffer.from('k');
@@ -22,7 +23,7 @@ describe('patches at several nodes', () => {
   function patch(table: Table, change: object, format = table.format.names.value): Promise<BitacoraError | undefined> {
     const none = { expiresAtMs: undefined, onlyIf: undefined };
     const args = { key, patch: Buffer.from(JSON.stringify(change)), format, ...none };
-    return table.execute(patchOperation(table.format), args, { wait }).then(
+    return table.writes.execute(patchOperation(table.format), args, wait).then(
       () => undefined,
       (error: BitacoraError) => error,
     );
@@ -38,7 +39,7 @@ describe('patches at several nodes', () => {
 
   it('lose no field when they come at once', async () => {
     tables = (await ownerNodes(3)).nodes.map(({ table }) => table);
-    await tables[0]!.put(key, Buffer.from('{"own":true}'), { wait });
+    await putIn(tables[0]!, key, Buffer.from('{"own":true}'), { wait });
     await patchAll();
     expect(JSON.parse(String(await stored()))).to.deep.equal({ own: true, ...all });
   });
@@ -55,7 +56,7 @@ describe('patches at several nodes', () => {
     try {
       tables = (await shardNodes(3, { format, replicas: 1, clock: systemClock })).nodes.map(({ table }) => table);
       const bytesOf = (row: object) => Buffer.concat([framingOf({ id: 7 }), type.toBuffer(row)]);
-      await tables[0]!.put(key, bytesOf(Object.fromEntries(names.map((name) => [name, 0]))), { wait });
+      await putIn(tables[0]!, key, bytesOf(Object.fromEntries(names.map((name) => [name, 0]))), { wait });
       await patchAll();
       expect(await stored()).to.deep.equal(bytesOf(all));
     } finally {
@@ -66,22 +67,22 @@ describe('patches at several nodes', () => {
 
   it('are refused by an owner with another format', async () => {
     tables = (await ownerNodes(2)).nodes.map(({ table }) => table);
-    await tables[0]!.put(key, Buffer.from('{}'), { wait });
+    await putIn(tables[0]!, key, Buffer.from('{}'), { wait });
     expect((await patch(tables[1]!, { a: 1 }, 'connect'))?.detail).to.include('Give all nodes the same format');
     expect(String(await stored())).to.equal('{}');
   });
 
   /** Has the node respond as versions do that have no such operation. */
   function forgetPatches(table: Table): void {
-    const run = table.writeAsOwner.bind(table);
+    const run = table.writes.runForwarded.bind(table.writes);
     const { name } = patchOperation(plain);
-    table.writeAsOwner = (request) =>
+    table.writes.runForwarded = (request) =>
       run({ ...request, calls: request.calls.map((call) => (call.name === name ? { ...call, name: 'new' } : call)) });
   }
 
   it('take the partition from an owner of an older version', async () => {
     tables = (await ownerNodes(2)).nodes.map(({ table }) => table);
-    await tables[0]!.put(key, Buffer.from('{}'), { wait, onlyIf: 'absent' });
+    await putIn(tables[0]!, key, Buffer.from('{}'), { wait, onlyIf: 'absent' });
     forgetPatches(tables[0]!);
     expect(await patch(tables[1]!, { a: 1 })).to.equal(undefined);
     expect(String(await stored())).to.equal('{"a":1}');
@@ -90,7 +91,7 @@ describe('patches at several nodes', () => {
   it('name the node to upgrade if only that one keeps the partition', async () => {
     const { nodes } = await shardNodes(2, { replicas: 1 });
     tables = nodes.map(({ table }) => table);
-    const { partition } = await tables[0]!.put(key, Buffer.from('{}'), { wait });
+    const { partition } = await putIn(tables[0]!, key, Buffer.from('{}'), { wait });
     const [holder, other] = nodes[0]!.shard.holds(partition) ? nodes : nodes.toReversed();
     forgetPatches(holder!.table);
     const error = await patch(other!.table, { a: 1 });

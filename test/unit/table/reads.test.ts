@@ -6,6 +6,7 @@ import type { Consistency, Reading, Table } from '../../../src/table/table.ts';
 import { settled } from '../../support/fake-clock.ts';
 import { rejection } from '../../support/log-contract.ts';
 import { ReplicaRig } from '../../support/replica-rig.ts';
+import { putIn } from '../../support/table-writes.ts';
 import { until } from '../../support/until.ts';
 
 const readTimeoutMs = 3_000;
@@ -118,7 +119,7 @@ describe('reading from the database', () => {
     it('says where a value is from, and does not serve one that has expired', async () => {
       await rig.run();
       const expiresAtMs = rig.clock.nowMs() + 5_000;
-      await table.put(Buffer.from('a'), Buffer.from('1'), { wait: 'applied', expiresAtMs, contentType: 'x/y' });
+      await putIn(table, Buffer.from('a'), Buffer.from('1'), { wait: 'applied', expiresAtMs, contentType: 'x/y' });
       const timestampMs = rig.clock.nowMs();
       const { found, position } = read('a');
       expect(position).to.equal(1);

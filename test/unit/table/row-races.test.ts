@@ -54,7 +54,7 @@ describe('writes to a row that overlap with others', () => {
     produce('0', 'unrelated');
   }
 
-  const read = async (text = a) => (await api.get(Buffer.from(text), linearizable)).reading.found?.latin1;
+  const read = async (text = a) => (await api.reads.get(Buffer.from(text), linearizable)).reading.found?.latin1;
 
   it('keep a put that is acknowledged while an earlier deletion looks for other spellings', async () => {
     await start();
@@ -67,7 +67,7 @@ describe('writes to a row that overlap with others', () => {
       }
       return append(record);
     };
-    await api.writeEach([write(b, 'first'), write(a, null), write(a, 'last')], 'logged');
+    await api.writes.each([write(b, 'first'), write(a, null), write(a, 'last')], 'logged');
     expect(await read()).to.equal('last');
   });
 
@@ -75,15 +75,15 @@ describe('writes to a row that overlap with others', () => {
     await start();
     await read();
     // The first key is not found at once, as when its schema is on its way.
-    const finder = node.table.keys!;
+    const finder = node.table.keys.finder!;
     const [rowAtOnce, find] = [finder.rowAtOnce.bind(finder), finder.find.bind(finder)];
-    finder.rowAtOnce = (key, scope) => (String(key) === '0' ? undefined : rowAtOnce(key, scope));
+    finder.rowAtOnce = (key, view) => (String(key) === '0' ? undefined : rowAtOnce(key, view));
     finder.find = (keys, search) => idle().then(() => find(keys, search));
     const long = ['x', 'y'].map((letter) => write(`"${letter.repeat(40_000)}"`, 'other'));
     await Promise.all([
-      api.write(write('0', 'other'), 'applied'),
-      api.write(write(a, 'first'), 'applied'),
-      api.writeAll([write(a, 'last'), ...long], 'applied'),
+      api.writes.one(write('0', 'other'), 'applied'),
+      api.writes.one(write(a, 'first'), 'applied'),
+      api.writes.all([write(a, 'last'), ...long], 'applied'),
     ]);
     expect(await read()).to.equal('last');
   });
@@ -94,8 +94,8 @@ describe('writes to a row that overlap with others', () => {
     produce(b, null);
     await read();
     fallBehind();
-    await api.write(write(a, '100'), 'logged');
-    const counted = api.execute(addOperation, { key: Buffer.from(a), amount: 1n });
+    await api.writes.one(write(a, '100'), 'logged');
+    const counted = api.writes.execute(addOperation, { key: Buffer.from(a), amount: 1n });
     await idle();
     node.log.release();
     expect((await counted).result).to.equal(101n);
@@ -105,7 +105,7 @@ describe('writes to a row that overlap with others', () => {
     await start();
     produce(b, 'old');
     await read();
-    await api.writeEach([write(a, '1'), { ...write(a, '2'), onlyIf: 'present' }], 'applied');
+    await api.writes.each([write(a, '1'), { ...write(a, '2'), onlyIf: 'present' }], 'applied');
     expect(await read()).to.equal('2');
   });
 
@@ -122,7 +122,7 @@ describe('writes to a row that overlap with others', () => {
         write(spelling(), random.below(5) < 2 ? null : String(i)),
       );
       const writes = seed === 1 ? [write(b, '1'), write(c, null), write(a, '2'), write(a, null)] : any;
-      await Promise.all(writes.map((each) => api.write(each, 'applied')));
+      await Promise.all(writes.map((each) => api.writes.one(each, 'applied')));
       const last = writes.at(-1)!.value?.toString();
       expect(await read(), `seed ${seed}`).to.equal(last);
       if (last === undefined) expect(node.table.store.size.values, `seed ${seed}`).to.equal(0);
@@ -133,10 +133,10 @@ describe('writes to a row that overlap with others', () => {
     await start();
     const other = '{"x":5,"y":5}';
     for (const key of [b, other]) produce(key, '{"state":"on"}');
-    await node.table.reachEnd();
+    await node.table.reads.reach({ level: 'linearizable' });
     const ending = new AbortController();
-    const query = api.watchFilter(parseQuery({ where: '{"state":"on"}' }).filter, ending.signal);
-    const next = await api.watchRows({ prefix: Buffer.alloc(0) }, true);
+    const query = api.watches.filter(parseQuery({ where: '{"state":"on"}' }).filter, ending.signal);
+    const next = await api.watches.rows({ prefix: Buffer.alloc(0) }, true);
     const rows = new Set<string>();
     let after: Parameters<typeof next>[0]['after'] = 'start';
     const isCurrentAfterPage = async (): Promise<boolean> => {
@@ -150,10 +150,10 @@ describe('writes to a row that overlap with others', () => {
     node.clock.monotonicMs = () => monotonicMs() + 130_000;
     produce(b, '{"state":"off"}');
     produce(other, '{"state":"on","n":2}');
-    await node.table.reachEnd();
+    await node.table.reads.reach({ level: 'linearizable' });
     await isCurrentAfterPage();
     produce(a, '{"state":"off"}');
-    await node.table.reachEnd();
+    await node.table.reads.reach({ level: 'linearizable' });
     await until(isCurrentAfterPage);
     ending.abort();
     expect([...rows]).to.deep.equal([other]);
@@ -182,8 +182,8 @@ describe('writes to a row that overlap with others', () => {
       server.answers['schemas/ids/2'] = (response) =>
         void idle().then(() => response.end(JSON.stringify(registered(schema('long')))));
       produce(keyOf(2, 42), 'newer');
-      await node.table.reachEnd();
-      await api.write({ key: keyOf(1, 42), value: null }, 'applied');
+      await node.table.reads.reach({ level: 'linearizable' });
+      await api.writes.one({ key: keyOf(1, 42), value: null }, 'applied');
       await read('42');
       expect(node.table.store.size.values).to.equal(0);
     });
@@ -192,8 +192,8 @@ describe('writes to a row that overlap with others', () => {
       const server = await startWithRegistry({ partitions: 4, readTimeoutMs: 3_600_000 });
       server.isDown = true;
       produce(keyOf(7, 9), 'of an unknown schema');
-      await node.table.reachEnd();
-      expect(await api.write({ key: keyOf(1, 42), value: null }, 'applied')).to.include({ applied: true });
+      await node.table.reads.reach({ level: 'linearizable' });
+      expect(await api.writes.one({ key: keyOf(1, 42), value: null }, 'applied')).to.include({ applied: true });
     });
   });
 });

@@ -36,21 +36,23 @@ for (const partitions of [1, 4]) {
       node.log.appendForeign(partition, bytes(key), value === null ? null : bytes(value), node.clock.wallMs + aheadMs);
     }
 
-    const read = async (text = a) => (await api.get(bytes(text), linearizable)).reading.found?.latin1;
+    const read = async (text = a) => (await api.reads.get(bytes(text), linearizable)).reading.found?.latin1;
 
     /** The keys that Kafka would keep for good. */
     async function kept(): Promise<string[]> {
-      await node.table.reachEnd();
+      await node.table.reads.reach({ level: 'linearizable' });
       return [...node.table.store.entries(0)].map(([key]) => key.toString());
     }
 
     /** Writes a value that has expired, and returns a function that does what a sweep does with it. */
     async function expired(key: string): Promise<() => Promise<void>> {
       const expiresAtMs = node.clock.nowMs() + 10;
-      const { partition, offset } = await api.write({ key: bytes(key), value: bytes('brief'), expiresAtMs }, 'applied');
+      const { partition, offset } = await api.writes.one(
+        { key: bytes(key), value: bytes('brief'), expiresAtMs },
+        'applied',
+      );
       node.clock.wallMs += 5_000;
-      return () =>
-        node.table.rowWrites!.expire({ key: bytes(key), value: null, expiresAtMs, onlyIf: { partition, offset } });
+      return () => node.table.keys.expire({ key: bytes(key), value: null, expiresAtMs, onlyIf: { partition, offset } });
     }
 
     it('leaves no value under any of them when it expires', async () => {
@@ -89,11 +91,11 @@ for (const partitions of [1, 4]) {
       produce(a, 'old');
       produce(b, 'ahead', 3_600_000);
       await read();
-      await api.write({ key: bytes(c), value: bytes('mine') }, 'applied');
+      await api.writes.one({ key: bytes(c), value: bytes('mine') }, 'applied');
       expect(await read()).to.equal('mine');
-      await api.amend({ key: { text: bytes(a) }, ttlMs: 60_000, onlyIf: undefined }, 'applied');
+      await api.writes.amend({ key: { text: bytes(a) }, ttlMs: 60_000, onlyIf: undefined }, 'applied');
       expect(await read()).to.equal('mine');
-      await api.write({ key: bytes(a), value: null }, 'applied');
+      await api.writes.one({ key: bytes(a), value: null }, 'applied');
       expect([await read(), await kept()]).to.deep.equal([undefined, []]);
     });
 
@@ -103,7 +105,10 @@ for (const partitions of [1, 4]) {
       for (let round = 0; round < 40; round += 1) {
         const values = [0, 1, 2, 3].map((i) => (random.below(3) === 0 ? null : `${round}.${i}`));
         const write = (value: string | null) =>
-          api.write({ key: bytes(random.pick([a, b, c])), value: value === null ? null : bytes(value) }, 'applied');
+          api.writes.one(
+            { key: bytes(random.pick([a, b, c])), value: value === null ? null : bytes(value) },
+            'applied',
+          );
         await Promise.all(values.map(write));
         expect(await read()).to.equal(values.at(-1) ?? undefined);
         if (values.at(-1) === null) expect(await kept()).to.deep.equal([]);
@@ -115,9 +120,9 @@ for (const partitions of [1, 4]) {
       produce(a, '41');
       produce(b, null);
       await read();
-      const amending = api.amend({ key: bytes(a), ttlMs: 60_000, onlyIf: undefined }, 'applied');
+      const amending = api.writes.amend({ key: bytes(a), ttlMs: 60_000, onlyIf: undefined }, 'applied');
       expect([await amending.catch(({ code }) => code), await read()]).to.deep.equal(['key_not_found', undefined]);
-      expect((await api.execute(addOperation, { key: bytes(a), amount: 1n })).result).to.equal(1n);
+      expect((await api.writes.execute(addOperation, { key: bytes(a), amount: 1n })).result).to.equal(1n);
       expect(await read()).to.equal('1');
     });
 
@@ -126,10 +131,10 @@ for (const partitions of [1, 4]) {
       node.log.holdAfter(0);
       for (let partition = 0; partition < partitions; partition += 1)
         node.log.appendForeign(partition, bytes('0'), null, 1);
-      await api.write({ key: bytes(b), value: bytes('v') }, 'logged');
+      await api.writes.one({ key: bytes(b), value: bytes('v') }, 'logged');
       const { appends } = node.log;
       node.clock.wallMs += 1;
-      const deleting = api.write({ key: { text: bytes(a) }, value: null }, 'logged');
+      const deleting = api.writes.one({ key: { text: bytes(a) }, value: null }, 'logged');
       await until(async () => node.log.appends > appends);
       node.log.release();
       await deleting;
@@ -138,14 +143,14 @@ for (const partitions of [1, 4]) {
 
     it('sends writes to the same bytes together, also after one has had to wait', async () => {
       await start();
-      const first = api.write({ key: bytes(b), value: bytes('first') }, 'applied');
+      const first = api.writes.one({ key: bytes(b), value: bytes('first') }, 'applied');
       const held: (() => void)[] = [];
       node.log.appendInstead = (record) =>
         new Promise<void>((resolve) => held.push(resolve)).then(() =>
           MemoryLog.prototype.append.call(node.log, record),
         );
       const rest = Array.from({ length: 50 }, (_, i) =>
-        api.write({ key: bytes(a), value: bytes(String(i)) }, 'applied'),
+        api.writes.one({ key: bytes(a), value: bytes(String(i)) }, 'applied'),
       );
       await until(async () => held.length === rest.length);
       for (const release of held) release();
@@ -161,7 +166,7 @@ for (const partitions of [1, 4]) {
         node.clock.monotonicMs = () => performance.now() + writeTimeoutMs;
         throw new BitacoraError('log_unavailable', '');
       };
-      const writes = [a, b].map((key) => api.write({ key: bytes(key), value: bytes('v') }, 'applied'));
+      const writes = [a, b].map((key) => api.writes.one({ key: bytes(key), value: bytes('v') }, 'applied'));
       expect(await Promise.all(writes.map((each) => each.catch(({ code }) => code)))).to.deep.equal([
         'log_unavailable',
         'overloaded',
@@ -177,11 +182,11 @@ for (const partitions of [1, 4]) {
         // One row gets very many spellings.
         const key = random.pick([a, b, c]).replace('1', String(x)) + ' '.repeat(x === 0 ? random.below(5) : 0);
         produce(key, random.below(3) === 0 ? null : 'v', random.below(40) - 20);
-        await node.table.reachEnd();
+        await node.table.reads.reach({ level: 'linearizable' });
         if (step % 50 === 49) node.table.store.sweep(2 ** 42, 1_000);
         let listed = 0;
-        for await (const { length } of (await api.scanRows({}, linearizable)).all()) listed += length;
-        expect(await api.rowCount(), `step ${step}`).to.equal(listed);
+        for await (const { length } of (await api.scans.rows({}, linearizable)).all()) listed += length;
+        expect(await api.scans.rowCount(), `step ${step}`).to.equal(listed);
       }
     });
 
@@ -199,13 +204,13 @@ for (const partitions of [1, 4]) {
       };
       const token = new TableApi(node.table, { entry, latestEntry: () => entry, audit: () => {} });
       const pages: string[][] = [];
-      const scan = await token.scanRows({ prefix: bytes('{"shop":"own"'), order: 'key', limit: 10 }, linearizable);
+      const scan = await token.scans.rows({ prefix: bytes('{"shop":"own"'), order: 'key', limit: 10 }, linearizable);
       for await (const { entries, after } of scan.pages())
         pages.push([...entries.map(([key]) => String(key)), String(after)]);
       expect(pages).to.deep.equal([[...own, 'undefined']]);
       const query = parseQuery({ where: '{"city":"Jaén","email":"same"}' });
-      expect(await api.query(query, linearizable)).to.include({ index: 'city' });
-      expect(await token.query(query, linearizable)).to.include({ index: 'email', examined: 1 });
+      expect(await api.queries.result(query, linearizable)).to.include({ index: 'city' });
+      expect(await token.queries.result(query, linearizable)).to.include({ index: 'email', examined: 1 });
     });
   });
 }

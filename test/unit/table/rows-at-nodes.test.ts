@@ -4,6 +4,7 @@ import { partitioners } from '../../../src/kafka/partitioner.ts';
 import type { BitacoraError } from '../../../src/runtime/errors.ts';
 import { TableApi } from '../../../src/table/api/table-api.ts';
 import type { Condition, Table } from '../../../src/table/table.ts';
+import { View } from '../../../src/table/view.ts';
 import type { Writes } from '../../../src/table/write/writes.ts';
 import { testCount } from '../../support/counts.ts';
 import type { MemoryLog } from '../../support/memory-log.ts';
@@ -34,12 +35,12 @@ describe('keys by value at nodes that keep a part of the table each', () => {
     );
 
   async function read(table: Table, text: string) {
-    return (await new TableApi(table).get(Buffer.from(text), linearizable)).reading.found;
+    return (await new TableApi(table).reads.get(Buffer.from(text), linearizable)).reading.found;
   }
 
   function write(table: Table, text: string, value: string | null, onlyIf?: Condition) {
     const given = { key: { text: Buffer.from(text) }, value: value === null ? null : Buffer.from(value), onlyIf };
-    return new TableApi(table).writeAll([given], 'applied').then(
+    return new TableApi(table).writes.all([given], 'applied').then(
       () => true,
       (error: BitacoraError) => (error.code === 'condition_failed' ? false : Promise.reject(error)),
     );
@@ -109,7 +110,7 @@ describe('keys by value at nodes that keep a part of the table each', () => {
     await write(winner, spellings[0]!(100), 'v', 'absent');
     await write(loser, spellings[0]!(101), 'v', 'absent');
     const lease = { key: Buffer.from(spellings[2]!(1)), value: Buffer.from('old'), ttlMs: 1 };
-    await new TableApi(winner).write(lease, 'applied');
+    await new TableApi(winner).writes.one(lease, 'applied');
     await until(async () => (await read(loser, spellings[0]!(1))) === undefined);
     // The loser's tombstone for the expired spelling is slow on its way to the owner.
     const { writes } = loser as unknown as { writes: Writes };
@@ -128,15 +129,15 @@ describe('keys by value at nodes that keep a part of the table each', () => {
     for (let item = 0; item < 10; item += 1) {
       produce(spellings[2]!(item), 'theirs', 1);
       await read(nodes[0]!.table, spellings[0]!(item));
-      const found = await nodes[0]!.table.keys!.find([{ text: Buffer.from(spellings[0]!(item)) }], {
+      const found = await nodes[0]!.table.keys.finder!.find([{ text: Buffer.from(spellings[0]!(item)) }], {
         purpose: 'condition',
         consistency: linearizable,
-        scope: undefined,
+        view: View.all,
       });
       // The first node goes by what it has found before the second deletes the key and takes it again.
       const { table: late } = nodes[0]!;
-      late.keys!.find = async () => {
-        Reflect.deleteProperty(late.keys!, 'find');
+      late.keys.finder!.find = async () => {
+        Reflect.deleteProperty(late.keys.finder!, 'find');
         await write(nodes[1]!.table, spellings[1]!(item), null);
         expect(await write(nodes[1]!.table, spellings[1]!(item), 'second', 'absent')).to.equal(true);
         return found;

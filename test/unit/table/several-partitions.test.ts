@@ -7,6 +7,7 @@ import { MemoryLog } from '../../support/memory-log.ts';
 import { CollectingReader } from '../../support/read-log.ts';
 import { maxMessageBytes, ReplicaRig } from '../../support/replica-rig.ts';
 import { seedOf } from '../../support/seeds.ts';
+import { deleteIn, putIn } from '../../support/table-writes.ts';
 
 /** One takes as long as 500 frames of other tests. */
 const seeds = Math.ceil(Number(process.env.FUZZ_COUNT ?? testCount(20_000)) / 500);
@@ -73,9 +74,9 @@ async function run(seed: number): Promise<void> {
       } else if (what < 75) {
         // One that lags has not seen all records of the key, and deletes only what it knows.
         const options = { wait: 'logged' } as const;
-        if (bytes !== null) await node.table.put(Buffer.from(key), bytes, options);
+        if (bytes !== null) await putIn(node.table, Buffer.from(key), bytes, options);
         else if (!node.rig.replica.hasCaughtUp) continue;
-        else await node.table.delete(Buffer.from(key), options);
+        else await deleteIn(node.table, Buffer.from(key), options);
         isLeftElsewhere = node.isHeld;
       } else if (what < 95) {
         await node.setHeld(!node.isHeld);
@@ -129,13 +130,13 @@ describe('several nodes and producers, each with partitions of its own choice', 
     }
     const nodes = [await early.start(topic, clock.nowMs())];
     try {
-      await early.table.delete(key, { wait: 'applied' });
+      await deleteIn(early.table, key, { wait: 'applied' });
       // Two days of sweeps. Kafka still has the tombstones, because it has not compacted the topic.
       for (let hour = 0; hour < 48; hour += 6) {
         await clock.leap(dayMs / 4);
         await clock.pass(4_000);
       }
-      await early.table.put(key, Buffer.from('new'), { wait: 'applied' });
+      await putIn(early.table, key, Buffer.from('new'), { wait: 'applied' });
       nodes.push(await new Reading().start(topic, clock.nowMs()));
       expect(nodes.map((node) => node.state().a)).to.deep.equal(['new', 'new']);
     } finally {

@@ -57,7 +57,7 @@ describe('a record without a value at a node that keeps a part of the table', ()
         await sweepUntilGone('{"alone":1}');
         expect(has(latest)).to.equal(true);
         expect(
-          (await new TableApi(nodes[0]!.table).get(Buffer.from(older), { level: 'local' })).reading.found,
+          (await new TableApi(nodes[0]!.table).reads.get(Buffer.from(older), { level: 'local' })).reading.found,
         ).to.equal(undefined);
 
         await produce(0, older, 'tombstone', 600_000);

@@ -7,6 +7,7 @@ import type { Consistency, KeyRange, Table } from '../../../src/table/table.ts';
 import { FakeClock } from '../../support/fake-clock.ts';
 import { MemoryLog } from '../../support/memory-log.ts';
 import { ShardNode, shardNodes } from '../../support/shard-rig.ts';
+import { deleteIn, putIn } from '../../support/table-writes.ts';
 import { until } from '../../support/until.ts';
 
 const partitions = 6;
@@ -94,7 +95,7 @@ describe('a table of which each node keeps a part', () => {
       it('is written and read at every node, which keep two thirds of it each', async () => {
         for (const [i, key] of keys.entries()) {
           const { table } = nodes[i % 3]!;
-          await table.put(key, Buffer.from(`${i}`), applied);
+          await putIn(table, key, Buffer.from(`${i}`), applied);
           // Its own local reads see the write, wherever the key is.
           expect(await read(table, key)).to.equal(`${i}`);
         }
@@ -133,13 +134,13 @@ describe('a table of which each node keeps a part', () => {
         }
         for (const node of nodes) expect(await scanAll(node)).to.deep.equal(['moved=v5']);
         const { table } = nodes[1]!;
-        expect(await codeOf(table.put(key, Buffer.from('new'), { ...applied, onlyIf: 'absent' }))).to.equal(
+        expect(await codeOf(putIn(table, key, Buffer.from('new'), { ...applied, onlyIf: 'absent' }))).to.equal(
           'condition_failed',
         );
         const { found } = await table.read(key, linearizable);
-        await table.put(key, Buffer.from('new'), { ...applied, onlyIf: found! });
+        await putIn(table, key, Buffer.from('new'), { ...applied, onlyIf: found! });
         expect(await readAll(key)).to.deep.equal(['new', 'new', 'new']);
-        await table.delete(key, applied);
+        await deleteIn(table, key, applied);
         expect(await readAll(key)).to.deep.equal([undefined, undefined, undefined]);
         for (const node of nodes) expect(await scanAll(node)).to.deep.equal([]);
         // Also where nothing remembers the deletion in its home.
@@ -150,7 +151,7 @@ describe('a table of which each node keeps a part', () => {
       });
 
       it('is served while a node is away, or does not answer', async () => {
-        for (const key of keys) await nodes[0]!.table.put(key, Buffer.from('1'), applied);
+        for (const key of keys) await putIn(nodes[0]!.table, key, Buffer.from('1'), applied);
         for (const reach of ['away', 'mute'] as const) {
           nodes[1]!.reach = reach;
           for (const key of keys.slice(0, 12)) {
@@ -161,7 +162,7 @@ describe('a table of which each node keeps a part', () => {
       });
 
       it('names the partition that nobody keeps any more, and serves the others if the partitioner is known', async () => {
-        for (const key of keys) await nodes[0]!.table.put(key, Buffer.from('1'), applied);
+        for (const key of keys) await putIn(nodes[0]!.table, key, Buffer.from('1'), applied);
         nodes[1]!.reach = 'away';
         nodes[2]!.reach = 'away';
         const { table, shard } = nodes[0]!;
@@ -170,7 +171,7 @@ describe('a table of which each node keeps a part', () => {
         const failure = await Promise.resolve(table.read(lost)).catch((error: BitacoraError) => error);
         expect(failure).to.have.property('code', 'partition_unavailable');
         expect((failure as BitacoraError).detail).to.match(/partition [14] .*SHARD=1\/3, 2\/3/);
-        expect(await codeOf(table.put(lost, Buffer.from('2'), applied))).to.equal('partition_unavailable');
+        expect(await codeOf(putIn(table, lost, Buffer.from('2'), applied))).to.equal('partition_unavailable');
         expect(await codeOf(Promise.resolve(table.read(kept)))).to.equal(
           partitioner === 'murmur2' ? 'done' : 'partition_unavailable',
         );
@@ -179,23 +180,23 @@ describe('a table of which each node keeps a part', () => {
       it('finds a node that has just come back, when the other one that keeps the partition stops', async () => {
         const { table, shard } = nodes[0]!;
         const key = keys.find((each) => !shard.holds(homeOf(each)))!;
-        await table.put(key, Buffer.from('1'), applied);
+        await putIn(table, key, Buffer.from('1'), applied);
         nodes[2]!.reach = 'away';
         nodes[1]!.reach = 'back';
-        expect(await codeOf(table.put(key, Buffer.from('2'), applied))).to.equal('done');
+        expect(await codeOf(putIn(table, key, Buffer.from('2'), applied))).to.equal('done');
         nodes[1]!.reach = 'back';
         expect(await read(table, key, linearizable)).to.equal('2');
       });
 
       it('has the keys of partitions that are added', async () => {
-        for (const key of keys) await nodes[0]!.table.put(key, Buffer.from('1'), applied);
+        for (const key of keys) await putIn(nodes[0]!.table, key, Buffer.from('1'), applied);
         topic.addPartitions(3);
         for (let partition = partitions; partition < partitions + 3; partition += 1) {
           topic.appendForeign(partition, Buffer.from(`new-${partition}`), Buffer.from('1'), Date.now());
         }
         const isKnown = async (node: ShardNode) => (await scanAll(node, { prefix: Buffer.from('new') })).length === 3;
         for (const node of nodes) await until(() => isKnown(node));
-        for (const key of keys) await nodes[1]!.table.put(key, Buffer.from('2'), applied);
+        for (const key of keys) await putIn(nodes[1]!.table, key, Buffer.from('2'), applied);
         for (const key of keys) expect(await readAll(key)).to.deep.equal(['2', '2', '2']);
       });
     });
@@ -203,7 +204,7 @@ describe('a table of which each node keeps a part', () => {
 
   it('does not ask other nodes for keys that it keeps, if the partitioner is known', async () => {
     ({ nodes, topic } = await shardNodes(3, { partitions }));
-    for (const key of keys) await nodes[0]!.table.put(key, Buffer.from('1'), applied);
+    for (const key of keys) await putIn(nodes[0]!.table, key, Buffer.from('1'), applied);
     const before = nodes[1]!.asked + nodes[2]!.asked;
     const { table, shard } = nodes[0]!;
     const own = keys.filter((key) => shard.holds(homeOf(key)));
@@ -214,7 +215,7 @@ describe('a table of which each node keeps a part', () => {
 
   it('watches only what the node keeps, and not at a node that keeps something else', async () => {
     ({ nodes, topic } = await shardNodes(3, { partitions }));
-    for (const key of keys) await nodes[0]!.table.put(key, Buffer.from('1'), applied);
+    for (const key of keys) await putIn(nodes[0]!.table, key, Buffer.from('1'), applied);
     const watch = { keys: { prefix: Buffer.alloc(0) }, limit: 1_000, waitMs: 0 };
     const { changes, position } = await nodes[0]!.table.watch({ ...watch, after: 'start' });
     const { shard } = nodes[0]!;

@@ -21,6 +21,7 @@ import { rejection } from '../../support/log-contract.ts';
 import { MemoryLog } from '../../support/memory-log.ts';
 import { keepingLogger, maxMessageBytes } from '../../support/replica-rig.ts';
 import { SteeredLog } from '../../support/steered-log.ts';
+import { deleteIn } from '../../support/table-writes.ts';
 import { idle, until } from '../../support/until.ts';
 
 const retentionMs = 86_400_000;
@@ -333,7 +334,7 @@ describe('snapshots of a replica', () => {
         const key = Buffer.from('a');
         const read = Promise.resolve(table.read(key, { level: 'linearizable' }));
         expect(await rejection(read)).to.equal('log_unavailable');
-        expect(await rejection(table.delete(key, { wait: 'logged' }))).to.equal('log_unavailable');
+        expect(await rejection(deleteIn(table, key, { wait: 'logged' }))).to.equal('log_unavailable');
         expect((await log.inner.ends())[0]!.end).to.equal(3);
       });
 

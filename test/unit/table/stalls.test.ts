@@ -72,7 +72,7 @@ describe('a node with unusual records', () => {
     const request = { keys: { prefix: Buffer.alloc(0) }, query, limit: 10, waitMs: 0 };
     let page = await node.table.watch({ ...request, after: 'now' });
     for (const f0 of [2, 1]) produce(String(f0), JSON.stringify({ padding, f0 }));
-    await node.table.reachEnd();
+    await node.table.reads.reach({ level: 'linearizable' });
     // The search for the watchers of a change has its own limit, which interests.test.ts checks.
     await nextTurn();
     searches.most = 0;
@@ -90,7 +90,7 @@ describe('a node with unusual records', () => {
     const rows = 200;
     const fill = (): Promise<unknown> => {
       for (let id = 0; id < rows; id += 1) produce(String(id), JSON.stringify({ padding: 'x'.repeat(6_000), f0: 1 }));
-      return node.table.reachEnd();
+      return node.table.reads.reach({ level: 'linearizable' });
     };
 
     /** On a busy node, each turn is a wait for all other work. */
@@ -152,13 +152,15 @@ describe('a node with unusual records', () => {
   });
 
   it('stays ready while it indexes its keys again for another order of fields', async () => {
-    const { index } = node.table.keys!;
+    const { index } = node.table.keys.finder!;
     produce('{"shop":"a","item":1}', '1');
-    await node.table.reachEnd();
+    await node.table.reads.reach({ level: 'linearizable' });
     await until(() => index.isBuilt);
     index.learn([['item', 'shop']]);
     expect({ isBuilt: index.isBuilt, ready: node.table.status().ready }).to.deep.equal({ isBuilt: false, ready: true });
-    const { reading } = await new TableApi(node.table).get(Buffer.from('{"item":1,"shop":"a"}'), { level: 'local' });
+    const { reading } = await new TableApi(node.table).reads.get(Buffer.from('{"item":1,"shop":"a"}'), {
+      level: 'local',
+    });
     expect(reading.found?.latin1).to.equal('1');
   });
 });

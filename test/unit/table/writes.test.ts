@@ -1,11 +1,12 @@
 import { expect } from 'chai';
 import { partitioners } from '../../../src/kafka/partitioner.ts';
 import { BitacoraError } from '../../../src/runtime/errors.ts';
-import type { Reading, Table, WriteOptions, Written } from '../../../src/table/table.ts';
+import type { Reading, Table, Written } from '../../../src/table/table.ts';
 import { settled } from '../../support/fake-clock.ts';
 import { rejection } from '../../support/log-contract.ts';
 import { CollectingReader } from '../../support/read-log.ts';
 import { ReplicaRig } from '../../support/replica-rig.ts';
+import { deleteIn, putIn, type WriteOptions } from '../../support/table-writes.ts';
 
 const valueBytesMax = 1_000;
 const writeTimeoutMs = 5_000;
@@ -27,8 +28,8 @@ describe('writing to the database', () => {
   }
 
   const put = (key: string, value: string, options = applied) =>
-    table.put(Buffer.from(key), Buffer.from(value), options);
-  const remove = (key: string, options = applied) => table.delete(Buffer.from(key), options);
+    putIn(table, Buffer.from(key), Buffer.from(value), options);
+  const remove = (key: string, options = applied) => deleteIn(table, Buffer.from(key), options);
   const value = (key: string) => (table.read(Buffer.from(key)) as Reading).found?.value.toString();
 
   function watched(write: Promise<Written>): () => Written | undefined {
@@ -109,20 +110,20 @@ describe('writing to the database', () => {
     it('takes keys of 1 to 65,536 bytes', async () => {
       const [tooShort, tooLong] = [Buffer.alloc(0), Buffer.alloc(65_537)];
       const some = Buffer.from('v');
-      expect(await rejection(table.put(tooShort, some, applied))).to.equal('key_empty');
-      expect(await rejection(table.delete(tooShort, applied))).to.equal('key_empty');
-      expect(await rejection(table.put(tooLong, some, applied))).to.equal('key_too_long');
-      expect(await rejection(table.delete(tooLong, applied))).to.equal('key_too_long');
-      expect((await table.put(Buffer.alloc(1), some, applied)).offset).to.equal(0);
-      expect((await table.put(Buffer.alloc(65_536), some, applied)).offset).to.equal(1);
+      expect(await rejection(putIn(table, tooShort, some, applied))).to.equal('key_empty');
+      expect(await rejection(deleteIn(table, tooShort, applied))).to.equal('key_empty');
+      expect(await rejection(putIn(table, tooLong, some, applied))).to.equal('key_too_long');
+      expect(await rejection(deleteIn(table, tooLong, applied))).to.equal('key_too_long');
+      expect((await putIn(table, Buffer.alloc(1), some, applied)).offset).to.equal(0);
+      expect((await putIn(table, Buffer.alloc(65_536), some, applied)).offset).to.equal(1);
       expect(rig.store.size.values).to.equal(2);
     });
 
     it('takes values of 0 bytes up to the limit', async () => {
       const key = Buffer.from('k');
-      expect(await rejection(table.put(key, Buffer.alloc(valueBytesMax + 1), applied))).to.equal('value_too_large');
-      expect((await table.put(key, Buffer.alloc(valueBytesMax), applied)).offset).to.equal(0);
-      expect((await table.put(key, Buffer.alloc(0), applied)).offset).to.equal(1);
+      expect(await rejection(putIn(table, key, Buffer.alloc(valueBytesMax + 1), applied))).to.equal('value_too_large');
+      expect((await putIn(table, key, Buffer.alloc(valueBytesMax), applied)).offset).to.equal(0);
+      expect((await putIn(table, key, Buffer.alloc(0), applied)).offset).to.equal(1);
     });
 
     it('passes on what the log says', async () => {

@@ -5,6 +5,7 @@ import { systemClock } from '../../../../src/runtime/clock.ts';
 import { ask } from '../../http-client.ts';
 import { startReadyNode } from '../../http-node.ts';
 import { silentLogger } from '../../kafka-log.ts';
+import { putIn } from '../../table-writes.ts';
 
 /** A record as Serdes.java prints and reads it, with bytes in hex. records.json has what it wrote to an empty registry. */
 export interface HexRecord {
@@ -31,12 +32,12 @@ export async function nodeWith(records: readonly HexRecord[], settings: Settings
   const node = await startReadyNode({ format: tableFormat({ topic, key, value, registry }) });
   for (const record of records) {
     const headers = Object.entries(record.headers).map(([name, hex]) => [name, Buffer.from(hex, 'hex')] as const);
-    await node.table.put(Buffer.from(record.key, 'hex'), Buffer.from(record.value!, 'hex'), {
+    await putIn(node.table, Buffer.from(record.key, 'hex'), Buffer.from(record.value!, 'hex'), {
       wait: 'applied',
       headers,
     });
   }
-  await node.table.keys?.ready(true);
+  await node.table.keys.finder?.ready(true);
   let last: HexRecord;
   const append = node.log.append.bind(node.log);
   const note = (record: Parameters<typeof append>[0]): void => {

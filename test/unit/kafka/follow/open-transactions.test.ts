@@ -1,6 +1,7 @@
 import { expect } from 'chai';
 import { settled } from '../../../support/fake-clock.ts';
 import { ReplicaRig } from '../../../support/replica-rig.ts';
+import { putIn } from '../../../support/table-writes.ts';
 
 describe('a transaction that stays open', () => {
   let rig: ReplicaRig;
@@ -68,7 +69,7 @@ describe('a transaction that stays open', () => {
     await open(8_000);
     await rig.log.holdReader();
     const [key, value] = [Buffer.from('b'), Buffer.from('2')];
-    const written = await table.put(key, value, { wait: 'applied' });
+    const written = await putIn(table, key, value, { wait: 'applied' });
     expect(written).to.include({ offset: 1, applied: false });
     expect(written.reason).to.include('"billing-7"');
     const read = table.read(key, { level: 'session', positions: new Map([[0, 2]]) }) as Promise<unknown>;

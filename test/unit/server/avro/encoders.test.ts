@@ -9,7 +9,7 @@ import {
   scanEncoder,
   type WithTopic,
 } from '../../../../src/server/avro/encoders.ts';
-import { RangeScan } from '../../../../src/table/api/scanning.ts';
+import { RangeScan } from '../../../../src/table/api/scans.ts';
 import {
   type ChangePage,
   formatWatchPosition,

@@ -1,5 +1,6 @@
 import { expect } from 'chai';
 import { type AvroClient, AvroRig } from '../../../support/avro/avro-rig.ts';
+import { deleteIn, putIn } from '../../../support/table-writes.ts';
 import { until } from '../../../support/until.ts';
 
 interface Page {
@@ -44,8 +45,8 @@ describe('watch on the Avro socket', () => {
   const watch = async (more: object): Promise<Page> => (await client.value('watch', { ...request, ...more })) as Page;
 
   async function write(key: string, value: string | null): Promise<void> {
-    if (value === null) await rig.table.delete(bytes(key), { wait: 'applied' });
-    else await rig.table.put(bytes(key), bytes(value), { wait: 'applied' });
+    if (value === null) await deleteIn(rig.table, bytes(key), { wait: 'applied' });
+    else await putIn(rig.table, bytes(key), bytes(value), { wait: 'applied' });
   }
 
   it('returns the entries that exist, then what has changed since, from any of its positions', async () => {

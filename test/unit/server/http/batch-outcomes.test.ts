@@ -46,8 +46,8 @@ describe('the writes of a batch', () => {
   it('keep it also as separate calls, as Avro makes them', async () => {
     const key = Buffer.from('first');
     const [earlier, later] = await Promise.all([
-      node.table.write({ key, value: key, onlyIf: 'present' }, 'applied'),
-      node.table.write({ key, value: key }, 'applied'),
+      node.table.writes.write({ key, value: key, onlyIf: 'present' }, 'applied'),
+      node.table.writes.write({ key, value: key }, 'applied'),
     ]);
     expect(later.offset).to.be.above(earlier.offset);
   });
@@ -73,7 +73,7 @@ describe('a plain write behind a first condition that fails late', () => {
   beforeEach(async () => {
     clock = new FakeClock();
     node = await startReadyNode({ partitions: 1, writeTimeoutMs });
-    await node.table.write({ key, value: key }, 'applied');
+    await node.table.writes.write({ key, value: key }, 'applied');
     Object.assign(node.clock, { monotonicMs: () => clock.monotonicMs(), after: clock.after.bind(clock) });
   });
   afterEach(() => node.stop());
@@ -82,8 +82,8 @@ describe('a plain write behind a first condition that fails late', () => {
     const failure = new BitacoraError('log_unavailable', 'No coordinator.');
     node.log.checkTakeOver = () => new Promise((_, reject) => clock.after(failsAfterMs, () => reject(failure)));
     let outcome = 'none';
-    node.table.write({ key, value: key, onlyIf: 'present' }, 'applied').catch(() => {});
-    node.table.write({ key, value: key }, 'applied').then(
+    node.table.writes.write({ key, value: key, onlyIf: 'present' }, 'applied').catch(() => {});
+    node.table.writes.write({ key, value: key }, 'applied').then(
       ({ applied }) => (outcome = applied ? 'applied' : 'logged'),
       ({ code }) => (outcome = code),
     );
@@ -112,7 +112,7 @@ describe('a plain write behind a first condition that fails late', () => {
 
   it('fails for sure, and is never sent, if its time ends in the queue behind a younger write', async () => {
     const sender = useQueue();
-    clock.after(600, () => void node.table.write({ key: Buffer.from('slow'), value: key }, 'logged'));
+    clock.after(600, () => void node.table.writes.write({ key: Buffer.from('slow'), value: key }, 'logged'));
     const outcome = await outcomeAtTimeout(700);
     await sender.answer(appended(1));
     expect([outcome, ...sender.transcript]).to.deep.equal(['log_unavailable', 'send slow']);
@@ -126,11 +126,11 @@ describe('a plain write behind a first condition that fails late', () => {
   it('waits only for the conditions on its own key, however busy that is, and keeps its place', async () => {
     node.log.checkTakeOver = () => new Promise(() => {});
     const condition = (on: Buffer) =>
-      node.table.write({ key: on, value: on, onlyIf: 'present' }, 'applied').catch(() => {});
+      node.table.writes.write({ key: on, value: on, onlyIf: 'present' }, 'applied').catch(() => {});
     const offsets: number[] = [];
     for (let i = 0; i < 80; i += 1) {
       void condition(i === 0 || i === 10 ? key : Buffer.from('other'));
-      node.table.write({ key, value: key }, 'applied').then(
+      node.table.writes.write({ key, value: key }, 'applied').then(
         ({ offset }) => (offsets[i] = offset),
         () => (offsets[i] = -1),
       );
@@ -155,7 +155,7 @@ describe('a plain write to an expired key whose tombstone waits for owners', () 
     clock = new FakeClock();
     outcome = 'none';
     node = await startReadyNode({ partitions: 1, writeTimeoutMs });
-    await node.table.write({ key, value: key, expiresAtMs: node.clock.nowMs() + 10 }, 'applied');
+    await node.table.writes.write({ key, value: key, expiresAtMs: node.clock.nowMs() + 10 }, 'applied');
     node.clock.wallMs += 10;
     Object.assign(node.clock, { monotonicMs: () => clock.monotonicMs(), after: clock.after.bind(clock) });
     node.log.checkTakeOver = () => new Promise((resolve) => (findCoordinator = resolve));
@@ -163,14 +163,14 @@ describe('a plain write to an expired key whose tombstone waits for owners', () 
   afterEach(() => node.stop());
 
   function refill(): void {
-    node.table.write({ key, value: Buffer.from('new') }, 'applied').then(
+    node.table.writes.write({ key, value: Buffer.from('new') }, 'applied').then(
       () => (outcome = 'written'),
       ({ code }) => (outcome = code),
     );
   }
 
   it('is made at once, and the tombstone does not delete it later', async () => {
-    const removed = node.table.removeExpired([key]);
+    const removed = node.table.writes.removeExpired([key]);
     await clock.pass(1);
     expect(node.table.writes.canAppend([{}]), 'batches go on').to.equal(true);
     node.log.holdAfter(0);
@@ -187,9 +187,9 @@ describe('a plain write to an expired key whose tombstone waits for owners', () 
   });
 
   it("waits only for a client's condition", async () => {
-    node.table.write({ key, value: key, onlyIf: 'absent' }, 'applied').catch(() => {});
+    node.table.writes.write({ key, value: key, onlyIf: 'absent' }, 'applied').catch(() => {});
     await clock.pass(500);
-    void node.table.removeExpired([key]);
+    void node.table.writes.removeExpired([key]);
     await clock.pass(10);
     refill();
     await clock.pass(480);

@@ -2,7 +2,8 @@ import { once } from 'node:events';
 import { type IncomingMessage, request } from 'node:http';
 import { expect } from 'chai';
 import { tableFormat } from '../../../../src/formats/formats.ts';
-import { type KeyVersion, TableApi } from '../../../../src/table/api/table-api.ts';
+import { ReadApi } from '../../../../src/table/api/reads.ts';
+import type { KeyVersion } from '../../../../src/table/api/table-api.ts';
 import { ask } from '../../../support/http-client.ts';
 import { startReadyNode, type TestNode } from '../../../support/http-node.ts';
 import { until } from '../../../support/until.ts';
@@ -59,10 +60,10 @@ describe('the response to a batch', () => {
 });
 
 describe('the response with the history of a key', () => {
-  const { history } = TableApi.prototype;
+  const { history } = ReadApi.prototype;
   let node: TestNode;
   afterEach(() => {
-    TableApi.prototype.history = history;
+    ReadApi.prototype.history = history;
     return node.stop();
   });
 
@@ -73,7 +74,7 @@ describe('the response with the history of a key', () => {
     const key = Buffer.from('7');
     const version = { key, value: key, partition: 0, offset: 0, timestampMs: 0 } as KeyVersion;
     const versions = Array.from({ length: 10 }, () => version);
-    Object.assign(TableApi.prototype, { history: async () => ({ key, versions }) });
+    Object.assign(ReadApi.prototype, { history: async () => ({ key, versions }) });
     const answer = await ask(node, 'GET', '/rpc/history?key=7');
     expect(answer.headers['transfer-encoding']).to.equal('chunked');
     expect(answer.json()).to.have.property('versions').with.length(10);

@@ -6,6 +6,7 @@ import { FakeClock } from '../../../support/fake-clock.ts';
 import { ask, type RequestParts } from '../../../support/http-client.ts';
 import { startReadyNode, type TestNode } from '../../../support/http-node.ts';
 import { registered, type ScriptedRegistry, scriptedRegistry } from '../../../support/scripted-registry.ts';
+import { putIn } from '../../../support/table-writes.ts';
 
 const json = { 'content-type': 'application/json' };
 const raw = { 'content-type': 'application/octet-stream' };
@@ -201,7 +202,7 @@ describe('a node stores what it was given, or refuses', () => {
 
     it('reads and deletes such a key if the topic has it', async () => {
       server.answers[keys] = registered('"long"', { id: 3 });
-      await node.table.put(Buffer.from('ana'), Buffer.from('old'), { wait: 'applied' });
+      await putIn(node.table, Buffer.from('ana'), Buffer.from('old'), { wait: 'applied' });
       const answers = [
         ask(node, 'GET', '/rpc?key=ana'),
         batch('{"keys":["ana"]}'),

@@ -9,6 +9,7 @@ import { systemClock } from '../../../../src/runtime/clock.ts';
 import { ask, type RequestParts } from '../../../support/http-client.ts';
 import { startReadyNode, type TestNode } from '../../../support/http-node.ts';
 import { registered, type ScriptedRegistry, scriptedRegistry } from '../../../support/scripted-registry.ts';
+import { putIn } from '../../../support/table-writes.ts';
 import { until } from '../../../support/until.ts';
 
 const user = { type: 'record', name: 'User', fields: [{ name: 'age', type: 'int' }] };
@@ -192,7 +193,7 @@ describe('a table with a schema registry', () => {
     const record = encodeURIComponent('{"age":1}');
     const headers = { 'content-type': 'application/octet-stream' };
     await ask(node, 'PUT', `/rpc?key=${record}`, { headers, body: 'a' });
-    await node.table.put(Buffer.from('text'), Buffer.from('b'), { wait: 'applied' });
+    await putIn(node.table, Buffer.from('text'), Buffer.from('b'), { wait: 'applied' });
     expect(node.table.peek(hex('000000000302')).found?.latin1).to.equal('a');
     expect((await get(node, record)).json()).to.include({ key: '{"age":1}', value: 'a' });
     expect((await get(node, 'text')).json()).to.include({ key: 'text', value: 'b' });

@@ -6,6 +6,7 @@ import { runCli } from '../../../support/cli-process.ts';
 import { ask } from '../../../support/http-client.ts';
 import { type NodeOptions, startReadyNode, type TestNode } from '../../../support/http-node.ts';
 import { nodeOver } from '../../../support/schema-node.ts';
+import { putIn } from '../../../support/table-writes.ts';
 import { until } from '../../../support/until.ts';
 
 describe('the hints of a query without a match', () => {
@@ -13,7 +14,7 @@ describe('the hints of a query without a match', () => {
   afterEach(() => node.stop());
 
   const put = (key: string, value: unknown, expiresAtMs?: number) =>
-    node.table.put(Buffer.from(key), Buffer.from(JSON.stringify(value)), { wait: 'applied', expiresAtMs });
+    putIn(node.table, Buffer.from(key), Buffer.from(JSON.stringify(value)), { wait: 'applied', expiresAtMs });
   const start = async (values: Record<string, unknown>, options: NodeOptions = {}) => {
     node = await startReadyNode({ valueBytesMax: 1_000_000, ...options });
     await Promise.all(Object.entries(values).map(([key, value]) => put(key, value)));

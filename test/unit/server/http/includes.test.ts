@@ -39,7 +39,7 @@ describe('includes over HTTP', () => {
 
   async function produce({ log, table }: TestNode, key: string, value: object): Promise<void> {
     const { offset } = log.appendForeign(0, Buffer.from(key), Buffer.from(J(value)), 1_600_000_000_000);
-    await until(() => table.positions[0] === offset + 1, { what: 'the record' });
+    await until(() => table.replica.positions[0] === offset + 1, { what: 'the record' });
   }
 
   async function start(options: NodeOptions = {}): Promise<void> {
@@ -128,8 +128,9 @@ describe('includes over HTTP', () => {
   it('claims no write to the own table that came while a look-up waited for an included one', async () => {
     await start();
     let release: (() => void) | undefined;
-    const reachEnd = customers.table.reachEnd.bind(customers.table);
-    customers.table.reachEnd = () => new Promise<void>((resolve) => (release = resolve)).then(reachEnd);
+    const { reads } = customers.table;
+    const reach = reads.reach.bind(reads);
+    reads.reach = (level) => new Promise<void>((resolve) => (release = resolve)).then(() => reach(level));
     const answer = get('&consistency=linearizable');
     await until(() => release !== undefined, { what: 'the wait for the customers' });
     await ask(orders, 'GET', '/rpc?key=o1&consistency=linearizable');

@@ -309,7 +309,7 @@ describe('a table that keeps only rows', () => {
       ['EXPIRE', 'a', 5],
     ])
       expect(await redis.ask(...command), command.join()).to.match(/^-READONLY.*keep: rows/);
-    const forwarded = node.table.writeAsOwner({ topic: '', partition: 0, calls: [], timeoutMs: 1 });
+    const forwarded = node.table.writes.runForwarded({ topic: '', partition: 0, calls: [], timeoutMs: 1 });
     expect(await forwarded.catch((error: unknown) => error)).to.include({ code: 'read_only' });
     expect(node.log.appends).to.equal(0);
   });

@@ -308,7 +308,7 @@ describe('keys that are their values', () => {
     await start('registry', { readTimeoutMs: 200 });
     server.isDown = true;
     produce(avro(2, { id: 42 }), 'new');
-    await until(() => node.table.keys!.index.problem !== undefined);
+    await until(() => node.table.keys.finder!.index.problem !== undefined);
     expect([await get('42'), (await ask(node, 'GET', path('42'))).json().value]).to.deep.equal([503, 'old']);
     server.isDown = false;
     await until(async () => (await get('42')) === 'new');
@@ -335,7 +335,7 @@ describe('keys that are their values', () => {
     await start('auto');
     server.isDown = true;
     produce(avro(1, { id: 42 }), 'a');
-    await until(() => node.table.keys!.index.problem !== undefined);
+    await until(() => node.table.keys.finder!.index.problem !== undefined);
     const writes = [{ value: 'v' }, { delete: true }].map((write) => ({ key: btoa('session:1'), ...write }));
     const answer = await ask(node, 'POST', '/rpc/batch', { body: JSON.stringify({ keyEncoding: 'base64', writes }) });
     expect(answer.json()).to.have.nested.include({ 'written[0].offset': 1, 'written[1].offset': 2 });
@@ -366,13 +366,13 @@ describe('keys that are their values', () => {
   it('tells a watcher of a row that it has had and that gets a later spelling during the first walk', async () => {
     for (const key of ['{"x":1,"y":2}', '{"x":5,"y":5}']) produce(key, 'old');
     await start('json');
-    const next = await new TableApi(node.table).watchRows({ prefix: Buffer.alloc(0) });
+    const next = await new TableApi(node.table).watches.rows({ prefix: Buffer.alloc(0) });
     const kept = new Set<string>();
     for (let after: WatchRequest['after'] = 'start', isCurrent = false; !isCurrent; ) {
       const page = await next({ after, limit: 1, waitMs: 0 });
       for (const { key, gone } of page.changes) gone === undefined ? kept.add(String(key)) : kept.delete(String(key));
       if (after === 'start') produce('{"y":2,"x":1}', null);
-      await node.table.reachEnd();
+      await node.table.reads.reach({ level: 'linearizable' });
       ({ position: after, isCurrent } = page);
     }
     expect([...kept]).to.deep.equal(['{"x":5,"y":5}']);
@@ -387,6 +387,6 @@ describe('keys that are their values', () => {
       404,
       ['10', '9'],
     ]);
-    expect(node.table.keys!.index.bytes).to.equal(0);
+    expect(node.table.keys.finder!.index.bytes).to.equal(0);
   });
 });

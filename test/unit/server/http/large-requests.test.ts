@@ -84,8 +84,8 @@ describe('a large request', () => {
     const filter = Filter.parse('{"n":{"$gt":0}}');
     turns.count(filter as { matches: Filter['matches'] }, 'matches');
     const api = new TableApi(node.table);
-    const query = api.watchFilter(filter, AbortSignal.abort());
-    const { changes } = await api.watchBytes({ prefix: Buffer.alloc(0) })({
+    const query = api.watches.filter(filter, AbortSignal.abort());
+    const { changes } = await api.watches.bytes({ prefix: Buffer.alloc(0) })({
       query,
       after: 'start',
       limit: 100,

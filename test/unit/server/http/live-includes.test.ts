@@ -195,7 +195,7 @@ describe('POST /rpc/live with includes', () => {
     await start();
     await produce(orders, 'o1', { customer: 'c' });
     await ask(customers, 'PUT', '/rpc?key=c&ttlMs=50', { body: '{"v":1}' });
-    customers.table.setReadOnly(true);
+    customers.table.writes.isReadOnly = true;
     // The sweep of a large table comes too late.
     customers.table.store.sweep = () => true;
     const stream = await open({ q: { include: { customer } } });
@@ -232,7 +232,10 @@ describe('POST /rpc/live with includes', () => {
   });
 
   for (const [what, end] of [
-    ['an included table is closed or swapped', () => children.table.withdraw(new BitacoraError('table_unknown', '.'))],
+    [
+      'an included table is closed or swapped',
+      () => children.table.replica.withdraw(new BitacoraError('table_unknown', '.')),
+    ],
     ['a relation changes', () => Object.assign(orders.table, { relations: new Relations() })],
     ['its index is removed', () => children.table.indexes!.set([])],
   ] as const) {
@@ -287,7 +290,7 @@ describe('POST /rpc/live with includes', () => {
     const results = new LiveResults({ clock: orders.clock, logger: silentLogger, limits: { resultBytes: 4_000 } });
     const subscribe = async (prefix: string) => {
       const include = JSON.stringify({ customer });
-      const subscription = await new Tables([orders.table, customers.table]).named('orders').live(results, {
+      const subscription = await new Tables([orders.table, customers.table]).named('orders').queries.live(results, {
         query: parseQuery({ prefix: Buffer.from(prefix), fields: ['id'], include }),
         consistency: { level: 'local' },
         options: { lengthMax: 1e6, showsKeys: true },

@@ -195,7 +195,7 @@ describe('POST /rpc/live', () => {
   it('notices values that expire without a tombstone', async () => {
     await start();
     await ask(node, 'PUT', '/rpc?key=a&ttlMs=50', { body: '{"n":1}' });
-    node.table.setReadOnly(true);
+    node.table.writes.isReadOnly = true;
     const stream = await open({ rows: {}, count: { where: { n: 1 }, count: true } });
     await stream.until('rows', has('a'));
     await stream.until('count', counts(1));
@@ -279,7 +279,10 @@ describe('POST /rpc/live', () => {
 
   for (const [what, end] of [
     ['the node stops', () => node.http.drain()],
-    ['the table is closed or swapped', () => node.table.withdraw(new BitacoraError('table_unknown', 'Closed.'))],
+    [
+      'the table is closed or swapped',
+      () => node.table.replica.withdraw(new BitacoraError('table_unknown', 'Closed.')),
+    ],
   ] as const) {
     it(`ends the stream when ${what}`, async () => {
       await start();
@@ -361,7 +364,7 @@ describe('POST /rpc/live', () => {
     const limits = { queries: 2, textBytes: 1_000, resultBytes: 5_000 };
     const results = new LiveResults({ clock: node.clock, logger: silentLogger, limits });
     const subscribe = async (prefix: string) => {
-      const subscription = await new TableApi(node.table).live(results, {
+      const subscription = await new TableApi(node.table).queries.live(results, {
         query: parseQuery({ prefix: Buffer.from(prefix) }),
         consistency: { level: 'local' },
         options: { lengthMax: 1e6, showsKeys: true },

@@ -6,6 +6,7 @@ import { ask } from '../../../support/http-client.ts';
 import type { TestNode } from '../../../support/http-node.ts';
 import { nodeOver, recorded } from '../../../support/schema-node.ts';
 import { registered, type ScriptedRegistry, scriptedRegistry } from '../../../support/scripted-registry.ts';
+import { putIn } from '../../../support/table-writes.ts';
 
 describe('PATCH with a merge patch', () => {
   let node: TestNode;
@@ -159,7 +160,7 @@ describe('PATCH with a merge patch', () => {
     it('keeps the Protobuf message, also if a header names it', async () => {
       node = await nodeOver([['k', framed(3, hex('02020801120161'))]], 'registry', { server });
       const contentType = withSchemaId(undefined, new Map([[schemaHeader, framed(3, hex('0202'))]]));
-      await node.table.put(Buffer.from('h'), hex('0801120161'), { wait: 'applied', contentType });
+      await putIn(node.table, Buffer.from('h'), hex('0801120161'), { wait: 'applied', contentType });
       for (const key of ['k', 'h']) expect(await outcome('{"stock":2}', `key=${key}`)).to.equal('written');
       expect([found().value, found('h').value]).to.deep.equal([framed(3, hex('02020802120161')), hex('0802120161')]);
       expect((await get('h')).value).to.deep.equal({ stock: 2, name: 'a' });

@@ -8,6 +8,7 @@ import { testCount } from '../../../support/counts.ts';
 import { fc } from '../../../support/fast-check.ts';
 import { ask } from '../../../support/http-client.ts';
 import { type NodeOptions, startReadyNode, type TestNode } from '../../../support/http-node.ts';
+import { deleteIn, putIn } from '../../../support/table-writes.ts';
 import { until } from '../../../support/until.ts';
 
 interface Page {
@@ -21,7 +22,7 @@ describe('/rpc/query', () => {
   afterEach(() => node?.stop());
 
   const put = (key: string, value: unknown, expiresAtMs?: number) =>
-    node.table.put(Buffer.from(key), Buffer.from(typeof value === 'string' ? value : JSON.stringify(value)), {
+    putIn(node.table, Buffer.from(key), Buffer.from(typeof value === 'string' ? value : JSON.stringify(value)), {
       wait: 'applied',
       expiresAtMs,
     });
@@ -142,7 +143,7 @@ describe('/rpc/query', () => {
     expect(await query({ where: { category: 'c3' }, count: true })).to.include({ count: 0, examined: 0 });
     expect(await query({ where: { category: { $in: ['x', 'y'] } }, count: true })).to.include({ count: 300 });
     await Promise.all(
-      Object.keys(products(300)).map((key) => node.table.delete(Buffer.from(key), { wait: 'applied' })),
+      Object.keys(products(300)).map((key) => deleteIn(node.table, Buffer.from(key), { wait: 'applied' })),
     );
     await until(() => node.table.indexes!.backlog.size === 0);
     expect(node.table.indexes!.bytes).to.equal(0);

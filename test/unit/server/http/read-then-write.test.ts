@@ -8,6 +8,7 @@ import { ask } from '../../../support/http-client.ts';
 import { startReadyNode, type TestNode } from '../../../support/http-node.ts';
 import { silentLogger } from '../../../support/kafka-log.ts';
 import { registered, type ScriptedRegistry, scriptedRegistry } from '../../../support/scripted-registry.ts';
+import { putIn } from '../../../support/table-writes.ts';
 
 const pet = (name: string) => ({ type: 'record', name, namespace: 'zoo', fields: [{ name: 'name', type: 'string' }] });
 const unions = {
@@ -56,7 +57,8 @@ describe('a value that is read and written again', () => {
     await server.stop();
   });
 
-  const store = (key: string | Buffer, value: Buffer) => node.table.put(Buffer.from(key), value, { wait: 'applied' });
+  const store = (key: string | Buffer, value: Buffer) =>
+    putIn(node.table, Buffer.from(key), value, { wait: 'applied' });
   const stored = (key: string) => node.table.store.get(Buffer.from(key), 0)?.value;
   const get = async (key: string) => (await ask(node, 'GET', `/rpc?key=${key}`)).json();
   const put = (query: string, value: unknown) =>

@@ -45,13 +45,13 @@ describe('slow queries', () => {
     const [api, local] = [new TableApi(node.table), { level: 'local' } as const];
     const options = { lengthMax: 1e6, showsKeys: false };
     const [bySku, byName] = ['{"sku":"s1"}', '{"name":"item 1"}'].map((where) => parseQuery({ where }));
-    expect(api.queryPageAtOnce(bySku!, options)?.examined).to.equal(1);
-    expect(api.queryPageAtOnce(byName!, options)).to.equal(undefined);
-    await api.query(bySku!, local);
+    expect(api.queries.pageAtOnce(bySku!, options)?.examined).to.equal(1);
+    expect(api.queries.pageAtOnce(byName!, options)).to.equal(undefined);
+    await api.queries.result(bySku!, local);
     await query({ where: { sku: 's1' } });
     await ask(node, 'GET', `/rpc/scan?where=${encodeURIComponent('{"sku":"s1"}')}`);
     const results = new LiveResults({ clock: node.clock, logger: silentLogger });
-    const live = await api.live(results, { query: bySku!, consistency: local, options, onNews: () => {} });
+    const live = await api.queries.live(results, { query: bySku!, consistency: local, options, onNews: () => {} });
     await until(() => live.take() !== undefined);
     live.close();
     await query({ where: { name: 'item 1' } }, 100);
@@ -60,7 +60,7 @@ describe('slow queries', () => {
     pass(310_000);
     expect(await samples('bitacora_recent_queries')).to.deep.equal({});
     node.table.query = () => Promise.reject(new Error('a planted fault'));
-    await api.query(bySku!, local).catch(() => {});
+    await api.queries.result(bySku!, local).catch(() => {});
     const counts = { 'ok,false': 4, 'ok,true': 1, 'slow,false': 1, 'too_slow,false': 1, 'failed,false': 1 };
     expect(await samples('bitacora_queries_total')).to.deep.equal(counts);
   });

@@ -123,8 +123,8 @@ describe('Redis commands', () => {
     });
 
     it('say that the fate of a write is unknown, and never that it was made or not', async () => {
-      rig.table.write = () => Promise.reject(outcomeUnknown());
-      rig.table.execute = () => Promise.reject(outcomeUnknown());
+      rig.table.writes.write = () => Promise.reject(outcomeUnknown());
+      rig.table.writes.execute = () => Promise.reject(outcomeUnknown());
       const writes = [
         ...[
           ['SET', 'k', 1],

@@ -1,15 +1,15 @@
-import { shownJson } from '../../formats/query/documents.ts';
-import { type FieldFilter, Filter } from '../../formats/query/filter.ts';
-import type { Hint } from '../../formats/query/hints/field-check.ts';
-import { paced } from '../../runtime/turns.ts';
-import type { StoredValue } from '../../store/store.ts';
-import type { Included, IncludedTables, Inclusion } from '../include/inclusion.ts';
-import type { Deadline } from '../query/allowance.ts';
-import { hintsFor } from '../query/hints.ts';
-import type { QueryResult } from '../query/result.ts';
-import { atOnce, inSteps, type Steps } from '../steps.ts';
-import type { Table } from '../table.ts';
-import type { ViewedQuery } from '../view.ts';
+import { shownJson } from '../formats/query/documents.ts';
+import { type FieldFilter, Filter } from '../formats/query/filter.ts';
+import type { Hint } from '../formats/query/hints/field-check.ts';
+import { paced } from '../runtime/turns.ts';
+import type { StoredValue } from '../store/store.ts';
+import type { Included, IncludedTables, Inclusion } from './include/inclusion.ts';
+import type { Deadline } from './query/allowance.ts';
+import { hintsFor } from './query/hints.ts';
+import type { QueryResult } from './query/result.ts';
+import type { Steps } from './steps.ts';
+import type { Table } from './table.ts';
+import type { ViewedQuery } from './view.ts';
 
 export interface Match {
   readonly key: Buffer;
@@ -45,14 +45,14 @@ export interface PageOptions {
 }
 
 /** Decodes the values of a result, and adds what they include. */
-function* cut(
+export function* cutPage(
   table: Table,
   query: ViewedQuery,
   result: QueryResult,
   { lengthMax, showsKeys, explains, isLive, deadline }: PageOptions,
   inclusion?: Inclusion,
 ): Steps<QueryPage> {
-  const { format } = table;
+  const { format, kind } = table;
   const pace = paced(table.clock);
   const entries: Match[] = [];
   let { after } = result;
@@ -65,7 +65,7 @@ function* cut(
     const waiting = (showsKeys ? format.key.prepare?.(key.toString('latin1')) : undefined) ?? pace();
     if (waiting !== undefined) yield waiting;
     // The query may have matched a record without a look at its value.
-    const schemas = format.hasRecords ? format.value.prepare?.(stored.latin1, stored.contentType) : undefined;
+    const schemas = kind.hasRecords ? format.value.prepare?.(stored.latin1, stored.contentType) : undefined;
     if (schemas !== undefined) yield schemas;
     const json = shownJson(format.value, stored, query.fields);
     const included = inclusion && (yield* inclusion.of(stored));
@@ -96,13 +96,4 @@ function* cut(
 
 function needing(field: string): FieldFilter {
   return Filter.parse(JSON.stringify({ [field]: { $exists: true } })).fields[0]!;
-}
-
-export function pageOf(...parts: Parameters<typeof cut>): Promise<QueryPage> {
-  return inSteps(cut(...parts));
-}
-
-/** undefined: it would have to wait. */
-export function pageAtOnce(...parts: Parameters<typeof cut>): QueryPage | undefined {
-  return atOnce(cut(...parts));
 }

@@ -1,0 +1,188 @@
+import type { HeaderList } from '../../kafka/log.ts';
+import { BitacoraError } from '../../runtime/errors.ts';
+import type { ValueView } from '../../store/store.ts';
+import type { HistoryPage, HistoryRequest } from '../history/history.ts';
+import { Includes, type OtherTables } from '../include/includes.ts';
+import type { Included, IncludedTables } from '../include/inclusion.ts';
+import { countingKey, isWithin, type Key, type Row } from '../keys/row.ts';
+import { type Consistency, linearizable, local, type Reading } from '../peers.ts';
+import { ValueRoom } from '../read/value-room.ts';
+import type { Rights } from '../rights.ts';
+import { inSlices } from '../slices.ts';
+import { atOnce, inSteps, type Steps } from '../steps.ts';
+import type { Readings } from '../table.ts';
+import type { View } from '../view.ts';
+
+/** What a key has, and the bytes that it stands for. */
+export interface Found {
+  readonly key: Buffer;
+  readonly reading: Reading;
+}
+
+/** Adds what the value includes. Both members are undefined if the key has no value. */
+export interface FoundIncluding extends Found {
+  readonly included?: Included | undefined;
+  readonly tables?: IncludedTables | undefined;
+}
+
+/** One of many keys. Without `key`, the client may not know the bytes. */
+export interface EachFound {
+  readonly key: Buffer | undefined;
+  readonly reading: Reading | BitacoraError;
+}
+
+/** Reads keys. A record outside of the client's view is like one that does not exist. */
+export class ReadApi {
+  readonly #rights: Rights;
+  readonly #others: OtherTables | undefined;
+
+  constructor(rights: Rights, others: OtherTables | undefined) {
+    this.#rights = rights;
+    this.#others = others;
+  }
+
+  /** Reads a row by its text. Returns at once if it is in memory. */
+  get(text: Buffer, consistency: Consistency): Found | Promise<Found> {
+    const { table } = this.#rights;
+    const view = this.#rights.view('read');
+    const key = table.keys.recall(text, view, consistency);
+    if (key === undefined) return this.#find(text, view, consistency);
+    if (!view.has(key)) throw this.#rights.refusal('read');
+    const reading = table.read(key, consistency);
+    return reading instanceof Promise ? reading.then((each) => foundIn(view, key, each)) : foundIn(view, key, reading);
+  }
+
+  /** Like `get`, with the rows of other tables that `include` asks for. */
+  async getIncluding(text: Buffer, include: string, consistency: Consistency): Promise<FoundIncluding> {
+    const includes = new Includes(include, this.#rights, this.#others);
+    const { replica } = this.#rights.table;
+    const before = [...replica.positions];
+    const [found] = await Promise.all([(async () => this.get(text, consistency))(), includes.reach(consistency)]);
+    // The row may have changed since it was read. The present positions would then claim a write that it lacks.
+    const [read, latest] = [found.reading.found, this.recall(text)?.reading.found];
+    const isLatest = latest !== undefined && latest.partition === read?.partition && latest.offset === read.offset;
+    return inSteps(including(found, includes, isLatest ? [...replica.positions] : before));
+  }
+
+  /** A row in memory that the client may read, with the rows that `include` asks for. It logs no refusal. undefined: `get` knows more. */
+  recall(text: Buffer, include?: string): FoundIncluding | undefined {
+    const { table } = this.#rights;
+    const view = this.#rights.view('read');
+    const key = table.kind.hasRecords ? undefined : table.keys.recall(text, view);
+    const reading = key !== undefined && view.has(key) ? table.recall(key) : undefined;
+    const found = reading && { key: key!, reading };
+    if (found === undefined || include === undefined) return found;
+    const includes = new Includes(include, this.#rights, this.#others, true);
+    return atOnce(including(found, includes, [...table.replica.positions]));
+  }
+
+  /** Reads as `readMany` does. Rejects if a text is no key of the table. */
+  async getMany(keys: readonly Key[], consistency: Consistency, valueBytesMax: number): Promise<EachFound[]> {
+    const { table } = this.#rights;
+    const view = this.#rights.view('read');
+    if (view.recordKeys?.length === 0 && keys.length > 0) throw this.#rights.refusal('read');
+    const { rows, consistency: left } = await table.keys.rowsToRead(keys, view, consistency);
+    const allowed = rows.filter((row) => isWithin(view, row));
+    const counting = allowed.map((row) => countingKey(view, row));
+    const asked = allowed.map(({ key }, i) => counting[i] ?? key);
+    const readings = await (view.recordKeys === undefined
+      ? table.readMany(asked, left, valueBytesMax)
+      : this.#ownRecords(asked, view, left, valueBytesMax));
+    let at = -1;
+    return rows.map((row): EachFound => {
+      if (row !== allowed[at + 1])
+        return { key: row.isRefused ? undefined : row.key, reading: this.#rights.refusal('read') };
+      at += 1;
+      return { key: row.key, reading: counting[at] ? readings[at]! : withoutValue(readings[at]!) };
+    });
+  }
+
+  /** Rejects if a text is no key of the table. */
+  async checkKeys(keys: readonly Key[]): Promise<void> {
+    await this.#rights.table.keys.rowsToRead(keys, this.#rights.view('read'), local);
+  }
+
+  /** Reads exactly these bytes. Returns at once if there is nothing to wait for. */
+  read(key: Buffer, consistency?: Consistency): Reading | Promise<Reading> {
+    this.#rights.check('read', key);
+    return this.#rights.table.read(key, consistency);
+  }
+
+  /** Reads exactly these bytes. Each key gets its reading or its error. */
+  async readMany(keys: readonly Buffer[], consistency: Consistency, valueBytesMax: number): Promise<Readings> {
+    if (this.#rights.allow('read')) return this.#rights.table.readMany(keys, consistency, valueBytesMax);
+    return (await this.getMany(keys, consistency, valueBytesMax)).map(({ reading }) => reading);
+  }
+
+  /** The value in memory, without copying it: only valid until other code runs. undefined: `read` knows more. */
+  view(key: Buffer): ValueView | undefined {
+    this.#rights.check('read', key);
+    return this.#rights.table.view(key);
+  }
+
+  /** See `Keys.recallOrAbsent`. */
+  keyAtOnce(text: Buffer): Buffer | undefined {
+    return this.#rights.table.keys.recallOrAbsent(text);
+  }
+
+  /** For a value that a read has returned. See `Table.headersOf`. */
+  async headersOf({ key, reading: { found } }: Found): Promise<HeaderList | undefined> {
+    return found === undefined ? [] : this.#rights.table.headersOf(key, found);
+  }
+
+  /** A page of the key's records in Kafka, the newest first. A client with prefixes gets only those whose own bytes have one of them. */
+  async history(request: HistoryRequest): Promise<HistoryPage & { readonly mayWrite: boolean }> {
+    const rights = this.#rights;
+    const { table } = rights;
+    rights.checkAny('history');
+    table.kind.refuse?.('history', table.name);
+    const view = rights.view('history');
+    const find = async (): Promise<Row> => {
+      const [row] = (await table.keys.rowsToRead([{ text: request.text }], view, linearizable)).rows;
+      if (!isWithin(view, row!)) throw rights.refusal('history');
+      return row!;
+    };
+    const page = await table.history.page(request, find, view);
+    return { ...page, mayWrite: !table.writes.isReadOnly && rights.allow('write', page.key) };
+  }
+
+  async #find(text: Buffer, view: View, consistency: Consistency): Promise<Found> {
+    const { table } = this.#rights;
+    const { rows, consistency: left } = await table.keys.rowsToRead([{ text }], view, consistency);
+    if (!isWithin(view, rows[0]!)) throw this.#rights.refusal('read');
+    const counting = countingKey(view, rows[0]!);
+    const key = counting ?? rows[0]!.key;
+    const reading = await table.read(key, left);
+    return { key, reading: counting ? reading : withoutValue(reading) };
+  }
+
+  /** The records of others must not use up the room of the response. */
+  async #ownRecords(
+    keys: readonly Buffer[],
+    view: View,
+    consistency: Consistency,
+    bytesMax: number,
+  ): Promise<Readings> {
+    const { table } = this.#rights;
+    const room = new ValueRoom(bytesMax);
+    return inSlices([...(await table.readMany(keys, consistency, 0)).entries()], async ([i, reading]) => {
+      const own = reading instanceof BitacoraError ? undefined : table.recall(keys[i]!);
+      return own && view.seesRecord(own.found) ? room.admit(own) : withoutValue(reading);
+    });
+  }
+}
+
+function foundIn(view: View, key: Buffer, reading: Reading): Found {
+  return { key, reading: view.seesRecord(reading.found) ? reading : withoutValue(reading) };
+}
+
+function withoutValue<T extends Reading | BitacoraError>(reading: T): T {
+  return reading instanceof BitacoraError ? reading : { ...reading, found: undefined };
+}
+
+function* including({ key, reading }: Found, includes: Includes, positions: readonly number[]): Steps<FoundIncluding> {
+  if (reading.found === undefined) return { key, reading };
+  const inclusion = includes.begin();
+  const included = yield* inclusion.of(reading.found);
+  return { key, reading, included, tables: inclusion.end(positions) };
+}

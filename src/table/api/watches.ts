@@ -1,0 +1,91 @@
+import type { Filter } from '../../formats/query/filter.ts';
+import { isWithin } from '../keys/row.ts';
+import type { WatchedRows } from '../keys/row-watch.ts';
+import { local } from '../peers.ts';
+import { checkLimit } from '../read/scan.ts';
+import type { Rights } from '../rights.ts';
+import type { View } from '../view.ts';
+import type { ChangeListener, ChangePage, WatchRequest } from '../watch/changes.ts';
+import { WatchFilter, watchSelected } from '../watch/watch-filter.ts';
+
+/** Returns the next page of a watch. Rejects as `Table.watch` does. */
+export type NextChanges = (request: Omit<WatchRequest, 'keys' | 'needsAll'>) => Promise<ChangePage>;
+
+type Prefix = { readonly prefix: Buffer };
+
+/** Follows changes. A client gets nothing after it has lost its rights. */
+export class WatchApi {
+  readonly #rights: Rights;
+
+  constructor(rights: Rights) {
+    this.#rights = rights;
+  }
+
+  /** The filter of one watcher, until the signal aborts. */
+  filter(filter: Filter, signal: AbortSignal): WatchFilter {
+    const { kind, format } = this.#rights.table;
+    kind.checkQuery?.({ filter });
+    return new WatchFilter(filter, format.value, signal);
+  }
+
+  /** Watches the keys that the store has. */
+  bytes(watched: { readonly key: Buffer } | Prefix): NextChanges {
+    return this.#watch(watched, undefined);
+  }
+
+  /** Watches one row by its text, or those with a prefix. See `WatchedRows` for `showsBytes`. */
+  async rows(watched: { readonly text: Buffer } | Prefix, showsBytes = false): Promise<NextChanges> {
+    if ('prefix' in watched) return this.#watch(watched, { text: undefined, showsBytes });
+    const view = this.#rights.view('read');
+    const [row] = (await this.#rights.table.keys.rowsToRead([watched], view, local)).rows;
+    if (!isWithin(view, row!)) throw this.#rights.refusal('read');
+    return this.#watch({ key: row!.key }, { text: watched.text, showsBytes });
+  }
+
+  /** Calls the listener for each change of a key with the prefix, until the returned function is called or the client loses the right. */
+  listen(prefix: Buffer, listener: ChangeListener): () => void {
+    const rights = this.#rights;
+    if (rights.client === undefined) return rights.table.listen(prefix, listener);
+    rights.check('read', prefix);
+    const stop = rights.table.listen(prefix, {
+      changed: (key, record) => {
+        if (rights.renew().allow('read', prefix)) return listener.changed(key, record);
+        // It logs the refusal.
+        rights.refusal('read');
+        stop();
+        listener.refused?.();
+      },
+      cleared: () => listener.cleared(),
+      refused: () => listener.refused?.(),
+    });
+    return stop;
+  }
+
+  /** Checks the rights before and after each wait. */
+  #watch(keys: WatchRequest['keys'], rows: Omit<WatchedRows, 'view'> | undefined): NextChanges {
+    const rights = this.#rights;
+    const { table } = rights;
+    const latestView = (): View => {
+      const view = rights.renew().view('read');
+      if (!view.has('key' in keys ? keys.key : keys.prefix)) throw rights.refusal('read');
+      return view;
+    };
+    const next = async (request: WatchRequest): Promise<ChangePage> => {
+      const before = latestView();
+      const page = await table.watch(request, rows && { text: rows.text, showsBytes: rows.showsBytes, view: before });
+      const view = latestView();
+      // A text may name rows under other prefixes of the client.
+      if ('key' in keys && page.changes.some(({ key }) => !view.has(key))) throw rights.refusal('read');
+      return page;
+    };
+    return async ({ after, query, limit, waitMs, signal }) => {
+      checkLimit(limit);
+      if ('prefix' in keys && keys.prefix.length > 0) table.kind.refuse?.('prefix', table.name);
+      const request = { keys, after, query, limit, waitMs, signal };
+      if (!table.kind.hasRecords) return next(request);
+      return watchSelected(next, request, table.clock, (changes) =>
+        changes.filter(({ gone, record }) => gone === undefined && rights.view('read').seesRecord(record)),
+      );
+    };
+  }
+}

@@ -1,0 +1,277 @@
+import { patchText } from '../../formats/edit.ts';
+import { BitacoraError } from '../../runtime/errors.ts';
+import type { Key, Row } from '../keys/row.ts';
+import type { FoundRows, RowChange, RowRequest } from '../keys/row-writes.ts';
+import { ambiguous, type WritePlan } from '../keys/write-plan.ts';
+import { checkTakesWrites } from '../kind.ts';
+import type { Rights } from '../rights.ts';
+import { asAnswer, beginInSlices } from '../slices.ts';
+import type { Condition, Operation, OwnedWrite, WrittenRecord } from '../write/operation.ts';
+import { expireOperation } from '../write/operations.ts';
+import { patchOperation } from '../write/patch.ts';
+import { checkHash, checkValueSize, checkWrittenKey } from '../write/write-checks.ts';
+import { type Executed, type Wait, type WriteOutcome, type Written, writtenOf } from '../write/writes.ts';
+import { type EncodedWrite, encode, encodeAll, expiryOf, type PlainWrite, type Write } from './encoding.ts';
+
+/** A change to the value that a key has. */
+export interface Amendment {
+  readonly key: Key;
+  /** A JSON merge patch (RFC 7396). */
+  readonly patch?: Buffer | undefined;
+  /** undefined: a patch keeps the expiry, and otherwise the value no longer expires. */
+  readonly ttlMs: number | undefined;
+  readonly onlyIf: Condition | undefined;
+}
+
+/** A write among many that has failed. */
+export interface Failed {
+  /** undefined: the client may not know. */
+  readonly key: Buffer | undefined;
+  readonly error: BitacoraError;
+}
+
+export type OnWritten = (record: Pick<WrittenRecord, 'key' | 'partition' | 'offset'>) => void;
+
+type Request<T> = Omit<RowRequest<T>, 'view' | 'author' | 'check'> & Partial<Pick<RowRequest<T>, 'check'>>;
+
+const noKeys: readonly Buffer[] = [];
+
+/** Writes rows. The public methods reject, and the private ones may also throw. */
+export class WriteApi {
+  readonly #rights: Rights;
+  readonly #onWritten: OnWritten | undefined;
+
+  constructor(rights: Rights, onWritten: OnWritten | undefined) {
+    this.#rights = rights;
+    this.#onWritten = onWritten;
+  }
+
+  /** Sets or deletes a row. Deleting one that does not exist is a write like any other. Without `async`, which would take a fifth of the time. */
+  one(write: Write, wait: Wait): Promise<Written> {
+    try {
+      const encoded = encode(this.#rights, write);
+      const written =
+        encoded instanceof Promise ? encoded.then((each) => this.#one(each, wait)) : this.#one(encoded, wait);
+      return this.#onWritten === undefined ? written : written.then((each) => this.#told([each], each));
+    } catch (error) {
+      return Promise.reject(error);
+    }
+  }
+
+  /** Makes all writes or none; no reader sees only some of them. Rejects with `partitions_differ` unless the keys belong to one partition. */
+  async all(given: readonly Write[], wait: Wait): Promise<readonly Written[]> {
+    const { table } = this.#rights;
+    const encoded = encodeAll(this.#rights, given);
+    const writes = encoded instanceof Promise ? await encoded : encoded;
+    if (writes.some(({ isRefused }) => isRefused)) throw this.#rights.refusal('write');
+    const request = this.#checked<readonly Written[]>({
+      changes: writes.map(changeOf),
+      wait,
+      make: (plans) =>
+        table.writes.writeTogether(
+          writes.map((write, i) => this.#recordOf(write, plans[i]!)),
+          this.#waitFor(writes, wait),
+        ),
+      recordsOf: (written) => written.map(({ key }, i) => ({ key, isDeletion: writes[i]!.value === null })),
+    });
+    const written = await table.keys.writeMany(request);
+    return this.#told(written, written);
+  }
+
+  /** Whether `all` begins these writes by bytes at once, so that later writes cannot overtake them. */
+  beginsAtOnce(writes: readonly Write[]): boolean {
+    return this.#rights.table.keys.beginsAtOnce(writes);
+  }
+
+  /** Each write succeeds or fails by itself, and those of one row keep their order. If a key or value does not fit the table's format, it rejects and writes nothing. */
+  async each(given: readonly Write[], wait: Wait): Promise<(Written | Failed)[]> {
+    const writes = await encodeAll(this.#rights, given);
+    const rows = await this.#rowsOf(writes);
+    const outcomes = await (this.#append(writes, wait, rows) ?? this.#inSlices(writes, wait, rows));
+    return outcomes.map((outcome, i) => {
+      if (!(outcome instanceof BitacoraError)) return outcome;
+      return { key: rows[i]!.isRefused ? undefined : rows[i]!.key, error: outcome };
+    });
+  }
+
+  /** false: each write needs a plan for its row, so `setEach` could keep other requests waiting. */
+  get setsQuickly(): boolean {
+    return this.#rights.table.keys.areBytes;
+  }
+
+  /** Like `one` for each, in one call. The keys must differ. All have begun when it returns, so later writes cannot overtake them. */
+  async setEach(writes: readonly PlainWrite[], wait: Wait): Promise<readonly WriteOutcome[]> {
+    const { kind } = this.#rights.table;
+    if (kind.refusesRequests) checkTakesWrites(kind);
+    const outcomes = await (this.#append(writes, wait) ?? Promise.all(writes.map((each) => this.#outcome(each, wait))));
+    if (this.#onWritten) for (const each of outcomes) if (!(each instanceof BitacoraError)) this.#onWritten(each);
+    return outcomes;
+  }
+
+  /** Rejects if a value does not fit the table's format. */
+  async checkValues(writes: readonly Write[]): Promise<void> {
+    await encodeAll(this.#rights, writes);
+  }
+
+  /** Returns the bytes of the keys that the writes would go to, and writes nothing. Rejects if one of them is beyond a limit. */
+  async plan(writes: readonly Write[]): Promise<Buffer[]> {
+    const encoded = await encodeAll(this.#rights, writes);
+    return (await this.#rowsOf(encoded)).map(({ key }, i) => {
+      checkWrittenKey(key);
+      checkValueSize({ key, value: encoded[i]!.value }, this.#rights.table.valueBytesMax);
+      return key;
+    });
+  }
+
+  /** Changes fields of a value, or when it expires. Rejects with `key_not_found` if the key has no value. */
+  async amend({ key, patch, ttlMs, onlyIf }: Amendment, wait: Wait): Promise<Written> {
+    const { table, author } = this.#rights;
+    const { format, writes } = table;
+    const expiresAtMs = expiryOf(this.#rights, ttlMs);
+    // A bad patch need not travel to the owner.
+    if (patch !== undefined) patchText(patch);
+    const make = async ([plan]: readonly WritePlan[]): Promise<Written> => {
+      const args = { key: plan!.key, expiresAtMs, onlyIf: plan!.onlyIf, beatsMs: plan!.beatsMs };
+      const executed = await (patch === undefined
+        ? writes.execute(expireOperation, args, wait, author)
+        : writes.execute(patchOperation(format), { ...args, patch, format: format.names.value }, wait, author));
+      return writtenOf(executed.records[0]!, executed);
+    };
+    // The error for a value that does not fit its schema may show a part of it. A new expiry shows nothing.
+    const check = ([row]: readonly Row[]): void => patch && this.#rights.check('read', row!.key);
+    const changes = [{ key, effect: 'change', onlyIf } as const];
+    return table.keys.write(this.#checked({ changes, wait, check, make, recordsOf: () => [] }));
+  }
+
+  /** Runs an operation on exact bytes, and resolves when this node's reads see its writes. `replaced`: the keys to which it gives a value whatever they have. */
+  execute<Args, Result>(operation: Operation<Args, Result>, args: Args, replaced = noKeys): Promise<Executed<Result>> {
+    try {
+      const { table, client, author } = this.#rights;
+      if (client !== undefined) this.#rights.checkKeys(operation.keys(args));
+      const executed = table.keys.areBytes
+        ? table.writes.execute(operation, args, 'applied', author)
+        : this.#executeOnRows(operation, args, replaced);
+      return this.#onWritten === undefined ? executed : executed.then((each) => this.#told(each.records, each));
+    } catch (error) {
+      return Promise.reject(error);
+    }
+  }
+
+  /** Does now what the node does by itself within seconds, so it needs no right. See `Expiry.remove`. */
+  removeExpired(keys?: readonly Buffer[]): Promise<boolean> {
+    return this.#rights.table.writes.removeExpired(keys);
+  }
+
+  #one(write: EncodedWrite, wait: Wait, found?: FoundRows): Promise<Written> {
+    const { keys, writes } = this.#rights.table;
+    if (keys.areBytes) return writes.write(this.#plainRecord(write), wait);
+    if (write.isRefused) throw this.#rights.refusal('write');
+    const request = this.#checked<Written>({
+      changes: [changeOf(write)],
+      wait,
+      make: ([plan]) => writes.write(this.#recordOf(write, plan!), this.#waitFor([write], wait)),
+      recordsOf: ({ key }) => [{ key, isDeletion: write.value === null }],
+    });
+    return keys.write(request, found);
+  }
+
+  /** Hands the writes to Kafka in one call. undefined: each needs a plan for its row, or an owner, or has to wait. */
+  #append(all: readonly EncodedWrite[], wait: Wait, rows?: readonly Row[]): Promise<WriteOutcome[]> | undefined {
+    const { keys, writes } = this.#rights.table;
+    if (!keys.areBytes || !writes.canAppend(all)) return undefined;
+    const records = all.map((write, i) => {
+      try {
+        return this.#plainRecord(write, rows?.[i]?.key);
+      } catch (error) {
+        return asAnswer(error);
+      }
+    });
+    return writes.appendEach(records, wait);
+  }
+
+  #inSlices(writes: readonly EncodedWrite[], wait: Wait, rows: readonly Row[]): Promise<WriteOutcome[]> {
+    const begun = new Set<string>();
+    return beginInSlices([...rows.entries()], ([i, row]) => {
+      // An earlier write may have changed the row since it was found.
+      const mayBeOld = row.value !== undefined && begun.size === begun.add(row.value).size;
+      return this.#outcome(writes[i]!, wait, { rows: [row], mayBeOld });
+    }).results;
+  }
+
+  #outcome(write: EncodedWrite, wait: Wait, found?: FoundRows): Promise<WriteOutcome> {
+    try {
+      return this.#one(write, wait, found).catch(asAnswer);
+    } catch (error) {
+      return Promise.reject(error).catch(asAnswer);
+    }
+  }
+
+  #rowsOf(writes: readonly EncodedWrite[]): Promise<readonly Row[]> {
+    return this.#rights.table.keys.rowsToWrite(writes.map(changeOf), this.#rights.view('write'));
+  }
+
+  #executeOnRows<Args, Result>(operation: Operation<Args, Result>, args: Args, replaced: readonly Buffer[]) {
+    const { table, author } = this.#rights;
+    const names = new Set(replaced.map((key) => key.toString('latin1')));
+    const changes = operation
+      .keys(args)
+      .writes.map((key): RowChange => ({ key, effect: names.has(key.toString('latin1')) ? 'put' : 'unknown' }));
+    // An operation takes two spellings for two keys, so what it does to one would miss the other.
+    const check = (rows: readonly Row[]): void => {
+      const keys = new Map<string | undefined, number>();
+      for (const { value } of rows) keys.set(value, (keys.get(value) ?? 0) + 1);
+      if (rows.some(({ value }, i) => value !== undefined && keys.get(value)! > 1 && changes[i]!.effect === 'unknown'))
+        throw ambiguous();
+    };
+    const make = (plans: readonly WritePlan[]): Promise<Executed<Result>> => {
+      const times = plans.flatMap(({ beatsMs }) => beatsMs ?? []);
+      const all = times.length === 0 ? args : { ...args, beatsMs: Math.max(...times) };
+      return table.writes.execute(operation, all, 'applied', author);
+    };
+    return table.keys.write(
+      this.#checked({ changes, wait: 'applied', check, make, recordsOf: (each) => each.records }),
+    );
+  }
+
+  /** Makes the request one of this client. */
+  #checked<T>({ changes, wait, make, recordsOf, check: checkMore }: Request<T>): RowRequest<T> {
+    const rights = this.#rights;
+    const check = (rows: readonly Row[]): void => {
+      if (rows.some(({ key, isRefused }) => isRefused || !rights.allow('write', key))) throw rights.refusal('write');
+      checkMore?.(rows);
+    };
+    return { changes, view: rights.view('write'), author: rights.author, wait, check, make, recordsOf };
+  }
+
+  /** Only memory that has the tombstone of a row shows all spellings that it hides. */
+  #waitFor(writes: readonly EncodedWrite[], wait: Wait): Wait {
+    const { finder } = this.#rights.table.keys;
+    return finder?.haveSpellings && writes.some(({ value }) => value === null) ? 'applied' : wait;
+  }
+
+  /** For a table whose keys are their bytes. */
+  #plainRecord(write: EncodedWrite, found?: Buffer): OwnedWrite {
+    if (write.isRefused) throw this.#rights.refusal('write');
+    const key = found ?? this.#rights.table.keys.bytesOf(write.key);
+    this.#rights.check('write', key);
+    return this.#recordOf(write, { key, onlyIf: write.onlyIf, beatsMs: undefined });
+  }
+
+  /** Names each field, because a spread is slow. */
+  #recordOf(write: EncodedWrite, { key, onlyIf, beatsMs }: Pick<WritePlan, 'key' | 'onlyIf' | 'beatsMs'>): OwnedWrite {
+    const { value, expiresAtMs, contentType, headers, keepsHeaders } = write;
+    const { author } = this.#rights;
+    const record = { key, value, expiresAtMs, contentType, onlyIf, headers, keepsHeaders, beatsMs, author };
+    checkHash(record);
+    return record;
+  }
+
+  #told<T>(records: readonly Parameters<OnWritten>[0][], result: T): T {
+    for (const record of records) this.#onWritten?.(record);
+    return result;
+  }
+}
+
+function changeOf({ key, value, onlyIf }: EncodedWrite): RowChange {
+  return { key, effect: value === null ? 'delete' : 'put', onlyIf };
+}

@@ -1,0 +1,144 @@
+import type { Format } from '../../formats/format.ts';
+import { partitionAt, rowKeyIn } from '../../formats/records/record-row.ts';
+import { hasCode } from '../../runtime/errors.ts';
+import type { Consistency } from '../peers.ts';
+import { Scan, type ScanOptions } from '../read/scan.ts';
+import type { View } from '../view.ts';
+import type { ChangePage, WatchRequest } from '../watch/changes.ts';
+import type { OwnedWrite } from '../write/operation.ts';
+import type { Writes } from '../write/writes.ts';
+import type { KeyFinder } from './key-finder.ts';
+import { type Key, type Row, rowOfBytes } from './row.ts';
+import type { WatchedRows } from './row-watch.ts';
+import type { FoundRows, RowChange, RowRequest } from './row-writes.ts';
+import { planWrite } from './write-plan.ts';
+
+export interface KeysOptions extends ScanOptions {
+  readonly format: { readonly key: Format; readonly names: { readonly key: string } };
+  readonly writes: Pick<Writes, 'write'>;
+}
+
+/** The rows to read, and what is left to wait for. */
+export interface RowsToRead {
+  readonly rows: readonly Row[];
+  readonly consistency: Consistency;
+}
+
+export type WatchBytes = (request: WatchRequest) => Promise<ChangePage>;
+
+/** Finds, lists, watches and writes the rows that keys name. Here a key is its bytes; `KeysByValue` and `RecordKeys` differ. */
+export class Keys {
+  /** Set if keys have values. It serves what only such tables do, such as scans in the order of these values. */
+  readonly finder: KeyFinder | undefined;
+  protected readonly options: KeysOptions;
+
+  constructor(options: KeysOptions, finder?: KeyFinder) {
+    this.options = options;
+    this.finder = finder;
+  }
+
+  /** Whether a write needs no plan, and so can go straight to its record. */
+  get areBytes(): boolean {
+    return this.finder === undefined;
+  }
+
+  /** The bytes that a read of the text needs, if they are known without a wait. undefined: `rowsToRead` knows more. */
+  recall(text: Buffer, _view: View, _consistency?: Consistency): Buffer | undefined {
+    return this.bytesOf({ text });
+  }
+
+  /** For readers that cannot wait, and have all rights: the bytes to read. undefined: there is no such row. Throws `not_caught_up`. */
+  recallOrAbsent(text: Buffer): Buffer | undefined {
+    return this.bytesOf({ text });
+  }
+
+  /** Finds the rows among those of the view. Bytes are read as they are. Rejects if a text is no key of the table. */
+  async rowsToRead(keys: readonly Key[], _view: View, consistency: Consistency): Promise<RowsToRead> {
+    return { rows: keys.map((key) => rowOfBytes(this.bytesOf(key))), consistency };
+  }
+
+  /** Waits until every stored key is known. Rejects with `not_caught_up` or `schema_unavailable`. */
+  async whole(): Promise<void> {}
+
+  /** The partition that the key names. undefined: its records may be in any. */
+  partitionOf(_key: Buffer): number | undefined {
+    return undefined;
+  }
+
+  /** Lists each row of this node's memory once. */
+  scan(): Scan {
+    return new Scan(this.options);
+  }
+
+  /** The stored key that a client means by the `after` of a scan. */
+  afterOf(after: Buffer): Buffer {
+    return after;
+  }
+
+  /** The bytes of `from` or `to`. With the format `auto`, text that does not fit the subject stands for itself. */
+  async boundOf(text: Buffer): Promise<Buffer> {
+    const { key, names } = this.options.format;
+    try {
+      return await key.bytesOf(text, 'text');
+    } catch (error) {
+      if (hasCode(error, 'parameter_invalid') && names.key === 'auto') return text;
+      throw error;
+    }
+  }
+
+  /** Turns a watch of stored keys into one of rows. */
+  watch(watch: WatchBytes, _rows: WatchedRows): WatchBytes {
+    return watch;
+  }
+
+  /** The rows that the changes would go to. */
+  async rowsToWrite(changes: readonly RowChange[], _view: View): Promise<readonly Row[]> {
+    return changes.map(({ key }) => rowOfBytes(this.bytesOf(key)));
+  }
+
+  /** Plans the request, and has it make its records. Throws or rejects. */
+  write<T>({ changes, check, make }: RowRequest<T>, _found?: FoundRows): Promise<T> {
+    const rows = changes.map(({ key }) => rowOfBytes(this.bytesOf(key)));
+    check(rows);
+    return make(rows.map((row, i) => planWrite(row, changes[i]!)));
+  }
+
+  /** Like `write`, for changes that may be too many for one turn. */
+  writeMany<T>(request: RowRequest<T>): Promise<T> {
+    return this.write(request);
+  }
+
+  /** Whether `writeMany` begins these changes at once, so that later writes cannot overtake them. */
+  beginsAtOnce(_changes: readonly { readonly key: Key }[]): boolean {
+    return true;
+  }
+
+  /** Writes the tombstone of an expired value. */
+  async expire(tombstone: OwnedWrite): Promise<void> {
+    await this.options.writes.write(tombstone, 'logged');
+  }
+
+  /** Only for keys without values, whose formats need nothing that takes time. */
+  bytesOf(key: Key): Buffer {
+    return Buffer.isBuffer(key) ? key : (this.options.format.key.bytesOf(key.text, 'text') as Buffer);
+  }
+}
+
+/** The key of a record's row names its partition and offset, and clients always give it as text. */
+export class RecordKeys extends Keys {
+  override partitionOf(key: Buffer): number {
+    return partitionAt(key, 0);
+  }
+
+  override afterOf(after: Buffer): Buffer {
+    return rowKeyIn(after) ?? after;
+  }
+
+  override async boundOf(text: Buffer): Promise<Buffer> {
+    return this.bytesOf(text);
+  }
+
+  override bytesOf(key: Key): Buffer {
+    return super.bytesOf(Buffer.isBuffer(key) ? { text: key } : key);
+  }
+}

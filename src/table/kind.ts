@@ -1,0 +1,96 @@
+import type { Deletions, Format, Keeper, KeptRow, RecordKind, TableFormat } from '../formats/format.ts';
+import { checkKeptQuery, snapshotSettings } from '../formats/kept/kept-fields.ts';
+import { BitacoraError } from '../runtime/errors.ts';
+import { View } from './view.ts';
+
+/** Decodes each record as the table applies it. Memory then depends on the schemas by which `format` has read the records. */
+export interface Decoding {
+  readonly format: Format;
+  /** Says for the log what another schema may change. */
+  readonly dependents: string;
+  /** Returns the row to store in place of the value, or else what the value is. If it names a schema, `format.prepare` has to come first. */
+  rowOf(value: Buffer, contentType: string | undefined): KeptRow | RecordKind;
+}
+
+/** What the records of a topic become in its table. It is chosen once, when the table opens, and so are the table's `Keys`. */
+export interface TableKind {
+  /** Why the table takes no writes, as text for users; undefined if it does. */
+  readonly whyReadOnly?: string;
+  /** Whether a request with several writes is refused as a whole, and not each write by itself. */
+  readonly refusesRequests?: true;
+  readonly decoding?: Decoding;
+  /** See `Keeper.settings`. Only nodes that agree in this take values and watches from each other. */
+  readonly kept?: string;
+  /** The settings that decide what is in memory, as a snapshot notes them. */
+  readonly settings: readonly string[];
+  /** Each record is a row that never changes, and has its place in the topic as its key. */
+  readonly hasRecords?: true;
+  /** The rows that exist for a client with these prefixes. See `View.ofKeys`. */
+  viewOf(granted: readonly Buffer[], known?: readonly Buffer[]): View;
+  /** Throws `parameter_invalid` for a field that would seem to be missing from every row. */
+  checkQuery?(query: Parameters<typeof checkKeptQuery>[1]): void;
+  /** Throws `parameter_invalid` if the table cannot serve this. `bytes` are keys and values as Redis, Avro and peers exchange them. */
+  refuse?(what: 'prefix' | 'history' | 'bytes', table: string): void;
+}
+
+const producersOnly = 'Write to its topic with a Kafka client.';
+
+/** Each key has the value of its last record. */
+const ofValues: TableKind = { settings: [], viewOf: View.ofKeys };
+
+const ofRecords: TableKind = {
+  whyReadOnly: `A table of records takes no writes. ${producersOnly}`,
+  refusesRequests: true,
+  settings: [],
+  hasRecords: true,
+  viewOf: View.ofRecords,
+  refuse(what, table) {
+    const details = {
+      prefix: 'A table of records takes no "prefix". Filter by "$record.key" or "$record.partition" instead.',
+      history: 'A table of records has no history, since each record is a row. Filter by "$record.key" instead.',
+      bytes: `"${table}" is a table of records, which has no bytes of keys and values. Use the HTTP API.`,
+    };
+    throw new BitacoraError('parameter_invalid', details[what]);
+  },
+};
+
+/** Memory has tombstones where it would otherwise have delete events. Raise the number of the rules when other records count as those. */
+function ofChangeEvents(deletions: Deletions): TableKind {
+  return {
+    ...ofValues,
+    whyReadOnly: 'This table follows a database (VALUE_FORMAT=debezium). Change the row there.',
+    settings: ['VALUE_FORMAT=debezium (rules 2)'],
+    decoding: {
+      format: deletions.format,
+      dependents: 'change events, which may delete other rows',
+      rowOf: (value, contentType) => deletions.kindOf(value, contentType),
+    },
+  };
+}
+
+/** Keeps only the rows of what the other kind would store. */
+function keepingRows(keep: Keeper, kind: TableKind): TableKind {
+  return {
+    whyReadOnly: `This table keeps only rows (keep: rows), and so takes no writes. ${producersOnly}`,
+    ...(kind.whyReadOnly === undefined && { refusesRequests: true }),
+    ...kind,
+    kept: keep.settings,
+    settings: [...kind.settings, snapshotSettings(keep)],
+    decoding: {
+      format: keep.source,
+      dependents: 'records, which may be other rows',
+      rowOf: (value, contentType) => keep.rowOf(value, contentType),
+    },
+    checkQuery: (query) => checkKeptQuery(keep, query),
+  };
+}
+
+export function kindOf({ hasRecords, deletions, keep }: TableFormat): TableKind {
+  const kind = hasRecords ? ofRecords : deletions ? ofChangeEvents(deletions) : ofValues;
+  return keep === undefined ? kind : keepingRows(keep, kind);
+}
+
+/** Throws `read_only` if the kind takes no writes. */
+export function checkTakesWrites({ whyReadOnly }: TableKind): void {
+  if (whyReadOnly !== undefined) throw new BitacoraError('read_only', whyReadOnly);
+}

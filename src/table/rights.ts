@@ -1,0 +1,134 @@
+import { type Entry, prefixesOf, type Right } from '../runtime/access.ts';
+import { BitacoraError } from '../runtime/errors.ts';
+import type { Table } from './table.ts';
+import { View, withoutOverlap } from './view.ts';
+
+/** Who sends a request, where there is an access file. */
+export interface Client {
+  readonly entry: Entry;
+  /** It is another node, which is believed when it names the authors of the writes that it forwards. */
+  readonly isNode?: boolean;
+  /** Returns the client's current rights, for requests that last. */
+  latestEntry(): Entry;
+  /** Logs a refusal. */
+  audit(right: Right, table: string): void;
+}
+
+export type RightsSummary = { readonly name: string } & Partial<Record<Right, readonly string[]>>;
+
+const everyKey = Buffer.alloc(0);
+/** An entry of the access file never changes, so its views are made once for each table. */
+const views = new WeakMap<Table, WeakMap<Entry, Partial<Record<Right, View>>>>();
+
+/** What one client may do with one table, for one request: it logs one refusal, however many keys it refuses. */
+export class Rights {
+  readonly table: Table;
+  /** undefined: there is no access file, so the client has all rights. */
+  readonly client: Client | undefined;
+  #entry: Entry | undefined;
+  #hasRefused: boolean;
+
+  /** `isQuiet`: it logs no refusal. */
+  constructor(table: Table, client: Client | undefined, isQuiet = false) {
+    this.table = table;
+    this.client = client;
+    this.#entry = client?.entry;
+    this.#hasRefused = isQuiet;
+  }
+
+  /** The name that the client's records get. undefined: none. */
+  get author(): string | undefined {
+    return this.table.recordsAuthors && !this.client?.isNode ? this.#entry?.name : undefined;
+  }
+
+  /** Takes the rights that the client has now. */
+  renew(): this {
+    this.#entry = this.client?.latestEntry();
+    return this;
+  }
+
+  /** The rows that exist for a request with this right. */
+  view(right: Right): View {
+    return viewOf(this.table, this.#entry, right);
+  }
+
+  /**
+   * Returns a function that tells whether the client may now read other rows than at this call. It does not renew these rights,
+   * because a live result goes on using them for other clients.
+   */
+  watch(): () => boolean {
+    const { name } = this.view('read');
+    return () => viewOf(this.table, this.client?.latestEntry(), 'read').name !== name;
+  }
+
+  /** Whether the client has the right to all keys that begin with `keys`. Logs nothing. */
+  allow(right: Right, keys: Buffer = everyKey): boolean {
+    return this.#entry === undefined || this.view(right).grants(keys);
+  }
+
+  /** Throws `access_denied` unless the client has the right to all keys that begin with `keys`. */
+  check(right: Right, keys: Buffer = everyKey): void {
+    if (!this.allow(right, keys)) throw this.refusal(right);
+  }
+
+  /** Throws `access_denied` unless the client has one of the rights to some key. */
+  checkAny(right: Right, other = right): void {
+    const has = (each: Right): boolean => this.allow(each) || this.#prefixes(each).length > 0;
+    if (!has(right) && !has(other)) throw this.refusal(right);
+  }
+
+  checkKeys({ reads, writes }: { readonly reads: readonly Buffer[]; readonly writes: readonly Buffer[] }): void {
+    for (const key of reads) this.check('read', key);
+    for (const key of writes) this.check('write', key);
+  }
+
+  /** The rows that the status pages may tell of. Monitoring, whose token has no rights, is told of all. */
+  get shown(): View {
+    if (!this.#entry?.grants.length) return View.all;
+    return this.table.kind.viewOf([...this.#prefixes('read'), ...this.#prefixes('write')]);
+  }
+
+  /** The client's name and, for each right that it has here, its prefixes, percent-encoded. `admin` includes the other rights. */
+  get summary(): RightsSummary | undefined {
+    if (this.#entry === undefined) return undefined;
+    const rights = new Set<Right>(['read', 'write', ...this.#entry.grants.map(({ right }) => right)]);
+    const encoded = (prefix: Buffer): string =>
+      prefix
+        .toString('latin1')
+        .replace(/[^\w.~-]/g, (byte) => `%${Buffer.from(byte, 'latin1').toString('hex').toUpperCase()}`);
+    const held = [...rights].map((right) => [right, withoutOverlap(this.#prefixes(right)).map(encoded)] as const);
+    return { name: this.#entry.name, ...Object.fromEntries(held.filter(([, prefixes]) => prefixes.length > 0)) };
+  }
+
+  /** It names no key, so it is the same for all that the client lacks the right to. */
+  refusal(right: Right): BitacoraError {
+    const { name } = this.table;
+    if (!this.#hasRefused) this.client!.audit(right, name);
+    this.#hasRefused = true;
+    const shown = this.#prefixes(right).map((prefix) => JSON.stringify(prefix.toString()));
+    const what = shown.length === 0 ? 'nothing' : `only keys that begin with ${shown.join(' or ')}`;
+    const cure = right === 'read' && this.view(right).recordKeys?.length ? ' A query finds those records.' : '';
+    const detail = `In table "${name}", "${this.#entry!.name}" may ${right === 'history' ? 'see the history of' : right} ${what}.${cure}`;
+    return new BitacoraError('access_denied', detail);
+  }
+
+  #prefixes(right: Right): Buffer[] {
+    return prefixesIn(this.table, this.#entry!, right);
+  }
+}
+
+function prefixesIn({ name }: Table, entry: Entry, right: Right): Buffer[] {
+  return prefixesOf(entry, right, name).map((prefix) => Buffer.from(prefix, 'latin1'));
+}
+
+/** A writer also knows of the rows that it may only read. */
+function viewOf(table: Table, entry: Entry | undefined, right: Right): View {
+  if (entry === undefined) return View.all;
+  const byEntry = views.get(table) ?? views.set(table, new WeakMap()).get(table)!;
+  const own = byEntry.get(entry) ?? byEntry.set(entry, {}).get(entry)!;
+  own[right] ??= table.kind.viewOf(
+    prefixesIn(table, entry, right),
+    right === 'write' ? prefixesIn(table, entry, 'read') : [],
+  );
+  return own[right];
+}

@@ -1,0 +1,37 @@
+import { hasCode } from '../../runtime/errors.ts';
+import { checkKey } from '../key-limits.ts';
+import type { ConsistentReads } from '../read/consistent-reads.ts';
+import { Scan, type ScanOptions } from '../read/scan.ts';
+import { type ChangePage, gone, type WatchRequest } from './changes.ts';
+
+/** A client can send a position with any number of partitions, and the wait for each takes a timer. */
+const waitsAtOnceMax = 1_000;
+
+/** Returns the next changes of stored keys, once the keys are sorted and memory has reached the watcher's position. */
+export async function watchStoredKeys(
+  options: ScanOptions,
+  reads: ConsistentReads,
+  request: WatchRequest,
+): Promise<ChangePage> {
+  const { replica } = options;
+  const { changes } = replica;
+  const scan = new Scan(options);
+  const sorted = scan.sorted(request.signal);
+  if (sorted !== undefined) await sorted;
+  scan.check();
+  const { keys, after } = request;
+  if ('key' in keys) checkKey(keys.key);
+  if (typeof after === 'object') {
+    const reached = after.walk?.reached ?? after.seen;
+    const behind = [...reached.keys()].filter((partition) => replica.position(partition) < reached[partition]!);
+    for (let from = 0; from < behind.length; from += waitsAtOnceMax) {
+      changes.recognize(after);
+      const positions = new Map(behind.slice(from, from + waitsAtOnceMax).map((each) => [each, reached[each]!]));
+      await reads.reach({ level: 'session', positions }).catch((error: unknown) => {
+        throw hasCode(error, 'position_unknown') ? gone('the topic has lost records') : error;
+      });
+      scan.check();
+    }
+  }
+  return changes.next(request);
+}
