@@ -4,7 +4,6 @@ import type { HeaderList } from '../kafka/log.ts';
 import type { Clock } from '../runtime/clock.ts';
 import { BitacoraError } from '../runtime/errors.ts';
 import type { Service } from '../runtime/lifecycle.ts';
-import type { Metrics } from '../runtime/metrics.ts';
 import type { Store, StoredValue, ValueView } from '../store/store.ts';
 import { Columns } from './columns/columns.ts';
 import { History } from './history/history.ts';
@@ -15,6 +14,7 @@ import { Keys, RecordKeys } from './keys/keys.ts';
 import { KeysByValue } from './keys/keys-by-value.ts';
 import type { WatchedRows } from './keys/row-watch.ts';
 import type { TableKind } from './kind.ts';
+import type { Basics } from './parts.ts';
 import {
   type Consistency,
   type HolderAnswer,
@@ -60,15 +60,9 @@ export type { Rehomed, RehomeRequest } from './write/rehome.ts';
 export type { Executed, Ownership, Wait, Written } from './write/writes.ts';
 
 /** How a table treats its clients. */
-export interface TableLimits {
-  readonly valueBytesMax: number;
-  /** A consistent read waits no longer for what it has to see. */
-  readonly readTimeoutMs: number;
-  /** Includes the wait until this node has applied the write. */
-  readonly writeTimeoutMs: number;
-}
+export type TableLimits = Pick<Basics, 'valueBytesMax' | 'readTimeoutMs' | 'writeTimeoutMs'>;
 
-export interface TableParts extends TableLimits, WritesOptions {
+export interface TableParts extends Omit<Basics, 'format'>, Omit<WritesOptions, keyof Basics> {
   readonly indexes?: IndexList | undefined;
   /** The fields whose columns are built before the table is ready. */
   readonly columns?: readonly string[] | undefined;
@@ -78,7 +72,6 @@ export interface TableParts extends TableLimits, WritesOptions {
   readonly format?: TableFormat;
   readonly missLookup: MissLookupPolicy;
   readonly window?: RecordWindow | undefined;
-  readonly metrics: Metrics;
 }
 
 /** What each of many keys has, or why that is not known. */

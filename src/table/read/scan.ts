@@ -1,7 +1,8 @@
-import { type Clock, unlessAborted, withDeadline } from '../../runtime/clock.ts';
+import { unlessAborted, withDeadline } from '../../runtime/clock.ts';
 import { BitacoraError } from '../../runtime/errors.ts';
 import { nextTurn } from '../../runtime/turns.ts';
 import type { KeyRange, ScanPage, Store } from '../../store/store.ts';
+import type { Basics } from '../parts.ts';
 import type { Replica } from '../replica/replica.ts';
 import { notCaughtUp } from './lookup.ts';
 
@@ -22,11 +23,8 @@ export function checkLimit(limit: number): void {
   throw new BitacoraError('parameter_invalid', `limit must be from 1 to ${scanLimitMax}.`);
 }
 
-export interface ScanOptions {
-  readonly store: Store;
+export interface ScanOptions extends Pick<Basics, 'store' | 'readTimeoutMs' | 'clock'> {
   readonly replica: Replica;
-  readonly readTimeoutMs: number;
-  readonly clock: Clock;
 }
 
 /** Reads the keys of all partitions in byte order, from this node's memory. Every method throws a `BitacoraError`. */
