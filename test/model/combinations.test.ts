@@ -7,18 +7,24 @@ import { forEachSeed } from '../support/model/seeds.ts';
 
 // A map is the model. Seeded writes go through every door and a foreign producer, and every way of reading must agree with the map.
 // Nodes with `keep: rows` read the same topic, and includes must agree with a join of the map.
+// A strain adds tables of many rows: they fill MEMORY_MAX, get heavy queries, or change their key schema and relations under queries.
 // In test/support/model, a new feature joins `scenarios.ts`, a new door `writers.ts`, and a new way to read `readers.ts` or `watchers.ts`.
 
 describe('the scenarios of the model test', () => {
-  it('have each pair of features, except those that a node refuses', () => {
+  it('have each pair of features, except those that a node cannot have', () => {
     const choices = Object.entries(dimensions).flatMap(([name, values]) => values.map((value) => ({ [name]: value })));
     const all = new Set(choices.flatMap((one) => choices.flatMap((other) => pairsIn({ ...one, ...other }))));
     const covered = new Set(scenarios.flatMap(pairsIn));
-    expect([...all].filter((pair) => !covered.has(pair))).to.deep.equal(refusedPairs);
+    expect([...all].filter((pair) => !covered.has(pair))).to.have.members(refusedPairs);
     expect(complaintOf({ SHARD: '0/2', READ_THREADS: '1' })).to.include('cannot be combined');
   });
 });
 
 describe('every reader agrees with the acknowledged writes', () => {
-  forEachSeed({ scenarios, run: runScenario });
+  forEachSeed({
+    scenarios,
+    // With SHARD, the other strains lack their table of records and their relations.
+    suitsShortForm: ({ shard, strain }) => !shard || !strain || strain === 'queries',
+    run: runScenario,
+  });
 });

@@ -130,7 +130,9 @@ export class Cluster {
 
   /** Resolves when each node has applied all that the topic has now. */
   async catchUp(): Promise<void> {
-    const query = { consistency: 'linearizable', limit: 1, keysOnly: true };
+    // With SHARD, a key that the scan finds would cost several requests between the nodes. No key has this prefix.
+    const prefix = this.#options.shard ? '~' : undefined;
+    const query = { consistency: 'linearizable', limit: 1, keysOnly: true, prefix };
     await Promise.all(this.numbers.map((number) => this.doors(number).ok('GET', '/rpc/scan', { query })));
   }
 

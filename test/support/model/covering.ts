@@ -14,20 +14,35 @@ export function pairsIn(choices: Choices): string[] {
 
 /** Returns few combinations that together have each pair of values, except the pairs in `refused`. The result is always the same. */
 export function pairwise<D extends Dimensions>(dimensions: D, refused: readonly string[]): Combination<D>[] {
-  const counters = new Map<string, { uses: number }>();
-  const counterOf = (pair: string) => counters.get(pair) ?? counters.set(pair, { uses: 0 }).get(pair)!;
-  const candidates = Object.entries(dimensions)
-    .reduce<Choices[]>((all, [name, values]) => all.flatMap((one) => values.map((v) => ({ ...one, [name]: v }))), [{}])
-    .map((choices) => ({ choices, pairs: pairsIn(choices).map(counterOf) }))
-    .filter(({ pairs }) => !refused.some((pair) => pairs.includes(counterOf(pair))));
+  const choices = Object.entries(dimensions).flatMap(([name, values]) => values.map((value) => ({ name, value })));
+  const combinationOf = (places: readonly number[]): Choices =>
+    Object.fromEntries(places.map((place) => [choices[place]!.name, choices[place]!.value]));
+  // There are over 100,000 candidates, so a choice is its place in `choices`, and a pair is two such places.
+  const isRefused = choices.map((_, a) => choices.map((_, b) => refused.includes(pairsIn(combinationOf([a, b]))[0]!)));
+  const uses = choices.map(() => choices.map(() => 0));
+  const levels = Object.keys(dimensions).map((name) => choices.flatMap((each, i) => (each.name === name ? [i] : [])));
   const chosen: Choices[] = [];
   for (;;) {
-    // A new pair counts most. Among equals, rare pairs win, so that no value is in nearly all combinations.
-    const scores = candidates.map(({ pairs }) => pairs.reduce((sum, { uses }) => sum + (uses ? -uses : 10_000), 0));
-    const best = candidates[scores.indexOf(scores.reduce((a, b) => Math.max(a, b)))]!;
-    if (best.pairs.every(({ uses }) => uses > 0)) return chosen as Combination<D>[];
-    for (const pair of best.pairs) pair.uses += 1;
-    chosen.push(best.choices);
+    let best = { score: Number.NEGATIVE_INFINITY, places: [] as number[] };
+    const places: number[] = [];
+    const search = (score: number): void => {
+      if (places.length === levels.length && score > best.score) best = { score, places: [...places] };
+      for (const place of levels[places.length] ?? []) {
+        let sum = score;
+        for (const other of places) {
+          // A new pair counts most. Among equals, rare pairs win, so that no value is in nearly all combinations.
+          sum += isRefused[other]![place] ? Number.NEGATIVE_INFINITY : -uses[other]![place]! || 10_000;
+        }
+        if (sum === Number.NEGATIVE_INFINITY) continue;
+        places.push(place);
+        search(sum);
+        places.pop();
+      }
+    };
+    search(0);
+    if (best.score <= 0) return chosen as Combination<D>[];
+    for (const [i, a] of best.places.entries()) for (const b of best.places.slice(i + 1)) uses[a]![b]! += 1;
+    chosen.push(combinationOf(best.places));
   }
 }
 

@@ -26,24 +26,30 @@ interface EntryJson {
 }
 
 export interface TableJson {
+  readonly table: string;
   readonly topic?: string;
   readonly keys: number;
   readonly ready: boolean;
   readonly swap?: object;
   readonly startedFrom?: { readonly place: string };
-  readonly indexes?: readonly { readonly state: string }[];
+  readonly indexes?: readonly { readonly fields: readonly string[]; readonly state: string }[];
+  readonly columns?: readonly { readonly field: string }[];
 }
 
 const pageEntries = 3;
 const pagesMax = 100;
 
-export async function tableAt(doors: Doors): Promise<TableJson> {
-  return (await doors.ok<{ tables: TableJson[] }>('GET', '/tables')).tables[0]!;
+export async function tablesAt(doors: Doors): Promise<TableJson[]> {
+  return (await doors.ok<{ tables: TableJson[] }>('GET', '/tables')).tables;
 }
 
-/** Whether all tables are ready, with their indexes. */
-export async function hasIndexes(doors: Doors): Promise<boolean> {
-  const { tables } = await doors.ok<{ tables: TableJson[] }>('GET', '/tables');
+export async function tableAt(doors: Doors): Promise<TableJson> {
+  return (await tablesAt(doors))[0]!;
+}
+
+/** Whether all tables but `except` are ready, with their indexes. */
+export async function hasIndexes(doors: Doors, except?: string): Promise<boolean> {
+  const tables = (await tablesAt(doors)).filter(({ table }) => table !== except);
   return tables.every(({ ready, indexes = [] }) => ready && indexes.every(({ state }) => state === 'ready'));
 }
 

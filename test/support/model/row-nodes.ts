@@ -5,6 +5,7 @@ import { keptFields } from './value-kinds.ts';
 interface Entry {
   readonly value: object;
   readonly schema?: object;
+  readonly contentType?: string;
 }
 
 async function entriesAt(doors: Doors): Promise<Entry[]> {
@@ -20,7 +21,7 @@ function withKeptFields(entry: Entry): Entry {
 export const rowNodeReaders: Readonly<Record<string, NodeReader>> = {
   // The model knows neither the other fields of a value, nor its offset and its times.
   'the entries of a node that keeps all': async ({ world, compare, doors }) => {
-    const whole = (await entriesAt(world.cluster.doors(0))).map(({ schema, ...entry }) => entry);
+    const whole = (await entriesAt(world.cluster.doors(0))).map(({ schema, contentType, ...entry }) => entry);
     compare.equal('the scan', await entriesAt(doors), world.dropsFields ? whole.map(withKeptFields) : whole);
   },
   'a field that is not kept': async ({ world, compare, doors }) => {

@@ -1,7 +1,9 @@
 import { join } from 'node:path';
 import { ignoreTimeout, until } from '../until.ts';
+import { changesUnderQueries } from './changes-under-queries.ts';
 import { Comparison } from './comparison.ts';
 import { foreignPut, foreignSteps } from './foreign-steps.ts';
+import { heavyQueries } from './heavy-queries.ts';
 import { compareIncludedKeys } from './includes.ts';
 import type { Row } from './key-kinds.ts';
 import { compareLiveResults, type LiveClient, liveAtNode, liveInLibrary } from './live-results.ts';
@@ -12,11 +14,14 @@ import type { Scenario } from './scenarios.ts';
 import { shuffled } from './seeds.ts';
 import type { Stage } from './stage.ts';
 import type { Step } from './step.ts';
+import { type Strain, strainedNodes } from './strain.ts';
+import { tightMemory } from './tight-memory.ts';
 import { note, shown, type Value } from './value-kinds.ts';
 import { compareWatchers, type Watcher, watchLibrary, watchNode } from './watchers.ts';
 import { World } from './world.ts';
 
 const allSteps = [...nodeSteps, ...foreignSteps, ...loadSteps];
+const strains = { memory: tightMemory, queries: heavyQueries, changes: changesUnderQueries };
 /** Nodes look for expired values and for deleted records every two seconds. */
 const sweptWithinMs = 12_000;
 
@@ -26,9 +31,12 @@ export async function runScenario(stage: Stage, scenario: Scenario, seed: number
   const run = new Run(world);
   const failures: string[] = [];
   try {
+    const strain = scenario.strain && (await strains[scenario.strain](world));
     await run.start();
     const steps = shuffled(world.random, allSteps);
-    await run.write(steps.splice(0, steps.length / 4));
+    const firstSteps = steps.splice(0, steps.length / 4);
+    if (strain) await run.endure(strain, firstSteps);
+    await run.write(firstSteps);
     if (scenario.swap) await run.swap();
     world.hasShortTtls = scenario.expiry;
     await run.write(steps);
@@ -79,6 +87,20 @@ class Run {
     }
   }
 
+  /** Runs the strain, which may take some of the steps out of the list, and then closes its tables. */
+  async endure(strain: Awaited<ReturnType<Strain>>, steps: Step[]): Promise<void> {
+    const world = this.#world;
+    for (const number of strainedNodes)
+      await until(() => hasIndexes(world.cluster.doors(number)), { what: 'the tables of the strain' });
+    await strain({
+      step: () => this.write(steps.splice(0, 1)),
+      check: (moment) => this.check(moment, [world.random.pick(strainedNodes)]),
+    });
+    world.report(`under the strain of ${world.scenario.strain}`);
+    [world.moreTables, world.moreRelations] = [{}, undefined];
+    world.serveTopic();
+  }
+
   /** Brings each row into a state that compaction must not change. */
   async finishWrites(): Promise<void> {
     const world = this.#world;
@@ -96,7 +118,9 @@ class Run {
   async check(moment: string, numbers = [this.#world.random.pick(this.#world.cluster.numbers)]): Promise<void> {
     const world = this.#world;
     await world.catchUp();
-    for (const number of numbers) await until(() => hasIndexes(world.cluster.doors(number)), { what: 'the indexes' });
+    // The crowd may have lost its index.
+    for (const number of numbers)
+      await until(() => hasIndexes(world.cluster.doors(number), 'crowd'), { what: 'the indexes' });
     await readEverything(world, numbers);
     const watched = [...this.#watchers].map(([at, all]) =>
       compareWatchers(world, all, at === 'library' ? undefined : at),

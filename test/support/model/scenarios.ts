@@ -18,10 +18,17 @@ export const dimensions = {
   keep: [false, true],
   /** Whether the nodes have a second table, whose rows name those of the first. */
   include: [false, true],
+  /** What the nodes go through after their start, with further tables of many rows. */
+  strain: [false, 'memory', 'queries', 'changes'],
+  /** Whether the nodes have a CONFIG_FILE. Without one, variables describe their only table. */
+  file: [false, true],
 } as const;
 
 /** A node does not start with the first pair. It refuses the includes of the second, which a reader checks in each scenario with SHARD. */
-export const refusedPairs = ['shard=true threads=1', 'include=true shard=true'];
+const refusedByNodes = ['shard=true threads=1', 'include=true shard=true'];
+const needingFile = ['include=true', 'swap=true', 'strain=memory', 'strain=queries', 'strain=changes'];
+
+export const refusedPairs = [...refusedByNodes, ...needingFile.map((choice) => `file=false ${choice}`)];
 
 export type Scenario = Combination<typeof dimensions>;
 

@@ -22,6 +22,7 @@ export const avroSchemas = {
   itemAndShop: record('Key', [item, shop]),
   value: record('Value', valueFields),
   valueWithNote: record('Value', [...valueFields, { name: 'note', type: 'string', default: '' }]),
+  shopAndItemAgain: record('Key', [shop, item], 'Another producer has registered the same fields.'),
 } as const;
 
 export type SchemaName = keyof typeof avroSchemas;

@@ -7,6 +7,8 @@ import { unlessStalled } from './stalls.ts';
 
 export interface SeededTests<S> {
   readonly scenarios: readonly S[];
+  /** Whether the short form may choose the scenario. By default, it may. */
+  suitsShortForm?(scenario: S): boolean;
   /** Returns all faults that the run has found, as text. */
   run(stage: Stage, scenario: S, seed: number): Promise<readonly string[]>;
 }
@@ -25,11 +27,12 @@ function titleOf(scenario: object): string {
  * Declares a test for each seed. MODEL_SEED is the first seed and MODEL_RUNS their number; by default, each scenario runs once. The
  * short form has only as many scenarios as it takes to give each setting each of its values.
  */
-export function forEachSeed<S extends object>({ scenarios, run }: SeededTests<S>): void {
+export function forEachSeed<S extends object>({ scenarios, suitsShortForm, run }: SeededTests<S>): void {
   const first = seedOf('MODEL_SEED', 0);
   const all = Array.from({ length: Number(process.env.MODEL_RUNS ?? scenarios.length) }, (_, i) => first + i);
   const scenarioOf = (seed: number): S => scenarios[seed % scenarios.length]!;
-  const seeds = isShortForm ? withEachValue(all, scenarioOf) : all;
+  const suitable = all.filter((seed) => all.length === 1 || (suitsShortForm?.(scenarioOf(seed)) ?? true));
+  const seeds = isShortForm ? withEachValue(suitable, scenarioOf) : all;
   const started = new Map<number, Promise<readonly string[]>>();
   let stage: Stage;
 

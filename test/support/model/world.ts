@@ -3,6 +3,7 @@ import { encodeBytes } from '../http-client.ts';
 import { Random } from '../protocol/mutations.ts';
 import type { ReadRecord } from '../read-log.ts';
 import { Cluster, type Environment } from './cluster.ts';
+import { Crowd, type CrowdKeys } from './crowd.ts';
 import type { Doors } from './doors.ts';
 import { type KeyKind, keyKinds, type Row } from './key-kinds.ts';
 import { linkTable, recordsOfLinks, relations } from './links.ts';
@@ -59,8 +60,12 @@ export class World {
   hasShortTtls = false;
   /** Whether Kafka has removed the tombstones. */
   isCompacted = false;
+  /** The tables that a strain adds to the first cluster, and the relations that it adds to the model's table. See `serveTopic`. */
+  moreTables: Record<string, object> = {};
+  moreRelations: object | undefined;
   readonly #name: string;
   readonly #topics: Topic[] = [];
+  readonly #sideTopics: Topic[] = [];
   readonly #rowNames = new WeakMap<ReadRecord, string>();
   #links: Topic | undefined;
   #writes = 0;
@@ -113,25 +118,38 @@ export class World {
 
   /** Makes the topic of the table `links`, which does not change during the run. */
   async addLinks(): Promise<void> {
-    this.#links = await Topic.create(this.stage, `${this.#name}-links`, 1);
+    this.#links = await this.addSideTopic('links', 1);
     await this.#links.produce(recordsOfLinks(this.keys));
+  }
+
+  /** Makes the topic of another table than the model's. */
+  async addSideTopic(name: string, partitions: number, settings: Environment = {}): Promise<Topic> {
+    const topic = await Topic.create(this.stage, `${this.#name}-${name}`, partitions, settings);
+    this.#sideTopics.push(topic);
+    return topic;
+  }
+
+  /** Makes an empty crowd. With SHARD, each node keeps one of its partitions. */
+  async addCrowd(keys: CrowdKeys): Promise<Crowd> {
+    return new Crowd(this, await this.addSideTopic('crowd', 2), keys);
   }
 
   /** Tells the nodes to serve the newest topic. */
   serveTopic(): void {
     const { cluster, scenario, dropsFields } = this;
     const { name: topic } = this.topic;
-    if (!scenario.swap && !scenario.include) {
+    if (!scenario.file) {
       cluster.set({ KAFKA_TOPIC: topic });
       cluster.setSecond({ KEEP: 'rows', ...(dropsFields && { KEEP_FIELDS: keptFields.join() }) });
       return;
     }
-    const fileWith = (name: string, settings: object): Environment => {
+    const fileWith = (name: string, settings: object, moreTables = {}): Environment => {
       const rows = { topic, ...(scenario.include && { relations }), ...settings };
       const links = this.#links && { topic: this.#links.name, ...linkTable };
-      return { CONFIG_FILE: cluster.write(name, JSON.stringify({ tables: { rows, links } })) };
+      return { CONFIG_FILE: cluster.write(name, JSON.stringify({ tables: { rows, links, ...moreTables } })) };
     };
-    cluster.set(fileWith('config.json', {}));
+    const more = this.moreRelations && { relations: { ...(scenario.include && relations), ...this.moreRelations } };
+    cluster.set(fileWith('config.json', { ...more }, this.moreTables));
     cluster.setSecond(fileWith('second.json', { keep: 'rows', ...(dropsFields && { keepFields: keptFields }) }));
   }
 
@@ -234,7 +252,6 @@ export class World {
 
   async close(): Promise<void> {
     await Promise.all([this.library?.close(), this.cluster.remove()]);
-    for (const topic of this.#topics) await topic.remove();
-    await this.#links?.remove();
+    for (const topic of [...this.#topics, ...this.#sideTopics]) await topic.remove();
   }
 }
