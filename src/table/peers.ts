@@ -1,8 +1,10 @@
 import { createHash } from 'node:crypto';
 import type { TopicDescription } from '../kafka/log.ts';
+import type { Clock } from '../runtime/clock.ts';
 import type { BitacoraError } from '../runtime/errors.ts';
 import { raisePosition } from '../runtime/positions.ts';
 import type { KeyCopy, KeyRange, StoredValue } from '../store/store.ts';
+import { Deadline } from './deadline.ts';
 import type { Shard } from './shard/shard.ts';
 import type { NamedCall, Outcome } from './write/operation.ts';
 import type { ShownTicket } from './write/tickets.ts';
@@ -117,11 +119,23 @@ export interface HolderAnswer {
  * - `local`: this node's memory as it is.
  * - `session`: at least as new as the positions that the client has seen.
  * - `linearizable`: with everything that was in the topic when the request came.
+ *
+ * Whatever a read waits for ends at `deadline`.
  */
-export type Consistency =
+export type Consistency = (
   | { readonly level: 'local' }
   | { readonly level: 'session'; readonly positions: ReadonlyMap<number, number> }
-  | { readonly level: 'linearizable' };
+  | { readonly level: 'linearizable' }
+) & { readonly deadline?: Deadline | undefined };
+
+export type Timed = Consistency & { readonly deadline: Deadline };
+
+/** Starts the time of a request that may wait more than once, unless it has a deadline already. */
+export function timed(asked: Consistency, limit: { readonly clock: Clock; readonly readTimeoutMs: number }): Timed {
+  const deadline = asked.deadline ?? new Deadline(limit.clock, limit.readTimeoutMs);
+  const { level } = asked;
+  return level === 'session' ? { level, positions: asked.positions, deadline } : { level, deadline };
+}
 
 export const local = { level: 'local' } as const;
 export const linearizable = { level: 'linearizable' } as const;

@@ -1,10 +1,11 @@
 import { shownJson } from '../formats/query/documents.ts';
 import { type FieldFilter, Filter } from '../formats/query/filter.ts';
 import type { Hint } from '../formats/query/hints/field-check.ts';
+import { hasCode } from '../runtime/errors.ts';
 import { paced } from '../runtime/turns.ts';
 import type { StoredValue } from '../store/store.ts';
+import type { Deadline } from './deadline.ts';
 import type { Included, IncludedTables, Inclusion } from './include/inclusion.ts';
-import type { Deadline } from './query/allowance.ts';
 import { hintsFor } from './query/hints.ts';
 import type { QueryResult } from './query/result.ts';
 import type { Steps } from './steps.ts';
@@ -55,23 +56,27 @@ export function* cutPage(
   const { format, kind } = table;
   const pace = paced(table.clock);
   const entries: Match[] = [];
-  let { after } = result;
   let length = 0;
   for (const [key, stored] of result.entries) {
-    if (length >= lengthMax || (entries.length > 0 && !isLive && inclusion?.hasUsedHalfOfTime)) {
-      after = result.entries[entries.length - 1]![2];
-      break;
-    }
+    const mayEnd = entries.length > 0 && !isLive;
+    if (length >= lengthMax || (mayEnd && inclusion?.isLate)) break;
     const waiting = (showsKeys ? format.key.prepare?.(key.toString('latin1')) : undefined) ?? pace();
     if (waiting !== undefined) yield waiting;
     // The query may have matched a record without a look at its value.
     const schemas = kind.hasRecords ? format.value.prepare?.(stored.latin1, stored.contentType) : undefined;
     if (schemas !== undefined) yield schemas;
     const json = shownJson(format.value, stored, query.fields);
-    const included = inclusion && (yield* inclusion.of(stored));
+    let included: Included | undefined;
+    try {
+      included = inclusion && (yield* inclusion.of(stored));
+    } catch (error) {
+      if (mayEnd && hasCode(error, 'query_too_slow')) break;
+      throw error;
+    }
     entries.push({ key, stored, json, included });
     length += json.length + (included?.json.length ?? 0);
   }
+  const after = entries.length < result.entries.length ? result.entries[entries.length - 1]![2] : result.after;
   const { count, groups, groupedRows, index, examined, notJson, positions } = result;
   const isEmpty = entries.length === 0 && !count && !groupedRows && after === undefined;
   const isDoubtful = explains && query.after === undefined && (isEmpty || !!result.idleFields?.length);

@@ -23,6 +23,7 @@ import {
   type Peeked,
   type Reading,
   sessionAfter,
+  timed,
 } from './peers.ts';
 import { LocalQueries } from './query/local-queries.ts';
 import { QueryLog } from './query/query-log.ts';
@@ -327,12 +328,13 @@ export class Table implements Service {
   async readMany(keys: readonly Buffer[], consistency: Consistency, valueBytesMax: number): Promise<Readings> {
     const { store, replica, clock } = this.#parts;
     const reached = new Map<number | undefined, Promise<void>>();
+    const waiting = consistency.level === 'local' ? consistency : timed(consistency, this);
     const askedRoom = new ValueRoom(valueBytesMax);
     const asked = await inSlices(keys, (key) =>
       errorAsAnswer(async () => {
         const scope = this.#scopeOf(key, consistency);
-        if (consistency.level !== 'local') {
-          if (!reached.has(scope)) reached.set(scope, this.reads.reach(consistency, scope));
+        if (waiting.level !== 'local') {
+          if (!reached.has(scope)) reached.set(scope, this.reads.reach(waiting, scope));
           await reached.get(scope);
         }
         return this.view(key) === undefined ? askedRoom.admit(await this.#readNow(key, consistency)) : undefined;
@@ -385,7 +387,7 @@ export class Table implements Service {
   }
 
   async #opened(scan: Scan, consistency: Consistency): Promise<Scan> {
-    await Promise.all([scan.sorted(), consistency.level === 'local' ? undefined : this.reads.reach(consistency)]);
+    await Promise.all([scan.sorted(undefined, consistency.deadline), this.reads.reach(consistency)]);
     scan.check();
     return scan;
   }

@@ -4,8 +4,7 @@ import { BitacoraError } from '../../runtime/errors.ts';
 import { Includes, type OtherTables } from '../include/includes.ts';
 import type { LiveRequest, LiveResults } from '../live/live-results.ts';
 import type { Subscription } from '../live/subscription.ts';
-import type { Consistency } from '../peers.ts';
-import { Deadline } from '../query/allowance.ts';
+import { type Consistency, timed } from '../peers.ts';
 import type { SlowQuery } from '../query/query-log.ts';
 import type { QueryResult } from '../query/result.ts';
 import { cutPage, type PageOptions, type QueryPage } from '../query-page.ts';
@@ -34,14 +33,15 @@ export class QueryApi {
   }
 
   /** The matches with their values as JSON, and what they include. */
-  async page(query: Query, consistency: Consistency, options: PageOptions): Promise<QueryPage> {
+  async page(query: Query, asked: Consistency, options: PageOptions): Promise<QueryPage> {
     const { table } = this.#rights;
     const within = this.#readable(query);
     const includes = this.#includes(query.texts.include);
     return table.queryLog.measure(within, false, async () => {
-      const deadline = new Deadline(table.clock, table.readTimeoutMs);
+      const consistency = timed(asked, table);
+      const { deadline } = consistency;
       const [result] = await Promise.all([table.query(within, consistency), includes?.reach(consistency)]);
-      return inSteps(cutPage(table, within, result, { ...options, deadline }, includes?.begin()));
+      return inSteps(cutPage(table, within, result, { ...options, deadline }, includes?.begin(deadline)));
     });
   }
 

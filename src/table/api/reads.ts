@@ -1,11 +1,12 @@
 import type { HeaderList } from '../../kafka/log.ts';
 import { BitacoraError } from '../../runtime/errors.ts';
 import type { ValueView } from '../../store/store.ts';
+import type { Deadline } from '../deadline.ts';
 import type { HistoryPage, HistoryRequest } from '../history/history.ts';
 import { Includes, type OtherTables } from '../include/includes.ts';
 import type { Included, IncludedTables } from '../include/inclusion.ts';
 import { countingKey, isWithin, type Key, type Row } from '../keys/row.ts';
-import { type Consistency, linearizable, local, type Reading } from '../peers.ts';
+import { type Consistency, linearizable, local, type Reading, timed } from '../peers.ts';
 import { ValueRoom } from '../read/value-room.ts';
 import type { Rights } from '../rights.ts';
 import { inSlices } from '../slices.ts';
@@ -46,22 +47,23 @@ export class ReadApi {
     const { table } = this.#rights;
     const view = this.#rights.view('read');
     const key = table.keys.recall(text, view, consistency);
-    if (key === undefined) return this.#find(text, view, consistency);
+    if (key === undefined) return this.#find(text, view, timed(consistency, table));
     if (!view.has(key)) throw this.#rights.refusal('read');
     const reading = table.read(key, consistency);
     return reading instanceof Promise ? reading.then((each) => foundIn(view, key, each)) : foundIn(view, key, reading);
   }
 
   /** Like `get`, with the rows of other tables that `include` asks for. */
-  async getIncluding(text: Buffer, include: string, consistency: Consistency): Promise<FoundIncluding> {
+  async getIncluding(text: Buffer, include: string, asked: Consistency): Promise<FoundIncluding> {
     const includes = new Includes(include, this.#rights, this.#others);
     const { replica } = this.#rights.table;
+    const consistency = timed(asked, this.#rights.table);
     const before = [...replica.positions];
     const [found] = await Promise.all([(async () => this.get(text, consistency))(), includes.reach(consistency)]);
     // The row may have changed since it was read. The present positions would then claim a write that it lacks.
     const [read, latest] = [found.reading.found, this.recall(text)?.reading.found];
     const isLatest = latest !== undefined && latest.partition === read?.partition && latest.offset === read.offset;
-    return inSteps(including(found, includes, isLatest ? [...replica.positions] : before));
+    return inSteps(including(found, includes, isLatest ? [...replica.positions] : before, consistency.deadline));
   }
 
   /** A row in memory that the client may read, with the rows that `include` asks for. It logs no refusal. undefined: `get` knows more. */
@@ -81,7 +83,7 @@ export class ReadApi {
     const { table } = this.#rights;
     const view = this.#rights.view('read');
     if (view.recordKeys?.length === 0 && keys.length > 0) throw this.#rights.refusal('read');
-    const { rows, consistency: left } = await table.keys.rowsToRead(keys, view, consistency);
+    const { rows, consistency: left } = await table.keys.rowsToRead(keys, view, timed(consistency, table));
     const allowed = rows.filter((row) => isWithin(view, row));
     const counting = allowed.map((row) => countingKey(view, row));
     const asked = allowed.map(({ key }, i) => counting[i] ?? key);
@@ -131,18 +133,19 @@ export class ReadApi {
   }
 
   /** A page of the key's records in Kafka, the newest first. A client with prefixes gets only those whose own bytes have one of them. */
-  async history(request: HistoryRequest): Promise<HistoryPage & { readonly mayWrite: boolean }> {
+  async history(request: Omit<HistoryRequest, 'consistency'>): Promise<HistoryPage & { readonly mayWrite: boolean }> {
     const rights = this.#rights;
     const { table } = rights;
     rights.checkAny('history');
     table.kind.refuse?.('history', table.name);
     const view = rights.view('history');
+    const consistency = timed(linearizable, table);
     const find = async (): Promise<Row> => {
-      const [row] = (await table.keys.rowsToRead([{ text: request.text }], view, linearizable)).rows;
+      const [row] = (await table.keys.rowsToRead([{ text: request.text }], view, consistency)).rows;
       if (!isWithin(view, row!)) throw rights.refusal('history');
       return row!;
     };
-    const page = await table.history.page(request, find, view);
+    const page = await table.history.page({ ...request, consistency }, find, view);
     return { ...page, mayWrite: !table.writes.isReadOnly && rights.allow('write', page.key) };
   }
 
@@ -180,9 +183,14 @@ function withoutValue<T extends Reading | BitacoraError>(reading: T): T {
   return reading instanceof BitacoraError ? reading : { ...reading, found: undefined };
 }
 
-function* including({ key, reading }: Found, includes: Includes, positions: readonly number[]): Steps<FoundIncluding> {
+function* including(
+  { key, reading }: Found,
+  includes: Includes,
+  positions: readonly number[],
+  deadline?: Deadline,
+): Steps<FoundIncluding> {
   if (reading.found === undefined) return { key, reading };
-  const inclusion = includes.begin();
+  const inclusion = includes.begin(deadline);
   const included = yield* inclusion.of(reading.found);
   return { key, reading, included, tables: inclusion.end(positions) };
 }

@@ -1,14 +1,15 @@
-import type { Log, PartitionEnds } from '../../kafka/log.ts';
-import { type Clock, workMs } from '../../runtime/clock.ts';
-import { BitacoraError } from '../../runtime/errors.ts';
+import type { PartitionEnds } from '../../kafka/log.ts';
+import { workMs } from '../../runtime/clock.ts';
+import { BitacoraError, orThrow } from '../../runtime/errors.ts';
 import { bestOf, rankMs } from '../../store/copies.ts';
-import type { KeyCopy, Store } from '../../store/store.ts';
+import type { KeyCopy } from '../../store/store.ts';
 import type { Homes } from '../homes.ts';
 import type { Spelled } from '../index/spelled.ts';
 import type { KeyFinder } from '../keys/key-finder.ts';
 import type { Row } from '../keys/row.ts';
 import type { TableKind } from '../kind.ts';
-import { linearizable } from '../peers.ts';
+import type { Basics } from '../parts.ts';
+import type { Consistency } from '../peers.ts';
 import type { ConsistentReads } from '../read/consistent-reads.ts';
 import { notCaughtUp } from '../read/lookup.ts';
 import type { Replica } from '../replica/replica.ts';
@@ -21,16 +22,13 @@ import { matchesOf } from './key-matches.ts';
 import { type KeyRecord, PartitionSearch } from './partition-search.ts';
 import { type Contest, type Verdict, verdictOn } from './verdicts.ts';
 
-export interface HistoryParts {
-  readonly log: Log;
-  readonly store: Store;
+export interface HistoryParts extends Pick<Basics, 'log' | 'store' | 'clock'> {
   readonly replica: Replica;
   readonly homes: Homes;
   readonly holders?: Holders | undefined;
   readonly kind: TableKind;
   readonly finder: KeyFinder | undefined;
   readonly reads: ConsistentReads;
-  readonly clock: Clock;
 }
 
 export interface HistoryRequest {
@@ -39,6 +37,8 @@ export interface HistoryRequest {
   readonly limit: number;
   /** The `after` of the previous page. */
   readonly after: string | undefined;
+  /** Linearizable, so that memory knows which record counts. */
+  readonly consistency: Consistency;
 }
 
 export interface KeyVersion extends KeyRecord, Verdict {
@@ -95,7 +95,7 @@ export class History {
     if (!replica.hasCaughtUp) throw notCaughtUp('It cannot tell yet which version of a key counts.');
     const row = await find();
     checkWrittenKey(row.key);
-    const contest = await this.#contestOf(row, view);
+    const contest = await this.#contestOf(row, view, request.consistency);
     // These come last, so that they are beyond all that memory has told of.
     const ends = await log.ends();
     const { topic } = replica;
@@ -156,26 +156,23 @@ export class History {
     return records;
   }
 
-  async #contestOf({ key, spellings }: Row, view: View): Promise<Contest> {
+  async #contestOf({ key, spellings }: Row, view: View, consistency: Consistency): Promise<Contest> {
     const keys = (spellings.length === 0 ? [key] : spellings.map((each) => each.key)).filter((each) => view.has(each));
-    const copies = await this.#copiesOf(keys);
+    const copies = await this.#copiesOf(keys, consistency);
     const lasts = keys.flatMap((each, i) => copies[i]!.map((copy): Spelled => ({ key: each, copy })));
     const counting = spellings[0]?.key ?? key;
     const best = bestOf(lasts.filter((each) => each.key.equals(counting)).map(({ copy }) => copy));
     return { lasts, winner: lasts.find(({ copy }) => copy === best) };
   }
 
-  async #copiesOf(keys: readonly Buffer[]): Promise<(readonly KeyCopy[])[]> {
+  async #copiesOf(keys: readonly Buffer[], consistency: Consistency): Promise<(readonly KeyCopy[])[]> {
     const { store, replica, holders, reads, clock } = this.#parts;
     if (holders === undefined) {
-      await reads.reach(linearizable);
+      await reads.reach(consistency);
       return keys.map((key) => store.copies(key, clock.nowMs()));
     }
     const partitions = firstPartitions(replica.partitions ?? 0);
-    return (await holders.copies(keys, { partitions, consistency: linearizable })).copies.map((copies) => {
-      if (copies instanceof BitacoraError) throw copies;
-      return copies;
-    });
+    return (await holders.copies(keys, { partitions, consistency })).copies.map(orThrow);
   }
 
   /**

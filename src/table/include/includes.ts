@@ -2,6 +2,7 @@ import { parseIncludes } from '../../formats/query/include.ts';
 import { type PlannedInclude, planIncludes } from '../../formats/query/include-plan.ts';
 import { invalid, shown } from '../../formats/query/path.ts';
 import { BitacoraError } from '../../runtime/errors.ts';
+import { Deadline } from '../deadline.ts';
 import type { Consistency } from '../peers.ts';
 import { Rights } from '../rights.ts';
 import type { Table } from '../table.ts';
@@ -79,13 +80,14 @@ export class Includes {
   }
 
   /** Waits until the included tables are as the client asks. The positions of a session belong to the request's own table. */
-  async reach({ level }: Consistency): Promise<void> {
-    if (level === 'linearizable') await Promise.all(this.sources.map((source) => source.reachEnd()));
+  async reach(consistency: Consistency): Promise<void> {
+    if (consistency.level === 'linearizable') await Promise.all(this.sources.map((each) => each.reach(consistency)));
   }
 
   /** Begins the work for one response. */
-  begin(onRead?: ReadListener): Inclusion {
-    return new Inclusion(this, onRead);
+  begin(deadline?: Deadline, onRead?: ReadListener): Inclusion {
+    const { clock, readTimeoutMs } = this.own.table;
+    return new Inclusion(this, deadline ?? new Deadline(clock, readTimeoutMs), onRead);
   }
 }
 

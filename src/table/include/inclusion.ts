@@ -6,10 +6,10 @@ import { Filter } from '../../formats/query/filter.ts';
 import type { PlannedInclude } from '../../formats/query/include-plan.ts';
 import { Order, type Place } from '../../formats/query/order.ts';
 import type { Query } from '../../formats/query/query.ts';
-import { workMs } from '../../runtime/clock.ts';
 import { BitacoraError } from '../../runtime/errors.ts';
 import { paced } from '../../runtime/turns.ts';
 import type { StoredValue } from '../../store/store.ts';
+import type { Deadline } from '../deadline.ts';
 import { missingSchema } from '../query/result.ts';
 import { awaited, type Steps } from '../steps.ts';
 import type { Table } from '../table.ts';
@@ -55,9 +55,9 @@ export class Inclusion {
   readonly #includes: Includes;
   readonly #onRead: ReadListener | undefined;
   readonly #pace: ReturnType<typeof paced>;
-  readonly #beganMs: number;
-  /** Ends the wait for an index that is being built. */
-  readonly #deadlineMs: number;
+  readonly #deadline: Deadline;
+  /** A page ends when less time than this is left. */
+  readonly #reserveMs: number;
   /** They are taken before any row is read, so that the rows have every write before them. */
   readonly #positions: readonly (readonly number[])[];
   /** Of the entry at hand. */
@@ -65,19 +65,18 @@ export class Inclusion {
   #length = 0;
   #cut: string[] = [];
 
-  constructor(includes: Includes, onRead: ReadListener | undefined) {
-    const { table } = includes.own;
+  constructor(includes: Includes, deadline: Deadline, onRead: ReadListener | undefined) {
     this.#includes = includes;
     this.#onRead = onRead;
-    this.#pace = paced(table.clock);
-    this.#beganMs = workMs(table.clock);
-    this.#deadlineMs = table.clock.monotonicMs() + table.readTimeoutMs;
+    this.#pace = paced(deadline.clock);
+    this.#deadline = deadline;
+    this.#reserveMs = Math.max(0, deadline.leftMs - deadline.timeoutMs / 2);
     this.#positions = includes.sources.map((source) => [...source.table.replica.positions]);
   }
 
-  get hasUsedHalfOfTime(): boolean {
-    const { clock, readTimeoutMs } = this.#includes.own.table;
-    return workMs(clock) - this.#beganMs > readTimeoutMs / 2;
+  /** Whether the includes have used half of the request's time, or all that was left of it. */
+  get isLate(): boolean {
+    return this.#deadline.leftMs < this.#reserveMs;
   }
 
   /** For a value of the request's own table. */
@@ -123,7 +122,7 @@ export class Inclusion {
     const text = values && keyTextOf(link, values, format.names.key === 'json');
     if (text === undefined) return 'null';
     this.#onRead?.key(source, text);
-    const stored = yield* source.valueOf(text);
+    const stored = yield* source.valueOf(text, this.#deadline);
     if (stored === undefined) return 'null';
     const document = yield* documentOf(source, stored);
     if (document === undefined) return this.#counted(source, stored, withoutJson(include, stored));
@@ -145,7 +144,7 @@ export class Inclusion {
     let after: Place | undefined;
     // A page also ends at a size, and loses rows that change while it is made.
     do {
-      const page = yield* source.resultOf(queryOf(include, filter, limit - rows.length, after), this.#deadlineMs);
+      const page = yield* source.resultOf(queryOf(include, filter, limit - rows.length, after), this.#deadline);
       ({ after } = page);
       if (after !== undefined && rows.length + page.entries.length < limit) seen ??= new Set();
       for (const [key, stored] of page.entries) {
@@ -185,9 +184,9 @@ export class Inclusion {
   }
 
   #checkTime(): void {
-    const { clock, readTimeoutMs } = this.#includes.own.table;
-    if (workMs(clock) - this.#beganMs <= readTimeoutMs) return;
-    const detail = `The includes did not end within ${readTimeoutMs} ms. Ask for fewer entries, or give each list an index that has the fields of "on" and then the first of "sort".`;
+    const { leftMs, timeoutMs } = this.#deadline;
+    if (leftMs >= 0) return;
+    const detail = `The includes did not end within ${timeoutMs} ms. Ask for fewer entries, or give each list an index that has the fields of "on" and then the first of "sort".`;
     throw new BitacoraError('query_too_slow', detail);
   }
 }

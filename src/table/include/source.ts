@@ -4,8 +4,9 @@ import type { Query } from '../../formats/query/query.ts';
 import { pause } from '../../runtime/clock.ts';
 import { BitacoraError } from '../../runtime/errors.ts';
 import type { StoredValue } from '../../store/store.ts';
+import type { Deadline } from '../deadline.ts';
 import { countingKey, isWithin } from '../keys/row.ts';
-import { linearizable, local } from '../peers.ts';
+import type { Consistency } from '../peers.ts';
 import type { QueryResult } from '../query/result.ts';
 import type { Rights } from '../rights.ts';
 import { awaited, type Steps } from '../steps.ts';
@@ -48,27 +49,27 @@ export class Source implements Includable {
     throw new BitacoraError('not_caught_up', detail);
   }
 
-  /** Waits until reads find all that the topic had at the call. Rejects as a linearizable read does. */
-  async reachEnd(): Promise<void> {
-    await this.table.reads.reach(linearizable);
+  /** Waits until look-ups find all that `consistency` asks for. Rejects as a read does. */
+  async reach(consistency: Consistency): Promise<void> {
+    await this.table.reads.reach(consistency);
     await this.table.keys.whole();
   }
 
   /** The value that `?key=` finds with this text. */
-  *valueOf(text: Buffer): Steps<StoredValue | undefined> {
+  *valueOf(text: Buffer, deadline: Deadline): Steps<StoredValue | undefined> {
     const { table, view } = this;
     this.checkWhole();
-    const key = table.keys.recall(text, view) ?? (yield* awaited(() => this.#keyOf(text)));
+    const key = table.keys.recall(text, view) ?? (yield* awaited(() => this.#keyOf(text, deadline)));
     this.checkWhole();
     return key !== undefined && view.has(key) ? table.view(key)?.copy() : undefined;
   }
 
   /** Runs a query with the index that it names. */
-  *resultOf(query: Query, deadlineMs: number): Steps<QueryResult> {
+  *resultOf(query: Query, deadline: Deadline): Steps<QueryResult> {
     const { table } = this;
     this.checkWhole();
     while (!this.#isBuilt(query.index!)) {
-      if (table.clock.monotonicMs() > deadlineMs) {
+      if (deadline.leftMs < 0) {
         const detail = `This node is building the index on ${query.index} of table "${this.name}". Try again later, or ask another node.`;
         throw new BitacoraError('scan_not_ready', detail);
       }
@@ -76,7 +77,7 @@ export class Source implements Includable {
       this.checkWhole();
     }
     const within = this.view.ask(query);
-    return table.queryAtOnce(within) ?? (yield* awaited(() => table.query(within, local)));
+    return table.queryAtOnce(within) ?? (yield* awaited(() => table.query(within, { level: 'local', deadline })));
   }
 
   #isBuilt(name: string): boolean {
@@ -89,10 +90,10 @@ export class Source implements Includable {
     );
   }
 
-  async #keyOf(text: Buffer): Promise<Buffer | undefined> {
+  async #keyOf(text: Buffer, deadline: Deadline): Promise<Buffer | undefined> {
     const { table, view } = this;
     try {
-      const [row] = (await table.keys.rowsToRead([{ text }], view, local)).rows;
+      const [row] = (await table.keys.rowsToRead([{ text }], view, { level: 'local', deadline })).rows;
       return isWithin(view, row!) ? countingKey(view, row!) : undefined;
     } catch (error) {
       const code = error instanceof BitacoraError ? error.code : undefined;

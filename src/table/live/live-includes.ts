@@ -1,3 +1,4 @@
+import type { Deadline } from '../deadline.ts';
 import type { Includes } from '../include/includes.ts';
 import type { Inclusion } from '../include/inclusion.ts';
 import type { Table } from '../table.ts';
@@ -45,12 +46,12 @@ export class LiveIncludes {
   }
 
   /** Rejects with `not_caught_up` or `schema_unavailable`. */
-  async begin(): Promise<Inclusion> {
+  async begin(deadline: Deadline): Promise<Inclusion> {
     for (const source of this.#includes.sources) {
       source.checkWhole();
-      await source.table.keys.whole();
+      await source.reach({ level: 'local', deadline });
     }
-    return this.#includes.begin({
+    return this.#includes.begin(deadline, {
       key: ({ table, view }, text) => {
         const [reads, reader] = this.#readers.get(table)!;
         reads.noteRow(reader, text, view);

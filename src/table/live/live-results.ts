@@ -5,8 +5,7 @@ import type { Logger } from '../../runtime/logger.ts';
 import type { Metrics } from '../../runtime/metrics.ts';
 import { paced } from '../../runtime/turns.ts';
 import type { Includes } from '../include/includes.ts';
-import type { Consistency } from '../peers.ts';
-import { local } from '../peers.ts';
+import { type Consistency, local, timed } from '../peers.ts';
 import type { PageOptions } from '../query-page.ts';
 import type { Table } from '../table.ts';
 import type { ViewedQuery } from '../view.ts';
@@ -93,9 +92,10 @@ export class LiveResults {
     const { query, options, onNews } = request;
     const needsRun = request.consistency.level !== 'local';
     const isWhole = table.shard === undefined;
-    if (isWhole && (needsRun || table.indexes === undefined)) await table.scanRowsHere(request.consistency);
+    const first = timed(request.consistency, table);
+    if (isWhole && (needsRun || table.indexes === undefined)) await table.scanRowsHere(first);
     for (const each of includes?.tables ?? []) if (each.indexes === undefined) await each.scanRowsHere(local);
-    if (includes !== undefined) await includes.reach(request.consistency);
+    if (includes !== undefined) await includes.reach(first);
     // With SHARD, each run may ask other nodes, which may be behind.
     const consistency = isWhole ? local : request.consistency;
     const lives = [...new Set([table, ...(includes?.tables ?? [])])].map((each) => this.#liveTable(each));

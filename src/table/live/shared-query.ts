@@ -4,8 +4,7 @@ import { Backoff } from '../../runtime/clock.ts';
 import { BitacoraError } from '../../runtime/errors.ts';
 import type { Logger } from '../../runtime/logger.ts';
 import { paced } from '../../runtime/turns.ts';
-import type { Consistency } from '../peers.ts';
-import { Deadline } from '../query/allowance.ts';
+import { type Consistency, timed } from '../peers.ts';
 import { cutPage, type PageOptions, type QueryPage } from '../query-page.ts';
 import { inSteps } from '../steps.ts';
 import type { Table } from '../table.ts';
@@ -149,15 +148,16 @@ export class SharedQuery implements Kept {
 
   /** Returns the present outcome if nothing differs, unless `renews`. undefined: the run has to be repeated. */
   async #compute(renews: boolean): Promise<LiveOutcome | undefined> {
-    const { table, query, consistency, options, includes } = this.#parts;
-    const deadline = new Deadline(table.clock, table.readTimeoutMs);
+    const { table, query, options, includes } = this.#parts;
+    const consistency = timed(this.#parts.consistency, table);
+    const { deadline } = consistency;
     const result = await table.queryLog.measure(query, true, () => table.query(query, consistency));
     this.horizon = result.horizon;
     // A page is cut short if its entries stop matching during the run. Clients would see a top 20 flicker.
     const isShort = result.after !== undefined && result.groups === undefined && result.entries.length < query.limit;
     this.#hasWithheld = isShort && this.#isOutdated && !this.#hasWithheld;
     if (this.#hasWithheld) return undefined;
-    const inclusion = await includes?.begin();
+    const inclusion = await includes?.begin(deadline);
     const page = await inSteps(cutPage(table, query, result, { ...options, explains: false, isLive: true }, inclusion));
     const digest = digestOf(table, page, options.showsKeys);
     if (digest === this.#outcome?.digest && !renews) return this.#outcome;

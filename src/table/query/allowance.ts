@@ -1,22 +1,6 @@
-import { type Clock, withDeadline, workMs } from '../../runtime/clock.ts';
+import { withDeadline } from '../../runtime/clock.ts';
 import { BitacoraError } from '../../runtime/errors.ts';
-
-/** The time of one request. */
-export class Deadline {
-  readonly clock: Clock;
-  readonly timeoutMs: number;
-  readonly #endMs: number;
-
-  constructor(clock: Clock, timeoutMs: number) {
-    this.clock = clock;
-    this.timeoutMs = timeoutMs;
-    this.#endMs = workMs(clock) + timeoutMs;
-  }
-
-  get leftMs(): number {
-    return this.#endMs - workMs(this.clock);
-  }
-}
+import type { Deadline } from '../deadline.ts';
 
 /** A query that holds no more than this is never kept waiting. */
 const lightBytesMax = 64 * 1024;

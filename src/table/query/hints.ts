@@ -4,9 +4,9 @@ import { FieldCheck, type Hint } from '../../formats/query/hints/field-check.ts'
 import { FieldNames } from '../../formats/query/hints/field-names.ts';
 import { paced } from '../../runtime/turns.ts';
 import type { Rows } from '../../store/rows.ts';
+import type { Deadline } from '../deadline.ts';
 import type { Table } from '../table.ts';
 import type { View, ViewedQuery } from '../view.ts';
-import type { Deadline } from './allowance.ts';
 import { rowOf } from './search.ts';
 import { keyWalk } from './walk.ts';
 

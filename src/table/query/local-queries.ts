@@ -3,12 +3,12 @@ import type { Logger } from '../../runtime/logger.ts';
 import type { Columns } from '../columns/columns.ts';
 import type { FieldIndexes } from '../index/field-indexes.ts';
 import type { KeyFinder } from '../keys/key-finder.ts';
-import type { Consistency } from '../peers.ts';
+import { type Consistency, timed } from '../peers.ts';
 import type { ConsistentReads } from '../read/consistent-reads.ts';
 import { Scan, type ScanOptions } from '../read/scan.ts';
 import type { MemoryBudget } from '../replica/memory-budget.ts';
 import type { ViewedQuery } from '../view.ts';
-import { Allowance, Deadline } from './allowance.ts';
+import { Allowance } from './allowance.ts';
 import { PagingIndex } from './paths/paging-index.ts';
 import type { QueryResult } from './result.ts';
 import { runAtOnce, runQuery } from './run.ts';
@@ -45,18 +45,13 @@ export class LocalQueries {
     };
   }
 
-  async result(
-    query: ViewedQuery,
-    consistency: Consistency,
-    timeoutMs?: number,
-    end?: GroupsEnd,
-  ): Promise<QueryResult> {
-    const { reads, clock, readTimeoutMs } = this.#options;
-    const deadline = new Deadline(clock, Math.min(readTimeoutMs, timeoutMs ?? readTimeoutMs));
+  async result(query: ViewedQuery, asked: Consistency, end?: GroupsEnd): Promise<QueryResult> {
+    const consistency = timed(asked, this.#options);
+    const { deadline } = consistency;
     const scan = new Scan(this.#options);
-    const sorted = scan.sorted();
+    const sorted = scan.sorted(undefined, deadline);
     if (sorted !== undefined) await sorted;
-    if (consistency.level !== 'local') await reads.reach(consistency);
+    if (consistency.level !== 'local') await this.#options.reads.reach(consistency);
     scan.check();
     return runQuery(this.#parts, query, deadline, end);
   }

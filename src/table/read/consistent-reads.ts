@@ -1,21 +1,18 @@
-import { blameQuota, type Log } from '../../kafka/log.ts';
-import { type Clock, withDeadline } from '../../runtime/clock.ts';
+import { blameQuota } from '../../kafka/log.ts';
+import { withDeadline } from '../../runtime/clock.ts';
 import { BitacoraError, type ErrorCode } from '../../runtime/errors.ts';
+import { waitMsOf } from '../deadline.ts';
+import type { Basics } from '../parts.ts';
 import type { Consistency } from '../peers.ts';
 import type { Replica } from '../replica/replica.ts';
 import type { Holders } from '../shard/holders.ts';
 
-type Waiting = Exclude<Consistency, { level: 'local' }>;
-
 /** A partition, and the position that it has to reach. */
 type Target = readonly [partition: number, position: number];
 
-export interface ConsistentReadsOptions {
-  readonly log: Log;
+export interface ConsistentReadsOptions extends Pick<Basics, 'log' | 'readTimeoutMs' | 'clock'> {
   readonly replica: Replica;
   readonly holders?: Holders | undefined;
-  readonly readTimeoutMs: number;
-  readonly clock: Clock;
 }
 
 /** How often a session read that waits for a position asks Kafka whether there is such a position at all. */
@@ -34,17 +31,19 @@ export class ConsistentReads {
   }
 
   /** Whether there is nothing to wait for. */
-  isReached(session: Extract<Waiting, { level: 'session' }>): boolean {
+  isReached(session: Extract<Consistency, { level: 'session' }>): boolean {
     return this.#missing(this.#targetsOf(session)).length === 0;
   }
 
   /** Rejects with `position_not_reached`, `log_unavailable` or `quota_exceeded` if that takes too long. `only`: the one partition that counts. */
-  async reach(consistency: Waiting, only?: number): Promise<void> {
+  async reach(consistency: Consistency, only?: number): Promise<void> {
+    if (consistency.level === 'local') return;
     const { log, replica, clock, readTimeoutMs } = this.#options;
-    const deadlineMs = clock.monotonicMs() + readTimeoutMs;
+    const timeoutMs = waitMsOf(consistency.deadline, readTimeoutMs);
+    const deadlineMs = clock.monotonicMs() + timeoutMs;
     const leftMs = () => Math.max(0, deadlineMs - clock.monotonicMs());
     const isSession = consistency.level === 'session';
-    const targets = isSession ? this.#targetsOf(consistency) : await this.#latestEnds(only, readTimeoutMs);
+    const targets = isSession ? this.#targetsOf(consistency) : await this.#latestEnds(only, timeoutMs);
     const patienceMs = isSession ? Math.min(checkPositionEveryMs, readTimeoutMs / 2) : readTimeoutMs;
     for (;;) {
       const missing = this.#missing(targets);

@@ -2,6 +2,7 @@ import { unlessAborted, withDeadline } from '../../runtime/clock.ts';
 import { BitacoraError } from '../../runtime/errors.ts';
 import { nextTurn } from '../../runtime/turns.ts';
 import type { KeyRange, ScanPage, Store } from '../../store/store.ts';
+import { type Deadline, waitMsOf } from '../deadline.ts';
 import type { Basics } from '../parts.ts';
 import type { Replica } from '../replica/replica.ts';
 import { notCaughtUp } from './lookup.ts';
@@ -44,11 +45,11 @@ export class Scan {
    * Waits up to the read timeout for the keys to be sorted; `check` then tells whether they are. Returns undefined if there is nothing to
    * wait for. Throws `scan_disabled` and `not_caught_up` at once.
    */
-  sorted(signal?: AbortSignal): Promise<unknown> | undefined {
+  sorted(signal?: AbortSignal, deadline?: Deadline): Promise<unknown> | undefined {
     if (this.#completeStore().isOrdered) return undefined;
     const { replica, readTimeoutMs, clock } = this.#options;
     const sorting = signal === undefined ? replica.sorting : unlessAborted(replica.sorting, signal);
-    return withDeadline(sorting, readTimeoutMs, clock);
+    return withDeadline(sorting, waitMsOf(deadline, readTimeoutMs), clock);
   }
 
   /** The applied position of each partition: what was scanned so far is not newer. */

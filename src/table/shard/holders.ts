@@ -195,7 +195,7 @@ export class Holders {
     partitions: readonly number[],
     {
       consistency,
-      timeoutMs = this.#options.readTimeoutMs,
+      timeoutMs = this.#timeFor(consistency),
     }: { readonly consistency: Consistency; readonly timeoutMs?: number },
     ask: (send: Send, partitions: readonly number[]) => Promise<T | BitacoraError | undefined>,
   ): Promise<readonly Share<T>[]> {
@@ -238,6 +238,12 @@ export class Holders {
       peers.recheck?.();
       await pause(clock, retryEveryMs);
     }
+  }
+
+  /** Even a request whose time is over waits as long as a healthy node may take, so that no such node is reported as away. */
+  #timeFor({ deadline }: Consistency): number {
+    const { readTimeoutMs, peers } = this.#options;
+    return Math.min(readTimeoutMs, Math.max(deadline?.leftMs ?? readTimeoutMs, 2 * peers.timeoutMs));
   }
 
   /** For these partitions only. Local reads show what was written through this node, whichever node answers. */

@@ -3,14 +3,14 @@ import type { Document } from '../../formats/json/bytes.ts';
 import { DocumentReader } from '../../formats/query/documents.ts';
 import { Order, type Place } from '../../formats/query/order.ts';
 import { queryLimitMax } from '../../formats/query/query.ts';
-import type { Clock } from '../../runtime/clock.ts';
 import { BitacoraError } from '../../runtime/errors.ts';
 import { raisePosition } from '../../runtime/positions.ts';
 import { paced } from '../../runtime/turns.ts';
 import type { StoredValue } from '../../store/store.ts';
+import type { Deadline } from '../deadline.ts';
 import type { KeyFinder } from '../keys/key-finder.ts';
-import type { Consistency, HolderQuery, Reading } from '../peers.ts';
-import { type Allowance, Deadline } from '../query/allowance.ts';
+import type { Consistency, HolderQuery, Reading, Timed } from '../peers.ts';
+import type { Allowance } from '../query/allowance.ts';
 import { missingSchema, pageBytesMax, type QueryFacts, type QueryResult } from '../query/result.ts';
 import { GroupSink } from '../query/sinks/groups.ts';
 import { PageSink } from '../query/sinks/page.ts';
@@ -25,8 +25,6 @@ export interface ShardedQueryParts {
   /** undefined: a key has one spelling. */
   readonly finder: KeyFinder | undefined;
   read(keys: readonly Buffer[], consistency: Consistency, valueBytesMax: number): Promise<(Reading | BitacoraError)[]>;
-  readonly timeoutMs: number;
-  readonly clock: Clock;
 }
 
 /** A key that matches in the partitions of one node. It may have a newer record in others. */
@@ -44,10 +42,10 @@ const byKey = new Order([]);
 export function queryShards(
   parts: ShardedQueryParts,
   query: ViewedQuery,
-  consistency: Consistency,
+  consistency: Timed,
   allowance: Allowance,
 ): Promise<QueryResult> {
-  const deadline = new Deadline(parts.clock, parts.timeoutMs);
+  const { deadline } = consistency;
   const attempt = (): ShardedQuery => new ShardedQuery(parts, query, deadline);
   if (query.grouping !== undefined) return allowance.run(deadline, (fits) => attempt().groups(consistency, fits));
   return query.isCount ? attempt().count(consistency) : attempt().page(consistency);
@@ -237,7 +235,7 @@ class ShardedQuery {
   }
 
   get #session(): Consistency {
-    return { level: 'session', positions: this.#positions };
+    return { level: 'session', positions: this.#positions, deadline: this.#deadline };
   }
 }
 

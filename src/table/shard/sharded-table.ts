@@ -2,6 +2,7 @@ import { parseQuery } from '../../formats/query/query.ts';
 import { BitacoraError } from '../../runtime/errors.ts';
 import { bestOf } from '../../store/copies.ts';
 import type { KeyCopy, StoredValue } from '../../store/store.ts';
+import { Deadline } from '../deadline.ts';
 import type { KeyFinder } from '../keys/key-finder.ts';
 import type { WatchedRows } from '../keys/row-watch.ts';
 import {
@@ -12,6 +13,7 @@ import {
   local,
   type Peeked,
   type Reading,
+  timed,
   topicIn,
 } from '../peers.ts';
 import { Allowance } from '../query/allowance.ts';
@@ -126,14 +128,14 @@ export class ShardedTable extends Table {
   }
 
   override async query(query: ViewedQuery, consistency: Consistency): Promise<QueryResult> {
-    const { holders, replica, readTimeoutMs: timeoutMs, clock } = this.#own;
+    const { holders, replica } = this.#own;
     const { partitions } = replica;
     if (partitions === undefined) throw notCaughtUp('A query would leave keys out.');
     const { keys, format } = this;
     const finder = keys.finder?.haveSpellings ? keys.finder : undefined;
     const read = this.#readMany.bind(this);
-    const parts = { holders, partitions, format: format.value, finder, read, timeoutMs, clock };
-    return queryShards(parts, query, consistency, this.#allowance);
+    const parts = { holders, partitions, format: format.value, finder, read };
+    return queryShards(parts, query, timed(consistency, this), this.#allowance);
   }
 
   /** Watches see only what this node keeps. */
@@ -154,7 +156,8 @@ export class ShardedTable extends Table {
   /** Answers another node from memory. It never asks others in turn. */
   override async hold(question: HolderQuestion): Promise<HolderAnswer> {
     const { partitions, consistency, keys, withValues, range, meant, orders = [], example } = question;
-    const { store, replica, shard, clock } = this.#own;
+    const { store, replica, shard, clock, readTimeoutMs } = this.#own;
+    const deadline = new Deadline(clock, Math.min(readTimeoutMs, question.timeoutMs ?? readTimeoutMs));
     const topic = replica.memoryName;
     if (topic !== undefined && topic !== question.topic) {
       const detail =
@@ -180,14 +183,14 @@ export class ShardedTable extends Table {
     const scan = range?.byValue ? this.keys.scan() : new Scan(this.#own);
     const only = partitions.length === 1 ? partitions[0] : undefined;
     await Promise.all([
-      range && scan.sorted(),
-      consistency.level === 'local' ? undefined : this.reads.reach(consistency, only),
+      range && scan.sorted(undefined, deadline),
+      this.reads.reach({ ...consistency, deadline }, only),
     ]);
     if (meant !== undefined && finder?.isPlain === false) await finder.ready(true);
     const spellings = meant && (await finder?.meant(meant.texts, meant.keys));
     if (range !== undefined) await scan.fetch(range);
     const page = range && scan.page({ ...range, keysOnly: true });
-    const found = question.query && (await this.#matches(question.query, partitions, question.timeoutMs));
+    const found = question.query && (await this.#matches(question.query, partitions, deadline));
     if (!replica.hasCaughtUp) throw notCaughtUp('Another node has to answer.');
     const copies: KeyCopy[][] = [];
     let bytes = 0;
@@ -215,7 +218,7 @@ export class ShardedTable extends Table {
   async #matches(
     { prefixes, ...texts }: HolderQuery,
     partitions: readonly number[],
-    timeoutMs: number | undefined,
+    deadline: Deadline,
   ): Promise<Pick<HolderAnswer, 'keys' | 'matches'>> {
     const { replica, shard } = this.#own;
     const isAll = firstPartitions(replica.partitions!).every((each) => !shard.holds(each) || partitions.includes(each));
@@ -225,8 +228,7 @@ export class ShardedTable extends Table {
     const { order } = query;
     const { entries, after, count, groups, index, examined, notJson } = await this.queries.result(
       query,
-      local,
-      timeoutMs,
+      { level: 'local', deadline },
       asStates,
     );
     const places = entries.map(([, , place]) => order.format(place));
@@ -293,5 +295,5 @@ function withoutValue({ partition, offset, timestampMs }: KeyCopy): StoredValue 
 function narrowed(consistency: Consistency, partition: number): Consistency {
   if (consistency.level !== 'session') return consistency;
   const position = consistency.positions.get(partition);
-  return { level: 'session', positions: new Map(position === undefined ? [] : [[partition, position]]) };
+  return { ...consistency, positions: new Map(position === undefined ? [] : [[partition, position]]) };
 }

@@ -4,8 +4,9 @@ import { parseQuery, type QueryTexts } from '../../../src/formats/query/query.ts
 import { systemClock } from '../../../src/runtime/clock.ts';
 import { ArenaStore } from '../../../src/store/arena-store.ts';
 import { keyHash } from '../../../src/store/key-hash.ts';
+import { Deadline } from '../../../src/table/deadline.ts';
 import { FieldIndexes } from '../../../src/table/index/field-indexes.ts';
-import { Allowance, Deadline } from '../../../src/table/query/allowance.ts';
+import { Allowance } from '../../../src/table/query/allowance.ts';
 import { runQuery } from '../../../src/table/query/run.ts';
 import { View } from '../../../src/table/view.ts';
 import { silentLogger } from '../../support/kafka-log.ts';

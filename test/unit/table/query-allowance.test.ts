@@ -1,6 +1,7 @@
 import { expect } from 'chai';
 import { nextTurn } from '../../../src/runtime/turns.ts';
-import { Allowance, Deadline } from '../../../src/table/query/allowance.ts';
+import { Deadline } from '../../../src/table/deadline.ts';
+import { Allowance } from '../../../src/table/query/allowance.ts';
 import { FakeClock } from '../../support/fake-clock.ts';
 import { mebibyte, QueryBench } from '../../support/query-bench.ts';
 

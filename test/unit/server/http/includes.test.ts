@@ -1,5 +1,6 @@
 import { expect } from 'chai';
 import { Relations } from '../../../../src/formats/query/include-plan.ts';
+import { BitacoraError } from '../../../../src/runtime/errors.ts';
 import { AccessFile, basic } from '../../../support/access-file.ts';
 import { ask } from '../../../support/http-client.ts';
 import { HeldLog, type NodeOptions, startReadyNode, type TestNode } from '../../../support/http-node.ts';
@@ -97,7 +98,7 @@ describe('includes over HTTP', () => {
     await start();
     let answer: ReturnType<typeof get>;
     const late = async (): Promise<void> => {
-      skip(children, 31_000);
+      skip(orders, 31_000);
       await answer;
     };
     const read = () => {
@@ -146,6 +147,27 @@ describe('includes over HTTP', () => {
     expect(entries.map(({ included }) => included)).to.deep.equal([first]);
     const rest = await query({ after });
     expect([rest.entries.map(({ key }) => key), rest.after]).to.deep.equal([['o2'], undefined]);
+  });
+
+  it('gives the includes of a page only the time that its query has left', async () => {
+    await start();
+    const run = orders.table.query.bind(orders.table);
+    orders.table.query = (...asked) => run(...asked).finally(() => skip(orders, 25_000));
+    expect((await query()).entries).to.have.length(2);
+    expect(await pausing(query, () => skip(orders, 6_000))).to.include({ code: 'query_too_slow' });
+  });
+
+  it('ends a page before the entry whose includes run out of time, and fails only for the first', async () => {
+    await start();
+    const { table } = children;
+    const run = table.query.bind(table);
+    let runs = 0;
+    table.queryAtOnce = () => undefined;
+    table.query = (...asked) =>
+      runs++ === 0 ? run(...asked) : Promise.reject(new BitacoraError('query_too_slow', ''));
+    const { entries, after } = await query();
+    expect(entries.map(({ included }) => included)).to.deep.equal([first]);
+    expect(await query({ after })).to.include({ code: 'query_too_slow' });
   });
 
   it('does not end a live result early', async () => {

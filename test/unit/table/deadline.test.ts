@@ -1,0 +1,60 @@
+import { expect } from 'chai';
+import { tableFormat } from '../../../src/formats/formats.ts';
+import { parseQuery } from '../../../src/formats/query/query.ts';
+import type { BitacoraError } from '../../../src/runtime/errors.ts';
+import { TableApi } from '../../../src/table/api/table-api.ts';
+import { linearizable } from '../../../src/table/peers.ts';
+import type { Table } from '../../../src/table/table.ts';
+import { FakeClock } from '../../support/fake-clock.ts';
+import { ReplicaRig, testStore } from '../../support/replica-rig.ts';
+import { shardNodes } from '../../support/shard-rig.ts';
+
+const limits = { valueBytesMax: 1_000, readTimeoutMs: 5_000, writeTimeoutMs: 5_000 };
+const never = () => new Promise<never>(() => {});
+const format = () => tableFormat({ topic: 'topic', key: 'json', value: 'json', registry: undefined });
+
+describe('the deadline of a request', () => {
+  let tables: Table[];
+  afterEach(() => Promise.all(tables.map((table) => table.stop())));
+
+  /** Lets the time pass in steps, and returns the code of the request's error with the second in which it came. */
+  async function failure(clock: FakeClock, request: Promise<unknown>, each = (_second: number): void => {}) {
+    let code: string | undefined;
+    request.catch((error: BitacoraError) => (code = error.code));
+    let second = 0;
+    for (; code === undefined && second < 12; second += 1) {
+      each(second);
+      await clock.pass(1_000);
+    }
+    return [code, second];
+  }
+
+  it('covers the wait for sorted keys and that for a consistency', async () => {
+    const rig = new ReplicaRig({ store: testStore() });
+    tables = [rig.table(limits)];
+    await rig.createTopic();
+    rig.write('a', '1');
+    const buildIndex = rig.store.buildIndex.bind(rig.store);
+    let maySort = false;
+    rig.store.buildIndex = () => maySort && buildIndex();
+    await rig.run();
+    rig.log.latestEnds = never;
+    const asked = new TableApi(tables[0]!).queries.result(parseQuery({}), linearizable);
+    const ended = await failure(rig.clock, asked, (second) => (maySort = second >= 3));
+    expect(ended).to.deep.equal(['log_unavailable', 5]);
+  });
+
+  it('covers all rounds of a look-up by value with SHARD', async () => {
+    const clock = new FakeClock();
+    const { nodes } = await shardNodes(2, { partitions: 2, replicas: 1, format, clock });
+    tables = nodes.map(({ table }) => table);
+    const { log } = nodes[1]!;
+    const latestEnds = log.latestEnds.bind(log);
+    log.latestEnds = (only) => {
+      log.latestEnds = never;
+      return new Promise<void>((resolve) => clock.after(3_000, resolve)).then(() => latestEnds(only));
+    };
+    const asked = new TableApi(tables[0]!).reads.get(Buffer.from('1'), linearizable);
+    expect(await failure(clock, Promise.resolve(asked))).to.deep.equal(['partition_unavailable', 5]);
+  });
+});
