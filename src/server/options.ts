@@ -286,7 +286,7 @@ export const options = {
     env: 'READ_TIMEOUT_MS',
     type: milliseconds(10, 300_000),
     default: '5000',
-    help: 'How long a session or linearizable read may wait until this node is current enough, and a scan or watch until its keys are sorted. A query may take as long again.',
+    help: 'How long a session or linearizable read may wait until this node is current enough, and a scan or watch until its keys are sorted. A query has this time for all of its waits, its work and its includes.',
   },
   readyLagMaxMs: {
     env: 'READY_LAG_MAX_MS',
