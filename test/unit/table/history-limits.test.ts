@@ -1,11 +1,12 @@
 import { expect } from 'chai';
 import { History, type HistoryParts } from '../../../src/table/history/history.ts';
+import { linearizable } from '../../../src/table/peers.ts';
 import { View } from '../../../src/table/view.ts';
 
 describe('the searches for histories', () => {
   it('are at most 4 at a time, and one that fails frees its place', async () => {
     const history = new History({ replica: { hasCaughtUp: true } } as HistoryParts);
-    const request = { text: Buffer.from('k'), limit: 1, after: undefined };
+    const request = { text: Buffer.from('k'), limit: 1, after: undefined, consistency: linearizable };
     const search = () =>
       history.page(request, () => Promise.reject({ code: 'searched' }), View.all).catch(({ code }) => code);
     const codes = await Promise.all(Array.from({ length: 5 }, search));
