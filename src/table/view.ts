@@ -71,7 +71,7 @@ export class View {
 
   /** Puts the query into this view, narrowed to the query's own `prefix`. It names each member, because a spread is slow. */
   ask({ texts, filter, grouping, order, fields, limit, after, isCount, index }: Query): ViewedQuery {
-    const view = texts.prefix?.length ? this.#within(texts.prefix) : this;
+    const view = texts.prefix?.length ? this.within(texts.prefix) : this;
     return { texts, filter, grouping, order, fields, limit, after, isCount, index, view };
   }
 
@@ -97,7 +97,8 @@ export class View {
     return this.recordKeys === undefined || (stored !== undefined && hasRecordKey(stored.value, 0, this.recordKeys));
   }
 
-  #within(prefix: Buffer): View {
+  /** With `#` in its name, TypeScript would compile `all` to use an alias of the class that is not set yet. */
+  private within(prefix: Buffer): View {
     const both = this.prefixes.flatMap((each) =>
       beginsWith(prefix, each) ? [prefix] : beginsWith(each, prefix) ? [each] : [],
     );
