@@ -1,13 +1,12 @@
 import { randomUUID } from 'node:crypto';
 import { KafkaError, type KafkaErrorName } from '../../kafka/protocol/errors.ts';
-import { WireError } from '../../kafka/protocol/wire.ts';
 import type { Clock } from '../../runtime/clock.ts';
 import type { Logger } from '../../runtime/logger.ts';
-import type { StateEntry, StateLog } from '../state-log.ts';
+import type { StateLog } from '../state-log.ts';
 import type { ProducerIdentity } from '../storage/log-types.ts';
 import type { TopicPartition } from '../topics/topic-name.ts';
-import { coordinatorError } from './coordinator-error.ts';
 import { Group } from './group.ts';
+import { GroupLog } from './group-log.ts';
 import {
   type GroupState,
   type JoinReply,
@@ -19,14 +18,7 @@ import {
   type SyncRequest,
   syncFailure,
 } from './group-messages.ts';
-import {
-  fitsRecords,
-  groupRecord,
-  type KeyAndValue,
-  type LoggedGroup,
-  offsetRecord,
-  readRecord,
-} from './group-records.ts';
+import { fitsRecords, groupRecord, type KeyAndValue, offsetRecord } from './group-records.ts';
 import type { Member } from './members.ts';
 import { isExpired } from './offset-expiry.ts';
 import { type CommittedOffset, OffsetTable } from './offset-table.ts';
@@ -96,8 +88,6 @@ interface Entry {
   cancelTimer: () => void;
 }
 
-/** Limits a batch of removals. */
-const removalBatchRecords = 1_000;
 /** Node.js runs longer timers at once. A timer that fires too early is set again. */
 const timerMaxMs = 2 ** 31 - 1;
 const noTimer = (): void => {};
@@ -107,20 +97,18 @@ const noTimer = (): void => {};
  * restore. Before `load` is done and after `stop`, calls fail with a retriable `KafkaError`.
  */
 export class GroupCoordinator {
-  readonly #log: StateLog;
+  readonly #log: GroupLog;
   readonly #clock: Clock;
   readonly #logger: Logger;
   readonly #settings: GroupSettings;
   readonly #hasPartition: (topic: string, partition: number) => boolean;
   readonly #groups = new Map<string, Entry>();
   readonly #offsets = new OffsetTable();
-  /** Appends that are still running. */
-  readonly #appending = new Set<Promise<KafkaErrorName>>();
   #phase: 'loading' | 'active' | 'stopped' = 'loading';
   #cancelExpiry = noTimer;
 
   constructor({ log, clock, logger, settings, hasPartition }: GroupCoordinatorOptions) {
-    this.#log = log;
+    this.#log = new GroupLog(log, clock, logger);
     this.#clock = clock;
     this.#logger = logger;
     this.#settings = { ...defaultGroupSettings, ...settings };
@@ -132,8 +120,7 @@ export class GroupCoordinator {
    * partitions are removed, because the broker may have stopped before it logged that.
    */
   async load(): Promise<void> {
-    const logged = new Map<string, LoggedGroup>();
-    await this.#log.replay((entry) => this.#replay(entry, logged));
+    const logged = await this.#log.replay(this.#offsets);
     if (this.#phase !== 'loading') return;
     const nowMs = this.#clock.monotonicMs();
     for (const [groupId, { snapshot, sinceMs }] of logged) {
@@ -156,7 +143,7 @@ export class GroupCoordinator {
       entry.group.dismiss('NOT_COORDINATOR');
       this.#arm(entry);
     }
-    await Promise.all(this.#appending);
+    await this.#log.settled();
   }
 
   /** Resolves when the generation is complete. */
@@ -286,7 +273,7 @@ export class GroupCoordinator {
     if (entry === undefined) return 'GROUP_ID_NOT_FOUND';
     if (entry.group.state !== 'Empty') return 'NON_EMPTY_GROUP';
     const records = this.#removeOffsets(groupId, this.#offsets.partitionsOf(groupId));
-    return this.#appendRemovals([...records, ...this.#remove(entry)]);
+    return this.#log.appendRemovals([...records, ...this.#remove(entry)]);
   }
 
   /** Returns the outcome for each partition. Throws a `KafkaError` if the group does not allow any removal. */
@@ -305,7 +292,7 @@ export class GroupCoordinator {
     });
     const removed = partitions.filter((_, index) => outcomes[index] === 'NONE');
     const records = this.#removeOffsets(groupId, removed);
-    const error = await this.#appendRemovals(records);
+    const error = await this.#log.appendRemovals(records);
     if (error !== 'NONE') throw new KafkaError(error, 'The offsets could not be removed.');
     return outcomes;
   }
@@ -327,30 +314,6 @@ export class GroupCoordinator {
       throw new KafkaError('COORDINATOR_LOAD_IN_PROGRESS', 'The coordinator is reading its log.');
     }
     throw new KafkaError('COORDINATOR_NOT_AVAILABLE', 'The coordinator has stopped.');
-  }
-
-  #replay(entry: StateEntry, logged: Map<string, LoggedGroup>): void {
-    if (entry.kind === 'marker') {
-      this.#offsets.complete(entry.producer, entry.commit);
-      return;
-    }
-    if (entry.key === null) return;
-    try {
-      const record = readRecord(entry.key, entry.value);
-      if (record === undefined) return;
-      if (record.kind === 'group') {
-        if (record.state === undefined) logged.delete(record.groupId);
-        else logged.set(record.groupId, record.state);
-        return;
-      }
-      const { groupId, topic, partition, committed } = record;
-      if (committed === undefined) this.#offsets.remove(groupId, topic, partition);
-      else if (entry.transaction === undefined) this.#offsets.commit(groupId, topic, partition, committed);
-      else this.#offsets.commitPending(entry.transaction, groupId, topic, partition, committed);
-    } catch (error) {
-      if (!(error instanceof WireError)) throw error;
-      this.#logger.warn({ err: error }, 'Skipped a damaged record of a group');
-    }
   }
 
   #add(groupId: string): Entry {
@@ -378,18 +341,8 @@ export class GroupCoordinator {
     entry.emptySinceMs = isEmpty ? sinceMs : undefined;
     const { generationId, members } = snapshot;
     this.#logger.debug({ group: entry.id, generationId, members: members.length }, 'A group has a new generation');
-    const error = await this.#appendGroup(entry, { snapshot, sinceMs });
+    const error = await this.#log.appendGroup(entry.id, { snapshot, sinceMs });
     this.#guarded(entry, () => written(error, this.#clock.monotonicMs()));
-  }
-
-  /** Reports any error to the group, or its members would wait forever. */
-  async #appendGroup(entry: Entry, state: LoggedGroup): Promise<KafkaErrorName> {
-    try {
-      return await this.#append([groupRecord(entry.id, state)]);
-    } catch (error) {
-      this.#logger.error({ err: error, group: entry.id }, 'Cannot log the state of a group');
-      return 'UNKNOWN_SERVER_ERROR';
-    }
   }
 
   /** Each group has one timer at most. One that fires too early does nothing and is set again. */
@@ -453,7 +406,7 @@ export class GroupCoordinator {
       return offsetRecord(groupId, topic, partition, committed);
     });
     const entry = this.#groups.get(groupId) ?? this.#add(groupId);
-    const error = await this.#append(records, producer);
+    const error = await this.#log.append(records, producer);
     if (error !== 'NONE') {
       for (const undo of undos.reverse()) undo();
       this.#discardIfVoid(entry);
@@ -477,14 +430,14 @@ export class GroupCoordinator {
     for (const groupId of this.#offsets.groupIds()) {
       records.push(...this.#removeOffsets(groupId, this.#offsets.partitionsOf(groupId).filter(isGone)));
     }
-    await this.#appendRemovals(records);
+    await this.#log.appendRemovals(records);
   }
 
   #expireLater(): void {
     this.#cancelExpiry = this.#clock.after(this.#settings.offsetsRetentionCheckMs, () => {
       this.#expireLater();
       const records = [...this.#groups.values()].flatMap((entry) => this.#expireIfOld(entry));
-      void this.#appendRemovals(records);
+      void this.#log.appendRemovals(records);
     });
   }
 
@@ -510,39 +463,6 @@ export class GroupCoordinator {
     const records = this.#removeOffsets(id, expired);
     const isOver = group.state === 'Empty' && !group.hasPendingMembers && !this.#offsets.has(id);
     return isOver ? [...records, ...this.#remove(entry)] : records;
-  }
-
-  /** Returns NONE when the records are in the log, or else an error that group members understand. */
-  async #append(records: readonly KeyAndValue[], producer?: ProducerIdentity): Promise<KafkaErrorName> {
-    const appending = this.#tryAppend(records, producer);
-    this.#appending.add(appending);
-    const error = await appending;
-    this.#appending.delete(appending);
-    return error;
-  }
-
-  async #tryAppend(records: readonly KeyAndValue[], producer?: ProducerIdentity): Promise<KafkaErrorName> {
-    const timestampMs = this.#clock.nowMs();
-    try {
-      await this.#log.append(
-        records.map((record) => ({ ...record, timestampMs })),
-        producer,
-      );
-      return 'NONE';
-    } catch (error) {
-      this.#logger.warn({ err: error }, 'Cannot write to the log of groups');
-      return error instanceof KafkaError ? coordinatorError(error.error) : 'UNKNOWN_SERVER_ERROR';
-    }
-  }
-
-  /** If this fails, a restart may restore what was removed. */
-  async #appendRemovals(records: readonly KeyAndValue[]): Promise<KafkaErrorName> {
-    const appended: Promise<KafkaErrorName>[] = [];
-    // Starts all appends at once, so that a later commit follows them in the log.
-    for (let start = 0; start < records.length; start += removalBatchRecords) {
-      appended.push(this.#append(records.slice(start, start + removalBatchRecords)));
-    }
-    return (await Promise.all(appended)).find((error) => error !== 'NONE') ?? 'NONE';
   }
 }
 

@@ -1,0 +1,106 @@
+import { KafkaError, type KafkaErrorName } from '../../kafka/protocol/errors.ts';
+import { WireError } from '../../kafka/protocol/wire.ts';
+import type { Clock } from '../../runtime/clock.ts';
+import type { Logger } from '../../runtime/logger.ts';
+import type { StateEntry, StateLog } from '../state-log.ts';
+import type { ProducerIdentity } from '../storage/log-types.ts';
+import { coordinatorError } from './coordinator-error.ts';
+import { groupRecord, type KeyAndValue, type LoggedGroup, readRecord } from './group-records.ts';
+import type { OffsetTable } from './offset-table.ts';
+
+/** Limits a batch of removals. */
+const removalBatchRecords = 1_000;
+
+/** Reads and writes the records of `__consumer_offsets`. */
+export class GroupLog {
+  readonly #log: StateLog;
+  readonly #clock: Clock;
+  readonly #logger: Logger;
+  /** Appends that are still running. */
+  readonly #appending = new Set<Promise<KafkaErrorName>>();
+
+  constructor(log: StateLog, clock: Clock, logger: Logger) {
+    this.#log = log;
+    this.#clock = clock;
+    this.#logger = logger;
+  }
+
+  /** Puts the committed offsets into `offsets`, and returns the last state of each group. */
+  async replay(offsets: OffsetTable): Promise<ReadonlyMap<string, LoggedGroup>> {
+    const logged = new Map<string, LoggedGroup>();
+    await this.#log.replay((entry) => this.#replay(entry, offsets, logged));
+    return logged;
+  }
+
+  /** Returns NONE when the records are in the log, or else an error that group members understand. */
+  async append(records: readonly KeyAndValue[], producer?: ProducerIdentity): Promise<KafkaErrorName> {
+    const appending = this.#tryAppend(records, producer);
+    this.#appending.add(appending);
+    const error = await appending;
+    this.#appending.delete(appending);
+    return error;
+  }
+
+  /** Reports any error to the group, or its members would wait forever. */
+  async appendGroup(groupId: string, state: LoggedGroup): Promise<KafkaErrorName> {
+    try {
+      return await this.append([groupRecord(groupId, state)]);
+    } catch (error) {
+      this.#logger.error({ err: error, group: groupId }, 'Cannot log the state of a group');
+      return 'UNKNOWN_SERVER_ERROR';
+    }
+  }
+
+  /** If this fails, a restart may restore what was removed. */
+  async appendRemovals(records: readonly KeyAndValue[]): Promise<KafkaErrorName> {
+    const appended: Promise<KafkaErrorName>[] = [];
+    // Starts all appends at once, so that a later commit follows them in the log.
+    for (let start = 0; start < records.length; start += removalBatchRecords) {
+      appended.push(this.append(records.slice(start, start + removalBatchRecords)));
+    }
+    return (await Promise.all(appended)).find((error) => error !== 'NONE') ?? 'NONE';
+  }
+
+  /** Resolves when the appends that are running now have ended. */
+  async settled(): Promise<void> {
+    await Promise.all(this.#appending);
+  }
+
+  async #tryAppend(records: readonly KeyAndValue[], producer?: ProducerIdentity): Promise<KafkaErrorName> {
+    const timestampMs = this.#clock.nowMs();
+    try {
+      await this.#log.append(
+        records.map((record) => ({ ...record, timestampMs })),
+        producer,
+      );
+      return 'NONE';
+    } catch (error) {
+      this.#logger.warn({ err: error }, 'Cannot write to the log of groups');
+      return error instanceof KafkaError ? coordinatorError(error.error) : 'UNKNOWN_SERVER_ERROR';
+    }
+  }
+
+  #replay(entry: StateEntry, offsets: OffsetTable, logged: Map<string, LoggedGroup>): void {
+    if (entry.kind === 'marker') {
+      offsets.complete(entry.producer, entry.commit);
+      return;
+    }
+    if (entry.key === null) return;
+    try {
+      const record = readRecord(entry.key, entry.value);
+      if (record === undefined) return;
+      if (record.kind === 'group') {
+        if (record.state === undefined) logged.delete(record.groupId);
+        else logged.set(record.groupId, record.state);
+        return;
+      }
+      const { groupId, topic, partition, committed } = record;
+      if (committed === undefined) offsets.remove(groupId, topic, partition);
+      else if (entry.transaction === undefined) offsets.commit(groupId, topic, partition, committed);
+      else offsets.commitPending(entry.transaction, groupId, topic, partition, committed);
+    } catch (error) {
+      if (!(error instanceof WireError)) throw error;
+      this.#logger.warn({ err: error }, 'Skipped a damaged record of a group');
+    }
+  }
+}
