@@ -1,48 +1,20 @@
-import { setImmediate as yieldToEventLoop } from 'node:timers/promises';
-import { Backoff, type Clock, pause, unlessAborted } from '../../runtime/clock.ts';
-import { BitacoraError, FatalError } from '../../runtime/errors.ts';
+import { pause, unlessAborted } from '../../runtime/clock.ts';
+import { FatalError } from '../../runtime/errors.ts';
 import type { Service } from '../../runtime/lifecycle.ts';
-import type { Logger } from '../../runtime/logger.ts';
-import type {
-  Log,
-  LogReader,
-  PartitionEnds,
-  ReadFrom,
-  ReadHandler,
-  RecordSlices,
-  TopicDescription,
-  TopicSettings,
-} from '../log.ts';
-import { AppliedAhead } from './applied-ahead.ts';
+import type { LogReader, PartitionEnds, ReadFrom, ReadHandler, TopicDescription } from '../log.ts';
+import { applyingHandler } from './applying-handler.ts';
 import { type CatchUpProgress, progressText } from './catch-up.ts';
-import { Lineage, momentNow, type Opening } from './lineage.ts';
+import { Lineage, momentNow } from './lineage.ts';
 import { OpenTransactions } from './open-transactions.ts';
 import { type Retention, type RetentionRule, retentionNotice, retentionOf } from './retention.ts';
+import { TopicFinder, type TopicFinderOptions } from './topic-finder.ts';
 import { deleted, inspectTopic, reasonOf, type TopicNeeds, topicFaults, unfit, type Verdict } from './topic-guard.ts';
-import type { TopicMemory } from './topic-memory.ts';
 
-export interface FollowerOptions {
-  readonly log: Log;
-  /** How the topic is created if it does not exist. */
-  readonly settings: TopicSettings;
-  /** Why a missing topic is not created, for a person; undefined: it is. Absent: it always is. */
-  readonly whyNotCreate?: (() => Promise<string | undefined>) | undefined;
-  /**
-   * Why the topic is neither opened nor created for the first time yet; undefined: it may be. It is asked whenever Kafka has said whether
-   * the topic exists, and may reject with `log_unavailable`.
-   */
-  readonly whyWait?: ((exists: boolean) => Promise<string | undefined>) | undefined;
-  /** Which partitions to read. The others are taken for empty. Absent: all. */
-  readonly reads?: ((partition: number) => boolean) | undefined;
-  /** Where reading begins, if that may be later than the topic does. Then no setting of the topic is a fault. */
-  readonly narrow?: ((ends: readonly PartitionEnds[]) => Promise<readonly PartitionEnds[]>) | undefined;
+export interface FollowerOptions extends TopicFinderOptions {
   /** Create the topic again if somebody deletes it: nothing in it is missed. */
   readonly recreates?: boolean;
   /** Absent: the topic must be compacted or a journal, and is read again if its beginning moves. */
   readonly retention?: RetentionRule;
-  readonly memory: TopicMemory;
-  readonly clock: Clock;
-  readonly logger: Logger;
   /** The topic cannot be used as it is, and never could since the start. Absent: the follower waits until somebody changes it. */
   readonly onFatal?: (error: FatalError) => void;
 }
@@ -78,12 +50,9 @@ export interface FollowerStatus {
 }
 
 const lookEveryMs = 2_000;
-const waitMs = 200;
 const reportEveryMs = 5_000;
 const inspectEveryMs = 60_000;
 const retryRefusedMs = 30_000;
-/** A batch of this size is followed by a turn of the event loop, so that a replay does not starve requests. */
-const yieldRecords = 1_000;
 
 /**
  * Keeps memory equal to a topic: finds or creates the topic, reads every partition, checks that the topic stays the one that was
@@ -94,6 +63,7 @@ export class Follower implements Service {
   readonly #options: FollowerOptions;
   readonly #needs: TopicNeeds;
   readonly #stopping = new AbortController();
+  readonly #finder: TopicFinder;
   readonly #openTransactions: OpenTransactions;
   /** By partition, why its next batch cannot be read. */
   readonly #unreadable = new Map<number, string>();
@@ -102,9 +72,6 @@ export class Follower implements Service {
   #refusal: string | undefined;
   /** The topic's settings when they were last accepted. */
   #accepted: TopicDescription | undefined;
-  /** What is not available, which has been logged. */
-  #missing: { readonly what: 'Kafka' | 'the topic'; readonly why: string } | undefined;
-  #logAnswers = false;
   #isResuming = false;
   /** Memory has what was kept of the topic, and Kafka has not answered since the start. */
   #early: 'untried' | 'resumed' | 'over' = 'untried';
@@ -119,6 +86,7 @@ export class Follower implements Service {
   constructor(options: FollowerOptions) {
     this.#options = options;
     this.#needs = { isJournal: options.settings.isJournal, retention: options.retention };
+    this.#finder = new TopicFinder(options, this.#stopping.signal);
     this.#openTransactions = new OpenTransactions(options);
   }
 
@@ -179,12 +147,12 @@ export class Follower implements Service {
       const blocked = this.#openTransactions.offsets(partition);
       return { partition, position, end, lag: end - position, ...(blocked > 0 && { blocked }) };
     });
-    const known = { partitions, lagMs: lineage?.lagMs ?? 0, logAnswers: this.#logAnswers, progress: undefined };
+    const known = { partitions, lagMs: lineage?.lagMs ?? 0, logAnswers: this.#finder.logAnswers, progress: undefined };
     if (this.refusal !== undefined) return { ...known, state: 'refused', reason: this.refusal };
     const retention = this.#accepted && retentionOf(this.#accepted);
     const common = retention === undefined ? known : { ...known, retention };
     if (this.#isResuming) return { ...common, state: 'catching-up', reason: 'the node is reading its snapshot' };
-    const lacksTopic = this.#missing?.what === 'the topic' ? this.#missing.why : undefined;
+    const lacksTopic = this.#finder.whyNoTopic;
     if (lineage === undefined) {
       return { ...common, state: 'connecting', reason: lacksTopic ?? 'Kafka has not answered yet' };
     }
@@ -239,7 +207,7 @@ export class Follower implements Service {
   async #open(mayCreate: boolean, mayResume: boolean): Promise<Lineage | undefined> {
     const { settings, memory, clock, logger } = this.#options;
     const { signal } = this.#stopping;
-    const opening = await this.#find(mayCreate, mayResume ? this.#options.whyWait : undefined);
+    const opening = await this.#finder.find(mayCreate, mayResume, () => this.#resumeEarly());
     if (opening === undefined) return undefined;
     const reason = unfit(opening.topic, this.#needs);
     if (reason !== undefined) throw new FatalError(reason);
@@ -269,59 +237,8 @@ export class Follower implements Service {
     else logger.warn(notice);
   }
 
-  /** Asks until Kafka answers, with growing pauses. undefined once stopped. */
-  async #find(mayCreate: boolean, whyWait: FollowerOptions['whyWait']): Promise<Opening | undefined> {
-    const { log, memory, settings, whyNotCreate, clock, logger } = this.#options;
-    const { signal } = this.#stopping;
-    const backoff = new Backoff(500, 30_000);
-    let isCreated = false;
-    while (!signal.aborted) {
-      try {
-        const at = momentNow(clock);
-        const exists = whyWait && (await unlessAborted(log.describe(), signal)) !== undefined;
-        const why = signal.aborted ? undefined : whyWait && (await unlessAborted(whyWait(exists!), signal));
-        if (why !== undefined) {
-          this.#logAnswers = true;
-          await pause(clock, waitMs, signal);
-          continue;
-        }
-        // The ends come after that question, since they must include all that was waited for.
-        const found = await unlessAborted(this.#describeWithEnds(), signal);
-        if (signal.aborted) break;
-        this.#logAnswers = true;
-        // The topic was created or deleted since `whyWait` answered, so that has to answer again.
-        if (whyWait !== undefined && exists !== (found !== undefined)) continue;
-        if (found !== undefined) {
-          this.#available();
-          return { ...found, at };
-        }
-        const kept = mayCreate && !isCreated ? await memory.whyNotCreate?.() : undefined;
-        if (kept !== undefined) {
-          this.#unavailable('the topic', kept);
-          if (this.#early === 'untried') await this.#resumeEarly();
-        } else if (mayCreate) {
-          const whyNot = isCreated ? undefined : await whyNotCreate?.();
-          if (whyNot !== undefined) throw new FatalError(whyNot);
-          await unlessAborted(log.create(settings), signal);
-          if (!isCreated) {
-            isCreated = true;
-            const policy = settings.isJournal ? 'delete, retention.ms=-1' : 'compact';
-            logger.info(`created ${log.name} with ${settings.partitions} partition(s) and cleanup.policy=${policy}`);
-            continue;
-          }
-        } else this.#unavailable('the topic', 'it was deleted; waiting until somebody creates it again');
-      } catch (error) {
-        if (!(error instanceof BitacoraError) || error.code !== 'log_unavailable') throw error;
-        this.#logAnswers = false;
-        this.#unavailable('Kafka', `${error.detail}; retrying`);
-        if (this.#early === 'untried') await this.#resumeEarly();
-      }
-      await pause(clock, backoff.nextMs(), signal);
-    }
-    return undefined;
-  }
-
   async #resumeEarly(): Promise<void> {
+    if (this.#early !== 'untried') return;
     const { memory, clock } = this.#options;
     const { signal } = this.#stopping;
     this.#early = 'over';
@@ -332,74 +249,19 @@ export class Follower implements Service {
   }
 
   #handlerFor(lineage: Lineage): ReadHandler {
-    const { memory, logger } = this.#options;
     this.#inspectAtMs = 0;
     this.#unreadable.clear();
-    const advance = (partition: number, position: number, leaderEpoch: number): void => {
-      // A reader that is being stopped may deliver a last batch, of a topic that is no longer followed.
-      if (lineage !== this.#lineage) return;
-      const wasCaughtUp = lineage.hasCaughtUp;
-      if (!lineage.advance(partition, position, leaderEpoch)) return;
-      if (this.#unreadable.size > 0) this.#unreadable.delete(partition);
-      memory.advanced?.(partition, position);
-      if (wasCaughtUp || !lineage.hasCaughtUp) return;
-      this.#caughtUp();
-      this.#alarm.abort();
-    };
-    const apply = (records: RecordSlices): void => {
-      memory.apply(records, lineage);
-      lineage.applied(records);
-      advance(records.partition, records.nextOffset, records.leaderEpoch);
-    };
-    const lose = (reason: string): void => {
-      if (lineage !== this.#lineage) return;
-      lineage.lose(reason);
-      this.#alarm.abort();
-    };
-    // A stop may end `prepare` early. Neither those records nor later ones are applied then.
-    const isCutShort = (): boolean => memory.prepare !== undefined && this.#stopping.signal.aborted;
-    const ahead = new AppliedAhead();
-    const isNew = (partition: number, nextOffset: number, leaderEpoch: number, records?: RecordSlices): boolean => {
-      if (isCutShort()) return false;
-      const verdict = ahead.judge(partition, nextOffset, records);
-      if (verdict === 'replaced') lose(`partition ${partition} has lost records that Kafka had acknowledged`);
-      if (verdict === 'applied') advance(partition, nextOffset, leaderEpoch);
-      return verdict === 'new';
-    };
-    const onAppended = (records: RecordSlices): void => {
-      const { partition, offsets } = records;
-      const isNext = lineage === this.#lineage && offsets[0] === lineage.positions[partition];
-      if (isNext && (this.#options.reads?.(partition) ?? true) && ahead.add(records)) apply(records);
-    };
-    return {
-      ...(memory.appliesOwnWrites && { onAppended }),
-      onBatch: async (records) => {
-        const { partition, nextOffset, leaderEpoch } = records;
-        if (lineage !== this.#lineage) return;
-        lineage.landmarks?.read(records);
-        if (!isNew(partition, nextOffset, leaderEpoch, records)) return;
-        const prepared = memory.prepare?.(records);
-        if (prepared !== undefined) {
-          await prepared;
-          if (lineage !== this.#lineage || isCutShort()) return;
-        }
-        apply(records);
-        if (records.count >= yieldRecords) await yieldToEventLoop();
-      },
-      onGap: (partition, nextOffset, leaderEpoch) => {
-        if (isNew(partition, nextOffset, leaderEpoch)) advance(partition, nextOffset, leaderEpoch);
-      },
-      onUnreadable: (partition, reason) => {
-        if (lineage === this.#lineage) this.#unreadable.set(partition, reason);
-      },
-      onDisturbance: (reason) => {
-        if (lineage !== this.#lineage) return;
-        logger.warn(`${reason}; checking the topic`);
+    return applyingHandler(lineage, this.#options, {
+      signal: this.#stopping.signal,
+      unreadable: this.#unreadable,
+      isFollowed: () => lineage === this.#lineage,
+      caughtUp: () => this.#caughtUp(),
+      look: () => this.#alarm.abort(),
+      inspect: () => {
         this.#inspectAtMs = 0;
         this.#alarm.abort();
       },
-      onLineageLost: lose,
-    };
+    });
   }
 
   #caughtUp(): void {
@@ -439,9 +301,9 @@ export class Follower implements Service {
       // Before the question: the same topic cannot end below the positions of that time.
       const positions = [...lineage.positions];
       const at = momentNow(clock);
-      const ends = await this.#ends();
-      this.#logAnswers = true;
-      this.#available();
+      const ends = await this.#finder.ends();
+      this.#finder.logAnswers = true;
+      this.#finder.available();
       // If somebody shortens the retention while the node is behind, tombstones go that it counts on.
       if (lineage.isOutOfTouch) {
         const { deleteRetentionMs = Number.POSITIVE_INFINITY } = (await log.describe()) ?? {};
@@ -469,11 +331,11 @@ export class Follower implements Service {
       }
       return undefined;
     } catch (error) {
-      this.#logAnswers = false;
+      this.#finder.logAnswers = false;
       const topic = await log.describe().catch(() => lineage.topic);
       if (topic === undefined && recreates) return deleted(lineage.topic);
       if (topic === undefined) this.#refuse(deleted(lineage.topic));
-      else this.#unavailable('Kafka', `${reasonOf(error)}; reads continue from memory`);
+      else this.#finder.unavailable('Kafka', `${reasonOf(error)}; reads continue from memory`);
       return undefined;
     }
   }
@@ -517,28 +379,13 @@ export class Follower implements Service {
     return reads === undefined ? from : from.map((each, i) => (reads(first + i) ? each : undefined));
   }
 
-  async #ends(): Promise<readonly PartitionEnds[]> {
-    const { log, reads, narrow } = this.#options;
-    const ends = await log.ends();
-    if (reads === undefined) return narrow?.(ends) ?? ends;
-    return ends.map((each) => (reads(each.partition) ? each : { partition: each.partition, earliest: 0, end: 0 }));
-  }
-
-  async #describeWithEnds(): Promise<Omit<Opening, 'at'> | undefined> {
-    const topic = await this.#options.log.describe();
-    if (topic === undefined) return undefined;
-    const ends = await this.#ends();
-    if (ends.length === topic.partitions) return { topic, ends };
-    throw new BitacoraError('log_unavailable', `Brokers returned inconsistent metadata for topic "${topic.topic}"`);
-  }
-
   async #inspect(lineage: Lineage, positions: readonly number[], ends: readonly PartitionEnds[]): Promise<Verdict> {
     const { log } = this.#options;
     const landmarks = lineage.landmarks?.latest ?? [];
     const topic = await log.describe();
     const known = lineage.known(positions);
     const witnessOffsets = await log.firstOffsetsSince(known.witnesses.map((witness) => witness?.timestampMs));
-    const found = { description: topic, ends: await this.#confirmed(ends, positions), witnessOffsets };
+    const found = { description: topic, ends: await this.#finder.confirmed(ends, positions), witnessOffsets };
     const verdict = inspectTopic(known, found, this.#needs);
     if (verdict.kind !== 'sound') return verdict;
     this.#accept(topic!);
@@ -551,34 +398,9 @@ export class Follower implements Service {
     return verdict;
   }
 
-  /** A deposed leader that does not know it names an old end. So an end below the position counts only if the other replicas agree. */
-  async #confirmed(ends: readonly PartitionEnds[], positions: readonly number[]): Promise<readonly PartitionEnds[]> {
-    const isShort = ({ partition, end }: PartitionEnds): boolean => end < (positions[partition] ?? 0);
-    const short = ends.filter(isShort);
-    if (short.length === 0) return ends;
-    const latest = await this.#options.log.latestEnds(short.length === 1 ? short[0]!.partition : undefined);
-    return ends.map((each) => (isShort(each) ? { ...each, end: latest[each.partition] ?? each.end } : each));
-  }
-
   #refuse(reason: string): void {
     if (this.#refusal === reason) return;
     this.#refusal = reason;
     this.#options.logger.error(`${reason}; writes to this topic are refused until this is fixed`);
-  }
-
-  /** One line for each outage, however long it lasts. */
-  #unavailable(what: 'Kafka' | 'the topic', why: string): void {
-    const { log, logger } = this.#options;
-    const line = `${what} is not available: ${why}`;
-    // A throttle is no outage, and has a line of its own.
-    const isThrottle = what === 'Kafka' && log.quotaError?.() !== undefined;
-    if (isThrottle || this.#missing?.what === what) logger.debug(line);
-    else logger.warn(line);
-    if (!isThrottle) this.#missing = { what, why };
-  }
-
-  #available(): void {
-    if (this.#missing !== undefined) this.#options.logger.info(`${this.#missing.what} is available again`);
-    this.#missing = undefined;
   }
 }

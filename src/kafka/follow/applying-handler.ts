@@ -1,0 +1,96 @@
+import { setImmediate as yieldToEventLoop } from 'node:timers/promises';
+import type { ReadHandler, RecordSlices } from '../log.ts';
+import { AppliedAhead } from './applied-ahead.ts';
+import type { Lineage } from './lineage.ts';
+import type { TopicFinderOptions } from './topic-finder.ts';
+
+/** The follower, as the handler of its reader sees it. */
+interface Following {
+  /** Aborted when the follower stops. */
+  readonly signal: AbortSignal;
+  /** By partition, why its next batch cannot be read. The handler keeps it up to date. */
+  readonly unreadable: Map<number, string>;
+  /** Whether the handler's lineage is still the one that is followed. */
+  isFollowed(): boolean;
+  caughtUp(): void;
+  /** Looks at the ends of the topic at once. */
+  look(): void;
+  /** Looks at the description of the topic too. */
+  inspect(): void;
+}
+
+/** A batch of this size is followed by a turn of the event loop, so that a replay does not starve requests. */
+const yieldRecords = 1_000;
+
+/** Applies what a reader delivers to memory, each record once, and moves the positions of the lineage. */
+export function applyingHandler(
+  lineage: Lineage,
+  { memory, logger, reads }: Pick<TopicFinderOptions, 'memory' | 'logger' | 'reads'>,
+  following: Following,
+): ReadHandler {
+  const { signal, unreadable, isFollowed } = following;
+  const advance = (partition: number, position: number, leaderEpoch: number): void => {
+    // A reader that is being stopped may deliver a last batch, of a topic that is no longer followed.
+    if (!isFollowed()) return;
+    const wasCaughtUp = lineage.hasCaughtUp;
+    if (!lineage.advance(partition, position, leaderEpoch)) return;
+    if (unreadable.size > 0) unreadable.delete(partition);
+    memory.advanced?.(partition, position);
+    if (wasCaughtUp || !lineage.hasCaughtUp) return;
+    following.caughtUp();
+    following.look();
+  };
+  const apply = (records: RecordSlices): void => {
+    memory.apply(records, lineage);
+    lineage.applied(records);
+    advance(records.partition, records.nextOffset, records.leaderEpoch);
+  };
+  const lose = (reason: string): void => {
+    if (!isFollowed()) return;
+    lineage.lose(reason);
+    following.look();
+  };
+  // A stop may end `prepare` early. Neither those records nor later ones are applied then.
+  const isCutShort = (): boolean => memory.prepare !== undefined && signal.aborted;
+  const ahead = new AppliedAhead();
+  const isNew = (partition: number, nextOffset: number, leaderEpoch: number, records?: RecordSlices): boolean => {
+    if (isCutShort()) return false;
+    const verdict = ahead.judge(partition, nextOffset, records);
+    if (verdict === 'replaced') lose(`partition ${partition} has lost records that Kafka had acknowledged`);
+    if (verdict === 'applied') advance(partition, nextOffset, leaderEpoch);
+    return verdict === 'new';
+  };
+  const onAppended = (records: RecordSlices): void => {
+    const { partition, offsets } = records;
+    const isNext = isFollowed() && offsets[0] === lineage.positions[partition];
+    if (isNext && (reads?.(partition) ?? true) && ahead.add(records)) apply(records);
+  };
+  return {
+    ...(memory.appliesOwnWrites && { onAppended }),
+    onBatch: async (records) => {
+      const { partition, nextOffset, leaderEpoch } = records;
+      if (!isFollowed()) return;
+      lineage.landmarks?.read(records);
+      if (!isNew(partition, nextOffset, leaderEpoch, records)) return;
+      const prepared = memory.prepare?.(records);
+      if (prepared !== undefined) {
+        await prepared;
+        if (!isFollowed() || isCutShort()) return;
+      }
+      apply(records);
+      if (records.count >= yieldRecords) await yieldToEventLoop();
+    },
+    onGap: (partition, nextOffset, leaderEpoch) => {
+      if (isNew(partition, nextOffset, leaderEpoch)) advance(partition, nextOffset, leaderEpoch);
+    },
+    onUnreadable: (partition, reason) => {
+      if (isFollowed()) unreadable.set(partition, reason);
+    },
+    onDisturbance: (reason) => {
+      if (!isFollowed()) return;
+      logger.warn(`${reason}; checking the topic`);
+      following.inspect();
+    },
+    onLineageLost: lose,
+  };
+}

@@ -1,0 +1,141 @@
+import { Backoff, type Clock, pause, unlessAborted } from '../../runtime/clock.ts';
+import { BitacoraError, FatalError } from '../../runtime/errors.ts';
+import type { Logger } from '../../runtime/logger.ts';
+import type { Log, PartitionEnds, TopicSettings } from '../log.ts';
+import { momentNow, type Opening } from './lineage.ts';
+import type { TopicMemory } from './topic-memory.ts';
+
+export interface TopicFinderOptions {
+  readonly log: Log;
+  /** How the topic is created if it does not exist. */
+  readonly settings: TopicSettings;
+  /** Why a missing topic is not created, for a person; undefined: it is. Absent: it always is. */
+  readonly whyNotCreate?: (() => Promise<string | undefined>) | undefined;
+  /**
+   * Why the topic is neither opened nor created for the first time yet; undefined: it may be. It is asked whenever Kafka has said whether
+   * the topic exists, and may reject with `log_unavailable`.
+   */
+  readonly whyWait?: ((exists: boolean) => Promise<string | undefined>) | undefined;
+  /** Which partitions to read. The others are taken for empty. Absent: all. */
+  readonly reads?: ((partition: number) => boolean) | undefined;
+  /** Where reading begins, if that may be later than the topic does. Then no setting of the topic is a fault. */
+  readonly narrow?: ((ends: readonly PartitionEnds[]) => Promise<readonly PartitionEnds[]>) | undefined;
+  readonly memory: TopicMemory;
+  readonly clock: Clock;
+  readonly logger: Logger;
+}
+
+const waitMs = 200;
+
+/** Finds or creates a topic, tells where its partitions end, and knows whether Kafka and the topic are available. */
+export class TopicFinder {
+  /** Whether Kafka answered the last question. */
+  logAnswers = false;
+  readonly #options: TopicFinderOptions;
+  readonly #signal: AbortSignal;
+  /** What is not available, which has been logged. */
+  #missing: { readonly what: 'Kafka' | 'the topic'; readonly why: string } | undefined;
+
+  constructor(options: TopicFinderOptions, signal: AbortSignal) {
+    this.#options = options;
+    this.#signal = signal;
+  }
+
+  /** Why the topic is missing although Kafka answers; undefined if it is not. */
+  get whyNoTopic(): string | undefined {
+    return this.#missing?.what === 'the topic' ? this.#missing.why : undefined;
+  }
+
+  /** Asks until Kafka answers, with growing pauses. Calls `meanwhile` whenever only a snapshot could answer reads. Returns undefined once stopped. */
+  async find(mayCreate: boolean, isFirst: boolean, meanwhile: () => Promise<void>): Promise<Opening | undefined> {
+    const { log, memory, settings, whyNotCreate, clock, logger } = this.#options;
+    const whyWait = isFirst ? this.#options.whyWait : undefined;
+    const signal = this.#signal;
+    const backoff = new Backoff(500, 30_000);
+    let isCreated = false;
+    while (!signal.aborted) {
+      try {
+        const at = momentNow(clock);
+        const exists = whyWait && (await unlessAborted(log.describe(), signal)) !== undefined;
+        const why = signal.aborted ? undefined : whyWait && (await unlessAborted(whyWait(exists!), signal));
+        if (why !== undefined) {
+          this.logAnswers = true;
+          await pause(clock, waitMs, signal);
+          continue;
+        }
+        // The ends come after that question, since they must include all that was waited for.
+        const found = await unlessAborted(this.#describeWithEnds(), signal);
+        if (signal.aborted) break;
+        this.logAnswers = true;
+        // The topic was created or deleted since `whyWait` answered, so that has to answer again.
+        if (whyWait !== undefined && exists !== (found !== undefined)) continue;
+        if (found !== undefined) {
+          this.available();
+          return { ...found, at };
+        }
+        const kept = mayCreate && !isCreated ? await memory.whyNotCreate?.() : undefined;
+        if (kept !== undefined) {
+          this.unavailable('the topic', kept);
+          await meanwhile();
+        } else if (mayCreate) {
+          const whyNot = isCreated ? undefined : await whyNotCreate?.();
+          if (whyNot !== undefined) throw new FatalError(whyNot);
+          await unlessAborted(log.create(settings), signal);
+          if (!isCreated) {
+            isCreated = true;
+            const policy = settings.isJournal ? 'delete, retention.ms=-1' : 'compact';
+            logger.info(`created ${log.name} with ${settings.partitions} partition(s) and cleanup.policy=${policy}`);
+            continue;
+          }
+        } else this.unavailable('the topic', 'it was deleted; waiting until somebody creates it again');
+      } catch (error) {
+        if (!(error instanceof BitacoraError) || error.code !== 'log_unavailable') throw error;
+        this.logAnswers = false;
+        this.unavailable('Kafka', `${error.detail}; retrying`);
+        await meanwhile();
+      }
+      await pause(clock, backoff.nextMs(), signal);
+    }
+    return undefined;
+  }
+
+  async ends(): Promise<readonly PartitionEnds[]> {
+    const { log, reads, narrow } = this.#options;
+    const ends = await log.ends();
+    if (reads === undefined) return narrow?.(ends) ?? ends;
+    return ends.map((each) => (reads(each.partition) ? each : { partition: each.partition, earliest: 0, end: 0 }));
+  }
+
+  /** A deposed leader that does not know it names an old end. So an end below the position counts only if the other replicas agree. */
+  async confirmed(ends: readonly PartitionEnds[], positions: readonly number[]): Promise<readonly PartitionEnds[]> {
+    const isShort = ({ partition, end }: PartitionEnds): boolean => end < (positions[partition] ?? 0);
+    const short = ends.filter(isShort);
+    if (short.length === 0) return ends;
+    const latest = await this.#options.log.latestEnds(short.length === 1 ? short[0]!.partition : undefined);
+    return ends.map((each) => (isShort(each) ? { ...each, end: latest[each.partition] ?? each.end } : each));
+  }
+
+  /** One line for each outage, however long it lasts. */
+  unavailable(what: 'Kafka' | 'the topic', why: string): void {
+    const { log, logger } = this.#options;
+    const line = `${what} is not available: ${why}`;
+    // A throttle is no outage, and has a line of its own.
+    const isThrottle = what === 'Kafka' && log.quotaError?.() !== undefined;
+    if (isThrottle || this.#missing?.what === what) logger.debug(line);
+    else logger.warn(line);
+    if (!isThrottle) this.#missing = { what, why };
+  }
+
+  available(): void {
+    if (this.#missing !== undefined) this.#options.logger.info(`${this.#missing.what} is available again`);
+    this.#missing = undefined;
+  }
+
+  async #describeWithEnds(): Promise<Omit<Opening, 'at'> | undefined> {
+    const topic = await this.#options.log.describe();
+    if (topic === undefined) return undefined;
+    const ends = await this.ends();
+    if (ends.length === topic.partitions) return { topic, ends };
+    throw new BitacoraError('log_unavailable', `Brokers returned inconsistent metadata for topic "${topic.topic}"`);
+  }
+}
