@@ -1,20 +1,9 @@
 import { attempt, type Codec, isUnsafeInteger, parseJson } from '../codec.ts';
 import { parseNumbersAsText } from '../json/text.ts';
 import { MalformedError, Walk } from './bounds.ts';
-import {
-  base64Json,
-  bytesOf,
-  Draft,
-  isObject,
-  mismatch,
-  Names,
-  pathTo,
-  primitives,
-  type Reading,
-  type Type,
-  typeNameOf,
-  typeOf,
-} from './types.ts';
+import { base64Json, bytesOf, primitives } from './scalars.ts';
+import { Draft, isObject, mismatch, Names, pathTo, type Reading, type Type } from './type.ts';
+import { typeNameOf, typeOf } from './types.ts';
 
 /** Reads a value with the names of its unions' types. */
 const namedReaders = new WeakMap<Codec, (bytes: Buffer) => string>();

@@ -1,4 +1,4 @@
-import { isObject } from '../avro/types.ts';
+import { isObject } from '../avro/type.ts';
 import { MismatchError } from '../codec.ts';
 
 // Connect's `JsonConverter` throws at some payloads, and that stops a sink connector. It lets other misfits pass, and so does this check.

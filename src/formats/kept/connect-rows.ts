@@ -1,5 +1,5 @@
 import { isUtf8 } from 'node:buffer';
-import { isObject } from '../avro/types.ts';
+import { isObject } from '../avro/type.ts';
 import { attempt } from '../codec.ts';
 import { kindOfOp, rowOf } from '../connect/change-events.ts';
 import { type Envelope, Envelopes } from '../connect/envelopes.ts';

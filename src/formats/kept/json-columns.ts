@@ -1,4 +1,4 @@
-import { isObject } from '../avro/types.ts';
+import { isObject } from '../avro/type.ts';
 import { attempt } from '../codec.ts';
 import { documentOf, isValid } from '../json/bytes.ts';
 import { itemsOf, membersOf, withoutSpace } from '../json/text.ts';

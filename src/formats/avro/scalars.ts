@@ -1,0 +1,240 @@
+import { integerJson, integerOf, isUnsafeInteger, plainText, roundingError, utf8Of, type View } from '../codec.ts';
+import { variableDecimal } from '../connect/types.ts';
+import { Decimals } from '../decimals.ts';
+import { fitsFloat, shortFloat } from '../numbers.ts';
+import type { NumberedTime } from '../times/numbered.ts';
+import { debeziumKeyJson, timeTextJson } from '../times/time.ts';
+import { MalformedError, type Walk } from './bounds.ts';
+import { type Json, malformed, mismatch, type Names, refuse, type Type } from './type.ts';
+
+// The types of Avro that contain no others: primitives, enums, fixeds, and the logical types on top of them.
+
+export const primitives = {
+  null: {
+    label: 'null',
+    read: () => 'null',
+    write: (value, _, path) => void (value === null || mismatch(path, 'null', value)),
+    accepts: (value) => value === null,
+  },
+  boolean: {
+    label: 'true or false',
+    read: (walk) => {
+      const byte = walk.byte();
+      if (byte > 1) throw new MalformedError('a boolean is neither 0 nor 1');
+      return byte === 1 ? 'true' : 'false';
+    },
+    write: (value, draft, path) => {
+      if (typeof value !== 'boolean') mismatch(path, 'true or false', value);
+      draft.parts.push(Buffer.from([value === true ? 1 : 0]));
+    },
+    accepts: (value) => typeof value === 'boolean',
+  },
+  int: integer(32),
+  long: integer(64),
+  float: real(32),
+  double: real(64),
+  bytes: {
+    label: 'text in base64',
+    read: (walk) => base64Json(walk.bytes.subarray(walk.lengthPrefixed(), walk.at)),
+    write: (value, draft, path) => {
+      const bytes = draft.isDefault ? Buffer.from(String(value), 'latin1') : bytesOf(value);
+      draft.lengthPrefixed(bytes ?? mismatch(path, 'text in base64', value));
+    },
+    accepts: (value) => bytesOf(value) !== undefined,
+  },
+  string: {
+    label: 'text',
+    read: (walk) => {
+      const start = walk.at;
+      const from = walk.lengthPrefixed();
+      const latin1 = walk.bytes.toString('latin1', from, walk.at);
+      if (plainText.test(latin1)) return `"${latin1}"`;
+      walk.at = start;
+      return JSON.stringify(walk.bytes.toString('utf8', walk.text(), walk.at));
+    },
+    write: (value, draft, path) => {
+      draft.lengthPrefixed(utf8Of(typeof value === 'string' ? value : mismatch(path, 'text', value)));
+    },
+    accepts: (value) => typeof value === 'string',
+  },
+} as const satisfies Readonly<Record<string, Type>>;
+
+function integer(bits: 32 | 64): Type {
+  const label = `a whole number of ${bits} bits`;
+  return {
+    label,
+    read: bits === 32 ? (walk) => String(walk.int()) : (walk) => longJson(walk),
+    write: (value, draft, path) => draft.long(integerOf(value, bits) ?? mismatch(path, label, value)),
+    accepts: (value) => integerOf(value, bits) !== undefined,
+  };
+}
+
+/** `Walk.long` rounds beyond 2^52. */
+function longJson(walk: Walk): string {
+  const start = walk.at;
+  const value = walk.long();
+  return Math.abs(value) < 2 ** 52 ? String(value) : integerJson(exactLong(walk.bytes, start, walk.at));
+}
+
+function exactLong(bytes: Buffer, start: number, end: number): bigint {
+  let zigzag = 0n;
+  for (let at = end - 1; at >= start; at -= 1) zigzag = (zigzag << 7n) | BigInt(bytes[at]! & 127);
+  return (zigzag >> 1n) ^ -(zigzag & 1n);
+}
+
+const notFinite = ['NaN', 'Infinity', '-Infinity'];
+
+function real(bits: 32 | 64): Type {
+  const label = `a number that a float of ${bits} bits holds`;
+  const size = bits / 8;
+  const isNumber = (value: unknown): boolean => typeof value === 'number' || isUnsafeInteger(value);
+  const accepts = (value: unknown): boolean =>
+    notFinite.includes(value as string) || (isNumber(value) && fitsFloat(String(value), bits));
+  return {
+    label,
+    read: (walk) => {
+      const start = walk.at;
+      walk.pass(size);
+      const value = size === 4 ? walk.bytes.readFloatLE(start) : walk.bytes.readDoubleLE(start);
+      if (Object.is(value, -0)) return '-0';
+      return Number.isFinite(value) ? String(size === 4 ? shortFloat(value) : value) : `"${value}"`;
+    },
+    write: (value, draft, path) => {
+      if (!accepts(value)) {
+        if (!isNumber(value)) mismatch(path, 'a number', value);
+        // The writer cannot correct a default.
+        if (!draft.isDefault) throw roundingError(String(value), bits, path);
+      }
+      const bytes = Buffer.alloc(size);
+      if (size === 4) bytes.writeFloatLE(Number(value));
+      else bytes.writeDoubleLE(Number(value));
+      draft.parts.push(bytes);
+    },
+    accepts,
+  };
+}
+
+export function enumeration(symbols: readonly string[]): Type {
+  const label = `one of ${symbols.slice(0, 20).join(', ')}`;
+  const texts = symbols.map((symbol) => JSON.stringify(symbol));
+  return {
+    label,
+    read: (walk) => texts[walk.long()] ?? malformed('an enum has no such symbol'),
+    write: (value, draft, path) => {
+      const index = symbols.indexOf(value as string);
+      draft.long(BigInt(index < 0 ? mismatch(path, label, value) : index));
+    },
+    accepts: (value) => symbols.includes(value as string),
+  };
+}
+
+export function fixed(schema: Json, names: Names): Type {
+  const size = Number(schema.size);
+  if (!Number.isSafeInteger(size) || size < 0) refuse('a fixed has no valid size');
+  const decimals = schema.logicalType === 'decimal' && size <= 128 ? Decimals.of(schema) : undefined;
+  if (decimals !== undefined) return asNumber(decimal(decimals, size), names);
+  const label = `${size} bytes in base64`;
+  const accepts = (value: unknown): boolean => bytesOf(value)?.length === size;
+  return {
+    label,
+    read: (walk) => {
+      const start = walk.at;
+      walk.pass(size);
+      return base64Json(walk.bytes.subarray(start, walk.at));
+    },
+    write: (value, draft, path) => {
+      const bytes = draft.isDefault ? Buffer.from(String(value), 'latin1') : bytesOf(value);
+      draft.parts.push(bytes?.length === size ? bytes : mismatch(path, label, value));
+    },
+    accepts,
+  };
+}
+
+/** `size`: of a fixed. */
+export function decimal(decimals: Decimals, size?: number): Type {
+  const label = 'a decimal number as text, such as "12.50", with no more digits than the schema allows';
+  const encoded = (value: unknown): Buffer | undefined =>
+    typeof value === 'string' ? decimals.bytesOf(value, size) : undefined;
+  return {
+    label,
+    read: (walk) => {
+      const start = size === undefined ? walk.lengthPrefixed() : walk.at;
+      if (size !== undefined) walk.pass(size);
+      return `"${decimals.textOf(walk.bytes.subarray(start, walk.at)) ?? malformed('a decimal is too long')}"`;
+    },
+    write: (value, draft, path) => {
+      const bytes = draft.isDefault ? Buffer.from(String(value), 'latin1') : encoded(value);
+      if (bytes === undefined) mismatch(path, label, value);
+      else if (size === undefined) draft.lengthPrefixed(bytes);
+      else draft.parts.push(bytes);
+    },
+    accepts: (value) => encoded(value) !== undefined,
+  };
+}
+
+/** Debezium's record of a scale and digits. */
+export function decimalRecord(type: Type, { reading }: Names): Type {
+  const stored = (value: unknown, path: string): unknown =>
+    JSON.parse(variableDecimal.store(JSON.stringify(value), path));
+  return {
+    label: 'a decimal number as text',
+    read: (walk) => variableDecimal.show(type.read(walk), reading === 'named' ? 'shown' : reading),
+    write: (value, draft, path) => type.write(stored(value, path), draft, path),
+    accepts: (value) => /^-?\d+(\.\d+)?$/.test(String(value)),
+  };
+}
+
+/** As text, or as the number that Avro stores if there is no such text. Both can be written. */
+export function dateOrTime(type: Type, time: NumberedTime, view: View): Type {
+  const label = `a date or time in ISO 8601, or ${type.label}`;
+  const numberOf = (value: unknown, isKey: boolean | undefined): unknown => {
+    const number = typeof value === 'string' ? time.parse(value, isKey) : undefined;
+    return number === undefined ? value : JSON.parse(integerJson(number));
+  };
+  return {
+    label,
+    read: (walk) => {
+      const start = walk.at;
+      const json = type.read(walk);
+      return time.jsonOf(exactLong(walk.bytes, start, walk.at), view) ?? json;
+    },
+    write: (value, draft, path) => {
+      const number = numberOf(value, draft.key !== undefined);
+      if (!type.accepts(number)) mismatch(path, label, value);
+      type.write(number, draft, path);
+    },
+    accepts: (value, isKey) => type.accepts(numberOf(value, isKey)),
+  };
+}
+
+export function timeText(name: unknown, view: View): Type {
+  const { string } = primitives;
+  return {
+    ...string,
+    read: (walk) => timeTextJson(string.read(walk), view),
+    write: (value, draft, path) => {
+      const isKey = draft.key !== undefined && typeof value === 'string';
+      string.write(isKey ? JSON.parse(debeziumKeyJson(name, JSON.stringify(value), draft.key)) : value, draft, path);
+    },
+  };
+}
+
+function isComparable({ reading }: Names): boolean {
+  return reading === 'comparable' || reading === 'queried';
+}
+
+/** For numbers that JSON may show as text. */
+export function asNumber(type: Type, names: Names): Type {
+  return isComparable(names) ? { ...type, read: (walk) => type.read(walk).replaceAll('"', '') } : type;
+}
+
+export function base64Json(bytes: Buffer): string {
+  return `"${bytes.toString('base64')}"`;
+}
+
+/** undefined: not base64 as `base64Json` writes it. */
+export function bytesOf(value: unknown): Buffer | undefined {
+  if (typeof value !== 'string') return undefined;
+  const bytes = Buffer.from(value, 'base64');
+  return bytes.toString('base64') === value ? bytes : undefined;
+}

@@ -1,0 +1,89 @@
+import { type KeyManner, MismatchError, type View } from '../codec.ts';
+import { depthMax, MalformedError, SchemaRefusedError, valuesMax, type Walk } from './bounds.ts';
+
+/** One type of a schema. JSON has one form for each value, so that what was read can be written again. docs/FORMATS.md lists them. */
+export interface Type {
+  /** What a value must be, for errors. */
+  readonly label: string;
+  /** The value at `walk.at` as JSON text. Throws a `MalformedError`. */
+  read(walk: Walk): string;
+  /** Throws a `MismatchError`. `path` leads to the value. */
+  write(value: unknown, draft: Draft, path: string): void;
+  /** Whether a union takes a value for one of this type. Looks no deeper than the names of an object's members. */
+  accepts(value: unknown, isKey?: boolean): boolean;
+}
+
+/** How to read values: as a `View`, or with each value of a union as `{"\\0":[NAME,VALUE]}`. */
+export type Reading = View | 'named';
+
+/** Types that have a name, so that others can refer to them, and what all types of a schema have in common. */
+export class Names extends Map<string, Type> {
+  reading: Reading = 'shown';
+  /** Heed the logical types of Kafka Connect and Debezium. */
+  isConnect = false;
+  /** A union has several types besides null. */
+  hasChoices = false;
+}
+
+export type Json = Readonly<Record<string, unknown>>;
+
+/** A value that is being written. */
+export class Draft {
+  readonly parts: Buffer[] = [];
+  /** Whether the value comes from the schema, where bytes are text with one character for each. */
+  isDefault = false;
+  /** By path, the name of the type that a union should take if the value fits. */
+  branches: ReadonlyMap<string, string> | undefined;
+  /** See `WriteAs`. */
+  isEdit = false;
+  key: KeyManner | undefined;
+  #values = 0;
+  #depth = 0;
+
+  long(value: bigint): void {
+    const bytes: number[] = [];
+    let rest = BigInt.asUintN(64, (value << 1n) ^ (value >> 63n));
+    for (; rest > 127n; rest >>= 7n) bytes.push(Number(rest & 127n) | 128);
+    this.parts.push(Buffer.from([...bytes, Number(rest)]));
+  }
+
+  lengthPrefixed(bytes: Buffer): void {
+    this.long(BigInt(bytes.length));
+    this.parts.push(bytes);
+  }
+
+  /** Has the limits of reading. They also end defaults that contain each other. */
+  nested(type: Type, value: unknown, path: string): void {
+    this.#values += 1;
+    this.#depth += 1;
+    if (this.#values > valuesMax) throw new MismatchError(`it has more than ${valuesMax} values`);
+    if (this.#depth > depthMax) throw new MismatchError(`${shown(path)} is nested deeper than ${depthMax} levels`);
+    type.write(value, this, path);
+    this.#depth -= 1;
+  }
+}
+
+export function isObject(value: unknown): value is Json {
+  return typeof value === 'object' && value !== null && !Array.isArray(value);
+}
+
+export function pathTo(path: string, name: string): string {
+  return path === '' ? name : `${path}.${name}`;
+}
+
+export function shown(value: unknown): string {
+  const json = JSON.stringify(value) ?? 'nothing';
+  return json.length > 80 ? `${json.slice(0, 80)}…` : json;
+}
+
+export function mismatch(path: string, label: string, value: unknown): never {
+  throw new MismatchError(`${path === '' ? 'the value' : shown(path)} must be ${label}, not ${shown(value)}`);
+}
+
+export function malformed(reason: string): never {
+  throw new MalformedError(reason);
+}
+
+export function refuse(reason: string): never {
+  throw new SchemaRefusedError(reason);
+}
