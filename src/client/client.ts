@@ -3,7 +3,6 @@ import {
   checkOptions,
   fieldNames,
   type Group,
-  type GroupBy,
   groupJson,
   parseExactly,
   parseGroup,
@@ -21,7 +20,6 @@ import {
   countOf,
   flagOf,
   listOf,
-  type OnlyIf,
   optionalBytesOf,
   tableOf,
   timeoutOf,
@@ -30,10 +28,27 @@ import {
   withTopic,
 } from './arguments.ts';
 import { CallQueue } from './call-queue.ts';
-import type { TlsOptions } from './connection.ts';
 import { DatabaseError, errorOf } from './errors.ts';
 import { includeText, warnOfInclude } from './includes.ts';
 import { SessionPositions } from './session.ts';
+import type {
+  ConnectOptions,
+  Consistency,
+  CountOptions,
+  Entry,
+  GroupOptions,
+  ManyWriteOptions,
+  Match,
+  PutOptions,
+  QueryOptions,
+  ReadOptions,
+  ScannedEntry,
+  ScannedKey,
+  ScanRange,
+  Write,
+  WriteOptions,
+  Written,
+} from './types.ts';
 import { type Change, type MatchChange, Watches, type WatchOptions } from './watches.ts';
 import type {
   ConsistencySymbol,
@@ -57,144 +72,11 @@ export type { Include } from '../web/types.ts';
 export type { Bytes, OnlyIf } from './arguments.ts';
 export type { TlsOptions } from './connection.ts';
 export { DatabaseError } from './errors.ts';
+export type * from './types.ts';
 export type { Change, MatchChange, WatchOptions } from './watches.ts';
-
-export interface ConnectOptions {
-  /** `host:port` of the Avro sockets of one or more nodes. The client uses the first that it can reach. */
-  readonly nodes: readonly string[];
-  /**
-   * The most time a call may take, including the search for a node. The default of 15,000 is longer than a node waits for Kafka by
-   * default, so that the node reports what became of a write.
-   */
-  readonly timeoutMs?: number;
-  /** The name of a table that the nodes serve. By default, the first one that each node serves. */
-  readonly table?: string;
-  /** Needed if the nodes have an `ACCESS_FILE`. */
-  readonly token?: string;
-  /** Needed if the nodes speak TLS: `true`, or options of Node's `tls.connect`, such as `ca`, `cert` and `key`. */
-  readonly tls?: TlsOptions | boolean;
-}
-
-/** `partition` and `offset` identify a version of a value. */
-export interface Version {
-  readonly partition: number;
-  readonly offset: number;
-  /** Only if the topic is not the name of the table. It belongs to the version. */
-  readonly topic?: string;
-  readonly timestampMs: number;
-  readonly expiresAtMs: number | undefined;
-  readonly contentType: string | undefined;
-}
-
-export interface Entry extends Version {
-  readonly value: Buffer;
-  /** `log`: from the node's own copy of the topic. `peer`: from another node. */
-  readonly source: 'log' | 'peer';
-}
-
-/**
- * - `session` (default): nothing older than this client has read or written, on any node.
- * - `local`: whatever the node has.
- * - `linearizable`: everything that was in Kafka when the node received the call.
- */
-export type Consistency = 'session' | 'local' | 'linearizable';
-
-export interface ReadOptions {
-  readonly consistency?: Consistency;
-}
-
-/** Keys that are within all of the bounds, in byte order. */
-export interface ScanRange extends ReadOptions {
-  readonly prefix?: Bytes;
-  /** The first key. */
-  readonly from?: Bytes;
-  /** The end, exclusive. */
-  readonly to?: Bytes;
-  /** The start, exclusive: to continue a scan, its last key. */
-  readonly after?: Bytes;
-  /** The most entries to return. Unlimited by default. */
-  readonly limit?: number;
-}
-
-export interface ScannedKey extends Version {
-  readonly key: Buffer;
-}
-
-export interface ScannedEntry extends ScannedKey {
-  readonly value: Buffer;
-}
-
-export interface CountOptions extends ReadOptions {
-  /** By default, every value that is JSON matches. */
-  readonly where?: Where;
-  /** Only keys that begin with this. */
-  readonly prefix?: Bytes;
-}
-
-export interface QueryOptions extends CountOptions {
-  /** Fields, of which `-price` is descending. Keys decide last. */
-  readonly sort?: readonly string[];
-  /** Return only these fields of each value. */
-  readonly fields?: readonly string[];
-  /** The most entries to return. Unlimited by default. */
-  readonly limit?: number;
-}
-
-export interface GroupOptions<By extends string = string, Values extends Aggregates = Aggregates>
-  extends CountOptions,
-    GroupBy<By, Values> {
-  /** Fields of `by` and names of `values`, of which `-worth` is descending. The fields of `by` decide last. */
-  readonly sort?: readonly string[];
-  /** The most groups to return. Unlimited by default. */
-  readonly limit?: number;
-}
-
-export interface Match<T = unknown> extends ScannedKey {
-  /** Nobody checks that it really is a `T`. A number that JavaScript would round is a string with all its digits. */
-  readonly value: T;
-  /** The same as text. */
-  readonly json: string;
-}
 
 /** A client without a type for its includes allows any name. */
 type Declared<Related> = unknown extends Related ? AnyRelated : Related;
-
-export interface WriteOptions {
-  /** `applied` (default): resolve when reads at the node see the write. `logged`: resolve as soon as Kafka has it. */
-  readonly wait?: 'applied' | 'logged';
-  /** Write only if this is true of the key. Otherwise the call rejects with `condition_failed`. */
-  readonly onlyIf?: OnlyIf;
-}
-
-export interface PutOptions extends WriteOptions {
-  /** The value expires after this many milliseconds. */
-  readonly ttlMs?: number;
-  readonly contentType?: string;
-}
-
-/** One of several writes. A value of null deletes the key. */
-export interface Write {
-  readonly key: Bytes;
-  readonly value: Bytes | null;
-  readonly ttlMs?: number;
-  readonly contentType?: string;
-  readonly onlyIf?: OnlyIf;
-}
-
-export interface ManyWriteOptions extends Pick<WriteOptions, 'wait'> {
-  /** Make all writes or none. The keys must belong to one partition: see `PARTITIONER=murmur2-tag`. */
-  readonly atomic?: boolean;
-}
-
-export interface Written {
-  readonly partition: number;
-  readonly offset: number;
-  /** Only if the topic is not the name of the table. It belongs to the version. */
-  readonly topic?: string;
-  readonly timestampMs: number;
-  /** Whether reads at the node see the write already. */
-  readonly applied: boolean;
-}
 
 const defaultTimeoutMs = 15_000;
 /** The node may return fewer. */

@@ -3,8 +3,8 @@ import { type Where, warnOfOptions, whereJson } from '../formats/query/javascrip
 import { Backoff } from '../runtime/clock.ts';
 import { type Bytes, bytesOf, flagOf, optionalBytesOf, withTopic } from './arguments.ts';
 import { CallQueue, type CallQueueOptions } from './call-queue.ts';
-import type { ScannedEntry } from './client.ts';
 import { DatabaseError } from './errors.ts';
+import type { ScannedEntry } from './types.ts';
 import type { ChangePageData } from './wire/database-data.ts';
 
 export interface WatchOptions {
