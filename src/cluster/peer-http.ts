@@ -1,5 +1,6 @@
 import type { Dispatcher, Pool } from 'undici';
 import type { Clock } from '../runtime/clock.ts';
+import { countPeerConnection } from '../runtime/descriptors.ts';
 import { sendWithin } from '../runtime/http-request.ts';
 import { packageOnDemand } from '../runtime/on-demand.ts';
 import { isTracing, traced } from '../runtime/tracing.ts';
@@ -107,7 +108,9 @@ export class PeerHttp {
         // Each exchange has its own deadline.
         headersTimeout: 0,
         bodyTimeout: 0,
-      });
+      })
+        .on('connect', () => countPeerConnection(1))
+        .on('disconnect', () => countPeerConnection(-1));
   }
 
   /** Rejects with a `PeerRequestError`. */

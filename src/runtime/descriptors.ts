@@ -22,6 +22,16 @@ export function connectionsWithin(limit: number | undefined, connectionsMax: num
 const shares = { node: 5 / 8, broker: 1 / 8 } as const;
 /** Of all servers of this thread; the embedded broker has a thread of its own. */
 const connections = new Set<Socket>();
+/** The connections that this thread has opened to other nodes. */
+let peerConnections = 0;
+
+/**
+ * Counts a connection to another node as it opens (1) and closes (-1). Under load there are about 160 to each node, which would use up the
+ * descriptors for files. They are never refused, but leave less room for clients while they are open.
+ */
+export function countPeerConnection(change: 1 | -1): void {
+  peerConnections += change;
+}
 
 function shareOf(part: keyof typeof shares): number {
   return Math.max(1, Math.floor((descriptorLimit() ?? Number.POSITIVE_INFINITY) * shares[part]));
@@ -32,11 +42,11 @@ export function brokerConnectionsMax(): number {
   return shareOf('broker');
 }
 
-/** Ends new connections to the server while all servers of this thread together have `part` of what the node may have. */
+/** Ends new connections to the server while the connections of this thread, to its servers and to other nodes, take `part` of what the node may have. */
 export function limitConnections(server: Server, part = 1): void {
   const connectionsMax = Math.floor(shareOf('node') * part);
   server.prependListener('connection', (socket: Socket) => {
-    if (connections.size >= connectionsMax) return void socket.destroy();
+    if (connections.size + peerConnections >= connectionsMax) return void socket.destroy();
     connections.add(socket);
     socket.once('close', () => connections.delete(socket));
   });

@@ -4,7 +4,7 @@ import { promisify } from 'node:util';
 import { expect } from 'chai';
 import { connectionsWithin } from '../../../src/runtime/descriptors.ts';
 import { onLinuxOnly } from '../../support/broker/process-use.ts';
-import { typeScriptLoader } from '../../support/typescript/flags.ts';
+import { typeScriptFlags, typeScriptLoader } from '../../support/typescript/flags.ts';
 
 const source = fileURLToPath(new URL('../../../src/runtime/descriptors.ts', import.meta.url));
 
@@ -24,5 +24,13 @@ describe('the limit of open files', () => {
     const node = `exec "${process.execPath}" --import "${typeScriptLoader}" -e '${script}'`;
     const { stdout } = await promisify(execFile)('sh', ['-c', `ulimit -n 300 && ${node}`]);
     expect(stdout).to.equal('300\n');
+  });
+
+  it('leaves less room for clients while connections to other nodes are open', async function () {
+    onLinuxOnly(this);
+    const program = fileURLToPath(new URL('peer-connections-process.ts', import.meta.url));
+    const command = ['-c', 'ulimit -n 320 && exec "$0" "$@"', process.execPath, ...typeScriptFlags, program];
+    const { stdout } = await promisify(execFile)('sh', command);
+    expect(stdout).to.equal('refused\nserved\n');
   });
 });
