@@ -65,6 +65,7 @@ export const load: Bench = {
         ...(['load --topic', 'load through a node'] as const).map((name) =>
           ratio(`${name} / produce`, column(name, 'perSecond'), column('produce', 'perSecond')),
         ),
+        ...(await batchParsers(setup)),
       ];
     } finally {
       await rm(folder, { recursive: true });
@@ -82,6 +83,41 @@ export function loadToTopic(setup: LoadSetup, csv: string): Promise<Run> {
 
 export function loadThroughNode(setup: LoadSetup, csv: string): Promise<Run> {
   return measure(setup, { argv: () => ['load', csv, '--key', 'sku'], usesNode: true });
+}
+
+/** What `simple-batch.ts` saves a node. The member `dryRun` changes nothing, but leaves a body to the general parser. */
+async function batchParsers({ kafka, program }: LoadSetup): Promise<Measure[]> {
+  const [batches, batchRows] = [40, 1_000];
+  const lists = Array.from({ length: batches }, (_, batch) => {
+    const rows = Array.from({ length: batchRows }, (_, i) => rowAt(batch * batchRows + i));
+    return JSON.stringify(rows.map((row) => ({ key: row.sku, value: JSON.stringify(row) })));
+  });
+  const topic = freshTopicName('bench-load');
+  const node = await NodeProcess.start({ BROKER_LIST: kafka.brokerList, KAFKA_TOPIC: topic }, [], { program });
+  const sending = (opening: string) => async (): Promise<number> => {
+    const beforeUs = useOf(node.pid).processorUs;
+    for (const list of lists) {
+      const headers = { 'content-type': 'application/json' };
+      const response = await node.fetch('/rpc/batch', { method: 'POST', headers, body: `${opening}"writes":${list}}` });
+      const text = await response.text();
+      if (!response.ok || text.includes('"status":')) throw new Error(`a batch has failed: ${text.slice(0, 200)}`);
+    }
+    return (useOf(node.pid).processorUs - beforeUs) / (batches * batchRows);
+  };
+  try {
+    await node.ready();
+    const parsers = { simple: sending('{'), general: sending('{"dryRun":false,') };
+    // The first round warms the node up.
+    await alternate(1, parsers);
+    const { simple, general } = await alternate(9, parsers);
+    return [
+      { what: 'the node, with the simple parser: processor time a row', unit: 'µs', rounds: simple },
+      ratio('processor time of a batch: general parser / simple parser', general, simple),
+    ];
+  } finally {
+    await node.stop();
+    await deleteTopic(kafka, topic);
+  }
 }
 
 /** About 150 bytes as JSON. */

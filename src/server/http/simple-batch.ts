@@ -10,7 +10,7 @@ const closing = tokensOf('} ] }');
 
 /**
  * The writes of a body in UTF-8 that only sets keys to texts, as loads do: `{"writes":[{"key":"K","value":"V"}, ...]}`. It goes from bytes to
- * bytes in one pass. undefined: the body is anything else, or has a fault, which `parseBatch` then names.
+ * bytes in one pass. undefined: the body is anything else, or has a fault, which `parseBatch` then names. `npm run bench -- load` measures what this saves.
  */
 export function simpleWrites(body: Buffer, writesMax: number): Write[] | undefined {
   const reader = new BodyReader(body);
