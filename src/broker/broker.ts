@@ -6,16 +6,15 @@ import type { Metrics } from '../runtime/metrics.ts';
 import { FolderLock } from './folder-lock.ts';
 import { GroupCoordinator } from './groups/coordinator.ts';
 import { brokerHandlers } from './handlers/handlers.ts';
-import { requestBytesPreset } from './options.ts';
+import { type BrokerOptions, requestBytesPreset } from './options.ts';
 import { ClientQuotas } from './quotas/client-quotas.ts';
 import { BrokerAccess } from './security/broker-access.ts';
-import { BrokerServer, type ListenerOptions } from './server/broker-server.ts';
+import { BrokerServer } from './server/broker-server.ts';
 import { Faults } from './server/faults.ts';
 import type { Listener } from './server/handler.ts';
 import { TopicStateLog } from './state-log.ts';
 import type { DamagedSegmentError } from './storage/damage.ts';
 import { freeDisk } from './storage/disk-retention.ts';
-import type { FlushPolicy } from './storage/log-types.ts';
 import { Maintenance } from './topics/maintenance.ts';
 import { isInternalTopic, offsetsTopic, transactionsTopic } from './topics/topic-name.ts';
 import { Topics } from './topics/topics.ts';
@@ -24,33 +23,6 @@ import { ProducerIds } from './txn/producer-ids.ts';
 
 /** Room in a request for everything but its largest message. */
 const besideMessageBytes = 64 * 1024;
-
-/** Plain data, so that it can be sent to a worker thread. */
-export interface BrokerOptions {
-  /** Created if missing. */
-  readonly folder: string;
-  readonly listeners: readonly ListenerOptions[];
-  readonly flush: FlushPolicy;
-  /** Start although records are gone that were on the disk. */
-  readonly acceptsDataLoss?: boolean;
-  /** ACCESS_FILE's names, tokens and rights; undefined: every client may do everything. */
-  readonly accessFile: string | undefined;
-  readonly connectionsMax: number;
-  /** undefined: `requestBytesPreset`, or more if a topic allows larger messages. */
-  readonly requestBytesMax: number | undefined;
-  /** For topics created without a partition count. */
-  readonly defaultPartitions: number;
-  readonly autoCreateTopics: boolean;
-  /** How long the first member of a new group waits for others, to save a second rebalance. */
-  readonly groupInitialRebalanceDelayMs: number;
-  readonly compactionIntervalMs: number;
-  readonly retentionIntervalMs: number;
-  /**
-   * Above this, the oldest segments of topics with the cleanup policy `delete` are deleted. undefined: the disk may
-   * fill up.
-   */
-  readonly diskUsedPercentMax: number | undefined;
-}
 
 export interface BrokerParts {
   readonly clock: Clock;

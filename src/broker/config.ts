@@ -4,7 +4,7 @@ import { FatalError } from '../runtime/errors.ts';
 import { isLoopback } from '../runtime/host-port.ts';
 import { readOptionFile } from '../runtime/options/option-files.ts';
 import { readOptions, type ValuesOf } from '../runtime/options/read-options.ts';
-import type { BrokerOptions } from './broker.ts';
+import type { BrokerOptions } from './options.ts';
 import { brokerOptions, type embeddedBrokerOptions } from './options.ts';
 import type { ListenerOptions, TlsMaterial } from './server/broker-server.ts';
 

@@ -5,8 +5,8 @@ import { FatalError } from '../runtime/errors.ts';
 import type { Service } from '../runtime/lifecycle.ts';
 import { type Logger, type LogLevel, logWriter } from '../runtime/logger.ts';
 import { packageFile } from '../runtime/package-file.ts';
-import type { BrokerOptions } from './broker.ts';
 import { newLockToken } from './folder-lock.ts';
+import type { BrokerOptions } from './options.ts';
 
 export interface WorkerInput {
   readonly options: BrokerOptions;

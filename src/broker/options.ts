@@ -10,6 +10,35 @@ import {
 } from '../runtime/options/option-types.ts';
 import { byteSize, milliseconds } from '../runtime/options/quantities.ts';
 import type { Options } from '../runtime/options/read-options.ts';
+import type { ListenerOptions } from './server/broker-server.ts';
+import type { FlushPolicy } from './storage/log-types.ts';
+
+/** Plain data, so that it can be sent to a worker thread. */
+export interface BrokerOptions {
+  /** Created if missing. */
+  readonly folder: string;
+  readonly listeners: readonly ListenerOptions[];
+  readonly flush: FlushPolicy;
+  /** Start although records are gone that were on the disk. */
+  readonly acceptsDataLoss?: boolean;
+  /** ACCESS_FILE's names, tokens and rights; undefined: every client may do everything. */
+  readonly accessFile: string | undefined;
+  readonly connectionsMax: number;
+  /** undefined: `requestBytesPreset`, or more if a topic allows larger messages. */
+  readonly requestBytesMax: number | undefined;
+  /** For topics created without a partition count. */
+  readonly defaultPartitions: number;
+  readonly autoCreateTopics: boolean;
+  /** How long the first member of a new group waits for others, to save a second rebalance. */
+  readonly groupInitialRebalanceDelayMs: number;
+  readonly compactionIntervalMs: number;
+  readonly retentionIntervalMs: number;
+  /**
+   * Above this, the oldest segments of topics with the cleanup policy `delete` are deleted. undefined: the disk may
+   * fill up.
+   */
+  readonly diskUsedPercentMax: number | undefined;
+}
 
 /** The largest request by default. It has room for several messages, because clients may write to many partitions at once. */
 export const requestBytesPreset = 16 * 1024 * 1024;

@@ -1,6 +1,6 @@
 import type { NodeFacts } from '../cluster/node-facts.ts';
 import type { TopicDescription } from '../kafka/log.ts';
-import type { Findings, Problem } from './status-report.ts';
+import type { Findings, Problem } from './findings.ts';
 
 // The checks of `bitacora doctor` that `bitacora rehome` cures.
 

@@ -4,7 +4,8 @@ import { topicFaults, unfit } from '../kafka/follow/topic-guard.ts';
 import type { TopicDescription } from '../kafka/log.ts';
 import type { PartitionerName } from '../kafka/partitioner.ts';
 import { type Owners, oldRecordFaults, ownersOf, rehomeAdvice, unusedPartitions } from './doctor-owners.ts';
-import { count, duration, type Findings, type Problem } from './status-report.ts';
+import type { Findings, Problem } from './findings.ts';
+import { count, duration } from './status-report.ts';
 import { type Swap, swapsOf } from './status-swaps.ts';
 
 /** What `bitacora doctor` asks besides what `bitacora status` does. */

@@ -1,7 +1,7 @@
 import type { Brokers } from '../kafka/connection/brokers.ts';
 import { mayUseTransactionalId, type TopicRight, topicRights } from '../kafka/rights.ts';
 import { membersSuffix } from '../runtime/access.ts';
-import type { Problem } from './status-report.ts';
+import type { Problem } from './findings.ts';
 
 const reading: readonly TopicRight[] = ['Read', 'Describe', 'DescribeConfigs'];
 const otherLogin = 'If nodes have another login, run this command with theirs.';

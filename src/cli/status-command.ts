@@ -1,5 +1,6 @@
 import { kafkaCommand } from './command.ts';
-import { failWith, type NodeState, problemsOf, reportText } from './status-report.ts';
+import type { NodeState } from './findings.ts';
+import { failWith, problemsOf, reportText } from './status-report.ts';
 import { skippedIn } from './status-skipped.ts';
 import { swapsOf } from './status-swaps.ts';
 import { survey } from './survey.ts';

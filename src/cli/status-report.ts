@@ -2,43 +2,12 @@ import type { Health } from '../cluster/health.ts';
 import type { BrokerState, ClusterState, ControllerState, PartitionState } from '../kafka/cluster-state.ts';
 import { FatalError } from '../runtime/errors.ts';
 import { printable } from '../runtime/terminal-text.ts';
+import type { Findings, NodeState, Problem } from './findings.ts';
 import { wrap } from './help.ts';
 import { isInternal } from './kafka/topics.ts';
 import { textTable } from './output.ts';
 import { skippedIn } from './status-skipped.ts';
-import { type NodeTable, swapProblems, swapsOf, swapText } from './status-swaps.ts';
-
-export interface NodeState {
-  /** `host:port` */
-  readonly id: string;
-  /** Where this command reaches it. Absent: at its id. */
-  readonly address?: string;
-  /** What it says of itself, or what is wrong with it: "does not respond". */
-  readonly health: Health | string;
-  /** How long ago it announced itself in Kafka; undefined: it did not. */
-  readonly heardMs: number | undefined;
-  /** The name of its cluster: by default, the first topic of KAFKA_TOPIC. Absent if it did not announce itself. */
-  readonly firstTopic?: string | undefined;
-  /** Its tables. Absent if it does not tell. */
-  readonly served?: readonly NodeTable[];
-}
-
-export interface Findings {
-  /** Or why Kafka does not respond. */
-  readonly kafka: ClusterState | string;
-  /** Whether `kafka` says why TLS or the login failed. */
-  readonly isLoginRefused?: boolean;
-  /** What to change then, as a part of a sentence. Absent: the brokers do not tell. */
-  readonly loginAdvice?: string;
-  /** Empty: they do not respond. undefined: this user may not ask. */
-  readonly controllers: readonly ControllerState[] | undefined;
-  readonly nodes: readonly NodeState[];
-}
-
-export interface Problem {
-  readonly problem: string;
-  readonly advice: string;
-}
+import { swapProblems, swapsOf, swapText } from './status-swaps.ts';
 
 const columns = 80;
 const namedMax = 6;

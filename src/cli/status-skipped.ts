@@ -1,12 +1,4 @@
-import type { NodeState, Problem } from './status-report.ts';
-
-/** What a node says of the records that it has left out of a table. */
-export interface NodeSkipped {
-  readonly summary: string;
-  readonly advice: string;
-  /** The records that may have been rows. */
-  readonly lost: number;
-}
+import type { NodeSkipped, NodeState, Problem } from './findings.ts';
 
 const textLengthMax = 1_000;
 

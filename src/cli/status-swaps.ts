@@ -1,20 +1,8 @@
 import { type PeerHttp, PeerRequestError } from '../cluster/peer-http.ts';
 import { printable } from '../runtime/terminal-text.ts';
+import type { NodeState, NodeTable, Problem } from './findings.ts';
 import { textTable } from './output.ts';
-import type { NodeState, Problem } from './status-report.ts';
-import { type NodeSkipped, parseSkipped } from './status-skipped.ts';
-
-/** One table at one node. */
-export interface NodeTable {
-  readonly table: string;
-  /** The topic that reads come from. */
-  readonly topic: string;
-  /** `topic` is the one that the table switches to. */
-  readonly swap?: { readonly topic: string; readonly state: string; readonly reason?: string };
-  readonly skipped?: NodeSkipped;
-  /** Whether the node has read its partitions, and found no key. Absent: the node does not say. */
-  readonly isEmpty?: boolean;
-}
+import { parseSkipped } from './status-skipped.ts';
 
 /** A table that is being swapped, or that nodes of one cluster serve from different topics. */
 export interface Swap {

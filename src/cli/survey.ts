@@ -9,8 +9,8 @@ import { membersSuffix } from '../runtime/access.ts';
 import { systemClock, unlessAborted } from '../runtime/clock.ts';
 import { canonicalHostPort } from '../runtime/host-port.ts';
 import { UsageError } from '../runtime/options/read-options.ts';
+import type { Findings, NodeState } from './findings.ts';
 import { diagnosisOf } from './login-fault.ts';
-import type { Findings, NodeState } from './status-report.ts';
 import { askTables } from './status-swaps.ts';
 import { withBrokers } from './with-brokers.ts';
 

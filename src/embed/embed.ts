@@ -5,12 +5,12 @@ export { kafkaSettings } from './kafka-settings.ts';
 export type { LiveCountOptions, LiveEntries, LiveFindOptions, LiveGroupOptions, LiveGroups } from './live.ts';
 export type { CountOptions, FindOptions, GroupOptions, Indexes } from './queries.ts';
 export { type Replicated, type ReplicateOptions, replicate, type StateMachine } from './replicate.ts';
+export type { StreamRecord } from './streams/plan.ts';
 export type { RunningStream, RunStreamOptions, StreamStatus } from './streams/running-stream.ts';
 export {
   type Groups,
   type Reduced,
   type Stream,
-  type StreamRecord,
   stream,
   type Topology,
 } from './streams/stream.ts';

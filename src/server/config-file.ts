@@ -15,33 +15,17 @@ import {
 } from '../runtime/options/read-options.ts';
 import { foreignWarning } from '../runtime/options/variable-names.ts';
 import { parseYaml, type YamlValue } from '../runtime/options/yaml-file.ts';
+import type { FileContent, FileTable } from './file-content.ts';
 import { isForeignFile, withoutForeign } from './foreign-variables.ts';
 import { options } from './options.ts';
 import { type TableSettings, tableOptions } from './table-settings.ts';
+
+export type { FileContent, FileTable };
 
 const { configFile: _, ...nodeOptions } = options;
 
 /** What may stand at the top of the file, besides `tables`. */
 export const fileOptions = byFileName([...Object.values<Option>(nodeOptions), ...Object.values<Option>(brokerOptions)]);
-
-/** An entry of `tables`. */
-export interface FileTable {
-  readonly name: string;
-  readonly topic: string;
-  /** `bitacora.yaml, line 3` */
-  readonly place: string;
-  /** The settings that the entry has. */
-  readonly own: Partial<TableSettings>;
-  /** The place of each of them. */
-  readonly places: Partial<Record<keyof TableSettings, string>>;
-}
-
-export interface FileContent {
-  /** The options, by their variables. With `tables`, KAFKA_TOPIC has their topics. */
-  readonly variables: ReadonlyMap<string, FileVariable>;
-  /** In the order of the file. undefined: the file has no `tables`. */
-  readonly tables: readonly FileTable[] | undefined;
-}
 
 /** CONFIG_FILE as it was at the start. */
 export interface ConfigFile extends FileContent {

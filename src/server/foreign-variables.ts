@@ -5,7 +5,7 @@ import { tidied } from '../runtime/options/as-typed.ts';
 import { isEmptyAsTyped } from '../runtime/options/option-types.ts';
 import { editsBetween, type Options, readOptions, type ValuesOf } from '../runtime/options/read-options.ts';
 import { foreignWarning, nameIn } from '../runtime/options/variable-names.ts';
-import type { FileContent } from './config-file.ts';
+import type { FileContent } from './file-content.ts';
 import { options } from './options.ts';
 
 interface Context {

@@ -4,8 +4,8 @@ import { FatalError } from '../runtime/errors.ts';
 import { nameSuggestion } from '../runtime/options/file-options.ts';
 import type { ValuesOf } from '../runtime/options/read-options.ts';
 import type { ConfigFile, FileTable } from './config-file.ts';
+import { checkRelations } from './includable.ts';
 import { options } from './options.ts';
-import { checkRelations } from './relation-settings.ts';
 import { type TableList, type TableSettings, tableOptions } from './table-settings.ts';
 
 type Values = ValuesOf<typeof options>;

@@ -1,5 +1,23 @@
 import type { KafkaErrorName } from '../../kafka/protocol/errors.ts';
-import type { MemberSnapshot, Protocol } from './members.ts';
+
+/** A way of assigning partitions that a member supports, with its metadata for the leader. */
+export interface Protocol {
+  readonly name: string;
+  readonly metadata: Buffer;
+}
+
+/** What a restart restores of a member. */
+export interface MemberSnapshot {
+  readonly memberId: string;
+  readonly groupInstanceId: string | null;
+  readonly clientId: string;
+  readonly clientHost: string;
+  readonly rebalanceTimeoutMs: number;
+  readonly sessionTimeoutMs: number;
+  /** The member's metadata for the group's protocol. */
+  readonly subscription: Buffer;
+  readonly assignment: Buffer;
+}
 
 /** Kafka's names, which clients show. Kafka calls a missing group Dead. */
 export type GroupState = 'Empty' | 'PreparingRebalance' | 'CompletingRebalance' | 'Stable';

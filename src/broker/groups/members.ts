@@ -1,24 +1,12 @@
 import type { KafkaErrorName } from '../../kafka/protocol/errors.ts';
-import { type JoinReply, joinFailure, type SyncReply, syncFailure } from './group-messages.ts';
-
-/** A way of assigning partitions that a member supports, with its metadata for the leader. */
-export interface Protocol {
-  readonly name: string;
-  readonly metadata: Buffer;
-}
-
-/** What a restart restores of a member. */
-export interface MemberSnapshot {
-  readonly memberId: string;
-  readonly groupInstanceId: string | null;
-  readonly clientId: string;
-  readonly clientHost: string;
-  readonly rebalanceTimeoutMs: number;
-  readonly sessionTimeoutMs: number;
-  /** The member's metadata for the group's protocol. */
-  readonly subscription: Buffer;
-  readonly assignment: Buffer;
-}
+import {
+  type JoinReply,
+  joinFailure,
+  type MemberSnapshot,
+  type Protocol,
+  type SyncReply,
+  syncFailure,
+} from './group-messages.ts';
 
 export interface Member {
   readonly id: string;

@@ -1,6 +1,6 @@
 import type { Clock } from '../../runtime/clock.ts';
-import type { BrokerOptions } from '../broker.ts';
 import type { GroupCoordinator } from '../groups/coordinator.ts';
+import type { BrokerOptions } from '../options.ts';
 import type { ClientQuotas } from '../quotas/client-quotas.ts';
 import type { BrokerAccess } from '../security/broker-access.ts';
 import { apiName, needsByApi } from '../security/rights.ts';

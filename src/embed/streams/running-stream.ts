@@ -8,7 +8,7 @@ import { Openable } from '../openable.ts';
 import { openTable, type TopicTable } from '../topic-table.ts';
 import { formatOf } from '../value-formats.ts';
 import type { GroupMember } from './group-member.ts';
-import type { Plan } from './stream.ts';
+import type { Plan } from './plan.ts';
 import { type Counts, type OnError, Task } from './task.ts';
 import { Fold, Route, type RouteOptions, type Work } from './work.ts';
 

@@ -1,49 +1,8 @@
 import { whenOpen } from '../openable.ts';
 import type { Format, FormatOf } from '../value-formats.ts';
 import { bytes, json } from '../value-formats.ts';
+import type { AnyFormat, Fn, Plan, Source, Step, StreamRecord, TablePlan } from './plan.ts';
 import { RunningStream, type RunStreamOptions } from './running-stream.ts';
-
-/** Where a value comes from. After `groupBy`, the key is the group's. */
-export interface StreamRecord {
-  /** null: the record has none. */
-  readonly key: string | null;
-  readonly topic: string;
-  readonly partition: number;
-  readonly offset: number;
-  readonly timestampMs: number;
-}
-
-type Fn = (value: unknown, record: StreamRecord) => unknown;
-
-export interface Step {
-  readonly name: 'filter' | 'map' | 'flatMap';
-  readonly apply: Fn;
-}
-
-type AnyFormat = Format<unknown> | FormatOf<unknown>;
-
-interface Source {
-  readonly topic: string;
-  readonly format: AnyFormat;
-  readonly steps: readonly Step[];
-  /** The format of the values after the last step; undefined: no step has changed them. */
-  readonly changedFormat?: AnyFormat;
-}
-
-export interface TablePlan {
-  readonly keyOf: Fn;
-  readonly fold: (result: unknown, value: unknown, record: StreamRecord) => unknown;
-  readonly initial: unknown;
-  readonly format: AnyFormat;
-}
-
-/** The complete description of a stream. */
-export interface Plan {
-  readonly source: Source;
-  readonly target: string;
-  /** undefined: the values are written to the target as they are. */
-  readonly table?: TablePlan;
-}
 
 /**
  * Reads a topic from its first record on. Nothing happens until the result is run: see `Topology`. The functions are called for one record after

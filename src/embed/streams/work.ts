@@ -4,7 +4,7 @@ import type { EncodableRecord } from '../../kafka/protocol/batch-encoder.ts';
 import type { PartitionRecords } from '../../kafka/write/transactional-writer.ts';
 import type { TopicTable } from '../topic-table.ts';
 import { asBuffer, type Format } from '../value-formats.ts';
-import type { Step, StreamRecord, TablePlan } from './stream.ts';
+import type { Step, StreamRecord, TablePlan } from './plan.ts';
 
 /** Processes the records of one partition. */
 export interface Work {

@@ -3,7 +3,7 @@ import { type Includable, type PlannedInclude, planIncludes, Relations } from '.
 import type { Clock } from '../../runtime/clock.ts';
 import { BitacoraError } from '../../runtime/errors.ts';
 import type { Logger } from '../../runtime/logger.ts';
-import { includableOf } from '../relation-settings.ts';
+import { includableOf } from '../includable.ts';
 import type { TableList } from '../table-settings.ts';
 import type { Reading } from './reading.ts';
 import type { Slot } from './slot.ts';

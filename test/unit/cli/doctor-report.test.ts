@@ -1,6 +1,6 @@
 import { expect } from 'chai';
 import { type Examination, faultsOf, notesOf } from '../../../src/cli/doctor-report.ts';
-import type { Findings } from '../../../src/cli/status-report.ts';
+import type { Findings } from '../../../src/cli/findings.ts';
 import { type NodeFacts, parseFacts } from '../../../src/cluster/node-facts.ts';
 
 const description = {

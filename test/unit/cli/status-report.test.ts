@@ -1,5 +1,6 @@
 import { expect } from 'chai';
-import { type Findings, type NodeState, problemsOf, reportText } from '../../../src/cli/status-report.ts';
+import type { Findings, NodeState } from '../../../src/cli/findings.ts';
+import { problemsOf, reportText } from '../../../src/cli/status-report.ts';
 import type { Health } from '../../../src/cluster/health.ts';
 import type { BrokerState, PartitionState } from '../../../src/kafka/cluster-state.ts';
 

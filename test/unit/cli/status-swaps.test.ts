@@ -1,5 +1,6 @@
 import { expect } from 'chai';
-import { type NodeState, problemsOf, reportText } from '../../../src/cli/status-report.ts';
+import type { NodeState } from '../../../src/cli/findings.ts';
+import { problemsOf, reportText } from '../../../src/cli/status-report.ts';
 import { parseTables } from '../../../src/cli/status-swaps.ts';
 import { parseHealth } from '../../../src/cluster/health.ts';
 

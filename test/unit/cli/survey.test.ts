@@ -1,5 +1,5 @@
 import { expect } from 'chai';
-import type { NodeState } from '../../../src/cli/status-report.ts';
+import type { NodeState } from '../../../src/cli/findings.ts';
 import { byOwnIds } from '../../../src/cli/survey.ts';
 import type { Health } from '../../../src/cluster/health.ts';
 

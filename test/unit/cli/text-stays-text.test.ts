@@ -6,8 +6,9 @@ import { stripVTControlCharacters } from 'node:util';
 import { expect } from 'chai';
 import { dataCommands } from '../../../src/cli/data-commands.ts';
 import { dispatch } from '../../../src/cli/dispatch.ts';
+import type { Findings } from '../../../src/cli/findings.ts';
 import { formatRecords, Output, textTable } from '../../../src/cli/output.ts';
-import { type Findings, problemsText } from '../../../src/cli/status-report.ts';
+import { problemsText } from '../../../src/cli/status-report.ts';
 
 const key = 'a\tb';
 const value = '\u001b[2J\u009b1m\u202e\nput\tforged\t1';

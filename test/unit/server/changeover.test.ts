@@ -4,7 +4,7 @@ import { planIncludes } from '../../../src/formats/query/include-plan.ts';
 import type { KafkaClient } from '../../../src/kafka/client.ts';
 import type { BitacoraError } from '../../../src/runtime/errors.ts';
 import { jsonLogger } from '../../../src/runtime/logger.ts';
-import { includableOf } from '../../../src/server/relation-settings.ts';
+import { includableOf } from '../../../src/server/includable.ts';
 import type { TableList, TableSettings } from '../../../src/server/table-settings.ts';
 import { TableKeeper } from '../../../src/server/tables/keeper.ts';
 import type { OpenRequest, OpenTable } from '../../../src/server/tables/opener.ts';

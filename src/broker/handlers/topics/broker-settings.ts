@@ -1,5 +1,5 @@
-import type { BrokerOptions } from '../../broker.ts';
 import { defaultGroupSettings } from '../../groups/settings.ts';
+import type { BrokerOptions } from '../../options.ts';
 import { requestBytesPreset } from '../../options.ts';
 import { topicConfigs } from '../../topics/topic-configs.ts';
 import { brokerId } from '../../topics/topics.ts';

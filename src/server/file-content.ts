@@ -1,0 +1,21 @@
+import type { FileVariable } from '../runtime/options/read-options.ts';
+import type { TableSettings } from './table-settings.ts';
+
+/** An entry of `tables`. */
+export interface FileTable {
+  readonly name: string;
+  readonly topic: string;
+  /** `bitacora.yaml, line 3` */
+  readonly place: string;
+  /** The settings that the entry has. */
+  readonly own: Partial<TableSettings>;
+  /** The place of each of them. */
+  readonly places: Partial<Record<keyof TableSettings, string>>;
+}
+
+export interface FileContent {
+  /** The options, by their variables. With `tables`, KAFKA_TOPIC has their topics. */
+  readonly variables: ReadonlyMap<string, FileVariable>;
+  /** In the order of the file. undefined: the file has no `tables`. */
+  readonly tables: readonly FileTable[] | undefined;
+}
