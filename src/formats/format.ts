@@ -32,7 +32,9 @@ export interface Format {
   /** The schemas by which it has read bytes. Absent: there is no registry. */
   readonly schemas?: UsedSchemas | undefined;
   /** Throws or rejects with a `BitacoraError` if there are no bytes for `text`. */
-  bytesOf(text: Buffer, form: Form, likeness?: Likeness): Encoded | Promise<Encoded>;
+  bytesOf(text: Buffer, form: Form): Buffer | Promise<Buffer>;
+  /** Encodes a value like the stored ones, which may name their schema in headers. */
+  bytesOf(text: Buffer, form: Form, likeness: Likeness | undefined): Encoded | Promise<Encoded>;
   /**
    * The bytes of a stored value after a change to its JSON, in the same schema and framing. `prepare` has to come first. Throws a
    * `BitacoraError`. Absent: the bytes are the JSON.
@@ -71,8 +73,8 @@ export interface Documents {
   ): Document | undefined;
 }
 
-/** Bytes, with the headers that their record needs if those name the schema. */
-export type Encoded = Buffer & { readonly headers?: IdHeaders };
+/** The bytes of a value. They come with headers only if its record needs those to name the schema. */
+export type Encoded = Buffer | { readonly bytes: Buffer; readonly headers: IdHeaders };
 
 /** What tells the type of a value to write, where its JSON does not. */
 export interface Likeness {

@@ -138,6 +138,8 @@ export class RegistryFormat implements Format {
     return typeof found === 'object' ? found.json.trim() : undefined;
   }
 
+  bytesOf(text: Buffer, form: Form): Buffer | Promise<Buffer>;
+  bytesOf(text: Buffer, form: Form, likeness: Likeness | undefined): Encoded | Promise<Encoded>;
   bytesOf(text: Buffer, form: Form, likeness?: Likeness): Encoded | Promise<Encoded> {
     const { part, isAuto, registry } = this.#options;
     // These bytes name their schema already. A key that does not fit it is shown as bytes, and must lead back to them.
@@ -233,7 +235,7 @@ export class RegistryFormat implements Format {
     throw new BitacoraError(this.lacksSchema(latin1, contentType) ? 'schema_unavailable' : 'value_mismatch', detail);
   }
 
-  #encode(text: Buffer, form: Form, answer: Answer): Buffer {
+  #encode(text: Buffer, form: Form, answer: Answer): Encoded {
     const { part, isAuto, subject } = this.#options;
     if ('codec' in answer) return written([this.#target(answer)], text, form, part);
     if (isAuto && isAbsent(answer)) return text;
@@ -242,7 +244,7 @@ export class RegistryFormat implements Format {
   }
 
   /** As the type that the key has, or else that of other values, or else that of the subject. */
-  async #encodeLike(text: Buffer, form: Form, { stored, others }: Likeness): Promise<Buffer> {
+  async #encodeLike(text: Buffer, form: Form, { stored, others }: Likeness): Promise<Encoded> {
     const latest = await this.#options.registry.find(this.#latest);
     const [own] = await this.#choices(stored === undefined ? [] : [stored], latest, true);
     const kept = own && attempt(() => written(own, text, form, 'value'));
@@ -261,7 +263,7 @@ export class RegistryFormat implements Format {
   }
 
   /** With the subject that each of Confluent's strategies gives for the name. */
-  async #encodeAs(text: Buffer, form: Form, name: string, { stored, others }: Likeness): Promise<Buffer> {
+  async #encodeAs(text: Buffer, form: Form, name: string, { stored, others }: Likeness): Promise<Encoded> {
     const { registry, subject } = this.#options;
     for (const each of [subject, subject.replace(/-value$/, () => `-${name}`), name]) {
       const answer = await registry.find(latestOf(each));

@@ -25,7 +25,7 @@ export function written(choice: Choice, text: Buffer, form: Form, part: Part): E
       const string = bytes.toString('utf8');
       const data = form === 'json' ? target.codec.write(string, target) : encodeText(target, string, part);
       const whole = Buffer.concat([target.framing, data]);
-      return target.headers === undefined ? whole : Object.assign(whole, { headers: target.headers });
+      return target.headers === undefined ? whole : { bytes: whole, headers: target.headers };
     } catch (error) {
       failure ??= error;
     }

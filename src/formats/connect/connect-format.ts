@@ -5,6 +5,7 @@ import {
   asUtf8,
   type Bytes,
   type Documents,
+  type Encoded,
   type Form,
   type Format,
   jsonMember,
@@ -127,7 +128,9 @@ export class ConnectFormat implements Format {
     return this.#jsonColumns.get(envelope);
   }
 
-  bytesOf(text: Buffer, form: Form, likeness?: Likeness): Buffer | Promise<Buffer> {
+  bytesOf(text: Buffer, form: Form): Buffer | Promise<Buffer>;
+  bytesOf(text: Buffer, form: Form, likeness: Likeness | undefined): Encoded | Promise<Encoded>;
+  bytesOf(text: Buffer, form: Form, likeness?: Likeness): Encoded | Promise<Encoded> {
     const { part, framed } = this.#options;
     const like = likeness?.stored ?? likeness?.others[0];
     if (like !== undefined && framed !== undefined && isFramed(like.latin1.charCodeAt(0), like.contentType))

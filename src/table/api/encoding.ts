@@ -6,7 +6,7 @@ import { checkTakesWrites } from '../kind.ts';
 import { local } from '../peers.ts';
 import type { Rights } from '../rights.ts';
 import { errorAsAnswer, fitOneSlice, inSlicesOfBytes } from '../slices.ts';
-import type { Condition, OwnedWrite } from '../write/operation.ts';
+import type { OwnedWrite } from '../write/operation.ts';
 import { ttlMsMax } from '../write/write-checks.ts';
 
 /** A value as text that the table's format encodes. `recordName`: the type that the client has named. */
@@ -17,7 +17,7 @@ export interface ValueText {
 }
 
 /** What a client asks to write. */
-export interface Write {
+export interface Write extends Pick<OwnedWrite, 'onlyIf' | 'headers' | 'keepsHeaders'> {
   readonly key: Key;
   /** Bytes are stored as they are, and null deletes the key. */
   readonly value: Buffer | ValueText | null;
@@ -26,10 +26,6 @@ export interface Write {
   readonly expiresAtMs?: number | undefined;
   /** It is not stored if the format has converted the text. */
   readonly contentType?: string | undefined;
-  readonly onlyIf?: Condition | undefined;
-  readonly headers?: HeaderList | undefined;
-  /** Also give the record the headers of the present value. */
-  readonly keepsHeaders?: boolean | undefined;
 }
 
 /** Sets these bytes, whatever the key has. */
@@ -52,32 +48,25 @@ export function encode(rights: Rights, write: Write): EncodedWrite | Promise<Enc
   const { format, kind } = rights.table;
   if (kind.refusesRequests) checkTakesWrites(kind);
   const text = value === null || Buffer.isBuffer(value) ? undefined : value;
+  const given = text?.text ?? (value as Buffer | null);
   // The table refuses the write.
-  if (kind.whyReadOnly !== undefined) return encoded(rights, write, text?.text ?? (value as Buffer | null));
+  if (kind.whyReadOnly !== undefined) return encoded(rights, write, given);
   if (text?.recordName !== undefined && format.value.jsonOf === undefined) throw noRecordNames();
   const mayNeedHeaders = !Buffer.isBuffer(key) && format.key.keyHeaders !== undefined;
   if (mayNeedHeaders || (text !== undefined && format.value.followsStored))
     return encodeLikeStored(rights, write, text);
-  return encoded(
-    rights,
-    write,
-    text ? (format.value.bytesOf(text.text, text.form) as Buffer) : (value as Buffer | null),
-  );
+  return encoded(rights, write, text ? (format.value.bytesOf(text.text, text.form) as Buffer) : given);
 }
 
+type EncodedWrites = readonly EncodedWrite[] | Promise<readonly EncodedWrite[]>;
+
 /** Like `encode`. It also returns a promise if there is too much text for one turn. */
-export function encodeAll(
-  rights: Rights,
-  writes: readonly Write[],
-): readonly EncodedWrite[] | Promise<readonly EncodedWrite[]> {
+export function encodeAll(rights: Rights, writes: readonly Write[]): EncodedWrites {
   if (rights.table.format.isPlain || fitOneSlice(writes, textBytesOf)) return encodeSlice(rights, writes);
   return inSlicesOfBytes(writes, textBytesOf, (slice) => encodeSlice(rights, slice));
 }
 
-function encodeSlice(
-  rights: Rights,
-  writes: readonly Write[],
-): readonly EncodedWrite[] | Promise<readonly EncodedWrite[]> {
+function encodeSlice(rights: Rights, writes: readonly Write[]): EncodedWrites {
   const all: ReturnType<typeof encode>[] = [];
   try {
     for (const write of writes) all.push(encode(rights, write));
@@ -111,14 +100,11 @@ async function encodeLikeStored(rights: Rights, write: Write, text: ValueText | 
   const { key, value } = write;
   const { format } = rights.table;
   let looked: Promise<Likeness | undefined> | undefined;
-  const likeness = (): Promise<Likeness | undefined> => {
-    looked ??= likenessOf(rights, key);
-    return looked;
-  };
+  const likeness = (): Promise<Likeness | undefined> => (looked ??= likenessOf(rights, key));
   let bytes: Encoded | null = text?.text ?? (value as Buffer | null);
   if (text !== undefined) {
     const like = format.value.followsStored ? await likeness() : undefined;
-    if (format.value.followsStored && like === undefined) return { key, value: bytes, isRefused: true };
+    if (format.value.followsStored && like === undefined) return { key, value: text.text, isRefused: true };
     bytes = await format.value.bytesOf(text.text, text.form, like && { ...like, name: text.recordName });
   }
   const ofKey = async (): Promise<Likeness> => (await likeness()) ?? { stored: undefined, others: [] };
@@ -143,22 +129,17 @@ async function likenessOf(rights: Rights, key: Key): Promise<Likeness | undefine
 }
 
 /** Names each field, because a spread is slow. */
-function encoded(rights: Rights, write: Write, value: Encoded | null, keyHeaders?: HeaderList): EncodedWrite {
+function encoded(rights: Rights, write: Write, made: Encoded | null, keyHeaders?: HeaderList): EncodedWrite {
   const { key, onlyIf, keepsHeaders } = write;
+  const hasHeaders = made !== null && !Buffer.isBuffer(made);
+  const value = hasHeaders ? made.bytes : made;
   if (value === null && write.ttlMs !== undefined)
     throw new BitacoraError('parameter_invalid', 'A deletion has no ttlMs.');
   const isConverted = value !== null && value !== write.value && value !== (write.value as ValueText).text;
-  const headers = replaced(replaced(write.headers, value?.headers), keyHeaders);
+  const contentType = isConverted ? undefined : write.contentType;
+  const headers = replaced(replaced(write.headers, hasHeaders ? made.headers : undefined), keyHeaders);
   const expiresAtMs = write.expiresAtMs ?? expiryOf(rights, write.ttlMs);
-  return {
-    key,
-    value,
-    expiresAtMs,
-    contentType: isConverted ? undefined : write.contentType,
-    onlyIf,
-    headers,
-    keepsHeaders,
-  };
+  return { key, value, expiresAtMs, contentType, onlyIf, headers, keepsHeaders };
 }
 
 function replaced(headers: HeaderList | undefined, added: HeaderList | undefined): HeaderList | undefined {
