@@ -6,11 +6,11 @@ import { ambiguous, type WritePlan } from '../keys/write-plan.ts';
 import { checkTakesWrites } from '../kind.ts';
 import type { Rights } from '../rights.ts';
 import { asAnswer, beginInSlices } from '../slices.ts';
+import { type Executed, type Wait, type WriteOutcome, type Written, writtenOf } from '../write/after-append.ts';
 import type { Condition, Operation, OwnedWrite, WrittenRecord } from '../write/operation.ts';
 import { expireOperation } from '../write/operations.ts';
 import { patchOperation } from '../write/patch.ts';
 import { checkHash, checkValueSize, checkWrittenKey } from '../write/write-checks.ts';
-import { type Executed, type Wait, type WriteOutcome, type Written, writtenOf } from '../write/writes.ts';
 import { type EncodedWrite, encode, encodeAll, expiryOf, type PlainWrite, type Write } from './encoding.ts';
 
 /** A change to the value that a key has. */

@@ -1,14 +1,12 @@
 import { attempt } from '../../formats/codec.ts';
-import type { TableFormat } from '../../formats/format.ts';
 import type { KeyValues } from '../../formats/key-values.ts';
 import { integerText } from '../../formats/sort-text.ts';
-import { type Clock, withDeadline } from '../../runtime/clock.ts';
+import { withDeadline } from '../../runtime/clock.ts';
 import { BitacoraError, orThrow } from '../../runtime/errors.ts';
-import type { Store } from '../../store/store.ts';
 import { KeyIndex } from '../index/key-index.ts';
 import { type Spelled, spelledOf } from '../index/spelled.ts';
-import type { Consistency, Peers, Reading } from '../peers.ts';
-import { local } from '../peers.ts';
+import type { Basics } from '../parts.ts';
+import { type Consistency, local, type Reading } from '../peers.ts';
 import type { ConsistentReads } from '../read/consistent-reads.ts';
 import { notCaughtUp } from '../read/lookup.ts';
 import type { Replica } from '../replica/replica.ts';
@@ -26,19 +24,14 @@ export interface Search {
   readonly view: View;
 }
 
-export interface KeyFinderOptions {
-  readonly topic: string;
+export interface KeyFinderOptions
+  extends Pick<Basics, 'topic' | 'peers' | 'format' | 'store' | 'readTimeoutMs' | 'clock'> {
   /** false: this process writes like any other producer, without conditions. */
   readonly isOwner?: boolean;
-  readonly peers?: Pick<Peers, 'oldNode'> | undefined;
-  readonly format: TableFormat;
   readonly values: KeyValues;
-  readonly store: Store;
   readonly replica: Replica;
   readonly reads: ConsistentReads;
   readonly agreement: Pick<Agreement, 'spelling' | 'agreeOnSpelling'>;
-  readonly readTimeoutMs: number;
-  readonly clock: Clock;
   read(key: Buffer, consistency: Consistency): Reading | Promise<Reading>;
 }
 

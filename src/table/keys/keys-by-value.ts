@@ -6,16 +6,17 @@ import type { OwnedWrite } from '../write/operation.ts';
 import { KeyFinder, type KeyFinderOptions } from './key-finder.ts';
 import { Keys, type RowsToRead, type WatchBytes } from './keys.ts';
 import { type Key, type Row, rowOfBytes } from './row.ts';
+import type { RowParts } from './row-expiry.ts';
 import { RowScan } from './row-scan.ts';
 import { type WatchedRows, watchRows } from './row-watch.ts';
-import { type FoundRows, type RowChange, type RowRequest, RowWrites, type RowWritesOptions } from './row-writes.ts';
+import { type FoundRows, type RowChange, type RowRequest, RowWrites } from './row-writes.ts';
 
 /** A key is its value, which producers may spell in several ways. See docs/adr/0025-keys-by-value.md. */
 export class KeysByValue extends Keys {
   declare readonly finder: KeyFinder;
   readonly #writes: RowWrites;
 
-  constructor(options: KeyFinderOptions & Omit<RowWritesOptions, 'finder'>) {
+  constructor(options: KeyFinderOptions & Omit<RowParts, 'finder'>) {
     super(options, new KeyFinder(options));
     this.#writes = new RowWrites({ ...options, finder: this.finder });
   }

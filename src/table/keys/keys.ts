@@ -1,6 +1,6 @@
-import type { Format } from '../../formats/format.ts';
 import { partitionAt, rowKeyIn } from '../../formats/records/record-row.ts';
 import { hasCode } from '../../runtime/errors.ts';
+import type { Basics } from '../parts.ts';
 import type { Consistency } from '../peers.ts';
 import { Scan, type ScanOptions } from '../read/scan.ts';
 import type { View } from '../view.ts';
@@ -13,8 +13,7 @@ import type { WatchedRows } from './row-watch.ts';
 import type { FoundRows, RowChange, RowRequest } from './row-writes.ts';
 import { planWrite } from './write-plan.ts';
 
-export interface KeysOptions extends ScanOptions {
-  readonly format: { readonly key: Format; readonly names: { readonly key: string } };
+export interface KeysOptions extends ScanOptions, Pick<Basics, 'format'> {
   readonly writes: Pick<Writes, 'write'>;
 }
 

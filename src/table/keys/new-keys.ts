@@ -1,17 +1,13 @@
-import type { TableFormat } from '../../formats/format.ts';
 import type { KeyValues } from '../../formats/key-values.ts';
-import type { Clock } from '../../runtime/clock.ts';
 import { BitacoraError } from '../../runtime/errors.ts';
-import type { Store } from '../../store/store.ts';
 import type { KeyIndex } from '../index/key-index.ts';
+import type { Basics } from '../parts.ts';
+import { errorAsAnswer } from '../slices.ts';
 import type { View } from '../view.ts';
 
-export interface NewKeysOptions {
-  readonly format: TableFormat;
+export interface NewKeysOptions extends Pick<Basics, 'format' | 'store' | 'clock'> {
   readonly values: KeyValues;
   readonly index: KeyIndex;
-  readonly store: Store;
-  readonly clock: Clock;
 }
 
 /** Spells the keys that a table does not have yet. */
@@ -23,13 +19,8 @@ export class NewKeys {
   }
 
   /** What the format makes of the text without regard to the table. */
-  async encoded(text: Buffer): Promise<Buffer | BitacoraError> {
-    try {
-      return await this.#options.format.key.bytesOf(text, 'text');
-    } catch (error) {
-      if (error instanceof BitacoraError) return error;
-      throw error;
-    }
+  encoded(text: Buffer): Promise<Buffer | BitacoraError> {
+    return errorAsAnswer(() => this.#options.format.key.bytesOf(text, 'text'));
   }
 
   /** A key to spell new ones like: the newest, or one of the client's own, since those of others must not change what it gets. */

@@ -1,18 +1,21 @@
 import type { StoredValue } from '../../store/store.ts';
+import type { Basics } from '../parts.ts';
 import { type Consistency, linearizable, local, sessionAfter } from '../peers.ts';
+import type { Replica } from '../replica/replica.ts';
 import { View } from '../view.ts';
-import type { OwnedWrite } from '../write/operation.ts';
+import type { Written } from '../write/after-append.ts';
+import { type OwnedWrite, versionOf } from '../write/operation.ts';
 import { expireOperation } from '../write/operations.ts';
-import type { Writes, Written } from '../write/writes.ts';
+import type { Writes } from '../write/writes.ts';
 import type { KeyFinder } from './key-finder.ts';
 import type { Row } from './row.ts';
 import type { RowTurns } from './row-turns.ts';
-import { bury, type TombstoneParts, versionOf } from './tombstones.ts';
-import { planWrite } from './write-plan.ts';
+import { planWrite, tombstoneIfUnchanged } from './write-plan.ts';
 
-export interface RowExpiryParts extends TombstoneParts {
+export interface RowParts extends Pick<Basics, 'writeTimeoutMs' | 'clock'> {
   readonly finder: KeyFinder;
-  readonly writes: Pick<Writes, 'write' | 'execute'>;
+  readonly writes: Writes;
+  readonly replica: Replica;
   /** Reads linearizably. */
   latest(key: Buffer): Promise<StoredValue | undefined>;
 }
@@ -24,7 +27,7 @@ const graceMs = 2_000;
  * Writes the tombstone of an expired value, unless another spelling has a later value, which the tombstone might hide. If it rejects or
  * writes nothing, the next sweep finds the value again.
  */
-export async function expireRow(parts: RowExpiryParts, turns: RowTurns, tombstone: OwnedWrite): Promise<void> {
+export async function expireRow(parts: RowParts, turns: RowTurns, tombstone: OwnedWrite): Promise<void> {
   const { finder, writes, clock } = parts;
   const find = async (consistency: Consistency): Promise<readonly Row[]> =>
     finder.find([tombstone.key], { purpose: 'change', consistency, view: View.all });
@@ -37,19 +40,15 @@ export async function expireRow(parts: RowExpiryParts, turns: RowTurns, tombston
     const written: Written[] = [];
     try {
       for (const each of planWrite(row!, { effect: 'expire' }).before)
-        written.push(await bury(parts, each, 'applied', true));
+        written.push(await writes.write(tombstoneIfUnchanged(each, clock.nowMs()), 'applied'));
       written.push(await writes.write(tombstone, 'applied'));
     } finally {
       if (written.length > 0) await restore(parts, row!, (await find(sessionAfter(written)))[0]!, written);
     }
   };
   const findAgain = () => find(isShared ? linearizable : local);
-  await turns.take({
-    rows,
-    needsRowsAlone: () => true,
-    find: findAgain,
-    run: isShared ? () => findAgain().then(run) : run,
-  });
+  const runInTurn = isShared ? () => findAgain().then(run) : run;
+  await turns.take({ rows, needsRowsAlone: () => true, find: findAgain, run: runInTurn });
 }
 
 function hasValue({ spellings }: Row): boolean {
@@ -58,7 +57,7 @@ function hasValue({ spellings }: Row): boolean {
 
 /** Writes a value again that came under any spelling while the row expired, if one of the tombstones hides it. */
 async function restore(
-  { writes, latest }: RowExpiryParts,
+  { writes, latest }: RowParts,
   before: Row,
   now: Row,
   tombstones: readonly Written[],

@@ -1,6 +1,5 @@
-import type { Clock } from '../../runtime/clock.ts';
-import type { Store } from '../../store/store.ts';
 import { ranked, type Spelled } from '../index/spelled.ts';
+import type { Basics } from '../parts.ts';
 import { beginsWith, type View } from '../view.ts';
 import type { Change, ChangePage, WatchedKeys, WatchRequest } from '../watch/changes.ts';
 import { Decoded, firstSight } from '../watch/decoded.ts';
@@ -16,10 +15,8 @@ export interface WatchedRows {
   readonly view: View;
 }
 
-export interface RowWatchOptions extends WatchedRows {
+export interface RowWatchOptions extends WatchedRows, Pick<Basics, 'store' | 'clock'> {
   readonly finder: KeyFinder;
-  readonly store: Store;
-  readonly clock: Clock;
   /** Watches bytes. */
   watch(request: WatchRequest): Promise<ChangePage>;
 }

@@ -1,24 +1,15 @@
 import { BitacoraError, hasCode } from '../../runtime/errors.ts';
 import { rankMs } from '../../store/copies.ts';
 import type { Spelled } from '../index/spelled.ts';
-import type { Consistency } from '../peers.ts';
-import { linearizable, local } from '../peers.ts';
-import type { Replica } from '../replica/replica.ts';
+import { type Consistency, linearizable, local } from '../peers.ts';
 import { View } from '../view.ts';
-import type { OwnedWrite, WrittenRecord } from '../write/operation.ts';
-import type { Wait, Writes, Written } from '../write/writes.ts';
+import type { Wait, Written } from '../write/after-append.ts';
+import { type OwnedWrite, versionOf, type WrittenRecord } from '../write/operation.ts';
 import type { Purpose } from './key-finder.ts';
 import type { Key, Row } from './row.ts';
-import { expireRow, type RowExpiryParts } from './row-expiry.ts';
+import { expireRow, type RowParts } from './row-expiry.ts';
 import { RowTurns } from './row-turns.ts';
-import { buryAll, versionOf } from './tombstones.ts';
-import { type Intent, leftoversOf, planWrite, type WritePlan } from './write-plan.ts';
-
-export interface RowWritesOptions extends RowExpiryParts {
-  readonly writes: Pick<Writes, 'write' | 'execute' | 'checkWritable' | 'hasConditions'>;
-  readonly replica: Pick<Replica, 'partitions'>;
-  readonly writeTimeoutMs: number;
-}
+import { type Intent, leftoversOf, planWrite, tombstoneIfUnchanged, type WritePlan } from './write-plan.ts';
 
 export interface RowChange extends Intent {
   readonly key: Key;
@@ -62,12 +53,12 @@ const attemptsMax = 8;
 
 /** Carries out the plans of all writes to a table whose rows may have several spellings. */
 export class RowWrites {
-  readonly #options: RowWritesOptions;
+  readonly #options: RowParts;
   readonly #turns = new RowTurns();
   /** Resolves when the earlier writes by bytes have found their rows, since clients of Avro and Redis rely on their order. */
   #finding: Promise<unknown> | undefined;
 
-  constructor(options: RowWritesOptions) {
+  constructor(options: RowParts) {
     this.#options = options;
   }
 
@@ -135,18 +126,11 @@ export class RowWrites {
       });
     const find = async (): Promise<readonly Row[]> => {
       if (clock.monotonicMs() < deadlineMs) return this.find(changes, view);
-      throw new BitacoraError(
-        'overloaded',
-        'Earlier writes to the same row took too long. Nothing was written. Try again.',
-      );
+      const detail = 'Earlier writes to the same row took too long. Nothing was written. Try again.';
+      throw new BitacoraError('overloaded', detail);
     };
-    const made = this.#turns.take({
-      rows,
-      needsRowsAlone,
-      mayBeOld,
-      find,
-      run: (found, isAlone) => this.#make(request, found, isAlone),
-    });
+    const run = (found: readonly Row[], isAlone: boolean) => this.#make(request, found, isAlone);
+    const made = this.#turns.take({ rows, needsRowsAlone, mayBeOld, find, run });
     return made.then((each) => (each.deleted.length === 0 ? each.result : this.#sweep(each, request)));
   }
 
@@ -212,11 +196,8 @@ export class RowWrites {
     for (const { refusal } of planned) if (refusal !== undefined) throw refusal;
     // The write's own bytes may have a later value, which this node has not read yet.
     const buriesOwn = planned.some(({ key, before }) => before.some((each) => each.key.equals(key)));
-    const tombstones = await this.#buryAll(
-      planned.flatMap(({ before }) => before),
-      manner,
-      buriesOwn,
-    ).catch((error: unknown) => {
+    const spellings = planned.flatMap(({ before }) => before);
+    const tombstones = await this.#buryAll(spellings, manner, buriesOwn).catch((error: unknown) => {
       if (!hasCode(error, 'write_outcome_unknown')) throw error;
       const detail = 'An older spelling of the key could not be deleted. Nothing was written. Try again.';
       throw new BitacoraError('log_unavailable', detail, { cause: error });
@@ -249,14 +230,23 @@ export class RowWrites {
     return result;
   }
 
-  /** Where conditions are in use, a spelling gets no tombstone if another node was faster. */
+  /** Returns the tombstone of each different spelling. Where conditions are in use, one gets none if another node was faster. */
   #buryAll(
     spellings: readonly Spelled[],
     { wait, author }: Manner,
     ifUnchanged = false,
   ): Promise<(Written | undefined)[]> {
     const { finder, writes, clock } = this.#options;
-    return buryAll({ writes, clock, author }, spellings, wait, ifUnchanged || finder.isAgreed || writes.hasConditions);
+    const isConditional = ifUnchanged || finder.isAgreed || writes.hasConditions;
+    const bury = async (spelled: Spelled): Promise<Written> => {
+      if (isConditional) return writes.write(tombstoneIfUnchanged(spelled, clock.nowMs(), author), wait);
+      return writes.write({ key: spelled.key, value: null, author }, wait);
+    };
+    const unlessChanged = (error: unknown): undefined => {
+      if (!hasCode(error, 'condition_failed')) throw error;
+    };
+    const distinct = new Map(spellings.map((each) => [each.key.toString('latin1'), each]));
+    return Promise.all([...distinct.values()].map((each) => bury(each).catch(unlessChanged)));
   }
 }
 

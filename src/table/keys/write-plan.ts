@@ -1,7 +1,7 @@
 import { BitacoraError } from '../../runtime/errors.ts';
 import { rankMs } from '../../store/copies.ts';
 import { holdsValue, type Spelled } from '../index/spelled.ts';
-import type { Condition } from '../write/operation.ts';
+import type { Condition, OwnedWrite } from '../write/operation.ts';
 import type { Row } from './row.ts';
 
 /** What a write does to a row, as far as its other spellings care. */
@@ -86,4 +86,15 @@ export function ambiguous(): BitacoraError {
 /** The spellings that would come back, of a row that has no value. */
 export function leftoversOf({ spellings }: Row): readonly Spelled[] {
   return spellings[0]?.copy.isLive ? none : spellings.filter(holdsValue);
+}
+
+/**
+ * Deletes a spelling that does not count, but only if it has had no record since: a second tombstone could come after the next value of
+ * the row, and hide it.
+ */
+export function tombstoneIfUnchanged({ key, copy }: Spelled, nowMs: number, author?: string): OwnedWrite {
+  // Only the tombstone of an expiry can have a condition on a record without a live value.
+  const expiresAtMs = copy.isLive ? undefined : nowMs;
+  // Without `beatsMs`, the owner would date it back, and it might replace a later tombstone that hides another spelling.
+  return { key, value: null, author, onlyIf: copy, expiresAtMs, beatsMs: expiresAtMs };
 }

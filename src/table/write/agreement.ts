@@ -1,14 +1,10 @@
-import type { Epoch, Log } from '../../kafka/log.ts';
-import { Backoff, type Clock, pause } from '../../runtime/clock.ts';
-import { BitacoraError, ownerChanged } from '../../runtime/errors.ts';
-import type { Logger } from '../../runtime/logger.ts';
-import type { Homes } from '../homes.ts';
-import type { Peers } from '../peers.ts';
+import type { Epoch } from '../../kafka/log.ts';
+import { Backoff, pause } from '../../runtime/clock.ts';
+import { BitacoraError, hasCode, ownerChanged } from '../../runtime/errors.ts';
 import { notCaughtUp } from '../read/lookup.ts';
-import type { Replica } from '../replica/replica.ts';
-import type { Shard } from '../shard/shard.ts';
 import { inSlices } from '../slices.ts';
 import { type AgreedHomes, type Fence, fenceKey, fenceValue, homesKey, homesValue } from './old-records.ts';
+import type { WriteParts } from './parts.ts';
 import {
   agreementRecord,
   type Generation,
@@ -19,17 +15,8 @@ import {
 } from './side-records.ts';
 import type { SideTopic } from './side-topic.ts';
 
-export interface AgreementOptions {
-  readonly topic: string;
-  readonly log: Log;
-  readonly side: SideTopic;
-  readonly replica: Replica;
-  readonly homes: Homes;
-  readonly peers?: Pick<Peers, 'ownId' | 'oldNode'> | undefined;
-  readonly shard?: Shard | undefined;
-  readonly writeTimeoutMs: number;
-  readonly clock: Clock;
-  readonly logger: Logger;
+export interface OwnerParts extends WriteParts {
+  readonly agreement: Agreement;
 }
 
 /** Everything that an owner's tenure rests on. */
@@ -48,14 +35,14 @@ const pendingMsPerPartition = 50;
  * of release 0.1.0 in the table's own topic overrides it. See docs/adr/0018-conditional-writes.md.
  */
 export class Agreement {
-  readonly #options: AgreementOptions;
+  readonly #options: WriteParts & { readonly side: SideTopic };
   #terms: Terms | undefined;
   #settling: Promise<void> | undefined;
   #saidWhy: string | undefined;
 
-  constructor(options: AgreementOptions) {
-    const { homes, side, replica } = options;
-    this.#options = options;
+  constructor(options: WriteParts, side: SideTopic) {
+    const { homes, replica } = options;
+    this.#options = { ...options, side };
     homes.agreedInSide = () => this.active ?? side.former?.of(replica.topic?.topicId)?.active;
   }
 
@@ -86,14 +73,8 @@ export class Agreement {
     const isAgreed = (writesOldRecords ? old : active) !== undefined && pending === undefined && !side.records.hasNewer;
     if (!isAgreed || !side.isKnown || (old ?? active)!.partitions > (replica.partitions ?? 0)) return undefined;
     const known = this.#terms;
-    if (
-      known === undefined ||
-      known.active !== active ||
-      known.old !== old ||
-      known.writesOldRecords !== writesOldRecords
-    ) {
-      this.#terms = { active, old, writesOldRecords };
-    }
+    const isSame = known?.writesOldRecords === writesOldRecords && known.active === active && known.old === old;
+    if (!isSame) this.#terms = { active, old, writesOldRecords };
     return this.#terms;
   }
 
@@ -225,15 +206,12 @@ export class Agreement {
     if (pending === undefined) return;
     const mark = async (partition: number): Promise<number | undefined> => {
       const deadlineMs = clock.monotonicMs() + writeTimeoutMs;
-      for (
-        const backoff = new Backoff(20, 500);
-        this.#side?.pending === pending;
-        await pause(clock, backoff.nextMs())
-      ) {
+      const backoff = new Backoff(20, 500);
+      for (; this.#side?.pending === pending; await pause(clock, backoff.nextMs())) {
         try {
           return (await log.takeOver(partition, this.ownerOf(partition)?.producerId)).end;
         } catch (error) {
-          if ((error as BitacoraError).code !== 'owner_changed' || clock.monotonicMs() > deadlineMs) throw error;
+          if (!hasCode(error, 'owner_changed') || clock.monotonicMs() > deadlineMs) throw error;
         }
       }
       return undefined;

@@ -1,19 +1,14 @@
-import type { Clock } from '../../runtime/clock.ts';
 import { paced } from '../../runtime/turns.ts';
 import { hasExpired } from '../../store/expiry.ts';
-import type { ExpiredValues, Store } from '../../store/store.ts';
-import type { Peers } from '../peers.ts';
+import type { ExpiredValues } from '../../store/store.ts';
 import { inSlices } from '../slices.ts';
 import type { OwnedWrite } from './operation.ts';
+import type { WriteParts } from './parts.ts';
+import type { Router } from './router.ts';
 
-export interface ExpiryOptions {
-  readonly store: Pick<Store, 'view' | 'hashesFrom' | 'keysWithHash'>;
-  readonly peers: Pick<Peers, 'isClockOff'> | undefined;
-  /** Whether this node is the one to delete the key, whose value is in this partition. */
-  readonly isInCharge: (key: Buffer, partition: number) => boolean;
+export interface ExpiryOptions extends WriteParts, Pick<Router, 'isInCharge'> {
   /** Writes the tombstone of an expired value. */
   readonly expire: (tombstone: OwnedWrite) => Promise<unknown>;
-  readonly clock: Clock;
 }
 
 /** A node that has just started does not know its peers yet. */

@@ -1,45 +1,50 @@
-import type { Clock } from '../../runtime/clock.ts';
-import { BitacoraError } from '../../runtime/errors.ts';
-import type { CallOutcome, Peer } from '../peers.ts';
+import { Backoff, pause, withDeadline } from '../../runtime/clock.ts';
+import { BitacoraError, hasCode } from '../../runtime/errors.ts';
+import { type CallOutcome, type Peer, topicName } from '../peers.ts';
+import type { OwnerParts } from './agreement.ts';
 import type { Call } from './call.ts';
-import { NewTicket, NoOutcome, type Tickets } from './tickets.ts';
+import { isLaterEpoch, NewTicket, NoOutcome, type ShownTicket, type Ticket } from './tickets.ts';
 
-export interface ForwardingOptions {
-  /** As `topicName` writes it; undefined while the node opens the topic again. */
-  readonly topic: () => string | undefined;
+export interface ForwardingOptions extends OwnerParts {
   /** Whether the peer can still own the partition. */
   readonly isCandidate: (peer: Peer, partition: number) => boolean;
-  readonly tickets: Tickets;
-  readonly clock: Clock;
 }
+
+/** `unsent`: the peer has written nothing. */
+type Forwarded = CallOutcome | 'unsent';
 
 interface Waiting {
   readonly call: Call;
-  settle(outcome: CallOutcome | 'unsent'): void;
+  settle(outcome: Forwarded): void;
 }
 
 /** The most that goes to another node in one request. */
 const requestKeysMax = 1_000;
 const requestBytesMax = 1024 * 1024;
 const waitingBytesMax = 64 * 1024 * 1024;
+/** The owner's clock runs at least this fast, compared with the sender's. NTP changes the rate of each by at most 0.05 %. */
+const clockRateMin = 0.999;
+/** With less time left, a sender waits for the deadline, which disturbs no owner. */
+const fenceMsMin = 1_000;
 
 /** Sends calls to the owners of partitions. While one request for a partition is in progress, further calls wait and then go together. */
 export class Forwarding {
   readonly #options: ForwardingOptions;
   /** By partition and node. */
   readonly #routes = new Map<string, Waiting[]>();
+  /** By partition, the ticket that this node has got from the owner. */
+  readonly #tickets = new Map<number, { readonly node: string; readonly ticket: Ticket; readonly gotAtMs: number }>();
   #bytes = 0;
 
   constructor(options: ForwardingOptions) {
     this.#options = options;
   }
 
-  /** `unsent`: the peer has written nothing. */
-  async send(peer: Peer, partition: number, call: Call): Promise<CallOutcome | 'unsent'> {
+  async send(peer: Peer, partition: number, call: Call): Promise<Forwarded> {
     if (this.#bytes + call.bytes > waitingBytesMax) return tooLate();
     this.#bytes += call.bytes;
     const route = `${partition} ${peer.id}`;
-    const outcome = await new Promise<CallOutcome | 'unsent'>((settle) => {
+    const outcome = await new Promise<Forwarded>((settle) => {
       const waiting = this.#routes.get(route);
       if (waiting !== undefined) waiting.push({ call, settle });
       else {
@@ -52,7 +57,7 @@ export class Forwarding {
   }
 
   async #sendAll(route: string, peer: Peer, partition: number): Promise<void> {
-    const { tickets, clock } = this.#options;
+    const { clock } = this.#options;
     for (const waiting = this.#routes.get(route)!; waiting.length > 0; ) {
       const nowMs = clock.monotonicMs();
       const sent: Waiting[] = [];
@@ -62,7 +67,7 @@ export class Forwarding {
       }
       if (sent.length === 0) continue;
       const outcomes = await this.#request(peer, partition, sent, nowMs);
-      const changed = outcomes.find(isOwnerChanged);
+      const changed = outcomes.find((each) => hasCode(each, 'owner_changed') && !(each instanceof NewTicket));
       const again: Waiting[] = [];
       for (const [i, each] of sent.entries()) {
         const outcome = outcomes[i]!;
@@ -70,7 +75,7 @@ export class Forwarding {
         else each.settle(outcome);
       }
       const newest = outcomes.findLast((outcome) => outcome instanceof NewTicket);
-      if (newest !== undefined) tickets.keep(partition, peer.id, newest.ticket);
+      if (newest) this.#tickets.set(partition, { node: peer.id, ticket: newest.ticket, gotAtMs: clock.monotonicMs() });
       waiting.unshift(...again);
       // Some calls are going to be tried again, and those that wait must not overtake them.
       if (changed !== undefined) for (const { settle } of waiting.splice(0)) settle(changed);
@@ -84,23 +89,43 @@ export class Forwarding {
     partition: number,
     sent: readonly Waiting[],
     nowMs: number,
-  ): Promise<readonly (CallOutcome | 'unsent')[]> {
-    const { isCandidate, tickets } = this.#options;
-    const topic = this.#options.topic();
+  ): Promise<readonly Forwarded[]> {
+    const { isCandidate, replica } = this.#options;
+    // There is no topic while the node opens it again.
+    const topic = replica.topic && topicName(replica.topic);
     if (topic === undefined || !isCandidate(peer, partition)) return sent.map(() => 'unsent');
     const deadlineMs = Math.max(...sent.map(({ call }) => call.deadlineMs));
     const calls = sent.map(({ call }) => ({ name: call.operation.name, args: call.args, author: call.author }));
-    const ticket = tickets.show(partition, peer.id, deadlineMs);
+    const ticket = this.#ticketFor(partition, peer.id, deadlineMs);
     const told = await peer.write({ topic, partition, calls, ticket, timeoutMs: Math.ceil(deadlineMs - nowMs) });
     const outcomes = sent.map((_, i) => (told === 'unsent' ? told : (told[i] ?? new NoOutcome())));
     if (ticket !== null && outcomes.some((outcome) => outcome instanceof NoOutcome))
-      await tickets.revoke(partition, ticket, deadlineMs);
+      await this.#revoke(partition, ticket, deadlineMs);
     return outcomes;
   }
-}
 
-function isOwnerChanged(outcome: CallOutcome | 'unsent'): boolean {
-  return outcome instanceof BitacoraError && outcome.code === 'owner_changed' && !(outcome instanceof NewTicket);
+  /** The owner read its clock before this node got the ticket, so its deadline is never later than `deadlineMs`. Returns null if there is no ticket. */
+  #ticketFor(partition: number, node: string, deadlineMs: number): ShownTicket | null {
+    const held = this.#tickets.get(partition);
+    if (held?.node !== node) return null;
+    const { ticket, gotAtMs } = held;
+    return { ...ticket, deadlineMs: Math.floor(ticket.issuedAtMs + (deadlineMs - gotAtMs) * clockRateMin) };
+  }
+
+  /** Resolves when the owner can no longer put calls with this ticket into a batch that Kafka takes: its epoch or their time has ended. */
+  async #revoke(partition: number, ticket: Ticket, deadlineMs: number): Promise<void> {
+    const { log, agreement, clock } = this.#options;
+    const leftMs = (): number => Math.ceil(deadlineMs - clock.monotonicMs());
+    for (const backoff = new Backoff(50, 500); leftMs() > 0; ) {
+      if (isLaterEpoch(agreement.ownerOf(partition), ticket)) return;
+      if (leftMs() >= fenceMsMin) {
+        // This fails if Kafka is away, or if another node takes over at the same moment.
+        const fenced = log.takeOver(partition, ticket.producerId).catch(() => undefined);
+        if ((await withDeadline(fenced, leftMs(), clock)) !== undefined) return;
+      }
+      await pause(clock, Math.max(0, Math.min(backoff.nextMs(), leftMs())));
+    }
+  }
 }
 
 function takeRequest(waiting: Waiting[]): Waiting[] {

@@ -1,5 +1,5 @@
 import { Backoff, type Clock, pause } from '../../runtime/clock.ts';
-import { BitacoraError, ownerChanged } from '../../runtime/errors.ts';
+import { hasCode, ownerChanged } from '../../runtime/errors.ts';
 import type { Call } from './call.ts';
 import type { Outcome } from './operation.ts';
 
@@ -82,7 +82,7 @@ export class Lane {
     const { mayRetry, fail, clock } = this.#options;
     turn.failingSinceMs ??= clock.monotonicMs();
     if (!mayRetry(turn.call, error, turn.failingSinceMs)) {
-      this.#end(turn, error instanceof BitacoraError && error.code === 'write_outcome_unknown');
+      this.#end(turn, hasCode(error, 'write_outcome_unknown'));
       return fail(turn.call, error);
     }
     turn.error = error;

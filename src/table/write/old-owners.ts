@@ -1,4 +1,4 @@
-import { BitacoraError } from '../../runtime/errors.ts';
+import { BitacoraError, hasCode } from '../../runtime/errors.ts';
 import type { StoredValue } from '../../store/store.ts';
 import { Call } from './call.ts';
 import type { Outcome, OwnedWrite, Transaction, WriteGroup } from './operation.ts';
@@ -51,13 +51,11 @@ export async function runForOldOwner(call: Call, owner: OldOwner): Promise<Outco
     try {
       return { result, records: (await owner.write(new Call(writeOperation, writes, call.deadlineMs))).records };
     } catch (error) {
-      if (!(error instanceof BitacoraError && error.code === 'condition_failed')) throw error;
+      if (!hasCode(error, 'condition_failed')) throw error;
     }
     if (owner.isLate(call)) {
-      throw new BitacoraError(
-        'overloaded',
-        'Other clients changed the key all the time. Nothing was written; try again.',
-      );
+      const detail = 'Other clients changed the key all the time. Nothing was written; try again.';
+      throw new BitacoraError('overloaded', detail);
     }
   }
 }

@@ -44,13 +44,9 @@ interface ReservedRecord {
 /** The records that nodes have written for each other into a table's topic. */
 export class OldRecords {
   #fences = new Map<number, Fence>();
-  #homes: AgreedHomes | undefined;
-  /** The offset of the record of `#homes`. Older snapshots do not have it. */
+  homes: AgreedHomes | undefined;
+  /** The offset of the record of `homes`. Older snapshots do not have it. */
   #homesOffset: number | undefined;
-
-  get homes(): AgreedHomes | undefined {
-    return this.#homes;
-  }
 
   fence(partition: number): Fence | undefined {
     return this.#fences.get(partition);
@@ -59,7 +55,7 @@ export class OldRecords {
   /** Where they are, the agreement first. */
   get all(): readonly Pick<ReservedRecord, 'partition' | 'key'>[] {
     const fences = [...this.#fences.keys()].map((partition) => ({ partition, key: fenceKey(partition) }));
-    return this.#homes === undefined ? fences : [{ partition: 0, key: homesKey }, ...fences];
+    return this.homes === undefined ? fences : [{ partition: 0, key: homesKey }, ...fences];
   }
 
   /** `partitions`: how many the topic has. Ignores records that no node would write, because any producer may write to the topic. */
@@ -72,7 +68,7 @@ export class OldRecords {
     } else if (partition === 0 && key.equals(homesKey)) {
       const homes = value && parseHomes(parseObject(value));
       if (value !== undefined && (homes === undefined || homes.partitions > partitions)) return;
-      this.#homes = homes;
+      this.homes = homes;
       this.#homesOffset = offset;
     }
   }
@@ -80,13 +76,13 @@ export class OldRecords {
   /** Kafka has deleted the records before these offsets, so a node that starts now does not know them either. */
   dropBefore(starts: readonly number[]): void {
     for (const [partition, { offset }] of this.#fences) if (offset < starts[partition]!) this.#fences.delete(partition);
-    if ((this.#homesOffset ?? 0) < starts[0]!) this.#homes = undefined;
+    if ((this.#homesOffset ?? 0) < starts[0]!) this.homes = undefined;
   }
 
   /** The text to keep in a snapshot. */
   toText(): string {
     if (this.all.length === 0) return '';
-    return JSON.stringify({ fences: [...this.#fences], homes: this.#homes, homesOffset: this.#homesOffset });
+    return JSON.stringify({ fences: [...this.#fences], homes: this.homes, homesOffset: this.#homesOffset });
   }
 
   /** Restores the result of `toText` from a snapshot. */
@@ -99,14 +95,14 @@ export class OldRecords {
       homesOffset?: number;
     };
     this.#fences = new Map(fences);
-    this.#homes = homes;
+    this.homes = homes;
     this.#homesOffset = homesOffset;
   }
 
   /** Forgets everything, when memory is cleared. */
   clear(): void {
     this.#fences.clear();
-    this.#homes = undefined;
+    this.homes = undefined;
   }
 }
 
@@ -114,11 +110,9 @@ export function fenceKey(partition: number): Buffer {
   return Buffer.from(`${prefix}owner/${partition}`);
 }
 
-export function fenceValue({
-  producerId,
-  producerEpoch,
-  node,
-}: Pick<Fence, 'producerId' | 'producerEpoch' | 'node'>): Buffer {
+export type Owner = Pick<Fence, 'producerId' | 'producerEpoch' | 'node'>;
+
+export function fenceValue({ producerId, producerEpoch, node }: Owner): Buffer {
   return Buffer.from(JSON.stringify({ producerId, producerEpoch, node }));
 }
 
@@ -140,7 +134,7 @@ export function parseHomes({ partitioner, partitions }: Fields): AgreedHomes | u
   return { partitioner: partitioner as PartitionerName, partitions };
 }
 
-type Fields = Readonly<Record<string, unknown>>;
+export type Fields = Readonly<Record<string, unknown>>;
 
 export function parseObject(value: Buffer): Fields {
   try {

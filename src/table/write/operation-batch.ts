@@ -1,36 +1,13 @@
-import {
-  type AppendedBatch,
-  type Batch,
-  type BatchRoom,
-  type Exceptions,
-  type Log,
-  recordBytesMax,
-  wholeBatch,
-} from '../../kafka/log.ts';
-import type { Clock } from '../../runtime/clock.ts';
+import type { AppendedBatch, Batch, BatchRoom, Exceptions } from '../../kafka/log.ts';
+import { recordBytesMax, wholeBatch } from '../../kafka/log.ts';
 import { BitacoraError, ownerChanged } from '../../runtime/errors.ts';
 import { asLongWork, isResting } from '../../runtime/long-work.ts';
-import type { Store } from '../../store/store.ts';
-import type { Replica } from '../replica/replica.ts';
-import type { Agreement } from './agreement.ts';
 import type { Job } from './call.ts';
 import { KeyWatch } from './first-records.ts';
-import type { KeyWrite } from './operation.ts';
 import { PendingState } from './pending-state.ts';
-import type { Authorship, HomeRecord } from './records.ts';
-import type { Tenure } from './tenure.ts';
+import type { HomeRecord } from './records.ts';
+import type { PartitionParts, Tenure } from './tenure.ts';
 import { bytesOfHeaders } from './write-checks.ts';
-
-export interface OperationBatchOptions extends Authorship {
-  readonly partition: number;
-  readonly log: Log;
-  readonly store: Store;
-  readonly replica: Replica;
-  readonly agreement: Agreement;
-  readonly clock: Clock;
-  /** Throws if the table does not take the value. */
-  readonly checkValue: (write: KeyWrite) => void;
-}
 
 /** Operations that read wait this long for the node to read the partition, and hold up the others meanwhile. */
 export const readBackMsMax = 1_000;
@@ -42,11 +19,9 @@ export const readBackMsMax = 1_000;
 export class OperationBatch implements Batch<Job> {
   readonly records: HomeRecord[] = [];
   readonly sender: Tenure;
-  readonly #options: OperationBatchOptions;
+  readonly #options: PartitionParts;
   readonly #room: BatchRoom;
   readonly #state: PendingState;
-  /** The node's position in the partition when the operations ran. */
-  readonly #from: number;
   readonly #canRead: boolean;
   /** The keys of the operations that read; undefined: there are none. */
   #watch: KeyWatch | undefined;
@@ -55,28 +30,12 @@ export class OperationBatch implements Batch<Job> {
   #bytes = 0;
   #headerBytes = 0;
 
-  constructor(options: OperationBatchOptions, tenure: Tenure, room: BatchRoom) {
-    const { partition, store, replica, clock, checkValue, recordsAuthors } = options;
+  constructor(options: PartitionParts, tenure: Tenure, room: BatchRoom) {
     this.#options = options;
     this.sender = tenure;
     this.#room = room;
-    this.#from = replica.position(partition);
     this.#canRead = tenure.isRead;
-    const partitions = replica.partitions ?? 1;
-    const { headers, producerId } = tenure;
-    const nowMs = clock.nowMs();
-    this.#state = new PendingState({
-      partition,
-      partitions,
-      from: this.#from,
-      topicId: tenure.topic?.topicId,
-      producerId,
-      store,
-      headers,
-      checkValue,
-      recordsAuthors,
-      nowMs,
-    });
+    this.#state = new PendingState(options, tenure);
   }
 
   add(job: Job): 'added' | 'later' | 'full' {
@@ -117,7 +76,7 @@ export class OperationBatch implements Batch<Job> {
 
   finish(jobs: readonly Job[], appended: AppendedBatch | undefined): Exceptions<Job> | Promise<Exceptions<Job>> {
     if (appended !== undefined) this.#noteRecords(jobs, appended);
-    const isSure = appended?.baseOffset === this.#from && this.#options.replica.topic === this.sender.topic;
+    const isSure = appended?.baseOffset === this.#state.from && this.#options.replica.topic === this.sender.topic;
     if (this.#watch !== undefined && !isSure) return this.#check(jobs, appended).finally(() => this.discard());
     this.discard();
     return refusalsOf(jobs);
@@ -183,7 +142,7 @@ export class OperationBatch implements Batch<Job> {
     const leftMs = Math.max(...jobs.map(({ deadlineMs }) => deadlineMs)) - clock.monotonicMs();
     // A lower offset means that the topic was recreated, so the operations ran on the old one.
     const isRead =
-      to >= this.#from &&
+      to >= this.#state.from &&
       (await replica.reaches(partition, to, appended === undefined ? readBackMsMax : Math.max(0, leftMs))) &&
       replica.topic === this.sender.topic;
     return this.#judge(jobs, isRead ? to : undefined);
@@ -194,7 +153,7 @@ export class OperationBatch implements Batch<Job> {
     const { partition, log, replica, agreement } = this.#options;
     const tenure = this.sender;
     const end = await log.highWatermark(partition);
-    if (end < this.#from) {
+    if (end < this.#state.from) {
       replica.look();
       const detail = 'The topic has fewer records than the node has read, so the node is checking it. Try again later.';
       throw new BitacoraError('log_unavailable', detail);

@@ -71,6 +71,11 @@ export type Condition = 'absent' | 'present' | Version;
 
 export type Version = Pick<KeyCopy, 'partition' | 'offset'>;
 
+/** Names a record. */
+export function versionOf({ partition, offset }: Version): string {
+  return `${partition}:${offset}`;
+}
+
 export interface OwnedWrite extends KeyWrite {
   readonly onlyIf?: Condition | undefined;
 }

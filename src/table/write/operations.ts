@@ -1,15 +1,8 @@
 import { BitacoraError } from '../../runtime/errors.ts';
 import type { StoredValue } from '../../store/store.ts';
-import {
-  type Condition,
-  type KeyWrite,
-  type Operation,
-  type OwnedWrite,
-  type Transaction,
-  type Version,
-  type WriteGroup,
-  writeName,
-} from './operation.ts';
+import { isCount } from './old-records.ts';
+import type { Condition, KeyWrite, Operation, OwnedWrite, Transaction, Version, WriteGroup } from './operation.ts';
+import { writeName } from './operation.ts';
 
 const none: readonly Buffer[] = [];
 
@@ -27,7 +20,6 @@ export const writeOperation: Operation<WriteGroup, undefined> = {
       const isChecked = isExpiry(write) && write.onlyIf !== undefined;
       transaction.write(isChecked ? { ...write, ends: transaction.last(write.key) } : write);
     }
-    return undefined;
   },
 };
 
@@ -51,7 +43,6 @@ export const expireOperation: Operation<NewExpiry, undefined> = {
   run(transaction, { key, expiresAtMs, onlyIf }) {
     const found = presentValue(transaction, key, onlyIf);
     transaction.write({ key, value: found.value, contentType: found.contentType, expiresAtMs, keepsHeaders: true });
-    return undefined;
   },
 };
 
@@ -65,14 +56,12 @@ export function presentValue(transaction: Transaction, key: Buffer, onlyIf: Cond
 
 /** Whether this may be the `expiresAtMs` of a write. */
 export function isTime(value: unknown): value is number | undefined {
-  return value === undefined || (Number.isSafeInteger(value) && (value as number) >= 0);
+  return value === undefined || isCount(value);
 }
 
-export function isCondition(value: unknown): value is Condition {
+function isCondition(value: unknown): value is Condition {
   const { partition, offset } = (value ?? {}) as Partial<Version>;
-  return (
-    value === 'absent' || value === 'present' || [partition, offset].every((part) => part !== undefined && isTime(part))
-  );
+  return value === 'absent' || value === 'present' || (isCount(partition) && isCount(offset));
 }
 
 /** The tombstone of an expired value has the time at which the value expired. */

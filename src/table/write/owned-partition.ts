@@ -1,11 +1,11 @@
 import type { BatchRoom, Composer, QueuedWrite } from '../../kafka/log.ts';
 import { withDeadline } from '../../runtime/clock.ts';
-import { BitacoraError, ownerChanged } from '../../runtime/errors.ts';
+import { type BitacoraError, hasCode, ownerChanged } from '../../runtime/errors.ts';
 import { afterRest, isResting } from '../../runtime/long-work.ts';
 import { type Call, Job } from './call.ts';
 import type { Outcome } from './operation.ts';
-import { OperationBatch, type OperationBatchOptions, readBackMsMax } from './operation-batch.ts';
-import { Tenure } from './tenure.ts';
+import { OperationBatch, readBackMsMax } from './operation-batch.ts';
+import { type PartitionParts, Tenure } from './tenure.ts';
 
 /** After losing a partition, a node leaves it alone for this long, or two nodes could take it from each other at every write. */
 const restMsMin = 100;
@@ -13,11 +13,11 @@ const restMsMax = 1_000;
 
 /** Runs operations in one partition as its only writer among the nodes, until another node takes it over. */
 export class OwnedPartition implements Composer<Job> {
-  readonly #options: OperationBatchOptions;
+  readonly #options: PartitionParts;
   #tenure: Tenure | undefined;
   #restUntilMs = 0;
 
-  constructor(options: OperationBatchOptions) {
+  constructor(options: PartitionParts) {
     this.#options = options;
   }
 
@@ -73,7 +73,7 @@ export class OwnedPartition implements Composer<Job> {
       this.#tenure = await Tenure.begin(this.#options);
       return this.#tenure;
     } catch (error) {
-      if (error instanceof BitacoraError && error.code === 'owner_changed') this.#rest();
+      if (hasCode(error, 'owner_changed')) this.#rest();
       throw error;
     }
   }

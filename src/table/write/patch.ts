@@ -1,19 +1,17 @@
 import { patched } from '../../formats/edit.ts';
 import type { TableFormat } from '../../formats/format.ts';
 import { BitacoraError } from '../../runtime/errors.ts';
-import type { Condition, Operation } from './operation.ts';
-import { isCondition, isTime, presentValue } from './operations.ts';
+import type { Operation } from './operation.ts';
+import { expireOperation, type NewExpiry, presentValue } from './operations.ts';
 import { checkHash } from './write-checks.ts';
 
-export interface Patch {
-  readonly key: Buffer;
+export interface Patch extends NewExpiry {
   /** A JSON merge patch (RFC 7396). */
   readonly patch: Buffer;
   /** The VALUE_FORMAT of the node that took the request. */
   readonly format: string;
   /** undefined: the value keeps its expiry. */
   readonly expiresAtMs: number | undefined;
-  readonly onlyIf: Condition | undefined;
 }
 
 /** Changes some fields of a value. */
@@ -24,11 +22,8 @@ export function patchOperation({ value: format, names }: TableFormat): Operation
     keys: ({ key }) => ({ reads: [key], writes: [key] }),
     keepsHeaders: () => true,
     accepts: (args) => {
-      const { key, patch, format, expiresAtMs, onlyIf } = (args ?? {}) as Patch;
-      const hasBytes = Buffer.isBuffer(key) && Buffer.isBuffer(patch);
-      return (
-        hasBytes && isTime(expiresAtMs) && typeof format === 'string' && (onlyIf === undefined || isCondition(onlyIf))
-      );
+      const { patch, format } = (args ?? {}) as Patch;
+      return expireOperation.accepts(args) && Buffer.isBuffer(patch) && typeof format === 'string';
     },
     ...(format.prepare && { prepare: ({ latin1, contentType }) => format.prepare!(latin1, contentType) }),
     run(transaction, { key, patch, format: expected, expiresAtMs, onlyIf }) {
@@ -39,7 +34,6 @@ export function patchOperation({ value: format, names }: TableFormat): Operation
       const write = { key, value: patched(format, found, patch), contentType, keepsHeaders: true };
       checkHash(write);
       transaction.write({ ...write, expiresAtMs: expiresAtMs ?? found.expiresAtMs });
-      return undefined;
     },
   };
 }

@@ -2,27 +2,12 @@ import type { HeaderList } from '../../kafka/log.ts';
 import { BitacoraError } from '../../runtime/errors.ts';
 import { beats } from '../../store/copies.ts';
 import { hasExpired } from '../../store/expiry.ts';
-import type { KeyCopy, Store, StoredValue } from '../../store/store.ts';
+import type { KeyCopy, StoredValue } from '../../store/store.ts';
 import type { Job } from './call.ts';
-import type { Ending } from './ending.ts';
 import type { KeyWrite, Transaction } from './operation.ts';
-import type { RecordHeaders } from './record-headers.ts';
-import { type Authorship, endingRecord, type HomeRecord, homeRecord, keptHeaders } from './records.ts';
-
-export interface PendingStateOptions extends Authorship, Pick<Ending, 'topicId' | 'producerId'> {
-  readonly partition: number;
-  /** How many partitions the topic has. */
-  readonly partitions: number;
-  /** The offset that the first record gets, unless another producer comes first. */
-  readonly from: number;
-  readonly store: Pick<Store, 'view' | 'copies'>;
-  readonly headers: RecordHeaders;
-  /** Throws if the table does not take the value. */
-  readonly checkValue: (write: KeyWrite) => void;
-  readonly nowMs: number;
-}
-
-const noCopies: readonly KeyCopy[] = [];
+import { endingRecord, type HomeRecord, homeRecord, keptHeaders, noCopies } from './records.ts';
+import type { PartitionParts, Tenure } from './tenure.ts';
+import { checkValueSize } from './write-checks.ts';
 
 /** A write that Kafka has yet to acknowledge, as later operations see it. */
 export class PendingValue implements StoredValue {
@@ -64,16 +49,21 @@ export class PendingState implements Transaction {
   readonly nowMs: number;
   /** In order, including those of the running job. */
   readonly writes: PendingValue[] = [];
-  readonly #options: PendingStateOptions;
+  /** The node's position in the partition. The first record gets this offset, unless another producer comes first. */
+  readonly from: number;
+  readonly #options: PartitionParts;
+  readonly #tenure: Tenure;
   /** The last write of each key among the first `#indexed` writes. Batches without reads never need it. */
   readonly #byName = new Map<string, PendingValue>();
   #indexed = 0;
   #job!: Job;
   readonly #now = (): number => this.nowMs;
 
-  constructor(options: PendingStateOptions) {
+  constructor(options: PartitionParts, tenure: Tenure) {
     this.#options = options;
-    this.nowMs = options.nowMs;
+    this.#tenure = tenure;
+    this.from = options.replica.position(options.partition);
+    this.nowMs = options.clock.nowMs();
   }
 
   /** Whether the job has the headers that it needs. If not, they are being fetched. */
@@ -93,12 +83,7 @@ export class PendingState implements Transaction {
     try {
       job.result = job.call.operation.run(this, job.call.args);
     } catch (error) {
-      const { name } = job.call.operation;
-      const bug = (): BitacoraError =>
-        new BitacoraError('internal', `Operation "${name}" failed, and nothing was written: ${error}`, {
-          cause: error,
-        });
-      job.refusal = error instanceof BitacoraError ? error : bug();
+      job.refusal = error instanceof BitacoraError ? error : failedByBug(job, error);
       this.undo(job);
     }
     job.count = this.writes.length - job.first;
@@ -129,23 +114,34 @@ export class PendingState implements Transaction {
   }
 
   write(given: KeyWrite): void {
-    const { partition, partitions, from, topicId, producerId, checkValue } = this.#options;
+    const { partition, replica, valueBytesMax, memory } = this.#options;
+    const partitions = replica.partitions ?? 1;
     const at = this.#indexOf(given.key);
     if (at >= this.#job.call.declared.writes.length) throw new Error('it has not declared that it writes the key');
     const write = given.keepsHeaders ? this.#withHeaders(given) : given;
     const isRestore = write.restoredAsOfMs !== undefined;
     // The limits are for clients, and the topic has had a restored value before.
-    if (!isRestore) checkValue(write);
+    if (!isRestore && write.value !== null) {
+      checkValueSize(write, valueBytesMax);
+      memory?.requireRoom(write.key.length + write.value.length);
+    }
     const { beatsMs = write.beatsMs, author } = this.#job.call;
     const copies = partitions === 1 ? noCopies : this.#copies(at);
     const isAsGiven = beatsMs === write.beatsMs && author === write.author;
     const complete = isAsGiven ? write : { ...write, beatsMs, author };
     let record = homeRecord(complete, partition, copies, this.nowMs);
     if (write.ends !== undefined) {
-      const ending = { topicId, producerId, ended: write.ends, readTo: from, isFollowed: isRestore };
+      const { topic, producerId } = this.#tenure;
+      const ending = {
+        topicId: topic?.topicId,
+        producerId,
+        ended: write.ends,
+        readTo: this.from,
+        isFollowed: isRestore,
+      };
       record = endingRecord(record, complete, ending, partitions);
     }
-    this.writes.push(new PendingValue(this.#job.names[at]!, write, record, from + this.writes.length));
+    this.writes.push(new PendingValue(this.#job.names[at]!, write, record, this.from + this.writes.length));
   }
 
   #withHeaders(write: KeyWrite): KeyWrite {
@@ -158,7 +154,7 @@ export class PendingState implements Transaction {
   #headersOf(key: Buffer): HeaderList | BitacoraError | undefined {
     const found = this.get(key, false);
     if (found instanceof PendingValue) return found.write.headers ?? [];
-    return found === undefined || found.hasHeaders === false ? [] : this.#options.headers.of(found);
+    return found === undefined || found.hasHeaders === false ? [] : this.#tenure.headers.of(found);
   }
 
   #indexOf(key: Buffer): number {
@@ -187,4 +183,9 @@ export class PendingState implements Transaction {
     const here = this.#options.store.copies(call.keys[at]!, this.nowMs, withValues);
     return elsewhere === undefined ? here : [...here, ...elsewhere[at]!].sort((a, b) => (beats(a, b) ? -1 : 1));
   }
+}
+
+function failedByBug({ call }: Job, cause: unknown): BitacoraError {
+  const detail = `Operation "${call.operation.name}" failed, and nothing was written: ${cause}`;
+  return new BitacoraError('internal', detail, { cause });
 }

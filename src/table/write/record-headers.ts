@@ -1,6 +1,6 @@
 import type { HeaderList, Log } from '../../kafka/log.ts';
 import { BitacoraError } from '../../runtime/errors.ts';
-import type { Version } from './operation.ts';
+import { type Version, versionOf } from './operation.ts';
 
 const fetchesMax = 64;
 const keptBytesMax = 8 * 1024 * 1024;
@@ -24,25 +24,25 @@ export class RecordHeaders {
   }
 
   /** Returns the headers, or why Kafka did not give them. undefined: they are being fetched. */
-  of({ partition, offset }: Version): HeaderList | BitacoraError | undefined {
-    const name = `${partition}:${offset}`;
+  of(version: Version): HeaderList | BitacoraError | undefined {
+    const name = versionOf(version);
     const known = this.#known.get(name);
     if (known !== undefined || this.#fetches.has(name) || this.#fetches.size >= fetchesMax) return known;
     // If compaction has removed the record, the key has a newer one, which the check for gaps finds.
-    const fetched = this.#log.headersAt(partition, offset).then(
+    const fetched = this.#log.headersAt(version.partition, version.offset).then(
       (headers) => headers ?? [],
       (error: BitacoraError) => error,
     );
     const keep = (headers: HeaderList | BitacoraError): void => {
       this.#fetches.delete(name);
-      this.set({ partition, offset }, headers);
+      this.set(version, headers);
     };
     this.#fetches.set(name, fetched.then(keep));
     return undefined;
   }
 
-  set({ partition, offset }: Version, headers: HeaderList | BitacoraError): void {
-    this.#known.set(`${partition}:${offset}`, headers);
+  set(version: Version, headers: HeaderList | BitacoraError): void {
+    this.#known.set(versionOf(version), headers);
     // An error makes `trim` drop everything, so that the next batch asks again.
     this.#bytes += bytesOf(headers);
   }

@@ -46,6 +46,8 @@ export interface HomeRecord extends AppendRecord {
   readonly asOfMs: number | undefined;
 }
 
+export const noCopies: readonly KeyCopy[] = [];
+
 /** The clocks of nodes and brokers may differ by this much. */
 const clocksDifferMsMax = 60_000;
 

@@ -1,10 +1,7 @@
-import type { Log } from '../../kafka/log.ts';
 import type { PartitionerName } from '../../kafka/partitioner.ts';
-import { type Clock, pause } from '../../runtime/clock.ts';
+import { pause } from '../../runtime/clock.ts';
 import { BitacoraError, errorTable } from '../../runtime/errors.ts';
-import type { Homes } from '../homes.ts';
-import type { Replica } from '../replica/replica.ts';
-import type { Agreement } from './agreement.ts';
+import type { OwnerParts } from './agreement.ts';
 import type { AgreedHomes } from './old-records.ts';
 
 export interface RehomeRequest {
@@ -21,17 +18,8 @@ export interface Rehomed {
   readonly removedRecords: number;
 }
 
-interface Parts {
-  readonly log: Log;
-  readonly replica: Replica;
-  readonly homes: Homes;
-  readonly agreement: Agreement;
-  readonly writeTimeoutMs: number;
-  readonly clock: Clock;
-}
-
 /** Has all nodes write keys by the topic's present number of partitions. Records stay where they are: the latest one of a key counts. */
-export async function rehome(parts: Parts, { partitioner, removesOldRecords }: RehomeRequest): Promise<Rehomed> {
+export async function rehome(parts: OwnerParts, { partitioner, removesOldRecords }: RehomeRequest): Promise<Rehomed> {
   const { replica, homes, agreement } = parts;
   const agreed = (): AgreedHomes | undefined =>
     homes.agreed && { partitioner: homes.agreed.partitioner, partitions: homes.agreed.partitions };
@@ -65,7 +53,7 @@ export async function rehome(parts: Parts, { partitioner, removesOldRecords }: R
 }
 
 /** Does work that writes several records. If it may have written some, its error must not say that nothing was written. */
-async function changing<Result>({ homes }: Parts, work: () => Promise<Result>): Promise<Result> {
+async function changing<Result>({ homes }: OwnerParts, work: () => Promise<Result>): Promise<Result> {
   const oldRecords = homes.records.all.length;
   try {
     return await work();
@@ -80,7 +68,7 @@ async function changing<Result>({ homes }: Parts, work: () => Promise<Result>): 
 }
 
 /** The topic's number of partitions, once there are terms. A rehome of another node suspends them, and may begin at any moment. */
-async function settledPartitions({ log, agreement, writeTimeoutMs, clock }: Parts): Promise<number> {
+async function settledPartitions({ log, agreement, writeTimeoutMs, clock }: OwnerParts): Promise<number> {
   for (const deadlineMs = clock.monotonicMs() + writeTimeoutMs; ; await pause(clock, 50)) {
     await agreement.settle();
     const { partitions } = (await log.describe()) ?? {};
@@ -90,7 +78,14 @@ async function settledPartitions({ log, agreement, writeTimeoutMs, clock }: Part
   }
 }
 
-async function removeOldRecords({ log, replica, homes, agreement, writeTimeoutMs, clock }: Parts): Promise<number> {
+async function removeOldRecords({
+  log,
+  replica,
+  homes,
+  agreement,
+  writeTimeoutMs,
+  clock,
+}: OwnerParts): Promise<number> {
   const { homes: old, all } = homes.records;
   // Nodes that have read the tombstone and nodes that have not must choose the same homes.
   if (old !== undefined && !isSame(old, agreement.active!)) await agreement.move(old);

@@ -1,33 +1,22 @@
 import type { HeaderList, Log, RecordSlices } from '../../kafka/log.ts';
-import type { Clock } from '../../runtime/clock.ts';
-import { BitacoraError, rootMessage } from '../../runtime/errors.ts';
-import type { Logger } from '../../runtime/logger.ts';
+import { BitacoraError, hasCode, rootMessage } from '../../runtime/errors.ts';
 import { type Copy, rankMs } from '../../store/copies.ts';
-import type { KeyCopy, Store } from '../../store/store.ts';
+import type { KeyCopy } from '../../store/store.ts';
 import { type KeyRecord, recordAt } from '../history/partition-search.ts';
-import type { Homes } from '../homes.ts';
 import type { KeyIndex } from '../index/key-index.ts';
 import { ranked, type Spelled } from '../index/spelled.ts';
-import { versionOf } from '../keys/tombstones.ts';
 import { cannotRestore, type Overrun } from '../replica/overruns.ts';
-import type { Replica } from '../replica/replica.ts';
 import { readEnding } from './ending.ts';
-import type { Operation, Outcome, Version } from './operation.ts';
-import { type Authorship, keptHeaders } from './records.ts';
+import { type Operation, type Outcome, type Version, versionOf } from './operation.ts';
+import type { WriteParts } from './parts.ts';
+import { keptHeaders } from './records.ts';
+import type { Router } from './router.ts';
 
-export interface RestorerOptions extends Authorship {
-  readonly log: Pick<Log, 'readStretch' | 'headersAt'>;
-  readonly store: Pick<Store, 'copies' | 'state'>;
-  readonly replica: Pick<Replica, 'overruns' | 'partitions' | 'topic'>;
-  readonly homes: Pick<Homes, 'of'>;
+export interface RestorerOptions extends WriteParts, Pick<Router, 'isInCharge'> {
   /** Returns undefined if a key is its bytes. */
   readonly keyIndex: () => Pick<KeyIndex, 'working' | 'respelledAs' | 'fewSpellings'> | undefined;
-  /** Whether this node is the one to write the key, whose record is in this partition. */
-  readonly isInCharge: (key: Buffer, partition: number) => boolean;
   /** Runs the operation at this node, which takes the partition over if it has to. */
   readonly runHere: (operation: Operation<undefined>, partition: number) => Promise<Outcome>;
-  readonly clock: Clock;
-  readonly logger: Logger;
 }
 
 /** The node in charge may be of an earlier release, or unable to write. The other nodes wait this long for it. */
@@ -121,7 +110,7 @@ export class Restorer {
         logger[nowMs - tries.sinceMs < retryMsMax ? 'debug' : 'warn'](
           `could not restore offset ${overrun.offset} of partition ${overrun.partition}, which an expiry has overwritten, and will try again: ${rootMessage(error)}`,
         );
-        if (!(error instanceof BitacoraError && error.code === 'value_too_large')) continue;
+        if (!hasCode(error, 'value_too_large')) continue;
         logger.warn(cannotRestore(overrun, 'the copy would be larger than max.message.bytes of the topic'));
         replica.overruns.forget(overrun);
       }
@@ -208,12 +197,7 @@ export class Restorer {
 }
 
 /** Whether Kafka shows that the key has no record from the offset `from` up to, but not including, the given one. */
-async function lacksKey(
-  log: Pick<Log, 'readStretch'>,
-  key: Buffer,
-  from: number,
-  { partition, offset: to }: Version,
-): Promise<boolean> {
+async function lacksKey(log: Log, key: Buffer, from: number, { partition, offset: to }: Version): Promise<boolean> {
   let isFound = false;
   const onRecords = async ({ count, offsets, buffer, keyStarts, keyLengths }: RecordSlices): Promise<void> => {
     for (let i = 0; i < count && !isFound; i += 1) {
@@ -231,7 +215,7 @@ async function lacksKey(
 
 /** Fetches one record, and returns what `take` makes of it. undefined: Kafka no longer has the record. */
 async function readAt<T>(
-  log: Pick<Log, 'readStretch'>,
+  log: Log,
   { partition, offset }: Version,
   take: (slices: RecordSlices, i: number) => T,
 ): Promise<T | undefined> {

@@ -1,27 +1,15 @@
 import { blameQuota } from '../../kafka/log.ts';
 import { pause, withDeadline } from '../../runtime/clock.ts';
-import { BitacoraError, type ErrorCode, ownerChanged } from '../../runtime/errors.ts';
-import type { Homes } from '../homes.ts';
-import { type OwnerCall, type Peer, type Peers, topicName } from '../peers.ts';
+import { BitacoraError, type ErrorCode, hasCode, ownerChanged } from '../../runtime/errors.ts';
+import type { OwnerCall, Peer } from '../peers.ts';
 import { notCaughtUp } from '../read/lookup.ts';
-import type { Holders } from '../shard/holders.ts';
+import type { OwnerParts } from './agreement.ts';
 import type { Call, Job } from './call.ts';
 import { Forwarding, tooLate } from './forwarding.ts';
 import { Lane, type Try } from './lane.ts';
 import { type OldOwner, runForOldOwner, suitsOldOwner } from './old-owners.ts';
 import type { Outcome } from './operation.ts';
-import type { OperationBatchOptions } from './operation-batch.ts';
 import { OwnedPartition } from './owned-partition.ts';
-import { Tickets } from './tickets.ts';
-
-export interface RouterOptions extends Omit<OperationBatchOptions, 'partition'> {
-  readonly homes: Homes;
-  /** undefined: there are no other nodes. */
-  readonly peers: Peers | undefined;
-  /** undefined: this node keeps all partitions. */
-  readonly holders: Holders | undefined;
-  readonly read: OldOwner['read'];
-}
 
 /** A node that has not taken its partition over again for this long no longer counts as the owner. */
 const ownerMsMax = 3_600_000;
@@ -43,23 +31,28 @@ const onlyOldOwners = Symbol('only old owners');
 export class Router {
   /** The node is about to stop, so it leaves its partitions to others. */
   isRetiring = false;
-  readonly #options: RouterOptions;
+  readonly #options: OwnerParts;
+  readonly #read: OldOwner['read'];
   readonly #partitions = new Map<number, OwnedPartition>();
   readonly #lanes = new Map<number, Lane>();
   readonly #forwarding: Forwarding;
   /** By partition, with SHARD: resolves when the calls so far know the copies of their keys at other nodes. */
   readonly #asking = new Map<number, Promise<unknown>>();
 
-  constructor(options: RouterOptions) {
-    const { replica, clock } = options;
+  constructor(options: OwnerParts, read: OldOwner['read']) {
     this.#options = options;
-    this.#forwarding = new Forwarding({
-      topic: () => replica.topic && topicName(replica.topic),
-      isCandidate: (peer, partition) => this.candidates(partition).includes(peer),
-      tickets: new Tickets(options),
-      clock,
-    });
+    this.#read = read;
+    const isCandidate = (peer: Peer, partition: number): boolean => this.candidates(partition).includes(peer);
+    this.#forwarding = new Forwarding({ ...options, isCandidate });
   }
+
+  /** Whether this node is the one to expire or restore the key, whose record is in this partition. */
+  readonly isInCharge = (key: Buffer, partition: number): boolean => {
+    const { replica, homes, holders } = this.#options;
+    // A node that keeps the key's home may not keep the partition that has the value.
+    const seenIn = holders === undefined ? homes.of(key, replica.partitions ?? 1) : partition;
+    return replica.staleMs === undefined && !this.isRetiring && this.candidates(seenIn)[0] === 'self';
+  };
 
   /**
    * Calls for the same key take effect in their order. Throws or rejects as `Log.append`, with what the operation throws, or with
@@ -152,10 +145,10 @@ export class Router {
   }
 
   async #fail(call: Call, error: unknown): Promise<Outcome> {
-    const { log, read, clock } = this.#options;
+    const { log, clock } = this.#options;
     if (error !== onlyOldOwners) throw blameQuota(log, error);
     const isLate = (): boolean => clock.monotonicMs() >= call.deadlineMs;
-    return runForOldOwner(call, { read, write: async (each) => this.run(each), isLate });
+    return runForOldOwner(call, { read: this.#read, write: async (each) => this.run(each), isLate });
   }
 
   async #agree(call: Call): Promise<void> {
@@ -262,8 +255,4 @@ export class Router {
 function needsUpgrade({ id }: Peer, partition: number, { operation }: Call): BitacoraError {
   const detail = `The node ${id} keeps partition ${partition}, but its version is too old for the operation "${operation.name}". Nothing was written. Upgrade that node, or read the value and write it with If-Match.`;
   return new BitacoraError('partition_unavailable', detail);
-}
-
-function hasCode(error: unknown, code: ErrorCode): boolean {
-  return error instanceof BitacoraError && error.code === code;
 }

@@ -1,6 +1,7 @@
 import { randomUUID } from 'node:crypto';
 import { loadKey, sideKeyPrefix } from '../../kafka/side-topic.ts';
-import { type AgreedHomes, type Fence, isCount, parseFence, parseHomes, parseObject } from './old-records.ts';
+import type { AgreedHomes, Fence, Fields, Owner } from './old-records.ts';
+import { isCount, parseFence, parseHomes, parseObject } from './old-records.ts';
 
 // The records of a table's side topic. docs/UPGRADING.md has their format.
 
@@ -109,7 +110,7 @@ export class SideRecords {
     if (owner !== undefined) side.owners.set(Number(number), laterOwner(side.owners.get(Number(number)), owner));
   }
 
-  #chosen(key: string, { version, topic, from, node, nodes }: Readonly<Record<string, unknown>>): void {
+  #chosen(key: string, { version, topic, from, node, nodes }: Fields): void {
     const [, table = key, number = 0] = /^(.*)#([1-9]\d{0,8})$/.exec(key) ?? [];
     const entry = Number(number);
     const choices = this.tables.get(table) ?? [];
@@ -124,7 +125,7 @@ export class SideRecords {
     this.tables.set(table, [...choices.filter((each) => each !== before), choice]);
   }
 
-  #checked(id: string, { version, instance, taken }: Readonly<Record<string, unknown>>): void {
+  #checked(id: string, { version, instance, taken }: Fields): void {
     if (version !== formatVersion || !isName(instance)) return;
     this.idChecks.delete(id);
     if (this.idChecks.size >= entriesMax) this.idChecks.delete(this.idChecks.keys().next().value!);
@@ -143,7 +144,7 @@ function isName(value: unknown): value is string {
   return typeof value === 'string' && /^[!-~]{1,300}$/.test(value);
 }
 
-function agreed(side: TableSide, generation: number, fields: Readonly<Record<string, unknown>>): void {
+function agreed(side: TableSide, generation: number, fields: Fields): void {
   const { state, markers } = fields;
   const homes = parseHomes(fields);
   const hasMarkers = Array.isArray(markers) && markers.every(isCount);
@@ -175,12 +176,8 @@ export function spellingRecord(topicId: string | undefined, example: Buffer): Si
   return recordOf(`spelling/${topicId ?? '-'}/1/${randomUUID()}`, { key: example.toString('base64') });
 }
 
-export function ownerRecord(
-  topicId: string | undefined,
-  partition: number,
-  { producerId, producerEpoch, node }: Pick<Fence, 'producerId' | 'producerEpoch' | 'node'>,
-): SideRecord {
-  return recordOf(`owner/${topicId ?? '-'}/${partition}`, { producerId, producerEpoch, node });
+export function ownerRecord(topicId: string | undefined, partition: number, owner: Owner): SideRecord {
+  return recordOf(`owner/${topicId ?? '-'}/${partition}`, owner);
 }
 
 export function tableRecord(table: string, { topic, from, node, nodes, entry }: TopicChoice): SideRecord {

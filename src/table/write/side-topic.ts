@@ -2,21 +2,19 @@ import { Follower } from '../../kafka/follow/follower.ts';
 import { unfit } from '../../kafka/follow/topic-guard.ts';
 import type { Log, RecordSlices } from '../../kafka/log.ts';
 import { sideSettings } from '../../kafka/side-topic.ts';
-import { type Clock, pause, unlessAborted, withDeadline } from '../../runtime/clock.ts';
-import { BitacoraError } from '../../runtime/errors.ts';
-import type { Logger } from '../../runtime/logger.ts';
+import { pause, unlessAborted, withDeadline } from '../../runtime/clock.ts';
+import { BitacoraError, hasCode } from '../../runtime/errors.ts';
+import type { Basics } from '../parts.ts';
 import { OffsetWaits } from '../replica/offset-waits.ts';
 import { type SideRecord, SideRecords } from './side-records.ts';
 
-export interface SideTopicOptions {
+export interface SideTopicOptions extends Pick<Basics, 'clock' | 'logger'> {
   /** This class stops it. */
   readonly log: Log;
   /** Create the topic again if somebody deletes it. */
   readonly recreates: () => boolean;
   /** How long to wait until the topic has been read. */
   readonly timeoutMs: number;
-  readonly clock: Clock;
-  readonly logger: Logger;
 }
 
 const lookEveryMs = 1_000;
@@ -96,11 +94,9 @@ export class SideTopic {
       if (this.refusal === undefined) await log.append({ partition: 0, key, value, timestampMs: clock.nowMs() });
     } catch (error) {
       // The client's write has not begun, whatever became of this record.
-      if (isCode(error, 'write_outcome_unknown')) {
-        throw new BitacoraError(
-          'log_unavailable',
-          `Cannot write to ${log.name}. Nothing was written. Try again later.`,
-        );
+      if (hasCode(error, 'write_outcome_unknown')) {
+        const detail = `Cannot write to ${log.name}. Nothing was written. Try again later.`;
+        throw new BitacoraError('log_unavailable', detail);
       }
       this.#refusedBy(error);
     }
@@ -135,7 +131,7 @@ export class SideTopic {
   }
 
   async #findOnce(): Promise<void> {
-    const { log, recreates, clock, logger } = this.#options;
+    const { log, recreates, clock } = this.#options;
     try {
       const topic = await log.describe();
       if (topic === undefined) return;
@@ -160,20 +156,13 @@ export class SideTopic {
         this.#waits.abandon();
       },
     };
-    const silent = logger.child({}, { level: 'silent' });
-    this.#follower = new Follower({
-      log,
-      settings: sideSettings,
-      recreates: recreates(),
-      memory,
-      clock,
-      logger: silent,
-    });
+    const logger = this.#options.logger.child({}, { level: 'silent' });
+    this.#follower = new Follower({ log, settings: sideSettings, recreates: recreates(), memory, clock, logger });
     await this.#follower.run();
   }
 
   #refusedBy(error: unknown): void {
-    if (!isCode(error, 'log_rejected')) throw error;
+    if (!hasCode(error, 'log_rejected')) throw error;
     const { log, clock } = this.#options;
     const why = `${error.detail.replace(/:? *$/, '')}. Give this user the ACLs Create, Describe, Read and Write on ${log.name}`;
     this.#refusal = { why, atMs: clock.monotonicMs() };
@@ -189,8 +178,4 @@ export class SideTopic {
       this.records.applied(key, value, { offset: offsets[i]!, timestampMs: timestampsMs[i]! });
     }
   }
-}
-
-function isCode(error: unknown, code: BitacoraError['code']): error is BitacoraError {
-  return error instanceof BitacoraError && error.code === code;
 }

@@ -1,19 +1,13 @@
 import { ageMsOf, type Moment, momentNow } from '../../kafka/follow/lineage.ts';
-import type { BatchSender, Epoch, KeyedRecord, Log, SendOutcome, TopicDescription } from '../../kafka/log.ts';
-import type { Clock } from '../../runtime/clock.ts';
-import { BitacoraError, ownerChanged } from '../../runtime/errors.ts';
-import type { Replica } from '../replica/replica.ts';
-import type { Agreement } from './agreement.ts';
+import type { BatchSender, Epoch, KeyedRecord, SendOutcome, TopicDescription } from '../../kafka/log.ts';
+import { hasCode, ownerChanged } from '../../runtime/errors.ts';
+import type { OwnerParts } from './agreement.ts';
 import type { Call } from './call.ts';
 import { RecordHeaders } from './record-headers.ts';
-import { isSameEpoch, isStale, NewTicket } from './tickets.ts';
+import { isLaterEpoch, isSameEpoch, isStale, NewTicket } from './tickets.ts';
 
-export interface TenureOptions {
+export interface PartitionParts extends OwnerParts {
   readonly partition: number;
-  readonly log: Log;
-  readonly replica: Replica;
-  readonly agreement: Agreement;
-  readonly clock: Clock;
 }
 
 /** Kafka forgets a producer id after a day without use, so an owner takes its partition over again every hour. */
@@ -30,12 +24,12 @@ export class Tenure implements BatchSender {
   end = 0;
   /** Kafka has refused the epoch, because another node has taken over. */
   isFenced = false;
-  readonly #options: TenureOptions;
+  readonly #options: PartitionParts;
   readonly #since: Moment;
   #epoch!: Epoch;
   #hasEnded = false;
 
-  private constructor(options: TenureOptions) {
+  private constructor(options: PartitionParts) {
     const { log, replica, agreement, clock } = options;
     this.#options = options;
     this.terms = agreement.terms;
@@ -45,7 +39,7 @@ export class Tenure implements BatchSender {
   }
 
   /** Takes the partition over. See docs/adr/0018-conditional-writes.md for why each step is needed. */
-  static async begin(options: TenureOptions): Promise<Tenure> {
+  static async begin(options: PartitionParts): Promise<Tenure> {
     const { partition, log, agreement, clock } = options;
     const tenure = new Tenure(options);
     await agreement.reachMarkers();
@@ -71,9 +65,7 @@ export class Tenure implements BatchSender {
   /** Whether another node is known to have taken over. */
   get isSuperseded(): boolean {
     const { partition, agreement } = this.#options;
-    const { producerId, producerEpoch } = this.#epoch;
-    const owner = agreement.ownerOf(partition);
-    return this.isFenced || (owner?.producerId === producerId && owner.producerEpoch > producerEpoch);
+    return this.isFenced || isLaterEpoch(agreement.ownerOf(partition), this.#epoch);
   }
 
   /** Whether the next batch may be sent with this epoch. */
@@ -106,7 +98,7 @@ export class Tenure implements BatchSender {
   /** Makes sure that no other node has taken over, if that was not shown just now. Rejects with `owner_changed`. */
   renew(): Promise<void> | undefined {
     return this.#epoch.renew?.()?.catch((error: unknown) => {
-      this.isFenced ||= error instanceof BitacoraError && error.code === 'owner_changed';
+      this.isFenced ||= hasCode(error, 'owner_changed');
       throw error;
     });
   }

@@ -1,0 +1,80 @@
+import { withDeadline } from '../../runtime/clock.ts';
+import { BitacoraError } from '../../runtime/errors.ts';
+import { expectWrite } from '../../runtime/long-work.ts';
+import { checkTakesWrites } from '../kind.ts';
+import { checkTopic } from '../read/consistent-reads.ts';
+import { notCaughtUp } from '../read/lookup.ts';
+import type { KeyWrite } from './operation.ts';
+import type { WriteParts } from './parts.ts';
+
+/** Decides whether a write may begin, what it has to wait for, and when its time ends. */
+export class Admission {
+  isReadOnly = false;
+  readonly #parts: WriteParts;
+
+  constructor(parts: WriteParts) {
+    this.#parts = parts;
+  }
+
+  /** Throws unless the table takes writes. Returns the deadline of one that begins now. A write that was held keeps its own, `notAfterMs`. */
+  begin(notAfterMs?: number): number {
+    const { refuseWrites, replica, clock, writeTimeoutMs } = this.#parts;
+    checkTakesWrites(replica.kind);
+    const refused = refuseWrites?.();
+    if (refused !== undefined) throw refused;
+    if (this.isReadOnly) {
+      throw new BitacoraError('read_only', 'This node takes no writes (READ_ONLY=true). Write to another one.');
+    }
+    const { refusal } = replica;
+    if (refusal !== undefined) throw new BitacoraError('topic_unusable', `The node refuses writes: ${refusal}.`);
+    checkTopic(replica);
+    expectWrite(writeTimeoutMs);
+    return notAfterMs ?? clock.monotonicMs() + writeTimeoutMs;
+  }
+
+  /** Returns undefined if the write need not wait. Otherwise it has to `begin` again when the promise resolves. */
+  hold(deadlineMs: number): Promise<void> | undefined {
+    const held = this.#parts.holdWrites?.();
+    return held && this.released(held, deadlineMs);
+  }
+
+  /** Whether `hold` would make a write wait. */
+  get isHeld(): boolean {
+    const held = this.#parts.holdWrites?.();
+    // Each write reports that failure itself.
+    held?.catch(() => {});
+    return held !== undefined;
+  }
+
+  /** Resolves when the hold on a write ends, or rejects shortly before its deadline. With less time, a sure failure would often become an unknown outcome. */
+  async released(held: Promise<void>, deadlineMs: number): Promise<void> {
+    const { clock } = this.#parts;
+    const waitMs = 0.9 * (deadlineMs - clock.monotonicMs());
+    const ended = held.then(() => true);
+    // After a pause of the process, the end of the hold may be noticed before the timer.
+    if ((await withDeadline(ended, Math.max(0, waitMs), clock)) && clock.monotonicMs() < deadlineMs) return;
+    const detail =
+      'The node did not learn in time from Kafka what other nodes have done. Nothing was written. Try again later.';
+    throw new BitacoraError('log_unavailable', detail);
+  }
+
+  /** Runs work that waits for one hold at most, and passes it the deadline. */
+  async admit<T>(work: (deadlineMs: number) => Promise<T>): Promise<T> {
+    const deadlineMs = this.begin();
+    const held = this.hold(deadlineMs);
+    if (held !== undefined) await held;
+    return work(this.begin(deadlineMs));
+  }
+
+  /** Returns the key's home. Throws if this node cannot make the write now, whoever owns that partition. `roomBytes` are known to be free. */
+  homeFor({ key, value }: KeyWrite, roomBytes = 0): number {
+    const { replica, homes, holders, memory } = this.#parts;
+    const home = homes.of(key, replica.partitions!);
+    if (value !== null && key.length + value.length > roomBytes && (holders?.holds(home) ?? true))
+      memory?.requireRoom(key.length + value.length);
+    if (value === null && replica.partitions! > 1 && !replica.hasCaughtUp) {
+      throw notCaughtUp('It may not know yet in which partitions the key has to be deleted.');
+    }
+    return home;
+  }
+}

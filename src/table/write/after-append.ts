@@ -1,0 +1,122 @@
+import { BitacoraError } from '../../runtime/errors.ts';
+import { rankMs } from '../../store/copies.ts';
+import type { Outcome, WrittenRecord } from './operation.ts';
+import type { WriteParts } from './parts.ts';
+import { headersOf } from './records.ts';
+
+// Once Kafka has acknowledged a write, the node waits until its own reads see it, and completes a deletion.
+
+/** `applied`: resolve when this node's own reads see the write. `logged`: when Kafka has it. */
+export type Wait = 'applied' | 'logged';
+
+interface Visibility {
+  /** Whether this node's own reads see the write already. */
+  readonly applied: boolean;
+  /** If `applied` is false for longer: why, as text for users. */
+  readonly reason?: string;
+}
+
+export interface Written extends Visibility {
+  readonly key: Buffer;
+  readonly partition: number;
+  readonly offset: number;
+  readonly timestampMs: number;
+}
+
+/** What has become of one write among several. */
+export type WriteOutcome = Written | BitacoraError;
+
+export type Executed<Result> = Outcome<Result> & Visibility;
+
+type Records = readonly WrittenRecord[];
+type Soon<T> = T | Promise<T>;
+
+/** How things stood when a write began. */
+export interface Start {
+  readonly deadlineMs: number;
+  readonly topic: WriteParts['replica']['topic'];
+  readonly partition: number;
+  readonly position: number;
+  readonly author: string | undefined;
+}
+
+export const visible: Visibility = { applied: true };
+const inOtherTopic: Visibility = {
+  applied: false,
+  reason: 'the topic has fewer records than the node has read, so the node is checking it',
+};
+
+export function startAt({ replica }: WriteParts, partition: number, deadlineMs: number, author?: string): Start {
+  return { deadlineMs, topic: replica.topic, partition, position: replica.position(partition), author };
+}
+
+/** Completes a write of one record. */
+export function afterOne(parts: WriteParts, record: WrittenRecord, wait: Wait, start: Start): Soon<Written> {
+  const seen = afterAppend(parts, [record], wait, start);
+  return seen instanceof Promise ? seen.then((visibility) => writtenOf(record, visibility)) : writtenOf(record, seen);
+}
+
+/** Returns a promise only if something is left to do. Most records are applied when Kafka acknowledges them. */
+export function afterAppend(parts: WriteParts, records: Records, wait: Wait, start: Start): Soon<Visibility> {
+  const { replica, holders } = parts;
+  const last = records.at(-1);
+  if (last === undefined) return visible;
+  // The node had read this offset before, so the topic was recreated or truncated.
+  if (last.partition === start.partition && last.offset < start.position && replica.topic === start.topic) {
+    replica.look();
+    return inOtherTopic;
+  }
+  const isApplied = (holders?.holds(last.partition) ?? true) && replica.position(last.partition) > last.offset;
+  const isClean = replica.partitions === 1 || !records.some(({ isDeletion }) => isDeletion);
+  return isApplied && isClean ? visible : awaitApplied(parts, records, wait, start);
+}
+
+/** The write has succeeded, whatever happens here. */
+async function awaitApplied(parts: WriteParts, records: Records, wait: Wait, start: Start): Promise<Visibility> {
+  const { replica, holders, clock } = parts;
+  const { partition, offset } = records.at(-1)!;
+  const leftMs = Math.max(0, start.deadlineMs - clock.monotonicMs());
+  const isHere = holders?.holds(partition) ?? true;
+  let applied = isHere && replica.position(partition) > offset;
+  const reason = applied ? undefined : replica.blockedBy(partition);
+  if (!isHere) applied = wait === 'applied' && (await holders!.reaches(partition, offset + 1, leftMs));
+  else if (!applied && reason === undefined && wait === 'applied' && replica.isCaughtUp(partition)) {
+    applied = await replica.reaches(partition, offset + 1, leftMs);
+  }
+  // This comes last: the node may have read newer records of the key by now.
+  for (const record of records) if (record.isDeletion) await cleanUp(parts, record, start.author);
+  return reason === undefined ? { applied } : { applied, reason };
+}
+
+/**
+ * Deletes the older records of a key in other partitions than its home, which would come back when Kafka drops the tombstone there. Each of
+ * these tombstones is dated like the record that it replaces, so that it hides nothing else.
+ */
+async function cleanUp(parts: WriteParts, tombstone: WrittenRecord, author: string | undefined): Promise<void> {
+  const { key, partition: home, timestampMs: deletedAtMs } = tombstone;
+  const { log, store, replica, holders, clock } = parts;
+  if (replica.partitions === 1) return;
+  const [elsewhere = []] = (await holders?.elsewhere([key]).catch(notAllDeleted)) ?? [];
+  const live = [...store.copies(key, clock.nowMs()), ...elsewhere].filter(
+    (copy) => copy.isLive && copy.partition !== home && rankMs(copy.timestampMs) < deletedAtMs,
+  );
+  const outcomes = await Promise.allSettled(
+    live.map(({ partition, timestampMs }) => {
+      const headers = headersOf({ author }, Math.max(0, rankMs(timestampMs)));
+      return log.append({ partition, key, value: null, timestampMs: clock.nowMs(), headers });
+    }),
+  );
+  for (const outcome of outcomes) if (outcome.status === 'rejected') notAllDeleted(outcome.reason);
+}
+
+export function writtenOf(record: WrittenRecord, { applied, reason }: Visibility): Written {
+  const { key, partition, offset, timestampMs } = record;
+  if (reason === undefined) return { key, partition, offset, timestampMs, applied };
+  return { key, partition, offset, timestampMs, applied, reason };
+}
+
+function notAllDeleted(cause: unknown): never {
+  const detail =
+    'The key is deleted, but perhaps not its older records in other partitions, which may come back. Delete it again.';
+  throw new BitacoraError('write_outcome_unknown', detail, { cause });
+}
