@@ -64,17 +64,12 @@ export class WriteApi {
     const encoded = encodeAll(this.#rights, given);
     const writes = encoded instanceof Promise ? await encoded : encoded;
     if (writes.some(({ isRefused }) => isRefused)) throw this.#rights.refusal('write');
-    const request = this.#checked<readonly Written[]>({
-      changes: writes.map(changeOf),
-      wait,
-      make: (plans) =>
-        table.writes.writeTogether(
-          writes.map((write, i) => this.#recordOf(write, plans[i]!)),
-          this.#waitFor(writes, wait),
-        ),
-      recordsOf: (written) => written.map(({ key }, i) => ({ key, isDeletion: writes[i]!.value === null })),
-    });
-    const written = await table.keys.writeMany(request);
+    const make = (plans: readonly WritePlan[]): Promise<readonly Written[]> => {
+      const group = writes.map((write, i) => this.#recordOf(write, plans[i]!));
+      return table.writes.writeTogether(group, this.#waitFor(writes, wait));
+    };
+    const recordsOf = (all: readonly Written[]) => all.map(({ key }, i) => ({ key, isDeletion: !writes[i]!.value }));
+    const written = await table.keys.writeMany(this.#checked({ changes: writes.map(changeOf), wait, make, recordsOf }));
     return this.#told(written, written);
   }
 

@@ -56,12 +56,8 @@ function hasValue({ spellings }: Row): boolean {
 }
 
 /** Writes a value again that came under any spelling while the row expired, if one of the tombstones hides it. */
-async function restore(
-  { writes, latest }: RowParts,
-  before: Row,
-  now: Row,
-  tombstones: readonly Written[],
-): Promise<void> {
+async function restore(parts: RowParts, before: Row, now: Row, tombstones: readonly Written[]): Promise<void> {
+  const { writes, latest } = parts;
   const [first, ...others] = now.spellings;
   const known = new Set(before.spellings.map(({ copy }) => versionOf(copy)));
   const hidden = others.find(({ copy }) => copy.isLive && !known.has(versionOf(copy)));

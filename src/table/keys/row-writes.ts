@@ -146,15 +146,13 @@ export class RowWrites {
       let result: T;
       try {
         const isDirect = planned.every(({ before, refusal }) => before.length === 0 && refusal === undefined);
-        const { plans, hasChanged } = isDirect
-          ? { plans: planned, hasChanged: false }
-          : await this.#prepare(planned, request);
+        const prepared = isDirect ? undefined : await this.#prepare(planned, request);
         // Another node has written a spelling, whose time the write has to beat.
-        if (hasChanged && attempt === 1) {
+        if (prepared?.hasChanged && attempt === 1) {
           rows = await findAgain();
           continue;
         }
-        result = await request.make(plans);
+        result = await request.make(prepared?.plans ?? planned);
       } catch (error) {
         const isConditionOurs = changes.every(
           ({ effect, onlyIf }) => onlyIf === undefined && effect !== 'unknown' && effect !== 'change',

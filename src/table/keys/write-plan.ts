@@ -36,10 +36,8 @@ const none: readonly Spelled[] = [];
  * takes each spelling for a key of its own, and removes tombstones in the end, so a row without a value must leave none under any.
  * See docs/adr/0029-one-layer-under-every-door.md.
  */
-export function planWrite(
-  { key, spellings, isAbsent, isAstray, isElsewhere, wouldHide }: Row,
-  intent: Intent,
-): WritePlan {
+export function planWrite(row: Row, intent: Intent): WritePlan {
+  const { key, spellings, isAbsent, isAstray, isElsewhere, wouldHide } = row;
   const { effect } = intent;
   const [first] = spellings;
   const own = spellings.find((each) => each.key.equals(key));

@@ -84,12 +84,7 @@ export class Forwarding {
   }
 
   /** Returns an outcome for each call. A client that gets an unknown one may write again, so the ticket is revoked first. */
-  async #request(
-    peer: Peer,
-    partition: number,
-    sent: readonly Waiting[],
-    nowMs: number,
-  ): Promise<readonly Forwarded[]> {
+  async #request(peer: Peer, partition: number, sent: readonly Waiting[], nowMs: number): Promise<Forwarded[]> {
     const { isCandidate, replica } = this.#options;
     // There is no topic while the node opens it again.
     const topic = replica.topic && topicName(replica.topic);

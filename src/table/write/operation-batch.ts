@@ -58,11 +58,8 @@ export class OperationBatch implements Batch<Job> {
       state.undo(job);
       return 'full';
     }
-    if (
-      job.count > 1 &&
-      this.#headerBytes > wholeBatch.headerBytesMax &&
-      (job.call.author !== undefined || job.call.operation.keepsHeaders?.(job.call.args))
-    ) {
+    const isOver = job.count > 1 && this.#headerBytes > wholeBatch.headerBytesMax;
+    if (isOver && (job.call.author !== undefined || job.call.operation.keepsHeaders?.(job.call.args))) {
       state.undo(job);
       job.count = 0;
       const detail =

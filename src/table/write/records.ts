@@ -54,14 +54,8 @@ const clocksDifferMsMax = 60_000;
 /** The record that sets or deletes a key. It wins over the key's `copies` in other partitions, the first of which counts. */
 export function homeRecord(write: KeyWrite, partition: number, copies: readonly KeyCopy[], nowMs: number): HomeRecord {
   const asOfMs = write.restoredAsOfMs ?? winningTime(write, partition, copies, nowMs);
-  return {
-    partition,
-    key: write.key,
-    value: write.value,
-    timestampMs: nowMs,
-    headers: headersOf(write, asOfMs),
-    asOfMs,
-  };
+  const { key, value } = write;
+  return { partition, key, value, timestampMs: nowMs, headers: headersOf(write, asOfMs), asOfMs };
 }
 
 /** Makes the `homeRecord` of an expiry name the record that it ends. */
@@ -75,13 +69,9 @@ export function endingRecord(record: HomeRecord, write: KeyWrite, ending: Ending
 }
 
 /** A header has the time that counts between partitions: Kafka may replace the timestamp, and rejects one far in the future. */
-function winningTime(
-  { beatsMs = 0 }: KeyWrite,
-  partition: number,
-  copies: readonly KeyCopy[],
-  nowMs: number,
-): number | undefined {
-  const isElsewhere = copies.length > 0 && copies.some((copy) => copy.partition !== partition);
+function winningTime(write: KeyWrite, home: number, copies: readonly KeyCopy[], nowMs: number): number | undefined {
+  const { beatsMs = 0 } = write;
+  const isElsewhere = copies.length > 0 && copies.some((copy) => copy.partition !== home);
   const beatenMs = Math.max(beatsMs, isElsewhere ? rankMs(copies[0]!.timestampMs) : 0);
   return isElsewhere || (beatsMs > 0 && beatsMs >= nowMs - clocksDifferMsMax)
     ? Math.max(nowMs, beatenMs + 1)

@@ -176,12 +176,8 @@ export class Router {
   async #within(call: Call, work: Promise<void>): Promise<void> {
     const { clock } = this.#options;
     const leftMs = call.deadlineMs - clock.monotonicMs();
-    const done = withDeadline(
-      work.then(() => true),
-      Math.max(0, leftMs),
-      clock,
-    );
-    if ((await done) && leftMs > 0) return;
+    const done = work.then(() => true);
+    if ((await withDeadline(done, Math.max(0, leftMs), clock)) && leftMs > 0) return;
     const detail =
       'The nodes did not agree in time on the owner of the partition. Nothing was written. Try again later.';
     throw new BitacoraError('log_unavailable', detail);

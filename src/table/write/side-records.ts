@@ -93,14 +93,12 @@ export class SideRecords {
     }
     this.hasNewer ||= isCount(fields.version) && fields.version > formatVersion;
     if (key === loadKey) this.load = { isFinished: fields.state === 'finished', offset: place.offset };
-    if (key.startsWith(tablePrefix)) {
-      this.#chosen(key.slice(tablePrefix.length), fields);
-      return;
-    }
-    if (key.startsWith(idPrefix)) {
-      this.#checked(key.slice(idPrefix.length), fields);
-      return;
-    }
+    if (key.startsWith(tablePrefix)) this.#chosen(key.slice(tablePrefix.length), fields);
+    else if (key.startsWith(idPrefix)) this.#checked(key.slice(idPrefix.length), fields);
+    else this.#ofTopic(key, fields, place);
+  }
+
+  #ofTopic(key: string, fields: Fields, place: Pick<Fence, 'offset' | 'timestampMs'>): void {
     const [kind, topicId = '', number] = key.slice(sideKeyPrefix.length).split('/');
     if (fields.version !== formatVersion || !/^\d{1,9}$/.test(number ?? '')) return;
     const side = this.#sideOf(topicId);
