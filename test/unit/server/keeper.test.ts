@@ -72,8 +72,10 @@ class TestNode {
     const table = {
       ...{ name, topic, run, rowCount: 0, isReadyHere: true, relations: {} },
       status: () => ({ state: 'serving', ready: true }),
-      ...{ lastLoad: nothing, reachEnd: nothing, setReadOnly: nothing, passListeners: nothing },
-      ...{ offer: nothing, withdraw: nothing, retire: nothing, stop: nothing },
+      stop: nothing,
+      replica: { withdraw: nothing, changes: { passListeners: nothing } },
+      reads: { reach: nothing },
+      writes: { lastLoad: nothing, retire: nothing },
     };
     return { table, metrics: {}, close: async () => {} } as unknown as OpenTable;
   }

@@ -43,7 +43,7 @@ describe('nodes that share the register of a table', () => {
 
   /** Writes a record as release 0.2.0 does. */
   function appendOld(fields: object): void {
-    append('bitacora/table/keys', Buffer.from(JSON.stringify({ version: 1, ...fields })));
+    append('bitacora/table/rows', Buffer.from(JSON.stringify({ version: 1, ...fields })));
   }
 
   function start(id: string, topic: string): void {
@@ -76,7 +76,7 @@ describe('nodes that share the register of a table', () => {
     const open = (_: Slot, settings: TableSettings): Reading => {
       const status = () => ({ state: 'serving', ready: true });
       const table = {
-        ...{ topic: settings.topic, rowCount: 0, status, withdraw: nothing, offer: nothing },
+        ...{ topic: settings.topic, rowCount: 0, status, replica: { withdraw: nothing } },
         get isReadyHere() {
           return !missingTopics.has(settings.topic);
         },
@@ -146,7 +146,7 @@ describe('nodes that share the register of a table', () => {
       change('s1', 'next');
       expect(await pass(settleMs, 'p1')).to.deep.equal(['test']);
       expect(writesAt('s1')).to.equal('next');
-      expect([...keys]).to.deep.equal(['bitacora/table/keys', 'bitacora/table/keys#1']);
+      expect([...keys]).to.deep.equal(['bitacora/table/rows', 'bitacora/table/rows#1']);
     });
 
     it('all take writes after one has begun with the topic of the other, and left it', async () => {

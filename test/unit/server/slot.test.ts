@@ -12,7 +12,7 @@ describe('a table whose new topic has been read', () => {
     const nothing = (): void => {};
     const open = (_: Slot, settings: TableSettings): Reading => {
       const { topic } = settings;
-      const calls = { status: () => ({ state: 'serving', ready: true }), withdraw: nothing, offer: nothing };
+      const calls = { status: () => ({ state: 'serving', ready: true }), replica: { withdraw: nothing } };
       const table = { topic, isReadyHere: true, rowCount: 0, indexes: { status: [index] }, ...calls };
       return {
         table,
