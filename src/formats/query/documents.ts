@@ -5,12 +5,14 @@ import type { Projection } from './projection.ts';
 /** `lacking`: the value names a schema that is not here. `prepare` of the format gets it. */
 export type NoDocument = 'not JSON' | 'lacking';
 
+const noBytes = Buffer.alloc(0);
+
 /** Makes documents of the stored values of a table. */
 export class DocumentReader {
   /** The `rowParts` that the caller is going to look at. */
   parts: number = rowParts.all;
   readonly #format: Format;
-  readonly #document: Document = documentOf('');
+  readonly #document: Document = { bytes: noBytes, start: 0, end: 0, isTyped: false };
 
   constructor(format: Format) {
     this.#format = format;
@@ -67,8 +69,6 @@ export class DocumentReader {
     this.#document.bytes = noBytes;
   }
 }
-
-const noBytes = Buffer.alloc(0);
 
 export function isJson(document: Document): boolean {
   return document.isTyped || isValid(document);

@@ -98,23 +98,19 @@ export class Filter implements Clause {
   #filter(json: string, depth: number): Expr {
     if (!json.startsWith('{')) throw invalid(`A filter must be an object such as {"price":5}, not ${shown(json)}.`);
     checkDepth(depth);
-    return joined(
-      'and',
-      membersOf(json).map(([name, value]) => {
-        if (isFieldName(name)) {
-          const path = new Path(name);
-          return this.#noted(path, value, this.#field(path, value, depth));
-        }
-        if (name !== '$and' && name !== '$or') throw unknown(name);
-        this.#count();
-        const items = value.startsWith('[') ? itemsOf(value) : [];
-        if (items.length === 0) throw invalid(`${name} takes an array of one or more filters.`);
-        return joined(
-          name === '$and' ? 'and' : 'or',
-          items.map((item) => this.#filter(item, depth + 1)),
-        );
-      }),
-    );
+    const members = membersOf(json).map(([name, value]) => {
+      if (isFieldName(name)) {
+        const path = new Path(name);
+        return this.#noted(path, value, this.#field(path, value, depth));
+      }
+      if (name !== '$and' && name !== '$or') throw unknown(name);
+      this.#count();
+      const items = value.startsWith('[') ? itemsOf(value) : [];
+      if (items.length === 0) throw invalid(`${name} takes an array of one or more filters.`);
+      const filters = items.map((item) => this.#filter(item, depth + 1));
+      return joined(name === '$and' ? 'and' : 'or', filters);
+    });
+    return joined('and', members);
   }
 
   #noted(path: Path, json: string, expr: Expr): Expr {
@@ -124,25 +120,21 @@ export class Filter implements Clause {
 
   #field(path: Path, json: string, depth: number): Expr {
     const operators = operatorsIn(json) ?? [['$eq', json]];
-    return joined(
-      'and',
-      operators.map(([name, value]) => this.#operator(path, name, value, depth)),
-    );
+    const tests = operators.map(([name, value]) => this.#operator(path, name, value, depth));
+    return joined('and', tests);
   }
 
   #operator(path: Path, name: string, json: string, depth: number): Expr {
     this.#count();
     switch (name) {
       case '$eq':
-      case '$ne': {
-        const equal = equalTo(path, constantOf(json));
-        return name === '$eq' ? equal : not(equal);
-      }
+        return equalTo(path, constantOf(json));
+      case '$ne':
+        return not(equalTo(path, constantOf(json)));
       case '$in':
-      case '$nin': {
-        const listed = oneOf(path, constantsOf(name, json));
-        return name === '$in' ? listed : not(listed);
-      }
+        return oneOf(path, constantsOf(name, json));
+      case '$nin':
+        return not(oneOf(path, constantsOf(name, json)));
       case '$gt':
       case '$gte':
       case '$lt':

@@ -1,5 +1,5 @@
 import { backslash, type Document, skipString, unescaped } from '../json/bytes.ts';
-import { isTimeAt } from './value-text.ts';
+import { timeMarkAt } from './value-text.ts';
 
 // Search compares *folded* texts: in small letters, and without accents.
 
@@ -37,5 +37,5 @@ export function foldedAt(document: Document, at: number): string {
   for (let i = at + 1; i < end; i += 1) {
     if (bytes[i]! > 0x7f || bytes[i] === backslash) return folded(unescaped(bytes, at, end).toString());
   }
-  return bytes.toString('latin1', isTimeAt(document, at) ? at + 2 : at + 1, end - 1).toLowerCase();
+  return bytes.toString('latin1', timeMarkAt(document, at) > 0 ? at + 2 : at + 1, end - 1).toLowerCase();
 }

@@ -52,6 +52,12 @@ export function rootOf(document: Document): Document {
   return documentInText(document, document.start) ?? document;
 }
 
+export function itemAt({ bytes, end }: Document, at: number, index: number): number {
+  let item = index < 0 ? missing : firstItem(bytes, at, end);
+  for (let i = 0; i < index && item !== missing; i += 1) item = nextItem(bytes, item, end);
+  return item;
+}
+
 type ParsedName = Pick<Path, 'name' | 'rowParts' | 'parts' | 'names' | 'rests' | 'indexes'>;
 
 /** Queries name the same few fields again and again. */
@@ -133,15 +139,17 @@ export class Path {
       : { document, at: missing, depth: 0 };
   }
 
-  /** Like `reach`, but it goes on into the item of an array that a number names. */
+  /** Like `reach`, but it goes on through items. */
   reachOne(parent: Document): Reached {
-    let reached = this.reach(parent);
+    return this.throughItems(this.reach(parent));
+  }
+
+  /** Goes on from where `reach` has ended, into the items of arrays that numbers in the path name. */
+  throughItems(first: Reached): Reached {
+    let reached = first;
     while (reached.at !== missing && (this.indexes[reached.depth] ?? -1) >= 0) {
       const { document, at, depth } = reached;
-      const { bytes, end } = document;
-      let item = firstItem(bytes, at, end);
-      for (let i = 0; i < this.indexes[depth]! && item !== missing; i += 1) item = nextItem(bytes, item, end);
-      reached = this.reachFrom(document, item, depth + 1);
+      reached = this.reachFrom(document, itemAt(document, at, this.indexes[depth]!), depth + 1);
     }
     return reached;
   }

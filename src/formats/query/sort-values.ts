@@ -9,7 +9,7 @@ import {
   openBrace,
   openBracket,
 } from '../json/bytes.ts';
-import { type Path, rootOf } from './path.ts';
+import { itemAt, type Path, rootOf } from './path.ts';
 import { nullText, textAt } from './value-text.ts';
 
 /*
@@ -170,12 +170,6 @@ function comesBefore(these: Texts, those: Texts, steps: Steps): boolean {
   for (const { at, field } of steps.all)
     if (these[at] !== those[at]) return these[at]! < those[at]! !== field.isDescending;
   return false;
-}
-
-export function itemAt({ bytes, end }: Document, at: number, index: number): number {
-  let item = index < 0 ? missing : firstItem(bytes, at, end);
-  for (let i = 0; i < index && item !== missing; i += 1) item = nextItem(bytes, item, end);
-  return item;
 }
 
 function partOf({ field, depth }: Step): string | undefined {

@@ -53,10 +53,6 @@ export function timeMarkAt({ bytes, isTyped }: Document, at: number): number {
   return isTyped && bytes[at] === quote && bytes[at + 1]! <= timeForms.length ? bytes[at + 1]! : 0;
 }
 
-export function isTimeAt(document: Document, at: number): boolean {
-  return timeMarkAt(document, at) > 0;
-}
-
 /** The position after the value that `textAt` has read last. It saves a second pass over each level of a nested value. */
 let valueEnd = 0;
 
@@ -70,7 +66,7 @@ export function textAt(document: Document, at: number, lengthMax = Number.POSITI
   }
   const after = kind === kinds.string ? skipString(bytes, at, end) : skipValue(bytes, at, end);
   valueEnd = after;
-  if (kind === kinds.string) return tags.string + stringText(bytes, isTimeAt(document, at) ? at + 1 : at, after);
+  if (kind === kinds.string) return tags.string + stringText(bytes, timeMarkAt(document, at) > 0 ? at + 1 : at, after);
   if (kind === kinds.number) {
     return plainNumberText(bytes, at, after) ?? numberText(bytes.toString('latin1', at, after), true);
   }
@@ -86,7 +82,7 @@ export function writeText(document: Document, at: number, to: Buffer, start: num
     const after = writePlainNumber(bytes, at, skipValue(bytes, at, end), to, start);
     if (after >= 0) return after;
   } else if (kind === kinds.string) {
-    const first = isTimeAt(document, at) ? at + 2 : at + 1;
+    const first = timeMarkAt(document, at) > 0 ? at + 2 : at + 1;
     let size = start;
     to[size++] = stringByte;
     for (let i = first, limit = Math.min(end, first + lengthMax - 2); i < limit && bytes[i] !== backslash; i += 1) {

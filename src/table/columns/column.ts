@@ -72,8 +72,3 @@ export class Column {
     return array;
   }
 }
-
-/** An array with something for each code has to grow to this length for a code. */
-export function lengthFor(code: number): number {
-  return Math.max(256, 2 * code);
-}

@@ -36,11 +36,8 @@ export class FoldedTexts {
     byCode.set(unfound, firstCode);
     // A search in a string costs less for each match than one in a buffer.
     const [texts, needle] = [bytes.toString('latin1'), utf8Of(sought)];
-    for (
-      let at = texts.indexOf(needle), entry = 0;
-      at >= 0 && at < texts.length;
-      at = texts.indexOf(needle, ends[entry])
-    ) {
+    let entry = 0;
+    for (let at = texts.indexOf(needle); at >= 0 && at < texts.length; at = texts.indexOf(needle, ends[entry])) {
       while (ends[entry]! <= at) entry += 1;
       if (unfound[entry] === verdicts.fails) byCode[firstCode + entry] = verdicts.passes;
     }

@@ -2,7 +2,8 @@ import { groupLimits } from '../../formats/query/groups/grouping.ts';
 import type { Groups } from '../../formats/query/groups/groups.ts';
 import { operandOf, type Pairs } from '../../formats/query/groups/totals.ts';
 import { valueTextOf } from '../../formats/query/groups/value-texts.ts';
-import { type Cells, type Column, lengthFor, noCodes, pageRows } from './column.ts';
+import { withRoomFor } from '../../runtime/with-room.ts';
+import { type Cells, type Column, noCodes, pageRows } from './column.ts';
 import type { ColumnScan } from './column-scan.ts';
 import { codes, sharedCodesMax } from './dictionary.ts';
 import { countAll, lookUp } from './loops.ts';
@@ -68,11 +69,7 @@ class FieldCells {
   #read(code: number): readonly number[] {
     const ids = this.#groups.idsOf(this.#field, this.column.dictionary.read(code));
     if (code >= sharedCodesMax || (ids.length !== 1 && this.#listed > listedMax)) return ids;
-    if (code >= this.#known.length) {
-      const known = this.#known;
-      this.#known = new Int32Array(lengthFor(code));
-      this.#known.set(known);
-    }
+    this.#known = withRoomFor(code, this.#known);
     this.#known[code] = ids.length === 1 ? ids[0]! + 1 : -this.#lists.push(ids);
     if (ids.length !== 1) this.#listed += ids.length;
     return ids;

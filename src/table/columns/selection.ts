@@ -1,6 +1,7 @@
 import { documentOf } from '../../formats/json/bytes.ts';
 import type { Expr, Test } from '../../formats/query/expr.ts';
-import { type Column, lengthFor, noCodes, pageRows } from './column.ts';
+import { withRoomFor } from '../../runtime/with-room.ts';
+import { type Column, noCodes, pageRows } from './column.ts';
 import { codes, sharedCodesMax } from './dictionary.ts';
 import { verdicts } from './folded-texts.ts';
 import { between, passing } from './loops.ts';
@@ -17,48 +18,34 @@ const rowsOneByOne = 32;
 export function selectorFor(expr: Expr, selectorOf: (test: Test) => Selector): Selector {
   if (expr.op === 'test') return selectorOf(expr);
   const parts = expr.args.map((each) => selectorFor(each, selectorOf));
-  if (expr.op === 'and') return new All(parts);
-  return new Opposite(expr.op === 'not' ? parts[0]! : new All(parts.map((part) => new Opposite(part))));
+  if (expr.op === 'and') return allOf(parts);
+  return oppositeOf(expr.op === 'not' ? parts[0]! : allOf(parts.map(oppositeOf)));
 }
 
-class All implements Selector {
-  readonly #parts: readonly Selector[];
-
-  constructor(parts: readonly Selector[]) {
-    this.#parts = parts;
-  }
-
-  select(page: number, offsets: Uint16Array, count: number): number {
-    const parts = this.#parts;
+function allOf(parts: readonly Selector[]): Selector {
+  const select: Selector['select'] = (page, offsets, count) => {
     let left = count;
     for (let i = 0; i < parts.length && left > 0; i += 1) {
       const [part, next] = [parts[i]!, parts[i + 1]];
       // Two bounds of one field take one pass.
-      const both =
-        part instanceof ColumnTest && next instanceof ColumnTest
-          ? part.selectWith(next, page, offsets, left)
-          : undefined;
+      const arePair = part instanceof ColumnTest && next instanceof ColumnTest;
+      const both = arePair ? part.selectWith(next, page, offsets, left) : undefined;
       if (both !== undefined) i += 1;
       left = both ?? part.select(page, offsets, left);
     }
     return left;
-  }
+  };
+  return { select };
 }
 
-class Opposite implements Selector {
-  readonly #inner: Selector;
+function oppositeOf(inner: Selector): Selector {
   /** Made at its first use, because an `$or` may list thousands of empty filters. */
-  #passing: Uint16Array | undefined;
-
-  constructor(inner: Selector) {
-    this.#inner = inner;
-  }
-
-  select(page: number, offsets: Uint16Array, count: number): number {
-    this.#passing ??= new Uint16Array(pageRows + 1);
-    const passing = this.#passing;
+  let buffer: Uint16Array | undefined;
+  const select: Selector['select'] = (page, offsets, count) => {
+    buffer ??= new Uint16Array(pageRows + 1);
+    const passing = buffer;
     for (let i = 0; i < count; i += 1) passing[i] = offsets[i]!;
-    passing[this.#inner.select(page, passing, count)] = pageRows;
+    passing[inner.select(page, passing, count)] = pageRows;
     let kept = 0;
     for (let i = 0, next = 0; i < count; i += 1) {
       const isOut = +(offsets[i] === passing[next]);
@@ -67,7 +54,8 @@ class Opposite implements Selector {
       kept += 1 - isOut;
     }
     return kept;
-  }
+  };
+  return { select };
 }
 
 /** Folding a chunk of texts takes about a millisecond. */
@@ -99,25 +87,22 @@ export class ColumnTest implements Selector {
 
   /** Before a scan of all rows, this judges the texts of a search chunk by chunk. Returns false if none was left. */
   searchSome(): boolean {
-    if (this.#searchedChunks >= this.#fullChunks) return false;
-    this.#searchNext();
-    return true;
+    return this.#searchNext(this.#fullChunks);
   }
 
-  #searchNext(): void {
+  /** Judges the next chunk, and returns false if the chunks before `end` are judged already. */
+  #searchNext(end: number): boolean {
+    if (this.#searchedChunks >= end) return false;
     const { dictionary, texts } = this.column;
-    const known = this.#verdicts;
-    if (known.length < dictionary.end) {
-      this.#verdicts = new Uint8Array(Math.max(dictionary.end, 2 * known.length));
-      this.#verdicts.set(known);
-    }
+    this.#verdicts = withRoomFor(dictionary.end - 1, this.#verdicts);
     texts.search(this.#searchedChunks++, this.#test.sought!, this.#verdicts);
+    return true;
   }
 
   /** A scan that builds the column also folds its texts, so that the next search need not fold them again. */
   #searchNew(): void {
     const end = Math.min(this.column.dictionary.chunks.length - 1, this.#searchedChunks + chunksAtOnce);
-    while (this.#searchedChunks < end) this.#searchNext();
+    while (this.#searchNext(end));
   }
 
   select(page: number, offsets: Uint16Array, count: number): number {
@@ -177,11 +162,7 @@ export class ColumnTest implements Selector {
     if (code < this.#verdicts.length && this.#verdicts[code] !== verdicts.unknown) return this.#verdicts[code]!;
     const { path, visit } = this.#test;
     const verdict = path.someFrom(this.column.dictionary.read(code), visit) ? verdicts.passes : verdicts.fails;
-    if (code >= this.#verdicts.length && code < sharedCodesMax) {
-      const known = this.#verdicts;
-      this.#verdicts = new Uint8Array(lengthFor(code));
-      this.#verdicts.set(known);
-    }
+    if (code < sharedCodesMax) this.#verdicts = withRoomFor(code, this.#verdicts);
     if (code < this.#verdicts.length) this.#verdicts[code] = verdict;
     return verdict;
   }

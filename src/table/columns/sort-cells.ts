@@ -3,7 +3,8 @@ import { nearestOf } from '../../formats/query/groups/value-texts.ts';
 import type { Order, Place } from '../../formats/query/order.ts';
 import { sortTextAt } from '../../formats/query/sort-values.ts';
 import { numberText } from '../../formats/sort-text.ts';
-import { type Column, lengthFor, noCodes } from './column.ts';
+import { withRoomFor } from '../../runtime/with-room.ts';
+import { type Column, noCodes } from './column.ts';
 import type { ColumnScan } from './column-scan.ts';
 import { codes, sharedCodesMax } from './dictionary.ts';
 import { between } from './loops.ts';
@@ -74,7 +75,7 @@ export class SortCells {
     const text = textOf(this.#columns[0]!, code);
     if (text === undefined || (text >= (this.#lowText ?? text) && text <= (this.#highText ?? text))) return false;
     if (code >= sharedCodesMax) return true;
-    if (code >= this.#isOutside.length) this.#isOutside = new Uint8Array(lengthFor(code));
+    this.#isOutside = withRoomFor(code, this.#isOutside);
     this.#isOutside[code] = 1;
     return true;
   }

@@ -63,7 +63,8 @@ function serves({ paths }: FieldIndex, { fixed, last }: WantedIndex): boolean {
 export function indexAdvice(wanted: readonly WantedIndex[], indexes: readonly FieldIndex[]): IndexAdvice {
   const narrow = 'Narrow it with an indexed field or a prefix, or raise READ_TIMEOUT_MS.';
   if (wanted.length === 0) return { add: [], advice: `No index helps this query. ${narrow}` };
-  const add = wanted.filter((each) => !indexes.some((index) => serves(index, each))).map(fieldsOf);
+  const serving = wanted.map((each) => indexes.filter((index) => serves(index, each)));
+  const add = wanted.filter((_, i) => serving[i]!.length === 0).map(fieldsOf);
   if (add.length > 0) {
     const what = `${add.length === 1 ? 'index' : 'indexes'} ${add.map(listed).join(' and ')}`;
     const fitsVariable = add.flat().every((name) => /^[^,+:[\]\s]+$/.test(name));
@@ -71,10 +72,7 @@ export function indexAdvice(wanted: readonly WantedIndex[], indexes: readonly Fi
     const room = indexes.length + add.length > indexesMax ? ` A table may have ${indexesMax}, so remove another.` : '';
     return { add, advice: `Add the ${what} to the table's indexes${variable}.${room}` };
   }
-  const present = wanted.map((each) => {
-    const serving = indexes.filter((index) => serves(index, each));
-    return serving.find(({ isBuilt }) => isBuilt) ?? serving[0]!;
-  });
+  const present = serving.map((some) => some.find(({ isBuilt }) => isBuilt) ?? some[0]!);
   const index = present.find(({ isBuilt }) => !isBuilt) ?? present[0]!;
   const name = listed(index.paths.map((path) => path.name));
   if (index.isBuilt) return { add, advice: `The table has the index ${name}, and no other helps more. ${narrow}` };

@@ -1,12 +1,10 @@
-import type { TableFormat } from '../../formats/format.ts';
-import type { Logger } from '../../runtime/logger.ts';
 import type { Columns } from '../columns/columns.ts';
 import type { FieldIndexes } from '../index/field-indexes.ts';
 import type { KeyFinder } from '../keys/key-finder.ts';
+import type { Basics } from '../parts.ts';
 import { type Consistency, timed } from '../peers.ts';
 import type { ConsistentReads } from '../read/consistent-reads.ts';
 import { Scan, type ScanOptions } from '../read/scan.ts';
-import type { MemoryBudget } from '../replica/memory-budget.ts';
 import type { ViewedQuery } from '../view.ts';
 import { Allowance } from './allowance.ts';
 import { PagingIndex } from './paths/paging-index.ts';
@@ -15,15 +13,12 @@ import { runAtOnce, runQuery } from './run.ts';
 import type { QueryParts } from './search.ts';
 import type { GroupsEnd } from './sinks/groups.ts';
 
-export interface LocalQueriesOptions extends ScanOptions {
-  readonly format: TableFormat;
+export interface LocalQueriesOptions extends ScanOptions, Pick<Basics, 'format' | 'memory' | 'logger'> {
   readonly reads: ConsistentReads;
   readonly keys: KeyFinder | undefined;
   /** undefined: the table keeps no order, and so has no queries. */
   readonly indexes: FieldIndexes | undefined;
   readonly columns: Columns | undefined;
-  readonly memory?: MemoryBudget | undefined;
-  readonly logger: Logger;
 }
 
 /** Answers queries from this node's memory, whatever part of the table that is. */

@@ -13,63 +13,79 @@ const privatePartMax = 1 / 4;
 /** An index has this many rows to itself, or twice the limit, before a walk by key may take turns with it. */
 const turnRowsMin = 256;
 
-export interface Plan extends Pick<Offer, 'index' | 'isIntact'> {
-  readonly walk: Walk;
-  /** Returns false if a pass over all rows now promises to be cheaper. */
-  pays(): boolean;
-}
-
 export function cheapestPlan(search: Search): Plan {
-  let best: { readonly offer: Offer; readonly cost: number } | undefined;
+  let best: Offer | undefined;
+  let costToBeat = Number.POSITIVE_INFINITY;
   for (const path of paths) {
-    const costToBeat = best?.cost ?? Number.POSITIVE_INFINITY;
     const offer = path(search, costToBeat);
     const cost = offer?.cost() ?? costToBeat;
-    if (cost < costToBeat) best = { offer: offer!, cost };
+    if (cost < costToBeat) [best, costToBeat] = [offer, cost];
   }
-  return planOf(best!.offer, search);
+  return new Plan(best!, search);
 }
 
 export function planThroughAllRows(search: Search): Plan {
-  return planOf(throughAllRows(search, Number.POSITIVE_INFINITY)!, search);
+  return new Plan(throughAllRows(search, Number.POSITIVE_INFINITY)!, search);
 }
 
 /** Returns undefined if no index helps. */
 export function planThroughIndexes(search: Search): Plan | undefined {
   const offer = throughIndexes(search, Number.POSITIVE_INFINITY);
-  return offer && planOf(offer, search);
+  return offer && new Plan(offer, search);
 }
 
 /** A query does not bet on a walk that may end early: it has a rival, or gives way once it has become too long. */
-function planOf(offer: Offer, search: Search): Plan {
-  const { index, isIntact = () => true, expectedRows } = offer;
-  const { query, parts, best } = search;
-  const { view, limit } = query;
-  const mayEstimate = view.hasAllKeys && !view.isPrivate;
-  let walk = offer.open();
-  // A turn counts only the client's own records, so one by key could pass over all those of others.
-  if (index !== undefined && expectedRows && best && query.order.fields.length === 0 && view.recordKeys === undefined) {
-    // The index has to give all its entries, and a walk by key only as many rows as have a page of matches.
-    const isNarrow = (): boolean =>
-      mayEstimate && expectedRows(Number.POSITIVE_INFINITY) ** 2 < limit * parts.rows.idEnd;
-    const rival = (): Walk | undefined => (isNarrow() ? undefined : byKey(search, Number.POSITIVE_INFINITY)?.open());
-    walk = raced(walk, rival, Math.max(turnRowsMin, 2 * limit), search);
+export class Plan {
+  readonly index: string | undefined;
+  readonly walk: Walk;
+  readonly #offer: Offer;
+  readonly #search: Search;
+  #privateRowsMax: number | undefined;
+
+  constructor(offer: Offer, search: Search) {
+    const { order, view } = search.query;
+    this.index = offer.index;
+    this.#offer = offer;
+    this.#search = search;
+    const isByKey = search.best !== undefined && order.fields.length === 0;
+    // A turn counts only the client's own records, so one by key could pass over all those of others.
+    const hasRival = isByKey && offer.index !== undefined && offer.expectedRows && view.recordKeys === undefined;
+    this.walk = hasRival ? raced(offer, search) : offer.open();
   }
-  let privateRowsMax: number | undefined;
-  const pays = (): boolean => {
-    if (expectedRows === undefined || search.examined < costs.triedRows) return true;
-    if (mayEstimate)
-      return expectedRows(search.examined) < parts.rows.idEnd / (search.hasColumns ? keyCostWithColumns : keyCost);
-    if (best !== undefined || view.hasAllKeys) return true;
-    privateRowsMax ??= Math.max(costs.fewRows, keyCountOf(search) * privatePartMax);
-    return expectedRows(search.examined) < privateRowsMax;
-  };
-  return { index, isIntact, walk, pays };
+
+  isIntact(): boolean {
+    return this.#offer.isIntact?.() ?? true;
+  }
+
+  /** Returns false if a pass over all rows now promises to be cheaper. */
+  pays(): boolean {
+    const [offer, search] = [this.#offer, this.#search];
+    const { examined, query, parts, best } = search;
+    if (offer.expectedRows === undefined || examined < costs.triedRows) return true;
+    if (mayEstimate(search))
+      return offer.expectedRows(examined) < parts.rows.idEnd / (search.hasColumns ? keyCostWithColumns : keyCost);
+    if (best !== undefined || query.view.hasAllKeys) return true;
+    this.#privateRowsMax ??= Math.max(costs.fewRows, keyCountOf(search) * privatePartMax);
+    return offer.expectedRows(examined) < this.#privateRowsMax;
+  }
 }
 
-/** Two walks, each of which is enough, take turns until one ends. That costs at most twice as much as the better one. */
-function raced(walk: Walk, rivalOf: () => Walk | undefined, turnRows: number, search: Search): Walk {
-  let current = walk;
+function mayEstimate({ query: { view } }: Search): boolean {
+  return view.hasAllKeys && !view.isPrivate;
+}
+
+/** The index has to give all its entries, and a walk by key only as many rows as have a page of matches. */
+function rivalOf(offer: Offer, search: Search): Walk | undefined {
+  const { query, parts } = search;
+  const isNarrow =
+    mayEstimate(search) && offer.expectedRows!(Number.POSITIVE_INFINITY) ** 2 < query.limit * parts.rows.idEnd;
+  return isNarrow ? undefined : byKey(search, Number.POSITIVE_INFINITY)?.open();
+}
+
+/** An index and a walk by key, each of which is enough, take turns until one ends. That costs at most twice as much as the better one. */
+function raced(offer: Offer, search: Search): Walk {
+  const turnRows = Math.max(turnRowsMin, 2 * search.query.limit);
+  let current = offer.open();
   let waiting: Walk | undefined;
   let turnEnd = turnRows;
   return (examine) => {
@@ -81,7 +97,7 @@ function raced(walk: Walk, rivalOf: () => Walk | undefined, turnRows: number, se
     while (goesOn) {
       if (current(inTurn)) return true;
       if (search.examined < turnEnd) continue;
-      const next = waiting ?? rivalOf();
+      const next = waiting ?? rivalOf(offer, search);
       turnEnd = next === undefined ? Number.POSITIVE_INFINITY : search.examined + turnRows;
       [current, waiting] = [next ?? current, current];
     }

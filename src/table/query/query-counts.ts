@@ -1,5 +1,4 @@
-import type { Clock } from '../../runtime/clock.ts';
-import type { Metrics } from '../../runtime/metrics.ts';
+import type { Basics } from '../parts.ts';
 
 const outcomes = ['ok', 'slow', 'too_slow', 'failed'] as const;
 export type QueryOutcome = (typeof outcomes)[number];
@@ -20,7 +19,7 @@ export class QueryCounts {
   #totalMs = 0;
   #examined = 0;
 
-  constructor(metrics: Metrics, clock: Clock) {
+  constructor({ metrics, clock }: Pick<Basics, 'metrics' | 'clock'>) {
     metrics.counter({
       name: 'bitacora_queries_total',
       help: 'Queries at all ports, and runs of live queries. The outcome is ok, slow (100 ms or more), too_slow (out of time) or failed.',

@@ -1,20 +1,17 @@
 import type { Query } from '../../formats/query/query.ts';
 import { shapeOf } from '../../formats/query/shape.ts';
-import type { Clock } from '../../runtime/clock.ts';
 import { BitacoraError, type ErrorCode } from '../../runtime/errors.ts';
 import type { Logger } from '../../runtime/logger.ts';
-import type { Metrics } from '../../runtime/metrics.ts';
 import type { FieldIndex } from '../index/field-index.ts';
+import type { Basics } from '../parts.ts';
 import { type IndexAdvice, indexAdvice, type WantedIndex, wantedIndexes } from './index-advice.ts';
 import { QueryCounts, type QueryOutcome } from './query-counts.ts';
 import type { QueryResult } from './result.ts';
 import { costs } from './search.ts';
 
-export interface QueryLogParts {
+export interface QueryLogParts extends Pick<Basics, 'clock' | 'metrics'> {
   readonly table: string;
-  readonly clock: Clock;
   readonly logger: Pick<Logger, 'info' | 'warn'>;
-  readonly metrics: Metrics;
   readonly indexes: { readonly all: readonly FieldIndex[] } | undefined;
   rowCount(): number;
 }
@@ -67,7 +64,7 @@ export class QueryLog {
 
   constructor(parts: QueryLogParts) {
     this.#parts = parts;
-    this.#counts = new QueryCounts(parts.metrics, parts.clock);
+    this.#counts = new QueryCounts(parts);
   }
 
   /** Runs a query, and notes how it went. */
@@ -123,18 +120,15 @@ export class QueryLog {
     if (end.examined < examinedMin)
       return 'It examined few rows, so no index helps. The node was busy or had to wait, or the values are large.';
     const matches = end.count ?? end.groupedRows;
-    if (
-      matches !== undefined &&
-      (matches >= end.examined || matches > Math.max(costs.fewRows, this.#parts.rowCount() / costs.jump))
-    )
+    const matchesMax = Math.max(costs.fewRows, this.#parts.rowCount() / costs.jump);
+    if (matches !== undefined && (matches >= end.examined || matches > matchesMax))
       return 'It needs so many rows that no index helps. If only its first run is slow, name its fields in the table\'s "columns".';
     return wantedIndexes(query, end.after !== undefined);
   }
 
   #adviceOn(wanted: Run['wanted']): IndexAdvice {
-    return typeof wanted === 'string'
-      ? { add: [], advice: wanted }
-      : indexAdvice(wanted, this.#parts.indexes?.all ?? []);
+    if (typeof wanted === 'string') return { add: [], advice: wanted };
+    return indexAdvice(wanted, this.#parts.indexes?.all ?? []);
   }
 
   #keep(query: string, live: boolean, run: Run): void {

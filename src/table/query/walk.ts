@@ -1,3 +1,4 @@
+import type { EntryCursor } from '../../store/entry-layout.ts';
 import type { Rows } from '../../store/rows.ts';
 import { hasPrefix } from '../view.ts';
 
@@ -54,6 +55,10 @@ export function keyWalk(
     };
   };
   return chained(prefixes.map(walkOf));
+}
+
+export function compareKey({ chunk: { bytes }, keyStart, keyEnd }: EntryCursor, text: string): number {
+  return compare(bytes, keyStart, keyEnd, text);
 }
 
 /** Compares bytes with a text that has one character for each byte. */

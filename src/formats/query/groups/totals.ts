@@ -1,10 +1,11 @@
+import { withRoomFor } from '../../../runtime/with-room.ts';
 import { missing, skipValue } from '../../json/bytes.ts';
 import { partsOf } from '../../numbers.ts';
 import { doubleAt, powersOfTen } from '../constant.ts';
-import type { Path, Reached } from '../path.ts';
+import type { Reached } from '../path.ts';
 import { kindAt, kinds } from '../value-text.ts';
 import type { Aggregate } from './grouping.ts';
-import { nullValue, throughItems, valueTextOf, wholeValue } from './value-texts.ts';
+import { nullValue, valueTextOf, wholeValue } from './value-texts.ts';
 
 /** What a row adds to a total: a double as `doubleAt` gives it, or else the digits for a sum and the value text for an extreme. */
 export type Operand = number | string;
@@ -52,13 +53,13 @@ export function totalsOf({ operator }: Aggregate): Totals | undefined {
 
 /** undefined: the operator passes over this value. */
 export function operandOf({ operator, path }: Aggregate, reached: Reached): Operand | undefined {
-  const { document, at } = throughItems(path as Path, reached);
+  const { document, at } = path!.throughItems(reached);
   const isNumber = at !== missing && kindAt(document, at) === kinds.number;
   const number = isNumber ? doubleAt(document, at) : Number.NaN;
   if (!Number.isNaN(number)) return number;
   if (operator === '$sum' || operator === '$avg')
     return isNumber ? document.bytes.toString('latin1', at, skipValue(document.bytes, at, document.end)) : undefined;
-  const text = wholeValue(path as Path, reached);
+  const text = wholeValue(path!, reached);
   return text === nullValue ? undefined : text;
 }
 
@@ -85,13 +86,6 @@ function addendOf(text: string): Addend {
   const scale = digits.length - exponent;
   const isShort = Math.max(digits.length, scale) < powersOfTen.length;
   return { text, units: isNegative ? -BigInt(digits) : BigInt(digits), scale, isShort, infinite };
-}
-
-function withRoomFor(index: number, array: Float64Array): Float64Array {
-  if (index < array.length) return array;
-  const longer = new Float64Array(2 * index + 1);
-  longer.set(array);
-  return longer;
 }
 
 /** What of a sum is not in its double. */

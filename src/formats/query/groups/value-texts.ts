@@ -3,7 +3,6 @@ import { plainNumber } from '../../numbers.ts';
 import { numberText, tags } from '../../sort-text.ts';
 import { readableText, timeForms } from '../../times/time.ts';
 import type { Path, Reached } from '../path.ts';
-import { itemAt } from '../sort-values.ts';
 import { nullText, textAt, timeMarkAt } from '../value-text.ts';
 import { groupLimits } from './grouping.ts';
 
@@ -24,20 +23,9 @@ export function valueTextOf(number: string | number): string {
   return number === 'NaN' ? `${tags.string}NaN\x00\x01${noMark}` : numberText(String(number), true) + noMark;
 }
 
-/** Follows numbers in the path to the items of arrays. */
-export function throughItems(path: Path, first: Reached): Reached {
-  let reached = first;
-  while (reached.at !== missing && (path.indexes[reached.depth] ?? -1) >= 0) {
-    const { document, at, depth } = reached;
-    const item = itemAt(document, at, path.indexes[depth]!);
-    reached = item === missing ? { document, at: missing, depth } : path.reachFrom(document, item, depth + 1);
-  }
-  return reached;
-}
-
 /** The one value of a path, as in MongoDB's `$group`: through an array, it leads to an array. undefined: it is missing. */
 export function wholeValue(path: Path, reached: Reached): string | undefined {
-  const { document, at, depth } = throughItems(path, reached);
+  const { document, at, depth } = path.throughItems(reached);
   if (at === missing) return undefined;
   if (depth === path.parts.length) return valueTextAt(document, at);
   const { bytes, end } = document;

@@ -6,34 +6,22 @@ import { type AccessPath, costs, type Offer, type Search } from '../search.ts';
 import type { Best } from '../sinks/best.ts';
 import { chained, compare, listWalk, type Walk } from '../walk.ts';
 import { OwnEntries } from './own-entries.ts';
-import { OwnSample, ownEntryCount } from './own-sample.ts';
+import { ownCostsOf, ownEntryCount } from './own-sample.ts';
 import { entriesOf, isSorted, type Stretch, type Stretches, stretchesOf } from './stretches.ts';
 
 /** Goes through the table's indexes. The size of a stretch tells of other rows, so a private view goes by a sample of its own. */
 export const throughIndexes: AccessPath = (search) => {
-  const {
-    query,
-    parts: { indexes },
-    best,
-  } = search;
-  const usable = query.index === undefined ? indexes.all : indexes.all.filter(({ name }) => name === query.index);
-  const sample = query.view.isPrivate ? new OwnSample(search) : undefined;
-  const stretches = stretchesOf(query, usable, sample && ((choices) => choices.map((each) => sample.costOf(each))));
-  if (stretches === undefined) return undefined;
-  const offer = offerOf(stretches, search, () => indexes.backlog.ids, nameOf(stretches));
-  if (sample === undefined) return offer;
-  let rows: number | undefined;
-  const expectedRows = (): number => (rows ??= ownEntryCount(search, stretches));
-  return { ...offer, cost: tryCost, expectedRows: best === undefined ? expectedRows : offer.expectedRows };
+  const { query } = search;
+  const { all } = search.parts.indexes;
+  const usable = query.index === undefined ? all : all.filter(({ name }) => name === query.index);
+  const stretches = stretchesOf(query, usable, query.view.isPrivate ? ownCostsOf(search) : undefined);
+  return stretches && new IndexOffer(stretches, search, nameOf(stretches));
 };
 
 /** Without an index in the order of the sort, each further page would pass over all matches again. Clients need not know of this index. */
 export const throughPagingIndex: AccessPath = (search, costToBeat) => {
-  const {
-    query,
-    parts: { rows, paging },
-    best,
-  } = search;
+  const { query, best } = search;
+  const { rows, paging } = search.parts;
   const [field] = query.order.fields;
   if (field === undefined || query.after === undefined || best === undefined || query.index !== undefined)
     return undefined;
@@ -41,46 +29,58 @@ export const throughPagingIndex: AccessPath = (search, costToBeat) => {
   if (rows.idEnd <= costs.fewRows || costToBeat <= costs.fewRows * costs.jump) return undefined;
   const index = paging?.forPage(field.path.name);
   const stretches = index && stretchesOf(query, [index])?.map((stretch) => ({ ...stretch, hasOnlyMatches: false }));
-  return stretches && offerOf(stretches, search, () => paging!.changed, undefined);
+  return stretches && new IndexOffer(stretches, search, undefined);
 };
 
-function tryCost(): number {
-  return costs.triedRows * costs.jump;
-}
+/** A class, because each small query makes one, and needs few of its methods. */
+class IndexOffer implements Offer {
+  /** undefined: it is the paging index. */
+  readonly index: string | undefined;
+  readonly #stretches: Stretches;
+  readonly #search: Search;
+  #entries: number | undefined;
 
-/** `lacking` returns the ids whose present entries the indexes do not have yet. */
-function offerOf(
-  stretches: Stretches,
-  search: Search,
-  lacking: () => Iterable<number>,
-  index: string | undefined,
-): Offer {
-  const { query, best } = search;
-  let entries: number | undefined;
-  const size = (): number => (entries ??= entriesOf(stretches));
-  const mayEndEarly = best !== undefined && (query.order.fields.length === 0 || isSorted(stretches));
-  const open = (): Walk => {
-    const own = query.view.hasAllKeys ? undefined : new OwnEntries(stretches, search);
-    const walks = [listWalk(lacking())];
+  constructor(stretches: Stretches, search: Search, index: string | undefined) {
+    this.index = index;
+    this.#stretches = stretches;
+    this.#search = search;
+  }
+
+  cost(): number {
+    const { query, best } = this.#search;
+    const mayEndEarly = best !== undefined && (query.order.fields.length === 0 || isSorted(this.#stretches));
+    return (mayEndEarly || query.view.isPrivate ? costs.triedRows : entriesOf(this.#stretches)) * costs.jump;
+  }
+
+  expectedRows(examined: number): number {
+    const { best, query } = this.#search;
+    // The cost of a count or of groups is no try, unless the view is private.
+    if (best === undefined && !query.view.isPrivate) return 0;
+    this.#entries ??= best === undefined ? ownEntryCount(this.#search, this.#stretches) : entriesOf(this.#stretches);
+    return best === undefined ? this.#entries : Math.min(examined, this.#entries);
+  }
+
+  isIntact(): boolean {
+    return this.#stretches.every(({ index }) => index.isBuilt);
+  }
+
+  open(): Walk {
+    const search = this.#search;
+    const { indexes, paging } = search.parts;
+    const own = search.query.view.hasAllKeys ? undefined : new OwnEntries(this.#stretches, search);
+    const walks: Walk[] = [];
+    // The index does not have the present entries of these rows yet.
+    if (this.index === undefined) walks.push(listWalk(paging!.changed));
+    else if (indexes.backlog.size > 0) walks.push(listWalk(indexes.backlog.ids));
     // Most indexes have entries in only one section. A row that enters another one during the query is examined as a change.
-    for (const stretch of stretches)
+    for (const stretch of this.#stretches)
       if (stretch.index.texts.mayBeginWith(stretch.from.charCodeAt(0))) walks.push(indexWalk(stretch, search, own));
     return own?.beside(chained(walks)) ?? chained(walks);
-  };
-  return {
-    index,
-    open,
-    cost: mayEndEarly ? tryCost : () => size() * costs.jump,
-    expectedRows: best && ((examined) => Math.min(examined, size())),
-    isIntact: () => stretches.every((stretch) => stretch.index.isBuilt),
-  };
+  }
 }
 
-function indexWalk(
-  stretch: Stretch,
-  { query: { order, after, grouping }, best }: Search,
-  own: OwnEntries | undefined,
-): Walk {
+function indexWalk(stretch: Stretch, { query, best }: Search, own: OwnEntries | undefined): Walk {
+  const { order, after, grouping } = query;
   const { index, sortedAfter } = stretch;
   let { from, to } = stretch;
   const sorts = order.fields.length;

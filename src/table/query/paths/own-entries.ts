@@ -4,7 +4,7 @@ import { type FieldIndex, sections } from '../../index/field-index.ts';
 import { documentIn } from '../../index/field-indexes.ts';
 import type { Search } from '../search.ts';
 import { keyWalk, type Walk } from '../walk.ts';
-import type { Stretch, Stretches } from './stretches.ts';
+import { indexesOf, type Stretch, type Stretches } from './stretches.ts';
 
 /** Copying takes a turn after so many entries of others. */
 const turnEntries = 256;
@@ -16,12 +16,7 @@ const othersPerOwn = 16;
 const bytesPerEntry = 64;
 const copyBytesMax = 2 * 1024 * 1024;
 
-interface Copy {
-  readonly texts: ReadonlyMap<FieldIndex, SortedTexts>;
-  readonly keys: Walk;
-  readonly reader: DocumentReader;
-  readonly list: TextList;
-}
+const list = new TextList();
 
 /**
  * For a query with prefixes, most entries of an index may be those of other keys. While it passes over them, this makes the entries of its
@@ -31,7 +26,9 @@ interface Copy {
 export class OwnEntries {
   readonly #stretches: Stretches;
   readonly #search: Search;
-  #copy: Copy | undefined;
+  /** The copy of each index, and the walk that fills them. Both are made at the first turn. */
+  #copies: Map<FieldIndex, SortedTexts> | undefined;
+  #keys: Walk | undefined;
   #state: 'copying' | 'whole' | 'given up' = 'copying';
   /** The work that copying may still take, in entries of others. Each one that a walk passes over adds to it. */
   #credit = 0;
@@ -42,7 +39,7 @@ export class OwnEntries {
   }
 
   textsOf({ index }: Stretch): SortedTexts {
-    return this.#state === 'whole' ? this.#copy!.texts.get(index)! : index.texts;
+    return this.#state === 'whole' ? this.#copies!.get(index)! : index.texts;
   }
 
   /** The same walk, which takes turns with copying. */
@@ -69,21 +66,24 @@ export class OwnEntries {
 
   /** Returns whether the slice goes on. */
   #takeTurn(): boolean {
-    this.#copy ??= this.#newCopy();
+    const { rows, format } = this.#search.parts;
+    const reader = new DocumentReader(format);
+    this.#copies ??= new Map(indexesOf(this.#stretches).map((index) => [index, new SortedTexts()]));
+    this.#keys ??= keyWalk(rows, this.#search.query.view.prefixes);
     let goesOn = true;
-    const isWhole = this.#copy.keys((id) => {
-      const cost = this.#copyRow(id, this.#copy!);
+    const isWhole = this.#keys((id) => {
+      const cost = this.#copyRow(id, reader);
       this.#credit -= cost;
       goesOn = this.#search.goesOn(cost * bytesPerEntry);
       return goesOn && this.#credit > 0 && this.#state === 'copying';
     });
     if (isWhole) this.#state = 'whole';
-    else if (this.#state !== 'copying') this.#copy = undefined;
+    else if (this.#state !== 'copying') this.#copies = undefined;
     return goesOn;
   }
 
   /** Returns the cost, in entries of others. */
-  #copyRow(id: number, { texts, reader, list }: Copy): number {
+  #copyRow(id: number, reader: DocumentReader): number {
     const entry = this.#search.parts.rows.valueOf(id);
     if (entry === undefined) return 1;
     const document = documentIn(reader, entry);
@@ -91,7 +91,7 @@ export class OwnEntries {
     const unindexed = reader.decodes ? sections.unindexed + uint32Text(id) : undefined;
     let cost = 0;
     let copiedBytes = 0;
-    for (const [index, copy] of texts) {
+    for (const [index, copy] of this.#copies!) {
       list.clear();
       if (unindexed !== undefined && index.texts.has(unindexed)) list.pushString(unindexed);
       else if (document === 'lacking') this.#state = 'given up';
@@ -102,16 +102,5 @@ export class OwnEntries {
     }
     if (copiedBytes > copyBytesMax) this.#state = 'given up';
     return cost;
-  }
-
-  #newCopy(): Copy {
-    const { rows, format } = this.#search.parts;
-    const indexes = new Set(this.#stretches.map(({ index }) => index));
-    return {
-      texts: new Map([...indexes].map((index) => [index, new SortedTexts()])),
-      keys: keyWalk(rows, this.#search.query.view.prefixes),
-      reader: new DocumentReader(format),
-      list: new TextList(),
-    };
   }
 }

@@ -2,8 +2,8 @@ import { DocumentReader } from '../../../formats/query/documents.ts';
 import type { FieldIndex } from '../../index/field-index.ts';
 import { documentIn } from '../../index/field-indexes.ts';
 import type { Search } from '../search.ts';
-import { keyWalk } from '../walk.ts';
-import { isSorted, type Stretches } from './stretches.ts';
+import { keyWalk, type Walk } from '../walk.ts';
+import { indexesOf, isSorted, type Stretches } from './stretches.ts';
 
 const [sampledRowsMax, sampledBytesMax] = [32, 64 * 1024];
 /** A sorted walk ends at the limit, so it may cover this many times more rows than another. */
@@ -11,80 +11,65 @@ const sortedFactor = 8;
 /** The fractions of its multiples are spread evenly from the start. */
 const goldenPart = (Math.sqrt(5) - 1) / 2;
 
-/** The first rows of a private view, which stand for the table when indexes are compared. They are read when they are first needed. */
-export class OwnSample {
-  readonly #search: Search;
-  readonly #entries = new Map<FieldIndex, string[]>();
+/** By index, the entries of some rows of a private view. */
+type Sample = Map<FieldIndex, string[]>;
 
-  constructor(search: Search) {
-    this.#search = search;
-  }
-
-  costOf(stretches: Stretches): number {
-    // A client's first records may lie anywhere, so a table of records has no sample.
-    if (this.#search.query.view.recordKeys !== undefined) return 0;
-    let rows = this.#countIn(stretches);
+/** Returns a function that compares ways through indexes by the first rows of a private view. It reads them when they are first needed. */
+export function ownCostsOf(search: Search): (choices: readonly Stretches[]) => number[] {
+  const { prefixes, recordKeys } = search.query.view;
+  const sample: Sample = new Map();
+  const costOf = (stretches: Stretches): number => {
+    addTo(sample, stretches, search, keyWalk(search.parts.rows, prefixes));
+    let rows = countCovered(stretches, sample);
     // If the sample has a match in neither index, the index with more different values is likely to have fewer matches.
-    for (const index of indexesOf(stretches)) rows += 1 / (new Set(this.#entriesIn(index)).size + 1);
+    for (const index of indexesOf(stretches)) rows += 1 / (new Set(sample.get(index)).size + 1);
     return isSorted(stretches) ? rows / sortedFactor : rows;
-  }
-
-  #countIn(stretches: Stretches): number {
-    return countCovered(stretches, (index) => this.#entriesIn(index));
-  }
-
-  #entriesIn(index: FieldIndex): readonly string[] {
-    const known = this.#entries.get(index);
-    if (known !== undefined) return known;
-    const {
-      parts: { rows, format },
-      query,
-    } = this.#search;
-    // The run's reader may decode only the parts of a row that the query names.
-    const reader = new DocumentReader(format);
-    const entries: string[] = [];
-    let [count, bytes] = [0, 0];
-    keyWalk(
-      rows,
-      query.view.prefixes,
-    )((id) => {
-      const entry = rows.valueOf(id);
-      count += 1;
-      bytes += entry?.bytes ?? 0;
-      const document = entry && documentIn(reader, entry);
-      if (typeof document === 'object') entries.push(...index.entriesOf(document));
-      return count < sampledRowsMax && bytes < sampledBytesMax;
-    });
-    this.#entries.set(index, entries);
-    return entries;
-  }
+  };
+  // A client's first records may lie anywhere, so a table of records has no sample.
+  return (choices) => choices.map((each) => (recordKeys === undefined ? costOf(each) : 0));
 }
 
 /** Estimates how many entries the stretches have in the view. Fields often rise with the key, so its rows are spread over all of the view's keys. */
-export function ownEntryCount({ parts: { rows, format }, query: { view } }: Search, stretches: Stretches): number {
-  const counts = view.prefixes.map((prefix) => rows.countWithin(prefix));
+export function ownEntryCount(search: Search, stretches: Stretches): number {
+  const { rows } = search.parts;
+  const { prefixes } = search.query.view;
+  const counts = prefixes.map((prefix) => rows.countWithin(prefix));
   const keys = counts.reduce((sum, count) => sum + count, 0);
-  const reader = new DocumentReader(format);
-  let [sampled, bytes, covered] = [0, 0, 0];
-  for (; sampled < Math.min(keys, sampledRowsMax) && bytes < sampledBytesMax; sampled += 1) {
-    let [at, rank] = [0, Math.floor((((sampled + 1) * goldenPart) % 1) * keys)];
-    while (rank >= counts[at]!) rank -= counts[at++]!;
-    const entry = rows.valueOf(rows.idWithin(view.prefixes[at]!, rank));
-    bytes += entry?.bytes ?? 0;
-    const document = entry && documentIn(reader, entry);
-    if (typeof document === 'object') covered += countCovered(stretches, (index) => index.entriesOf(document));
-  }
-  return (keys * covered) / Math.max(1, sampled);
+  const sample: Sample = new Map();
+  let drawn = 0;
+  addTo(sample, stretches, search, (examine) => {
+    while (drawn < keys) {
+      let [at, rank] = [0, Math.floor(((++drawn * goldenPart) % 1) * keys)];
+      while (rank >= counts[at]!) rank -= counts[at++]!;
+      if (!examine(rows.idWithin(prefixes[at]!, rank))) return false;
+    }
+    return true;
+  });
+  return (keys * countCovered(stretches, sample)) / Math.max(1, drawn);
 }
 
-function countCovered(stretches: Stretches, entriesIn: (index: FieldIndex) => readonly string[]): number {
+/** Reads the first rows of the walk for those indexes of the stretches that the sample lacks. */
+function addTo(sample: Sample, stretches: Stretches, { parts: { rows, format } }: Search, walk: Walk): void {
+  const lacking = indexesOf(stretches).filter((index) => !sample.has(index));
+  if (lacking.length === 0) return;
+  for (const index of lacking) sample.set(index, []);
+  // The run's reader may decode only the parts of a row that the query names.
+  const reader = new DocumentReader(format);
+  let [count, bytes] = [0, 0];
+  walk((id) => {
+    const entry = rows.valueOf(id);
+    bytes += entry?.bytes ?? 0;
+    const document = entry && documentIn(reader, entry);
+    if (typeof document === 'object')
+      for (const index of lacking) sample.get(index)!.push(...index.entriesOf(document));
+    return ++count < sampledRowsMax && bytes < sampledBytesMax;
+  });
+}
+
+function countCovered(stretches: Stretches, sample: Sample): number {
   return indexesOf(stretches).reduce((sum, index) => {
     const covers = (entry: string) =>
       stretches.some((each) => each.index === index && entry >= each.from && entry < each.to);
-    return sum + entriesIn(index).filter(covers).length;
+    return sum + sample.get(index)!.filter(covers).length;
   }, 0);
-}
-
-function indexesOf(stretches: Stretches): FieldIndex[] {
-  return [...new Set(stretches.map(({ index }) => index))];
 }

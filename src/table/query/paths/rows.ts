@@ -1,6 +1,5 @@
 import { type AccessPath, costs, keyCountOf } from '../search.ts';
-import { compareKey } from '../sinks/page.ts';
-import { idWalk, keyWalk } from '../walk.ts';
+import { compareKey, idWalk, keyWalk } from '../walk.ts';
 
 /** A view with so few keys is always walked by key. */
 const fewKeys = 1_024;

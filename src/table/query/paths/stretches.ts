@@ -33,16 +33,11 @@ export function stretchesOf(
   const built = indexes.filter(({ isBuilt }) => isBuilt);
   const cheapest = (clause: Clause, sortedBy: string | undefined, combinationsMax: number): Stretches | undefined => {
     const choices: Stretches[] = [];
+    const isExact = clause === filter && filter.isExact;
     for (const index of built) {
       const { name } = index.paths[0]!;
       if (name !== sortedBy && !clause.conditions.some(({ path }) => path.name === name)) continue;
-      const stretches = stretchesIn(
-        index,
-        clause.conditions,
-        clause === filter && filter.isExact,
-        sortedBy,
-        combinationsMax,
-      );
+      const stretches = stretchesIn(index, clause.conditions, isExact, sortedBy, combinationsMax);
       if (stretches !== undefined) choices.push(stretches);
     }
     for (const clauses of clause.alternatives) {
@@ -54,31 +49,28 @@ export function stretchesOf(
     const costs = costsOf(choices);
     return choices[costs.indexOf(Math.min(...costs))];
   };
-  return built.length === 0
-    ? undefined
-    : cheapest(filter, grouping ? undefined : order.fields[0]?.path.name, beginningsMax);
+  const sortedBy = grouping ? undefined : order.fields[0]?.path.name;
+  return built.length === 0 ? undefined : cheapest(filter, sortedBy, beginningsMax);
 }
 
 export function isSorted(stretches: Stretches): boolean {
   return stretches.some(({ sortedAfter }) => sortedAfter !== undefined);
 }
 
-/** Estimates the number of entries. */
-export function entriesOf(stretches: Stretches): number {
-  return sizeOf(stretches) / entryBytes;
+export function indexesOf(stretches: Stretches): FieldIndex[] {
+  return [...new Set(stretches.map(({ index }) => index))];
 }
 
-function sizeOf(stretches: Stretches): number {
-  return stretches.reduce((sum, { index, from, to }) => sum + index.texts.bytesBetween(from, to), 1);
+/** Estimates the number of entries. */
+export function entriesOf(stretches: Stretches): number {
+  return stretches.reduce((sum, { index, from, to }) => sum + index.texts.bytesBetween(from, to), 1) / entryBytes;
 }
 
 function costsBySize(choices: readonly Stretches[], limit: number): number[] {
-  const sizes = choices.map(sizeOf);
+  const sizes = choices.map(entriesOf);
   const smallest = Math.min(...sizes);
   // A sorted walk ends at the limit, which it reaches the sooner the more of its entries match.
-  return sizes.map((size, i) =>
-    isSorted(choices[i]!) ? Math.min(size, (limit * entryBytes * size) / smallest) : size,
-  );
+  return sizes.map((size, i) => (isSorted(choices[i]!) ? Math.min(size, (limit * size) / smallest) : size));
 }
 
 function stretchesIn(
@@ -146,12 +138,12 @@ function areUsed(all: readonly Condition[], { paths }: FieldIndex, fixed: number
 }
 
 function common(these: readonly TextRange[], those: readonly TextRange[]): readonly TextRange[] {
-  const pairs = these.flatMap(([from, to]) =>
-    those.map(([otherFrom, otherTo]): TextRange => [from > otherFrom ? from : otherFrom, to < otherTo ? to : otherTo]),
-  );
-  return [
-    ...new Map(
-      pairs.filter(([from, to]) => from < to).map((range) => [`${range[0].length} ${range.join('')}`, range]),
-    ).values(),
-  ];
+  const ranges = new Map<string, TextRange>();
+  for (const [ownFrom, ownTo] of these) {
+    for (const [otherFrom, otherTo] of those) {
+      const [from, to] = [ownFrom > otherFrom ? ownFrom : otherFrom, ownTo < otherTo ? ownTo : otherTo];
+      if (from < to) ranges.set(`${from.length} ${from}${to}`, [from, to]);
+    }
+  }
+  return [...ranges.values()];
 }

@@ -7,19 +7,26 @@ export class Best {
   /** The place of one of the matches that follow. */
   beyond: Place | undefined;
   readonly #limit: number;
+  readonly #after: Place | undefined;
   readonly #places = new Map<number, Place>();
   /** The result of `sorted`, until a place comes or goes. */
   #sorted: [id: number, place: Place][] | undefined;
 
-  constructor(limit: number) {
+  constructor(limit: number, after: Place | undefined) {
     this.#limit = limit;
+    this.#after = after;
   }
 
   get size(): number {
     return this.#places.size;
   }
 
-  /** The place must not be beyond `bound`. */
+  /** Whether the place may be on the page. */
+  admits({ text }: Place): boolean {
+    return (this.bound === undefined || text <= this.bound.text) && (!this.#after || text > this.#after.text);
+  }
+
+  /** The page must admit the place. */
   add(id: number, place: Place): void {
     this.#places.set(id, place);
     this.#sorted = undefined;

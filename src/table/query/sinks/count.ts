@@ -1,21 +1,20 @@
 import type { Document } from '../../../formats/json/bytes.ts';
 import { isJson } from '../../../formats/query/documents.ts';
+import { IdSet } from '../../../store/id-set.ts';
 import { pageBits } from '../../columns/column.ts';
 import type { ColumnScan } from '../../columns/column-scan.ts';
 import type { Block } from '../../columns/row-pages.ts';
 import type { QueryFacts, QueryResult } from '../result.ts';
 import type { Keyed, Sink } from './sink.ts';
 
-const noBits = new Uint8Array(0);
-
 /** Counts matches. It keeps a bit for each id, because a walk may come to a row twice. */
 export class CountSink implements Sink<QueryResult> {
   readonly paths = [];
   #count = 0;
-  #bits = noBits;
+  readonly #ids = new IdSet();
 
   get bytes(): number {
-    return this.#bits.length;
+    return this.#ids.bits.length;
   }
 
   add(id: number, document: Document): boolean {
@@ -32,9 +31,7 @@ export class CountSink implements Sink<QueryResult> {
   }
 
   remove(id: number): void {
-    if (id >>> 3 >= this.#bits.length || (this.#bits[id >>> 3]! & (1 << (id & 7))) === 0) return;
-    this.#bits[id >>> 3]! ^= 1 << (id & 7);
-    this.#count -= 1;
+    if (this.#ids.delete(id)) this.#count -= 1;
   }
 
   result(facts: QueryFacts): QueryResult {
@@ -42,14 +39,8 @@ export class CountSink implements Sink<QueryResult> {
   }
 
   #add(id: number): true {
-    const at = id >>> 3;
-    if (at >= this.#bits.length) {
-      const bits = new Uint8Array(2 * at + 1_024);
-      bits.set(this.#bits);
-      this.#bits = bits;
-    }
-    if ((this.#bits[at]! & (1 << (id & 7))) === 0) this.#count += 1;
-    this.#bits[at]! |= 1 << (id & 7);
+    if (!this.#ids.has(id)) this.#count += 1;
+    this.#ids.add(id);
     return true;
   }
 }

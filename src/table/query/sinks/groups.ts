@@ -52,16 +52,14 @@ export class GroupSink implements Sink<Promise<QueryResult>> {
 async function groupPage({ order, limit, after }: Query, groups: Groups, facts: QueryFacts): Promise<QueryResult> {
   const { by, names } = groups.grouping;
   const sorted = order.fields.map(({ path }) => names.indexOf(path.name));
-  const best = new Best(limit);
+  const best = new Best(limit, after);
   const pace = paced();
   for (let group = 0; group < groups.counts.length; group += 1) {
     const turn = pace();
     if (turn !== undefined) await turn;
     const textOf = (member: number): string => shortened(groups.textOf(group, member));
     const place = order.placeOfTexts(sorted.map(textOf), by.map((_, field) => textOf(field)).join(''));
-    const { bound } = best;
-    if ((after === undefined || place.text > after.text) && (bound === undefined || place.text <= bound.text))
-      best.add(group, place);
+    if (best.admits(place)) best.add(group, place);
   }
   const page: string[] = [];
   const chosen = best.sorted();
@@ -73,14 +71,13 @@ async function groupPage({ order, limit, after }: Query, groups: Groups, facts: 
     page.push(groups.jsonOf(group));
     bytes += page.at(-1)!.length;
   }
-  const end = page.length < chosen.length ? chosen[page.length - 1]![1] : best.bound;
   return {
     ...facts,
     entries: [],
     groups: page,
     idleFields: groups.idleFields,
     groupedRows: groups.counts.reduce((sum, count) => sum + count, 0),
-    after: end,
+    after: page.length < chosen.length ? chosen[page.length - 1]![1] : best.bound,
     count: undefined,
   };
 }

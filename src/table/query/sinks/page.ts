@@ -8,7 +8,7 @@ import type { Block } from '../../columns/row-pages.ts';
 import { SortCells } from '../../columns/sort-cells.ts';
 import type { ViewedQuery } from '../../view.ts';
 import { pageBytesMax, type QueryFacts, type QueryResult } from '../result.ts';
-import { compare } from '../walk.ts';
+import { compareKey } from '../walk.ts';
 import { Best } from './best.ts';
 import type { Keyed, Sink } from './sink.ts';
 
@@ -28,7 +28,7 @@ export class PageSink implements Sink<QueryResult> {
   #textLengthMax = 0;
 
   constructor(query: ViewedQuery, read: MatchReader) {
-    this.best = new Best(query.limit);
+    this.best = new Best(query.limit, query.after);
     this.paths = query.order.fields.map(({ path }) => path);
     this.#query = query;
     this.#read = read;
@@ -56,13 +56,13 @@ export class PageSink implements Sink<QueryResult> {
     const isBeyond = bound !== undefined && (field?.isDescending ? first < bound.first : first > bound.first);
     const place = isBeyond ? undefined : order.placeOf(document, row.keyText, first);
     // The order of a walk may depend on other rows, so a private view checks each match: else `notJson` would show that order.
-    if (place === undefined || !this.#isOnPage(place)) return !view.isPrivate || isJson(document);
+    if (place === undefined || !this.best.admits(place)) return !view.isPrivate || isJson(document);
     return isJson(document) && this.#add(id, place);
   }
 
   addIndexed(id: number, row: Keyed, first: string, isSurelyJson: () => boolean): boolean {
     const place = this.#query.order.placeOfTexts(this.paths.length === 0 ? [] : [first], row.keyText);
-    return !this.#isOnPage(place) || (isSurelyJson() && this.#add(id, place));
+    return !this.best.admits(place) || (isSurelyJson() && this.#add(id, place));
   }
 
   addCells(scan: ColumnScan, block: Block): number {
@@ -72,7 +72,7 @@ export class PageSink implements Sink<QueryResult> {
 
   addCell(id: number, block: Block, row: Keyed): boolean {
     const place = this.#sortCells!.placeOf(block, row.keyText);
-    return place !== undefined && (!this.#isOnPage(place) || this.#add(id, place));
+    return place !== undefined && (!this.best.admits(place) || this.#add(id, place));
   }
 
   remove(id: number): void {
@@ -101,14 +101,4 @@ export class PageSink implements Sink<QueryResult> {
     this.best.add(id, place);
     return true;
   }
-
-  #isOnPage({ text }: Place): boolean {
-    const { bound } = this.best;
-    const { after } = this.#query;
-    return (bound === undefined || text <= bound.text) && (after === undefined || text > after.text);
-  }
-}
-
-export function compareKey({ chunk: { bytes }, keyStart, keyEnd }: EntryCursor, text: string): number {
-  return compare(bytes, keyStart, keyEnd, text);
 }
