@@ -1,21 +1,17 @@
-import type { ArrivalListener } from '../table/replica/key-arrivals.ts';
+import type { Listener } from '../store/listeners.ts';
 import type { Entry } from './topic-table.ts';
 
 /** A JavaScript `Map` takes up to 16.7 million. */
 const entriesMax = 4_000_000;
 
 /** Values that were read before, so that each version is decoded once. A record of a key removes its value. */
-export class DecodedValues<V> implements ArrivalListener {
+export class DecodedValues<V> implements Listener {
   /** By key if keys are text, else by the key's bytes: equal keys may be different objects. */
   readonly #entries = new Map<string, Entry<V>>();
   readonly areKeysText: boolean;
 
   constructor(areKeysText: boolean) {
     this.areKeysText = areKeysText;
-  }
-
-  get size(): number {
-    return this.#entries.size;
   }
 
   get(name: string): Entry<V> | undefined {
@@ -31,10 +27,11 @@ export class DecodedValues<V> implements ArrivalListener {
   }
 
   arrived(buffer: Buffer, keyStart: number, keyEnd: number): void {
+    if (this.#entries.size === 0) return;
     this.#entries.delete(buffer.toString(this.areKeysText ? 'utf8' : 'latin1', keyStart, keyEnd));
   }
 
-  abandon(): void {
+  cleared(): void {
     this.#entries.clear();
   }
 }

@@ -204,7 +204,6 @@ export class TopicTable<V, K = string> extends Openable {
       ordered: true,
       snapshots: snapshotPath === undefined ? undefined : { path: snapshotPath, intervalMs: snapshotEveryMs },
       isOwner: false,
-      arrivals: this.#decoded,
       prepare: (records: RecordSlices) => this.#prepare(records),
       valueBytesMax,
       readTimeoutMs: writeTimeoutMs,
@@ -215,6 +214,7 @@ export class TopicTable<V, K = string> extends Openable {
       metrics: new Metrics({ process: false }),
       onFatal: (error: FatalError) => fail(new BitacoraError('topic_unusable', error.message, { cause: error })),
     });
+    this.#table.store.listeners.add(this.#decoded);
     // Each `changes` that waits listens to it.
     setMaxListeners(0, this.#closing.signal);
     this.#api = new TableApi(this.#table);

@@ -69,7 +69,8 @@ export class Tables implements ClientTables {
     const [former, first] = [this.all[0], tables[0]];
     // Clients of Redis, the only ones that listen, use the first table.
     if (first !== undefined && first !== former)
-      former?.replica.changes.passListeners(first.replica.changes, first.name === former.name);
+      for (const each of former?.store.listeners.all ?? [])
+        each.replaced?.(first.store.listeners, first.name === former!.name);
     this.all = tables;
     this.#beside = beside;
     this.#byName = new Map(tables.map((table) => [table.name, table]));

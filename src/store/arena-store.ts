@@ -9,6 +9,7 @@ import { buildIndex } from './index-build.ts';
 import type { KeyHash } from './key-hash.ts';
 import { hashesById, pageOf } from './key-pages.ts';
 import { KeyTable } from './key-table.ts';
+import { Listeners } from './listeners.ts';
 import { OrderedIndex } from './ordered-index.ts';
 import { Rows } from './rows.ts';
 import type { NewsPort, Share, SharedStore } from './share.ts';
@@ -17,8 +18,8 @@ import type {
   DropGuard,
   Dropped,
   ExpiredValues,
+  HashedKey,
   KeyCopy,
-  KeyObserver,
   KeyRange,
   KeyState,
   RecordView,
@@ -65,7 +66,7 @@ const unchangedPerPageMax = 2_000;
  */
 export class ArenaStore implements Store {
   tombstoneRetentionMs: number;
-  observer: KeyObserver | undefined;
+  readonly listeners = new Listeners();
   guard: DropGuard | undefined;
   readonly rows: Rows | undefined;
   readonly #sizes: ArenaSizes;
@@ -99,7 +100,7 @@ export class ArenaStore implements Store {
     this.#table = new KeyTable(this.#entries, sizes.segmentSlots, share);
     this.#table.show();
     this.#index = ordered ? new OrderedIndex(this.#entries, sizes.leafIds) : undefined;
-    this.rows = this.#index && new Rows(this.#entries, this.#index);
+    this.rows = this.#index && new Rows(this.#entries, this.#index, this.listeners);
     this.#compactor = new Compactor(this.#entries, this.#relocate.bind(this), sizes.deadBytesMin, room);
     this.#swept = new EntryWalk(this.#entries);
   }
@@ -116,13 +117,13 @@ export class ArenaStore implements Store {
 
   get memory(): StoreMemory {
     const { capacityBytes, usedBytes, deadBytes } = this.#entries.arena;
-    const orderBytes = this.#index === undefined ? 0 : this.#index.bytes + this.#entries.idBytes;
+    const orderBytes = this.#index === undefined ? 0 : this.#index.bytes + this.#entries.idBytes + this.rows!.bytes;
     return {
       tableBytes: this.#table.bytes,
       liveBytes: usedBytes - deadBytes,
       deadBytes,
       unusedBytes: capacityBytes - usedBytes,
-      indexBytes: orderBytes + (this.observer?.bytes ?? 0) + (this.rows?.observer?.bytes ?? 0),
+      indexBytes: this.listeners.with.bytes.reduce((sum, { bytes }) => sum + bytes, orderBytes),
     };
   }
 
@@ -176,11 +177,11 @@ export class ArenaStore implements Store {
     return { hashes, end };
   }
 
-  keysWithHash(hash: number, nowMs: number): { readonly key: Buffer; readonly copy: KeyCopy }[] {
+  keysWithHash(hash: number, nowMs: number): HashedKey[] {
     const keys = [];
     for (const reference of this.#table.withHash(hash | 0)) {
       const entry = this.#entries.read(reference);
-      if (!entry.isBeaten) keys.push({ key: entry.copyKey(), copy: copyOf(entry, nowMs) });
+      if (!entry.isBeaten) keys.push({ key: entry.copyKey(), copy: copyOf(entry, nowMs), id: entry.id });
     }
     return keys;
   }
@@ -208,6 +209,7 @@ export class ArenaStore implements Store {
     this.#source = emptyView;
     const isRound = this.#building !== undefined || this.#dropSome(nowMs, entriesMax, expired);
     this.#changing(() => this.#compactor.work(entriesMax / sweptPerCompacted));
+    this.listeners.endBatch();
     return isRound;
   }
 
@@ -230,6 +232,7 @@ export class ArenaStore implements Store {
         dropped(key, record, isIdle);
       }
       this.#changing(() => this.#compactor.work(references.length));
+      this.listeners.endBatch();
       if (references.length < droppedPerStepMax) hash = end;
     }
   }
@@ -274,9 +277,9 @@ export class ArenaStore implements Store {
     this.#droppedTo = [];
     this.#keyBytes = 0;
     this.#valueBytes = 0;
-    this.observer?.cleared();
     this.guard?.cleared();
     this.rows?.cleared();
+    this.listeners.tell('emptied');
   }
 
   *entries(nowMs: number): IterableIterator<[key: Buffer, value: StoredValue]> {
@@ -401,8 +404,7 @@ export class ArenaStore implements Store {
       isSplit = isBeaten || (this.#beaten > 0 && table.find(hash ^ 1, buffer, keyStart, keyEnd) !== 0);
     }
     const isNew = oldReference === 0 && !isBeaten;
-    if (!isNew) this.observer?.changing(hash >>> 0);
-    if (keyId >= 0) this.rows?.observer?.changing(keyId);
+    if (!isNew) this.rows?.changing(keyId);
     const slotHash = isBeaten ? hash ^ 1 : hash;
     const bytes = entryBytes(record, isTombstone, droppableAtMs, entries.hasIds);
     const reference = entries.arena.reserve(bytes);
@@ -426,9 +428,10 @@ export class ArenaStore implements Store {
     else this.#values += 1;
     if (isSplit) this.#elect(hash, buffer, keyStart, keyEnd);
     this.#compactor.written(bytes);
-    this.rows?.observer?.changed(keyId >= 0 ? keyId : id);
-    if (isNew) this.observer?.added(buffer.subarray(keyStart, keyEnd), hash >>> 0, record.timestampMs);
-    else this.observer?.changed(hash >>> 0);
+    this.rows?.changed(isNew ? id : keyId, isNew);
+    const { keyAdded, keyRewritten } = this.listeners.with;
+    if (!isNew) for (const each of keyRewritten) each.keyRewritten(hash >>> 0);
+    else for (const each of keyAdded) each.keyAdded(buffer.subarray(keyStart, keyEnd), hash >>> 0, record.timestampMs);
     return true;
   }
 
@@ -519,7 +522,7 @@ export class ArenaStore implements Store {
         const { chunk, keyStart, keyEnd } = entry;
         const isDue = expiresAtMs <= expired.nowMs;
         const key = isDue ? Buffer.from(chunk.bytes.subarray(keyStart, keyEnd)) : empty;
-        if (isDue) expired.found(key, { partition, offset, expiresAtMs });
+        if (isDue) expired.found(key, { partition, offset, expiresAtMs }, entry.id);
         else expired.pending?.(expiresAtMs);
         if (expiresAtMs > expired.givenUpMs) continue;
       }
@@ -537,7 +540,8 @@ export class ArenaStore implements Store {
    */
   #isNeeded({ chunk, keyStart, keyEnd, timestampMs, isTombstone, isBeaten }: EntryCursor, nowMs: number): boolean {
     if (rankMs(timestampMs) > nowMs) return true;
-    if (!isBeaten && this.observer?.needs(chunk.bytes.subarray(keyStart, keyEnd))) return true;
+    if (!isBeaten && this.listeners.with.needs.some((each) => each.needs(chunk.bytes.subarray(keyStart, keyEnd))))
+      return true;
     if (this.#beaten === 0 || (isTombstone && isBeaten)) return false;
     const copies = this.#copiesOf(this.#hash(chunk.bytes, keyStart, keyEnd), chunk.bytes, keyStart, keyEnd);
     return copies.some((reference) => this.#entries.read(reference).isLive(nowMs));
@@ -549,19 +553,19 @@ export class ArenaStore implements Store {
     this.#droppedTo[partition] = Math.max(offset + 1, this.#droppedTo[partition] ?? 0);
     const { bytes } = chunk;
     const hash = this.#hash(bytes, keyStart, keyEnd);
-    this.observer?.changing(hash >>> 0);
     const keyId = entries.read(reference).isBeaten ? -1 : entries.cursor.id;
-    if (keyId >= 0) this.rows?.observer?.changing(keyId);
+    if (keyId >= 0) this.rows?.changing(keyId);
     if (this.#beaten > 0 && !entries.read(reference).isBeaten) this.#elect(hash, bytes, keyStart, keyEnd, true);
     const { isBeaten, id } = entries.read(reference);
     this.#table.remove(isBeaten ? hash ^ 1 : hash, reference);
     if (isBeaten && this.#table.find(hash ^ 1, bytes, keyStart, keyEnd) === 0) this.#splitKeys -= 1;
     if (!isBeaten && this.#isIndexed) this.#index?.remove(bytes, keyStart, keyEnd);
     if (entries.hasIds) entries.removeId(id);
-    if (isBeaten) this.observer?.changed(hash >>> 0);
-    else this.observer?.removed(bytes.subarray(keyStart, keyEnd), hash >>> 0);
+    if (keyId >= 0) this.rows?.changed(keyId, false);
+    const { keyRemoved, keyRewritten } = this.listeners.with;
+    if (isBeaten) for (const each of keyRewritten) each.keyRewritten(hash >>> 0);
+    else for (const each of keyRemoved) each.keyRemoved(bytes.subarray(keyStart, keyEnd), hash >>> 0, id);
     this.#compactor.owe(this.#giveUp(reference));
-    if (keyId >= 0) this.rows?.observer?.changed(keyId);
   }
 
   #relocate(reference: number, { chunk, keyStart, keyEnd, bytes, id, isBeaten }: EntryCursor): void {

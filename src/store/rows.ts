@@ -1,29 +1,22 @@
 import type { Entries } from './entries.ts';
 import { EntryCursor } from './entry-layout.ts';
+import { IdSet } from './id-set.ts';
+import type { Listeners } from './listeners.ts';
 import type { OrderedIndex } from './ordered-index.ts';
-
-/** Hears of each change to what a key has. It may read the store's rows, but not change them. */
-export interface RowObserver {
-  /** The key with this id is about to change. `changed` follows at once. */
-  changing(id: number): void;
-  /** Also for a new key, without `changing`. */
-  changed(id: number): void;
-  /** Also before the store is filled from a dump, of whose keys it hears nothing. */
-  cleared(): void;
-  /** Its memory, which counts as the store's. */
-  readonly bytes: number;
-}
 
 const drawsMax = 1_000;
 
 /** The values of an ordered store by the ids of their keys, in place. A key keeps its id until the store drops it. */
 export class Rows {
-  observer: RowObserver | undefined;
+  readonly listeners: Listeners;
   readonly #entries: Entries;
   readonly #index: OrderedIndex;
   #cursor: EntryCursor;
+  /** The ids whose values do not count, because another spelling of their key has a later record. */
+  #superseded = new IdSet(Buffer.alloc(0));
 
-  constructor(entries: Entries, index: OrderedIndex) {
+  constructor(entries: Entries, index: OrderedIndex, listeners: Listeners) {
+    this.listeners = listeners;
     this.#entries = entries;
     this.#index = index;
     this.#cursor = new EntryCursor(true, entries.headersKnownFrom);
@@ -34,13 +27,47 @@ export class Rows {
     return this.#entries.idEnd;
   }
 
+  get bytes(): number {
+    return this.#superseded.bits.length;
+  }
+
+  /** Like `valueOf`, but returns undefined for a superseded value. Readers use this, while indexes of fields have all stored values. */
+  currentOf(id: number): EntryCursor | undefined {
+    return this.#superseded.has(id) ? undefined : this.valueOf(id);
+  }
+
+  /** Only the index of keys calls this, and never inside a change of a row. Returns whether the row was otherwise before. */
+  setSuperseded(id: number, isSuperseded: boolean): boolean {
+    if (this.#superseded.has(id) === isSuperseded) return false;
+    this.changing(id);
+    if (isSuperseded) this.#superseded.add(id);
+    else this.#superseded.delete(id);
+    this.changed(id, false);
+    return true;
+  }
+
+  /** Makes all rows current. */
+  forgetSuperseded(): void {
+    if (this.bytes === 0) return;
+    this.#superseded = new IdSet(Buffer.alloc(0));
+    this.listeners.tell('invalidated');
+  }
+
+  changing(id: number): void {
+    for (const listener of this.listeners.with.rowChanging) listener.rowChanging(id);
+  }
+
+  changed(id: number, isNew: boolean): void {
+    for (const listener of this.listeners.with.rowChanged) listener.rowChanged(id, isNew);
+  }
+
   /** The entry with the key's value, expired or not. It is valid until the next call. undefined: the key has none, or no key has the id. */
   valueOf(id: number): EntryCursor | undefined {
     const entry = this.entryOf(id);
     return entry === undefined || entry.isTombstone || entry.isBeaten ? undefined : entry;
   }
 
-  /** The same, but also a tombstone. */
+  /** Like `valueOf`, but also returns a tombstone. */
   entryOf(id: number): EntryCursor | undefined {
     const entries = this.#entries;
     const reference = id < entries.idEnd ? entries.referenceOf(id) : 0;
@@ -66,12 +93,6 @@ export class Rows {
     return this.#index.idAt(this.#index.rankOf(prefix) + rank);
   }
 
-  /** undefined: the store does not have the key. The keys must be sorted. */
-  idOf(key: Buffer): number | undefined {
-    const [id] = this.idsFrom(key);
-    return id !== undefined && this.entryOf(id)!.keyText === key.toString('latin1') ? id : undefined;
-  }
-
   /** Each key with a value is as likely as any other. undefined: few ids have one, or none. */
   randomKey(nowMs: number): string | undefined {
     for (let draws = 0; draws < drawsMax; draws += 1) {
@@ -83,6 +104,5 @@ export class Rows {
 
   cleared(): void {
     this.#cursor = new EntryCursor(true, this.#entries.headersKnownFrom);
-    this.observer?.cleared();
   }
 }

@@ -1,5 +1,6 @@
 import type { Memory } from './chunk-arena.ts';
 import type { Copy } from './copies.ts';
+import type { Listeners } from './listeners.ts';
 import type { Rows } from './rows.ts';
 import type { NewsPort, SharedStore } from './share.ts';
 
@@ -42,9 +43,9 @@ export interface Store {
   hashesFrom(start: number): { readonly hashes: readonly number[]; readonly end: number };
 
   /** Nearly always one or none, each with its copy that counts. */
-  keysWithHash(hash: number, nowMs: number): { readonly key: Buffer; readonly copy: KeyCopy }[];
+  keysWithHash(hash: number, nowMs: number): HashedKey[];
 
-  observer: KeyObserver | undefined;
+  readonly listeners: Listeners;
 
   /** Set if the store has only some partitions. `sweep` then drops only what the guard allows. */
   guard?: DropGuard | undefined;
@@ -138,19 +139,11 @@ export interface Store {
 /** `isIdle`: a tombstone whose key has no other copy, so the key is as it was. */
 export type Dropped = (key: Buffer, record: StoredValue, isIdle: boolean) => void;
 
-/** Hears which keys the store has a record of, be it a tombstone. The buffers are only valid during the call. */
-export interface KeyObserver {
-  added(key: Buffer, hash: number, timestampMs: number): void;
-  /** A key is about to get or lose a record. `changed` or `removed` follows at once. */
-  changing(hash: number): void;
-  changed(hash: number): void;
-  removed(key: Buffer, hash: number): void;
-  /** Also before the store is filled from a dump, of whose keys it hears nothing. */
-  cleared(): void;
-  /** Whether the key has to stay although it has no value. */
-  needs(key: Buffer): boolean;
-  /** Its memory, which counts as the store's. */
-  readonly bytes: number;
+export interface HashedKey {
+  readonly key: Buffer;
+  readonly copy: KeyCopy;
+  /** It has a meaning only in a store with `rows`. */
+  readonly id: number;
 }
 
 /** A tombstone or an expired value that the store no longer needs for its own partitions. */
@@ -179,6 +172,7 @@ export interface ExpiredValues {
   found(
     key: Buffer,
     value: { readonly partition: number; readonly offset: number; readonly expiresAtMs: number },
+    id: number,
   ): void;
 }
 

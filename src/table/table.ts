@@ -39,7 +39,8 @@ import type { Shard } from './shard/shard.ts';
 import { errorAsAnswer, inSlices } from './slices.ts';
 import { SplitKeys } from './split-keys.ts';
 import type { ViewedQuery } from './view.ts';
-import type { ChangeListener, ChangePage, WatchRequest } from './watch/changes.ts';
+import type { ChangePage, WatchRequest } from './watch/changes.ts';
+import { type KeyListener, listenToKeys } from './watch/key-listeners.ts';
 import { watchStoredKeys } from './watch/stored-keys.ts';
 import { changesOfMatches, watchSelected } from './watch/watch-filter.ts';
 import { isOwnHeader } from './write/records.ts';
@@ -53,7 +54,8 @@ export type { CallOutcome, Consistency, HolderAnswer, HolderQuestion, OwnerCall,
 export type { QueryResult } from './query/result.ts';
 export { type KeyRange, type Scan, type ScanPage, scanLimitMax } from './read/scan.ts';
 export { type SplitKey, splitExamplesMax } from './split-keys.ts';
-export type { Change, ChangeListener, ChangePage, WatchedKeys, WatchRequest } from './watch/changes.ts';
+export type { Change, ChangePage, WatchedKeys, WatchRequest } from './watch/changes.ts';
+export type { KeyListener } from './watch/key-listeners.ts';
 export { formatWatchPosition, parseWatchPosition, type WatchPosition } from './watch/watch-position.ts';
 export type { Condition, Operation, OperationKeys, OwnedWrite, Transaction, WriteGroup } from './write/operation.ts';
 export { isTime } from './write/operations.ts';
@@ -143,7 +145,7 @@ export class Table implements Service {
     this.indexes = store.rows && new FieldIndexes({ ...parts, rows: store.rows, format: format.value });
     this.indexes?.set(parts.indexes ?? []);
     const { indexes } = this;
-    const rowParts = { rows: store.rows!, format: format.value, keys: keys?.index };
+    const rowParts = { rows: store.rows!, format: format.value };
     this.columns = indexes && new Columns({ ...parts, ...rowParts, indexes, isOrdered: () => store.isOrdered });
     this.columns?.set(parts.columns ?? []);
     this.queries = new LocalQueries({ ...parts, format, reads, keys, indexes, columns: this.columns });
@@ -226,8 +228,8 @@ export class Table implements Service {
     return this.count() === undefined ? undefined : this.store.rows?.randomKey(this.#parts.clock.nowMs());
   }
 
-  get expiring(): Readonly<TableParts['replica']['expiring']> {
-    return this.replica.expiring;
+  get expiring(): Readonly<TableParts['replica']['sweeper']['expiring']> {
+    return this.replica.sweeper.expiring;
   }
 
   get partitioning(): Partitioning | undefined {
@@ -414,8 +416,8 @@ export class Table implements Service {
   }
 
   /** Calls the listener for each change that this node applies to a key with the prefix, until the returned function is called. */
-  listen(prefix: Buffer, listener: ChangeListener): () => void {
-    return this.replica.changes.listen(prefix, listener);
+  listen(prefix: Buffer, listener: KeyListener): () => void {
+    return listenToKeys(this.store.listeners, prefix, listener);
   }
 
   /** Answers a node that keeps another part of the table. */

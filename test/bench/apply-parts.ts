@@ -12,19 +12,15 @@ export interface ApplyParts {
 
 /** The step from the log to the store, of the built program. */
 export async function makeApply(partitions: number, { ordered }: { ordered: boolean }): Promise<ApplyParts> {
-  const { applyRecords, zeroCounters } =
+  const { applyRecords, ApplyCounters: Counters } =
     await built<typeof import('../../src/table/replica/apply.ts')>('table/replica/apply.js');
   const { FirstRecords } =
     await built<typeof import('../../src/table/write/first-records.ts')>('table/write/first-records.js');
-  const { KeyArrivals } = await built<typeof import('../../src/table/replica/key-arrivals.ts')>(
-    'table/replica/key-arrivals.js',
-  );
   const { ArenaStore } = await built<typeof import('../../src/store/arena-store.ts')>('store/arena-store.js');
   const { keyHash } = await built<typeof import('../../src/store/key-hash.ts')>('store/key-hash.js');
   const { Homes } = await built<typeof import('../../src/table/homes.ts')>('table/homes.js');
   const store = new ArenaStore({ tombstoneRetentionMs: 86_400_000, hash: keyHash([0x1234, 0x5678]), ordered });
-  const counters = zeroCounters();
-  const watches = { arrivals: new KeyArrivals(), firstRecords: new FirstRecords() };
-  const context = { store, homes: new Homes('auto', store), partitions, counters, ...watches };
+  const counters = new Counters();
+  const context = { store, homes: new Homes('auto', store), partitions, counters, firstRecords: new FirstRecords() };
   return { store, counters, apply: (slices) => applyRecords(context, slices, Date.now()) };
 }

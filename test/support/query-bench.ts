@@ -63,7 +63,6 @@ export class QueryBench {
     const shared = {
       rows: this.store.rows!,
       format: formatWith(this.schema),
-      keys: this.keys,
       clock,
       logger: silentLogger,
     };
@@ -74,10 +73,9 @@ export class QueryBench {
     const paging = new PagingIndex({ ...shared, indexes, memory: this.memory });
     const index = this.keys;
     const keys = {
-      index,
       haveSpellings: true,
       get isWhole() {
-        return index.working === undefined;
+        return index.isBuilt && index.working === undefined;
       },
       ready: async () => index.working,
     };
@@ -105,6 +103,7 @@ export class QueryBench {
     const [bytes, offset, timestampMs] = [Buffer.from(key), this.#ends[partition]!++, this.nowMs];
     if (value === null) this.#plain.delete(bytes, partition, offset, this.nowMs, timestampMs);
     else this.#plain.put(bytes, Buffer.from(value), { partition, offset, timestampMs, expiresAtMs });
+    this.store.listeners.endBatch();
   }
 
   fill(count: number, rowOf: (i: number) => unknown): Promise<this> {
@@ -127,7 +126,7 @@ export class QueryBench {
     return this.run(query, {
       columns: undefined,
       paging: undefined,
-      indexes: { all: [], backlog: { size: 0, ids: [] }, listen: () => () => {} } as unknown as FieldIndexes,
+      indexes: { all: [], backlog: { size: 0, ids: [] } } as unknown as FieldIndexes,
       format: formatWith({ isHere: true }),
       clock: { ...systemClock, nowMs: () => nowMs, monotonicMs: () => 0 },
     });

@@ -1,4 +1,4 @@
-import type { ChangeListener, Table, Written } from '../../table/table.ts';
+import type { KeyListener, Table, Written } from '../../table/table.ts';
 import { Push } from './resp.ts';
 
 /** Limits the keys that are remembered for all clients together. */
@@ -25,7 +25,7 @@ export interface CachingClient {
 }
 
 /** Finds the clients that have read a key when it changes. */
-export class Tracker implements ChangeListener {
+export class Tracker implements KeyListener {
   readonly #table: Pick<Table, 'listen'>;
   readonly #bytesMax: number;
   readonly #clients = new Set<Tracking>();
@@ -96,7 +96,7 @@ export class Tracker implements ChangeListener {
  * What a client has to be told so that its cache stays right. It takes the messages when it has room for them. Until then only the names of the keys
  * are kept, each once.
  */
-export class Tracking implements ChangeListener {
+export class Tracking implements KeyListener {
   readonly client: CachingClient;
   readonly options: TrackingOptions;
   /** The memory for the keys of this client. */

@@ -46,12 +46,6 @@ export class Columns implements Cache {
 
   constructor(options: ColumnsOptions) {
     this.#options = options;
-    const { keys, rows } = options;
-    if (keys === undefined) return;
-    keys.onShared = (key) => {
-      const id = this.#rowPages && rows.idOf(key);
-      if (id !== undefined) this.#rowPages!.mark(id);
-    };
   }
 
   get bytes(): number {
@@ -140,12 +134,12 @@ export class Columns implements Cache {
   }
 
   #open(): RowPages {
-    const { indexes, memory } = this.#options;
+    const { rows, memory } = this.#options;
     const rowPages = new RowPages(this.#options);
     this.#rowPages = rowPages;
     memory?.caches.add(this);
-    this.#stopListening = indexes.listen({
-      changed: (id) => rowPages.mark(id),
+    this.#stopListening = rows.listeners.add({
+      rowChanged: (id) => rowPages.mark(id),
       invalidated: () => {
         this.drop();
         this.build(this.named);

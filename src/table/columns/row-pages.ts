@@ -2,7 +2,6 @@ import type { Format } from '../../formats/format.ts';
 import { DocumentReader, isJson } from '../../formats/query/documents.ts';
 import type { Rows } from '../../store/rows.ts';
 import { documentIn } from '../index/field-indexes.ts';
-import type { KeyIndex } from '../index/key-index.ts';
 import { Cells, type Column, pageBits, pageRows } from './column.ts';
 import { codes } from './dictionary.ts';
 import { HiddenRows, hidden } from './hidden-rows.ts';
@@ -12,7 +11,7 @@ const stale = 0;
 const noRow = 1;
 /** A row that its cells stand for. */
 const plain = 2;
-/** A row that each query has to examine: it is large, expired, not JSON, or its key has several spellings. */
+/** A row that each query has to examine: it is large, expired or not JSON. */
 const special = 3;
 
 const rowBytesMax = 256 * 1024;
@@ -49,8 +48,6 @@ export class Block {
 export interface RowPagesOptions {
   readonly rows: Rows;
   readonly format: Format;
-  /** undefined: a key is its bytes. */
-  readonly keys: KeyIndex | undefined;
 }
 
 /** Knows which ids are rows, and which of their cells are valid. It decodes a row when a query first needs it after a write. */
@@ -158,16 +155,14 @@ export class RowPages {
 
   /** Puts the row into all columns that have its page. Returns a measure of the work, in bytes. */
   #decode(page: RowPage, id: number, all: readonly Column[], nowMs: number): number {
-    const { rows, keys } = this.#options;
     const offset = id & (pageRows - 1);
-    const entry = rows.valueOf(id);
+    const entry = this.#options.rows.currentOf(id);
     page.knownToAll = undefined;
     if (page.states[offset] === stale) page.known[offset] = 0;
     page.states[offset] = entry === undefined ? noRow : special;
     if (entry === undefined || !entry.isLive(nowMs) || entry.bytes > rowBytesMax) return 0;
     const { bytes, droppableAtMs } = entry;
     this.decoded += 1;
-    if (keys?.respelled && keys.fewSpellings(Buffer.from(entry.keyText, 'latin1'))?.length !== 0) return bytes;
     this.#reader.parts = 0;
     for (const { bit, path } of all) if ((page.known[offset]! & bit) === 0) this.#reader.parts |= path.rowParts;
     const document = documentIn(this.#reader, entry);

@@ -19,6 +19,8 @@ interface Waiting {
 
 /** Keys that have changed, and whose entries in the indexes are still those of an earlier value. A query waits for them, and examines those that are left. */
 export class Backlog {
+  /** The backlog has been full, and has turned the last key away. */
+  isOverrun = false;
   /** By id. */
   readonly #waiting = new Map<number, Waiting>();
   readonly #rows: Rows;
@@ -29,7 +31,6 @@ export class Backlog {
   #turn: Promise<void> | undefined;
   /** Begins with the first change of a turn. */
   #budget: WorkBudget | undefined;
-  #isOverrun = false;
   #restsUntilMs = Number.NEGATIVE_INFINITY;
 
   constructor(rows: Rows, clock: Clock) {
@@ -45,11 +46,6 @@ export class Backlog {
     return this.#waiting.size;
   }
 
-  /** It has been full, and has turned the last key away. */
-  get isOverrun(): boolean {
-    return this.#isOverrun;
-  }
-
   has(id: number): boolean {
     return this.#waiting.size > 0 && this.#waiting.has(id);
   }
@@ -63,11 +59,11 @@ export class Backlog {
         this.#budget = undefined;
       });
     }
-    this.#isOverrun = false;
+    this.isOverrun = false;
     if (!isLong) return false;
     const nowMs = this.#clock.monotonicMs();
     if (this.size >= keysMax || this.#bytes > bytesMax || nowMs < this.#restsUntilMs) {
-      this.#isOverrun = true;
+      this.isOverrun = true;
       this.#restsUntilMs = nowMs + restMs;
       return false;
     }

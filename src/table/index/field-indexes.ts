@@ -1,19 +1,17 @@
-import type { Format } from '../../formats/format.ts';
 import type { Document } from '../../formats/json/bytes.ts';
 import { DocumentReader, type NoDocument } from '../../formats/query/documents.ts';
-import type { Clock } from '../../runtime/clock.ts';
 import { rootMessage } from '../../runtime/errors.ts';
 import { collectGarbageSoon } from '../../runtime/garbage.ts';
-import type { Logger } from '../../runtime/logger.ts';
 import { nextTurn, stepUnits, WorkBudget } from '../../runtime/turns.ts';
 import type { EntryCursor } from '../../store/entry-layout.ts';
-import type { RowObserver, Rows } from '../../store/rows.ts';
+import type { Listener } from '../../store/listeners.ts';
 import { IdSet, TextList, uint32Text } from '../../store/sorted-texts.ts';
-import type { Indexes, MemoryBudget } from '../replica/memory-budget.ts';
+import type { Basics } from '../parts.ts';
+import type { Indexes } from '../replica/memory-budget.ts';
 import { Backlog } from './backlog.ts';
 import { FieldIndex, type SavedIndex, sections } from './field-index.ts';
-import { IndexBuilder } from './index-builder.ts';
-import { SchemaSamples } from './schema-samples.ts';
+import { IndexBuilder, type IndexParts } from './index-builder.ts';
+import { contentTypeIn, SchemaSamples } from './schema-samples.ts';
 
 /** For each index, its fields. */
 export type IndexList = readonly (readonly string[])[];
@@ -25,22 +23,7 @@ export interface IndexStatus {
   readonly bytes: number;
 }
 
-export interface FieldIndexesOptions {
-  readonly rows: Rows;
-  readonly format: Format;
-  readonly memory?: MemoryBudget | undefined;
-  readonly clock: Clock;
-  readonly logger: Logger;
-}
-
-/** Hears of each change to a row, inside the store's write. It may read the store, but not change it. */
-export interface RowListener {
-  /** The row with this id is about to change. Not for a new key. */
-  changing?(id: number): void;
-  changed(id: number, isNew: boolean): void;
-  /** The store was cleared, or its values got another meaning. */
-  invalidated?(): void;
-}
+type FieldIndexesOptions = IndexParts & Pick<Basics, 'logger'>;
 
 /** While the backlog is overrun, each change indexes so many of its keys. */
 const keysPerChange = 2;
@@ -49,9 +32,11 @@ const lookForRoomMs = 2_000;
 const retryFactor = 1.1;
 const retryBytesMin = 64 * 1024;
 
-/** Keeps the indexes of a table equal to its store, and tells columns and running queries what changes. See docs/adr/0027-queries.md. */
-export class FieldIndexes implements RowObserver, Indexes {
+/** Keeps the indexes of a table equal to its store. They have all stored values, also superseded ones, because snapshots save them. See docs/adr/0027-queries.md. */
+export class FieldIndexes implements Listener, Indexes {
   all: readonly FieldIndex[] = [];
+  /** Whether memory has the whole topic, and the table is in use. */
+  isComplete = false;
   /** Counts how often the store was cleared, or its values got another meaning. */
   clearings = 0;
   readonly samples: SchemaSamples;
@@ -59,30 +44,25 @@ export class FieldIndexes implements RowObserver, Indexes {
   readonly backlog: Backlog;
   readonly #options: FieldIndexesOptions;
   readonly #reader: DocumentReader;
-  /** Replaced, never changed, so that a listener may leave during a call. */
-  #listeners: readonly RowListener[] = [];
   /** For each index, the entries of the key that is changing. */
   #before: readonly TextList[] = [];
   readonly #entries = new TextList();
   readonly #builder: IndexBuilder;
-  /** The store does not announce a new key. */
-  #changingId: number | undefined;
   /** The rows whose values `isSurelyDocument` has checked since they last changed. */
   #checked = new IdSet();
-  #isComplete = false;
   #isBuilding = false;
   #cancelLook: () => void = () => {};
 
   constructor(options: FieldIndexesOptions) {
-    this.#options = options;
-    this.#reader = new DocumentReader(options.format);
-    this.samples = new SchemaSamples(options.rows, options.format);
-    this.backlog = new Backlog(options.rows, options.clock);
     const { rows, format, memory, clock } = options;
-    this.#builder = new IndexBuilder({ rows, format, memory, clock, documentOf: (entry) => this.#documentIn(entry) });
-    options.rows.observer = this;
+    this.#options = options;
+    this.#reader = new DocumentReader(format);
+    this.samples = new SchemaSamples(rows, format);
+    this.backlog = new Backlog(rows, clock);
+    this.#builder = new IndexBuilder({ ...options, documentOf: (entry) => this.#documentIn(entry) });
+    rows.listeners.add(this);
     memory?.indexes.set(rows, this);
-    options.format.schemas?.onChange(() => this.#rebuild());
+    format.schemas?.onChange(() => this.#rebuild());
   }
 
   get bytes(): number {
@@ -91,11 +71,6 @@ export class FieldIndexes implements RowObserver, Indexes {
 
   get runBytes(): number {
     return this.all.reduce((sum, { sorter }) => sum + (sorter?.bytes ?? 0), 0);
-  }
-
-  /** Whether memory has the whole topic, and the table is in use. */
-  get isComplete(): boolean {
-    return this.#isComplete;
   }
 
   get status(): IndexStatus[] {
@@ -120,12 +95,12 @@ export class FieldIndexes implements RowObserver, Indexes {
 
   /** Memory has the whole topic. */
   begin(): void {
-    this.#isComplete = true;
+    this.isComplete = true;
     void this.#build();
   }
 
   stop(): void {
-    this.#isComplete = false;
+    this.isComplete = false;
     this.#cancelLook();
   }
 
@@ -139,15 +114,7 @@ export class FieldIndexes implements RowObserver, Indexes {
   /** Adds the id of each key that changes, or is in the backlog, to the set, until the returned function is called. */
   track(changes: Set<number> | IdSet): () => void {
     for (const id of this.backlog.ids) changes.add(id);
-    return this.listen({ changed: (id) => void changes.add(id) });
-  }
-
-  /** Until the returned function is called. */
-  listen(listener: RowListener): () => void {
-    this.#listeners = [...this.#listeners, listener];
-    return () => {
-      this.#listeners = this.#listeners.filter((each) => each !== listener);
-    };
+    return this.#options.rows.listeners.add({ rowChanged: (id) => void changes.add(id) });
   }
 
   /** For a row that has been indexed. See `DocumentReader.staysDocument`. */
@@ -160,16 +127,14 @@ export class FieldIndexes implements RowObserver, Indexes {
     return true;
   }
 
-  changing(id: number): void {
-    this.#changingId = id;
-    for (const listener of this.#listeners) listener.changing?.(id);
+  rowChanging(id: number): void {
     if (this.all.length > 0 && !this.#waits(id, false)) this.#noteEntries(id);
   }
 
   /** Whether the key is in the backlog, or is put there now. */
   #waits(id: number, isNew: boolean): boolean {
     if (this.backlog.has(id)) return true;
-    if (!this.#isComplete || this.all.some(isOpen) || !this.backlog.offer(id, isNew)) return false;
+    if (!this.isComplete || this.all.some(isOpen) || !this.backlog.offer(id, isNew)) return false;
     void this.#build();
     return true;
   }
@@ -190,11 +155,8 @@ export class FieldIndexes implements RowObserver, Indexes {
     }
   }
 
-  changed(id: number): void {
-    const isNew = id !== this.#changingId;
-    this.#changingId = undefined;
+  rowChanged(id: number, isNew: boolean): void {
     this.#checked.delete(id);
-    for (const listener of this.#listeners) listener.changed(id, isNew);
     if (this.all.length === 0) return;
     if (isNew ? this.#waits(id, true) : this.backlog.has(id)) this.backlog.changed(id);
     else {
@@ -245,7 +207,7 @@ export class FieldIndexes implements RowObserver, Indexes {
     }
   }
 
-  cleared(): void {
+  emptied(): void {
     this.stop();
     this.#reader.release();
     this.#rebuild();
@@ -258,7 +220,7 @@ export class FieldIndexes implements RowObserver, Indexes {
     this.samples.clear();
     this.backlog.clear();
     for (const index of this.all) index.clear();
-    for (const listener of this.#listeners) listener.invalidated?.();
+    this.#options.rows.listeners.tell('invalidated');
     void this.#build();
   }
 
@@ -281,7 +243,7 @@ export class FieldIndexes implements RowObserver, Indexes {
     this.#isBuilding = true;
     const { memory } = this.#options;
     memory?.builds.add(this);
-    for (await nextTurn(); this.#isComplete; await nextTurn()) {
+    for (await nextTurn(); this.isComplete; await nextTurn()) {
       if (this.backlog.size > 0) {
         this.#catchUp();
         continue;
@@ -306,7 +268,7 @@ export class FieldIndexes implements RowObserver, Indexes {
     this.#isBuilding = false;
     memory?.builds.delete(this);
     this.#cancelLook();
-    if (this.#isComplete && this.all.some(({ retryBytes }) => retryBytes !== undefined))
+    if (this.isComplete && this.all.some(({ retryBytes }) => retryBytes !== undefined))
       this.#cancelLook = this.#options.clock.after(lookForRoomMs, () => this.#retry());
   }
 
@@ -361,11 +323,6 @@ export function documentIn(reader: DocumentReader, entry: EntryCursor): Document
   return reader.read(entry.chunk.bytes, entry.valueStart, entry.valueEnd, typeFor(reader, entry));
 }
 
-function typeFor(
-  { decodes }: DocumentReader,
-  { chunk, contentTypeStart, contentTypeEnd }: EntryCursor,
-): string | undefined {
-  return decodes && contentTypeStart >= 0
-    ? chunk.bytes.toString('latin1', contentTypeStart, contentTypeEnd)
-    : undefined;
+function typeFor({ decodes }: DocumentReader, entry: EntryCursor): string | undefined {
+  return decodes ? contentTypeIn(entry) : undefined;
 }

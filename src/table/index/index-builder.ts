@@ -1,21 +1,19 @@
 import type { Format } from '../../formats/format.ts';
 import type { Document } from '../../formats/json/bytes.ts';
 import type { NoDocument } from '../../formats/query/documents.ts';
-import type { Clock } from '../../runtime/clock.ts';
 import { WorkBudget } from '../../runtime/turns.ts';
 import type { EntryCursor } from '../../store/entry-layout.ts';
 import type { Rows } from '../../store/rows.ts';
 import { TextList } from '../../store/sorted-texts.ts';
-import type { MemoryBudget } from '../replica/memory-budget.ts';
+import type { Basics } from '../parts.ts';
 import type { FieldIndex } from './field-index.ts';
 
-export interface IndexBuilderOptions {
+export interface IndexParts extends Pick<Basics, 'memory' | 'clock'> {
   readonly rows: Rows;
   readonly format: Format;
-  readonly memory?: MemoryBudget | undefined;
-  readonly clock: Clock;
-  documentOf(entry: EntryCursor): Document | NoDocument;
 }
+
+type IndexBuilderOptions = IndexParts & { documentOf(entry: EntryCursor): Document | NoDocument };
 
 /** A turn looks at the clock after so many bytes of values and entries. */
 const bytesPerLook = 32 * 1024;

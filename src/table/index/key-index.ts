@@ -1,35 +1,35 @@
 import type { KeyValues } from '../../formats/key-values.ts';
 import { bytesSortText } from '../../formats/sort-text.ts';
-import { type Clock, pause } from '../../runtime/clock.ts';
+import { pause } from '../../runtime/clock.ts';
 import type { BitacoraError } from '../../runtime/errors.ts';
 import { nextTurn } from '../../runtime/turns.ts';
 import { rankMs } from '../../store/copies.ts';
+import type { Listener } from '../../store/listeners.ts';
 import { SortedTexts, uint32Text } from '../../store/sorted-texts.ts';
-import type { KeyObserver, Store } from '../../store/store.ts';
+import type { HashedKey } from '../../store/store.ts';
+import type { Basics } from '../parts.ts';
 import { ranked, type Spelled } from './spelled.ts';
 
-export interface KeyIndexOptions {
-  readonly store: Store;
+export interface KeyIndexOptions extends Pick<Basics, 'store' | 'clock'> {
   readonly values: KeyValues;
   /** Leave out keys that are only bytes, as long as no key has a value. */
   readonly skipsBytes: boolean;
-  readonly clock: Clock;
 }
 
 const hashChars = 4;
 /** A few milliseconds. */
 const keysPerTurn = 1_024;
-/** The hidden values of a row with more spellings are counted when somebody asks, and not with each of its records. */
-const trackedSpellingsMax = 8;
+/** Listing more spellings than these takes too long to do it for each record. */
+const fewSpellingsMax = 8;
 const retryMs = 1_000;
 /** With more keys that wait for their schema, it is cheaper to look at all keys again. */
 const waitingMax = 100_000;
 
 /**
  * Finds the stored keys that have a value, in the order of the values. For each key, it has the sort text and the hash by which the store
- * finds the bytes. See docs/adr/0025-keys-by-value.md.
+ * finds the bytes. It alone decides which spelling of a row is current, and stores that in `Rows`. See docs/adr/0025-keys-by-value.md.
  */
-export class KeyIndex implements KeyObserver {
+export class KeyIndex implements Listener {
   /** Whether it has all keys, except those that have come since and wait for their schema. */
   isBuilt = false;
   /** Whether it has been built since the store was last cleared. */
@@ -38,15 +38,18 @@ export class KeyIndex implements KeyObserver {
   problem: string | undefined;
   /** The newest key, if it has a value: producers write theirs like this. */
   example: Buffer | undefined;
-  /** Gets each stored key that comes to share its value with another. */
-  onShared: ((key: Buffer) => void) | undefined;
+  /** How many stored keys have the value of another one. */
+  respelled = 0;
+  /** How many stored values do not count, because another spelling has a later record. */
+  hidden = 0;
   readonly #options: KeyIndexOptions;
   readonly #texts = new SortedTexts();
   /** For each key whose value has several spellings: its hash, then the sort text. */
   readonly #shared = new SortedTexts();
-  /** The values that have had more than `trackedSpellingsMax` spellings. */
-  readonly #crowded = new Set<string>();
-  readonly #listeners = new Map<string, Set<() => void>>();
+  /** The entries of `#shared` whose values are superseded, if the store has no ids. */
+  readonly #superseded = new SortedTexts();
+  /** The values whose spellings have changed in this batch. A row may have thousands, so it is not settled after each record. */
+  readonly #unsettled = new Set<string>();
   /** Hashes of keys to add. */
   #waiting: number[] = [];
   /** Where the walk through the store goes on. undefined: the index is not kept. */
@@ -55,8 +58,6 @@ export class KeyIndex implements KeyObserver {
   #trying: Promise<void> | undefined;
   #endTrying = (): void => {};
   #exampleMs = Number.NEGATIVE_INFINITY;
-  #respelled = 0;
-  #hidden = 0;
   #hasSkipped = false;
   /** See `buildEarly`. */
   #isEarly = false;
@@ -65,24 +66,14 @@ export class KeyIndex implements KeyObserver {
 
   constructor(options: KeyIndexOptions) {
     this.#options = options;
-    options.store.observer = this;
+    options.store.listeners.add(this);
     options.values.onChange = () => {
       if (this.#next !== undefined) this.#restart();
     };
   }
 
   get bytes(): number {
-    return this.#texts.bytes + this.#shared.bytes;
-  }
-
-  /** How many stored keys have the value of another one. */
-  get respelled(): number {
-    return this.#respelled;
-  }
-
-  /** How many stored values do not count, because another spelling has a later record. */
-  get hidden(): number {
-    return [...this.#crowded].reduce((sum, value) => sum + hiddenAmong(this.spellings(value)), this.#hidden);
+    return this.#texts.bytes + this.#shared.bytes + this.#superseded.bytes;
   }
 
   /** Resolves when the index has all keys of the store. undefined: it has. */
@@ -125,40 +116,52 @@ export class KeyIndex implements KeyObserver {
     this.#waiting = [];
   }
 
-  added(key: Buffer, hash: number, timestampMs: number): void {
+  keyAdded(key: Buffer, hash: number, timestampMs: number): void {
     if (this.#next === undefined || this.#add(key, hash, timestampMs)) return;
     if (this.#isEarly || this.#waiting.push(hash) > waitingMax) this.#restart();
     else {
       this.#work();
-      this.#tell('');
+      this.#options.store.listeners.tell('keysChanged');
     }
   }
 
-  changing(hash: number): void {
-    if (this.#respelled > 0) this.#hidden -= this.#hiddenBeside(hash);
+  keyRewritten(hash: number): void {
+    if (this.respelled > 0) for (const value of this.#sharedValues(hash)) this.#unsettled.add(value);
   }
 
-  changed(hash: number): void {
-    if (this.#respelled > 0) this.#hidden += this.#hiddenBeside(hash);
-  }
-
-  removed(key: Buffer, hash: number): void {
+  keyRemoved(key: Buffer, hash: number, id: number): void {
     if (this.#next === undefined) return;
     const value = this.placeOf(key);
+    this.keyRewritten(hash);
+    this.#setSuperseded(value, hash, id, false);
     const isLeft = this.#having(value, this.#options.store.keysWithHash(hash, 0)).length > 0;
-    if (!isLeft && this.#texts.delete(value + uint32Text(hash)) && this.#shared.delete(uint32Text(hash) + value)) {
-      const [other, third] = this.#hashesOf(value, 2);
-      if (third === undefined) {
-        this.#shared.delete(uint32Text(other!) + value);
-        this.#crowded.delete(value);
-      }
-      this.#respelled -= 1;
-      this.#hidden += this.#hiddenOf(value);
-    }
-    this.changed(hash);
+    if (isLeft || !this.#texts.delete(value + uint32Text(hash)) || !this.#shared.delete(uint32Text(hash) + value))
+      return;
+    const [other, third] = this.#hashesOf(value, 2);
+    if (third === undefined) this.#shared.delete(uint32Text(other!) + value);
+    this.respelled -= 1;
   }
 
-  cleared(): void {
+  /** Decides which spellings are current. */
+  batchEnded(): void {
+    const { store } = this.#options;
+    for (const value of this.#unsettled) {
+      const spellings = this.spellings(value);
+      // Reading the keys may have shown that a schema has changed, and the index has begun again then.
+      if (!this.#unsettled.delete(value)) return;
+      for (const [i, { key, copy, id }] of spellings.entries())
+        this.#setSuperseded(value, store.hashOf(key, 0, key.length) >>> 0, id, i > 0 && !copy.isTombstone);
+    }
+  }
+
+  #setSuperseded(value: string, hash: number, id: number, isSuperseded: boolean): void {
+    const hasFlipped =
+      this.#options.store.rows?.setSuperseded(id, isSuperseded) ??
+      this.#superseded[isSuperseded ? 'add' : 'delete'](uint32Text(hash) + value);
+    if (hasFlipped) this.hidden += isSuperseded ? 1 : -1;
+  }
+
+  emptied(): void {
     this.wasBuilt = false;
     this.#forget();
     this.stop();
@@ -190,7 +193,7 @@ export class KeyIndex implements KeyObserver {
   }
 
   /** The stored keys that have the value, the one that counts first. */
-  spellings(value: string): Spelled[] {
+  spellings(value: string): HashedKey[] {
     const hashes = this.#hashesOf(value);
     // `flatMap` is slow, and most values have one spelling.
     return ranked(
@@ -206,8 +209,7 @@ export class KeyIndex implements KeyObserver {
 
   /** Like `siblings`, but faster, and none if the key is the only spelling of its value. */
   respelledAs(key: Buffer): Spelled[] {
-    if (this.#respelled === 0) return [];
-    for (const value of this.#sharedValues(this.#options.store.hashOf(key, 0, key.length) >>> 0)) {
+    for (const value of this.#sharedValuesOf(key)) {
       const spellings = this.spellings(value);
       if (spellings.some((each) => each.key.equals(key))) return spellings;
     }
@@ -216,14 +218,15 @@ export class KeyIndex implements KeyObserver {
 
   /** Like `respelledAs`. undefined: there are too many to list them for each record. */
   fewSpellings(key: Buffer): Spelled[] | undefined {
-    if (this.#crowded.size === 0) return this.respelledAs(key);
-    const values = this.#sharedValues(this.#options.store.hashOf(key, 0, key.length) >>> 0);
-    return values.some((value) => this.#crowded.has(value)) ? undefined : this.respelledAs(key);
+    const isCrowded = (value: string): boolean => this.#hashesOf(value, fewSpellingsMax + 1).length > fewSpellingsMax;
+    return this.#sharedValuesOf(key).some(isCrowded) ? undefined : this.respelledAs(key);
   }
 
-  /** Whether another spelling of the stored key has a later record. */
+  /** Whether another spelling has a later record than this key, which has a value. The store must keep order. */
   isSuperseded(key: Buffer): boolean {
-    return !(this.respelledAs(key)[0]?.key.equals(key) ?? true);
+    const { store } = this.#options;
+    const stored = this.hidden === 0 ? [] : store.keysWithHash(store.hashOf(key, 0, key.length), 0);
+    return stored.some((each) => each.key.equals(key) && store.rows!.currentOf(each.id) === undefined);
   }
 
   /** Each value from `first` on, with its spellings. Neither the index nor the store may change meanwhile. */
@@ -239,25 +242,13 @@ export class KeyIndex implements KeyObserver {
     if (value !== undefined) yield [value, ranked(spellings)];
   }
 
-  /** Calls the listener when one of the values gets a spelling, texts may have other meanings, a key waits for its schema, or `respelled` leaves 0, until the returned function is called. */
-  listen(values: readonly string[], listener: () => void): () => void {
-    const names = ['', ...values];
-    for (const name of names) this.#listeners.set(name, (this.#listeners.get(name) ?? new Set()).add(listener));
-    return () => {
-      for (const name of names) {
-        const listeners = this.#listeners.get(name);
-        if (listeners?.delete(listener) && listeners.size === 0) this.#listeners.delete(name);
-      }
-    };
-  }
-
   get #isOutdated(): boolean {
     return this.#valuesVersion !== this.#options.values.version;
   }
 
   /** Returns false if the key waits for its schema. */
   #add(key: Buffer, hash: number, timestampMs: number): boolean {
-    const { values } = this.#options;
+    const { values, store } = this.#options;
     const value = values.valueOf(key);
     if (value === null) return false;
     if (rankMs(timestampMs) >= this.#exampleMs && (value !== undefined || !values.mayHaveValue(key))) {
@@ -269,28 +260,26 @@ export class KeyIndex implements KeyObserver {
     if (skips) this.#hasSkipped = true;
     else if (this.#isOutdated || this.#hasSkipped) this.#restart();
     else if (this.#texts.add((value ?? bytesSortText(key)) + uint32Text(hash)) && value !== undefined) {
-      if (this.#texts.sharedMax >= value.length) this.#share(value, key, hash);
-      if (this.#listeners.size > 0) this.#tell(this.#lessons === values.lessons ? value : '');
+      if (this.#texts.sharedMax >= value.length) this.#share(value, hash);
+      if (this.#lessons === values.lessons) store.listeners.spelled(value);
+      else store.listeners.tell('keysChanged');
       this.#lessons = values.lessons;
     }
     return true;
   }
 
   /** Takes note if the key that was just added is not the only spelling of its value. */
-  #share(value: string, key: Buffer, hash: number): void {
-    const hashes = this.#hashesOf(value, trackedSpellingsMax + 1);
+  #share(value: string, hash: number): void {
+    const hashes = this.#hashesOf(value, 3);
     if (hashes.length < 2) return;
-    for (const each of hashes.length === 2 ? hashes : [hash]) {
-      this.#shared.add(uint32Text(each) + value);
-      for (const spelled of this.#spelled(value, each)) this.onShared?.(spelled.key);
-    }
-    if (!this.#crowded.has(value)) {
-      this.#hidden -= hiddenAmong(ranked(this.spellings(value).filter((each) => !each.key.equals(key))));
-      if (hashes.length > trackedSpellingsMax) this.#crowded.add(value);
-      this.#hidden += this.#hiddenOf(value);
-    }
-    this.#respelled += 1;
-    if (this.#respelled === 1) this.#tell('');
+    for (const each of hashes.length === 2 ? hashes : [hash]) this.#shared.add(uint32Text(each) + value);
+    this.#unsettled.add(value);
+    this.respelled += 1;
+    if (this.respelled === 1) this.#options.store.listeners.tell('keysChanged');
+  }
+
+  #sharedValuesOf(key: Buffer): readonly string[] {
+    return this.respelled === 0 ? [] : this.#sharedValues(this.#options.store.hashOf(key, 0, key.length) >>> 0);
   }
 
   /** The values with several spellings that keys with this hash have: nearly always one or none. */
@@ -304,19 +293,6 @@ export class KeyIndex implements KeyObserver {
     return values;
   }
 
-  #hiddenBeside(hash: number): number {
-    return this.#sharedValues(hash).reduce((sum, value) => sum + this.#hiddenOf(value), 0);
-  }
-
-  /** What the value adds to `#hidden`. */
-  #hiddenOf(value: string): number {
-    return this.#crowded.has(value) ? 0 : hiddenAmong(this.spellings(value));
-  }
-
-  #tell(name: string): void {
-    for (const listener of this.#listeners.get(name) ?? []) listener();
-  }
-
   #hashesOf(value: string, countMax = Number.POSITIVE_INFINITY): number[] {
     const hashes: number[] = [];
     for (const text of this.#texts.from(value)) {
@@ -327,24 +303,24 @@ export class KeyIndex implements KeyObserver {
   }
 
   /** Other keys may have the same hash. */
-  #having(value: string, keys: readonly Spelled[]): Spelled[] {
+  #having(value: string, keys: readonly HashedKey[]): HashedKey[] {
     return keys.filter(({ key }) => this.placeOf(key) === value);
   }
 
-  #spelled(value: string, hash: number): Spelled[] {
+  #spelled(value: string, hash: number): HashedKey[] {
     const { store, clock } = this.#options;
     const keys = store.keysWithHash(hash, clock.nowMs());
     return keys.length === 1 ? keys : this.#having(value, keys);
   }
 
   #forget(): void {
-    this.#texts.clear();
-    this.#shared.clear();
-    this.#crowded.clear();
-    [this.#respelled, this.#hidden] = [0, 0];
+    const { rows, listeners } = this.#options.store;
+    for (const each of [this.#texts, this.#shared, this.#superseded, this.#unsettled]) each.clear();
+    [this.respelled, this.hidden] = [0, 0];
     this.#hasSkipped = false;
     this.isBuilt = false;
-    this.#tell('');
+    rows?.forgetSuperseded();
+    listeners.tell('keysChanged');
   }
 
   #restart(): void {
@@ -372,6 +348,7 @@ export class KeyIndex implements KeyObserver {
         store.touch(Int32Array.from(hashes), hashes.length);
       }
       const lacking = this.#addWaiting();
+      this.batchEnded();
       try {
         if (lacking !== undefined) await values.prepare(lacking);
         this.problem = undefined;
@@ -400,10 +377,6 @@ export class KeyIndex implements KeyObserver {
     }
     return undefined;
   }
-}
-
-function hiddenAmong(spellings: readonly Spelled[]): number {
-  return spellings.filter(({ copy }, i) => i > 0 && !copy.isTombstone).length;
 }
 
 function hashIn(text: string): number {

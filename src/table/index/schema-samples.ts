@@ -74,16 +74,10 @@ export class SchemaSamples {
     this.#samples.clear();
   }
 
-  #sampleOf({
-    chunk,
-    valueStart,
-    valueEnd,
-    contentTypeStart,
-    contentTypeEnd,
-    id,
-  }: EntryCursor): SchemaSample | undefined {
+  #sampleOf(entry: EntryCursor): SchemaSample | undefined {
+    const { chunk, valueStart, valueEnd, id } = entry;
     const { bytes } = chunk;
-    const contentType = contentTypeStart < 0 ? undefined : bytes.toString('latin1', contentTypeStart, contentTypeEnd);
+    const contentType = contentTypeIn(entry);
     const firstByte = valueStart < valueEnd ? bytes[valueStart]! : -1;
     if (this.#format.documents?.isAsStored(firstByte, contentType) ?? true) return undefined;
     const value = bytes.subarray(valueStart, valueEnd);
@@ -100,4 +94,8 @@ export class SchemaSamples {
 
 function nameOf({ framing, contentType = '' }: SchemaSample): string {
   return `${framing}\n${contentType}`;
+}
+
+export function contentTypeIn({ chunk, contentTypeStart, contentTypeEnd }: EntryCursor): string | undefined {
+  return contentTypeStart < 0 ? undefined : chunk.bytes.toString('latin1', contentTypeStart, contentTypeEnd);
 }

@@ -21,9 +21,9 @@ export function holdsValue({ copy, hidesValue }: Spelled): boolean {
 }
 
 /** Puts the spelling that counts first. As between copies of a key, the offset decides within a partition and the time between them. */
-export function ranked(spellings: Spelled[]): Spelled[] {
+export function ranked<T extends Spelled>(spellings: T[]): T[] {
   if (spellings.length < 2) return spellings;
-  const lasts = new Map<number, Spelled>();
+  const lasts = new Map<number, T>();
   for (const each of spellings) {
     const { partition, offset } = each.copy;
     if (offset > (lasts.get(partition)?.copy.offset ?? -1)) lasts.set(partition, each);

@@ -62,7 +62,7 @@ async function nextPage(options: RowWatchOptions, request: WatchRequest): Promis
   const others = values.flatMap((value) => index.spellings(value).flatMap(({ key }) => (view.has(key) ? [key] : [])));
   const keys: WatchedKeys =
     'key' in given ? { key: given.key, others, spellingsOf } : { prefix: given.prefix, spellingsOf };
-  const news = needsIndex ? listen(finder, values, request.signal) : undefined;
+  const news = needsIndex ? listen(options.store, values, request.signal) : undefined;
   try {
     const page = await watch({ ...request, keys, needsAll, signal: news?.signal ?? request.signal });
     // A key that waits for its schema may be one of the spellings.
@@ -74,10 +74,10 @@ async function nextPage(options: RowWatchOptions, request: WatchRequest): Promis
 }
 
 /** Ends a wait early if one of the values gets a spelling, or the index changes as a whole, as when the first row gets a second one. */
-function listen({ index }: KeyFinder, values: readonly string[], given: AbortSignal | undefined) {
+function listen({ listeners }: RowWatchOptions['store'], values: readonly string[], given: AbortSignal | undefined) {
   const news = new AbortController();
   const wake = (): void => news.abort();
-  const stopListening = index.listen(values, wake);
+  const stopListening = listeners.add({ spelled: wake, keysChanged: wake }, values);
   given?.addEventListener('abort', wake);
   if (given?.aborted) wake();
   const stop = (): void => {

@@ -19,7 +19,7 @@ const sortPasses = 2;
 /** A query whose result is kept. */
 export interface Kept {
   readonly query: ViewedQuery;
-  /** That of its result. undefined while it runs. */
+  /** The last place in the order that can affect the result. It is undefined while the query runs. */
   readonly horizon: Place | undefined;
   /** The result may have changed. This is called inside a write, so it must not read the store. */
   outdate(): void;
@@ -42,34 +42,27 @@ export class Concerns {
     () => new Set(),
     (queries) => this.#found.add(queries),
   );
-  /** These keys are looked up a moment later, because nothing may look a key up inside a write or a sweep. */
-  readonly #expiredKeys: string[] = [];
-  readonly #spelledKeys: string[] = [];
   /** For `included`. A set, because most changes are heard twice. */
   readonly #changedKeys = new Set<string>();
   #bytesLeft = 0;
-  /** Whether some key had several spellings at the last call of `#hear`. A drop may remove the last such spelling. */
-  #wasRespelled = false;
-  readonly #stops: (() => void)[] = [];
+  readonly stop: () => void;
 
   constructor(table: Table, scheduler: Scheduler, withdrawn: () => void) {
     this.#table = table;
     this.#scheduler = scheduler;
     this.#reader = new DocumentReader(table.format.value);
     this.included = new IncludedReads(table, () => this.changes);
-    const { indexes, shard } = table;
-    const keys = table.keys.finder;
-    const expired = (key: Buffer): void => {
-      if (shard === undefined) this.#later(this.#expiredKeys, key.toString('latin1'));
+    const isWhole = table.shard === undefined;
+    const expired = (key: Buffer, id: number): void => {
+      if (isWhole) this.#sift(() => this.#siftRow(id));
       if (this.included.hasKeys) this.#noteKey(key.toString('latin1'));
     };
-    this.#stops.push(table.replica.changes.observe({ expired, withdrawn }));
-    // Most changes to a table with SHARD happen at other nodes, so its queries run at an interval.
-    if (shard !== undefined) return;
+    const hear = (id: number): void => this.#hear(id);
     const invalidated = (): void => this.#outdateAll();
-    const changing = (id: number): void => this.#hear(id, false);
-    this.#stops.push(indexes!.listen({ changing, changed: (id, isNew) => this.#hear(id, isNew), invalidated }));
-    if (keys !== undefined) this.#stops.push(keys.index.listen([], invalidated));
+    // Most changes to a table with SHARD happen at other nodes, so its queries run at an interval.
+    const ofRows = isWhole && { rowChanging: hear, rowChanged: hear, invalidated, keysChanged: invalidated };
+    this.stop = table.store.listeners.add({ expired, withdrawn, ...ofRows });
+    if (table.replica.changes.withdrawal !== undefined) withdrawn();
   }
 
   add(kept: Kept): void {
@@ -92,16 +85,8 @@ export class Concerns {
     if (this.#armed.delete(kept)) for (const queries of this.#setsOf(kept)) queries.delete(kept);
   }
 
-  stop(): void {
-    for (const stop of this.#stops) stop();
-  }
-
   #setsOf(kept: Kept): readonly Set<Kept>[] {
     return this.#entered.get(kept)?.postings ?? [this.#withoutConstants];
-  }
-
-  get #isArmed(): boolean {
-    return this.#armed.size > 0 || this.included.isArmed;
   }
 
   #outdateAll(): void {
@@ -111,28 +96,16 @@ export class Concerns {
   }
 
   /** This is called before and after each change, inside the store's write. */
-  #hear(id: number, isNew: boolean): void {
+  #hear(id: number): void {
     this.changes += 1;
-    if (!this.#isArmed) return;
-    const { store } = this.#table;
-    const keys = this.#table.keys.finder;
-    if (this.included.hasKeys) this.#noteKey(store.rows!.entryOf(id)?.keyText);
-    const wasRespelled = this.#wasRespelled;
-    this.#wasRespelled = keys !== undefined && keys.index.respelled > 0;
-    if (this.#armed.size === 0 && !this.included.hasChildren) return;
-    // A record may hide the value of another spelling, or uncover it. The index of keys hears of a new key only after this call.
-    if (keys?.haveSpellings && (isNew || wasRespelled || this.#wasRespelled)) {
-      const entry = store.rows!.entryOf(id);
-      if (entry === undefined) this.#outdateAll();
-      else this.#later(this.#spelledKeys, entry.keyText);
-    }
-    this.#sift(() => this.#siftRow(id));
+    if (this.included.hasKeys) this.#noteKey(this.#table.store.rows!.entryOf(id)?.keyText);
+    if (this.#armed.size > 0 || this.included.hasChildren) this.#sift(() => this.#siftRow(id));
   }
 
   /** Outdates all queries instead if that is cheaper, because changes come too fast. */
   #sift(look: () => void): void {
     if (!this.#scheduler.maySift) this.#outdateAll();
-    if (this.#isArmed) this.#scheduler.sift(look);
+    if (this.#armed.size > 0 || this.included.armed.size > 0) this.#scheduler.sift(look);
   }
 
   #noteKey(key: string | undefined): void {
@@ -146,35 +119,9 @@ export class Concerns {
     this.#changedKeys.clear();
   }
 
-  #later(keys: string[], key: string): void {
-    if (this.#expiredKeys.length + this.#spelledKeys.length === 0) queueMicrotask(() => this.#siftLaterKeys());
-    keys.push(key);
-  }
-
-  #siftLaterKeys(): void {
-    const index = this.#table.keys.finder?.index;
-    const [expired, spelled] = [this.#expiredKeys.splice(0), this.#spelledKeys.splice(0)];
-    for (const key of expired) this.#sift(() => this.#siftKey(Buffer.from(key, 'latin1')));
-    for (const key of index?.respelled ? spelled : []) {
-      this.#sift(() => {
-        const spellings = index!.fewSpellings(Buffer.from(key, 'latin1'));
-        if (spellings === undefined) this.#outdateAll();
-        for (const each of spellings ?? []) this.#siftKey(each.key);
-      });
-    }
-  }
-
-  /** If the key is gone, this looks at the next one, which does no harm. */
-  #siftKey(key: Buffer): void {
-    const { store } = this.#table;
-    if (!store.isOrdered) this.#outdateAll();
-    const [id] = store.isOrdered ? store.rows!.idsFrom(key) : [];
-    if (id !== undefined) this.#siftRow(id);
-  }
-
   /** A value that has expired counts, because a result may still have it. */
   #siftRow(id: number): void {
-    const entry = this.#table.store.rows!.valueOf(id);
+    const entry = this.#table.store.rows!.currentOf(id);
     if (entry === undefined) return;
     const document = documentIn(this.#reader, entry);
     if (document === 'lacking') this.#outdateAll();

@@ -16,9 +16,11 @@ export class Reader {
   bytes = 0;
   /** This is called inside a write, so it must not read the store. */
   readonly outdate: () => void;
+  readonly reads: IncludedReads;
   readonly #names = new Map<Readers, string[]>();
 
-  constructor(outdate: () => void) {
+  constructor(reads: IncludedReads, outdate: () => void) {
+    this.reads = reads;
     this.outdate = outdate;
   }
 
@@ -77,9 +79,9 @@ interface Children {
 
 /** Leads from a change in a table to the live queries whose includes have read that row, or have looked for it in vain. */
 export class IncludedReads {
-  readonly #table: Table;
   /** The readers whose queries are not outdated. */
-  readonly #armed = new Set<Reader>();
+  readonly armed = new Set<Reader>();
+  readonly #table: Table;
   readonly #byBytes = new Readers();
   /** By the sort text of a key, which all of its spellings share. */
   readonly #byValue = new Readers();
@@ -92,29 +94,17 @@ export class IncludedReads {
     this.#changes = changes;
   }
 
-  get isArmed(): boolean {
-    return this.#armed.size > 0;
-  }
-
   get hasKeys(): boolean {
-    return this.isArmed && !(this.#byBytes.isEmpty && this.#byValue.isEmpty);
+    return this.armed.size > 0 && !(this.#byBytes.isEmpty && this.#byValue.isEmpty);
   }
 
   get hasChildren(): boolean {
-    return this.isArmed && this.#children.size > 0;
-  }
-
-  arm(reader: Reader): void {
-    this.#armed.add(reader);
-  }
-
-  disarm(reader: Reader): void {
-    this.#armed.delete(reader);
+    return this.armed.size > 0 && this.#children.size > 0;
   }
 
   /** Notes each key that the text may name, now or after a write. If a text comes to mean more, the index of keys outdates all queries. */
   noteRow(reader: Reader, text: Buffer, view: View): void {
-    if (!this.#armed.has(reader)) return;
+    if (!this.armed.has(reader)) return;
     const { format } = this.#table;
     const keys = this.#table.keys.finder;
     reader.enter(this.#byBytes, text.toString('latin1'));
@@ -136,7 +126,7 @@ export class IncludedReads {
   async #noteEncoded(reader: Reader, encoded: Buffer | Promise<Buffer>): Promise<void> {
     const [changes, key] = [this.#changes(), await encoded];
     const value = await this.#table.keys.finder?.valueOf(key);
-    if (!this.#armed.has(reader)) return;
+    if (!this.armed.has(reader)) return;
     const { bytes } = reader;
     if (value === undefined) reader.enter(this.#byBytes, key.toString('latin1'));
     else reader.enter(this.#byValue, value);
@@ -145,7 +135,7 @@ export class IncludedReads {
 
   /** Each condition is that of an `$eq`. */
   noteChildren(reader: Reader, conditions: readonly Condition[]): void {
-    if (!this.#armed.has(reader)) return;
+    if (!this.armed.has(reader)) return;
     const fields = conditions.map(({ path }) => path.name);
     const name = JSON.stringify(fields);
     if (!this.#children.has(name)) this.#children.set(name, { index: new FieldIndex(fields), readers: new Readers() });
@@ -178,7 +168,7 @@ export class IncludedReads {
   }
 
   outdateAll(): void {
-    for (const reader of this.#armed) reader.outdate();
+    for (const reader of this.armed) reader.outdate();
   }
 }
 

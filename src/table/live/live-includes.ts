@@ -3,7 +3,7 @@ import type { Includes } from '../include/includes.ts';
 import type { Inclusion } from '../include/inclusion.ts';
 import type { Table } from '../table.ts';
 import type { Concerns } from './concerns.ts';
-import { type IncludedReads, Reader } from './included-reads.ts';
+import { Reader } from './included-reads.ts';
 
 /** The includes of one live query, and what its last run has read of their tables. */
 export class LiveIncludes {
@@ -11,7 +11,7 @@ export class LiveIncludes {
   expiresAtMs = Number.POSITIVE_INFINITY;
   readonly #includes: Includes;
   readonly #concerns: ReadonlyMap<Table, Concerns>;
-  readonly #readers = new Map<Table, readonly [IncludedReads, Reader]>();
+  readonly #readers = new Map<Table, Reader>();
 
   constructor(includes: Includes, concerns: ReadonlyMap<Table, Concerns>) {
     this.#includes = includes;
@@ -19,29 +19,27 @@ export class LiveIncludes {
   }
 
   get bytes(): number {
-    let bytes = 0;
-    for (const [, reader] of this.#readers.values()) bytes += reader.bytes;
-    return bytes;
+    return [...this.#readers.values()].reduce((sum, { bytes }) => sum + bytes, 0);
   }
 
   /** Forgets the last run. From now on, a change to what the new one reads calls `outdate`. */
   arm(outdate: () => void): void {
     this.forget();
     for (const table of this.#includes.tables) {
-      const [{ included }, reader] = [this.#concerns.get(table)!, new Reader(outdate)];
-      this.#readers.set(table, [included, reader]);
-      included.arm(reader);
+      const reader = new Reader(this.#concerns.get(table)!.included, outdate);
+      this.#readers.set(table, reader);
+      reader.reads.armed.add(reader);
     }
   }
 
   /** Unlike `forget`, this takes little time, so it may be called inside a write. */
   disarm(): void {
-    for (const [reads, reader] of this.#readers.values()) reads.disarm(reader);
+    for (const reader of this.#readers.values()) reader.reads.armed.delete(reader);
   }
 
   forget(): void {
     this.disarm();
-    for (const [, reader] of this.#readers.values()) reader.leave();
+    for (const reader of this.#readers.values()) reader.leave();
     this.expiresAtMs = Number.POSITIVE_INFINITY;
   }
 
@@ -53,12 +51,12 @@ export class LiveIncludes {
     }
     return this.#includes.begin(deadline, {
       key: ({ table, view }, text) => {
-        const [reads, reader] = this.#readers.get(table)!;
-        reads.noteRow(reader, text, view);
+        const reader = this.#readers.get(table)!;
+        reader.reads.noteRow(reader, text, view);
       },
       children: ({ table }, equal) => {
-        const [reads, reader] = this.#readers.get(table)!;
-        reads.noteChildren(reader, equal.conditions);
+        const reader = this.#readers.get(table)!;
+        reader.reads.noteChildren(reader, equal.conditions);
       },
       found: (_, { expiresAtMs }) => {
         this.expiresAtMs = Math.min(this.expiresAtMs, expiresAtMs ?? this.expiresAtMs);

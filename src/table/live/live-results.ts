@@ -1,10 +1,9 @@
 import { createHash } from 'node:crypto';
-import type { Clock } from '../../runtime/clock.ts';
 import { BitacoraError } from '../../runtime/errors.ts';
 import type { Logger } from '../../runtime/logger.ts';
-import type { Metrics } from '../../runtime/metrics.ts';
 import { paced } from '../../runtime/turns.ts';
 import type { Includes } from '../include/includes.ts';
+import type { Basics } from '../parts.ts';
 import { type Consistency, local, timed } from '../peers.ts';
 import type { PageOptions } from '../query-page.ts';
 import type { Table } from '../table.ts';
@@ -20,10 +19,8 @@ const mebibyte = 1024 * 1024;
 /** For all tables of a node together. docs/QUERIES.md states them. */
 const defaultLimits = { queries: 10_000, textBytes: 4 * mebibyte, resultBytes: 128 * mebibyte };
 
-export interface LiveResultsOptions {
-  readonly clock: Clock;
+export interface LiveResultsOptions extends Pick<Basics, 'clock'>, Partial<Pick<Basics, 'metrics'>> {
   readonly logger: Pick<Logger, 'error'>;
-  readonly metrics?: Metrics;
   readonly limits?: Partial<typeof defaultLimits>;
 }
 

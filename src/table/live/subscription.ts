@@ -17,7 +17,6 @@ export class Subscription {
   readonly #listener: () => void;
   readonly #version: number;
   #takenDigest: string | undefined;
-  #isClosed = false;
 
   constructor(parts: SubscriptionParts) {
     this.#parts = parts;
@@ -30,7 +29,7 @@ export class Subscription {
    * changed, so the client has to ask again.
    */
   take(): LiveOutcome | 'over' | undefined {
-    if (this.#isClosed || this.#parts.isOver()) return 'over';
+    if (!this.#parts.shared.listeners.has(this.#listener) || this.#parts.isOver()) return 'over';
     const outcome = this.#parts.shared.outcomeFrom(this.#version);
     if (outcome === undefined || outcome.digest === this.#takenDigest) return undefined;
     this.#takenDigest = outcome.digest;
@@ -38,9 +37,6 @@ export class Subscription {
   }
 
   close(): void {
-    if (this.#isClosed) return;
-    this.#isClosed = true;
-    this.#parts.shared.listeners.delete(this.#listener);
-    this.#parts.left();
+    if (this.#parts.shared.listeners.delete(this.#listener)) this.#parts.left();
   }
 }

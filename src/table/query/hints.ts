@@ -49,7 +49,7 @@ export function* hintsFor(
       break;
     }
     ids += 1;
-    const entry = rowOf({ rows, keys: table.keys.finder }, query.view, id, nowMs);
+    const entry = rowOf(rows, query.view, id, nowMs);
     if (entry === undefined) continue;
     const stored = entry.bytes > limits.valueBytes ? 'too large' : entry.copy();
     const document = stored === 'too large' ? stored : reader.of(stored);

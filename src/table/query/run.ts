@@ -122,7 +122,7 @@ class Run<Result> implements Search {
     this.#moment =
       sink.remove === undefined
         ? new Beginning(
-            (id) => rowOf(parts, query.view, id, this.#nowMs),
+            (id) => rowOf(parts.rows, query.view, id, this.#nowMs),
             (value) => this.#examineSaved(value),
           )
         : new End((id) => {
@@ -255,7 +255,7 @@ class Run<Result> implements Search {
 
   /** Returns whether the slice goes on. See `Walk` for `first`. */
   #examine(id: number, first?: string): boolean {
-    const entry = rowOf(this.parts, this.query.view, id, this.#nowMs);
+    const entry = rowOf(this.parts.rows, this.query.view, id, this.#nowMs);
     if (entry === undefined) return this.goesOn(64);
     const { bytes } = entry;
     this.examined += 1;
@@ -323,29 +323,14 @@ class Run<Result> implements Search {
     if (format.lacksSchema?.(latin1, contentType)) throw missingSchema();
   }
 
-  /** A change to one spelling of a key decides whether the others count. */
   #listen(): () => void {
-    const { rows, indexes } = this.parts;
-    const keys = this.parts.keys?.index;
-    const changing = (id: number, isNew: boolean): void => {
-      this.#moment.changing(id, isNew);
-      if (keys === undefined || !keys.isBuilt || (!isNew && keys.respelled === 0)) return;
-      const key = Buffer.from(rows.entryOf(id)!.keyText, 'latin1');
-      for (const other of isNew ? keys.siblings(key) : keys.respelledAs(key)) {
-        const otherId = other.key.equals(key) ? undefined : rows.idOf(other.key);
-        if (otherId !== undefined) this.#moment.changing(otherId, false);
-      }
-    };
-    const stopRows = indexes.listen({
-      changing: (id) => changing(id, false),
-      changed: (id, isNew) => void (isNew && changing(id, true)),
+    const { rows, keys } = this.parts;
+    return rows.listeners.add({
+      rowChanging: (id) => this.#moment.changing(id, false),
+      rowChanged: (id, isNew) => void (isNew && this.#moment.changing(id, true)),
+      keysChanged: () => {
+        this.#hasLostKeys ||= keys?.isWhole === false;
+      },
     });
-    const stopKeys = keys?.listen([], () => {
-      this.#hasLostKeys ||= !keys.isBuilt || keys.working !== undefined;
-    });
-    return () => {
-      stopRows();
-      stopKeys?.();
-    };
   }
 }

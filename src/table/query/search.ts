@@ -20,7 +20,7 @@ export interface QueryParts {
   readonly paging?: PagingIndex | undefined;
   readonly format: Format;
   /** Absent if a key has only one spelling. */
-  readonly keys?: Pick<KeyFinder, 'index' | 'haveSpellings' | 'isWhole' | 'ready'> | undefined;
+  readonly keys?: Pick<KeyFinder, 'haveSpellings' | 'isWhole' | 'ready'> | undefined;
   readonly allowance: Allowance;
   /** By partition, the next offset to apply. */
   positions(): readonly number[];
@@ -75,15 +75,9 @@ export const costs = {
 } as const;
 
 /** Returns the entry of the id, or undefined if it is no current row of the view. */
-export function rowOf(
-  { rows, keys }: Pick<QueryParts, 'rows' | 'keys'>,
-  view: View,
-  id: number,
-  nowMs: number,
-): EntryCursor | undefined {
-  const entry = rows.valueOf(id);
-  if (entry === undefined || !entry.isLive(nowMs) || (!view.hasAllRows && !view.sees(entry))) return undefined;
-  return keys?.index.respelled && keys.index.isSuperseded(Buffer.from(entry.keyText, 'latin1')) ? undefined : entry;
+export function rowOf(rows: Rows, view: View, id: number, nowMs: number): EntryCursor | undefined {
+  const entry = rows.currentOf(id);
+  return entry?.isLive(nowMs) && (view.hasAllRows || view.sees(entry)) ? entry : undefined;
 }
 
 /** Counts the keys with the view's prefixes. */

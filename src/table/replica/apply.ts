@@ -12,7 +12,6 @@ import { readEnding } from '../write/ending.ts';
 import type { FirstRecords } from '../write/first-records.ts';
 import { isReserved } from '../write/old-records.ts';
 import { type Authorship, contentTypeHeader, hasForeignHeaders } from '../write/records.ts';
-import type { ArrivalListener } from './key-arrivals.ts';
 import type { Overruns } from './overruns.ts';
 
 /** A record that is dated further ahead comes from a producer with a wrong clock. */
@@ -27,34 +26,25 @@ const scratch = Buffer.allocUnsafeSlow(64 * 1024);
 const utf8BytesMax = 3;
 
 /** What became of the records so far. Each is counted once, except for `undecodable` and `misdated`. */
-export interface ApplyCounters {
-  applied: number;
+export class ApplyCounters {
+  applied = 0;
   /** Not newer than what the store holds under the key: a record that was read twice. */
-  superseded: number;
-  withoutKey: number;
+  superseded = 0;
+  withoutKey = 0;
   /** Keys of more than `keyBytesMax` bytes. */
-  keyTooLong: number;
+  keyTooLong = 0;
   /** Headers of more than 256 KiB. */
-  headersTooLong: number;
+  headersTooLong = 0;
   /** Records of Debezium such as heartbeats, which count as tombstones. */
-  notRows: number;
+  notRows = 0;
   /** Records whose row a table with `keep: rows` could not decode. */
-  undecodable: number;
+  undecodable = 0;
   /** Dated more than an hour ahead. */
-  misdated: number;
-}
-
-export function zeroCounters(): ApplyCounters {
-  return {
-    applied: 0,
-    superseded: 0,
-    withoutKey: 0,
-    keyTooLong: 0,
-    headersTooLong: 0,
-    notRows: 0,
-    undecodable: 0,
-    misdated: 0,
-  };
+  misdated = 0;
+  /** Values that were dropped because Kafka had deleted their records. */
+  vanished = 0;
+  /** How often memory was cleared to read the topic again. */
+  rebuilds = 0;
 }
 
 export interface ApplyContext extends Authorship {
@@ -65,7 +55,6 @@ export interface ApplyContext extends Authorship {
   readonly isKept?: boolean;
   readonly decoding?: Decoding | undefined;
   readonly counters: ApplyCounters;
-  readonly arrivals: ArrivalListener;
   readonly firstRecords: FirstRecords;
   readonly overruns?: Overruns | undefined;
   readonly topicId?: string | undefined;
@@ -78,11 +67,12 @@ export interface ApplyContext extends Authorship {
  * tombstones.
  */
 export function applyRecords(context: ApplyContext, slices: RecordSlices, nowMs: number): void {
-  const { store, homes, partitions, isKept = true, decoding, counters, arrivals, firstRecords, changes } = context;
+  const { store, homes, partitions, isKept = true, decoding, counters, firstRecords, changes } = context;
   const { partition, count, buffer, offsets, timestampsMs, keyStarts, keyLengths, valueStarts, valueLengths } = slices;
   const record = emptyRecord(buffer, partition);
   const isWatched = homes.watches(partitions);
   const isFirstWatched = firstRecords.watches(partition);
+  const { awaitArrivals } = store.listeners;
   const hashes = new Int32Array(Math.min(groupRecords, count));
   let lastHeaders: RecordHeaders | undefined;
   let asOfMs: number | undefined;
@@ -155,8 +145,9 @@ export function applyRecords(context: ApplyContext, slices: RecordSlices, nowMs:
     else if (changed) counters.applied += 1;
     else counters.superseded += 1;
     if (changed && key !== undefined) changes!.applied(key, record, before);
-    if (arrivals.size > 0) arrivals.arrived(buffer, keyStart, keyEnd);
+    if (awaitArrivals) store.listeners.arrived(buffer, keyStart, keyEnd);
   }
+  store.listeners.endBatch();
 }
 
 /** Makes the record one that has only its row. */

@@ -1,18 +1,12 @@
-import type { Metrics } from '../../runtime/metrics.ts';
-import type { Store } from '../../store/store.ts';
+import type { FollowerStatus } from '../../kafka/follow/follower.ts';
+import type { Basics } from '../parts.ts';
 import type { ApplyCounters } from './apply.ts';
-import type { ReplicaStatus } from './replica.ts';
 
-export interface ReplicaMetricSources {
-  status(): ReplicaStatus;
-  readonly counters: ApplyCounters;
-  readonly store: Store;
-  rebuilds(): number;
-  vanished(): number;
-}
-
-export function registerReplicaMetrics(metrics: Metrics, sources: ReplicaMetricSources): void {
-  const { status, counters, store, rebuilds, vanished } = sources;
+export function registerReplicaMetrics(
+  { metrics, store }: Pick<Basics, 'metrics' | 'store'>,
+  counters: ApplyCounters,
+  status: () => FollowerStatus & { readonly ready: boolean },
+): void {
   const gauge = (name: string, help: string, read: () => number) => metrics.gauge({ name, help, read });
   const byPartition = (name: string, help: string, pick: 'position' | 'end' | 'lag' | 'blocked') =>
     metrics.gauge({
@@ -72,11 +66,11 @@ export function registerReplicaMetrics(metrics: Metrics, sources: ReplicaMetricS
   metrics.counter({
     name: 'bitacora_rebuilds_total',
     help: 'Times the node dropped its memory and read the topic again.',
-    read: rebuilds,
+    read: () => counters.rebuilds,
   });
   metrics.counter({
     name: 'bitacora_vanished_values_total',
     help: 'Values that the node dropped because Kafka had deleted their records.',
-    read: vanished,
+    read: () => counters.vanished,
   });
 }

@@ -21,11 +21,8 @@ export class OffsetWaits {
 
   /** Resolves to true once `advance` reaches `position`, to false after `timeoutMs` or `abandon`. */
   wait(partition: number, position: number, timeoutMs: number): Promise<boolean> {
-    let waits = this.#waits.get(partition);
-    if (waits === undefined) {
-      waits = [];
-      this.#waits.set(partition, waits);
-    }
+    const waits = this.#waits.get(partition) ?? [];
+    this.#waits.set(partition, waits);
     // Most waits are for the newest offset, so a search from the end takes one step.
     let at = waits.length;
     while (at > 0 && waits[at - 1]!.position > position) at -= 1;

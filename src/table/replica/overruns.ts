@@ -21,12 +21,13 @@ const entryBytes = 200;
 export class Overruns {
   /** This is undefined if the process does not write. */
   restorer: (Pick<ExpiredValues, 'ended'> & { restore(open: readonly Overrun[]): void }) | undefined;
+  /** Whether overruns were found since the last `review`. */
+  hasNew = false;
   readonly #store: Pick<Store, 'copies'>;
   readonly #logger: Logger;
   /** By the version of the overrun record, the oldest first. */
   readonly #all = new Map<string, Overrun>();
   #bytes = 0;
-  #hasNew = false;
 
   constructor(store: Pick<Store, 'copies'>, logger: Logger) {
     this.#store = store;
@@ -43,14 +44,9 @@ export class Overruns {
     this.add({ key: Buffer.from(key), partition, offset: before.offset, by: tombstone.offset + Number(isFollowed) });
   }
 
-  /** Whether overruns were found since the last `review`. */
-  get hasNew(): boolean {
-    return this.#hasNew;
-  }
-
   /** Has the open overruns restored. Call it only when the node has caught up, since a restore may be among the unread records. */
   review(): void {
-    this.#hasNew = false;
+    this.hasNew = false;
     const open = this.#open();
     if (open.length > 0) this.restorer?.restore(open);
   }
@@ -94,7 +90,7 @@ export class Overruns {
     if (this.#all.has(nameOf(overrun))) return;
     this.#all.set(nameOf(overrun), overrun);
     this.#bytes += overrun.key.length + entryBytes;
-    this.#hasNew = true;
+    this.hasNew = true;
     for (const oldest of this.#all.values()) {
       if (this.#bytes <= bytesMax) return;
       if (this.isOpen(oldest)) this.#logger.warn(cannotRestore(oldest, 'too many such records are waiting'));

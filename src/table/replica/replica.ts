@@ -1,28 +1,25 @@
 import { setImmediate as yieldToEventLoop } from 'node:timers/promises';
-import { plain, type TableFormat } from '../../formats/format.ts';
+import { plain } from '../../formats/format.ts';
 import { Follower, type FollowerOptions, type FollowerStatus } from '../../kafka/follow/follower.ts';
 import type { Lineage, Opening, ResumePoint } from '../../kafka/follow/lineage.ts';
 import type { RetentionRule } from '../../kafka/follow/retention.ts';
 import type { TopicMemory } from '../../kafka/follow/topic-memory.ts';
-import type { Log, RecordSlices, TopicDescription, TopicSettings } from '../../kafka/log.ts';
-import { type Clock, pause } from '../../runtime/clock.ts';
+import type { RecordSlices, TopicDescription, TopicSettings } from '../../kafka/log.ts';
+import { pause } from '../../runtime/clock.ts';
 import type { BitacoraError, FatalError } from '../../runtime/errors.ts';
 import type { Service } from '../../runtime/lifecycle.ts';
-import type { Logger } from '../../runtime/logger.ts';
-import type { Metrics } from '../../runtime/metrics.ts';
 import type { Share } from '../../store/share.ts';
-import type { ExpiredValues, Store } from '../../store/store.ts';
+import type { ExpiredValues } from '../../store/store.ts';
 import type { Homes } from '../homes.ts';
 import { kindOf, type TableKind } from '../kind.ts';
+import type { Basics } from '../parts.ts';
 import { memoryPrefix, topicName } from '../peers.ts';
 import { applyAsRows } from '../records/apply-records.ts';
 import type { RecordWindow } from '../records/record-window.ts';
-import type { Shard } from '../shard/shard.ts';
 import { Changes } from '../watch/changes.ts';
 import { FirstRecords } from '../write/first-records.ts';
-import { applyRecords, zeroCounters } from './apply.ts';
-import { type ArrivalListener, KeyArrivals } from './key-arrivals.ts';
-import type { MemoryBudget } from './memory-budget.ts';
+import { type ApplyContext, ApplyCounters, applyRecords } from './apply.ts';
+import { Dropper } from './dropper.ts';
 import { registerReplicaMetrics } from './metrics.ts';
 import { OffsetWaits } from './offset-waits.ts';
 import { Overruns } from './overruns.ts';
@@ -30,11 +27,12 @@ import { snapshotCoverage } from './resume.ts';
 import { type Skipped, SkippedRecords } from './skipped.ts';
 import { SnapshotKeeper, type SnapshotOptions, type StartedFrom } from './snapshot-keeper.ts';
 import { storeFailure } from './store-failure.ts';
+import { Sweeper } from './sweeper.ts';
 import { awaitValueSchemas } from './value-schemas.ts';
 
-export interface ReplicaOptions {
-  readonly log: Log;
-  readonly store: Store;
+export interface ReplicaOptions
+  extends Pick<Basics, 'log' | 'store' | 'memory' | 'shard' | 'clock' | 'logger' | 'metrics'>,
+    Partial<Pick<Basics, 'format'>> {
   /** Absent: every start reads the whole topic. */
   readonly snapshots?: SnapshotOptions | undefined;
   readonly homes: Homes;
@@ -51,27 +49,18 @@ export interface ReplicaOptions {
   readonly readyLagMaxMs: number;
   /** Whether a node is ready that has nothing but its snapshot, because Kafka has not answered since the start. */
   readonly readyFromSnapshot?: boolean;
-  readonly memory?: MemoryBudget | undefined;
   /** The table has been given up, because the node's tables take more than `memory` allows. */
   readonly onMemoryFull?: (() => void) | undefined;
-  /** The partitions to keep in memory. undefined: all. */
-  readonly shard?: Shard | undefined;
-  readonly format?: TableFormat;
   /** See `Authorship`. */
   readonly recordsAuthors?: boolean | undefined;
   /** Set for a table of records. */
   readonly window?: RecordWindow | undefined;
   /** See `ChangesOptions`. */
   readonly recentBytesMax?: number;
-  /** In place of look-ups at peers. */
-  readonly arrivals?: ArrivalListener | undefined;
   /** For readers of the store in other threads. */
   readonly share?: Share | undefined;
   /** See `TopicMemory`. */
   readonly prepare?: TopicMemory['prepare'];
-  readonly clock: Clock;
-  readonly logger: Logger;
-  readonly metrics: Metrics;
   /** The table cannot be served: the topic is not fit for it, or memory is full. */
   readonly onFatal: (error: FatalError) => void;
 }
@@ -85,28 +74,33 @@ export interface ReplicaStatus extends FollowerStatus {
   readonly skipped?: Skipped;
 }
 
+/** The jobs that differ between a table of keys and a table of records. */
+interface Upkeep extends Pick<FollowerOptions, 'narrow'>, Pick<TopicMemory, 'prepare'> {
+  apply(context: ApplyContext, records: RecordSlices, nowMs: number): void;
+  /** Takes one step of the work at intervals. Returns true at the end of a pass. */
+  sweep(lineage: Lineage | undefined): boolean;
+  /** Absent: other threads cannot read the table. */
+  readonly share?: Share | undefined;
+}
+
 const closed = 'the table was closed';
 const waitsForSchema = 'the node reads no further until the schema registry returns the schema of a record';
 const sweepEveryMs = 2_000;
-/** Entries looked at without a turn of the event loop: one or two milliseconds if all of them are dropped. */
-const sweepEntries = 500;
-/** The clocks of nodes and producers may differ by so much. */
-const clocksDifferMsMax = 60_000;
-/** After this time, expired values are dropped without a tombstone. If no node could write tombstones, memory would fill up otherwise. */
-const expiredKeptMs = 3_600_000;
 /** In each round: fifty thousand entries a second can go, and ten million keys are swept in about three minutes. */
 const sweepsPerRound = 200;
 
 /** Keeps the store equal to the topic: applies records, drops what has expired or what Kafka has deleted, orders the keys, and writes snapshots. */
 export class Replica implements Service {
   readonly name = 'replica';
-  readonly arrivals = new KeyArrivals();
+  readonly arrivals = {
+    watch: (key: Buffer, { arrived, abandoned }: Record<'arrived' | 'abandoned', () => void>): (() => void) =>
+      this.#options.store.listeners.add({ arrived, cleared: abandoned }, [key.toString('latin1')]),
+  };
   readonly kind: TableKind;
   readonly changes: Changes;
+  readonly sweeper: Sweeper;
   /** Writes tombstones for expired values; undefined: they are only dropped from memory. */
   expired: Pick<ExpiredValues, 'found'> | undefined;
-  /** The values that will expire, and the sum of their times to live, as of the last whole pass through the store. */
-  expiring = { values: 0, ttlMs: 0 };
   /** Called whenever memory has come to hold the whole topic, or a snapshot that is served in its place. */
   onComplete: (() => void) | undefined;
   /** Why the topic is not read yet, or not used, as text for users. */
@@ -118,26 +112,23 @@ export class Replica implements Service {
   readonly #options: ReplicaOptions;
   readonly #memoryPrefix: string;
   readonly #follower: Follower;
+  readonly #upkeep: Upkeep;
+  readonly #dropper: Dropper;
   readonly #waits: OffsetWaits;
   readonly #snapshots: SnapshotKeeper | undefined;
-  readonly #counters = zeroCounters();
+  readonly #counters = new ApplyCounters();
   readonly #skipped = new SkippedRecords(this.#counters);
   readonly #stopping = new AbortController();
-  #rebuilds = 0;
-  #vanished = 0;
   #hasFailed = false;
   #schemaDelay: string | undefined;
   /** A schema has changed by which records were decoded, since memory was last empty. */
   #isOutdated = false;
   #sweeping: Promise<void> = Promise.resolve();
   #sorting: Promise<void> = Promise.resolve();
-  /** Resolves when no more records are being dropped. */
-  #dropping: Promise<void> | undefined;
 
   constructor(options: ReplicaOptions) {
     this.#options = options;
-    const { log, store, homes, settings, whyNotCreate, whyWait, snapshots, clock, logger, metrics, onFatal } = options;
-    const { recentBytesMax, shard, share, window, retention = { isAllowed: false } } = options;
+    const { store, homes, snapshots, shard, share, window, clock, logger } = options;
     this.kind = kindOf(options.format ?? plain);
     const { kept } = this.kind;
     const decoder = this.kind.decoding?.format;
@@ -146,33 +137,31 @@ export class Replica implements Service {
     this.#waits = new OffsetWaits(clock);
     this.overruns = new Overruns(store, logger);
     const lineage = () => this.#follower.lineage;
-    const onlyGrows = window !== undefined;
-    this.changes = new Changes({ store, lineage, clock, recentBytesMax, coverage, kept, onlyGrows });
-    if (snapshots !== undefined) {
-      const source = () => this.#snapshotSource();
-      this.#snapshots = new SnapshotKeeper({
+    this.changes = new Changes({ ...options, lineage, coverage, kept, onlyGrows: window !== undefined });
+    const parts = { ...options, lineage, changes: this.changes, overruns: this.overruns, counters: this.#counters };
+    this.sweeper = new Sweeper(parts);
+    this.#dropper = new Dropper({
+      ...parts,
+      waits: this.#waits,
+      look: () => this.look(),
+      hasEnded: () => this.#hasEnded,
+      fail: (error) => this.#fail(error),
+    });
+    this.#upkeep = window ? this.#upkeepOfRecords(window) : this.#upkeepOfKeys();
+    this.#snapshots =
+      snapshots &&
+      new SnapshotKeeper({
+        ...parts,
         ...snapshots,
-        log: options.log,
-        homes,
-        source,
+        source: () => this.#snapshotSource(),
         skipped: this.#skipped,
-        overruns: this.overruns,
         coverage: snapshotCoverage(coverage, this.kind.settings),
         schemas: decoder?.schemas,
-        clock,
-        logger,
-        metrics,
       });
-    }
     let resolveCaughtUp = (): void => {};
     this.caughtUp = new Promise((resolve) => {
       resolveCaughtUp = resolve;
     });
-    const onWait = (isWaiting: boolean): void => {
-      if (isWaiting && this.#schemaDelay === undefined) logger.warn(waitsForSchema);
-      this.#schemaDelay = isWaiting ? waitsForSchema : undefined;
-    };
-    const schemaWait = { clock, signal: this.#stopping.signal, onWait };
     const memory: TopicMemory = {
       resume: (opening, signal) => this.#resume(opening, signal),
       resumeEarly: async (signal) => {
@@ -186,10 +175,7 @@ export class Replica implements Service {
         this.#isOutdated = false;
         this.#snapshots?.startOver(opening);
       },
-      prepare:
-        options.prepare ??
-        (window && (() => this.#dropping)) ??
-        (decoder && ((records) => awaitValueSchemas(decoder, records, schemaWait))),
+      prepare: options.prepare ?? this.#upkeep.prepare,
       appliesOwnWrites: options.prepare === undefined,
       apply: (records, lineage) => this.#apply(records, lineage),
       advanced: (partition, position) => {
@@ -208,9 +194,9 @@ export class Replica implements Service {
         this.#sorting = this.#orderKeys();
         this.overruns.review();
       },
-      dropBefore: (starts, lineage) => this.#dropDeleted(() => starts, lineage),
+      dropBefore: (starts, lineage) => this.#dropper.moveStarts(() => starts, lineage),
       clear: (reason) => {
-        this.#rebuilds += 1;
+        this.#counters.rebuilds += 1;
         this.#snapshots?.discard(reason);
         this.#endWaits();
         share?.close();
@@ -221,29 +207,44 @@ export class Replica implements Service {
         this.#skipped.restart();
       },
     };
-    const ending = options.waitsForTopic ? {} : { onFatal };
-    const reads = shard && ((partition: number) => shard.reads(partition));
+    const { onFatal, ...following } = options;
     this.#follower = new Follower({
-      log,
-      settings,
-      whyNotCreate,
-      whyWait,
-      reads,
-      narrow: window && ((ends) => window.narrow(ends)),
-      retention,
+      ...following,
       memory,
-      clock,
-      logger,
-      ...ending,
+      reads: shard && ((partition) => shard.reads(partition)),
+      narrow: this.#upkeep.narrow,
+      retention: options.retention ?? { isAllowed: false },
+      ...(!options.waitsForTopic && { onFatal }),
     });
     decoder?.schemas?.onChange(() => this.#readAgain());
-    registerReplicaMetrics(metrics, {
-      status: () => this.status(),
-      counters: this.#counters,
-      store,
-      rebuilds: () => this.#rebuilds,
-      vanished: () => this.#vanished,
-    });
+    registerReplicaMetrics(options, this.#counters, () => this.status());
+  }
+
+  #upkeepOfKeys(): Upkeep {
+    const { share, clock, logger } = this.#options;
+    const decoder = this.kind.decoding?.format;
+    const onWait = (isWaiting: boolean): void => {
+      if (isWaiting && this.#schemaDelay === undefined) logger.warn(waitsForSchema);
+      this.#schemaDelay = isWaiting ? waitsForSchema : undefined;
+    };
+    const wait = { clock, signal: this.#stopping.signal, onWait };
+    const prepare = decoder && ((records: RecordSlices) => awaitValueSchemas(decoder, records, wait));
+    return { share, prepare, apply: applyRecords, sweep: (lineage) => this.sweeper.step(lineage, this.expired) };
+  }
+
+  #upkeepOfRecords(window: RecordWindow): Upkeep {
+    return {
+      narrow: (ends) => window.narrow(ends),
+      prepare: () => this.#dropper.dropping,
+      apply: (context, records, nowMs) => {
+        applyAsRows(context, records, nowMs);
+        window.applied(records);
+      },
+      sweep: (lineage) => {
+        if (lineage !== undefined) this.#checkMemory(lineage);
+        return true;
+      },
+    };
   }
 
   async run(): Promise<void> {
@@ -277,8 +278,11 @@ export class Replica implements Service {
   }
 
   #share(): void {
-    const { share, window } = this.#options;
-    if (!this.#hasFailed && this.changes.withdrawal === undefined && !window) share?.open(this.positions);
+    if (!this.#hasFailed && this.changes.withdrawal === undefined) this.#upkeep.share?.open(this.positions);
+  }
+
+  get #hasEnded(): boolean {
+    return this.#hasFailed || this.#stopping.signal.aborted;
   }
 
   /** Partitions of the topic; undefined until Kafka has answered. */
@@ -378,21 +382,19 @@ export class Replica implements Service {
   }
 
   #apply(records: RecordSlices, lineage: Lineage): void {
-    const { store, homes, shard, share, recordsAuthors, window, clock } = this.#options;
+    const { store, homes, shard, share, recordsAuthors, clock } = this.#options;
     const { firstRecords, overruns } = this;
-    const arrivals = this.#options.arrivals ?? this.arrivals;
     const changes = this.changes.isWatched ? this.changes : undefined;
     store.tombstoneRetentionMs = lineage.deleteRetentionMs;
     const partitions = lineage.positions.length;
     const isKept = shard?.holds(records.partition) ?? true;
     const [counters, { decoding }, { topicId }] = [this.#counters, this.kind, lineage.topic];
-    const hearers = { arrivals, firstRecords, overruns, changes };
+    const hearers = { firstRecords, overruns, changes };
     const context = { store, homes, partitions, isKept, decoding, recordsAuthors, counters, topicId, ...hearers };
     // Readers in other threads see all records of a batch or none, because the batch may be atomic.
     share?.begin();
     try {
-      (window === undefined ? applyRecords : applyAsRows)(context, records, clock.nowMs());
-      window?.applied(records);
+      this.#upkeep.apply(context, records, clock.nowMs());
       this.#checkMemory(lineage);
     } catch (error) {
       this.#fail(error);
@@ -418,56 +420,8 @@ export class Replica implements Service {
     const starts = opening.ends.map(({ earliest }) => earliest);
     const hasMoved = resumed.logStarts.some((start, partition) => start < starts[partition]!);
     // There may be watchers if the node has served the snapshot while Kafka was away.
-    if (hasMoved && (await this.#drop(starts))) this.changes.endRemovals();
+    if (hasMoved && (await this.#dropper.drop(starts))) this.changes.endRemovals();
     return resumed;
-  }
-
-  /** One at a time, since a table of records also drops some by itself. `choose` returns where the partitions are to begin. */
-  #dropDeleted(choose: () => readonly number[] | undefined, lineage: Lineage): Promise<void> {
-    const drop = async (): Promise<void> => {
-      const chosen = lineage === this.#follower.lineage ? choose() : undefined;
-      if (chosen === undefined) return;
-      const starts = lineage.logStarts.map((start, partition) => Math.max(start, chosen[partition] ?? 0));
-      if (starts.every((start, partition) => start === lineage.logStarts[partition])) return;
-      // Whoever waits for records must not take those that were deleted unread for applied.
-      if (starts.some((start, partition) => start > lineage.positions[partition]!)) this.#waits.abandon();
-      this.changes.beginRemovals(starts);
-      if (!(await this.#drop(starts))) return;
-      // Partitions may have been added meanwhile.
-      lineage.droppedBefore(lineage.logStarts.map((start, partition) => starts[partition] ?? start));
-      this.#options.window?.dropped(starts);
-      this.changes.endRemovals();
-      if (this.#options.window?.wantsToSkip) this.#follower.look();
-    };
-    const dropping = (this.#dropping ?? Promise.resolve()).then(drop).finally(() => {
-      if (this.#dropping === dropping) this.#dropping = undefined;
-    });
-    this.#dropping = dropping;
-    return dropping;
-  }
-
-  /** Drops the records before `starts`, step by step. Returns false if the node has stopped or failed before the end. */
-  async #drop(starts: readonly number[]): Promise<boolean> {
-    const { store, homes, arrivals, logger } = this.#options;
-    const steps = store.dropBefore(starts, (key, record, isIdle) => {
-      this.changes.removed(key, record, isIdle);
-      arrivals?.arrived(key, 0, key.length);
-    });
-    homes.records.dropBefore(starts);
-    const [vanishedBefore, rebuilds] = [this.#vanished, this.#rebuilds];
-    try {
-      for (let isDone = false; !isDone; await yieldToEventLoop()) {
-        if (this.#hasFailed || this.#stopping.signal.aborted || rebuilds !== this.#rebuilds) return false;
-        const { values } = store.size;
-        isDone = steps.next().done === true;
-        this.#vanished += Math.max(0, values - store.size.values);
-      }
-    } catch (error) {
-      this.#fail(error);
-    }
-    const count = this.#vanished - vanishedBefore;
-    if (count > 0 && !this.#options.window) logger.info(`dropped ${count} value(s) whose records Kafka has deleted`);
-    return !this.#hasFailed;
   }
 
   /** Step by step beside everything else: ten million keys take some seconds. */
@@ -483,50 +437,16 @@ export class Replica implements Service {
     }
   }
 
-  /**
-   * Drops expired values and old tombstones, a part of them every two seconds. What this node has yet to read may hold older records of their
-   * keys in other partitions, so it first has to catch up with the time at which they went.
-   */
+  /** Sweeps a part of the store every two seconds. */
   async #sweep(): Promise<void> {
-    const { clock, store } = this.#options;
-    const startedMs = clock.monotonicMs();
-    /** When this pass through the store began, and the one before. */
-    let [passMs, formerPassMs] = [clock.nowMs(), Number.NEGATIVE_INFINITY];
-    let expiring = { values: 0, ttlMs: 0 };
-    const isSwept = (): boolean => {
-      const { lineage } = this.#follower;
-      if (lineage !== undefined && this.#options.window) this.#checkMemory(lineage);
-      if (!lineage?.hasCaughtUp || this.#options.window) return true;
-      const nowMs = clock.nowMs();
-      // Count from the start at the earliest, so that nodes can also delete values that expired long ago.
-      const isNew = clock.monotonicMs() - startedMs < expiredKeptMs;
-      let givenUpMs = isNew ? Number.NEGATIVE_INFINITY : nowMs - expiredKeptMs;
-      if (this.expired === undefined) givenUpMs = Number.POSITIVE_INFINITY;
-      const found: ExpiredValues['found'] = (key, value) => {
-        // Until somebody deletes it, each pass finds the value again.
-        if (value.expiresAtMs >= formerPassMs) this.changes.expired(key);
-        this.expired?.found(key, value);
-      };
-      const pending = (expiresAtMs: number): void => {
-        expiring.values += 1;
-        expiring.ttlMs += expiresAtMs - nowMs;
-      };
-      const expired = { nowMs, givenUpMs, found, pending, ended: this.overruns.restorer?.ended };
-      if (!store.sweep(lineage.caughtUpAtMs - clocksDifferMsMax, sweepEntries, expired)) return false;
-      [passMs, formerPassMs] = [nowMs, passMs];
-      [this.expiring, expiring] = [expiring, { values: 0, ttlMs: 0 }];
-      return true;
-    };
-    const { signal } = this.#stopping;
     try {
-      while (!signal.aborted && !this.#hasFailed) {
+      while (!this.#hasEnded) {
         if (this.hasCaughtUp && this.staleMs === undefined) this.overruns.review();
-        let left = sweepsPerRound;
-        while (left > 0 && !signal.aborted && !this.#hasFailed && !isSwept()) {
-          left -= 1;
+        for (let left = sweepsPerRound; left > 0 && !this.#hasEnded; left -= 1) {
+          if (this.#upkeep.sweep(this.#follower.lineage)) break;
           await yieldToEventLoop();
         }
-        await pause(clock, sweepEveryMs, signal);
+        await pause(this.#options.clock, sweepEveryMs, this.#stopping.signal);
       }
     } catch (error) {
       this.#fail(error);
@@ -553,17 +473,15 @@ export class Replica implements Service {
     this.#options.onFatal(failure);
   }
 
-  /** Begins to drop the oldest records, if this is a table of records that takes more than its share. */
+  /** See `Dropper.trim`. */
   trim(): void {
-    const [{ window }, { lineage }] = [this.#options, this.#follower];
-    if (lineage === undefined || this.#dropping !== undefined || !window?.isFull) return;
-    void this.#dropDeleted(() => window.overflow(lineage), lineage);
+    this.#dropper.trim();
   }
 
   /** If the topic takes more than MEMORY_MAX, the node stays up and says so, since a restart would end the same way. */
   #checkMemory(lineage: Lineage): void {
     const { memory, store } = this.#options;
-    if (memory === undefined) this.trim();
+    if (memory === undefined) this.#dropper.trim();
     if (this.#hasFailed || !memory?.isExceededBy(store)) return;
     const { offsetsDone, offsetsTotal } = lineage.progress;
     const excess = memory.excess(store, lineage.hasCaughtUp ? 1 : offsetsDone / offsetsTotal);
@@ -584,8 +502,6 @@ export class Replica implements Service {
 
   #endWaits(): void {
     this.#waits.abandon();
-    this.arrivals.abandon();
-    this.#options.arrivals?.abandon();
     this.changes.clear();
   }
 }

@@ -2,15 +2,15 @@ import type { Format } from '../../formats/format.ts';
 import { hasOnlyRows } from '../../formats/kept/kept-fields.ts';
 import type { Lineage, Opening, ResumePoint } from '../../kafka/follow/lineage.ts';
 import type { Log, PartitionEnds } from '../../kafka/log.ts';
-import { type Clock, pause, unlessAborted } from '../../runtime/clock.ts';
+import { pause, unlessAborted } from '../../runtime/clock.ts';
 import { rootMessage } from '../../runtime/errors.ts';
-import type { Logger } from '../../runtime/logger.ts';
 import type { Metrics } from '../../runtime/metrics.ts';
 import { valuesAmong } from '../../store/copies.ts';
 import type { SnapshotFile } from '../../store/snapshot/snapshot-file.ts';
 import { SnapshotFault, type SnapshotHeader } from '../../store/snapshot/snapshot-format.ts';
 import type { SnapshotReader } from '../../store/snapshot/snapshot-reader.ts';
 import type { Homes } from '../homes.ts';
+import type { Basics } from '../parts.ts';
 import type { Overruns } from './overruns.ts';
 import { otherCoverage, otherSchemas, type Refusal, refusalOf, tooOld, unrecognized } from './resume.ts';
 import type { SkippedRecords } from './skipped.ts';
@@ -20,8 +20,7 @@ export interface SnapshotOptions {
   readonly intervalMs: number;
 }
 
-export interface SnapshotKeeperOptions extends SnapshotOptions {
-  readonly log: Log;
+export interface SnapshotKeeperOptions extends SnapshotOptions, Pick<Basics, 'log' | 'clock' | 'logger' | 'metrics'> {
   readonly homes: Homes;
   readonly skipped: SkippedRecords;
   readonly overruns: Overruns;
@@ -31,9 +30,6 @@ export interface SnapshotKeeperOptions extends SnapshotOptions {
   readonly coverage?: string | undefined;
   /** The schemas that decide what is in memory; undefined: none do. */
   readonly schemas?: Format['schemas'];
-  readonly clock: Clock;
-  readonly logger: Logger;
-  readonly metrics: Metrics;
 }
 
 /** Where the content of memory came from at the start. */
@@ -254,19 +250,17 @@ export class SnapshotKeeper {
     for (let isLast = false; !isLast; ) {
       await pause(clock, intervalMs, signal);
       isLast = signal.aborted;
-      await this.#write();
+      this.#idle = this.#idle.then(() => this.#write());
+      await this.#idle;
     }
   }
 
   /** Never rejects. */
-  #write(): Promise<void> {
-    this.#idle = this.#idle.then(async () => {
-      if (this.#isLate) return;
-      this.#writing = new AbortController();
-      const source = this.#options.source();
-      if (source !== undefined && this.#isDue(source)) await this.#writeOne(source, this.#writing.signal);
-    });
-    return this.#idle;
+  async #write(): Promise<void> {
+    if (this.#isLate) return;
+    this.#writing = new AbortController();
+    const source = this.#options.source();
+    if (source !== undefined && this.#isDue(source)) await this.#writeOne(source, this.#writing.signal);
   }
 
   /** Whether a new snapshot would be worth more than the last one. */
@@ -288,21 +282,17 @@ export class SnapshotKeeper {
     const { topic, topicId, clusterId } = source.topic;
     // Taken before the first entry: a restart reads again what is applied from now on.
     const positions = [...source.positions];
-    const partitioner = homes.keptBy(positions.length);
-    const owners = homes.records.toText();
     const startedMs = clock.monotonicMs();
+    const saved = { topicId, positions, logStarts, caughtUpAtMs };
     const about = {
+      ...saved,
       topic,
-      topicId,
       landmarks: source.landmarksText,
       clusterId,
-      partitioner,
-      owners,
+      partitioner: homes.keptBy(positions.length),
+      owners: homes.records.toText(),
       coverage,
       deleteRetentionMs,
-      logStarts,
-      caughtUpAtMs,
-      positions,
       skipped: this.#options.skipped.counts,
     };
     const reach = () => ({
@@ -316,7 +306,7 @@ export class SnapshotKeeper {
       // Given up just after it was in place: it may be removed.
       if (signal.aborted) return;
       const durationMs = clock.monotonicMs() - startedMs;
-      this.#saved = { topicId, positions, logStarts, caughtUpAtMs };
+      this.#saved = saved;
       this.#last = { atMs: clock.nowMs(), durationMs, bytes };
       logger.info(`wrote a snapshot: ${keys} keys, ${bytes} bytes, ${(durationMs / 1000).toFixed(1)} s`);
     } catch (error) {

@@ -1,94 +1,25 @@
-import { createHash, randomBytes } from 'node:crypto';
 import type { Lineage } from '../../kafka/follow/lineage.ts';
-import type { TopicDescription } from '../../kafka/log.ts';
-import type { Clock } from '../../runtime/clock.ts';
-import { BitacoraError } from '../../runtime/errors.ts';
+import type { BitacoraError } from '../../runtime/errors.ts';
 import { nextTurn } from '../../runtime/turns.ts';
-import type { ChangedKeys, KeyRange, KeyState, Store, StoredValue } from '../../store/store.ts';
-import { topicName } from '../peers.ts';
-import { tombstonesLast } from '../replica/resume.ts';
-import { Decoded, firstSight, type Transition } from './decoded.ts';
+import type { KeyState, StoredValue } from '../../store/store.ts';
+import { type ChangePage, matcher, namesOf, type WatchedKeys } from './change.ts';
+import { Decoded, type Transition } from './decoded.ts';
 import { Interests } from './interests.ts';
-import { pageBytesMax, RecentChanges, Recorded, type RecordVersion, type Selection } from './recent-changes.ts';
+import { Positions, type PositionsOptions } from './positions.ts';
+import { RecentChanges, Recorded, type RecordVersion, type Selection } from './recent-changes.ts';
 import { Removals } from './removals.ts';
-import { namesOf, WaitingWatchers, type WatchedKeys } from './waiting-watchers.ts';
-import type { WatchFilter } from './watch-filter.ts';
-import { type WatchPosition, withinPartitions } from './watch-position.ts';
+import { WaitingWatchers } from './waiting-watchers.ts';
+import { newWalk, walkPage, withRemovals } from './walks.ts';
+import type { WatchRequest } from './watch-filter.ts';
+import { type WatchPosition, withinPartitions, withStarts } from './watch-position.ts';
 
-export type { WatchedKeys };
+export type { Change, ChangePage, WatchedKeys } from './change.ts';
+export type { KeyListener as ChangeListener } from './key-listeners.ts';
+export type { WatchRequest };
 
-/** The new state of a key, and the position after the change. */
-export interface Change extends KeyState {
-  readonly position: WatchPosition;
-  /** For a live query, if it is known which value the watcher had before. */
-  readonly transition?: Transition | undefined;
-  /** The value, if it matches a live query. */
-  readonly match?: Decoded;
-  /** The key counts as deleted because its value does not match a live query. */
-  readonly isUnmatched?: boolean;
-}
-
-export interface ChangePage {
-  readonly changes: readonly Change[];
-  /** Where the next page begins. */
-  readonly position: WatchPosition;
-  /** Whether the watcher is up to date. */
-  readonly isCurrent: boolean;
-}
-
-export interface WatchRequest {
-  readonly keys: WatchedKeys;
-  /** `start`: all keys that have a value, then changes. `now`: only changes from now on. */
-  readonly after: WatchPosition | 'start' | 'now';
-  /** Only values that match count. */
-  readonly query?: WatchFilter | undefined;
-  /** With `query`: a change may concern it whatever its own values are. */
-  readonly needsAll?: boolean;
-  /** The most changes in a page. */
-  readonly limit: number;
-  /** How long to wait for a change before returning an empty page. */
-  readonly waitMs: number;
-  /** Ends the wait. */
-  readonly signal?: AbortSignal | undefined;
-}
-
-export interface ChangesOptions {
-  /** Rows never change, and watchers are not told of those that leave. */
-  readonly onlyGrows?: boolean;
-  readonly store: Store;
-  /** The topic and positions of what is in memory; undefined while they are unknown. */
-  readonly lineage: () => Lineage | undefined;
-  readonly clock: Clock;
+export interface ChangesOptions extends PositionsOptions {
   /** How many bytes of recent changes to keep, for all watchers together. */
   readonly recentBytesMax?: number | undefined;
-  /** Which partitions are in memory; undefined: all. Only nodes with the same ones can continue a watch. */
-  readonly coverage?: string | undefined;
-  /** See `Keeper.settings`. A watcher's rows from a node with other settings have other fields. */
-  readonly kept?: string | undefined;
-}
-
-/** Called while memory changes, so nobody can read the key between the change and the call. */
-export interface ChangeListener {
-  /** The key has another value, or none. `record`: the record that counts now; undefined: the value has expired or vanished. */
-  changed(key: string, record: RecordVersion | undefined): void;
-  /** Any key may have changed. */
-  cleared(): void;
-  /** The listener has lost the right to read the keys, and hears nothing more. */
-  refused?(): void;
-}
-
-/** Hears of what happens to a table without a record. Unlike a `ChangeListener`, it costs writes nothing. */
-export interface TableObserver {
-  /** The sweep has found that the key's value has expired. The key is only valid during the call. */
-  expired(key: Buffer): void;
-  /** Clients no longer use the table. This is called at once if that is so already. */
-  withdrawn(): void;
-}
-
-interface Listening {
-  readonly prefix: string;
-  readonly listener: ChangeListener;
-  changes: Changes;
 }
 
 interface SharedPage {
@@ -103,11 +34,8 @@ const defaultRecentBytesMax = 8 * 1024 * 1024;
 const keptWithoutWatchersMs = 120_000;
 /** Enough for watchers that keep up with each other. */
 const sharedPagesMax = 32;
-/** A page passes over this many removals of other keys, in less than a millisecond. */
-const passedRemovalsMax = 10_000;
 /** A page of a live query that compares with constants mostly has one change. */
 const interestedPerTurn = 256;
-const nothing = Buffer.alloc(0);
 
 /**
  * The changes of a table, for any number of watchers. It keeps no state for them: a watcher brings its position and gets what has changed since.
@@ -119,13 +47,12 @@ export class Changes {
   withdrawal: BitacoraError | undefined;
   /** The spellings of a key, whose watchers are woken with it. If it returns undefined, all watchers are. */
   spellingsOf: ((key: Buffer) => readonly { readonly key: Buffer }[] | undefined) | undefined;
+  readonly #positions: Positions;
   readonly #options: ChangesOptions;
   readonly #recent = new RecentChanges();
   #lastBase: WatchPosition | undefined;
   #isKept = false;
   #usedAtMs = 0;
-  /** When the topic was last found to be another one or to have lost records. Older positions are not valid. */
-  #clearedAtMs = Number.NEGATIVE_INFINITY;
   readonly #removals = new Removals();
   readonly #waits = new WaitingWatchers();
   /** These watchers wait under the names of their interests, instead of keys. */
@@ -134,19 +61,17 @@ export class Changes {
     if (name === undefined) this.#interested.wakeAll(this.#beforeNext());
     else if (this.#interested.has(name)) this.#interested.wake(name, this.#beforeNext());
   });
-  readonly #topicNames = new WeakMap<TopicDescription, string>();
   /** The last pages, newest first: ten thousand watchers of the same keys get the same ones. */
   readonly #sharedPages: SharedPage[] = [];
-  readonly #listeners = new Set<Listening>();
-  readonly #observers = new Set<TableObserver>();
 
   constructor(options: ChangesOptions) {
     this.#options = options;
+    this.#positions = new Positions(options);
   }
 
   /** Whether to call `applied`. */
   get isWatched(): boolean {
-    return this.#keepsRecent() || this.#listeners.size > 0;
+    return this.#keepsRecent() || this.#options.store.listeners.with.changed.length > 0;
   }
 
   get #isWaitedFor(): boolean {
@@ -213,16 +138,10 @@ export class Changes {
   }
 
   /** The value has expired. Its tombstone follows, unless no node can write one. */
-  expired(key: Buffer): void {
-    if (this.#listeners.size > 0) this.#tell(key.toString('latin1'), undefined);
-    for (const observer of this.#observers) observer.expired(key);
-  }
-
-  /** Calls the observer until the returned function is called. */
-  observe(observer: TableObserver): () => void {
-    this.#observers.add(observer);
-    if (this.withdrawal !== undefined) observer.withdrawn();
-    return () => this.#observers.delete(observer);
+  expired(key: Buffer, id: number): void {
+    const { changed, expired } = this.#options.store.listeners.with;
+    if (changed.length > 0) this.#tell(key.toString('latin1'), undefined);
+    for (const listener of expired) listener.expired(key, id);
   }
 
   /** Memory is about to drop the records before `starts`. */
@@ -248,55 +167,33 @@ export class Changes {
     this.#removals.end([...(this.#options.lineage()?.positions ?? [])]);
     this.#lastBase = undefined;
     this.#sharedPages.length = 0;
-    if (this.#isWaitedFor) this.#wakeAll(this.#now(this.#options.lineage()!));
-  }
-
-  /** Calls the listener for each change of a key that begins with the prefix, until the returned function is called. */
-  listen(prefix: Buffer, listener: ChangeListener): () => void {
-    const entry = { prefix: prefix.toString('latin1'), listener, changes: this as Changes };
-    this.#listeners.add(entry);
-    return () => entry.changes.#listeners.delete(entry);
-  }
-
-  /** The listeners hear of other changes from now on. Their rights hold only for a table of the same name. */
-  passListeners(to: Changes, isSameName: boolean): void {
-    for (const entry of this.#listeners) {
-      this.#listeners.delete(entry);
-      if (!isSameName && entry.listener.refused !== undefined) entry.listener.refused();
-      else {
-        entry.changes = to;
-        to.#listeners.add(entry);
-        entry.listener.cleared();
-      }
-    }
+    if (this.#isWaitedFor) this.#wakeAll(this.#positions.now(this.#options.lineage()!));
   }
 
   withdraw(error: BitacoraError | undefined): void {
     this.withdrawal = error;
     if (error === undefined) return;
     this.#wakeAll('cleared');
-    for (const observer of this.#observers) observer.withdrawn();
+    this.#options.store.listeners.tell('withdrawn');
   }
 
   #tell(key: string, record: RecordVersion | undefined): void {
-    for (const { prefix, listener } of this.#listeners) if (key.startsWith(prefix)) listener.changed(key, record);
+    for (const listener of this.#options.store.listeners.with.changed) listener.changed(key, record);
   }
 
-  /** Throws `position_gone` if the position belongs to another topic than the one in memory. */
-  recognize({ topic, timeMs }: WatchPosition): void {
-    if (topic === this.#nameOf(this.#lineage().topic) && timeMs >= this.#clearedAtMs) return;
-    const setting = this.#options.coverage !== undefined ? 'SHARD' : this.#options.kept && 'KEEP';
-    const other = setting === undefined ? '' : `, or the position is from a node with another ${setting}`;
-    throw gone(`the topic was recreated or has lost records${other}`);
+  /** Throws `withdrawal`, or as `Positions.recognize` does. */
+  recognize(position: WatchPosition): void {
+    if (this.withdrawal !== undefined) throw this.withdrawal;
+    this.#positions.recognize(position);
   }
 
   /** Call this before memory is cleared because the topic is another one or has lost records. */
   clear(): void {
-    this.#clearedAtMs = this.#options.clock.nowMs();
+    this.#positions.clearedAtMs = this.#options.clock.nowMs();
     this.#forget();
     this.#removals.clear();
     this.#wakeAll('cleared');
-    for (const { listener } of this.#listeners) listener.cleared();
+    this.#options.store.listeners.tell('cleared');
   }
 
   /**
@@ -326,96 +223,37 @@ export class Changes {
     }
   }
 
-  #lineage(): Lineage {
-    if (this.withdrawal !== undefined) throw this.withdrawal;
-    const lineage = this.#options.lineage();
-    if (lineage?.hasCaughtUp) return lineage;
-    throw new BitacoraError('not_caught_up', 'The node is reading the topic again. Try again later.');
-  }
-
-  /** The position of what is in memory now. */
-  #now({ topic, positions, logStarts, caughtUpAtMs }: Lineage): WatchPosition {
-    const now = { topic: this.#nameOf(topic), timeMs: Math.max(caughtUpAtMs, this.#clearedAtMs), seen: [...positions] };
-    return logStarts.some((start) => start > 0) ? withStarts(now, logStarts) : now;
-  }
-
-  /** Like `#now`, but records that are applied together get the same object. */
+  /** Like `Positions.now`, but records that are applied together get the same object. */
   #base(lineage: Lineage): WatchPosition {
     const { positions } = lineage;
     const isSame =
       this.#lastBase?.seen.length === positions.length &&
       this.#lastBase.seen.every((offset, partition) => offset === positions[partition]);
-    if (!isSame) this.#lastBase = this.#now(lineage);
+    if (!isSame) this.#lastBase = this.#positions.now(lineage);
     return this.#lastBase!;
-  }
-
-  /** Without a topic id, other nodes cannot recognize the topic, so the name is random. */
-  #nameOf(topic: TopicDescription): string {
-    let name = this.#topicNames.get(topic);
-    if (name === undefined) {
-      const id = topic.topicId ?? randomBytes(8).toString('hex');
-      name = createHash('sha256')
-        .update(`${topicName(topic)} ${id}${this.#options.coverage ?? ''}${this.#options.kept ?? ''}`)
-        .digest('base64url')
-        .slice(0, 8);
-      this.#topicNames.set(topic, name);
-    }
-    return name;
   }
 
   /** Synchronous, so that memory does not change meanwhile. */
   #page(after: WatchRequest['after'], keys: WatchedKeys, selection: Selection): ChangePage {
-    const now = this.#now(this.#lineage());
+    if (this.withdrawal !== undefined) throw this.withdrawal;
+    const now = this.#positions.now(this.#positions.caughtUp());
     this.#keep(now.seen);
     const page = this.#recordsPage(after, now, keys, selection);
-    const { starts } = now;
-    if (starts === undefined || this.#options.onlyGrows) return page;
-    const known = typeof after === 'string' ? starts : this.#removals.untold(after.starts ?? [], after.seen);
-    if (known === starts) return pageWithStarts(page, starts);
-    // A watcher that is ahead may get values from this node that it has to lose again.
-    const told = starts.map((start, partition) => Math.min(start, known[partition] ?? 0));
-    if (told.every((start, partition) => start === starts[partition])) return pageWithStarts(page, starts);
-    if (!this.#removals.hasAll(told, starts))
-      throw gone('Kafka has deleted records, and this node cannot name all of their keys');
-    const untold = pageWithStarts(page, told);
-    return page.isCurrent ? this.#withRemovals(untold, now, selection) : untold;
-  }
-
-  /**
-   * Adds the keys whose records Kafka has deleted since the page's position. The watcher has seen all records, so each key can be sent as it
-   * is now: it may have a newer record, or an older one in another partition.
-   */
-  #withRemovals(page: ChangePage, now: WatchPosition, { matches, limit }: Selection): ChangePage {
-    const { store, clock } = this.#options;
-    const changes = [...page.changes];
-    const told = [...page.position.starts!];
-    let [passed, bytes] = [0, 0];
-    for (const { name, record, isIdle } of this.#removals.since(page.position.starts!)) {
-      if (changes.length >= limit || bytes >= pageBytesMax || passed >= passedRemovalsMax) {
-        return { changes, position: withStarts(now, told), isCurrent: false };
-      }
-      told[record.partition] = record.offset + 1;
-      const key = matches(name) ? Buffer.from(name, 'latin1') : undefined;
-      const state =
-        key && (store.state(key, clock.nowMs()) ?? (isIdle ? undefined : { key, record, gone: 'expired' as const }));
-      if (state !== undefined) {
-        changes.push(changeOf(state, withStarts(now, [...told])));
-        bytes += name.length + state.record.latin1.length;
-      } else passed += 1;
-    }
-    return { changes, position: now, isCurrent: true };
+    if (now.starts === undefined || this.#options.onlyGrows) return page;
+    return withRemovals(this.#options, this.#removals, page, after, now, selection);
   }
 
   /** The changes that records have made. */
   #recordsPage(after: WatchRequest['after'], now: WatchPosition, keys: WatchedKeys, selection: Selection): ChangePage {
     if (after === 'now') return { changes: [], position: now, isCurrent: true };
-    if (after === 'start')
-      return this.#walk({ ...now, walk: { after: nothing, since: undefined } }, now, keys, selection);
-    this.#check(after, now);
+    const walkFrom = (from: WatchPosition) => walkPage(this.#options, this.#recent, from, now, keys, selection);
+    if (after === 'start') return walkFrom({ ...now, walk: newWalk(undefined) });
+    const isRecent = this.#recent.hasAllSince(after.seen);
+    this.#positions.check(after, now, isRecent);
     const { timeMs, seen, walk } = after;
-    if (walk === undefined && this.#recent.hasAllSince(seen)) return this.#sharedPage(after, now, keys, selection);
-    const from = walk === undefined ? { ...now, timeMs, walk: { after: nothing, since: seen } } : after;
-    return this.#walk(withinPartitions(from, now.seen.length), now, keys, selection);
+    if (walk === undefined && isRecent) return this.#sharedPage(after, now, keys, selection);
+    const from = walk === undefined ? { ...now, timeMs, walk: newWalk(seen) } : after;
+    return walkFrom(withinPartitions(from, now.seen.length));
   }
 
   /** A page of recent changes. Empty ones are not shared, because they are soon outdated. */
@@ -431,72 +269,6 @@ export class Changes {
       this.#sharedPages.length = Math.min(this.#sharedPages.length, sharedPagesMax);
     }
     return page;
-  }
-
-  /** Throws `position_gone` if changes since the position may be missing. */
-  #check(position: WatchPosition, now: WatchPosition): void {
-    this.recognize(position);
-    const { timeMs, seen, walk } = position;
-    if (seen.some((offset, partition) => offset > (now.seen[partition] ?? 0))) throw gone('the topic has lost records');
-    const needed = [
-      ...(this.#recent.hasAllSince(seen) ? [] : [seen]),
-      ...(walk?.since === undefined ? [] : [walk.since]),
-    ];
-    if (needed.length === 0) return;
-    const { store, lineage, clock, onlyGrows } = this.#options;
-    const isMissed = (end: number, partition: number): boolean => needed.some((since) => end > (since[partition] ?? 0));
-    if (onlyGrows) {
-      if (store.droppedTo.some(isMissed) || now.starts?.some(isMissed))
-        throw gone('records have left the table since then');
-    } else if (
-      store.droppedTo.some(isMissed) ||
-      !tombstonesLast(clock.nowMs() - timeMs, lineage()!.deleteRetentionMs)
-    ) {
-      throw gone('Kafka may have removed tombstones since then');
-    }
-  }
-
-  /**
-   * Returns the next keys of the store in order, preceded by new changes to keys that the walk has passed. If the watcher is so slow that these
-   * changes are no longer kept, a second walk follows the first.
-   */
-  #walk(from: WatchPosition, now: WatchPosition, keys: WatchedKeys, selection: Selection): ChangePage {
-    const { store, clock } = this.#options;
-    const { after, since } = from.walk!;
-    const { limit, isLive } = selection;
-    const changes: Change[] = [];
-    let { timeMs, seen } = from;
-    // Once changes are missing, the watcher has newer states than the changes since `seen` would show.
-    const isMissing = from.walk!.reached !== undefined || !this.#recent.hasAllSince(seen);
-    if (!isMissing) {
-      const recent = this.#recent.page(seen, now, { ...selection, matches: matcher(keys, after) });
-      for (const change of recent.changes) {
-        changes.push(
-          changeOf(
-            change,
-            { topic: from.topic, timeMs, seen: change.position.seen, walk: { after, since } },
-            change.transition,
-          ),
-        );
-      }
-      if (!recent.isCurrent) return { changes, position: changes.at(-1)!.position, isCurrent: false };
-      seen = now.seen;
-      if (since === undefined) timeMs = now.timeMs;
-    }
-    const changesIn = (range: Pick<KeyRange, 'prefix' | 'to'>): ChangedKeys =>
-      changedSince(store, { ...range, after, limit: limit - changes.length }, since, keys, clock.nowMs());
-    const ofKey = (name: string): readonly KeyState[] =>
-      changesIn({ prefix: Buffer.from(name, 'latin1'), to: Buffer.from(`${name}\0`, 'latin1') }).entries;
-    const page = 'key' in keys ? { entries: namesOf(keys).flatMap(ofKey), after: undefined } : changesIn(keys);
-    const reached = isMissing ? now.seen : undefined;
-    const at = (key: Buffer): WatchPosition => {
-      return { topic: from.topic, timeMs, seen, walk: { after: key, since, reached } };
-    };
-    const transition = isLive && since === undefined ? firstSight : undefined;
-    for (const state of page.entries) changes.push(changeOf(state, at(state.key), transition));
-    if (page.after !== undefined) return { changes, position: at(page.after), isCurrent: false };
-    const position = isMissing ? { ...now, timeMs, walk: { after: nothing, since: seen } } : now;
-    return { changes, position, isCurrent: !isMissing };
   }
 
   #keep(seen: readonly number[]): void {
@@ -520,64 +292,6 @@ export class Changes {
   }
 }
 
-export function gone(why: string): BitacoraError {
-  const detail = `Changes since this position are no longer available: ${why}. Forget all entries, and start again without a position.`;
-  return new BitacoraError('position_gone', detail);
-}
-
-/** Names each field, because a spread is slow and a walk does this for every key. */
-function changeOf({ key, record, gone }: KeyState, position: WatchPosition, transition?: Transition): Change {
-  return transition === undefined ? { key, record, gone, position } : { key, record, gone, position, transition };
-}
-
 function decodedOf(state: KeyState | undefined): Decoded | undefined {
   return state === undefined || state.gone !== undefined ? undefined : new Decoded(state.record);
-}
-
-/** Returns the same object if it has these starts, because watchers share pages by it. */
-function withStarts(position: WatchPosition, starts: WatchPosition['starts']): WatchPosition {
-  if (position.starts === starts) return position;
-  const { topic, timeMs, seen, walk } = position;
-  return { topic, timeMs, seen, starts, walk };
-}
-
-function pageWithStarts(page: ChangePage, starts: readonly number[]): ChangePage {
-  const { changes, position, isCurrent } = page;
-  if (position.starts === starts && changes.every((change) => change.position.starts === starts)) return page;
-  return {
-    changes: changes.map((change) => changeOf(change, withStarts(change.position, starts), change.transition)),
-    position: withStarts(position, starts),
-    isCurrent,
-  };
-}
-
-/** With `upTo`, matches only keys up to this one. */
-function matcher(keys: WatchedKeys, upTo?: Buffer): (name: string) => boolean {
-  const last = upTo?.toString('latin1');
-  const wanted = namesOf(keys);
-  const isWanted =
-    'key' in keys ? (name: string) => wanted.includes(name) : (name: string) => name.startsWith(wanted[0]!);
-  const matches = last === undefined ? isWanted : (name: string) => name <= last && isWanted(name);
-  const { spellingsOf } = keys;
-  if (spellingsOf === undefined) return matches;
-  return (name) =>
-    matches(name) || spellingsOf(Buffer.from(name, 'latin1')).some(({ key }) => matches(key.toString('latin1')));
-}
-
-/** As `Store.changes`, but a key has also changed if a spelling has that the walk does not come to. */
-function changedSince(
-  store: Store,
-  range: KeyRange,
-  since: readonly number[] | undefined,
-  { spellingsOf }: WatchedKeys,
-  nowMs: number,
-): ChangedKeys {
-  if (since === undefined || spellingsOf === undefined) return store.changes(range, since, nowMs);
-  const hasChanged = (key: Buffer): boolean =>
-    store.copies(key, nowMs).some(({ partition, offset }) => offset >= (since[partition] ?? 0));
-  const { entries, after } = store.changes(range, [], nowMs);
-  return {
-    entries: entries.filter(({ key }) => hasChanged(key) || spellingsOf(key).some((each) => hasChanged(each.key))),
-    after,
-  };
 }

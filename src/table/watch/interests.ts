@@ -1,4 +1,5 @@
 import type { DocumentReader } from '../../formats/query/documents.ts';
+import { firstWhere } from '../../runtime/first-where.ts';
 import { ConstantIndex } from './constant-index.ts';
 import type { Decoded, Transition } from './decoded.ts';
 import type { WatchFilter } from './watch-filter.ts';
@@ -118,11 +119,5 @@ export function nextOfInterest({ since, lists }: Interest, from: number): number
 }
 
 function firstFrom(numbers: readonly number[], from: number): number {
-  let [low, high] = [0, numbers.length];
-  while (low < high) {
-    const middle = (low + high) >>> 1;
-    if (numbers[middle]! >= from) high = middle;
-    else low = middle + 1;
-  }
-  return low;
+  return firstWhere(numbers, (number) => number >= from);
 }

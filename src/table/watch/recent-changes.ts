@@ -1,5 +1,6 @@
+import { firstWhere } from '../../runtime/first-where.ts';
 import type { KeyState, StoredValue } from '../../store/store.ts';
-import type { Change, ChangePage } from './changes.ts';
+import type { Change, ChangePage } from './change.ts';
 import type { Transition } from './decoded.ts';
 import { type Interest, merged, nextOfInterest } from './interests.ts';
 import type { WatchPosition } from './watch-position.ts';
@@ -143,8 +144,8 @@ export class RecentChanges {
   page(seen: readonly number[], now: WatchPosition, { matches, limit, isLive, interest }: Selection): ChangePage {
     const recent = this.#changes;
     const isNew = ({ partition, offset }: Recorded): boolean => offset >= (seen[partition] ?? 0);
-    const first = this.#firstWhere((change) => change.isBeyond(seen));
-    const meeting = this.#firstWhere((change) => change.covers(seen));
+    const first = firstWhere(recent, (change) => change.isBeyond(seen));
+    const meeting = firstWhere(recent, (change) => change.covers(seen));
     // From here on, the watcher has each key as this node had it before the change.
     const inStep = first >= meeting ? first : meeting + 1;
     const mixed = first < meeting ? mixedChanges(recent, first, inStep, isNew) : undefined;
@@ -173,17 +174,6 @@ export class RecentChanges {
       }
     }
     return { changes, position: now, isCurrent: true };
-  }
-
-  /** The first change for which the condition holds. It must hold for all later ones too. */
-  #firstWhere(holds: (change: Recorded) => boolean): number {
-    let [low, high] = [0, this.#changes.length];
-    while (low < high) {
-      const middle = (low + high) >>> 1;
-      if (holds(this.#changes[middle]!)) high = middle;
-      else low = middle + 1;
-    }
-    return low;
   }
 }
 

@@ -1,3 +1,4 @@
+import { firstWhere } from '../../runtime/first-where.ts';
 import type { StoredValue } from '../../store/store.ts';
 
 /** A record that memory had until Kafka deleted it. */
@@ -96,13 +97,8 @@ export class Removals {
   /** The removals from these starts on. Those of one partition come in the order of their offsets. */
   *since(starts: readonly number[]): Generator<Removal, void> {
     for (const { partition, removals } of this.#runs) {
-      let [low, high] = [0, removals.length];
-      while (low < high) {
-        const middle = (low + high) >>> 1;
-        if (removals[middle]!.record.offset >= starts[partition]!) high = middle;
-        else low = middle + 1;
-      }
-      for (let i = low; i < removals.length; i += 1) yield removals[i]!;
+      const first = firstWhere(removals, ({ record }) => record.offset >= starts[partition]!);
+      for (let i = first; i < removals.length; i += 1) yield removals[i]!;
     }
   }
 

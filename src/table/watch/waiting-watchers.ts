@@ -1,22 +1,7 @@
 import type { Clock } from '../../runtime/clock.ts';
 import { nextTurn } from '../../runtime/turns.ts';
-import type { Spelled } from '../index/spelled.ts';
+import { namesOf, type WatchedKeys } from './change.ts';
 import type { WatchPosition } from './watch-position.ts';
-
-/** The keys to watch: one, with its other spellings, or all that begin with the prefix. */
-export type WatchedKeys = (
-  | { readonly key: Buffer; readonly others?: readonly Buffer[] }
-  | { readonly prefix: Buffer }
-) & {
-  /** Set if keys outside of these may spell the same rows. Returns all spellings of a key's row; none if it has one. */
-  readonly spellingsOf?: ((key: Buffer) => readonly Spelled[]) | undefined;
-};
-
-/** The keys in their order, or the prefix, with one character for each byte. */
-export function namesOf(keys: WatchedKeys): readonly string[] {
-  if ('prefix' in keys) return [keys.prefix.toString('latin1')];
-  return [...new Set([keys.key, ...(keys.others ?? [])].map((key) => key.toString('latin1')))].sort();
-}
 
 /** Why a wait has ended. A position is the one right before the first change. */
 type Outcome = WatchPosition | 'unchanged' | 'cleared';
@@ -82,27 +67,21 @@ export class WaitingWatchers {
       ended?.add(waiting);
       for (const name of names) {
         this.size += 1;
-        const group = groups.get(name);
-        if (group !== undefined) group.add(waiting);
-        else {
-          groups.set(name, new Set([waiting]));
-          if (groups === this.#byPrefix) this.#countLength(name.length, 1);
-        }
+        if (groups === this.#byPrefix && !groups.has(name)) this.#countLength(name.length, 1);
+        groups.set(name, (groups.get(name) ?? new Set()).add(waiting));
       }
     });
   }
 
   /** The waits that the signal ends. */
   #endedBy(signal: AbortSignal): Set<Waiting> {
-    let waits = this.#bySignal.get(signal);
-    if (waits === undefined) {
-      const all = new Set<Waiting>();
-      waits = all;
-      this.#bySignal.set(signal, all);
-      signal.addEventListener('abort', () => {
-        for (const { end } of all) end();
-      });
-    }
+    const known = this.#bySignal.get(signal);
+    if (known !== undefined) return known;
+    const waits = new Set<Waiting>();
+    this.#bySignal.set(signal, waits);
+    signal.addEventListener('abort', () => {
+      for (const { end } of waits) end();
+    });
     return waits;
   }
 

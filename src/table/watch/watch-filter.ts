@@ -4,8 +4,25 @@ import type { Filter } from '../../formats/query/filter.ts';
 import type { Clock } from '../../runtime/clock.ts';
 import { nextTurn, paced } from '../../runtime/turns.ts';
 import { missingSchema } from '../query/result.ts';
-import type { Change, ChangePage, WatchRequest } from './changes.ts';
+import type { Change, ChangePage, WatchedKeys } from './change.ts';
 import { Decoded } from './decoded.ts';
+import type { WatchPosition } from './watch-position.ts';
+
+export interface WatchRequest {
+  readonly keys: WatchedKeys;
+  /** `start`: all keys that have a value, then changes. `now`: only changes from now on. */
+  readonly after: WatchPosition | 'start' | 'now';
+  /** Only values that match count. */
+  readonly query?: WatchFilter | undefined;
+  /** With `query`: a change may concern it whatever its own values are. */
+  readonly needsAll?: boolean;
+  /** The most changes in a page. */
+  readonly limit: number;
+  /** How long to wait for a change before returning an empty page. */
+  readonly waitMs: number;
+  /** Ends the wait. */
+  readonly signal?: AbortSignal | undefined;
+}
 
 /** One change may wake hundreds of watchers at once. With values of this size, each waits for a turn of its own. */
 const largeValueBytes = 64 * 1024;

@@ -52,6 +52,13 @@ export function parseWatchPosition(text: string): WatchPosition {
   return { ...position, walk };
 }
 
+/** Returns the same object if it has these starts, because watchers share pages by it. */
+export function withStarts(position: WatchPosition, starts: WatchPosition['starts']): WatchPosition {
+  if (position.starts === starts) return position;
+  const { topic, timeMs, seen, walk } = position;
+  return { topic, timeMs, seen, starts, walk };
+}
+
 /** Each change of a walk repeats the walk's position, so that must not have more partitions than the topic. */
 export function withinPartitions(position: WatchPosition, partitions: number): WatchPosition {
   const { seen, walk } = position;

@@ -42,7 +42,7 @@ const doors: Readonly<Record<string, readonly string[]>> = {
   ],
   store: [
     ...['store.ts', 'arena-store.ts', 'copies.ts', 'key-hash.ts', 'entry-layout.ts', 'expiry.ts', 'snapshot/'],
-    ...['share.ts', 'shared-reader.ts', 'sorted-texts.ts', 'rows.ts', 'id-set.ts', 'paged-uint32.ts'],
+    ...['share.ts', 'shared-reader.ts', 'sorted-texts.ts', 'rows.ts', 'id-set.ts', 'paged-uint32.ts', 'listeners.ts'],
   ],
   kafka: [
     ...['admin.ts', 'client.ts', 'log.ts', 'options.ts', 'partitioner.ts', 'transactions.ts', 'follow/', 'protocol/'],
@@ -63,7 +63,7 @@ const doors: Readonly<Record<string, readonly string[]>> = {
   client: ['client.ts', 'wire/'],
   table: [
     ...['table.ts', 'open-table.ts', 'homes.ts', 'peers.ts', 'slices.ts', 'shard/shard.ts', 'api/table-api.ts'],
-    ...['replica/apply.ts', 'replica/key-arrivals.ts', 'replica/memory-budget.ts', 'write/operation.ts'],
+    ...['replica/apply.ts', 'replica/memory-budget.ts', 'write/operation.ts'],
     ...['write/side-topic.ts', 'write/side-records.ts', 'write/write-checks.ts'],
     ...['write/old-records.ts', 'records/apply-records.ts'],
   ],

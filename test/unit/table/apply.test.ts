@@ -3,8 +3,7 @@ import { excessiveHeaders, type RecordHeaders, type RecordSlices } from '../../.
 import type { ArenaStore } from '../../../src/store/arena-store.ts';
 import { Homes } from '../../../src/table/homes.ts';
 import { keyBytesMax } from '../../../src/table/key-limits.ts';
-import { type ApplyContext, applyRecords } from '../../../src/table/replica/apply.ts';
-import { KeyArrivals } from '../../../src/table/replica/key-arrivals.ts';
+import { type ApplyContext, ApplyCounters, applyRecords } from '../../../src/table/replica/apply.ts';
 import { FirstRecords } from '../../../src/table/write/first-records.ts';
 import { testStore } from '../../support/replica-rig.ts';
 import { SliceBuilder } from '../../support/slice-builder.ts';
@@ -17,16 +16,7 @@ interface Given {
   readonly offset?: number;
 }
 
-const none = {
-  applied: 0,
-  superseded: 0,
-  withoutKey: 0,
-  keyTooLong: 0,
-  headersTooLong: 0,
-  notRows: 0,
-  undecodable: 0,
-  misdated: 0,
-};
+const none = { ...new ApplyCounters() };
 
 /** Records as a log hands them out: in one block, with other bytes before, between and after. */
 function slicesOf(records: readonly Given[], partition = 0): RecordSlices {
@@ -64,7 +54,6 @@ describe('applying records', () => {
       homes: new Homes('auto', store),
       partitions: 1,
       counters: { ...none },
-      arrivals: new KeyArrivals(),
       firstRecords: new FirstRecords(),
     };
   });

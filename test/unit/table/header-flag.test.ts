@@ -8,8 +8,7 @@ import type { SnapshotFile } from '../../../src/store/snapshot/snapshot-file.ts'
 import { writeSnapshot } from '../../../src/store/snapshot/snapshot-writer.ts';
 import { Homes } from '../../../src/table/homes.ts';
 import type { HolderAnswer } from '../../../src/table/peers.ts';
-import { applyRecords, zeroCounters } from '../../../src/table/replica/apply.ts';
-import { KeyArrivals } from '../../../src/table/replica/key-arrivals.ts';
+import { ApplyCounters, applyRecords } from '../../../src/table/replica/apply.ts';
 import { FirstRecords } from '../../../src/table/write/first-records.ts';
 import { testStore } from '../../support/replica-rig.ts';
 import { keyCount, reach, SnapshotRig, subject } from '../../support/snapshot-rig.ts';
@@ -27,7 +26,7 @@ function apply(store: ArenaStore, keys: Readonly<Record<string, HeaderList>>, ba
   const batch = writeBatch({ records, baseOffset });
   const columns = new BatchColumns();
   columns.start(partition, batch.subarray(batchHeaderBytes), readHeader(batch), baseOffset);
-  const observers = { counters: zeroCounters(), arrivals: new KeyArrivals(), firstRecords: new FirstRecords() };
+  const observers = { counters: new ApplyCounters(), firstRecords: new FirstRecords() };
   applyRecords({ store, homes: new Homes('auto', store), partitions: 2, ...observers }, columns.next()!, 0);
 }
 

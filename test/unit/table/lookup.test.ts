@@ -220,10 +220,10 @@ describe('a key that is not in memory', () => {
       await behind(['k', 'v']);
       const result = read();
       await isAsked();
-      expect(rig.replica.arrivals.size).to.equal(1);
+      expect(rig.store.listeners.awaitArrivals).to.equal(true);
       rig.log.releaseReader();
       await result;
-      expect(rig.replica.arrivals.size).to.equal(0);
+      expect(rig.store.listeners.awaitArrivals).to.equal(false);
     });
   });
 
@@ -287,7 +287,7 @@ describe('a key that is not in memory', () => {
       await isAsked();
       await rig.clock.pass(timeoutMs);
       expect(await result).to.equal('not_caught_up');
-      expect(rig.replica.arrivals.size).to.equal(0);
+      expect(rig.store.listeners.awaitArrivals).to.equal(false);
     });
 
     it('is absent when this node has caught up and its peers are silent', async () => {

@@ -80,13 +80,13 @@ export class PagingIndex implements Cache {
   }
 
   #open(field: string): void {
-    const { rows, indexes, memory, clock } = this.#options;
+    const { rows, memory, clock } = this.#options;
     const index = new FieldIndex([field]);
     this.#index = index;
     this.#changes = 0;
     memory?.caches.add(this);
-    this.#stopListening = indexes.listen({
-      changed: (id) => {
+    this.#stopListening = rows.listeners.add({
+      rowChanged: (id) => {
         if (id < index.builtTo) this.changed.add(id);
         else index.outdate(id);
         this.#changes += 1;

@@ -6,7 +6,7 @@ import { problemsOf, reportText } from '../../../../src/cli/status-report.ts';
 import { skippedIn } from '../../../../src/cli/status-skipped.ts';
 import { parseTables } from '../../../../src/cli/status-swaps.ts';
 import { parseHealth } from '../../../../src/cluster/health.ts';
-import { zeroCounters } from '../../../../src/table/replica/apply.ts';
+import { ApplyCounters } from '../../../../src/table/replica/apply.ts';
 import { SkippedRecords } from '../../../../src/table/replica/skipped.ts';
 import { AccessFile, basic } from '../../../support/access-file.ts';
 import { ask } from '../../../support/http-client.ts';
@@ -108,7 +108,7 @@ describe('records that a node skips', () => {
   });
 
   it('are counted anew when the topic is read again', () => {
-    const counters = { ...zeroCounters(), withoutKey: 5 };
+    const counters = { ...new ApplyCounters(), withoutKey: 5 };
     const skipped = new SkippedRecords(counters);
     skipped.restart();
     counters.notRows += 2;

@@ -1,6 +1,6 @@
 import { expect } from 'chai';
 import { Tracker, Tracking, type TrackingOptions } from '../../../../src/server/redis/tracking.ts';
-import type { ChangeListener } from '../../../../src/table/table.ts';
+import type { KeyListener } from '../../../../src/table/table.ts';
 import { AccessFile, tokenOf } from '../../../support/access-file.ts';
 import { commandOf, type RedisClient, RedisRig } from '../../../support/redis/redis-rig.ts';
 import { idle, until } from '../../../support/until.ts';
@@ -177,9 +177,9 @@ describe('the memory for tracked keys', () => {
   const reads: TrackingOptions = { prefixes: undefined, noLoop: false, reads: 'all' };
 
   it('is limited: the client that has read most forgets everything', () => {
-    let listener: ChangeListener | undefined;
+    let listener: KeyListener | undefined;
     const table = {
-      listen(_: Buffer, each: ChangeListener) {
+      listen(_: Buffer, each: KeyListener) {
         listener = each;
         return () => {
           listener = undefined;

@@ -1,0 +1,109 @@
+import type { Copy } from './copies.ts';
+
+/**
+ * Hears of the changes to one table. It is called while memory changes, so no reader runs between a change and the call. It may read the
+ * store, but not change it. Buffers are only valid during a call.
+ */
+export interface Listener {
+  /** The row with this id is about to change, or to begin or cease to be current. `rowChanged` follows at once. */
+  rowChanging?(id: number): void;
+  /** A new key has had no `rowChanging`. */
+  rowChanged?(id: number, isNew: boolean): void;
+  /** The sweep has found that the key's value has expired. */
+  expired?(key: Buffer, id: number): void;
+  /** Any row may have another value, or mean something else. */
+  invalidated?(): void;
+
+  /** The store has its first record of the key, which may be a tombstone. */
+  keyAdded?(key: Buffer, hash: number, timestampMs: number): void;
+  /** A key with this hash has got or lost a record, and still has one. */
+  keyRewritten?(hash: number): void;
+  keyRemoved?(key: Buffer, hash: number, id: number): void;
+  /** The store has applied a batch of records, or done a step of dropping some. Readers may run after this call. */
+  batchEnded?(): void;
+  /** The store is empty. It may now be filled from a dump, of whose keys nobody hears. */
+  emptied?(): void;
+
+  /** The index of keys has become incomplete, the texts of keys may have other meanings, or the first row has got a second spelling. */
+  keysChanged?(): void;
+  /** A value whose sort text is among the listener's names has got a spelling. */
+  spelled?(): void;
+
+  /** The node has applied a record of the key `buffer[keyStart, keyEnd)`, even one that changed nothing, or Kafka has deleted one. */
+  arrived?(buffer: Buffer, keyStart: number, keyEnd: number): void;
+  /** The key has another value, or none. `record` counts now, and is undefined if the value has expired or vanished. */
+  changed?(key: string, record: Pick<Copy, 'partition' | 'offset'> | undefined): void;
+  /** The store is about to be cleared, or the table ends. */
+  cleared?(): void;
+  /** Clients no longer use the table. */
+  withdrawn?(): void;
+  /** Another table has become the first one of the node. */
+  replaced?(by: Listeners, isSameName: boolean): void;
+  /** The listener has lost the right to read its keys, and hears nothing more. */
+  refused?(): void;
+
+  /** Returns whether the store has to keep the key although it has no value. */
+  needs?(key: Buffer): boolean;
+  /** The listener's memory, which counts as the store's. */
+  readonly bytes?: number;
+}
+
+/** These members may be used for each record, so each has a list of its own. */
+const frequent = [
+  ...['rowChanging', 'rowChanged', 'expired', 'keyAdded', 'keyRewritten', 'keyRemoved', 'batchEnded'],
+  ...['arrived', 'changed', 'needs', 'bytes'],
+] as const satisfies readonly (keyof Listener)[];
+
+type ByMember = { [Member in (typeof frequent)[number]]: readonly Required<Pick<Listener, Member>>[] };
+
+/** The one list through which everybody hears of a table's changes. A member that no listener has costs a write nothing. */
+export class Listeners {
+  /** The listeners without names, by their members. Each array is replaced and never changed, so that a listener may leave during a call. */
+  readonly with = Object.fromEntries(frequent.map((member) => [member, []])) as unknown as ByMember;
+  readonly all = new Set<Listener>();
+  readonly #byName = new Map<string, Set<Listener>>();
+
+  /**
+   * Calls the listener until the returned function is called. With `names`, it hears of no single change except `arrived` and `spelled` for
+   * those keys or values, so that thousands may wait at once.
+   */
+  add(listener: Listener, names?: readonly string[]): () => void {
+    const lists: Record<keyof ByMember, readonly Listener[]> = this.with;
+    const members = names === undefined ? frequent.filter((member) => member in listener) : [];
+    this.all.add(listener);
+    for (const member of members) lists[member] = [...lists[member], listener];
+    for (const name of names ?? []) this.#byName.set(name, (this.#byName.get(name) ?? new Set()).add(listener));
+    return () => {
+      if (!this.all.delete(listener)) return;
+      for (const member of members) lists[member] = lists[member].filter((each) => each !== listener);
+      for (const name of names ?? []) {
+        const named = this.#byName.get(name);
+        if (named?.delete(listener) && named.size === 0) this.#byName.delete(name);
+      }
+    };
+  }
+
+  tell(event: 'invalidated' | 'emptied' | 'keysChanged' | 'cleared' | 'withdrawn'): void {
+    for (const listener of this.all) listener[event]?.();
+  }
+
+  endBatch(): void {
+    for (const listener of this.with.batchEnded) listener.batchEnded();
+  }
+
+  /** Whether `arrived` has to be called. */
+  get awaitArrivals(): boolean {
+    return this.#byName.size > 0 || this.with.arrived.length > 0;
+  }
+
+  arrived(buffer: Buffer, keyStart: number, keyEnd: number): void {
+    for (const listener of this.with.arrived) listener.arrived(buffer, keyStart, keyEnd);
+    const named = this.#byName.size > 0 && this.#byName.get(buffer.toString('latin1', keyStart, keyEnd));
+    if (named) for (const listener of named) listener.arrived?.(buffer, keyStart, keyEnd);
+  }
+
+  spelled(value: string): void {
+    const named = this.#byName.size > 0 && this.#byName.get(value);
+    if (named) for (const listener of named) listener.spelled?.();
+  }
+}

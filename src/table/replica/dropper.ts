@@ -1,0 +1,89 @@
+import { setImmediate as yieldToEventLoop } from 'node:timers/promises';
+import type { Lineage } from '../../kafka/follow/lineage.ts';
+import type { Homes } from '../homes.ts';
+import type { Basics } from '../parts.ts';
+import type { RecordWindow } from '../records/record-window.ts';
+import type { Changes } from '../watch/changes.ts';
+import type { ApplyCounters } from './apply.ts';
+import type { OffsetWaits } from './offset-waits.ts';
+
+interface DropperParts extends Pick<Basics, 'store' | 'logger'> {
+  readonly homes: Homes;
+  readonly window?: RecordWindow | undefined;
+  readonly changes: Changes;
+  readonly waits: OffsetWaits;
+  readonly counters: ApplyCounters;
+  lineage(): Lineage | undefined;
+  /** Makes the follower ask Kafka for the ends of the partitions. */
+  look(): void;
+  /** Whether the table has stopped or failed. */
+  hasEnded(): boolean;
+  fail(error: unknown): void;
+}
+
+/** Drops the records that Kafka has deleted, and the oldest ones of a table of records that is full. See docs/adr/0024-retention.md. */
+export class Dropper {
+  /** Resolves when no more records are being dropped. */
+  dropping: Promise<void> | undefined;
+  readonly #parts: DropperParts;
+
+  constructor(parts: DropperParts) {
+    this.#parts = parts;
+  }
+
+  /** Begins to drop the oldest records, if this is a table of records that takes more than its share. */
+  trim(): void {
+    const [{ window }, lineage] = [this.#parts, this.#parts.lineage()];
+    if (lineage === undefined || this.dropping !== undefined || !window?.isFull) return;
+    void this.moveStarts(() => window.overflow(lineage), lineage);
+  }
+
+  /** Runs one at a time, since a table of records also drops some by itself. `choose` returns where the partitions are to begin. */
+  moveStarts(choose: () => readonly number[] | undefined, lineage: Lineage): Promise<void> {
+    const { window, changes, waits, look } = this.#parts;
+    const drop = async (): Promise<void> => {
+      const chosen = lineage === this.#parts.lineage() ? choose() : undefined;
+      if (chosen === undefined) return;
+      const starts = lineage.logStarts.map((start, partition) => Math.max(start, chosen[partition] ?? 0));
+      if (starts.every((start, partition) => start === lineage.logStarts[partition])) return;
+      // Whoever waits for records must not take those that were deleted unread for applied.
+      if (starts.some((start, partition) => start > lineage.positions[partition]!)) waits.abandon();
+      changes.beginRemovals(starts);
+      if (!(await this.drop(starts))) return;
+      // Partitions may have been added meanwhile.
+      lineage.droppedBefore(lineage.logStarts.map((start, partition) => starts[partition] ?? start));
+      window?.dropped(starts);
+      changes.endRemovals();
+      if (window?.wantsToSkip) look();
+    };
+    const dropping = (this.dropping ?? Promise.resolve()).then(drop).finally(() => {
+      if (this.dropping === dropping) this.dropping = undefined;
+    });
+    this.dropping = dropping;
+    return dropping;
+  }
+
+  /** Drops the records before `starts`, step by step. Returns false if the node has stopped or failed before the end. */
+  async drop(starts: readonly number[]): Promise<boolean> {
+    const { store, homes, window, changes, counters, hasEnded, fail, logger } = this.#parts;
+    const steps = store.dropBefore(starts, (key, record, isIdle) => {
+      changes.removed(key, record, isIdle);
+      store.listeners.arrived(key, 0, key.length);
+    });
+    homes.records.dropBefore(starts);
+    const { vanished, rebuilds } = counters;
+    try {
+      for (let isDone = false; !isDone; await yieldToEventLoop()) {
+        if (hasEnded() || rebuilds !== counters.rebuilds) return false;
+        const { values } = store.size;
+        isDone = steps.next().done === true;
+        counters.vanished += Math.max(0, values - store.size.values);
+      }
+    } catch (error) {
+      fail(error);
+    }
+    const count = counters.vanished - vanished;
+    if (count > 0 && !window) logger.info(`dropped ${count} value(s) whose records Kafka has deleted`);
+    return !hasEnded();
+  }
+}

@@ -1,0 +1,51 @@
+import type { KeyState } from '../../store/store.ts';
+import type { Spelled } from '../index/spelled.ts';
+import type { Decoded, Transition } from './decoded.ts';
+import type { WatchPosition } from './watch-position.ts';
+
+/** The new state of a key, and the position after the change. */
+export interface Change extends KeyState {
+  readonly position: WatchPosition;
+  /** For a live query, if it is known which value the watcher had before. */
+  readonly transition?: Transition | undefined;
+  /** The value, if it matches a live query. */
+  readonly match?: Decoded;
+  /** The key counts as deleted because its value does not match a live query. */
+  readonly isUnmatched?: boolean;
+}
+
+export interface ChangePage {
+  readonly changes: readonly Change[];
+  /** Where the next page begins. */
+  readonly position: WatchPosition;
+  /** Whether the watcher is up to date. */
+  readonly isCurrent: boolean;
+}
+
+/** The keys to watch: one, with its other spellings, or all that begin with the prefix. */
+export type WatchedKeys = (
+  | { readonly key: Buffer; readonly others?: readonly Buffer[] }
+  | { readonly prefix: Buffer }
+) & {
+  /** Set if keys outside of these may spell the same rows. Returns all spellings of a key's row; none if it has one. */
+  readonly spellingsOf?: ((key: Buffer) => readonly Spelled[]) | undefined;
+};
+
+/** The keys in their order, or the prefix, with one character for each byte. */
+export function namesOf(keys: WatchedKeys): readonly string[] {
+  if ('prefix' in keys) return [keys.prefix.toString('latin1')];
+  return [...new Set([keys.key, ...(keys.others ?? [])].map((key) => key.toString('latin1')))].sort();
+}
+
+/** With `upTo`, matches only keys up to this one. */
+export function matcher(keys: WatchedKeys, upTo?: Buffer): (name: string) => boolean {
+  const last = upTo?.toString('latin1');
+  const wanted = namesOf(keys);
+  const isWanted =
+    'key' in keys ? (name: string) => wanted.includes(name) : (name: string) => name.startsWith(wanted[0]!);
+  const matches = last === undefined ? isWanted : (name: string) => name <= last && isWanted(name);
+  const { spellingsOf } = keys;
+  if (spellingsOf === undefined) return matches;
+  return (name) =>
+    matches(name) || spellingsOf(Buffer.from(name, 'latin1')).some(({ key }) => matches(key.toString('latin1')));
+}

@@ -1,0 +1,90 @@
+import { createHash, randomBytes } from 'node:crypto';
+import type { Lineage } from '../../kafka/follow/lineage.ts';
+import type { TopicDescription } from '../../kafka/log.ts';
+import { BitacoraError } from '../../runtime/errors.ts';
+import type { Basics } from '../parts.ts';
+import { topicName } from '../peers.ts';
+import { tombstonesLast } from '../replica/resume.ts';
+import { type WatchPosition, withStarts } from './watch-position.ts';
+
+export interface PositionsOptions extends Pick<Basics, 'store' | 'clock'> {
+  /** Rows never change, and watchers are not told of those that leave. */
+  readonly onlyGrows?: boolean;
+  /** The topic and positions of what is in memory; undefined while they are unknown. */
+  readonly lineage: () => Lineage | undefined;
+  /** Which partitions are in memory; undefined: all. Only nodes with the same ones can continue a watch. */
+  readonly coverage?: string | undefined;
+  /** See `Keeper.settings`. A watcher's rows from a node with other settings have other fields. */
+  readonly kept?: string | undefined;
+}
+
+/** Makes the positions of watchers, and judges whether this node can continue from one. */
+export class Positions {
+  /** When the topic was last found to be another one or to have lost records. Older positions are not valid. */
+  clearedAtMs = Number.NEGATIVE_INFINITY;
+  readonly #options: PositionsOptions;
+  readonly #topicNames = new WeakMap<TopicDescription, string>();
+
+  constructor(options: PositionsOptions) {
+    this.#options = options;
+  }
+
+  caughtUp(): Lineage {
+    const lineage = this.#options.lineage();
+    if (lineage?.hasCaughtUp) return lineage;
+    throw new BitacoraError('not_caught_up', 'The node is reading the topic again. Try again later.');
+  }
+
+  /** The position of what is in memory now. */
+  now({ topic, positions, logStarts, caughtUpAtMs }: Lineage): WatchPosition {
+    const now = { topic: this.#nameOf(topic), timeMs: Math.max(caughtUpAtMs, this.clearedAtMs), seen: [...positions] };
+    return logStarts.some((start) => start > 0) ? withStarts(now, logStarts) : now;
+  }
+
+  /** Throws `position_gone` if the position belongs to another topic than the one in memory. */
+  recognize({ topic, timeMs }: WatchPosition): void {
+    if (topic === this.#nameOf(this.caughtUp().topic) && timeMs >= this.clearedAtMs) return;
+    const setting = this.#options.coverage !== undefined ? 'SHARD' : this.#options.kept && 'KEEP';
+    const other = setting === undefined ? '' : `, or the position is from a node with another ${setting}`;
+    throw gone(`the topic was recreated or has lost records${other}`);
+  }
+
+  /** Throws `position_gone` if changes since the position may be missing. `isRecent`: the recent changes reach back to it. */
+  check(position: WatchPosition, now: WatchPosition, isRecent: boolean): void {
+    this.recognize(position);
+    const { timeMs, seen, walk } = position;
+    if (seen.some((offset, partition) => offset > (now.seen[partition] ?? 0))) throw gone('the topic has lost records');
+    const needed = [...(isRecent ? [] : [seen]), ...(walk?.since === undefined ? [] : [walk.since])];
+    if (needed.length === 0) return;
+    const { store, lineage, clock, onlyGrows } = this.#options;
+    const isMissed = (end: number, partition: number): boolean => needed.some((since) => end > (since[partition] ?? 0));
+    if (onlyGrows) {
+      if (store.droppedTo.some(isMissed) || now.starts?.some(isMissed))
+        throw gone('records have left the table since then');
+    } else if (
+      store.droppedTo.some(isMissed) ||
+      !tombstonesLast(clock.nowMs() - timeMs, lineage()!.deleteRetentionMs)
+    ) {
+      throw gone('Kafka may have removed tombstones since then');
+    }
+  }
+
+  /** Without a topic id, other nodes cannot recognize the topic, so the name is random. */
+  #nameOf(topic: TopicDescription): string {
+    let name = this.#topicNames.get(topic);
+    if (name === undefined) {
+      const id = topic.topicId ?? randomBytes(8).toString('hex');
+      name = createHash('sha256')
+        .update(`${topicName(topic)} ${id}${this.#options.coverage ?? ''}${this.#options.kept ?? ''}`)
+        .digest('base64url')
+        .slice(0, 8);
+      this.#topicNames.set(topic, name);
+    }
+    return name;
+  }
+}
+
+export function gone(why: string): BitacoraError {
+  const detail = `Changes since this position are no longer available: ${why}. Forget all entries, and start again without a position.`;
+  return new BitacoraError('position_gone', detail);
+}

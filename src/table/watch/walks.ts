@@ -1,0 +1,137 @@
+import type { ChangedKeys, KeyRange, KeyState, Store } from '../../store/store.ts';
+import type { Basics } from '../parts.ts';
+import { type Change, type ChangePage, matcher, namesOf, type WatchedKeys } from './change.ts';
+import { firstSight, type Transition } from './decoded.ts';
+import { gone } from './positions.ts';
+import { pageBytesMax, type RecentChanges, type Selection } from './recent-changes.ts';
+import type { Removals } from './removals.ts';
+import { type Walk, type WatchPosition, withStarts } from './watch-position.ts';
+
+// These functions make the pages that recent changes alone cannot give. They send each key as the store has it now.
+
+type Parts = Pick<Basics, 'store' | 'clock'>;
+
+/** A page passes over this many removals of other keys, in less than a millisecond. */
+const passedRemovalsMax = 10_000;
+const nothing = Buffer.alloc(0);
+
+export function newWalk(since: Walk['since']): Walk {
+  return { after: nothing, since };
+}
+
+/**
+ * Returns the next keys of the store in order, preceded by new changes to keys that the walk has passed. If the watcher is so slow that these
+ * changes are no longer kept, a second walk follows the first.
+ */
+export function walkPage(
+  { store, clock }: Parts,
+  recent: RecentChanges,
+  from: WatchPosition,
+  now: WatchPosition,
+  keys: WatchedKeys,
+  selection: Selection,
+): ChangePage {
+  const { after, since } = from.walk!;
+  const { limit, isLive } = selection;
+  const changes: Change[] = [];
+  let { timeMs, seen } = from;
+  // Once changes are missing, the watcher has newer states than the changes since `seen` would show.
+  const isMissing = from.walk!.reached !== undefined || !recent.hasAllSince(seen);
+  if (!isMissing) {
+    const passed = recent.page(seen, now, { ...selection, matches: matcher(keys, after) });
+    for (const change of passed.changes) {
+      const position = { topic: from.topic, timeMs, seen: change.position.seen, walk: { after, since } };
+      changes.push(changeOf(change, position, change.transition));
+    }
+    if (!passed.isCurrent) return { changes, position: changes.at(-1)!.position, isCurrent: false };
+    seen = now.seen;
+    if (since === undefined) timeMs = now.timeMs;
+  }
+  const changesIn = (range: Pick<KeyRange, 'prefix' | 'to'>): ChangedKeys =>
+    changedSince(store, { ...range, after, limit: limit - changes.length }, since, keys, clock.nowMs());
+  const ofKey = (name: string): readonly KeyState[] =>
+    changesIn({ prefix: Buffer.from(name, 'latin1'), to: Buffer.from(`${name}\0`, 'latin1') }).entries;
+  const page = 'key' in keys ? { entries: namesOf(keys).flatMap(ofKey), after: undefined } : changesIn(keys);
+  const reached = isMissing ? now.seen : undefined;
+  const at = (key: Buffer): WatchPosition => {
+    return { topic: from.topic, timeMs, seen, walk: { after: key, since, reached } };
+  };
+  const transition = isLive && since === undefined ? firstSight : undefined;
+  for (const state of page.entries) changes.push(changeOf(state, at(state.key), transition));
+  if (page.after !== undefined) return { changes, position: at(page.after), isCurrent: false };
+  const position = isMissing ? { ...now, timeMs, walk: newWalk(seen) } : now;
+  return { changes, position, isCurrent: !isMissing };
+}
+
+/**
+ * Adds the keys whose records Kafka has deleted since the page's position. The watcher has seen all records, so each key can be sent as it
+ * is now: it may have a newer record, or an older one in another partition.
+ */
+export function withRemovals(
+  { store, clock }: Parts,
+  removals: Removals,
+  page: ChangePage,
+  after: WatchPosition | string,
+  now: WatchPosition,
+  { matches, limit }: Selection,
+): ChangePage {
+  const starts = now.starts!;
+  const known = typeof after === 'string' ? starts : removals.untold(after.starts ?? [], after.seen);
+  if (known === starts) return pageWithStarts(page, starts);
+  // A watcher that is ahead may get values from this node that it has to lose again.
+  const told = starts.map((start, partition) => Math.min(start, known[partition] ?? 0));
+  if (told.every((start, partition) => start === starts[partition])) return pageWithStarts(page, starts);
+  if (!removals.hasAll(told, starts))
+    throw gone('Kafka has deleted records, and this node cannot name all of their keys');
+  const untold = pageWithStarts(page, [...told]);
+  if (!page.isCurrent) return untold;
+  const changes = [...untold.changes];
+  let [passed, bytes] = [0, 0];
+  for (const { name, record, isIdle } of removals.since(untold.position.starts!)) {
+    if (changes.length >= limit || bytes >= pageBytesMax || passed >= passedRemovalsMax) {
+      return { changes, position: withStarts(now, told), isCurrent: false };
+    }
+    told[record.partition] = record.offset + 1;
+    const key = matches(name) ? Buffer.from(name, 'latin1') : undefined;
+    const state =
+      key && (store.state(key, clock.nowMs()) ?? (isIdle ? undefined : { key, record, gone: 'expired' as const }));
+    if (state !== undefined) {
+      changes.push(changeOf(state, withStarts(now, [...told])));
+      bytes += name.length + state.record.latin1.length;
+    } else passed += 1;
+  }
+  return { changes, position: now, isCurrent: true };
+}
+
+/** Names each field, because a spread is slow and a walk does this for every key. */
+function changeOf({ key, record, gone }: KeyState, position: WatchPosition, transition?: Transition): Change {
+  return transition === undefined ? { key, record, gone, position } : { key, record, gone, position, transition };
+}
+
+function pageWithStarts(page: ChangePage, starts: readonly number[]): ChangePage {
+  const { changes, position, isCurrent } = page;
+  if (position.starts === starts && changes.every((change) => change.position.starts === starts)) return page;
+  return {
+    changes: changes.map((change) => changeOf(change, withStarts(change.position, starts), change.transition)),
+    position: withStarts(position, starts),
+    isCurrent,
+  };
+}
+
+/** As `Store.changes`, but a key has also changed if a spelling has that the walk does not come to. */
+function changedSince(
+  store: Store,
+  range: KeyRange,
+  since: readonly number[] | undefined,
+  { spellingsOf }: WatchedKeys,
+  nowMs: number,
+): ChangedKeys {
+  if (since === undefined || spellingsOf === undefined) return store.changes(range, since, nowMs);
+  const hasChanged = (key: Buffer): boolean =>
+    store.copies(key, nowMs).some(({ partition, offset }) => offset >= (since[partition] ?? 0));
+  const { entries, after } = store.changes(range, [], nowMs);
+  return {
+    entries: entries.filter(({ key }) => hasChanged(key) || spellingsOf(key).some((each) => hasChanged(each.key))),
+    after,
+  };
+}
