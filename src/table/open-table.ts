@@ -62,8 +62,9 @@ export function openTable(options: OpenTableOptions): Table {
   });
   memory?.add(store, window && (() => replica.trim()));
   const parts = { ...options, store, replica, homes, missLookup, window };
-  const holders = shard && new Holders({ ...parts, shard, peers: options.peers! });
-  const table = shard === undefined ? new Table(parts) : new ShardedTable({ ...parts, shard, holders: holders! });
+  const sharded = shard && { ...parts, shard, peers: options.peers! };
+  const holders = sharded && new Holders(sharded);
+  const table = sharded === undefined ? new Table(parts) : new ShardedTable({ ...sharded, holders: holders! });
   store.guard = holders && new ShardGuard({ holders, replica, finder: table.keys.finder, clock });
   if (kept !== undefined && table.indexes !== undefined)
     kept.file.keeper = new IndexKeeper(table.indexes, table.format);

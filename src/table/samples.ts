@@ -1,14 +1,9 @@
-import type { Bytes, TableFormat } from '../formats/format.ts';
+import type { Bytes } from '../formats/format.ts';
 import { betterFormats } from '../formats/formats.ts';
-import type { Clock } from '../runtime/clock.ts';
 import type { Logger } from '../runtime/logger.ts';
-import type { Store } from '../store/store.ts';
+import type { Basics } from './parts.ts';
 
-export interface SamplesOptions {
-  readonly store: Store;
-  readonly format: TableFormat;
-  readonly clock: Clock;
-}
+type SamplesOptions = Pick<Basics, 'store' | 'format' | 'clock'>;
 
 const sharedValuesMin = 1_000;
 const sharedMs = 100;

@@ -7,13 +7,9 @@ const sliceItems = 128;
 const sliceBytes = 64 * 1024;
 
 /** Returns the results of `work` in the order of the items. Each slice waits for the one before, and gives other requests a turn. */
-export async function inSlices<In, Out>(items: readonly In[], work: (item: In) => Promise<Out>): Promise<Out[]> {
-  const results: Out[] = [];
-  for (let from = 0; from < items.length; from += sliceItems) {
-    if (from > 0) await nextTurn();
-    for (const result of await Promise.all(items.slice(from, from + sliceItems).map(work))) results.push(result);
-  }
-  return results;
+export function inSlices<In, Out>(items: readonly In[], work: (item: In) => Promise<Out>): Promise<Out[]> {
+  const share = (): number => sliceBytes / sliceItems;
+  return inSlicesOfBytes(items, share, (slice) => Promise.all(slice.map(work)));
 }
 
 /** Whether `inSlicesOfBytes` would take all items at once. */
@@ -79,7 +75,7 @@ export async function errorAsAnswer<Out>(work: () => Out | Promise<Out>): Promis
   }
 }
 
-/** The same for an error that was caught. */
+/** Turns a caught error of one item into its result, and throws any other. */
 export function asAnswer(error: unknown): BitacoraError {
   // That one is about the whole request.
   if (error instanceof BitacoraError && error.code !== 'position_unknown') return error;

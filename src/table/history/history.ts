@@ -13,7 +13,7 @@ import type { Consistency } from '../peers.ts';
 import type { ConsistentReads } from '../read/consistent-reads.ts';
 import { notCaughtUp } from '../read/lookup.ts';
 import type { Replica } from '../replica/replica.ts';
-import { firstPartitions, type Holders } from '../shard/holders.ts';
+import type { Holders } from '../shard/holders.ts';
 import { inSlices } from '../slices.ts';
 import type { View } from '../view.ts';
 import { checkWrittenKey } from '../write/write-checks.ts';
@@ -166,13 +166,12 @@ export class History {
   }
 
   async #copiesOf(keys: readonly Buffer[], consistency: Consistency): Promise<(readonly KeyCopy[])[]> {
-    const { store, replica, holders, reads, clock } = this.#parts;
+    const { store, holders, reads, clock } = this.#parts;
     if (holders === undefined) {
       await reads.reach(consistency);
       return keys.map((key) => store.copies(key, clock.nowMs()));
     }
-    const partitions = firstPartitions(replica.partitions ?? 0);
-    return (await holders.copies(keys, { partitions, consistency })).copies.map(orThrow);
+    return (await holders.copies(keys, { partitions: holders.all, consistency })).copies.map(orThrow);
   }
 
   /**

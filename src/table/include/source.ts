@@ -2,7 +2,7 @@ import type { Keep } from '../../formats/kept/kept-fields.ts';
 import type { Includable, Relations } from '../../formats/query/include-plan.ts';
 import type { Query } from '../../formats/query/query.ts';
 import { pause } from '../../runtime/clock.ts';
-import { BitacoraError } from '../../runtime/errors.ts';
+import { BitacoraError, hasCode } from '../../runtime/errors.ts';
 import type { StoredValue } from '../../store/store.ts';
 import type { Deadline } from '../deadline.ts';
 import { countingKey, isWithin } from '../keys/row.ts';
@@ -84,10 +84,8 @@ export class Source implements Includable {
     const index = this.table.indexes!.all.find((each) => each.name === name);
     if (index !== undefined && index.failure === undefined) return index.isBuilt;
     const fate = index === undefined ? 'was removed' : `was given up: ${index.failure}`;
-    throw new BitacoraError(
-      'index_missing',
-      `An include needs the index on ${name} of table "${this.name}", which ${fate}.`,
-    );
+    const detail = `An include needs the index on ${name} of table "${this.name}", which ${fate}.`;
+    throw new BitacoraError('index_missing', detail);
   }
 
   async #keyOf(text: Buffer, deadline: Deadline): Promise<Buffer | undefined> {
@@ -96,10 +94,9 @@ export class Source implements Includable {
       const [row] = (await table.keys.rowsToRead([{ text }], view, { level: 'local', deadline })).rows;
       return isWithin(view, row!) ? countingKey(view, row!) : undefined;
     } catch (error) {
-      const code = error instanceof BitacoraError ? error.code : undefined;
       // No row has a key that does not fit the format. If all stored keys are known, only a new one would need the schema.
-      if (code === 'parameter_invalid' || (code === 'schema_unavailable' && table.keys.finder!.isWhole))
-        return undefined;
+      if (hasCode(error, 'parameter_invalid')) return undefined;
+      if (hasCode(error, 'schema_unavailable') && table.keys.finder!.isWhole) return undefined;
       throw error;
     }
   }

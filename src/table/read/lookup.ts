@@ -1,11 +1,9 @@
-import type { Log } from '../../kafka/log.ts';
-import type { Clock } from '../../runtime/clock.ts';
 import { BitacoraError } from '../../runtime/errors.ts';
-import type { Metrics } from '../../runtime/metrics.ts';
 import { raisePosition } from '../../runtime/positions.ts';
 import { beats } from '../../store/copies.ts';
 import { hasExpired } from '../../store/expiry.ts';
 import type { Store, StoredValue } from '../../store/store.ts';
+import type { Basics } from '../parts.ts';
 import type { Peer, PeerAnswer, Peers, Reading } from '../peers.ts';
 import type { Replica } from '../replica/replica.ts';
 
@@ -200,10 +198,8 @@ export class LookupRace {
 
   #decide(here: LocalView, timeIsUp: boolean): void {
     this.#admit(here);
-    const best = this.#states.reduce<State | undefined>(
-      (a, b) => (a === undefined || this.#outweighs(b, a) ? b : a),
-      undefined,
-    );
+    let best: State | undefined;
+    for (const state of this.#states) if (best === undefined || this.#outweighs(state, best)) best = state;
     const shown = this.#ahead.flatMap(({ answer }) => answer.value ?? []);
     const hasRead = (position: (partition: number) => number): boolean =>
       shown.every(({ partition, offset }) => position(partition) > offset);
@@ -263,14 +259,10 @@ function stateOf({ positions, caughtUp, value }: PeerAnswer): State {
 /** When peers are asked for a key that is not in memory: `behind` means while this node has not caught up in its partition. */
 export type MissLookupPolicy = 'always' | 'behind' | 'never';
 
-export interface LookupsOptions {
+export interface LookupsOptions extends Pick<Basics, 'store' | 'log' | 'clock' | 'metrics'> {
   readonly policy: MissLookupPolicy;
   readonly peers: Peers;
-  readonly store: Store;
   readonly replica: Replica;
-  readonly log: Log;
-  readonly clock: Clock;
-  readonly metrics: Metrics;
 }
 
 const outcomeNames = { log: 'log_won', found: 'hit', absent: 'not_found', unknown: 'unknown' } as const;
@@ -318,17 +310,15 @@ export class Lookups {
   async #lookUp(key: Buffer, home: number, asked: readonly Peer[]): Promise<Reading> {
     const { log, peers, replica, clock } = this.#options;
     const topic = replica.memoryName!;
-    const view = {
-      position: (partition: number) => replica.position(partition),
-      end: (partition: number) => replica.end(partition),
-      isCaughtUp: (partition: number) => replica.isCaughtUp(partition),
-    };
-    const here = (): LocalView => ({ ...view, partitions: replica.partitions ?? 0, nowMs: clock.nowMs() });
-    const race = new LookupRace(
-      asked.map(({ id }) => id),
-      home,
-      here(),
-    );
+    const here = (): LocalView => ({
+      partitions: replica.partitions ?? 0,
+      position: (partition) => replica.position(partition),
+      end: (partition) => replica.end(partition),
+      isCaughtUp: (partition) => replica.isCaughtUp(partition),
+      nowMs: clock.nowMs(),
+    });
+    const ids = asked.map(({ id }) => id);
+    const race = new LookupRace(ids, home, here());
     let settle: (outcome: LookupOutcome) => void = () => {};
     const settled = new Promise<LookupOutcome>((resolve) => {
       settle = resolve;
@@ -339,14 +329,10 @@ export class Lookups {
       const partition = race.wantedEnd;
       if (partition === undefined) return;
       race.endAsked();
+      const told = (end?: number) => on((here) => (end === undefined ? race.endUnknown(here) : race.endIs(end, here)));
       log.latestEnds(partition).then(
-        (ends) =>
-          on((here) => {
-            const end = ends[partition];
-            if (end === undefined) race.endUnknown(here);
-            else race.endIs(end, here);
-          }),
-        () => on((here) => race.endUnknown(here)),
+        (ends) => told(ends[partition]),
+        () => told(),
       );
     };
     const cancel = clock.after(peers.timeoutMs, () => on((here) => race.deadline(here)));
@@ -376,12 +362,8 @@ export class Lookups {
         return readingOf(store.look(key, clock.nowMs()), home, replica);
       case 'found': {
         const { position, value } = outcome;
-        return {
-          partition: value.partition,
-          position,
-          found: hasExpired(value.expiresAtMs, clock.nowMs()) ? undefined : value,
-          source: 'peer',
-        };
+        const found = hasExpired(value.expiresAtMs, clock.nowMs()) ? undefined : value;
+        return { partition: value.partition, position, found, source: 'peer' };
       }
       case 'absent':
         return { partition: home, position: outcome.position, found: undefined, source: outcome.source };

@@ -1,24 +1,23 @@
-import { type Clock, pause, withDeadline } from '../../runtime/clock.ts';
-import { BitacoraError } from '../../runtime/errors.ts';
+import { pause, withDeadline } from '../../runtime/clock.ts';
+import { BitacoraError, hasCode, orThrow } from '../../runtime/errors.ts';
 import { raisePosition } from '../../runtime/positions.ts';
 import type { KeyCopy } from '../../store/store.ts';
 import type { Homes } from '../homes.ts';
-import type { Consistency, Holder, HolderAnswer, Peers, SentQuestion } from '../peers.ts';
+import type { Basics } from '../parts.ts';
+import { type Consistency, type Holder, type HolderAnswer, local, type Peers, type SentQuestion } from '../peers.ts';
 import { ValueRoom } from '../read/value-room.ts';
 import type { Replica } from '../replica/replica.ts';
 import type { Shard } from './shard.ts';
 
-export interface HoldersOptions {
+export interface HoldersOptions extends Pick<Basics, 'readTimeoutMs' | 'clock'> {
   readonly shard: Shard;
   readonly peers: Pick<Peers, 'timeoutMs' | 'holders' | 'recheck'>;
   readonly replica: Replica;
   readonly homes: Homes;
-  readonly readTimeoutMs: number;
-  readonly clock: Clock;
 }
 
 /** What one node has answered for these partitions, or why no node has. */
-export interface Share<T> {
+interface Share<T> {
   readonly partitions: readonly number[];
   readonly answer: T | BitacoraError;
   /** undefined: no node has answered. */
@@ -26,7 +25,7 @@ export interface Share<T> {
 }
 
 /** Sends the question, with its keys or range, to one node. */
-type Send = (what: Partial<SentQuestion>) => Promise<HolderAnswer | BitacoraError | undefined>;
+export type Send = (what: Partial<SentQuestion>) => Promise<HolderAnswer | BitacoraError | undefined>;
 type AskHolder<T> = (holder: Holder, partitions: readonly number[]) => Asking<T>;
 
 /** A question to one node that is under way. */
@@ -37,7 +36,7 @@ interface Asking<T> {
 }
 
 /** What nodes have under some keys. */
-export interface HeldCopies {
+interface HeldCopies {
   /** By key. */
   readonly copies: readonly (KeyCopy[] | BitacoraError)[];
   /** By partition: the applied position of the node that answered, and whether that was this one. */
@@ -67,6 +66,11 @@ export class Holders {
     this.#options = options;
   }
 
+  /** The partitions of the topic. */
+  get all(): readonly number[] {
+    return firstPartitions(this.#options.replica.partitions ?? 0);
+  }
+
   holds(partition: number): boolean {
     return this.#options.shard.holds(partition);
   }
@@ -76,37 +80,26 @@ export class Holders {
    * `Homes.areKept`).
    */
   areHomesKept(partitions: number): boolean {
-    const { homes, peers, replica } = this.#options;
-    if (!homes.areKept(partitions)) return false;
-    const others = peers.holders?.(replica.topic?.topic ?? '') ?? [];
-    return others.every(({ areHomesKept }) => areHomesKept);
+    return this.#options.homes.areKept(partitions) && this.#others.every(({ areHomesKept }) => areHomesKept);
   }
 
   /** The first partition that no known node keeps. */
   get orphan(): number | undefined {
-    return this.#divide(firstPartitions(this.#options.replica.partitions ?? 0), []).lacking[0];
+    return this.#divide(this.all, []).lacking[0];
   }
 
   /** The copies of each key in partitions that this node does not keep, at least up to `positions`. Rejects if no node can say. */
   async elsewhere(
     keys: readonly Buffer[],
-    {
-      withValues,
-      positions,
-    }: { readonly withValues?: boolean; readonly positions?: readonly number[] | undefined } = {},
+    { withValues, positions }: { withValues?: boolean; positions?: readonly number[] | undefined } = {},
   ): Promise<readonly (readonly KeyCopy[])[]> {
-    const count = this.#options.replica.partitions ?? 0;
-    if (this.areHomesKept(count)) return keys.map(() => []);
+    if (this.areHomesKept(this.#options.replica.partitions ?? 0)) return keys.map(() => []);
     const { copies } = await this.copies(keys, {
-      partitions: firstPartitions(count).filter((partition) => !this.holds(partition)),
-      consistency:
-        positions === undefined ? { level: 'local' } : { level: 'session', positions: new Map(positions.entries()) },
+      partitions: this.all.filter((partition) => !this.holds(partition)),
+      consistency: positions === undefined ? local : { level: 'session', positions: new Map(positions.entries()) },
       valueBytesMax: withValues ? Number.POSITIVE_INFINITY : 0,
     });
-    return copies.map((each) => {
-      if (each instanceof BitacoraError) throw each;
-      return each;
-    });
+    return copies.map(orThrow);
   }
 
   /** The owner of a partition that this node does not keep, `host:port`; undefined: not known. */
@@ -151,23 +144,16 @@ export class Holders {
     const among = (part: readonly number[]) =>
       [...keys.keys()].filter((i) => homes === undefined || part.includes(homes[i]!));
     const shares = await this.ask(partitions, how, async (send, part) => {
-      const wanted = among(part);
+      const wanted = among(part).map((i) => keys[i]!);
       const answers: HolderAnswer[] = [];
       const room = new ValueRoom(valueBytesMax);
-      for (let done = 0; done < wanted.length; done += answers.at(-1)!.copies.length) {
-        const next = slice(
-          wanted.map((i) => keys[i]!),
-          done,
-        );
-        const answer = await send({ keys: next, withValues: valueBytesMax > 0 });
+      let refusal: BitacoraError | undefined;
+      for (let done = 0; done < wanted.length && refusal === undefined; done += answers.at(-1)!.copies.length) {
+        const answer = await send({ keys: slice(wanted, done), withValues: valueBytesMax > 0 });
         if (answer === undefined || answer instanceof BitacoraError) return answer;
         answers.push(answer);
-        const refusal = answer.copies
-          .flat()
-          .map(({ found }) => room.take(found?.latin1.length ?? 0))
-          .find(Boolean);
+        for (const { found } of answer.copies.flat()) refusal ??= room.take(found?.latin1.length ?? 0);
         tooLarge ??= refusal;
-        if (refusal !== undefined) break;
       }
       return answers;
     });
@@ -230,7 +216,7 @@ export class Holders {
       const shares = await this.#spread(left, askOne, []);
       const failed = shares.filter(({ answer }) => !isFinal(answer));
       answered.push(...shares.filter((share) => !failed.includes(share)));
-      const lost = failed.find(({ answer }) => (answer as BitacoraError).code === 'position_unknown');
+      const lost = failed.find(({ answer }) => hasCode(answer, 'position_unknown'));
       if (lost !== undefined) this.#written.clear();
       if (lost !== undefined && consistency.level === 'session') throw lost.answer;
       if (failed.length === 0 || clock.monotonicMs() + retryEveryMs >= retryUntilMs) return [...answered, ...failed];
@@ -244,6 +230,11 @@ export class Holders {
   #timeFor({ deadline }: Consistency): number {
     const { readTimeoutMs, peers } = this.#options;
     return Math.min(readTimeoutMs, Math.max(deadline?.leftMs ?? readTimeoutMs, 2 * peers.timeoutMs));
+  }
+
+  get #others(): readonly Holder[] {
+    const { peers, replica } = this.#options;
+    return peers.holders?.(replica.topic?.topic ?? '') ?? [];
   }
 
   /** For these partitions only. Local reads show what was written through this node, whichever node answers. */
@@ -297,10 +288,8 @@ export class Holders {
 
   /** Gives each partition to a node that keeps it, with as few nodes as a simple search finds. */
   #divide(partitions: readonly number[], tried: readonly Holder[]) {
-    const { peers, replica } = this.#options;
-    const own = this.self !== undefined && replica.hasCaughtUp ? [this.self] : [];
-    const others = peers.holders?.(replica.topic?.topic ?? '') ?? [];
-    const holders = [...own, ...others].filter((holder) => !holder.isLeftAlone && !tried.includes(holder));
+    const own = this.self !== undefined && this.#options.replica.hasCaughtUp ? [this.self] : [];
+    const holders = [...own, ...this.#others].filter((holder) => !holder.isLeftAlone && !tried.includes(holder));
     const shares: (readonly [Holder, readonly number[]])[] = [];
     let lacking = partitions;
     while (lacking.length > 0) {
@@ -333,9 +322,9 @@ function isSound(answer: unknown): boolean {
   return answer !== undefined && !(answer instanceof BitacoraError);
 }
 
-/** Whether asking again is of no use. A query that was too slow has used up its time. */
+/** Whether asking again is of no use. A query that was too slow has used up its time, and every node would refuse too many groups. */
 function isFinal(answer: unknown): boolean {
-  return answer instanceof BitacoraError ? answer.code === 'query_too_slow' : answer !== undefined;
+  return isSound(answer) || hasCode(answer, 'query_too_slow') || hasCode(answer, 'too_many_groups');
 }
 
 function slice(keys: readonly Buffer[], from: number): readonly Buffer[] {

@@ -5,7 +5,7 @@ import { beats, type Copy } from '../../store/copies.ts';
 import type { DeadCopy, DropGuard, KeyCopy } from '../../store/store.ts';
 import type { KeyFinder } from '../keys/key-finder.ts';
 import type { Replica } from '../replica/replica.ts';
-import { firstPartitions, type Holders } from './holders.ts';
+import type { Holders } from './holders.ts';
 
 export interface ShardGuardParts {
   readonly holders: Holders;
@@ -116,7 +116,7 @@ export class ShardGuard implements DropGuard {
     const { holders, replica, finder } = this.#parts;
     if (holders.orphan !== undefined) return undefined;
     const count = replica.partitions ?? 0;
-    const partitions = firstPartitions(count).filter((partition) => !holders.holds(partition));
+    const partitions = holders.all.filter((partition) => !holders.holds(partition));
     if (partitions.length === 0) return copies.map(() => false);
     const keys = copies.map(({ key }) => key);
     // A node that is behind may not have read the older value yet.

@@ -1,25 +1,24 @@
-import { BitacoraError } from '../../runtime/errors.ts';
+import { orThrow } from '../../runtime/errors.ts';
 import { beats } from '../../store/copies.ts';
 import { ranked, type Spelled, spelledOf } from '../index/spelled.ts';
 import { keyBytesMax } from '../key-limits.ts';
 import type { KeyFinder } from '../keys/key-finder.ts';
 import type { Lookup } from '../keys/row.ts';
 import type { Consistency } from '../peers.ts';
-import type { Replica } from '../replica/replica.ts';
-import { firstPartitions, type Holders } from './holders.ts';
+import type { Holders } from './holders.ts';
 
 /** Of texts and keys in one question, so that the spellings fit into the answer. */
 const askedMax = 100;
 
 /** Finds what the texts and keys may mean at nodes that together keep all partitions: each spelling may be in another. */
 export async function gatherKeys(
-  { holders, replica }: { readonly holders: Holders; readonly replica: Replica },
+  holders: Holders,
   finder: KeyFinder,
   given: readonly Buffer[],
   keys: readonly Buffer[],
   consistency: Consistency,
 ): Promise<Lookup> {
-  const partitions = firstPartitions(replica.partitions ?? 0);
+  const partitions = holders.all;
   const { values } = finder;
   // A key in plain text has a value only at nodes that have met a schema, so it is also asked for as text and as bytes.
   const texts = values.takesText && given.length === 0 ? keys.filter((key) => !values.mayHaveValue(key)) : given;
@@ -28,8 +27,7 @@ export async function gatherKeys(
   for (let at = 0; at < Math.max(texts.length, keys.length); at += askedMax) {
     const meant = { texts: texts.slice(at, at + askedMax), keys: keys.slice(at, at + askedMax) };
     for (const { answer } of await holders.ask(partitions, { consistency }, (send) => send({ meant }))) {
-      if (answer instanceof BitacoraError) throw answer;
-      for (const key of answer.keys) candidates.set(key.toString('latin1'), key);
+      for (const key of orThrow(answer).keys) candidates.set(key.toString('latin1'), key);
     }
   }
   const framed = values.takesText ? [...candidates.values()].filter((key) => key[0]! < 2) : [];
@@ -41,23 +39,13 @@ export async function gatherKeys(
   const asked = [...candidates.values()].filter(({ length }) => length > 0 && length <= keyBytesMax);
   const { copies } = await holders.copies(asked, { partitions, consistency });
   const stored = copies.flatMap((each, i): Spelled[] => {
-    if (each instanceof BitacoraError) throw each;
-    return each.length === 0
-      ? []
-      : [
-          spelledOf(
-            asked[i]!,
-            each.toSorted((a, b) => (beats(a, b) ? -1 : 1)),
-          ),
-        ];
+    const bestFirst = orThrow(each).toSorted((a, b) => (beats(a, b) ? -1 : 1));
+    return bestFirst.length === 0 ? [] : [spelledOf(asked[i]!, bestFirst)];
   });
-  await finder.placesOf(stored.map(({ key }) => key));
+  const places = await finder.placesOf(stored.map(({ key }) => key));
   const byKey = new Map(stored.map((each) => [each.key.toString('latin1'), each]));
   const byPlace = new Map<string, Spelled[]>();
-  for (const each of stored) {
-    const place = finder.index.placeOf(each.key);
-    byPlace.set(place, [...(byPlace.get(place) ?? []), each]);
-  }
+  for (const [i, place] of places.entries()) byPlace.set(place, [...(byPlace.get(place) ?? []), stored[i]!]);
   return {
     spellings: (value) => ranked(byPlace.get(value) ?? []),
     exactly: (key) => byKey.get(key.toString('latin1')),

@@ -3,109 +3,91 @@ import type { Document } from '../../formats/json/bytes.ts';
 import { DocumentReader } from '../../formats/query/documents.ts';
 import { Order, type Place } from '../../formats/query/order.ts';
 import { queryLimitMax } from '../../formats/query/query.ts';
-import { BitacoraError } from '../../runtime/errors.ts';
-import { raisePosition } from '../../runtime/positions.ts';
+import { BitacoraError, hasCode } from '../../runtime/errors.ts';
 import { paced } from '../../runtime/turns.ts';
 import type { StoredValue } from '../../store/store.ts';
 import type { Deadline } from '../deadline.ts';
 import type { KeyFinder } from '../keys/key-finder.ts';
-import type { Consistency, HolderQuery, Reading, Timed } from '../peers.ts';
-import type { Allowance } from '../query/allowance.ts';
+import type { Consistency, HeldMatches, HolderQuery, Timed } from '../peers.ts';
 import { missingSchema, pageBytesMax, type QueryFacts, type QueryResult } from '../query/result.ts';
 import { GroupSink } from '../query/sinks/groups.ts';
 import { PageSink } from '../query/sinks/page.ts';
 import type { ViewedQuery } from '../view.ts';
-import { firstPartitions, type Holders } from './holders.ts';
-
-export interface ShardedQueryParts {
-  readonly holders: Holders;
-  /** How many the topic has. */
-  readonly partitions: number;
-  readonly format: Format;
-  /** undefined: a key has one spelling. */
-  readonly finder: KeyFinder | undefined;
-  read(keys: readonly Buffer[], consistency: Consistency, valueBytesMax: number): Promise<(Reading | BitacoraError)[]>;
-}
+import { mergePages, type ShardParts, ShardSession } from './sharded-reads.ts';
 
 /** A key that matches in the partitions of one node. It may have a newer record in others. */
-interface Candidate {
+interface Candidate extends Place {
   readonly key: Buffer;
-  readonly place: Place;
   readonly partitions: readonly number[];
 }
+
+type Question = Omit<HolderQuery, 'where' | 'prefixes'>;
 
 /** Groups fetch the values of so many matches at a time. */
 const valuesPerRead = 500;
 const byKey = new Order([]);
 
 /** Answers a query with the help of nodes that together keep all partitions. */
-export function queryShards(
-  parts: ShardedQueryParts,
-  query: ViewedQuery,
-  consistency: Timed,
-  allowance: Allowance,
-): Promise<QueryResult> {
-  const { deadline } = consistency;
-  const attempt = (): ShardedQuery => new ShardedQuery(parts, query, deadline);
-  if (query.grouping !== undefined) return allowance.run(deadline, (fits) => attempt().groups(consistency, fits));
-  return query.isCount ? attempt().count(consistency) : attempt().page(consistency);
-}
-
-class ShardedQuery {
-  readonly #parts: ShardedQueryParts;
+export class ShardedQuery {
+  readonly #format: Format;
+  /** undefined: a key has one spelling. */
+  readonly #finder: KeyFinder | undefined;
   readonly #query: ViewedQuery;
   readonly #deadline: Deadline;
-  readonly #positions = new Map<number, number>();
+  readonly #session: ShardSession;
+  /** Whether each row is at one node only, so that their results add up. */
+  readonly #areApart: boolean;
   readonly #indexes = new Set<string>();
+  /** The first round waits for what the client has asked for, and the others for what that round has seen. */
+  #consistency: Consistency;
   #examined = 0;
   #notJson = 0;
 
-  constructor(parts: ShardedQueryParts, query: ViewedQuery, deadline: Deadline) {
-    this.#parts = parts;
+  constructor(parts: ShardParts, format: Format, finder: KeyFinder | undefined, query: ViewedQuery, first: Timed) {
+    this.#format = format;
+    this.#finder = finder;
     this.#query = query;
-    this.#deadline = deadline;
+    this.#deadline = first.deadline;
+    this.#session = new ShardSession(parts, first.deadline);
+    this.#areApart = finder === undefined && parts.holders.areHomesKept(parts.replica.partitions ?? 0);
+    this.#consistency = first;
   }
 
   get #facts(): QueryFacts {
-    const positions = firstPartitions(this.#parts.partitions).map((partition) => this.#positions.get(partition) ?? 0);
     const index = this.#indexes.size === 0 ? undefined : [...this.#indexes].join(' or ');
-    return { index, examined: this.#examined, notJson: this.#notJson, positions };
-  }
-
-  /** Whether each row is at one node only, so that their results add up. */
-  get #areApart(): boolean {
-    const { holders, partitions, finder } = this.#parts;
-    return finder === undefined && holders.areHomesKept(partitions);
+    return { index, examined: this.#examined, notJson: this.#notJson, positions: this.#session.positions };
   }
 
   /** A candidate may turn out to have a newer record at another node, so it asks for further ones until the page is full. */
-  async page(first: Consistency): Promise<QueryResult> {
+  async page(): Promise<QueryResult> {
     const { order, limit, texts } = this.#query;
     const matches: [key: Buffer, value: StoredValue][] = [];
-    const ids = new Map<string, number>();
+    const rows = new Set<string>();
     const sink = new PageSink(this.#query, (id) => ({
       copyKey: () => matches[id]![0],
       copy: () => matches[id]![1],
       bytes: 0,
     }));
-    let [{ after }, consistency, asked, bytes] = [this.#query, first, limit, 0];
+    let [{ after }, asked, bytes] = [this.#query, limit, 0];
     do {
       const question = { sort: texts.sort, limit: asked, after: after && order.format(after) };
-      const answer = await this.#ask(consistency, question).catch((error: unknown) => {
+      const answer = await this.#candidates(question).catch((error: unknown) => {
         // The rounds so far make a short page, from which the client can go on.
-        if (after === this.#query.after || (error as BitacoraError).code !== 'query_too_slow') throw error;
+        if (after === this.#query.after || !hasCode(error, 'query_too_slow')) throw error;
       });
       if (answer === undefined) break;
-      const { candidates, end } = answer;
+      const { items: candidates, end } = answer;
       for await (const [{ key }, value, document] of this.#matching(candidates)) {
         const keyText = key.toString('latin1');
+        // A row may get another spelling between two rounds.
+        const row = this.#finder?.index.placeOf(key) ?? keyText;
         // Beyond the end, other rows may be missing.
-        if (ids.has(keyText) || (end !== undefined && order.placeOf(document, keyText).text > end.text)) continue;
-        ids.set(keyText, matches.length);
+        if (rows.has(row) || (end !== undefined && order.placeOf(document, keyText).text > end.text)) continue;
+        rows.add(row);
         sink.add(matches.push([key, value]) - 1, document, { keyText });
         bytes += value.latin1.length;
       }
-      [after, consistency, asked] = [end, this.#session, Math.min(4 * asked, queryLimitMax)];
+      [after, asked] = [end && { text: end.text, first: end.first }, Math.min(4 * asked, queryLimitMax)];
     } while (
       after !== undefined &&
       sink.best.size < limit &&
@@ -116,11 +98,11 @@ class ShardedQuery {
     return { ...page, after: page.after ?? after, horizon: undefined };
   }
 
-  async count(consistency: Consistency): Promise<QueryResult> {
+  async count(): Promise<QueryResult> {
     let count = 0;
-    if (this.#areApart) ({ count } = await this.#ask(consistency, { count: true }));
+    if (this.#areApart) for (const each of await this.#ask({ count: true })) count += each.count ?? 0;
     else {
-      for await (const candidates of this.#allCandidates(consistency, queryLimitMax)) {
+      for await (const candidates of this.#allCandidates(queryLimitMax)) {
         const values = await this.#values(candidates, 0);
         count += values.filter(([candidate, { partition }]) => candidate.partitions.includes(partition)).length;
       }
@@ -129,17 +111,31 @@ class ShardedQuery {
   }
 
   /** See `Allowance.run`. */
-  async groups(consistency: Consistency, fits: (bytes: number) => boolean): Promise<QueryResult | undefined> {
+  async groups(fits: (bytes: number) => boolean): Promise<QueryResult | undefined> {
     const sink = new GroupSink(this.#query);
     if (this.#areApart) {
+      let [heldBytes, isHolding] = [0, true];
+      const holds = ({ groups1 = [] }: HeldMatches): boolean => {
+        for (const { length } of groups1) heldBytes += length;
+        isHolding &&= fits(heldBytes);
+        return isHolding;
+      };
+      let shares: readonly HeldMatches[];
+      try {
+        shares = await this.#ask({ count: true, group: sink.groups.grouping.json }, holds);
+        if (!isHolding) return undefined;
+      } finally {
+        // A late node may still answer after another one has answered in its place.
+        isHolding = false;
+      }
       const pace = paced();
-      for (const state of (await this.#ask(consistency, { count: true, group: sink.groups.grouping.json })).states) {
+      for (const state of shares.flatMap(({ groups1 }) => groups1!)) {
         sink.groups.merge(state);
-        if (!fits(sink.bytes)) return undefined;
+        if (!fits(heldBytes + sink.bytes)) return undefined;
         await pace();
       }
     } else {
-      for await (const candidates of this.#allCandidates(consistency, valuesPerRead)) {
+      for await (const candidates of this.#allCandidates(valuesPerRead)) {
         for await (const [candidate, { partition }, document] of this.#matching(candidates))
           if (candidate.partitions.includes(partition)) sink.add(-1, document);
         if (!fits(sink.bytes)) return undefined;
@@ -149,23 +145,23 @@ class ShardedQuery {
   }
 
   /** In the order of their keys, and up to `count` at a time. A key comes once for each node at which it matches. */
-  async *#allCandidates(first: Consistency, count: number): AsyncGenerator<readonly Candidate[], void> {
+  async *#allCandidates(count: number): AsyncGenerator<readonly Candidate[], void> {
     const { timeoutMs } = this.#deadline;
-    let [after, consistency]: [string | undefined, Consistency] = [undefined, first];
+    let after: string | undefined;
     do {
-      const { candidates, end } = await this.#ask(consistency, { limit: queryLimitMax, after });
+      const { items: candidates, end } = await this.#candidates({ limit: queryLimitMax, after });
       for (let from = 0; from < candidates.length; from += count) {
         if (from > 0 && this.#deadline.leftMs < 0) throw tooSlow(timeoutMs);
         yield candidates.slice(from, from + count);
       }
-      [after, consistency] = [end && byKey.format(end), this.#session];
+      after = end && byKey.format(end);
       if (after !== undefined && this.#deadline.leftMs < 0) throw tooSlow(timeoutMs);
     } while (after !== undefined);
   }
 
   /** The candidates whose value, as it counts in all partitions, matches. */
   async *#matching(candidates: readonly Candidate[]): AsyncGenerator<[Candidate, StoredValue, Document], void> {
-    const { format } = this.#parts;
+    const format = this.#format;
     const reader = new DocumentReader(format);
     const pace = paced();
     for (const [candidate, value] of await this.#values(candidates, Number.POSITIVE_INFINITY)) {
@@ -177,65 +173,47 @@ class ShardedQuery {
     }
   }
 
-  /** Merges the pages of the nodes. `end`: where the merged page ends, if more follows. */
-  async #ask(consistency: Consistency, page: Omit<HolderQuery, 'where' | 'prefixes'>) {
-    const { holders, partitions: total } = this.#parts;
-    const { filter, view } = this.#query;
+  /** One page of the keys that match at some node. */
+  async #candidates(page: Question & { readonly limit: number }) {
     const order = page.sort === undefined ? byKey : this.#query.order;
-    const query = { ...page, where: filter.json, prefixes: view.prefixes };
-    const timeoutMs = Math.max(1, this.#deadline.leftMs);
-    const shares = await holders.ask(firstPartitions(total), { consistency, timeoutMs }, async (send) => {
+    const shares = await this.#ask(page);
+    const all = shares.flatMap(({ keys, places, partitions }) =>
+      keys.map((key, i): Candidate => ({ ...order.parse(places[i]!), key, partitions })),
+    );
+    const ends = shares.flatMap(({ after }) => (after === undefined ? [] : order.parse(after)));
+    return mergePages(all, ends, page.limit);
+  }
+
+  /** Returns what each node has found. `holds` sees each answer as it arrives, and returns false to drop its groups. */
+  async #ask(question: Question, holds?: (matches: HeldMatches) => boolean) {
+    const { filter, view } = this.#query;
+    const query = { ...question, where: filter.json, prefixes: view.prefixes };
+    const how = { consistency: this.#consistency, timeoutMs: Math.max(1, this.#deadline.leftMs) };
+    const shares = await this.#session.ask(how, async (send) => {
       const answer = await send({ query });
-      // Every node would refuse these groups, so it counts as a response, and is not tried again.
-      return answer instanceof BitacoraError && answer.code === 'too_many_groups' ? { refusal: answer } : answer;
+      if (answer instanceof BitacoraError || !answer?.matches?.groups1 || holds?.(answer.matches)) return answer;
+      return { ...answer, matches: { ...answer.matches, groups1: [] } };
     });
-    let all: Candidate[] = [];
-    const ends: Place[] = [];
-    let count = 0;
-    let states: readonly string[] = [];
-    for (const { partitions, answer } of shares) {
-      if (answer instanceof BitacoraError) throw answer;
-      if ('refusal' in answer) throw answer.refusal;
-      const { keys, positions, matches } = answer;
-      if (matches === undefined || (page.group !== undefined && matches.groups1 === undefined)) {
-        throw new BitacoraError(
-          'partition_unavailable',
-          `The node with partition ${partitions[0]} is too old for this query. Upgrade it.`,
-        );
+    this.#consistency = this.#session.consistency;
+    return shares.map(({ partitions, answer: { keys, matches } }) => {
+      if (matches === undefined || (question.group !== undefined && matches.groups1 === undefined)) {
+        const detail = `The node with partition ${partitions[0]} is too old for this query. Upgrade it.`;
+        throw new BitacoraError('partition_unavailable', detail);
       }
-      for (const [i, position] of positions.entries()) raisePosition(this.#positions, partitions[i]!, position);
-      all = all.concat(keys.map((key, i) => ({ key, place: order.parse(matches.places[i]!), partitions })));
-      if (matches.after !== undefined) ends.push(order.parse(matches.after));
       if (matches.index !== undefined) this.#indexes.add(matches.index);
-      count += matches.count ?? 0;
-      states = states.concat(matches.groups1 ?? []);
       this.#examined += matches.examined;
       this.#notJson += matches.notJson;
-    }
-    const byText = (a: Place, b: Place): number => (a.text < b.text ? -1 : a.text > b.text ? 1 : 0);
-    all.sort((a, b) => byText(a.place, b.place));
-    if (all.length > (page.limit ?? 0)) ends.push(all[page.limit! - 1]!.place);
-    // Beyond the first end of a node's page, its keys would be missing.
-    const [end] = ends.sort(byText);
-    return { candidates: all.filter(({ place }) => end === undefined || place.text <= end.text), end, count, states };
+      return { ...matches, keys, partitions };
+    });
   }
 
   /** What counts for each candidate in all partitions. Those without a value, and older spellings, are left out. */
   async #values(candidates: readonly Candidate[], valueBytesMax: number): Promise<[Candidate, StoredValue][]> {
-    const { finder, read } = this.#parts;
     const keysOf = (some: readonly Candidate[]): Buffer[] => some.map(({ key }) => key);
-    const spellings = await finder?.spellingsEverywhere(keysOf(candidates), this.#session);
+    const spellings = await this.#finder?.spellingsEverywhere(keysOf(candidates), this.#consistency);
     const counting = candidates.filter(({ key }, i) => spellings?.[i]?.[0]?.key.equals(key) ?? true);
-    const readings = await read(keysOf(counting), this.#session, valueBytesMax);
-    return readings.flatMap((reading, i): [Candidate, StoredValue][] => {
-      if (reading instanceof BitacoraError) throw reading;
-      raisePosition(this.#positions, reading.partition, reading.position);
-      return reading.found === undefined ? [] : [[counting[i]!, reading.found]];
-    });
-  }
-
-  get #session(): Consistency {
-    return { level: 'session', positions: this.#positions, deadline: this.#deadline };
+    const values = await this.#session.values(keysOf(counting), valueBytesMax);
+    return values.flatMap((value, i): [Candidate, StoredValue][] => (value ? [[counting[i]!, value]] : []));
   }
 }
 

@@ -10,6 +10,7 @@ import { FakeClock } from '../../support/fake-clock.ts';
 import { Random } from '../../support/protocol/mutations.ts';
 import { type ShardNode, shardNodes } from '../../support/shard-rig.ts';
 import { until } from '../../support/until.ts';
+import { Allowance } from '../../../src/table/query/allowance.ts';
 
 const partitions = 6;
 const linearizable = { level: 'linearizable' } as const;
@@ -60,6 +61,46 @@ describe('queries at nodes that keep a part of the table each', () => {
     const short = await table.query(View.all.ask(parseQuery({ sort: ['-price'], limit: 31 })), linearizable);
     expect(short.entries.map(([key]) => `${key}`)).to.deep.equal(['k30']);
     expect(short.after).to.deep.equal(short.entries[0]![2]);
+  });
+
+  it('show a row once, though it gets another spelling between two rounds of a page', async () => {
+    const rig = await shardNodes(2, { partitions: 2, replicas: 1, partitioner: 'auto', format: jsonKeys });
+    ({ nodes } = rig);
+    const write = (partition: number, id: number, price: number, atMs: number, key = `{"id":${id}}`) =>
+      rig.topic.appendForeign(partition, Buffer.from(key), Buffer.from(JSON.stringify({ id, price })), atMs);
+    for (let id = 0; id < 10; id += 1) write(0, id, 100 - id, 1);
+    for (let id = 1; id < 6; id += 1) write(1, id, 1, 2);
+    const { table } = nodes[0]!;
+    const hold = table.hold.bind(table);
+    table.hold = async (question) => {
+      if (question.query?.after !== undefined) {
+        table.hold = hold;
+        const { offset } = write(0, 0, 95, 3, '{"id": 0}');
+        await until(() => table.replica.position(0) > offset);
+      }
+      return hold(question);
+    };
+    expect((await ids({ sort: ['-price'], limit: 3 })).slice(0, 3)).to.deep.equal([0, 6, 7]);
+  });
+
+  it('count the groups of other nodes as they arrive, and drop them while there is no room', async () => {
+    const rig = await shardNodes(2, { partitions: 2, replicas: 1, clock: new FakeClock() });
+    ({ nodes } = rig);
+    for (let id = 0; id < 100; id += 1) {
+      const [key, value] = [Buffer.from(`k${id}`), Buffer.from(JSON.stringify({ a: `${id}`.padEnd(1_000) }))];
+      rig.topic.appendForeign(partitioners.murmur2(key, 2), key, value, 1);
+    }
+    const counted: number[] = [];
+    const { run } = Allowance.prototype;
+    // Only the merge asks for room, because the nodes need one slice each. Its first request is refused.
+    Allowance.prototype.run = function (deadline, attempt) {
+      return run.bind(this)(deadline, () => attempt((bytes) => counted.push(bytes) > 1));
+    };
+    const query = View.all.ask(parseQuery({ group: '{"by":["a"]}', limit: 100 }));
+    const result = await nodes[0]!.table.query(query, linearizable).finally(() => (Allowance.prototype.run = run));
+    expect(result.groups).to.have.length(100);
+    expect(counted[0]).to.be.above(40_000);
+    expect(counted[2]).to.be.above(100_000);
   });
 
   for (const keys of ['at home', 'in any partition', 'in several spellings'] as const) {

@@ -1,0 +1,109 @@
+import { parseQuery } from '../../formats/query/query.ts';
+import { BitacoraError } from '../../runtime/errors.ts';
+import { bestOf } from '../../store/copies.ts';
+import type { KeyCopy } from '../../store/store.ts';
+import { Deadline } from '../deadline.ts';
+import type { Keys } from '../keys/keys.ts';
+import { type HolderAnswer, type HolderQuery, type HolderQuestion, topicIn } from '../peers.ts';
+import type { LocalQueries } from '../query/local-queries.ts';
+import type { GroupsEnd } from '../query/sinks/groups.ts';
+import type { ConsistentReads } from '../read/consistent-reads.ts';
+import { notCaughtUp } from '../read/lookup.ts';
+import { Scan, type ScanOptions } from '../read/scan.ts';
+import { inSlices } from '../slices.ts';
+import { View } from '../view.ts';
+import type { Writes } from '../write/writes.ts';
+import { firstPartitions } from './holders.ts';
+import type { Shard } from './shard.ts';
+
+export interface AnswerParts extends ScanOptions {
+  readonly shard: Shard;
+  readonly keys: Keys;
+  readonly reads: ConsistentReads;
+  readonly writes: Writes;
+  readonly queries: LocalQueries;
+}
+
+/** Values in one answer to another node, unless a single one is larger. */
+const heldBytesMax = 4 * 1024 * 1024;
+
+/** Answers another node from memory. It never asks others in turn. */
+export async function answerFromMemory(parts: AnswerParts, question: HolderQuestion): Promise<HolderAnswer> {
+  const { partitions, consistency, keys, withValues, range, meant, orders = [], example } = question;
+  const { store, replica, shard, clock, readTimeoutMs } = parts;
+  const deadline = new Deadline(clock, Math.min(readTimeoutMs, question.timeoutMs ?? readTimeoutMs));
+  const topic = replica.memoryName;
+  if (topic !== undefined && topic !== question.topic) {
+    const detail =
+      topicIn(topic) === topicIn(question.topic)
+        ? 'The nodes of this table differ in KEEP, KEEP_FIELDS or VALUE_FORMAT.'
+        : `This node serves ${topic}, not ${question.topic}.`;
+    throw new BitacoraError('topic_unusable', detail);
+  }
+  const other = partitions.find((partition) => !shard.holds(partition));
+  if (other !== undefined) {
+    const detail = `This node has SHARD=${shard} and does not keep partition ${other}.`;
+    throw new BitacoraError('partition_unavailable', detail);
+  }
+  if (!replica.hasCaughtUp || replica.staleMs !== undefined) throw notCaughtUp('Another node has to answer.');
+  const { finder } = parts.keys;
+  if (finder === undefined && range?.byValue) {
+    throw new BitacoraError('topic_unusable', 'The nodes of this table have different values of KEY_FORMAT.');
+  }
+  if (example !== undefined && finder?.values.hasAny === false) await finder.valueOf(example, true);
+  finder?.index.learn(orders);
+  const scan = range?.byValue ? parts.keys.scan() : new Scan(parts);
+  const only = partitions.length === 1 ? partitions[0] : undefined;
+  await Promise.all([range && scan.sorted(undefined, deadline), parts.reads.reach({ ...consistency, deadline }, only)]);
+  if (meant !== undefined && finder?.isPlain === false) await finder.ready(true);
+  const spellings = meant && (await finder?.meant(meant.texts, meant.keys));
+  if (range !== undefined) await scan.fetch(range);
+  const page = range && scan.page({ ...range, keysOnly: true });
+  const found = question.query && (await matchesOf(parts, question.query, partitions, deadline));
+  if (!replica.hasCaughtUp) throw notCaughtUp('Another node has to answer.');
+  const copies: KeyCopy[][] = [];
+  let bytes = 0;
+  const nowMs = clock.nowMs();
+  for (const key of keys) {
+    const held = store.copies(key, nowMs, withValues).filter(({ partition }) => partitions.includes(partition));
+    const best = bestOf(held);
+    bytes += best?.found?.latin1.length ?? 0;
+    if (bytes > heldBytesMax && copies.length > 0) break;
+    // No other value can count.
+    copies.push(held.map((copy) => (copy === best ? copy : { ...copy, found: undefined })));
+  }
+  return {
+    partitions: replica.partitions!,
+    positions: partitions.map((partition) => replica.position(partition)),
+    owners: partitions.map((partition) => parts.writes.ownerOf(partition)),
+    copies,
+    keys: spellings ?? page?.entries.map(([key]) => key) ?? [],
+    ...(range?.byValue && { orders: finder!.values.orders.all }),
+    after: page?.after,
+    ...found,
+  };
+}
+
+async function matchesOf(
+  { replica, shard, queries }: AnswerParts,
+  { prefixes, ...texts }: HolderQuery,
+  partitions: readonly number[],
+  deadline: Deadline,
+): Promise<Pick<HolderAnswer, 'keys' | 'matches'>> {
+  const isAll = firstPartitions(replica.partitions!).every((each) => !shard.holds(each) || partitions.includes(each));
+  // The sender may ask for a client with prefixes.
+  const view = isAll ? View.ofKeys(prefixes) : View.ofKeys(prefixes).inPartitions(partitions);
+  const query = view.ask(parseQuery({ ...texts, count: texts.count && texts.group === undefined }));
+  const { order } = query;
+  const result = await queries.result(query, { level: 'local', deadline }, asStates);
+  const { entries, count, groups: groups1, index, examined, notJson } = result;
+  const places = entries.map(([, , place]) => order.format(place));
+  const after = result.after && order.format(result.after);
+  return { keys: entries.map(([key]) => key), matches: { places, after, count, groups1, index, examined, notJson } };
+}
+
+/** The node that asks merges the states of all groups. */
+const asStates: GroupsEnd = async (_query, groups, facts) => {
+  const states = await inSlices([...groups.counts.keys()], async (group) => groups.stateOf(group));
+  return { ...facts, entries: [], after: undefined, count: undefined, groups: states };
+};

@@ -1,0 +1,94 @@
+import { BitacoraError, orThrow } from '../../runtime/errors.ts';
+import { raisePosition } from '../../runtime/positions.ts';
+import { bestOf } from '../../store/copies.ts';
+import type { KeyCopy, StoredValue } from '../../store/store.ts';
+import type { Deadline } from '../deadline.ts';
+import type { Consistency, HolderAnswer, Reading } from '../peers.ts';
+import { firstPartitions, type Holders, type HoldersOptions, type Send } from './holders.ts';
+
+export type ShardParts = HoldersOptions & { readonly holders: Holders };
+
+/** Reads each key at the nodes that may have records of it. `count`: how many partitions the topic has. */
+export async function readShards(
+  parts: ShardParts,
+  keys: readonly Buffer[],
+  consistency: Consistency,
+  valueBytesMax = Number.POSITIVE_INFINITY,
+  count = parts.replica.partitions ?? 0,
+): Promise<(Reading | BitacoraError)[]> {
+  const { holders, homes } = parts;
+  const all = keys.map((key) => homes.of(key, count));
+  const only = holders.areHomesKept(count) ? all : undefined;
+  // A client may have seen partitions that this node does not know yet.
+  const seen = consistency.level === 'session' ? [...consistency.positions.keys()] : [];
+  const partitions = [...new Set(only ?? [...firstPartitions(count), ...seen])];
+  const held = await holders.copies(keys, { partitions, homes: only, consistency, valueBytesMax });
+  if (held.partitions > count) return readShards(parts, keys, consistency, valueBytesMax, held.partitions);
+  return held.copies.map((copies, i) => {
+    if (copies instanceof BitacoraError) return copies;
+    const best = bestOf(copies);
+    const partition = best?.partition ?? all[i]!;
+    const { position, isOwn } = held.places.get(partition) ?? { position: 0, isOwn: false };
+    const found = best?.found ?? (best?.isLive ? withoutValue(best) : undefined);
+    return { partition, position, found, source: isOwn ? 'log' : 'peer' };
+  });
+}
+
+function withoutValue({ partition, offset, timestampMs }: KeyCopy): StoredValue {
+  const value = Buffer.alloc(0);
+  return { partition, offset, timestampMs, expiresAtMs: undefined, contentType: undefined, value, latin1: '' };
+}
+
+/** The rounds of one scan or query through all partitions. It notes how far the nodes were, so that no later round sees an older state. */
+export class ShardSession {
+  deadline: Deadline | undefined;
+  readonly #parts: ShardParts;
+  readonly #positions = new Map<number, number>();
+
+  constructor(parts: ShardParts, deadline?: Deadline) {
+    this.#parts = parts;
+    this.deadline = deadline;
+  }
+
+  get positions(): readonly number[] {
+    return this.#parts.holders.all.map((partition) => this.#positions.get(partition) ?? 0);
+  }
+
+  get consistency(): Consistency {
+    return { level: 'session', positions: this.#positions, deadline: this.deadline };
+  }
+
+  /** Asks nodes that together keep all partitions. Rejects unless each partition has an answer. */
+  async ask(how: Parameters<Holders['ask']>[1], ask: (send: Send) => ReturnType<Send>): Promise<Answered[]> {
+    const { holders } = this.#parts;
+    return (await holders.ask<HolderAnswer>(holders.all, how, ask)).map(({ partitions, answer }) => {
+      const sound = orThrow(answer);
+      for (const [i, position] of sound.positions.entries()) raisePosition(this.#positions, partitions[i]!, position);
+      return { partitions, answer: sound };
+    });
+  }
+
+  /** The value of each key as it counts in all partitions. */
+  async values(keys: readonly Buffer[], valueBytesMax?: number): Promise<(StoredValue | undefined)[]> {
+    return (await readShards(this.#parts, keys, this.consistency, valueBytesMax)).map((reading) => {
+      const { partition, position, found } = orThrow(reading);
+      raisePosition(this.#positions, partition, position);
+      return found;
+    });
+  }
+}
+
+type Answered = { readonly partitions: readonly number[]; readonly answer: HolderAnswer };
+
+/** Makes one page of the pages of several nodes, in the order of `text`. `ends`: where those pages end after which more follows. */
+export function mergePages<T extends { readonly text: string }, End extends { readonly text: string }>(
+  items: readonly T[],
+  ends: readonly End[],
+  limit: number,
+): { readonly items: readonly T[]; readonly end: T | End | undefined } {
+  const byText = (a: T | End, b: T | End): number => (a.text < b.text ? -1 : a.text > b.text ? 1 : 0);
+  const sorted = items.toSorted(byText);
+  // Beyond the first end of a node's page, its keys would be missing.
+  const [end] = [...ends, ...(sorted.length > limit ? [sorted[limit - 1]!] : [])].sort(byText);
+  return { items: sorted.filter(({ text }) => end === undefined || text <= end.text), end };
+}
