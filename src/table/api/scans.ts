@@ -1,7 +1,8 @@
 import { parseQuery } from '../../formats/query/query.ts';
 import { BitacoraError } from '../../runtime/errors.ts';
 import type { KeyRange, ScanPage } from '../../store/store.ts';
-import { type Consistency, local } from '../peers.ts';
+import type { Deadline } from '../deadline.ts';
+import { type Consistency, local, timed } from '../peers.ts';
 import type { QueryResult } from '../query/result.ts';
 import { checkLimit, type Scan, scanLimitMax } from '../read/scan.ts';
 import type { Rights } from '../rights.ts';
@@ -22,9 +23,11 @@ export interface RowRange extends Range {
 /** A scan of one range that the client may read. Its methods throw as those of `Scan` do. */
 export class RangeScan {
   readonly #scan: Scan;
+  readonly #deadline: Deadline | undefined;
   readonly range: KeyRange;
 
-  constructor(scan: Scan, range: KeyRange) {
+  constructor(scan: Scan, range: KeyRange, deadline?: Deadline) {
+    this.#deadline = deadline;
     this.#scan = scan;
     this.range = range;
   }
@@ -35,13 +38,13 @@ export class RangeScan {
 
   /** Gets the first page. The returned function reads it, so that it need not wait in memory. */
   async first(): Promise<() => ScanPage> {
-    await this.#scan.fetch(this.range);
+    await this.#scan.fetch(this.range, this.#deadline);
     return () => this.#scan.page(this.range);
   }
 
   /** The pages of one response. */
   pages(): AsyncGenerator<ScanPage, void, undefined> {
-    return this.#scan.pages(this.range);
+    return this.#scan.pages(this.range, this.#deadline);
   }
 
   all(): AsyncGenerator<ScanPage['entries'], void, undefined> {
@@ -72,13 +75,14 @@ export class ScanApi {
   async rows(range: RowRange, consistency: Consistency): Promise<RangeScan> {
     const { table } = this.#rights;
     const checked = this.#checked(range);
-    const scan = await table.scanRows(consistency);
+    const first = timed(consistency, table);
+    const scan = await table.scanRows(first);
     const { order = (range.from ?? range.to) === undefined ? 'bytes' : 'key' } = range;
     const byValue = order === 'key' && (table.keys.finder?.haveOrder ?? false);
     const [from, to] = await Promise.all(
       [range.from, range.to].map((key) => (byValue ? key : key && table.keys.boundOf(key))),
     );
-    return new RangeScan(scan, { ...checked, from, to, byValue });
+    return new RangeScan(scan, { ...checked, from, to, byValue }, first.deadline);
   }
 
   /** Lists the rows that match a filter, with their stored bytes. */

@@ -52,7 +52,7 @@ export class Source implements Includable {
   /** Waits until look-ups find all that `consistency` asks for. Rejects as a read does. */
   async reach(consistency: Consistency): Promise<void> {
     await this.table.reads.reach(consistency);
-    await this.table.keys.whole();
+    await this.table.keys.whole(consistency.deadline);
   }
 
   /** The value that `?key=` finds with this text. */

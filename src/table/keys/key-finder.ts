@@ -14,6 +14,7 @@ import { View } from '../view.ts';
 import type { Agreement } from '../write/agreement.ts';
 import { NewKeys } from './new-keys.ts';
 import { type Key, type Lookup, type Row, rowOfBytes } from './row.ts';
+import { type Deadline, waitMsOf } from '../deadline.ts';
 
 /** `put`: a write without a condition. `change`: a deletion or a new expiry. `condition`: any write with one. */
 export type Purpose = 'read' | 'put' | 'change' | 'condition';
@@ -173,7 +174,8 @@ export class KeyFinder implements Lookup {
       if (isBytesWrite && purpose === 'change' && !replica.hasCaughtUp)
         await withDeadline(replica.caughtUp, readTimeoutMs, clock);
       if (!replica.hasCaughtUp) return this.#findEarly(keys, search);
-      await this.ready(purpose !== 'read' || consistency.level !== 'local', isBytesWrite);
+      if (purpose === 'read' && consistency.level !== 'local') await this.whole(consistency.deadline);
+      else await this.ready(purpose !== 'read', isBytesWrite, consistency.deadline);
     }
     const rows: Row[] = [];
     for (const key of keys) {
@@ -194,20 +196,26 @@ export class KeyFinder implements Lookup {
 
   /**
    * Waits for the index. `isWhole`: also for keys that have come since it was built, and wait for their schema. `givesUp`: not
-   * while the registry is down.
+   * while the registry is down. Returns false if the time ran out, and the index lacks only such keys.
    */
-  async ready(isWhole: boolean, givesUp = false): Promise<void> {
+  async ready(isWhole: boolean, givesUp = false, deadline?: Deadline): Promise<boolean> {
     const { replica, readTimeoutMs, clock } = this.#options;
     const { index } = this;
     if (!replica.hasCaughtUp) throw notCaughtUp('It does not know all keys yet.');
     index.build();
-    if (index.isBuilt && !isWhole) return;
+    if (index.isBuilt && !isWhole) return true;
     const working = givesUp ? index.trying : index.working;
-    if (working !== undefined) await withDeadline(working, readTimeoutMs, clock);
-    if (index.isBuilt && index.problem === undefined) return;
-    throw index.problem === undefined
-      ? new BitacoraError('not_caught_up', 'The node is indexing its keys. Try again later, or ask another node.')
-      : new BitacoraError('schema_unavailable', `The node cannot read some of its keys. ${index.problem}`);
+    const waitMs = waitMsOf(deadline, readTimeoutMs);
+    const isLate = working !== undefined && !(await withDeadline(working.then(() => true), waitMs, clock));
+    if (index.problem !== undefined)
+      throw new BitacoraError('schema_unavailable', `The node cannot read some of its keys. ${index.problem}`);
+    if (!index.isBuilt) throw stillIndexing();
+    return !isLate;
+  }
+
+  /** Waits for all keys. A request may have little time left, and must then fail instead of missing a key. */
+  async whole(deadline: Deadline | undefined): Promise<void> {
+    if (!(await this.ready(true, false, deadline)) && deadline !== undefined) throw stillIndexing();
   }
 
   /** With SHARD: for each stored key, the spellings of its row in all partitions, the one that counts first. */
@@ -369,6 +377,10 @@ export class KeyFinder implements Lookup {
   #encoded(keys: readonly Key[]): Promise<(Buffer | BitacoraError)[]> {
     return Promise.all(keys.map((key) => (Buffer.isBuffer(key) ? key : this.#newKeys.encoded(key.text))));
   }
+}
+
+function stillIndexing(): BitacoraError {
+  return new BitacoraError('not_caught_up', 'The node is indexing its keys. Try again later, or ask another node.');
 }
 
 function liveAmong(values: readonly string[], lookup: Lookup, view: View): Row | undefined {

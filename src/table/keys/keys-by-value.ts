@@ -10,6 +10,7 @@ import type { RowParts } from './row-expiry.ts';
 import { RowScan } from './row-scan.ts';
 import { type WatchedRows, watchRows } from './row-watch.ts';
 import { type FoundRows, type RowChange, type RowRequest, RowWrites } from './row-writes.ts';
+import type { Deadline } from '../deadline.ts';
 
 /** A key is its value, which producers may spell in several ways. See docs/adr/0025-keys-by-value.md. */
 export class KeysByValue extends Keys {
@@ -36,15 +37,14 @@ export class KeysByValue extends Keys {
     const rows = keys.map((key) => (Buffer.isBuffer(key) ? rowOfBytes(key) : found.next().value!));
     // The search for a stored row has asked Kafka already.
     const hasAsked = consistency.level === 'linearizable' && rows.every(({ spellings }) => spellings.length > 0);
-    return {
-      rows,
-      consistency: hasAsked ? sessionAfter(rows.map(({ spellings }) => spellings[0]!.copy)) : consistency,
-    };
+    if (!hasAsked) return { rows, consistency };
+    const session = sessionAfter(rows.map(({ spellings }) => spellings[0]!.copy));
+    return { rows, consistency: { ...session, deadline: consistency.deadline } };
   }
 
   /** A key that waits for its schema may be a new row, or the latest spelling of one. */
-  override async whole(): Promise<void> {
-    if (this.finder.haveSpellings) await this.finder.ready(true);
+  override async whole(deadline?: Deadline): Promise<void> {
+    if (this.finder.haveSpellings) await this.finder.whole(deadline);
   }
 
   override scan(): Scan {

@@ -12,6 +12,7 @@ import { type Key, type Row, rowOfBytes } from './row.ts';
 import type { WatchedRows } from './row-watch.ts';
 import type { FoundRows, RowChange, RowRequest } from './row-writes.ts';
 import { planWrite } from './write-plan.ts';
+import type { Deadline } from '../deadline.ts';
 
 export interface KeysOptions extends ScanOptions, Pick<Basics, 'format'> {
   readonly writes: Pick<Writes, 'write'>;
@@ -57,7 +58,7 @@ export class Keys {
   }
 
   /** Waits until every stored key is known. Rejects with `not_caught_up` or `schema_unavailable`. */
-  async whole(): Promise<void> {}
+  async whole(_deadline?: Deadline): Promise<void> {}
 
   /** The partition that the key names. undefined: its records may be in any. */
   partitionOf(_key: Buffer): number | undefined {

@@ -5,6 +5,7 @@ import type { KeyRange, ScanPage, StoredValue } from '../../store/store.ts';
 import { pageEntriesMax, Scan, type ScanOptions } from '../read/scan.ts';
 import { beginsWith } from '../view.ts';
 import type { KeyFinder } from './key-finder.ts';
+import type { Deadline } from '../deadline.ts';
 
 const pageBytesMax = 256 * 1024;
 const passedPerTurn = 1_000;
@@ -21,12 +22,12 @@ export class RowScan extends Scan {
     this.#finder = finder;
   }
 
-  override async fetch(range: KeyRange): Promise<void> {
+  override async fetch(range: KeyRange, deadline?: Deadline): Promise<void> {
     const finder = this.#finder;
     const { byValue, after } = range;
     if (!byValue && !finder.haveSpellings) return;
     if (after !== undefined && byValue) await finder.values.prepare(after);
-    await finder.ready(true);
+    await finder.whole(deadline);
     if (byValue) this.#fetched = await this.#pageByValue(range);
   }
 

@@ -59,7 +59,7 @@ export class Scan {
   }
 
   /** Gets the page that the next call of `page` returns, if it is not in this node's memory. */
-  fetch(_range: KeyRange): Promise<void> | undefined {
+  fetch(_range: KeyRange, _deadline?: Deadline): Promise<void> | undefined {
     return undefined;
   }
 
@@ -71,15 +71,15 @@ export class Scan {
 
   /**
    * The pages of one response, each in a turn of the event loop of its own, until there are `limit` entries or the response is large
-   * enough. The last page says where to continue.
+   * enough. The last page says where to continue. Only the first one has the deadline, because a slow client delays the others.
    */
-  async *pages(range: KeyRange): AsyncGenerator<ScanPage, void, undefined> {
+  async *pages(range: KeyRange, deadline?: Deadline): AsyncGenerator<ScanPage, void, undefined> {
     let { after, limit } = range;
     let bytesLeft = responseBytesMax;
     for (let pagesLeft = responsePagesMax - 1; ; pagesLeft -= 1) {
       await nextTurn();
       const part = { ...range, after, limit };
-      await this.fetch(part);
+      await this.fetch(part, pagesLeft === responsePagesMax - 1 ? deadline : undefined);
       const page = this.page(part);
       yield page;
       limit -= page.entries.length;

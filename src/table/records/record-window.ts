@@ -35,7 +35,8 @@ const searchStepsMax = 24;
  */
 export class RecordWindow {
   readonly #options: RecordWindowOptions;
-  readonly #stretches = new Stretches();
+  /** `clear` replaces them, by which an answer about an earlier topic of this name is recognized. */
+  #stretches = new Stretches();
   /** By partition, memory needs nothing before this offset. */
   #floors: number[] = [];
   /** By partition, where Kafka's records began when it was last asked. */
@@ -47,8 +48,6 @@ export class RecordWindow {
   /** How many offsets fit into memory, while a start should skip ahead. */
   #fitting: number | undefined;
   #hasSkipped = false;
-  /** Answers about an earlier topic of this name do not count. */
-  #clearings = 0;
 
   constructor(options: RecordWindowOptions) {
     this.#options = options;
@@ -128,11 +127,10 @@ export class RecordWindow {
 
   /** Memory is empty, and the topic may be another one. */
   clear(): void {
-    this.#stretches.clear();
+    this.#stretches = new Stretches();
     this.#floors = [];
     this.#completeMs = Number.NEGATIVE_INFINITY;
     [this.#aged, this.#fitting, this.#hasSkipped] = [undefined, undefined, false];
-    this.#clearings += 1;
   }
 
   /**
@@ -140,10 +138,10 @@ export class RecordWindow {
    * keeps at least its part of `keptOffsets`. Returns false if memory was cleared meanwhile.
    */
   async #raise(ends: readonly PartitionEnds[], time: () => Promise<number>, keptOffsets = 0): Promise<boolean> {
-    const clearings = this.#clearings;
+    const stretches = this.#stretches;
     const timeMs = await time();
     const offsets = await this.#offsetsSince(ends, timeMs);
-    if (clearings !== this.#clearings) return false;
+    if (stretches !== this.#stretches) return false;
     const keptPart = keptOffsets / ends.reduce((sum, { earliest, end }) => sum + end - earliest, 1);
     this.#floors = ends.map(({ earliest, end }, partition) => {
       const latest = end - Math.ceil(keptPart * (end - earliest));

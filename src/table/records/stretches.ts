@@ -16,7 +16,7 @@ const rowBytes = headBytes + 64;
 /** Knows roughly how large and how old the records in memory are. */
 export class Stretches {
   /** By partition, the oldest first. */
-  #all: Stretch[][] = [];
+  readonly #all: Stretch[][] = [];
   bytes = 0;
 
   /** A stretch ends when it has `bytesMax`. */
@@ -63,11 +63,6 @@ export class Stretches {
       const stretches = this.#all[partition] ?? [];
       while (stretches.length > 0 && stretches[0]!.end <= start) this.bytes -= stretches.shift()!.bytes;
     }
-  }
-
-  clear(): void {
-    this.#all = [];
-    this.bytes = 0;
   }
 }
 

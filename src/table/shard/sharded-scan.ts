@@ -8,7 +8,7 @@ import { mergePages, type ShardParts, ShardSession } from './sharded-reads.ts';
 /** Finds the keys of each page at nodes that keep all partitions, then reads each key, because it may have newer records elsewhere. */
 export class ShardedScan extends Scan {
   readonly #session: ShardSession;
-  /** Starts the time of a page. */
+  /** Starts the time of a page. A scan may go on for longer than one request. */
   readonly #begin: () => Consistency;
   /** undefined: keys are bytes. */
   readonly #finder: KeyFinder | undefined;
@@ -17,7 +17,7 @@ export class ShardedScan extends Scan {
   constructor(parts: ScanOptions & ShardParts, consistency: Consistency, finder: KeyFinder | undefined) {
     super(parts);
     this.#session = new ShardSession(parts);
-    this.#begin = () => timed(consistency, parts);
+    this.#begin = () => timed({ ...consistency, deadline: undefined }, parts);
     this.#finder = finder;
   }
 

@@ -8,6 +8,7 @@ import type { Table } from '../../../src/table/table.ts';
 import { FakeClock } from '../../support/fake-clock.ts';
 import { ReplicaRig, testStore } from '../../support/replica-rig.ts';
 import { shardNodes } from '../../support/shard-rig.ts';
+import { pause } from '../../../src/runtime/clock.ts';
 
 const limits = { valueBytesMax: 1_000, readTimeoutMs: 5_000, writeTimeoutMs: 5_000 };
 const never = () => new Promise<never>(() => {});
@@ -44,6 +45,25 @@ describe('the deadline of a request', () => {
     expect(ended).to.deep.equal(['log_unavailable', 5]);
   });
 
+  for (const [name, isBuilt, code, ask] of [
+    ['a query', false, 'not_caught_up', (api: TableApi) => api.queries.result(parseQuery({}), linearizable)],
+    ['a query', true, 'query_too_slow', (api: TableApi) => api.queries.result(parseQuery({}), linearizable)],
+    ['a look-up', true, 'not_caught_up', async (api: TableApi) => api.reads.get(Buffer.from('1'), linearizable)],
+    ['a scan', true, 'not_caught_up', async (api: TableApi) => (await api.scans.rows({}, linearizable)).first()],
+  ] as const) {
+    it(`covers the wait of ${name} for ${isBuilt ? 'new keys' : 'the index of keys'}`, async () => {
+      const rig = new ReplicaRig({ store: testStore() });
+      const parts = { ...limits, format: format() };
+      tables = [rig.table(parts)];
+      await rig.run();
+      const { index } = tables[0]!.keys.finder!;
+      Object.defineProperties(index, { isBuilt: { value: isBuilt }, working: { value: never() }, build: { value() {} } });
+      const latestEnds = rig.log.latestEnds.bind(rig.log);
+      rig.log.latestEnds = (only) => pause(rig.clock, 3_000).then(() => latestEnds(only));
+      expect(await failure(rig.clock, ask(new TableApi(tables[0]!)))).to.deep.equal([code, 5]);
+    });
+  }
+
   it('covers all rounds of a look-up by value with SHARD', async () => {
     const clock = new FakeClock();
     const { nodes } = await shardNodes(2, { partitions: 2, replicas: 1, format, clock });
@@ -52,7 +72,7 @@ describe('the deadline of a request', () => {
     const latestEnds = log.latestEnds.bind(log);
     log.latestEnds = (only) => {
       log.latestEnds = never;
-      return new Promise<void>((resolve) => clock.after(3_000, resolve)).then(() => latestEnds(only));
+      return pause(clock, 3_000).then(() => latestEnds(only));
     };
     const asked = new TableApi(tables[0]!).reads.get(Buffer.from('1'), linearizable);
     expect(await failure(clock, Promise.resolve(asked))).to.deep.equal(['partition_unavailable', 5]);
