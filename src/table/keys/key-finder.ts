@@ -3,6 +3,7 @@ import type { KeyValues } from '../../formats/key-values.ts';
 import { integerText } from '../../formats/sort-text.ts';
 import { withDeadline } from '../../runtime/clock.ts';
 import { BitacoraError, orThrow } from '../../runtime/errors.ts';
+import { type Deadline, waitMsOf } from '../deadline.ts';
 import { KeyIndex } from '../index/key-index.ts';
 import { type Spelled, spelledOf } from '../index/spelled.ts';
 import type { Basics } from '../parts.ts';
@@ -14,7 +15,6 @@ import { View } from '../view.ts';
 import type { Agreement } from '../write/agreement.ts';
 import { NewKeys } from './new-keys.ts';
 import { type Key, type Lookup, type Row, rowOfBytes } from './row.ts';
-import { type Deadline, waitMsOf } from '../deadline.ts';
 
 /** `put`: a write without a condition. `change`: a deletion or a new expiry. `condition`: any write with one. */
 export type Purpose = 'read' | 'put' | 'change' | 'condition';
@@ -206,7 +206,13 @@ export class KeyFinder implements Lookup {
     if (index.isBuilt && !isWhole) return true;
     const working = givesUp ? index.trying : index.working;
     const waitMs = waitMsOf(deadline, readTimeoutMs);
-    const isLate = working !== undefined && !(await withDeadline(working.then(() => true), waitMs, clock));
+    const isLate =
+      working !== undefined &&
+      !(await withDeadline(
+        working.then(() => true),
+        waitMs,
+        clock,
+      ));
     if (index.problem !== undefined)
       throw new BitacoraError('schema_unavailable', `The node cannot read some of its keys. ${index.problem}`);
     if (!index.isBuilt) throw stillIndexing();

@@ -1,3 +1,4 @@
+import type { Deadline } from '../deadline.ts';
 import { type Consistency, local, sessionAfter } from '../peers.ts';
 import type { Scan } from '../read/scan.ts';
 import { fitOneSlice, inSlicesOfBytes } from '../slices.ts';
@@ -10,7 +11,6 @@ import type { RowParts } from './row-expiry.ts';
 import { RowScan } from './row-scan.ts';
 import { type WatchedRows, watchRows } from './row-watch.ts';
 import { type FoundRows, type RowChange, type RowRequest, RowWrites } from './row-writes.ts';
-import type { Deadline } from '../deadline.ts';
 
 /** A key is its value, which producers may spell in several ways. See docs/adr/0025-keys-by-value.md. */
 export class KeysByValue extends Keys {

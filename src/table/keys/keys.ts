@@ -1,5 +1,6 @@
 import { partitionAt, rowKeyIn } from '../../formats/records/record-row.ts';
 import { hasCode } from '../../runtime/errors.ts';
+import type { Deadline } from '../deadline.ts';
 import type { Basics } from '../parts.ts';
 import type { Consistency } from '../peers.ts';
 import { Scan, type ScanOptions } from '../read/scan.ts';
@@ -12,7 +13,6 @@ import { type Key, type Row, rowOfBytes } from './row.ts';
 import type { WatchedRows } from './row-watch.ts';
 import type { FoundRows, RowChange, RowRequest } from './row-writes.ts';
 import { planWrite } from './write-plan.ts';
-import type { Deadline } from '../deadline.ts';
 
 export interface KeysOptions extends ScanOptions, Pick<Basics, 'format'> {
   readonly writes: Pick<Writes, 'write'>;

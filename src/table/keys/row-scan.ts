@@ -2,10 +2,10 @@ import { bytesTag } from '../../formats/sort-text.ts';
 import { BitacoraError } from '../../runtime/errors.ts';
 import { nextTurn } from '../../runtime/turns.ts';
 import type { KeyRange, ScanPage, StoredValue } from '../../store/store.ts';
+import type { Deadline } from '../deadline.ts';
 import { pageEntriesMax, Scan, type ScanOptions } from '../read/scan.ts';
 import { beginsWith } from '../view.ts';
 import type { KeyFinder } from './key-finder.ts';
-import type { Deadline } from '../deadline.ts';
 
 const pageBytesMax = 256 * 1024;
 const passedPerTurn = 1_000;

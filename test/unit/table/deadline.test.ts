@@ -1,6 +1,7 @@
 import { expect } from 'chai';
 import { tableFormat } from '../../../src/formats/formats.ts';
 import { parseQuery } from '../../../src/formats/query/query.ts';
+import { pause } from '../../../src/runtime/clock.ts';
 import type { BitacoraError } from '../../../src/runtime/errors.ts';
 import { TableApi } from '../../../src/table/api/table-api.ts';
 import { linearizable } from '../../../src/table/peers.ts';
@@ -8,7 +9,6 @@ import type { Table } from '../../../src/table/table.ts';
 import { FakeClock } from '../../support/fake-clock.ts';
 import { ReplicaRig, testStore } from '../../support/replica-rig.ts';
 import { shardNodes } from '../../support/shard-rig.ts';
-import { pause } from '../../../src/runtime/clock.ts';
 
 const limits = { valueBytesMax: 1_000, readTimeoutMs: 5_000, writeTimeoutMs: 5_000 };
 const never = () => new Promise<never>(() => {});
@@ -57,7 +57,11 @@ describe('the deadline of a request', () => {
       tables = [rig.table(parts)];
       await rig.run();
       const { index } = tables[0]!.keys.finder!;
-      Object.defineProperties(index, { isBuilt: { value: isBuilt }, working: { value: never() }, build: { value() {} } });
+      Object.defineProperties(index, {
+        isBuilt: { value: isBuilt },
+        working: { value: never() },
+        build: { value() {} },
+      });
       const latestEnds = rig.log.latestEnds.bind(rig.log);
       rig.log.latestEnds = (only) => pause(rig.clock, 3_000).then(() => latestEnds(only));
       expect(await failure(rig.clock, ask(new TableApi(tables[0]!)))).to.deep.equal([code, 5]);

@@ -4,13 +4,13 @@ import { parseQuery, type QueryTexts } from '../../../src/formats/query/query.ts
 import { partitioners } from '../../../src/kafka/partitioner.ts';
 import { BitacoraError } from '../../../src/runtime/errors.ts';
 import { isTurnDue, nextTurn } from '../../../src/runtime/turns.ts';
+import { Allowance } from '../../../src/table/query/allowance.ts';
 import { View } from '../../../src/table/view.ts';
 import { testCount } from '../../support/counts.ts';
 import { FakeClock } from '../../support/fake-clock.ts';
 import { Random } from '../../support/protocol/mutations.ts';
 import { type ShardNode, shardNodes } from '../../support/shard-rig.ts';
 import { until } from '../../support/until.ts';
-import { Allowance } from '../../../src/table/query/allowance.ts';
 
 const partitions = 6;
 const linearizable = { level: 'linearizable' } as const;
