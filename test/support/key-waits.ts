@@ -12,7 +12,8 @@ export async function withExpiringKeyWaits<T>(clock: Clock, readTimeoutMs: numbe
   const { after } = clock;
   KeyFinder.prototype.ready = function (this: KeyFinder, ...args) {
     clock.after = (delayMs, callback) => {
-      if (delayMs !== readTimeoutMs) return after(delayMs, callback);
+      // The request has used a part of its time.
+      if (delayMs < readTimeoutMs / 2) return after(delayMs, callback);
       const look = (): void => {
         if (this.index.problem === undefined) cancel = after(lookEveryMs, look);
         else callback();
