@@ -92,6 +92,8 @@ export class Table implements Service {
   readonly valueBytesMax: number;
   readonly store: Store;
   readonly replica: Replica;
+  /** undefined: this node keeps the whole table. */
+  readonly shard: Shard | undefined;
   readonly kind: TableKind;
   readonly keys: Keys;
   readonly reads: ConsistentReads;
@@ -122,6 +124,7 @@ export class Table implements Service {
     this.readTimeoutMs = parts.readTimeoutMs;
     this.store = store;
     this.replica = replica;
+    this.shard = parts.shard;
     this.kind = replica.kind;
     this.splitKeys = new SplitKeys(store);
     this.#parts = parts;
@@ -190,11 +193,6 @@ export class Table implements Service {
     await Promise.all([log.drain?.(), replicaEnded]);
     await this.writes.stop();
     await log.stop();
-  }
-
-  /** undefined: this node keeps the whole table. */
-  get shard(): Shard | undefined {
-    return undefined;
   }
 
   /** Whether this node has found all keys in the partitions that the configured partitioner gives. */

@@ -77,7 +77,7 @@ export class QueryBench {
       get isWhole() {
         return index.isBuilt && index.working === undefined;
       },
-      ready: async () => index.working,
+      ready: async () => (await index.working) === undefined,
     };
     this.parts = {
       ...shared,

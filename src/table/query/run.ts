@@ -53,8 +53,9 @@ export function runQuery(
   let plan = cheapestPlan;
   let attempts = 0;
   return allowance.run(deadline, async (fits) => {
-    if (indexes.backlog.size > 0 && attempts === 0) await indexes.backlog.workedOff(deadline.timeoutMs / 4);
-    while (lacksKeys(parts) && deadline.leftMs > 0) await keys!.ready(true);
+    if (indexes.backlog.size > 0 && attempts === 0)
+      await indexes.backlog.workedOff(Math.max(0, Math.min(deadline.leftMs, deadline.timeoutMs / 4)));
+    while (lacksKeys(parts) && deadline.leftMs > 0) await keys!.ready(true, false, deadline);
     check();
     const sink = query.grouping ? new GroupSink(query, end) : sinkOf(parts, query);
     const run = new Run<QueryResult | Promise<QueryResult>>(parts, query, sink);

@@ -20,7 +20,6 @@ import { type QueryResult, type Readings, Table, type TableParts } from '../tabl
 import type { ViewedQuery } from '../view.ts';
 import type { ChangePage, WatchRequest } from '../watch/changes.ts';
 import { type AnswerParts, answerFromMemory } from './answers.ts';
-import type { Shard } from './shard.ts';
 import { gatherKeys } from './sharded-keys.ts';
 import { ShardedQuery } from './sharded-query.ts';
 import { readShards, type ShardParts } from './sharded-reads.ts';
@@ -55,10 +54,6 @@ export class ShardedTable extends Table {
     holders.self = { shard, areHomesKept: true, isLeftAlone: false, hold };
     const { finder } = keys;
     if (finder !== undefined) finder.gather = (...asked) => gatherKeys(holders, finder, ...asked);
-  }
-
-  override get shard(): Shard {
-    return this.#own.shard;
   }
 
   override status(): ReplicaStatus {
