@@ -27,6 +27,7 @@ const partNames = groups.flatMap((group) => Object.keys(group));
  * | variable | |
  * |---|---|
  * | BENCH_PARTS | the parts to run, with commas between them |
+ * | BENCH_BASE | the commit to compare with |
  * | BENCH_ROWS | the rows of `queries`, `writes` and `load` |
  * | BENCH_INDEX_ROWS | the rows of `index` |
  * | BENCH_RELEASE_INDEX_ROUNDS | fewer rounds of `index` for the release, which needs about a minute for 10 million keys |

@@ -3,7 +3,8 @@ import type { BenchContext, Measure } from '../bench.ts';
 import type { Stops } from '../query-stage.ts';
 import { ratio } from '../rounds.ts';
 
-export const releaseCommit = '825b14c0';
+/** `BENCH_BASE` names another commit, to see what a change has cost. */
+export const releaseCommit = (process.env.BENCH_BASE ?? '825b14c0') as 'the base';
 export const buildNames = ['this build', releaseCommit] as const;
 export const bare = 'a bare program';
 export const rounds = 5;
