@@ -139,11 +139,6 @@ export class Path {
       : { document, at: missing, depth: 0 };
   }
 
-  /** Like `reach`, but it goes on through items. */
-  reachOne(parent: Document): Reached {
-    return this.throughItems(this.reach(parent));
-  }
-
   /** Goes on from where `reach` has ended, into the items of arrays that numbers in the path name. */
   throughItems(first: Reached): Reached {
     let reached = first;

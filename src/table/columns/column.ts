@@ -34,6 +34,8 @@ export class Column {
   /** Whether a scan has passed over all rows. */
   isBuilt = false;
   isDropped = false;
+  /** When a query has last used it, by the monotonic clock. */
+  usedMs = 0;
   #pageBytes = 0;
 
   constructor(field: string, bit: number) {

@@ -1,25 +1,21 @@
 import type { Expr } from '../../formats/query/expr.ts';
 import { columnsMax } from '../../formats/query/index-list.ts';
 import { Path } from '../../formats/query/path.ts';
-import type { Clock } from '../../runtime/clock.ts';
 import { rootMessage } from '../../runtime/errors.ts';
-import type { Logger } from '../../runtime/logger.ts';
 import { nextTurn, stepUnits, WorkBudget } from '../../runtime/turns.ts';
 import type { StoredValue } from '../../store/store.ts';
 import type { FieldIndexes } from '../index/field-indexes.ts';
-import type { Cache, MemoryBudget } from '../replica/memory-budget.ts';
+import type { Basics } from '../parts.ts';
+import type { Cache } from '../replica/memory-budget.ts';
 import { View } from '../view.ts';
 import { Column } from './column.ts';
 import { ColumnScan } from './column-scan.ts';
 import { RowPages, type RowPagesOptions } from './row-pages.ts';
 
-export interface ColumnsOptions extends RowPagesOptions {
+export interface ColumnsOptions extends RowPagesOptions, Pick<Basics, 'memory' | 'clock' | 'logger'> {
   readonly indexes: FieldIndexes;
   /** Whether the keys are sorted. */
   isOrdered(): boolean;
-  readonly memory?: MemoryBudget | undefined;
-  readonly clock: Clock;
-  readonly logger: Logger;
 }
 
 /** If a column had to go for lack of memory so soon after its use, it is not made again for as long. */
@@ -35,7 +31,6 @@ export class Columns implements Cache {
   named: readonly string[] = [];
   readonly #options: ColumnsOptions;
   #rowPages: RowPages | undefined;
-  readonly #usedMs = new Map<Column, number>();
   /** By field, when it may have a column again. */
   readonly #rests = new Map<string, number>();
   /** Fields to build while no query waits. */
@@ -90,7 +85,7 @@ export class Columns implements Cache {
     for (const column of this.all) if (column.dictionary.misses > 2 * rows.idEnd + 4_096) this.#remove(column);
     const rowPages = this.#rowPages ?? this.#open();
     const used = fields.map((field) => this.all.find(({ path }) => path.name === field) ?? this.#add(field, fields));
-    for (const column of used) this.#usedMs.set(column, nowMs);
+    for (const column of used) column.usedMs = nowMs;
     return new ColumnScan(this, rowPages, used, where, read);
   }
 
@@ -102,14 +97,13 @@ export class Columns implements Cache {
   /** A scan has added to these. */
   grown(used: readonly Column[]): void {
     const nowMs = this.#options.clock.monotonicMs();
-    for (const column of used) if (!column.isDropped) this.#usedMs.set(column, nowMs);
+    for (const column of used) column.usedMs = nowMs;
     this.#options.memory?.shed();
   }
 
   /** Those of the settings go last. */
   get oldestUseMs(): number {
-    const [oldest] = this.#byAge([]);
-    return oldest === undefined ? Number.POSITIVE_INFINITY : this.#usedMs.get(oldest)!;
+    return this.#byAge([])[0]?.usedMs ?? Number.POSITIVE_INFINITY;
   }
 
   dropOldest(): void {
@@ -117,7 +111,7 @@ export class Columns implements Cache {
     const oldest = this.#byAge([])[0] ?? this.all[0];
     if (oldest !== undefined) {
       const nowMs = clock.monotonicMs();
-      if (nowMs - this.#usedMs.get(oldest)! < restMs) this.#rests.set(oldest.path.name, nowMs + restMs);
+      if (nowMs - oldest.usedMs < restMs) this.#rests.set(oldest.path.name, nowMs + restMs);
       if (this.named.includes(oldest.path.name))
         logger.warn(`the column ${oldest.path.name} was dropped: it does not fit into 90% of MEMORY_MAX`);
       this.#remove(oldest);
@@ -160,13 +154,12 @@ export class Columns implements Cache {
   #remove(column: Column): void {
     column.isDropped = true;
     this.all = this.all.filter((each) => each !== column);
-    this.#usedMs.delete(column);
   }
 
   /** The columns that neither the settings nor `kept` name. Of those that one query uses, the largest comes first. */
   #byAge(kept: readonly string[]): Column[] {
     const others = this.all.filter(({ path: { name } }) => !this.named.includes(name) && !kept.includes(name));
-    return others.sort((a, b) => this.#usedMs.get(a)! - this.#usedMs.get(b)! || b.bytes - a.bytes);
+    return others.sort((a, b) => a.usedMs - b.usedMs || b.bytes - a.bytes);
   }
 
   async #buildWanted(): Promise<void> {

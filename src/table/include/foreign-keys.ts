@@ -19,7 +19,7 @@ export function foreignValues({ parentFields }: Link, parent: Document | undefin
 }
 
 function jsonIn(path: Path, parent: Document): string | undefined {
-  const { document, at } = path.reachOne(parent);
+  const { document, at } = path.throughItems(path.reach(parent));
   const { bytes } = document;
   if (at === missing || bytes[at] === openBracket || kindAt(document, at) === kinds.null) return undefined;
   const end = skipValue(bytes, at, document.end);

@@ -26,18 +26,18 @@ export function* hintsFor(
   deadline: Deadline | undefined,
 ): Generator<Promise<void>, Hint[]> {
   const { store, clock } = table;
+  const isLate = (): boolean => deadline !== undefined && deadline.leftMs < 0;
   // With SHARD, other nodes may have answered while this one still sorts its keys.
-  if (!store.isOrdered || (deadline !== undefined && deadline.leftMs < 0)) return [];
+  if (!store.isOrdered || isLate()) return [];
   const rows = store.rows!;
   const reader = new DocumentReader(table.format.value);
   const names = new FieldNames();
-  const isLate = (): boolean => deadline !== undefined && deadline.leftMs < 0;
-  const paceFreely = paced(clock);
-  const pace = (): Promise<void> | undefined => (isLate() ? undefined : paceFreely());
+  const pace = paced(clock);
+  const turn = (): Promise<void>[] => (isLate() ? [] : [pace()].filter((waiting) => waiting !== undefined));
   const checks: FieldCheck[] = [];
   for (const field of fields.slice(0, limits.fields)) {
     checks.push(new FieldCheck(field));
-    yield* turn(pace());
+    yield* turn();
   }
   const nowMs = clock.nowMs();
   let [values, ids, bytes] = [0, 0, 0];
@@ -60,11 +60,11 @@ export function* hintsFor(
       values += 1;
       for (const check of checks.filter(({ isOpen }) => isOpen)) {
         check.see(document);
-        yield* turn(pace());
+        yield* turn();
       }
       if (checks.some(({ needsNames }) => needsNames)) names.add(document);
     } else if (document !== 'not JSON') isAll = false;
-    yield* turn(pace());
+    yield* turn();
     // A table without order is being read again.
     if (!store.isOrdered || isLate()) return [];
   }
@@ -72,13 +72,9 @@ export function* hintsFor(
   for (const check of values === 0 ? [] : checks) {
     const hint = check.hint({ values, isAll, names });
     if (hint !== undefined) hints.set(hint.message, hint);
-    yield* turn(pace());
+    yield* turn();
   }
   return [...hints.values()];
-}
-
-function turn(waiting: Promise<void> | undefined): Promise<void>[] {
-  return waiting === undefined ? [] : [waiting];
 }
 
 /** The store may change between two ids. Ids depend on all keys, so those within prefixes come in the order of their keys. */

@@ -9,8 +9,8 @@ import type { Block } from '../columns/row-pages.ts';
 export interface Moment {
   /** Estimates the memory that it holds. */
   readonly bytes: number;
-  /** Returns whether to examine a row that a walk has come to. */
-  enters(id: number): boolean;
+  /** Returns whether to examine a row that a walk has come to. Without it, all rows enter. */
+  enters?(id: number): boolean;
   /** Calls `add` for the rows of the block that enter, and returns what it does. See `Taker.take`. */
   take(block: Block, add: () => number): number;
   /** The row is about to change, or is new. */
@@ -32,10 +32,6 @@ export class End implements Moment {
 
   get bytes(): number {
     return 32 * this.#again.size;
-  }
-
-  enters(): boolean {
-    return true;
   }
 
   take(_block: Block, add: () => number): number {

@@ -1,6 +1,6 @@
 import { throughIndexes, throughPagingIndex } from './paths/indexes.ts';
 import { byKey, throughAllRows } from './paths/rows.ts';
-import { type AccessPath, costs, keyCountOf, type Offer, type Search } from './search.ts';
+import { type AccessPath, costs, type Offer, type Search } from './search.ts';
 import type { Walk } from './walk.ts';
 
 /** A later path is chosen only if it costs less. */
@@ -13,61 +13,35 @@ const privatePartMax = 1 / 4;
 /** An index has this many rows to itself, or twice the limit, before a walk by key may take turns with it. */
 const turnRowsMin = 256;
 
-export function cheapestPlan(search: Search): Plan {
+/** Takes the cheapest offer of all paths. */
+export const cheapest: AccessPath = (search, costMax) => {
   let best: Offer | undefined;
-  let costToBeat = Number.POSITIVE_INFINITY;
+  let costToBeat = costMax;
   for (const path of paths) {
     const offer = path(search, costToBeat);
     const cost = offer?.cost() ?? costToBeat;
     if (cost < costToBeat) [best, costToBeat] = [offer, cost];
   }
-  return new Plan(best!, search);
+  return best;
+};
+
+/** A query does not bet on a walk that may end early: it has a rival, or gives way once it no longer `pays`. */
+export function walkOf(offer: Offer, search: Search): Walk {
+  const { order, view } = search.query;
+  const isByKey = search.best !== undefined && order.fields.length === 0;
+  // A turn counts only the client's own records, so one by key could pass over all those of others.
+  const hasRival = isByKey && offer.index !== undefined && offer.expectedRows && view.recordKeys === undefined;
+  return hasRival ? raced(offer, search) : offer.open();
 }
 
-export function planThroughAllRows(search: Search): Plan {
-  return new Plan(throughAllRows(search, Number.POSITIVE_INFINITY)!, search);
-}
-
-/** Returns undefined if no index helps. */
-export function planThroughIndexes(search: Search): Plan | undefined {
-  const offer = throughIndexes(search, Number.POSITIVE_INFINITY);
-  return offer && new Plan(offer, search);
-}
-
-/** A query does not bet on a walk that may end early: it has a rival, or gives way once it has become too long. */
-export class Plan {
-  readonly index: string | undefined;
-  readonly walk: Walk;
-  readonly #offer: Offer;
-  readonly #search: Search;
-  #privateRowsMax: number | undefined;
-
-  constructor(offer: Offer, search: Search) {
-    const { order, view } = search.query;
-    this.index = offer.index;
-    this.#offer = offer;
-    this.#search = search;
-    const isByKey = search.best !== undefined && order.fields.length === 0;
-    // A turn counts only the client's own records, so one by key could pass over all those of others.
-    const hasRival = isByKey && offer.index !== undefined && offer.expectedRows && view.recordKeys === undefined;
-    this.walk = hasRival ? raced(offer, search) : offer.open();
-  }
-
-  isIntact(): boolean {
-    return this.#offer.isIntact?.() ?? true;
-  }
-
-  /** Returns false if a pass over all rows now promises to be cheaper. */
-  pays(): boolean {
-    const [offer, search] = [this.#offer, this.#search];
-    const { examined, query, parts, best } = search;
-    if (offer.expectedRows === undefined || examined < costs.triedRows) return true;
-    if (mayEstimate(search))
-      return offer.expectedRows(examined) < parts.rows.idEnd / (search.hasColumns ? keyCostWithColumns : keyCost);
-    if (best !== undefined || query.view.hasAllKeys) return true;
-    this.#privateRowsMax ??= Math.max(costs.fewRows, keyCountOf(search) * privatePartMax);
-    return offer.expectedRows(examined) < this.#privateRowsMax;
-  }
+/** Returns false if a pass over all rows now promises to be cheaper. */
+export function pays(offer: Offer, search: Search): boolean {
+  const { examined, query, parts, best } = search;
+  if (offer.expectedRows === undefined || examined < costs.triedRows) return true;
+  if (mayEstimate(search))
+    return offer.expectedRows(examined) < parts.rows.idEnd / (search.hasColumns ? keyCostWithColumns : keyCost);
+  if (best !== undefined || query.view.hasAllKeys) return true;
+  return offer.expectedRows(examined) < Math.max(costs.fewRows, search.keyCount * privatePartMax);
 }
 
 function mayEstimate({ query: { view } }: Search): boolean {

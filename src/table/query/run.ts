@@ -14,9 +14,11 @@ import { notCaughtUp } from '../read/lookup.ts';
 import type { ViewedQuery } from '../view.ts';
 import { indexAdvice, wantedIndexes } from './index-advice.ts';
 import { Beginning, End, type Moment } from './moments.ts';
-import { cheapestPlan, type Plan, planThroughAllRows, planThroughIndexes } from './planner.ts';
+import { throughIndexes } from './paths/indexes.ts';
+import { throughAllRows } from './paths/rows.ts';
+import { cheapest, pays, walkOf } from './planner.ts';
 import { missingSchema, type QueryResult } from './result.ts';
-import { type QueryParts, rowOf, type Search } from './search.ts';
+import { type AccessPath, type Offer, type QueryParts, rowOf, type Search } from './search.ts';
 import type { Best } from './sinks/best.ts';
 import { CountSink } from './sinks/count.ts';
 import { GroupSink, type GroupsEnd } from './sinks/groups.ts';
@@ -50,7 +52,7 @@ export function runQuery(
   const check = (): void => {
     if (indexes.clearings !== clearings) throw notCaughtUp('The query would leave keys out.');
   };
-  let plan = cheapestPlan;
+  let path = cheapest;
   let attempts = 0;
   return allowance.run(deadline, async (fits) => {
     if (indexes.backlog.size > 0 && attempts === 0)
@@ -60,8 +62,8 @@ export function runQuery(
     const sink = query.grouping ? new GroupSink(query, end) : sinkOf(parts, query);
     const run = new Run<QueryResult | Promise<QueryResult>>(parts, query, sink);
     if (lacksKeys(parts) || (attempts++ > 0 && deadline.leftMs < 0)) throw run.tooSlow(deadline);
-    const result = await run.inSlices(plan, deadline, check, fits);
-    if (run.hasLostPlan) plan = planThroughAllRows;
+    const result = await run.inSlices(path, deadline, check, fits);
+    if (run.hasLostPlan) path = throughAllRows;
     return result;
   });
 }
@@ -93,8 +95,10 @@ class Run<Result> implements Search {
   readonly #reader: DocumentReader;
   /** How often a row may be searched. */
   readonly #passes: number;
-  #plan: Plan | undefined;
-  #isWalkDone = false;
+  #offer: Offer | undefined;
+  /** It is undefined again once it is done. */
+  #walk: Walk | undefined;
+  #keyCount: number | undefined;
   #notJson = 0;
   #hasLostKeys = false;
   #scan: ColumnScan | undefined;
@@ -134,20 +138,20 @@ class Run<Result> implements Search {
 
   /** Returns undefined if the query has to begin again. `check` throws if the rows are gone. See `Allowance.run` for `fits`. */
   async inSlices(
-    planOf: (search: Search) => Plan,
+    path: AccessPath,
     deadline: Deadline,
     check: () => void,
     fits: (bytes: number) => boolean,
   ): Promise<Awaited<Result> | undefined> {
-    const plan = planOf(this);
-    if (plan.index === undefined) this.#sieve = Sieve.of(this.query.filter);
+    const offer = path(this, Number.POSITIVE_INFINITY)!;
+    if (offer.index === undefined) this.#sieve = Sieve.of(this.query.filter);
     let stopListening: (() => void) | undefined;
     const pause = async (): Promise<void> => {
       if (deadline.leftMs < 0) throw this.tooSlow(deadline);
       await (this.#lacking === undefined ? nextQueryTurn() : this.#getSchema());
       this.#beginSlice();
     };
-    this.#begin(plan);
+    this.#begin(offer);
     let result: Result;
     try {
       while (!this.#slice()) {
@@ -155,11 +159,11 @@ class Run<Result> implements Search {
         stopListening ??= this.#listen();
         await (this.#large === undefined ? pause() : this.#considerLarge(pause));
         check();
-        this.hasLostPlan = plan.isIntact?.() === false;
+        this.hasLostPlan = offer.isIntact?.() === false;
         if (this.hasLostPlan || this.#hasLostKeys) return undefined;
       }
       // The columns of this slice may have pushed a paging index out of memory before the walk came to it.
-      this.hasLostPlan = plan.isIntact?.() === false;
+      this.hasLostPlan = offer.isIntact?.() === false;
       if (this.hasLostPlan) return undefined;
       result = this.#result();
     } finally {
@@ -170,10 +174,15 @@ class Run<Result> implements Search {
   }
 
   atOnce(): Result | undefined {
-    const plan = planThroughIndexes(this);
-    if (plan === undefined) return undefined;
-    this.#begin(plan);
+    const offer = throughIndexes(this, Number.POSITIVE_INFINITY);
+    if (offer === undefined) return undefined;
+    this.#begin(offer);
     return this.#slice() ? this.#result() : undefined;
+  }
+
+  get keyCount(): number {
+    this.#keyCount ??= this.query.view.prefixes.reduce((sum, prefix) => sum + this.parts.rows.countWithin(prefix), 0);
+    return this.#keyCount;
   }
 
   get hasColumns(): boolean {
@@ -184,11 +193,8 @@ class Run<Result> implements Search {
     if (this.#hasAskedForColumns) return this.#scan;
     this.#hasAskedForColumns = true;
     const { filter, grouping } = this.query;
-    this.#scan = this.parts.columns?.scan(
-      filter.expr,
-      filter.fields.map(({ path }) => path),
-      this.#sink.paths,
-    );
+    const tested = filter.fields.map(({ path }) => path);
+    this.#scan = this.parts.columns?.scan(filter.expr, tested, this.#sink.paths);
     // A count of all rows has no column that could be built later.
     if (this.#scan?.used.length && grouping === undefined) this.#scan.storedRowsLeft = storedRowsMax;
     return this.#scan;
@@ -216,7 +222,7 @@ class Run<Result> implements Search {
 
   tooSlow({ timeoutMs }: Deadline): BitacoraError {
     const cure = indexAdvice(wantedIndexes(this.query), this.parts.indexes.all).advice;
-    const name = this.#plan?.index;
+    const name = this.#offer?.index;
     const how = name === undefined ? 'without an index' : `with the index on ${name}`;
     const hope = this.#scan?.isBuilding
       ? ' Its columns are being built, and that goes on: try again in some seconds.'
@@ -224,8 +230,9 @@ class Run<Result> implements Search {
     return new BitacoraError('query_too_slow', `The query did not end within ${timeoutMs} ms ${how}.${hope} ${cure}`);
   }
 
-  #begin(plan: Plan): void {
-    this.#plan = plan;
+  #begin(offer: Offer): void {
+    this.#offer = offer;
+    this.#walk = walkOf(offer, this);
     this.#beginSlice();
     this.#nowMs = this.parts.clock.nowMs();
     if (this.#sink.remove === undefined) this.#positions = [...this.parts.positions()];
@@ -242,17 +249,17 @@ class Run<Result> implements Search {
   /** Works until the slice ends or a value needs a wait. Returns whether the run is done. */
   #slice(): boolean {
     this.#sieve?.forget();
-    this.#isWalkDone ||= this.#moment.catchUp(false) && this.#plan!.walk(this.#visit);
-    return this.#isWalkDone && this.#moment.catchUp(true);
+    if (this.#walk !== undefined && this.#moment.catchUp(false) && this.#walk(this.#visit)) this.#walk = undefined;
+    return this.#walk === undefined && this.#moment.catchUp(true);
   }
 
   #result(): Result {
     const positions = this.#positions ?? [...this.parts.positions()];
-    return this.#sink.result({ index: this.#plan!.index, examined: this.examined, notJson: this.#notJson, positions });
+    return this.#sink.result({ index: this.#offer!.index, examined: this.examined, notJson: this.#notJson, positions });
   }
 
   readonly #visit = (id: number, first?: string): boolean =>
-    this.#moment.enters(id) ? this.#examine(id, first) : this.goesOn(1);
+    this.#moment.enters?.(id) === false ? this.goesOn(1) : this.#examine(id, first);
 
   /** Returns whether the slice goes on. See `Walk` for `first`. */
   #examine(id: number, first?: string): boolean {
@@ -261,7 +268,7 @@ class Run<Result> implements Search {
     const { bytes } = entry;
     this.examined += 1;
     if (this.#sink.wants?.(entry) !== false) this.#consider(id, entry, first);
-    if (this.examined % rowsPerLook === 0 && !this.#isWalkDone) this.hasLostPlan ||= !this.#plan!.pays();
+    if (this.examined % rowsPerLook === 0 && this.#walk !== undefined) this.hasLostPlan ||= !pays(this.#offer!, this);
     return this.goesOn(bytes);
   }
 
@@ -273,16 +280,13 @@ class Run<Result> implements Search {
 
   /** Tries the row's cells, then its entry in the index, and reads the row only if both fail. */
   #consider(id: number, entry: EntryCursor, first: string | undefined): void {
-    const { rows, indexes } = this.parts;
+    const { indexes } = this.parts;
     const sink = this.#sink;
     const scan = this.examined > rowsWithoutColumns ? this.useColumns() : this.#scan;
     const block = scan?.one(id);
-    if (block !== undefined) {
-      if (block.count === 0 || sink.addCells(scan!, block) === 0 || sink.addCell?.(id, block, rows.valueOf(id)!))
-        return;
-    }
+    if (block !== undefined && (block.count === 0 || sink.addCells(scan!, block, entry) === 0)) return;
     const isIndexed = first !== undefined && !indexes.backlog.has(id);
-    if (isIndexed && sink.addIndexed?.(id, entry, first, () => indexes.isSurelyDocument(id, entry))) return;
+    if (isIndexed && sink.addIndexed?.(id, entry, first, indexes)) return;
     this.#judge(id, documentIn(this.#reader, entry), entry);
   }
 

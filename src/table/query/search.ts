@@ -35,6 +35,8 @@ export interface Search {
   readonly best: Best | undefined;
   /** How many rows of the view the walks have come to. */
   readonly examined: number;
+  /** How many keys had the view's prefixes when the query first asked. */
+  readonly keyCount: number;
   /** Whether the query uses columns, and they have all rows. */
   readonly hasColumns: boolean;
   /** Begins to use columns. Returns undefined if the query has to do without. */
@@ -78,9 +80,4 @@ export const costs = {
 export function rowOf(rows: Rows, view: View, id: number, nowMs: number): EntryCursor | undefined {
   const entry = rows.currentOf(id);
   return entry?.isLive(nowMs) && (view.hasAllRows || view.sees(entry)) ? entry : undefined;
-}
-
-/** Counts the keys with the view's prefixes. */
-export function keyCountOf({ parts, query }: Search): number {
-  return query.view.prefixes.reduce((sum, prefix) => sum + parts.rows.countWithin(prefix), 0);
 }

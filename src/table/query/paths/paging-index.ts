@@ -1,9 +1,7 @@
 import type { Format } from '../../../formats/format.ts';
 import type { Document } from '../../../formats/json/bytes.ts';
 import { DocumentReader, type NoDocument } from '../../../formats/query/documents.ts';
-import type { Clock } from '../../../runtime/clock.ts';
 import { rootMessage } from '../../../runtime/errors.ts';
-import type { Logger } from '../../../runtime/logger.ts';
 import { nextTurn, stepUnits, WorkBudget } from '../../../runtime/turns.ts';
 import type { EntryCursor } from '../../../store/entry-layout.ts';
 import type { Rows } from '../../../store/rows.ts';
@@ -11,15 +9,13 @@ import { TextList } from '../../../store/sorted-texts.ts';
 import { FieldIndex } from '../../index/field-index.ts';
 import { documentIn, type FieldIndexes } from '../../index/field-indexes.ts';
 import { IndexBuilder } from '../../index/index-builder.ts';
-import type { Cache, MemoryBudget } from '../../replica/memory-budget.ts';
+import type { Basics } from '../../parts.ts';
+import type { Cache } from '../../replica/memory-budget.ts';
 
-export interface PagingIndexOptions {
+export interface PagingIndexOptions extends Pick<Basics, 'memory' | 'clock' | 'logger'> {
   readonly rows: Rows;
-  readonly indexes: FieldIndexes;
   readonly format: Format;
-  readonly memory?: MemoryBudget | undefined;
-  readonly clock: Clock;
-  readonly logger: Logger;
+  readonly indexes: FieldIndexes;
 }
 
 /** So many further pages of one sort show that somebody goes through all of them. */

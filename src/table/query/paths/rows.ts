@@ -1,4 +1,4 @@
-import { type AccessPath, costs, keyCountOf } from '../search.ts';
+import { type AccessPath, costs } from '../search.ts';
 import { compareKey, idWalk, keyWalk } from '../walk.ts';
 
 /** A view with so few keys is always walked by key. */
@@ -26,7 +26,7 @@ export const throughAllRows: AccessPath = (search, costToBeat) => {
   const { view } = search.query;
   const leastCost = costs.fewRows * costs.jump;
   if (costToBeat <= leastCost) return undefined;
-  const keys = view.hasAllKeys ? Number.POSITIVE_INFINITY : keyCountOf(search);
+  const keys = view.hasAllKeys ? Number.POSITIVE_INFINITY : search.keyCount;
   if (keys <= fewKeys || keys * costs.jump < rows.idEnd)
     return { cost: () => leastCost + keys * costs.jump, open: () => keyWalk(rows, view.prefixes) };
   const cost = leastCost + rows.idEnd;

@@ -1,11 +1,13 @@
 import type { Document } from '../../../formats/json/bytes.ts';
 import { isJson } from '../../../formats/query/documents.ts';
+import type { EntryCursor } from '../../../store/entry-layout.ts';
 import { IdSet } from '../../../store/id-set.ts';
 import { pageBits } from '../../columns/column.ts';
 import type { ColumnScan } from '../../columns/column-scan.ts';
 import type { Block } from '../../columns/row-pages.ts';
+import type { FieldIndexes } from '../../index/field-indexes.ts';
 import type { QueryFacts, QueryResult } from '../result.ts';
-import type { Keyed, Sink } from './sink.ts';
+import type { Sink } from './sink.ts';
 
 /** Counts matches. It keeps a bit for each id, because a walk may come to a row twice. */
 export class CountSink implements Sink<QueryResult> {
@@ -21,8 +23,8 @@ export class CountSink implements Sink<QueryResult> {
     return isJson(document) && this.#add(id);
   }
 
-  addIndexed(id: number, _row: Keyed, _first: string, isSurelyJson: () => boolean): boolean {
-    return isSurelyJson() && this.#add(id);
+  addIndexed(id: number, row: EntryCursor, _first: string, indexes: FieldIndexes): boolean {
+    return indexes.isSurelyDocument(id, row) && this.#add(id);
   }
 
   addCells(_scan: ColumnScan, { page, offsets, count }: Block): number {

@@ -6,6 +6,7 @@ import type { EntryCursor } from '../../../store/entry-layout.ts';
 import type { ColumnScan } from '../../columns/column-scan.ts';
 import type { Block } from '../../columns/row-pages.ts';
 import { SortCells } from '../../columns/sort-cells.ts';
+import type { FieldIndexes } from '../../index/field-indexes.ts';
 import type { ViewedQuery } from '../../view.ts';
 import { pageBytesMax, type QueryFacts, type QueryResult } from '../result.ts';
 import { compareKey } from '../walk.ts';
@@ -60,19 +61,18 @@ export class PageSink implements Sink<QueryResult> {
     return isJson(document) && this.#add(id, place);
   }
 
-  addIndexed(id: number, row: Keyed, first: string, isSurelyJson: () => boolean): boolean {
+  addIndexed(id: number, row: EntryCursor, first: string, indexes: FieldIndexes): boolean {
     const place = this.#query.order.placeOfTexts(this.paths.length === 0 ? [] : [first], row.keyText);
-    return !this.best.admits(place) || (isSurelyJson() && this.#add(id, place));
+    return !this.best.admits(place) || (indexes.isSurelyDocument(id, row) && this.#add(id, place));
   }
 
-  addCells(scan: ColumnScan, block: Block): number {
+  addCells(scan: ColumnScan, block: Block, only?: Keyed): number {
     this.#sortCells ??= new SortCells(scan, this.#query.order, this.#query.after);
-    return this.#sortCells.select(block, this.best.bound);
-  }
-
-  addCell(id: number, block: Block, row: Keyed): boolean {
-    const place = this.#sortCells!.placeOf(block, row.keyText);
-    return place !== undefined && (!this.best.admits(place) || this.#add(id, place));
+    const count = this.#sortCells.select(block, this.best.bound);
+    const place = only && count > 0 ? this.#sortCells.placeOf(block, only.keyText) : undefined;
+    if (place === undefined) return count;
+    if (this.best.admits(place)) this.#add(block.start, place);
+    return 0;
   }
 
   remove(id: number): void {

@@ -3,6 +3,7 @@ import type { Path } from '../../../formats/query/path.ts';
 import type { EntryCursor } from '../../../store/entry-layout.ts';
 import type { ColumnScan } from '../../columns/column-scan.ts';
 import type { Block } from '../../columns/row-pages.ts';
+import type { FieldIndexes } from '../../index/field-indexes.ts';
 import type { QueryFacts } from '../result.ts';
 import type { Best } from './best.ts';
 
@@ -20,12 +21,10 @@ export interface Sink<Result> {
   wants?(entry: EntryCursor): boolean;
   /** Takes a row that the filter has let pass. Returns false if it has found that the row is not JSON. */
   add(id: number, document: Document, row: Keyed): boolean;
-  /** Takes a row that matches by its entry in an index, if `isJson` agrees. Returns false if that needs the document. See `Walk` for `first`. */
-  addIndexed?(id: number, row: Keyed, first: string, isJson: () => boolean): boolean;
-  /** Takes rows that match by their cells. See `Taker.take`. */
-  addCells(scan: ColumnScan, block: Block): number;
-  /** Takes the one row that `addCells` has left in the block. Returns false if that needs the document. */
-  addCell?(id: number, block: Block, row: Keyed): boolean;
+  /** Takes a row that matches by its entry in an index, if it surely is JSON. Returns false if that needs the document. See `Walk` for `first`. */
+  addIndexed?(id: number, row: EntryCursor, first: string, indexes: FieldIndexes): boolean;
+  /** Takes rows that match by their cells. See `Taker.take`. `only` is set if the block is that of one row, which is being examined. */
+  addCells(scan: ColumnScan, block: Block, only?: Keyed): number;
   /** With this, the result is that of the moment at which the query ends, and else of its beginning. */
   remove?(id: number): void;
   result(facts: QueryFacts): Result;
