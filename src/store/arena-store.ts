@@ -1,7 +1,7 @@
 import { type ArenaSizes, nodeSizes } from './arena-sizes.ts';
 import { copyBytes } from './chunk-arena.ts';
 import { Compactor, type Room } from './compactor.ts';
-import { bestOf, rankMs, valuesAmong } from './copies.ts';
+import { bestOf, valuesAmong } from './copies.ts';
 import { Entries, EntryWalk } from './entries.ts';
 import { type EntryCursor, entryBytes, markDead, toggleBeaten, writeEntry, writeId } from './entry-layout.ts';
 import { copyOf, pairOf, stateOf } from './entry-results.ts';
@@ -32,6 +32,7 @@ import type {
 } from './store.ts';
 import { StoreDump } from './store-dump.ts';
 import { type DumpTotals, StoreRestore } from './store-restore.ts';
+import { Sweeper } from './sweeper.ts';
 
 export { type ArenaSizes, sizesFor } from './arena-sizes.ts';
 
@@ -78,7 +79,7 @@ export class ArenaStore implements Store {
   readonly #index: OrderedIndex | undefined;
   #isIndexed = false;
   #building: Generator<void, void> | undefined;
-  readonly #swept: EntryWalk;
+  readonly #sweeper: Sweeper;
   /** A view of the buffer of the last record, since many records share one buffer. */
   #source: DataView = emptyView;
   #sourceBuffer: Buffer = empty;
@@ -102,7 +103,13 @@ export class ArenaStore implements Store {
     this.#index = ordered ? new OrderedIndex(this.#entries, sizes.leafIds) : undefined;
     this.rows = this.#index && new Rows(this.#entries, this.#index, this.listeners);
     this.#compactor = new Compactor(this.#entries, this.#relocate.bind(this), sizes.deadBytesMin, room);
-    this.#swept = new EntryWalk(this.#entries);
+    this.#sweeper = new Sweeper(this.#entries, {
+      listeners: this.listeners,
+      guard: () => this.guard,
+      hasSplitKeys: () => this.#beaten > 0,
+      copiesOf: (bytes, start, end) => this.#copiesOf(this.#hash(bytes, start, end), bytes, start, end),
+      drop: (reference) => this.#changing(() => this.#drop(reference)),
+    });
   }
 
   get size(): StoreSize {
@@ -207,7 +214,7 @@ export class ArenaStore implements Store {
     // Lets go of the buffer, which may be large.
     this.#sourceBuffer = empty;
     this.#source = emptyView;
-    const isRound = this.#building !== undefined || this.#dropSome(nowMs, entriesMax, expired);
+    const isRound = this.#building !== undefined || this.#sweeper.dropSome(nowMs, entriesMax, expired);
     this.#changing(() => this.#compactor.work(entriesMax / sweptPerCompacted));
     this.listeners.endBatch();
     return isRound;
@@ -269,7 +276,7 @@ export class ArenaStore implements Store {
     this.#index?.clear();
     this.#isIndexed = false;
     this.#building = undefined;
-    this.#swept.restart();
+    this.#sweeper.restart();
     this.#values = 0;
     this.#tombstones = 0;
     this.#beaten = 0;
@@ -502,49 +509,6 @@ export class ArenaStore implements Store {
     const { arena } = this.#entries;
     markDead(arena.chunkOf(reference), arena.positionOf(reference));
     arena.release(reference, bytes);
-  }
-
-  /** Returns whether that was the last entry. */
-  #dropSome(nowMs: number, entriesMax: number, expired: ExpiredValues | undefined): boolean {
-    for (const { key, partition, offset } of this.guard?.take(entriesMax) ?? []) {
-      const copies = this.#copiesOf(this.#hash(key, 0, key.length), key, 0, key.length);
-      const reference = copies.find((each) => this.#entries.read(each).partition === partition);
-      if (reference === undefined || this.#entries.cursor.offset !== offset) continue;
-      if (!this.#isNeeded(this.#entries.cursor, nowMs)) this.#changing(() => this.#drop(reference));
-    }
-    const { entry } = this.#swept;
-    for (let looked = 0; looked < entriesMax; looked += 1) {
-      if (!this.#swept.step()) return true;
-      const { partition, offset, isTombstone, isBeaten, droppableAtMs: expiresAtMs } = entry;
-      if (isTombstone && !isBeaten && entry.hasContentType)
-        expired?.ended?.(entry.chunk.bytes.subarray(entry.keyStart, entry.keyEnd));
-      if (expired !== undefined && !isTombstone && !isBeaten && expiresAtMs !== Number.POSITIVE_INFINITY) {
-        const { chunk, keyStart, keyEnd } = entry;
-        const isDue = expiresAtMs <= expired.nowMs;
-        const key = isDue ? Buffer.from(chunk.bytes.subarray(keyStart, keyEnd)) : empty;
-        if (isDue) expired.found(key, { partition, offset, expiresAtMs }, entry.id);
-        else expired.pending?.(expiresAtMs);
-        if (expiresAtMs > expired.givenUpMs) continue;
-      }
-      if (entry.droppableAtMs > nowMs || this.#isNeeded(entry, nowMs)) continue;
-      if (this.guard === undefined) this.#changing(() => this.#drop(this.#swept.reference));
-      else this.guard.offer(entry);
-    }
-    return false;
-  }
-
-  /**
-   * Whether the entry has to stay because, without it, an older copy of the key in another partition would come back. Kafka keeps an expired
-   * value, and may keep a tombstone for long, and a node that reads the whole topic compares new records with both. So both also stay here until
-   * no new record can be older.
-   */
-  #isNeeded({ chunk, keyStart, keyEnd, timestampMs, isTombstone, isBeaten }: EntryCursor, nowMs: number): boolean {
-    if (rankMs(timestampMs) > nowMs) return true;
-    if (!isBeaten && this.listeners.with.needs.some((each) => each.needs(chunk.bytes.subarray(keyStart, keyEnd))))
-      return true;
-    if (this.#beaten === 0 || (isTombstone && isBeaten)) return false;
-    const copies = this.#copiesOf(this.#hash(chunk.bytes, keyStart, keyEnd), chunk.bytes, keyStart, keyEnd);
-    return copies.some((reference) => this.#entries.read(reference).isLive(nowMs));
   }
 
   #drop(reference: number): void {

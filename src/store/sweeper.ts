@@ -1,0 +1,82 @@
+import { rankMs } from './copies.ts';
+import { type Entries, EntryWalk } from './entries.ts';
+import type { EntryCursor } from './entry-layout.ts';
+import type { Listeners } from './listeners.ts';
+import type { DropGuard, ExpiredValues } from './store.ts';
+
+/** The store, as its sweeper sees it. */
+interface Swept {
+  readonly listeners: Listeners;
+  guard(): DropGuard | undefined;
+  /** Whether any key has copies in several partitions. */
+  hasSplitKeys(): boolean;
+  /** Returns references to all copies of a key. */
+  copiesOf(bytes: Buffer, start: number, end: number): number[];
+  drop(reference: number): void;
+}
+
+const empty = Buffer.alloc(0);
+
+/** Walks through a store in steps, reports expired values, and drops the tombstones and expired values that are no longer needed. */
+export class Sweeper {
+  readonly #entries: Entries;
+  readonly #store: Swept;
+  readonly #swept: EntryWalk;
+
+  constructor(entries: Entries, store: Swept) {
+    this.#entries = entries;
+    this.#store = store;
+    this.#swept = new EntryWalk(entries);
+  }
+
+  restart(): void {
+    this.#swept.restart();
+  }
+
+  /** Returns whether that was the last entry. */
+  dropSome(nowMs: number, entriesMax: number, expired: ExpiredValues | undefined): boolean {
+    const guard = this.#store.guard();
+    for (const { key, partition, offset } of guard?.take(entriesMax) ?? []) {
+      const copies = this.#store.copiesOf(key, 0, key.length);
+      const reference = copies.find((each) => this.#entries.read(each).partition === partition);
+      if (reference === undefined || this.#entries.cursor.offset !== offset) continue;
+      if (!this.#isNeeded(this.#entries.cursor, nowMs)) this.#store.drop(reference);
+    }
+    const { entry } = this.#swept;
+    for (let looked = 0; looked < entriesMax; looked += 1) {
+      if (!this.#swept.step()) return true;
+      const { partition, offset, isTombstone, isBeaten, droppableAtMs: expiresAtMs } = entry;
+      if (isTombstone && !isBeaten && entry.hasContentType)
+        expired?.ended?.(entry.chunk.bytes.subarray(entry.keyStart, entry.keyEnd));
+      if (expired !== undefined && !isTombstone && !isBeaten && expiresAtMs !== Number.POSITIVE_INFINITY) {
+        const { chunk, keyStart, keyEnd } = entry;
+        const isDue = expiresAtMs <= expired.nowMs;
+        const key = isDue ? Buffer.from(chunk.bytes.subarray(keyStart, keyEnd)) : empty;
+        if (isDue) expired.found(key, { partition, offset, expiresAtMs }, entry.id);
+        else expired.pending?.(expiresAtMs);
+        if (expiresAtMs > expired.givenUpMs) continue;
+      }
+      if (entry.droppableAtMs > nowMs || this.#isNeeded(entry, nowMs)) continue;
+      if (guard === undefined) this.#store.drop(this.#swept.reference);
+      else guard.offer(entry);
+    }
+    return false;
+  }
+
+  /**
+   * Whether the entry has to stay because, without it, an older copy of the key in another partition would come back. Kafka keeps an expired
+   * value, and may keep a tombstone for long, and a node that reads the whole topic compares new records with both. So both also stay here until
+   * no new record can be older.
+   */
+  #isNeeded({ chunk, keyStart, keyEnd, timestampMs, isTombstone, isBeaten }: EntryCursor, nowMs: number): boolean {
+    if (rankMs(timestampMs) > nowMs) return true;
+    if (
+      !isBeaten &&
+      this.#store.listeners.with.needs.some((each) => each.needs(chunk.bytes.subarray(keyStart, keyEnd)))
+    )
+      return true;
+    if (!this.#store.hasSplitKeys() || (isTombstone && isBeaten)) return false;
+    const copies = this.#store.copiesOf(chunk.bytes, keyStart, keyEnd);
+    return copies.some((reference) => this.#entries.read(reference).isLive(nowMs));
+  }
+}
