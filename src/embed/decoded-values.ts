@@ -1,5 +1,14 @@
 import type { Listener } from '../store/listeners.ts';
-import type { Entry } from './topic-table.ts';
+
+/** The value of a key. `partition` and `offset` identify its version. */
+export interface Entry<V> {
+  /** Do not change it: later reads return the same object. */
+  readonly value: V;
+  readonly partition: number;
+  readonly offset: number;
+  readonly timestampMs: number;
+  readonly expiresAtMs: number | undefined;
+}
 
 /** A JavaScript `Map` takes up to 16.7 million. */
 const entriesMax = 4_000_000;

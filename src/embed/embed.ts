@@ -1,5 +1,6 @@
 export type { Aggregate, Aggregates, Group, Where } from '../formats/query/javascript.ts';
 export { BitacoraError, type ErrorCode } from '../runtime/errors.ts';
+export type { Entry } from './decoded-values.ts';
 export { Kafka, type KafkaOptions, type LogLines } from './kafka.ts';
 export { kafkaSettings } from './kafka-settings.ts';
 export type { LiveCountOptions, LiveEntries, LiveFindOptions, LiveGroupOptions, LiveGroups } from './live.ts';
@@ -17,7 +18,6 @@ export {
 export type { OnError } from './streams/task.ts';
 export {
   type ChangesOptions,
-  type Entry,
   type OpenTableOptions,
   openTable,
   type Progress,

@@ -12,7 +12,7 @@ import { openTable as makeTable } from '../table/open-table.ts';
 import { contentTypeOf } from '../table/replica/apply.ts';
 import type { ChangePage, QueryResult, Table, WatchPosition, Written as WrittenRecord } from '../table/table.ts';
 import { ttlMsMax } from '../table/write/write-checks.ts';
-import { DecodedValues } from './decoded-values.ts';
+import { DecodedValues, type Entry } from './decoded-values.ts';
 import { Kafka, type KafkaOptions, noAnswer, whileOpen } from './kafka.ts';
 import {
   type LiveCountOptions,
@@ -89,16 +89,6 @@ interface TableOptions<V, K> {
 
 /** A topic, and its Kafka: either a `Kafka` that several tables share, or how to connect. */
 export type OpenTableOptions<V, K> = TableOptions<V, K> & ({ readonly kafka: Kafka } | KafkaOptions);
-
-/** The value of a key. `partition` and `offset` identify its version. */
-export interface Entry<V> {
-  /** Do not change it: later reads return the same object. */
-  readonly value: V;
-  readonly partition: number;
-  readonly offset: number;
-  readonly timestampMs: number;
-  readonly expiresAtMs: number | undefined;
-}
 
 /** As from the client's `watch`. */
 export type TableChange<V, K, Reason = 'deleted' | 'expired'> =

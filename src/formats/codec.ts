@@ -132,3 +132,5 @@ export function attempt<T>(work: () => T): T | undefined {
     return undefined;
   }
 }
+
+export type Part = 'key' | 'value';

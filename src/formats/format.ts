@@ -1,10 +1,9 @@
 import { isUtf8 } from 'node:buffer';
 import { BitacoraError } from '../runtime/errors.ts';
 import { encodingOf, toUtf8 } from '../runtime/text-file.ts';
-import { plainText } from './codec.ts';
+import { type Part, plainText } from './codec.ts';
 import type { IdHeaders } from './id-headers.ts';
 import type { Document } from './json/bytes.ts';
-import type { Keep } from './kept/kept-fields.ts';
 import type { KeyValues } from './key-values.ts';
 import type { Spellings } from './spelling.ts';
 import type { UsedSchemas } from './used-schemas.ts';
@@ -110,6 +109,12 @@ export interface KeptRow {
   readonly note: string | undefined;
 }
 
+/** The setting `keep: rows`. */
+export interface Keep {
+  /** The setting `keepFields`. undefined: rows are kept whole. */
+  readonly fields?: readonly string[] | undefined;
+}
+
 /** Turns records into rows, for a table with `keep: rows`. */
 export interface Keeper extends Keep {
   /** Reads the values of records. `TableFormat.value` reads the stored rows. */
@@ -138,8 +143,6 @@ export interface TableFormat {
   /** Each record is a row, and is stored as records/record-row.ts says. */
   readonly hasRecords?: boolean;
 }
-
-export type Part = 'key' | 'value';
 
 const encodings = { key: 'keyEncoding', value: 'encoding', after: 'afterEncoding' } as const;
 

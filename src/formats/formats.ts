@@ -1,7 +1,17 @@
 import { isUtf8 } from 'node:buffer';
 import { toUtf8 } from '../runtime/text-file.ts';
 import { MalformedError } from './avro/bounds.ts';
-import { attempt, integerJson, integerOf, isJson, jsonText, MismatchError, parseJson, utf8Of } from './codec.ts';
+import {
+  attempt,
+  integerJson,
+  integerOf,
+  isJson,
+  jsonText,
+  MismatchError,
+  type Part,
+  parseJson,
+  utf8Of,
+} from './codec.ts';
 import { ConnectFormat } from './connect/connect-format.ts';
 import { editWith } from './edit.ts';
 import {
@@ -12,7 +22,6 @@ import {
   type Format,
   jsonMember,
   type Misfit,
-  type Part,
   plain,
   refusal,
   misfit as shownAsBytes,

@@ -1,5 +1,5 @@
 import { apicurioIdIn } from './apicurio.ts';
-import type { Part } from './format.ts';
+import type { Part } from './codec.ts';
 
 /*
  * Apicurio's headers, and Confluent's for a key. The store keeps one text beside a value, so they travel in the content type:

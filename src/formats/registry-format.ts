@@ -1,6 +1,6 @@
 import { BitacoraError } from '../runtime/errors.ts';
 import { type ApicurioManner, apicurioCodec, apicurioFramingBytes } from './apicurio.ts';
-import { attempt, type Codec, MismatchError } from './codec.ts';
+import { attempt, type Codec, MismatchError, type Part } from './codec.ts';
 import { NoRowError, rowOf } from './connect/change-events.ts';
 import { type Change, editJson, editWith, notJson } from './edit.ts';
 import { foreignFraming } from './foreign-framing.ts';
@@ -13,7 +13,6 @@ import {
   jsonMember,
   type Likeness,
   type Misfit,
-  type Part,
   plain,
 } from './format.ts';
 import { apicurioFields, apicurioName, type IdHeaders, idHeadersIn, keySchemaIdIn } from './id-headers.ts';

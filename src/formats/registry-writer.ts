@@ -1,7 +1,7 @@
 import { isUtf8 } from 'node:buffer';
 import { BitacoraError } from '../runtime/errors.ts';
-import { attempt, type Codec, isJson, MismatchError, type WriteAs } from './codec.ts';
-import { asUtf8, type Encoded, type Form, type Part, refusal } from './format.ts';
+import { attempt, type Codec, isJson, MismatchError, type Part, type WriteAs } from './codec.ts';
+import { asUtf8, type Encoded, type Form, refusal } from './format.ts';
 import type { IdHeaders } from './id-headers.ts';
 
 /** A schema with which to write, and the bytes that name it. */

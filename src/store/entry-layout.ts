@@ -1,6 +1,6 @@
 import { type Chunk, copyBytes, type Memory, wholeGranules } from './chunk-arena.ts';
 import { hasExpired } from './expiry.ts';
-import type { RecordView, StoredValue } from './store.ts';
+import type { RecordView, StoredValue } from './record-types.ts';
 
 /*
  * An entry in a chunk, in whole granules:

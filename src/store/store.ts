@@ -1,8 +1,11 @@
 import type { Memory } from './chunk-arena.ts';
 import type { Copy } from './copies.ts';
 import type { Listeners } from './listeners.ts';
+import type { RecordView, StoredValue } from './record-types.ts';
 import type { Rows } from './rows.ts';
 import type { NewsPort, SharedStore } from './share.ts';
+
+export type { RecordView, StoredValue };
 
 /**
  * A map from keys to values, in bytes. It does no I/O and has no clock.
@@ -227,29 +230,6 @@ export interface StoreMemory {
   readonly indexBytes: number;
 }
 
-/**
- * A record inside a buffer: the key is `buffer[keyStart, keyEnd)`, the value `buffer[valueStart, valueEnd)`. Callers
- * reuse one object for all records, because a Buffer for each key and value would cost a fifth of the time of a replay.
- */
-export interface RecordView {
-  buffer: Buffer;
-  keyStart: number;
-  keyEnd: number;
-  valueStart: number;
-  valueEnd: number;
-  partition: number;
-  offset: number;
-  timestampMs: number;
-  /** From the record's `bitacora-expires-at` header. In a tombstone, it means that the value has expired and was not deleted. */
-  expiresAtMs: number | undefined;
-  /** From the record's `content-type` header. */
-  contentType: string | undefined;
-  /** Whether the record has headers besides those for its times and its content type. */
-  hasHeaders?: boolean | undefined;
-  /** Of the key, if the caller has it from `hashOf`. */
-  hash?: number | undefined;
-}
-
 export type { Memory } from './chunk-arena.ts';
 
 /** A value in the memory of the store. */
@@ -266,21 +246,6 @@ export interface KeyCopy extends Copy {
   readonly isLive: boolean;
   /** Only of a live copy, if values were asked for. */
   readonly found?: StoredValue | undefined;
-}
-
-/** A value and its version. It never changes. */
-export interface StoredValue {
-  readonly partition: number;
-  readonly offset: number;
-  readonly timestampMs: number;
-  readonly expiresAtMs: number | undefined;
-  readonly contentType: string | undefined;
-  /** false: the record has no headers besides those for its times and its content type. Otherwise it may have some. */
-  readonly hasHeaders?: boolean;
-  /** A new Buffer at each access. */
-  readonly value: Buffer;
-  /** One character for each byte, for responses that need no Buffer. */
-  readonly latin1: string;
 }
 
 export interface StoreSize {

@@ -1,5 +1,5 @@
 import { isUtf8 } from 'node:buffer';
-import { attempt, isJson, jsonText, MismatchError, type View } from '../codec.ts';
+import { attempt, isJson, jsonText, MismatchError, type Part, type View } from '../codec.ts';
 import { type Change, editJson, editWith } from '../edit.ts';
 import {
   asUtf8,
@@ -11,7 +11,6 @@ import {
   jsonMember,
   type Likeness,
   type Misfit,
-  type Part,
   type RecordKind,
   refusal,
 } from '../format.ts';

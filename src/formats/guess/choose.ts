@@ -1,4 +1,4 @@
-import type { Part } from '../format.ts';
+import type { Part } from '../codec.ts';
 import type { FormatName } from '../formats.ts';
 import type { Finding, Kind } from './kinds.ts';
 

@@ -1,11 +1,11 @@
 import { isUtf8 } from 'node:buffer';
 import { withDeadline } from '../../runtime/clock.ts';
 import { paced } from '../../runtime/turns.ts';
-import { attempt } from '../codec.ts';
+import { attempt, type Part } from '../codec.ts';
 import { isChangeEvent } from '../connect/change-events.ts';
 import { Envelopes } from '../connect/envelopes.ts';
 import { foreignFraming } from '../foreign-framing.ts';
-import { type Bytes, misfit, type Part } from '../format.ts';
+import { type Bytes, misfit } from '../format.ts';
 import { apicurioFields, apicurioName, keySchemaIdIn } from '../id-headers.ts';
 import { membersOf } from '../json/text.ts';
 import { pathOf } from '../registry/paths.ts';

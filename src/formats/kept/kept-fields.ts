@@ -1,15 +1,12 @@
 import { BitacoraError } from '../../runtime/errors.ts';
+import type { Keep } from '../format.ts';
 import { invalid, Path, shown } from '../query/path.ts';
 import { Projection } from '../query/projection.ts';
 import type { Query } from '../query/query.ts';
 
-export const keptFieldsMax = 200;
+export type { Keep };
 
-/** The setting `keep: rows`. */
-export interface Keep {
-  /** The setting `keepFields`. undefined: rows are kept whole. */
-  readonly fields?: readonly string[] | undefined;
-}
+export const keptFieldsMax = 200;
 
 /** Increase this with every change to what a record leaves in memory. Snapshots and peers with another number are not used. */
 const rulesVersion = 1;

@@ -1,4 +1,5 @@
-import type { Bytes, Part } from '../../formats/format.ts';
+import type { Part } from '../../formats/codec.ts';
+import type { Bytes } from '../../formats/format.ts';
 import { envelopeRatio, type FormatName, tableFormat } from '../../formats/formats.ts';
 import { chooseFormat } from '../../formats/guess/choose.ts';
 import { type Finding, findKinds } from '../../formats/guess/kinds.ts';

@@ -1,3 +1,4 @@
+import { posix } from 'node:path';
 import { expect } from 'chai';
 import { importsOf, readJson, sourceFiles } from './sources.ts';
 
@@ -132,6 +133,7 @@ const packages: Readonly<Record<string, readonly string[]>> = {
 /** Decided by their arguments alone: no clock, no disk, no socket of Node.js. */
 const pure = [
   'src/store/arena-store.ts',
+  'src/store/sweeper.ts',
   'src/table/replica/apply.ts',
   'src/table/replica/resume.ts',
   'src/table/read/lookup.ts',
@@ -149,6 +151,18 @@ const pure = [
   'src/broker/groups/members.ts',
   'src/broker/groups/group.ts',
 ];
+
+/**
+ * The circles that are left if imports of types count too. A circle is a largest group of files in which each reaches every other by
+ * imports. Its name lists the folders of its files, and the number is the most files that it may have. To untie a circle, move the shared
+ * type into the lower file.
+ */
+const circlesOfTypes: Readonly<Record<string, number>> = {
+  // A command gets the session and the shared state, and these keep commands for transactions and scripts.
+  'server/redis server/redis/data server/redis/lua': 13,
+  'table/columns': 2,
+  'table/include': 2,
+};
 
 /** Files beside the modules: what people run and import. */
 const entries = ['src/cli.ts'];
@@ -262,6 +276,21 @@ describe('imports in src', () => {
     expect(circles).to.deep.equal([]);
   });
 
+  it('make only the known circles if types count', () => {
+    const next = new Map(files.map(({ path, imports }) => [path, imports.flatMap(({ target }) => target ?? [])]));
+    const circles = circlesIn(next);
+    const nameOf = (circle: readonly string[]): string =>
+      [...new Set(circle.map((path) => posix.dirname(path).replace('src/', '')))].sort().join(' ');
+    const tooLarge = circles.filter((circle) => circle.length > (circlesOfTypes[nameOf(circle)] ?? 0));
+    expect(tooLarge, `a circle is new or has grown: ${JSON.stringify(tooLarge)}`).to.deep.equal([]);
+    expect(circles.map(nameOf), 'each circle is listed once').to.have.members(Object.keys(circlesOfTypes));
+  });
+
+  it('are in one circle if their files reach each other', () => {
+    const next = { a: ['b'], b: ['c', 'a'], c: ['a', 'd'], d: ['e'], e: ['d', 'f'], f: [], g: ['a'] };
+    expect(circlesIn(new Map(Object.entries(next))).map((circle) => circle.join(''))).to.deep.equal(['abc', 'de']);
+  });
+
   it('keep each package to its place', () => {
     const astray = files.flatMap(({ path, imports }) =>
       imports
@@ -317,6 +346,21 @@ describe('imports in src', () => {
     expect(impure.map(({ path }) => path)).to.deep.equal([]);
   });
 });
+
+/** Returns the largest groups of files in which each reaches every other. `next` has the imports of each file. */
+function circlesIn(next: ReadonlyMap<string, readonly string[]>): string[][] {
+  const reached = new Map<string, Set<string>>();
+  for (const [path, targets] of next) {
+    const found = new Set(targets);
+    // The set grows meanwhile.
+    for (const each of found) for (const target of next.get(each) ?? []) found.add(target);
+    reached.set(path, found);
+  }
+  return [...reached].flatMap(([path, found]) => {
+    const circle = [...found].filter((other) => reached.get(other)?.has(path)).sort();
+    return circle[0] === path ? [circle] : [];
+  });
+}
 
 /** `@scope/name/file.js` is of `@scope/name`. */
 function packageOf(specifier: string): string {
