@@ -5,7 +5,8 @@ import { local } from '../peers.ts';
 import { checkLimit } from '../read/scan.ts';
 import type { Rights } from '../rights.ts';
 import type { View } from '../view.ts';
-import type { ChangeListener, ChangePage, WatchRequest } from '../watch/changes.ts';
+import type { ChangePage, WatchRequest } from '../watch/changes.ts';
+import type { KeyListener } from '../watch/key-listeners.ts';
 import { WatchFilter, watchSelected } from '../watch/watch-filter.ts';
 
 /** Returns the next page of a watch. Rejects as `Table.watch` does. */
@@ -43,7 +44,7 @@ export class WatchApi {
   }
 
   /** Calls the listener for each change of a key with the prefix, until the returned function is called or the client loses the right. */
-  listen(prefix: Buffer, listener: ChangeListener): () => void {
+  listen(prefix: Buffer, listener: KeyListener): () => void {
     const rights = this.#rights;
     if (rights.client === undefined) return rights.table.listen(prefix, listener);
     rights.check('read', prefix);

@@ -104,7 +104,7 @@ export class FieldIndex {
     return list;
   }
 
-  /** The same as strings, without the id. */
+  /** Like `writeEntries`, but returns strings without the id. */
   entriesOf(document: Document | 'lacking'): string[] {
     const list = this.writeEntries(document, 0, new TextList());
     return Array.from({ length: list.count }, (_, i) => list.stringAt(i).slice(0, -idBytes));

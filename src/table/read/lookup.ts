@@ -336,10 +336,8 @@ export class Lookups {
       );
     };
     const cancel = clock.after(peers.timeoutMs, () => on((here) => race.deadline(here)));
-    const unwatch = replica.arrivals.watch(key, {
-      arrived: () => on(() => race.logDelivered()),
-      abandoned: () => on(() => race.abandon()),
-    });
+    const listener = { arrived: () => on(() => race.logDelivered()), cleared: () => on(() => race.abandon()) };
+    const unwatch = this.#options.store.listeners.add(listener, [key.toString('latin1')]);
     for (const peer of asked) {
       void peer
         .ask({ key, topic })

@@ -4,7 +4,7 @@ import { Follower, type FollowerOptions, type FollowerStatus } from '../../kafka
 import type { Lineage, Opening, ResumePoint } from '../../kafka/follow/lineage.ts';
 import type { RetentionRule } from '../../kafka/follow/retention.ts';
 import type { TopicMemory } from '../../kafka/follow/topic-memory.ts';
-import type { RecordSlices, TopicDescription, TopicSettings } from '../../kafka/log.ts';
+import type { RecordSlices, TopicDescription } from '../../kafka/log.ts';
 import { pause } from '../../runtime/clock.ts';
 import type { BitacoraError, FatalError } from '../../runtime/errors.ts';
 import type { Service } from '../../runtime/lifecycle.ts';
@@ -16,8 +16,9 @@ import type { Basics } from '../parts.ts';
 import { memoryPrefix, topicName } from '../peers.ts';
 import { applyAsRows } from '../records/apply-records.ts';
 import type { RecordWindow } from '../records/record-window.ts';
-import { Changes } from '../watch/changes.ts';
+import { Changes, type ChangesOptions } from '../watch/changes.ts';
 import { FirstRecords } from '../write/first-records.ts';
+import type { Authorship } from '../write/records.ts';
 import { type ApplyContext, ApplyCounters, applyRecords } from './apply.ts';
 import { Dropper } from './dropper.ts';
 import { registerReplicaMetrics } from './metrics.ts';
@@ -32,15 +33,14 @@ import { awaitValueSchemas } from './value-schemas.ts';
 
 export interface ReplicaOptions
   extends Pick<Basics, 'log' | 'store' | 'memory' | 'shard' | 'clock' | 'logger' | 'metrics'>,
-    Partial<Pick<Basics, 'format'>> {
+    Partial<Pick<Basics, 'format'>>,
+    Pick<FollowerOptions, 'settings' | 'whyNotCreate' | 'whyWait'>,
+    Pick<TopicMemory, 'prepare'>,
+    Pick<ChangesOptions, 'recentBytesMax'>,
+    Authorship {
   /** Absent: every start reads the whole topic. */
   readonly snapshots?: SnapshotOptions | undefined;
   readonly homes: Homes;
-  /** How the topic is created if it does not exist. */
-  readonly settings: TopicSettings;
-  /** Why a topic that does not exist is not created, for a person; undefined: it is. Absent: it always is. */
-  readonly whyNotCreate?: (() => Promise<string | undefined>) | undefined;
-  readonly whyWait?: FollowerOptions['whyWait'];
   /** By default, a topic whose values would vanish is refused. */
   readonly retention?: RetentionRule | undefined;
   /** A topic that cannot be used as it is, or does not exist, is waited for. Else that is fatal at the start. */
@@ -51,16 +51,10 @@ export interface ReplicaOptions
   readonly readyFromSnapshot?: boolean;
   /** The table has been given up, because the node's tables take more than `memory` allows. */
   readonly onMemoryFull?: (() => void) | undefined;
-  /** See `Authorship`. */
-  readonly recordsAuthors?: boolean | undefined;
   /** Set for a table of records. */
   readonly window?: RecordWindow | undefined;
-  /** See `ChangesOptions`. */
-  readonly recentBytesMax?: number;
   /** For readers of the store in other threads. */
   readonly share?: Share | undefined;
-  /** See `TopicMemory`. */
-  readonly prepare?: TopicMemory['prepare'];
   /** The table cannot be served: the topic is not fit for it, or memory is full. */
   readonly onFatal: (error: FatalError) => void;
 }
@@ -92,10 +86,6 @@ const sweepsPerRound = 200;
 /** Keeps the store equal to the topic: applies records, drops what has expired or what Kafka has deleted, orders the keys, and writes snapshots. */
 export class Replica implements Service {
   readonly name = 'replica';
-  readonly arrivals = {
-    watch: (key: Buffer, { arrived, abandoned }: Record<'arrived' | 'abandoned', () => void>): (() => void) =>
-      this.#options.store.listeners.add({ arrived, cleared: abandoned }, [key.toString('latin1')]),
-  };
   readonly kind: TableKind;
   readonly changes: Changes;
   readonly sweeper: Sweeper;
@@ -278,7 +268,7 @@ export class Replica implements Service {
   }
 
   #share(): void {
-    if (!this.#hasFailed && this.changes.withdrawal === undefined) this.#upkeep.share?.open(this.positions);
+    if (!this.#hasFailed && this.changes.positions.withdrawal === undefined) this.#upkeep.share?.open(this.positions);
   }
 
   get #hasEnded(): boolean {

@@ -48,10 +48,8 @@ export function refusalOf(header: SnapshotHeader, summary: SnapshotSummary, now:
     otherCoverage(header, coverage);
   if (difference !== undefined) return difference;
   if (ends.length < header.positions.length) {
-    return {
-      code: 'other_topic',
-      reason: `the snapshot has ${header.positions.length} partitions, but now there are ${ends.length}`,
-    };
+    const reason = `the snapshot has ${header.positions.length} partitions, but now there are ${ends.length}`;
+    return { code: 'other_topic', reason };
   }
   let isWritten = false;
   for (const { partition, earliest, end } of ends) {

@@ -14,7 +14,6 @@ import type { WatchRequest } from './watch-filter.ts';
 import { type WatchPosition, withinPartitions, withStarts } from './watch-position.ts';
 
 export type { Change, ChangePage, WatchedKeys } from './change.ts';
-export type { KeyListener as ChangeListener } from './key-listeners.ts';
 export type { WatchRequest };
 
 export interface ChangesOptions extends PositionsOptions {
@@ -43,11 +42,9 @@ const interestedPerTurn = 256;
  * that has changed. See docs/adr/0017-watches-without-state.md.
  */
 export class Changes {
-  /** Set while clients may not watch: watches end with this error. */
-  withdrawal: BitacoraError | undefined;
   /** The spellings of a key, whose watchers are woken with it. If it returns undefined, all watchers are. */
   spellingsOf: ((key: Buffer) => readonly { readonly key: Buffer }[] | undefined) | undefined;
-  readonly #positions: Positions;
+  readonly positions: Positions;
   readonly #options: ChangesOptions;
   readonly #recent = new RecentChanges();
   #lastBase: WatchPosition | undefined;
@@ -66,23 +63,19 @@ export class Changes {
 
   constructor(options: ChangesOptions) {
     this.#options = options;
-    this.#positions = new Positions(options);
+    this.positions = new Positions(options);
   }
 
   /** Whether to call `applied`. */
   get isWatched(): boolean {
-    return this.#keepsRecent() || this.#options.store.listeners.with.changed.length > 0;
+    const { store, clock } = this.#options;
+    if (this.#isKept && !this.#isWaitedFor && clock.monotonicMs() - this.#usedAtMs >= keptWithoutWatchersMs)
+      this.#forget();
+    return this.#isKept || store.listeners.with.changed.length > 0;
   }
 
   get #isWaitedFor(): boolean {
     return this.#waits.size > 0 || this.#interested.size > 0;
-  }
-
-  #keepsRecent(): boolean {
-    if (!this.#isKept) return false;
-    if (this.#isWaitedFor || this.#options.clock.monotonicMs() - this.#usedAtMs < keptWithoutWatchersMs) return true;
-    this.#forget();
-    return false;
   }
 
   /** What `applied` needs to know of the key from before the record. It has the value only while there are live queries. */
@@ -167,11 +160,11 @@ export class Changes {
     this.#removals.end([...(this.#options.lineage()?.positions ?? [])]);
     this.#lastBase = undefined;
     this.#sharedPages.length = 0;
-    if (this.#isWaitedFor) this.#wakeAll(this.#positions.now(this.#options.lineage()!));
+    if (this.#isWaitedFor) this.#wakeAll(this.positions.now(this.#options.lineage()!));
   }
 
   withdraw(error: BitacoraError | undefined): void {
-    this.withdrawal = error;
+    this.positions.withdrawal = error;
     if (error === undefined) return;
     this.#wakeAll('cleared');
     this.#options.store.listeners.tell('withdrawn');
@@ -181,15 +174,9 @@ export class Changes {
     for (const listener of this.#options.store.listeners.with.changed) listener.changed(key, record);
   }
 
-  /** Throws `withdrawal`, or as `Positions.recognize` does. */
-  recognize(position: WatchPosition): void {
-    if (this.withdrawal !== undefined) throw this.withdrawal;
-    this.#positions.recognize(position);
-  }
-
   /** Call this before memory is cleared because the topic is another one or has lost records. */
   clear(): void {
-    this.#positions.clearedAtMs = this.#options.clock.nowMs();
+    this.positions.clearedAtMs = this.#options.clock.nowMs();
     this.#forget();
     this.#removals.clear();
     this.#wakeAll('cleared');
@@ -198,7 +185,7 @@ export class Changes {
 
   /**
    * Returns the next page of changes as soon as there is one. Memory must have reached the position. Rejects with `position_gone` if changes since
-   * the position may be missing. With a query, the page also has changes that do not concern it: `watchMatches` leaves them out.
+   * the position may be missing. With a query, the page also has changes that do not concern it: `changesOfMatches` leaves them out.
    */
   async next({ keys, after, query, needsAll, limit, waitMs, signal }: WatchRequest): Promise<ChangePage> {
     const { clock } = this.#options;
@@ -229,15 +216,16 @@ export class Changes {
     const isSame =
       this.#lastBase?.seen.length === positions.length &&
       this.#lastBase.seen.every((offset, partition) => offset === positions[partition]);
-    if (!isSame) this.#lastBase = this.#positions.now(lineage);
+    if (!isSame) this.#lastBase = this.positions.now(lineage);
     return this.#lastBase!;
   }
 
   /** Synchronous, so that memory does not change meanwhile. */
   #page(after: WatchRequest['after'], keys: WatchedKeys, selection: Selection): ChangePage {
-    if (this.withdrawal !== undefined) throw this.withdrawal;
-    const now = this.#positions.now(this.#positions.caughtUp());
-    this.#keep(now.seen);
+    const now = this.positions.now(this.positions.caughtUp());
+    this.#usedAtMs = this.#options.clock.monotonicMs();
+    if (!this.#isKept) this.#recent.since = now.seen;
+    this.#isKept = true;
     const page = this.#recordsPage(after, now, keys, selection);
     if (now.starts === undefined || this.#options.onlyGrows) return page;
     return withRemovals(this.#options, this.#removals, page, after, now, selection);
@@ -249,7 +237,7 @@ export class Changes {
     const walkFrom = (from: WatchPosition) => walkPage(this.#options, this.#recent, from, now, keys, selection);
     if (after === 'start') return walkFrom({ ...now, walk: newWalk(undefined) });
     const isRecent = this.#recent.hasAllSince(after.seen);
-    this.#positions.check(after, now, isRecent);
+    this.positions.check(after, now, isRecent);
     const { timeMs, seen, walk } = after;
     if (walk === undefined && isRecent) return this.#sharedPage(after, now, keys, selection);
     const from = walk === undefined ? { ...now, timeMs, walk: newWalk(seen) } : after;
@@ -269,13 +257,6 @@ export class Changes {
       this.#sharedPages.length = Math.min(this.#sharedPages.length, sharedPagesMax);
     }
     return page;
-  }
-
-  #keep(seen: readonly number[]): void {
-    this.#usedAtMs = this.#options.clock.monotonicMs();
-    if (this.#isKept) return;
-    this.#isKept = true;
-    this.#recent.since = seen;
   }
 
   #forget(): void {

@@ -29,7 +29,11 @@ export class Interests {
   readonly #queries = new Map<WatchFilter, Interest | undefined>();
   readonly #constants = new ConstantIndex<Posting>(
     () => ({ name: String(this.#names++), numbers: [] }),
-    (posting) => this.#note(posting),
+    ({ name, numbers }) => {
+      if (numbers.at(-1) === this.#number) return;
+      numbers.push(this.#number);
+      this.#wake(name);
+    },
   );
   /** Changes that could not be decoded when they came. */
   readonly #unsorted: number[] = [];
@@ -91,12 +95,6 @@ export class Interests {
     if (typeof document !== 'object') return document !== 'lacking';
     this.#constants.search(document);
     return true;
-  }
-
-  #note({ name, numbers }: Posting): void {
-    if (numbers.at(-1) === this.#number) return;
-    numbers.push(this.#number);
-    this.#wake(name);
   }
 }
 

@@ -22,6 +22,8 @@ export interface PositionsOptions extends Pick<Basics, 'store' | 'clock'> {
 export class Positions {
   /** When the topic was last found to be another one or to have lost records. Older positions are not valid. */
   clearedAtMs = Number.NEGATIVE_INFINITY;
+  /** Set while clients may not watch: watches end with this error. */
+  withdrawal: BitacoraError | undefined;
   readonly #options: PositionsOptions;
   readonly #topicNames = new WeakMap<TopicDescription, string>();
 
@@ -30,6 +32,7 @@ export class Positions {
   }
 
   caughtUp(): Lineage {
+    if (this.withdrawal !== undefined) throw this.withdrawal;
     const lineage = this.#options.lineage();
     if (lineage?.hasCaughtUp) return lineage;
     throw new BitacoraError('not_caught_up', 'The node is reading the topic again. Try again later.');

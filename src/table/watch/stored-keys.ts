@@ -26,7 +26,7 @@ export async function watchStoredKeys(
     const reached = after.walk?.reached ?? after.seen;
     const behind = [...reached.keys()].filter((partition) => replica.position(partition) < reached[partition]!);
     for (let from = 0; from < behind.length; from += waitsAtOnceMax) {
-      changes.recognize(after);
+      changes.positions.recognize(after);
       const positions = new Map(behind.slice(from, from + waitsAtOnceMax).map((each) => [each, reached[each]!]));
       await reads.reach({ level: 'session', positions }).catch((error: unknown) => {
         throw hasCode(error, 'position_unknown') ? gone('the topic has lost records') : error;
