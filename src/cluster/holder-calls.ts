@@ -25,6 +25,7 @@ export function encodeQuestion(question: HolderQuestion): Buffer {
     keys: keys.map(base64Of),
     range: range && { ...bounds, limit: range.limit, byValue: range.byValue || undefined },
     meant: meant && { texts: meant.texts.map(base64Of), keys: meant.keys.map(base64Of) },
+    needsAllKeys: question.needsAllKeys,
     query: query && { ...query, prefixes: query.prefixes.map(base64Of) },
     orders,
     example: example && base64Of(example),
@@ -55,7 +56,8 @@ export function parseQuestion(body: Fields): HolderQuestion | undefined {
   if (meant !== undefined) {
     const { texts, keys: others } = (meant ?? {}) as Fields;
     if (!isList(texts, isText) || !isList(others, isText)) return undefined;
-    return { ...question, meant: { texts: texts.map(bytesOf), keys: others.map(bytesOf) } };
+    const needsAllKeys = body.needsAllKeys === true;
+    return { ...question, needsAllKeys, meant: { texts: texts.map(bytesOf), keys: others.map(bytesOf) } };
   }
   if (range === undefined) return question;
   const { limit, byValue, ...bounds } = (range ?? {}) as Fields;

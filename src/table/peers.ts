@@ -60,6 +60,8 @@ export interface HolderQuestion {
   readonly meant?: { readonly texts: readonly Buffer[]; readonly keys: readonly Buffer[] } | undefined;
   /** Asks for the keys whose values in these partitions match. */
   readonly query?: HolderQuery | undefined;
+  /** With `meant`: the node must fail if the time ends while keys wait for their schema. Writes and local look-ups go on without those. */
+  readonly needsAllKeys?: boolean | undefined;
   /** With a range by value: the orders of fields that the sender has seen. */
   readonly orders?: FieldNames | undefined;
   /** With a range by value: a key with a schema, since a node that keeps none would take its own keys for mere bytes. */

@@ -24,9 +24,10 @@ export async function gatherKeys(
   const texts = values.takesText && given.length === 0 ? keys.filter((key) => !values.mayHaveValue(key)) : given;
   // A node of release 0.1.0 names no spellings, but knows these bytes. With `auto`, a text may be a key as it is.
   const candidates = new Map([...keys, ...texts].map((key) => [key.toString('latin1'), key]));
+  const needsAllKeys = consistency.level !== 'local' && consistency.deadline !== undefined;
   for (let at = 0; at < Math.max(texts.length, keys.length); at += askedMax) {
     const meant = { texts: texts.slice(at, at + askedMax), keys: keys.slice(at, at + askedMax) };
-    for (const { answer } of await holders.ask(partitions, { consistency }, (send) => send({ meant }))) {
+    for (const { answer } of await holders.ask(partitions, { consistency }, (send) => send({ meant, needsAllKeys }))) {
       for (const key of orThrow(answer).keys) candidates.set(key.toString('latin1'), key);
     }
   }

@@ -4,7 +4,7 @@ import { parseQuery } from '../../../src/formats/query/query.ts';
 import { pause } from '../../../src/runtime/clock.ts';
 import type { BitacoraError } from '../../../src/runtime/errors.ts';
 import { TableApi } from '../../../src/table/api/table-api.ts';
-import { linearizable } from '../../../src/table/peers.ts';
+import { linearizable, local } from '../../../src/table/peers.ts';
 import type { Table } from '../../../src/table/table.ts';
 import { FakeClock } from '../../support/fake-clock.ts';
 import { ReplicaRig, testStore } from '../../support/replica-rig.ts';
@@ -14,6 +14,12 @@ const limits = { valueBytesMax: 1_000, readTimeoutMs: 5_000, writeTimeoutMs: 5_0
 const never = () => new Promise<never>(() => {});
 const format = () => tableFormat({ topic: 'topic', key: 'json', value: 'json', registry: undefined });
 
+/** Makes the index of keys wait for ever, as it does for a slow registry. */
+function stallKeys({ keys }: Table, isBuilt: boolean): void {
+  const stalled = { isBuilt: { value: isBuilt }, working: { value: never() }, build: { value() {} } };
+  Object.defineProperties(keys.finder!.index, stalled);
+}
+
 describe('the deadline of a request', () => {
   let tables: Table[];
   afterEach(() => Promise.all(tables.map((table) => table.stop())));
@@ -21,7 +27,10 @@ describe('the deadline of a request', () => {
   /** Lets the time pass in steps, and returns the code of the request's error with the second in which it came. */
   async function failure(clock: FakeClock, request: Promise<unknown>, each = (_second: number): void => {}) {
     let code: string | undefined;
-    request.catch((error: BitacoraError) => (code = error.code));
+    request.then(
+      () => (code = 'none'),
+      (error: BitacoraError) => (code = error.code),
+    );
     let second = 0;
     for (; code === undefined && second < 12; second += 1) {
       each(second);
@@ -56,15 +65,25 @@ describe('the deadline of a request', () => {
       const parts = { ...limits, format: format() };
       tables = [rig.table(parts)];
       await rig.run();
-      const { index } = tables[0]!.keys.finder!;
-      Object.defineProperties(index, {
-        isBuilt: { value: isBuilt },
-        working: { value: never() },
-        build: { value() {} },
-      });
+      stallKeys(tables[0]!, isBuilt);
       const latestEnds = rig.log.latestEnds.bind(rig.log);
       rig.log.latestEnds = (only) => pause(rig.clock, 3_000).then(() => latestEnds(only));
       expect(await failure(rig.clock, ask(new TableApi(tables[0]!)))).to.deep.equal([code, 5]);
+    });
+  }
+
+  const key = Buffer.from('1');
+  for (const [name, code, ask] of [
+    ['a write', 'none', (api: TableApi) => api.writes.one({ key, value: key }, 'logged')],
+    ['a local look-up', 'none', async (api: TableApi) => api.reads.get(key, local)],
+    ['a linearizable look-up', 'partition_unavailable', async (api: TableApi) => api.reads.get(key, linearizable)],
+  ] as const) {
+    it(`${code === 'none' ? 'does not fail' : 'fails'} ${name} with SHARD while another node waits for new keys`, async () => {
+      const clock = new FakeClock();
+      const { nodes } = await shardNodes(2, { partitions: 2, replicas: 1, format, clock });
+      tables = nodes.map(({ table }) => table);
+      stallKeys(tables[1]!, true);
+      expect(await failure(clock, ask(new TableApi(tables[0]!)))).to.deep.equal([code, 5]);
     });
   }
 
