@@ -134,7 +134,8 @@ export type Timed = Consistency & { readonly deadline: Deadline };
 
 /** Starts the time of a request that may wait more than once, unless it has a deadline already. */
 export function timed(asked: Consistency, limit: { readonly clock: Clock; readonly readTimeoutMs: number }): Timed {
-  const deadline = asked.deadline ?? new Deadline(limit.clock, limit.readTimeoutMs);
+  if (asked.deadline !== undefined) return asked as Timed;
+  const deadline = new Deadline(limit.clock, limit.readTimeoutMs);
   const { level } = asked;
   return level === 'session' ? { level, positions: asked.positions, deadline } : { level, deadline };
 }

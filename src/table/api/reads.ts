@@ -47,7 +47,8 @@ export class ReadApi {
     const { table } = this.#rights;
     const view = this.#rights.view('read');
     const key = table.keys.recall(text, view, consistency);
-    if (key === undefined) return this.#find(text, view, timed(consistency, table));
+    const waitsOnce = consistency.level === 'local' && table.shard === undefined;
+    if (key === undefined) return this.#find(text, view, waitsOnce ? consistency : timed(consistency, table));
     if (!view.has(key)) throw this.#rights.refusal('read');
     const reading = table.read(key, consistency);
     return reading instanceof Promise ? reading.then((each) => foundIn(view, key, each)) : foundIn(view, key, reading);

@@ -205,18 +205,11 @@ export class KeyFinder implements Lookup {
     index.build();
     if (index.isBuilt && !isWhole) return true;
     const working = givesUp ? index.trying : index.working;
-    const waitMs = waitMsOf(deadline, readTimeoutMs);
-    const isLate =
-      working !== undefined &&
-      !(await withDeadline(
-        working.then(() => true),
-        waitMs,
-        clock,
-      ));
+    if (working !== undefined) await withDeadline(working, waitMsOf(deadline, readTimeoutMs), clock);
     if (index.problem !== undefined)
       throw new BitacoraError('schema_unavailable', `The node cannot read some of its keys. ${index.problem}`);
     if (!index.isBuilt) throw stillIndexing();
-    return !isLate;
+    return working === undefined || index.working !== working;
   }
 
   /** Waits for all keys. A request may have little time left, and must then fail instead of missing a key. */
