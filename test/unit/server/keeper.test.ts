@@ -73,7 +73,8 @@ class TestNode {
       ...{ name, topic, run, rowCount: 0, isReadyHere: true, relations: {} },
       status: () => ({ state: 'serving', ready: true }),
       stop: nothing,
-      replica: { withdraw: nothing, changes: { passListeners: nothing } },
+      store: { listeners: { all: [] } },
+      replica: { withdraw: nothing },
       reads: { reach: nothing },
       writes: { lastLoad: nothing, retire: nothing },
     };
