@@ -36,7 +36,7 @@ export class Session {
   queries = new Queries();
 }
 
-/** The pages with keys and changes get this from the app. It has the choices that outlive a page. */
+/** The pages with keys and changes get this from the app. It has the choices that last until the login changes. */
 export class Host {
   isLive = true;
   /** The text in the chooser of columns. */
@@ -127,6 +127,8 @@ function open() {
   if (session.status === undefined) return;
   const { name, place } = route();
   if (name !== session.name) scrollTo(0, 0);
+  // A prefix that the user has just typed would lead back.
+  if (name !== session.name || place.table !== session.shown) clearTimeout(app.host.prefixTimer);
   session.name = name;
   session.shown = name === 'keys' || name === 'changes' ? place.table : '';
   if (session.shown !== '') session.last = place;
@@ -259,7 +261,9 @@ function loginForm() {
 function begin(user) {
   setLogin(user);
   app.session.page?.close();
+  clearTimeout(app.host.prefixTimer);
   app.session = new Session();
+  app.host = new Host();
   void poll();
 }
 

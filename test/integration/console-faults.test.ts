@@ -18,7 +18,7 @@ describe('the console, with odd rows and late responses,', function () {
 
   before(async function () {
     browser = await orSkip(this, startBrowser({ hosts: [] }));
-    access = new AccessFile({ ana: ['read'] });
+    access = new AccessFile({ ana: ['read'], bruno: ['read'] });
   });
   beforeEach(async () => {
     page = await browser.newPage();
@@ -36,6 +36,12 @@ describe('the console, with odd rows and late responses,', function () {
   const open = () => page.goto(`http://127.0.0.1:${node.port}/#/keys/test`);
   const button = (name: string) => page.getByRole('button', { name, exact: true });
   const shows = (text: string) => page.getByText(text).first().waitFor();
+  const logIn = async (name: string): Promise<void> => {
+    await page.getByLabel('Name').fill(name);
+    await page.getByLabel('Token').fill(tokenOf(name));
+    await button('Log in').click();
+    await button(`Log out ${name}`).waitFor();
+  };
 
   it('writes the old value of a cell back after a write that got no response', async () => {
     node = await nodeOver([['a', '{"n":1}']], 'json');
@@ -88,10 +94,7 @@ describe('the console, with odd rows and late responses,', function () {
     // On a slow machine, the page would give up on the held request.
     await page.addInitScript('AbortSignal.timeout = () => new AbortController().signal');
     await open();
-    await page.getByLabel('Name').fill('ana');
-    await page.getByLabel('Token').fill(tokenOf('ana'));
-    await button('Log in').click();
-    await button('Log out ana').waitFor();
+    await logIn('ana');
     const held = await new Promise<Route>((resolve) => void page.route('**/tables', resolve, { times: 1 }));
     await button('Log out ana').click();
     await page.getByLabel('Name').fill('bruno');
@@ -99,5 +102,30 @@ describe('the console, with odd rows and late responses,', function () {
     // The page has read that response by the time it has read a later one.
     await page.evaluate("fetch('/health/live').then((response) => response.text())");
     expect(await page.getByLabel('Name').inputValue()).to.equal('bruno');
+  });
+
+  it('stays on the page that the user opens right after typing a prefix', async () => {
+    node = await nodeOver([['a', '{"n":1}']], 'json');
+    await page.clock.install({ time: 0 });
+    await open();
+    await button('Edit cells').waitFor();
+    await page.clock.pauseAt(3_600_000);
+    await page.getByLabel('Prefix of keys').fill('a');
+    await page.getByRole('link', { name: 'Overview' }).click();
+    await page.getByRole('heading', { name: 'Tables' }).waitFor();
+    await page.clock.runFor(1_000);
+    expect(await page.evaluate('location.hash')).to.equal('#/');
+  });
+
+  it('does not show the next user what the last one has typed', async () => {
+    node = await nodeOver([['a', '{"n":1}']], 'json', { accessFile: access.path });
+    await open();
+    await logIn('ana');
+    await button('Columns').click();
+    await page.getByLabel('Find a field').fill('salary');
+    await page.keyboard.press('Escape');
+    await button('Log out ana').click();
+    await logIn('bruno');
+    expect(await page.getByLabel('Find a field').inputValue()).to.equal('');
   });
 });
