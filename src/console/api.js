@@ -1,5 +1,4 @@
-// Speaks the public HTTP API (docs/API.md) and keeps the login. The client of `src/web` cannot serve here: it parses values, which loses
-// their exact text, and it has no scans, watches, history or bytes.
+// Speaks the public HTTP API (docs/API.md) and keeps the login. CONTRIBUTING.md says why this is not `src/web`.
 import { pause } from './dom.js';
 
 /**
