@@ -53,8 +53,11 @@ describe('a change of relations', () => {
       },
     };
     const opened = {
-      ...{ name, topic, indexes, rowCount: 0, run: nothing, lastLoad: nothing, reachEnd: nothing },
-      ...{ setReadOnly: nothing, passListeners: nothing, offer: nothing, withdraw: nothing, stop: nothing },
+      ...{ name, topic, indexes, rowCount: 0, run: nothing, stop: nothing },
+      store: { listeners: { all: [] } },
+      replica: { withdraw: nothing },
+      reads: { reach: nothing },
+      writes: { lastLoad: nothing, retire: nothing },
       status: () => ({ state: 'serving', ready: !slow.has(topic) }),
       get isReadyHere() {
         return !slow.has(topic);

@@ -1,9 +1,11 @@
 import { expect } from 'chai';
 import { signatureOf, signatureScheme } from '../../../../src/cluster/signature.ts';
+import { plain } from '../../../../src/formats/format.ts';
 import { hashOf } from '../../../../src/runtime/access.ts';
-import { FatalError } from '../../../../src/runtime/errors.ts';
+import { FatalError, hasCode } from '../../../../src/runtime/errors.ts';
 import { Access } from '../../../../src/server/access/access.ts';
 import { Tables } from '../../../../src/server/tables.ts';
+import { kindOf } from '../../../../src/table/kind.ts';
 import { AccessFile, basic, linesOf, tokenOf } from '../../../support/access-file.ts';
 import { FakeClock } from '../../../support/fake-clock.ts';
 import { ask } from '../../../support/http-client.ts';
@@ -140,7 +142,7 @@ describe('an access file that changes', () => {
   const clock = new FakeClock();
   const lines: string[] = [];
   const optionsOf = (path: string) => {
-    const tables = new Tables([{ name: 'test', topic: 'test', format: {} } as never]);
+    const tables = new Tables([{ name: 'test', topic: 'test', kind: kindOf(plain) } as never]);
     return { path, clusterSecret: undefined, nodeId: self.id, tables, clock, logger: keepingLogger(lines) };
   };
   beforeEach(async () => {
@@ -158,7 +160,8 @@ describe('an access file that changes', () => {
     const credentials = { key: hashOf(tokenOf(name)) };
     try {
       return access.enter({ credentials, need: 'read', address: undefined }).named(undefined, 'read') !== undefined;
-    } catch {
+    } catch (error) {
+      if (!hasCode(error, 'login_required') && !hasCode(error, 'access_denied')) throw error;
       return false;
     }
   };
