@@ -12,7 +12,6 @@ import type { Metrics } from '../../runtime/metrics.ts';
 import { onDemand } from '../../runtime/on-demand.ts';
 import { listen } from '../../runtime/port.ts';
 import { describeRequest, isTracing, type RequestSpan, startRequest } from '../../runtime/tracing.ts';
-import type { FoundIncluding } from '../../table/api/table-api.ts';
 import { LiveResults, type TableApi } from '../../table/api/table-api.ts';
 import { keyBytesMax } from '../../table/table.ts';
 import type { Access } from '../access/access.ts';
@@ -310,8 +309,7 @@ export class HttpServer implements Service {
   #recall({ table: name, key, include, credentials }: PlainRead): Recalled | undefined {
     const table = this.#plainTable(name, credentials);
     if (table === undefined || table.facts.staleMs !== undefined) return undefined;
-    const found: FoundIncluding | undefined =
-      include === undefined ? table.reads.recall(key) : table.reads.recall(key, include);
+    const found = table.reads.recall(key, include);
     if (found === undefined || found.tables?.staleMs !== undefined) return undefined;
     return {
       key: found.key,
