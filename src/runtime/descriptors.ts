@@ -17,9 +17,9 @@ export function connectionsWithin(limit: number | undefined, connectionsMax: num
 
 /**
  * How a node and its embedded broker share what the process may open. The rest is for files, or clients that connect would keep the
- * broker from writing.
+ * broker from writing. Connections to other nodes have a share too, which comes out of that rest only in a node with a broker.
  */
-const shares = { node: 5 / 8, broker: 1 / 8 } as const;
+const shares = { node: 5 / 8, broker: 1 / 8, peers: 1 / 8 } as const;
 /** Of all servers of this thread; the embedded broker has a thread of its own. */
 const connections = new Set<Socket>();
 /** The connections that this thread has opened to other nodes. */
@@ -27,7 +27,7 @@ let peerConnections = 0;
 
 /**
  * Counts a connection to another node as it opens (1) and closes (-1). Under load there are about 160 to each node, which would use up the
- * descriptors for files. They are never refused, but leave less room for clients while they are open.
+ * descriptors for files. They are never refused, but those beyond their share leave less room for clients.
  */
 export function countPeerConnection(change: 1 | -1): void {
   peerConnections += change;
@@ -42,11 +42,13 @@ export function brokerConnectionsMax(): number {
   return shareOf('broker');
 }
 
-/** Ends new connections to the server while the connections of this thread, to its servers and to other nodes, take `part` of what the node may have. */
+/** Ends new connections to the server while all servers of this thread together have `part` of what the node may have. */
 export function limitConnections(server: Server, part = 1): void {
   const connectionsMax = Math.floor(shareOf('node') * part);
+  const peersShare = shareOf('peers');
   server.prependListener('connection', (socket: Socket) => {
-    if (connections.size + peerConnections >= connectionsMax) return void socket.destroy();
+    const excess = Math.max(0, peerConnections - peersShare);
+    if (connections.size + excess >= connectionsMax) return void socket.destroy();
     connections.add(socket);
     socket.once('close', () => connections.delete(socket));
   });

@@ -26,11 +26,11 @@ describe('the limit of open files', () => {
     expect(stdout).to.equal('300\n');
   });
 
-  it('leaves less room for clients while connections to other nodes are open', async function () {
+  it('leaves less room for clients only while connections to other nodes exceed their share', async function () {
     onLinuxOnly(this);
     const program = fileURLToPath(new URL('peer-connections-process.ts', import.meta.url));
     const command = ['-c', 'ulimit -n 320 && exec "$0" "$@"', process.execPath, ...typeScriptFlags, program];
     const { stdout } = await promisify(execFile)('sh', command);
-    expect(stdout).to.equal('refused\nserved\n');
+    expect(stdout).to.equal('served\nrefused\nserved\n');
   });
 });

@@ -1,9 +1,10 @@
-// Prints what becomes of a client while two connections to a peer are open, and after they have closed. It needs `ulimit -n 320`.
+// Prints what becomes of a client while connections to other nodes fill their share, while they exceed it, and after some have closed.
+// It needs `ulimit -n 320`.
 import { once } from 'node:events';
 import { type AddressInfo, connect, createServer } from 'node:net';
 import { PeerHttp, urlOf } from '../../../src/cluster/peer-http.ts';
 import { systemClock } from '../../../src/runtime/clock.ts';
-import { limitConnections } from '../../../src/runtime/descriptors.ts';
+import { countPeerConnection, limitConnections } from '../../../src/runtime/descriptors.ts';
 import { ScriptedPeer } from '../../support/scripted-peer.ts';
 import { until } from '../../support/until.ts';
 
@@ -16,6 +17,10 @@ async function visit(): Promise<string> {
   const chunks = await connect((server.address() as AddressInfo).port, '127.0.0.1').toArray();
   return chunks.join('') || 'refused';
 }
+
+// The share of connections to other nodes is 40.
+for (let i = 0; i < 40; i += 1) countPeerConnection(1);
+console.log(await visit());
 
 const peer = await ScriptedPeer.start();
 const http = new PeerHttp(urlOf(peer.id), 60_000, systemClock);
