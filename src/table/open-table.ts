@@ -65,7 +65,7 @@ export function openTable(options: OpenTableOptions): Table {
   const sharded = shard && { ...parts, shard, peers: options.peers! };
   const holders = sharded && new Holders(sharded);
   const table = sharded === undefined ? new Table(parts) : new ShardedTable({ ...sharded, holders: holders! });
-  store.guard = holders && new ShardGuard({ holders, replica, finder: table.keys.finder, clock });
+  store.guard = holders && new ShardGuard({ ...parts, holders, finder: table.keys.finder });
   if (kept !== undefined && table.indexes !== undefined)
     kept.file.keeper = new IndexKeeper(table.indexes, table.format);
   return table;

@@ -1,18 +1,18 @@
-import type { Clock } from '../../runtime/clock.ts';
 import { BitacoraError } from '../../runtime/errors.ts';
 import { nextTurn } from '../../runtime/turns.ts';
 import { beats, type Copy } from '../../store/copies.ts';
 import type { DeadCopy, DropGuard, KeyCopy } from '../../store/store.ts';
 import type { KeyFinder } from '../keys/key-finder.ts';
+import type { Basics } from '../parts.ts';
+import { timed } from '../peers.ts';
 import type { Replica } from '../replica/replica.ts';
 import type { Holders } from './holders.ts';
 
-export interface ShardGuardParts {
+export interface ShardGuardParts extends Pick<Basics, 'clock' | 'readTimeoutMs'> {
   readonly holders: Holders;
   readonly replica: Replica;
   /** A table whose keys are only bytes has no finder. */
   readonly finder: KeyFinder | undefined;
-  readonly clock: Clock;
 }
 
 const keysPerQuestion = 500;
@@ -123,7 +123,8 @@ export class ShardGuard implements DropGuard {
     const held = await holders.copies(keys, { partitions, consistency: { level: 'linearizable' } });
     if (held.partitions > count || held.copies.some((each) => each instanceof BitacoraError)) return undefined;
     const positions = new Map([...held.places].map(([partition, { position }]) => [partition, position]));
-    const session = { level: 'session', positions } as const;
+    // With a deadline, a node whose keys wait for their schema fails instead of leaving them out.
+    const session = timed({ level: 'session', positions }, this.#parts);
     // Any answer shows this node whether others have keys with a schema, of which its plain keys may be spellings.
     if (finder?.isPlain) await finder.gather!([], keys.slice(0, 1), session);
     const spellings = finder?.haveSpellings ? await finder.spellingsEverywhere(keys, session) : [];

@@ -67,6 +67,21 @@ describe('a record without a value at a node that keeps a part of the table', ()
     }
   }
 
+  it('stays while keys at the other node wait for their schema', async () => {
+    const [older, latest] = ['{"a":1,"b":2}', '{"b":2,"a":1}'];
+    await produce(0, older, 'value', 600_000);
+    await produce(1, latest, 'tombstone', 300_000);
+    await start(jsonKeys);
+    const { index } = nodes[0]!.table.keys.finder!;
+    await passUntil(() => index.isBuilt);
+    Object.defineProperties(index, { working: { value: new Promise(() => {}) }, spellings: { value: () => [] } });
+    for (let second = 0; second < 12; second += 1) {
+      nodes[1]!.table.store.sweep(2 ** 42, 100);
+      await clock.pass(1_000);
+    }
+    expect(has(latest)).to.equal(true);
+  });
+
   it('stays while the node with the other partition is away', async () => {
     await produce(1, 'k', 'tombstone', 300_000);
     await start();
