@@ -30,6 +30,7 @@ export interface QueryParts {
 /** A running query, as the planner and its paths see it. */
 export interface Search {
   readonly parts: QueryParts;
+  /** Every match meets all of `query.filter.conditions`. */
   readonly query: ViewedQuery;
   /** The page so far. Counts and groups have none, because they need every match. */
   readonly best: Best | undefined;
@@ -49,7 +50,8 @@ export interface Search {
 
 /**
  * A way to the rows of a query. It returns undefined if it does not serve the query, and may do so if it cannot go below `costToBeat`. With a
- * private view, its offer must not depend on the rows of others. planner.ts lists all paths. A query that an index answers within one slice asks no other.
+ * private view, the rows of others must change neither its offer nor which rows of the view it comes to.
+ * planner.ts lists all paths. A query that an index answers within one slice asks no other.
  */
 export type AccessPath = (search: Search, costToBeat: number) => Offer | undefined;
 
@@ -58,7 +60,7 @@ export interface Offer {
   cost(): number;
   /** The walk must come to every match, but may come to any other id too: the run applies the view and the filter. */
   open(): Walk;
-  /** The result's member `index`. */
+  /** The result's member `index`. With it, the run expects that most ids match. */
   readonly index?: string | undefined;
   /** Set if the cost is only that of a try. Estimates how many rows the walk needs, once it has examined so many. */
   readonly expectedRows?: ((examined: number) => number) | undefined;

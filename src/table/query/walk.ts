@@ -3,8 +3,9 @@ import type { Rows } from '../../store/rows.ts';
 import { hasPrefix } from '../view.ts';
 
 /**
- * Gives ids to `examine` until that returns false, and returns whether none is left. The next call goes on from there, and the store may
- * change in between. With `first`, an index says that the row matches, and that this is `Place.first` and all that the sort needs.
+ * Gives ids to `examine` until that returns false, and returns whether none is left. The next call goes on after the last id given.
+ * Ids may come in any order, twice, or without a row. A walk may miss rows that change or come after it was opened: the `Moment` has those.
+ * With `first`, an index says that the row matches, and that this is `Place.first` and all that the sort needs.
  */
 export type Walk = (examine: (id: number, first?: string) => boolean) => boolean;
 
