@@ -124,12 +124,10 @@ export class ColumnScan {
   #fill(from: number, to: number, nowMs: number, flags?: Buffer): boolean {
     if (!this.isUsable) return false;
     const rowPages = this.#rowPages;
-    const { decoded, decodedAsStored } = rowPages;
+    const { bytes, decoded, decodedAsStored } = rowPages;
     rowPages.fill(block, from, to, this.used, this.#columns.all, nowMs, flags);
     this.storedRowsLeft -= rowPages.decodedAsStored - decodedAsStored;
-    // Not for each single row.
-    if (to - from > 1 ? rowPages.decoded !== decoded : rowPages.decoded >>> 5 !== decoded >>> 5)
-      this.#columns.grown(this.used);
+    if (to - from > 1 || rowPages.decoded !== decoded || rowPages.bytes !== bytes) this.#columns.grown(this.used);
     return true;
   }
 

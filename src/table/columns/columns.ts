@@ -35,6 +35,8 @@ export class Columns implements Cache {
   readonly #rests = new Map<string, number>();
   /** Fields to build while no query waits. */
   readonly #wanted = new Set<string>();
+  /** `bytes` when they were last known to fit. They grow by whole pages, so few rows change them. */
+  #fittedBytes = 0;
   #isBuilding = false;
   #hasPrepared = false;
   #stopListening: (() => void) | undefined;
@@ -94,11 +96,13 @@ export class Columns implements Cache {
     return this.#rowPages === rowPages;
   }
 
-  /** A scan has added to these. */
+  /** A scan may have added to these columns, or to the pages of rows. */
   grown(used: readonly Column[]): void {
+    if (this.bytes === this.#fittedBytes) return;
     const nowMs = this.#options.clock.monotonicMs();
     for (const column of used) column.usedMs = nowMs;
     this.#options.memory?.shed();
+    this.#fittedBytes = this.bytes;
   }
 
   /** Those of the settings go last. */
@@ -123,6 +127,7 @@ export class Columns implements Cache {
   drop(): void {
     for (const column of this.all) this.#remove(column);
     this.#rowPages = undefined;
+    this.#fittedBytes = 0;
     this.#stopListening?.();
     this.#options.memory?.caches.delete(this);
   }
