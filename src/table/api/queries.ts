@@ -3,7 +3,7 @@ import type { Query } from '../../formats/query/query.ts';
 import { BitacoraError } from '../../runtime/errors.ts';
 import { Includes, type OtherTables } from '../include/includes.ts';
 import type { LiveRequest, LiveResults } from '../live/live-results.ts';
-import type { Subscription } from '../live/subscription.ts';
+import type { Subscription } from '../live/shared-query.ts';
 import { type Consistency, timed } from '../peers.ts';
 import type { SlowQuery } from '../query/query-log.ts';
 import type { QueryResult } from '../query/result.ts';

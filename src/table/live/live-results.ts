@@ -11,8 +11,8 @@ import type { ViewedQuery } from '../view.ts';
 import { Concerns } from './concerns.ts';
 import { LiveIncludes } from './live-includes.ts';
 import { Scheduler } from './scheduler.ts';
+import type { Subscription } from './shared-query.ts';
 import { SharedQuery } from './shared-query.ts';
-import { Subscription } from './subscription.ts';
 
 const mebibyte = 1024 * 1024;
 
@@ -119,7 +119,7 @@ export class LiveResults {
       lives.some(({ state }) => state.isWithdrawn) ||
       haveRightsChanged?.() === true ||
       haveIncludesChanged?.() === true;
-    return new Subscription({ shared, needsRun, onNews, isOver, left: () => this.#release(lives, name) });
+    return shared.join(onNews, needsRun, isOver, () => this.#release(lives, name));
   }
 
   #admit(name: string): void {

@@ -19,6 +19,16 @@ export type LiveOutcome = { readonly digest: string } & (
   | { readonly page?: undefined; readonly error: BitacoraError }
 );
 
+/** One client of a live query. It has no queue: a client that is slow takes only the latest outcome. */
+export interface Subscription {
+  /**
+   * Returns the latest outcome, if it differs from the one taken before. `over`: the table was closed or swapped, or the client's rights have
+   * changed, so the client has to ask again.
+   */
+  take(): LiveOutcome | 'over' | undefined;
+  close(): void;
+}
+
 export interface SharedQueryParts {
   readonly table: Table;
   readonly query: ViewedQuery;
@@ -72,21 +82,30 @@ export class SharedQuery implements Kept {
     this.outdate();
   }
 
-  /** Returns the first version that has all writes before this call. `needsRun`: the result must also have the present positions. */
-  join(listener: () => void, needsRun: boolean): number {
+  /** The client gets only results with all writes before this call. `needsRun`: they must also have the present positions. `left` is called when it closes. */
+  join(onNews: () => void, needsRun: boolean, isOver: () => boolean, left: () => void): Subscription {
     const { table, concerns } = this.#parts;
     const { page, error } = this.#outcome ?? {};
     // Hints depend on rows that do not match.
     const hasOldHints = page !== undefined && page.hints.length > 0 && concerns.changes !== this.#outcomeChanges;
     if (needsRun || table.shard !== undefined || error !== undefined || hasOldHints) this.outdate();
     this.#hasNewcomers ||= this.#outcomeVersion < this.#version;
+    // Two clients may pass the same function.
+    const listener = (): void => onNews();
     this.listeners.add(listener);
-    return this.#version;
-  }
-
-  /** undefined: no run has begun at this version or later, and ended. */
-  outcomeFrom(version: number): LiveOutcome | undefined {
-    return this.#outcomeVersion >= version ? this.#outcome : undefined;
+    const version = this.#version;
+    let takenDigest: string | undefined;
+    return {
+      take: () => {
+        if (!this.listeners.has(listener) || isOver()) return 'over';
+        if (this.#outcomeVersion < version || this.#outcome?.digest === takenDigest) return undefined;
+        takenDigest = this.#outcome?.digest;
+        return this.#outcome;
+      },
+      close: () => {
+        if (this.listeners.delete(listener)) left();
+      },
+    };
   }
 
   outdate(): void {

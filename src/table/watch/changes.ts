@@ -202,9 +202,8 @@ export class Changes {
       if (page.changes.length > 0 || position === 'now' || leftMs <= 0 || signal?.aborted) return page;
       position = page.position;
       if (!page.isCurrent) continue;
-      const outcome = await (interest === undefined
-        ? this.#waits.wait(keys, clock, leftMs, signal)
-        : this.#interested.waitFor(interest.names, clock, leftMs, signal));
+      const waits = interest === undefined ? this.#waits : this.#interested;
+      const outcome = await waits.wait(interest ?? keys, clock, leftMs, signal);
       if (outcome === 'unchanged') position = 'now';
       else if (outcome !== 'cleared') position = withStarts(outcome, position.starts);
     }

@@ -1,6 +1,7 @@
 import type { Clock } from '../../runtime/clock.ts';
 import { nextTurn } from '../../runtime/turns.ts';
 import { namesOf, type WatchedKeys } from './change.ts';
+import type { Interest } from './interests.ts';
 import type { WatchPosition } from './watch-position.ts';
 
 /** Why a wait has ended. A position is the one right before the first change. */
@@ -28,27 +29,20 @@ export class WaitingWatchers {
     this.#wokenPerTurn = wokenPerTurn;
   }
 
-  wait(keys: WatchedKeys, clock: Clock, waitMs: number, signal?: AbortSignal): Promise<Outcome> {
-    return this.#wait('key' in keys ? this.#byKey : this.#byPrefix, namesOf(keys), clock, waitMs, signal);
-  }
-
-  /** Waits until `wake` is called with one of the names. */
-  waitFor(names: readonly string[], clock: Clock, waitMs: number, signal?: AbortSignal): Promise<Outcome> {
-    return this.#wait(this.#byKey, names, clock, waitMs, signal);
-  }
-
   /** Whether a watcher waits for exactly this name. */
   has(name: string): boolean {
     return this.#byKey.has(name);
   }
 
-  #wait(
-    groups: Map<string, Set<Waiting>>,
-    names: readonly string[],
+  /** Waits until `wake` is called with a watched key, or with one of the names. */
+  wait(
+    watched: WatchedKeys | Pick<Interest, 'names'>,
     clock: Clock,
     waitMs: number,
-    signal: AbortSignal | undefined,
+    signal?: AbortSignal,
   ): Promise<Outcome> {
+    const names = 'names' in watched ? watched.names : namesOf(watched);
+    const groups = 'prefix' in watched ? this.#byPrefix : this.#byKey;
     return new Promise((resolve) => {
       const end = (): void => {
         cancel();

@@ -12,7 +12,7 @@ describe('a watcher that waits for many names', () => {
       ends += 1;
     };
     const clock = { ...systemClock, after: () => cancel };
-    const waiting = watchers.waitFor(names, clock, 1_000);
+    const waiting = watchers.wait({ names }, clock, 1_000);
     for (const name of names) watchers.wake(name, {} as WatchPosition);
     await waiting;
     expect([ends, watchers.size]).to.deep.equal([1, 0]);
