@@ -39,28 +39,31 @@ import type { Shard } from './shard/shard.ts';
 import { errorAsAnswer, inSlices } from './slices.ts';
 import { SplitKeys } from './split-keys.ts';
 import type { ViewedQuery } from './view.ts';
-import type { ChangePage, WatchRequest } from './watch/changes.ts';
+import type { ChangePage } from './watch/change.ts';
 import { type KeyListener, listenToKeys } from './watch/key-listeners.ts';
 import { watchStoredKeys } from './watch/stored-keys.ts';
+import type { WatchRequest } from './watch/watch-filter.ts';
 import { changesOfMatches, watchSelected } from './watch/watch-filter.ts';
 import { isOwnHeader } from './write/records.ts';
 import { Writes, type WritesOptions } from './write/writes.ts';
 
 export type { HeaderList } from '../kafka/log.ts';
-export type { Memory, StoredValue, ValueView } from '../store/store.ts';
+export type { KeyRange, Memory, ScanPage, StoredValue, ValueView } from '../store/store.ts';
 export type { IndexList } from './index/field-indexes.ts';
 export { keyBytesMax } from './key-limits.ts';
 export type { CallOutcome, Consistency, HolderAnswer, HolderQuestion, OwnerCall, Reading } from './peers.ts';
 export type { QueryResult } from './query/result.ts';
-export { type KeyRange, type Scan, type ScanPage, scanLimitMax } from './read/scan.ts';
+export { type Scan, scanLimitMax } from './read/scan.ts';
 export { type SplitKey, splitExamplesMax } from './split-keys.ts';
-export type { Change, ChangePage, WatchedKeys, WatchRequest } from './watch/changes.ts';
+export type { Change, ChangePage, WatchedKeys } from './watch/change.ts';
 export type { KeyListener } from './watch/key-listeners.ts';
+export type { WatchRequest } from './watch/watch-filter.ts';
 export { formatWatchPosition, parseWatchPosition, type WatchPosition } from './watch/watch-position.ts';
+export type { Wait, Written } from './write/after-append.ts';
 export type { Condition, Operation, OperationKeys, OwnedWrite, Transaction, WriteGroup } from './write/operation.ts';
 export { isTime } from './write/operations.ts';
 export type { Rehomed, RehomeRequest } from './write/rehome.ts';
-export type { Executed, Ownership, Wait, Written } from './write/writes.ts';
+export type { Ownership } from './write/writes.ts';
 
 /** How a table treats its clients. */
 export type TableLimits = Pick<Basics, 'valueBytesMax' | 'readTimeoutMs' | 'writeTimeoutMs'>;

@@ -3,7 +3,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { monitorEventLoopDelay, PerformanceObserver } from 'node:perf_hooks';
 import { setTimeout as delay } from 'node:timers/promises';
-import type { WatchRequest } from '../../src/table/watch/changes.ts';
+import type { WatchRequest } from '../../src/table/watch/watch-filter.ts';
 import { built } from './built.ts';
 import { taskOf, tell } from './contender.ts';
 import { GeneratedLog } from './generated-log.ts';

@@ -22,7 +22,7 @@ export type { EachFound, Found, FoundIncluding } from './reads.ts';
 export type { RangeScan } from './scans.ts';
 export type { NextChanges } from './watches.ts';
 export type { Failed } from './writes.ts';
-export type { Client, OtherTables };
+export type { Client };
 
 /** Facts about a table that tell nothing of its keys. */
 export type TableFacts = Pick<

@@ -5,8 +5,9 @@ import { local } from '../peers.ts';
 import { checkLimit } from '../read/scan.ts';
 import type { Rights } from '../rights.ts';
 import type { View } from '../view.ts';
-import type { ChangePage, WatchRequest } from '../watch/changes.ts';
+import type { ChangePage } from '../watch/change.ts';
 import type { KeyListener } from '../watch/key-listeners.ts';
+import type { WatchRequest } from '../watch/watch-filter.ts';
 import { WatchFilter, watchSelected } from '../watch/watch-filter.ts';
 
 /** Returns the next page of a watch. Rejects as `Table.watch` does. */

@@ -3,9 +3,10 @@ import { type Consistency, local, sessionAfter } from '../peers.ts';
 import type { Scan } from '../read/scan.ts';
 import { fitOneSlice, inSlicesOfBytes } from '../slices.ts';
 import type { View } from '../view.ts';
+import type { Watch } from '../watch/watch-filter.ts';
 import type { OwnedWrite } from '../write/operation.ts';
 import { KeyFinder, type KeyFinderOptions } from './key-finder.ts';
-import { Keys, type RowsToRead, type WatchBytes } from './keys.ts';
+import { Keys, type RowsToRead } from './keys.ts';
 import { type Key, type Row, rowOfBytes } from './row.ts';
 import type { RowParts } from './row-expiry.ts';
 import { RowScan } from './row-scan.ts';
@@ -51,7 +52,7 @@ export class KeysByValue extends Keys {
     return new RowScan(this.options, this.finder);
   }
 
-  override watch(watch: WatchBytes, rows: WatchedRows): WatchBytes {
+  override watch(watch: Watch, rows: WatchedRows): Watch {
     const { finder, options } = this;
     if (finder.values.areUnique) return watch;
     return (request) => watchRows({ ...rows, finder, store: options.store, clock: options.clock, watch }, request);

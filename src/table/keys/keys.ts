@@ -5,7 +5,7 @@ import type { Basics } from '../parts.ts';
 import type { Consistency } from '../peers.ts';
 import { Scan, type ScanOptions } from '../read/scan.ts';
 import type { View } from '../view.ts';
-import type { ChangePage, WatchRequest } from '../watch/changes.ts';
+import type { Watch } from '../watch/watch-filter.ts';
 import type { OwnedWrite } from '../write/operation.ts';
 import type { Writes } from '../write/writes.ts';
 import type { KeyFinder } from './key-finder.ts';
@@ -23,8 +23,6 @@ export interface RowsToRead {
   readonly rows: readonly Row[];
   readonly consistency: Consistency;
 }
-
-export type WatchBytes = (request: WatchRequest) => Promise<ChangePage>;
 
 /** Finds, lists, watches and writes the rows that keys name. Here a key is its bytes; `KeysByValue` and `RecordKeys` differ. */
 export class Keys {
@@ -87,7 +85,7 @@ export class Keys {
   }
 
   /** Turns a watch of stored keys into one of rows. */
-  watch(watch: WatchBytes, _rows: WatchedRows): WatchBytes {
+  watch(watch: Watch, _rows: WatchedRows): Watch {
     return watch;
   }
 

@@ -1,8 +1,9 @@
 import { ranked, type Spelled } from '../index/spelled.ts';
 import type { Basics } from '../parts.ts';
 import { beginsWith, type View } from '../view.ts';
-import type { Change, ChangePage, WatchedKeys, WatchRequest } from '../watch/changes.ts';
+import type { Change, ChangePage, WatchedKeys } from '../watch/change.ts';
 import { Decoded, firstSight } from '../watch/decoded.ts';
+import type { WatchRequest } from '../watch/watch-filter.ts';
 import type { WatchPosition } from '../watch/watch-position.ts';
 import type { KeyFinder } from './key-finder.ts';
 

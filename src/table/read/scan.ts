@@ -7,8 +7,6 @@ import type { Basics } from '../parts.ts';
 import type { Replica } from '../replica/replica.ts';
 import { notCaughtUp } from './lookup.ts';
 
-export type { KeyRange, ScanPage } from '../../store/store.ts';
-
 /** Entries in one response. */
 export const scanLimitMax = 10_000;
 /** A page of this size takes a millisecond or two, with what a front end makes of it. */

@@ -13,9 +13,6 @@ import { newWalk, walkPage, withRemovals } from './walks.ts';
 import type { WatchRequest } from './watch-filter.ts';
 import { type WatchPosition, withinPartitions, withStarts } from './watch-position.ts';
 
-export type { Change, ChangePage, WatchedKeys } from './change.ts';
-export type { WatchRequest };
-
 export interface ChangesOptions extends PositionsOptions {
   /** How many bytes of recent changes to keep, for all watchers together. */
   readonly recentBytesMax?: number | undefined;

@@ -44,7 +44,7 @@ export class WatchFilter {
   }
 }
 
-type Watch = (request: WatchRequest) => Promise<ChangePage>;
+export type Watch = (request: WatchRequest) => Promise<ChangePage>;
 
 /** Returns the next changes that `select` makes of those of `watch`, and goes on waiting while it makes none. */
 export async function watchSelected(

@@ -25,8 +25,6 @@ import type { LoadMark } from './side-records.ts';
 import { SideTopic } from './side-topic.ts';
 import { checkGroup, checkWrite, checkWrittenKey } from './write-checks.ts';
 
-export type { Executed, Wait, Written };
-
 export interface WritesOptions extends WriteParts {
   readonly format?: TableFormat;
   /** Refuse all writes. */

@@ -1,20 +1,16 @@
-import type { Format } from '../../../formats/format.ts';
 import type { Document } from '../../../formats/json/bytes.ts';
 import { DocumentReader, type NoDocument } from '../../../formats/query/documents.ts';
 import { rootMessage } from '../../../runtime/errors.ts';
 import { nextTurn, stepUnits, WorkBudget } from '../../../runtime/turns.ts';
 import type { EntryCursor } from '../../../store/entry-layout.ts';
-import type { Rows } from '../../../store/rows.ts';
 import { TextList } from '../../../store/sorted-texts.ts';
 import { FieldIndex } from '../../index/field-index.ts';
 import { documentIn, type FieldIndexes } from '../../index/field-indexes.ts';
-import { IndexBuilder } from '../../index/index-builder.ts';
+import { IndexBuilder, type IndexParts } from '../../index/index-builder.ts';
 import type { Basics } from '../../parts.ts';
 import type { Cache } from '../../replica/memory-budget.ts';
 
-export interface PagingIndexOptions extends Pick<Basics, 'memory' | 'clock' | 'logger'> {
-  readonly rows: Rows;
-  readonly format: Format;
+export interface PagingIndexOptions extends IndexParts, Pick<Basics, 'logger'> {
   readonly indexes: FieldIndexes;
 }
 
