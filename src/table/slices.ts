@@ -31,12 +31,17 @@ export async function inSlicesOfBytes<In, Out>(
   return results;
 }
 
-/** A slice has at least one item. */
-function sliceEnd<In>(items: readonly In[], bytesOf: (item: In) => number, from: number): number {
+/** Where the slice ends that begins at `from`. It has at least one item. */
+export function sliceEnd<In>(
+  items: readonly In[],
+  bytesOf: (item: In) => number,
+  from: number,
+  bytesMax = sliceBytes,
+): number {
   let bytes = 0;
   for (let at = from; at < items.length; at += 1) {
     bytes += bytesOf(items[at]!);
-    if (bytes > sliceBytes && at > from) return at;
+    if (bytes > bytesMax && at > from) return at;
   }
   return items.length;
 }

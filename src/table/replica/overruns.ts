@@ -1,7 +1,7 @@
 import type { Logger } from '../../runtime/logger.ts';
 import type { ExpiredValues, KeyCopy, Store } from '../../store/store.ts';
 import type { Ending } from '../write/ending.ts';
-import type { Version } from '../write/operation.ts';
+import { type Version, versionOf } from '../write/operation.ts';
 
 /** A record of another producer that came just before the tombstone of an expired value, and so has to be written again. */
 export interface Overrun extends Version {
@@ -54,12 +54,12 @@ export class Overruns {
   /** Whether the key has had no record in the partition after the owner's. */
   isOpen(overrun: Overrun): boolean {
     const last = this.#copyIn(overrun.partition, overrun.key);
-    return this.#all.get(nameOf(overrun)) === overrun && last !== undefined && last.offset <= overrun.by;
+    return this.#all.get(versionOf(overrun)) === overrun && last !== undefined && last.offset <= overrun.by;
   }
 
   forget(overrun: Overrun): void {
-    if (this.#all.get(nameOf(overrun)) !== overrun) return;
-    this.#all.delete(nameOf(overrun));
+    if (this.#all.get(versionOf(overrun)) !== overrun) return;
+    this.#all.delete(versionOf(overrun));
     this.#bytes -= overrun.key.length + entryBytes;
   }
 
@@ -87,8 +87,8 @@ export class Overruns {
   }
 
   add(overrun: Overrun): void {
-    if (this.#all.has(nameOf(overrun))) return;
-    this.#all.set(nameOf(overrun), overrun);
+    if (this.#all.has(versionOf(overrun))) return;
+    this.#all.set(versionOf(overrun), overrun);
     this.#bytes += overrun.key.length + entryBytes;
     this.hasNew = true;
     for (const oldest of this.#all.values()) {
@@ -112,8 +112,4 @@ export class Overruns {
 /** The log line for an overrun that the node gives up. */
 export function cannotRestore({ partition, offset }: Version, why: string): string {
   return `an expiry has overwritten the newer record at offset ${offset} of partition ${partition}, and this node cannot restore it: ${why}; its producer has to write it again`;
-}
-
-function nameOf({ partition, offset }: Version): string {
-  return `${partition}:${offset}`;
 }

@@ -7,6 +7,7 @@ import type { Basics } from '../parts.ts';
 import { type Consistency, type Holder, type HolderAnswer, local, type Peers, type SentQuestion } from '../peers.ts';
 import { ValueRoom } from '../read/value-room.ts';
 import type { Replica } from '../replica/replica.ts';
+import { sliceEnd } from '../slices.ts';
 import type { Shard } from './shard.ts';
 
 export interface HoldersOptions extends Pick<Basics, 'readTimeoutMs' | 'clock'> {
@@ -149,7 +150,11 @@ export class Holders {
       const room = new ValueRoom(valueBytesMax);
       let refusal: BitacoraError | undefined;
       for (let done = 0; done < wanted.length && refusal === undefined; done += answers.at(-1)!.copies.length) {
-        const answer = await send({ keys: slice(wanted, done), withValues: valueBytesMax > 0 });
+        const end = Math.min(
+          done + questionKeysMax,
+          sliceEnd(wanted, ({ length }) => length, done, questionBytesMax),
+        );
+        const answer = await send({ keys: wanted.slice(done, end), withValues: valueBytesMax > 0 });
         if (answer === undefined || answer instanceof BitacoraError) return answer;
         answers.push(answer);
         for (const { found } of answer.copies.flat()) refusal ??= room.take(found?.latin1.length ?? 0);
@@ -325,14 +330,4 @@ function isSound(answer: unknown): boolean {
 /** Whether asking again is of no use. A query that was too slow has used up its time, and every node would refuse too many groups. */
 function isFinal(answer: unknown): boolean {
   return isSound(answer) || hasCode(answer, 'query_too_slow') || hasCode(answer, 'too_many_groups');
-}
-
-function slice(keys: readonly Buffer[], from: number): readonly Buffer[] {
-  let bytes = 0;
-  const end = keys.findIndex((key, i) => {
-    if (i < from) return false;
-    bytes += key.length;
-    return i > from && (i - from >= questionKeysMax || bytes > questionBytesMax);
-  });
-  return keys.slice(from, end < 0 ? undefined : end);
 }

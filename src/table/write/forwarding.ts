@@ -1,6 +1,7 @@
 import { Backoff, pause, withDeadline } from '../../runtime/clock.ts';
 import { BitacoraError, hasCode } from '../../runtime/errors.ts';
 import { type CallOutcome, type Peer, topicName } from '../peers.ts';
+import { sliceEnd } from '../slices.ts';
 import type { OwnerParts } from './agreement.ts';
 import type { Call } from './call.ts';
 import { isLaterEpoch, NewTicket, NoOutcome, type ShownTicket, type Ticket } from './tickets.ts';
@@ -124,13 +125,9 @@ export class Forwarding {
 }
 
 function takeRequest(waiting: Waiting[]): Waiting[] {
-  let [keys, bytes] = [0, 0];
-  const end = waiting.findIndex(({ call }, i) => {
-    keys += call.keys.length;
-    bytes += call.bytes;
-    return i > 0 && (keys > requestKeysMax || bytes > requestBytesMax);
-  });
-  return waiting.splice(0, end < 0 ? waiting.length : end);
+  const byKeys = sliceEnd(waiting, ({ call }) => call.keys.length, 0, requestKeysMax);
+  const byBytes = sliceEnd(waiting, ({ call }) => call.bytes, 0, requestBytesMax);
+  return waiting.splice(0, Math.min(byKeys, byBytes));
 }
 
 export function tooLate(): BitacoraError {
