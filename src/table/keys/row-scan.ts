@@ -12,13 +12,11 @@ const passedPerTurn = 1_000;
 
 /** Lists each row of this node's memory once, in the spelling that counts. */
 export class RowScan extends Scan {
-  readonly #options: ScanOptions;
   readonly #finder: KeyFinder;
   #fetched: ScanPage | undefined;
 
   constructor(options: ScanOptions, finder: KeyFinder) {
     super(options);
-    this.#options = options;
     this.#finder = finder;
   }
 
@@ -42,7 +40,7 @@ export class RowScan extends Scan {
 
   /** With a prefix, a page ends only at one of its own entries, so that neither its `after` nor its length tells of other keys. */
   async #pageByValue(range: KeyRange): Promise<ScanPage> {
-    const { store, clock } = this.#options;
+    const { store, clock } = this.options;
     const { index, values } = this.#finder;
     const { after, limit } = range;
     const prefix = range.prefix?.length ? range.prefix : undefined;
@@ -102,7 +100,7 @@ export class RowScan extends Scan {
   /** The lowest sort text from `start` on that a key with the prefix has. It yields after each page of keys. */
   async *#firstFrom(start: string, prefix: Buffer): AsyncGenerator<void, string | undefined> {
     let first: string | undefined;
-    for await (const entries of new Scan(this.#options).all({ prefix, keysOnly: true })) {
+    for await (const entries of new Scan(this.options).all({ prefix, keysOnly: true })) {
       for (const [key] of entries) {
         const place = this.#finder.index.placeOf(key);
         if (place >= start && (first === undefined || place < first)) first = place;

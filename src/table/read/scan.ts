@@ -28,15 +28,17 @@ export interface ScanOptions extends Pick<Basics, 'store' | 'readTimeoutMs' | 'c
 
 /** Reads the keys of all partitions in byte order, from this node's memory. Every method throws a `BitacoraError`. */
 export class Scan {
-  readonly #options: ScanOptions;
+  protected readonly options: ScanOptions;
 
   constructor(options: ScanOptions) {
-    this.#options = options;
+    this.options = options;
   }
 
   /** Throws `scan_disabled`, `not_caught_up` or `scan_not_ready` while a scan would leave keys out. */
   check(): void {
-    this.#readyStore();
+    if (this.#completeStore().isOrdered) return;
+    const detail = 'The node has read the topic and is ordering its keys. Try again later, or ask another node.';
+    throw new BitacoraError('scan_not_ready', detail);
   }
 
   /**
@@ -45,15 +47,14 @@ export class Scan {
    */
   sorted(signal?: AbortSignal, deadline?: Deadline): Promise<unknown> | undefined {
     if (this.#completeStore().isOrdered) return undefined;
-    const { replica, readTimeoutMs, clock } = this.#options;
+    const { replica, readTimeoutMs, clock } = this.options;
     const sorting = signal === undefined ? replica.sorting : unlessAborted(replica.sorting, signal);
     return withDeadline(sorting, waitMsOf(deadline, readTimeoutMs), clock);
   }
 
   /** The applied position of each partition: what was scanned so far is not newer. */
   get positions(): readonly number[] {
-    const { replica } = this.#options;
-    return [...replica.positions];
+    return [...this.options.replica.positions];
   }
 
   /** Gets the page that the next call of `page` returns, if it is not in this node's memory. */
@@ -64,7 +65,8 @@ export class Scan {
   /** A page as `Store.scan` returns it, of some hundred entries at most: it may have fewer than `limit` and not be the last. */
   page(range: KeyRange): ScanPage {
     const limit = Math.min(range.limit, pageEntriesMax);
-    return this.#readyStore().scan({ ...range, limit }, this.#options.clock.nowMs());
+    this.check();
+    return this.options.store.scan({ ...range, limit }, this.options.clock.nowMs());
   }
 
   /**
@@ -98,15 +100,8 @@ export class Scan {
     } while (after !== undefined);
   }
 
-  #readyStore(): Store {
-    const store = this.#completeStore();
-    if (store.isOrdered) return store;
-    const detail = 'The node has read the topic and is ordering its keys. Try again later, or ask another node.';
-    throw new BitacoraError('scan_not_ready', detail);
-  }
-
   #completeStore(): Store {
-    const { store, replica } = this.#options;
+    const { store, replica } = this.options;
     if (!store.keepsOrder) {
       const detail =
         'This node does not keep its keys in order. Ask another node, or start this one with ORDERED_INDEX=on.';
