@@ -246,6 +246,7 @@ export class FieldIndexes implements Listener, Indexes {
     for (await nextTurn(); this.isComplete; await nextTurn()) {
       if (this.backlog.size > 0) {
         this.#catchUp();
+        memory?.takeBack();
         continue;
       }
       const open = this.all.filter(isOpen);

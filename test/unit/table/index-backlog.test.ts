@@ -8,6 +8,7 @@ import { Deadline } from '../../../src/table/deadline.ts';
 import { FieldIndexes } from '../../../src/table/index/field-indexes.ts';
 import { Allowance } from '../../../src/table/query/allowance.ts';
 import { runQuery } from '../../../src/table/query/run.ts';
+import { MemoryBudget } from '../../../src/table/replica/memory-budget.ts';
 import { View } from '../../../src/table/view.ts';
 import { silentLogger } from '../../support/kafka-log.ts';
 import { SkippingClock } from '../../support/skipping-clock.ts';
@@ -16,6 +17,7 @@ import { until } from '../../support/until.ts';
 describe('a batch that takes long to index', () => {
   let store: ArenaStore;
   let indexes: FieldIndexes;
+  let memory: MemoryBudget;
   let offset = 0;
   let ms = 0;
 
@@ -57,7 +59,9 @@ describe('a batch that takes long to index', () => {
     // A query waits for the backlog for a part of its time.
     const skipping = new SkippingClock(100);
     const clock = { ...systemClock, monotonicMs: () => (ms += 4), after: skipping.after.bind(skipping) };
-    indexes = new FieldIndexes({ rows: store.rows!, format: plain.value, clock, logger: silentLogger });
+    memory = new MemoryBudget(2 ** 30);
+    memory.add(store);
+    indexes = new FieldIndexes({ rows: store.rows!, format: plain.value, memory, clock, logger: silentLogger });
     indexes.set([['n']]);
     for (let n = 0; n < 50; n += 1) put(`old${n}`, n);
     while (!store.buildIndex());
@@ -74,6 +78,15 @@ describe('a batch that takes long to index', () => {
     await until(() => indexes.backlog.size === 0);
     expect([...indexes.all[0]!.texts.from('')]).to.have.length(100);
     expect(await keysOf({ where: '{"n":60}' })).to.deep.equal(['old40']);
+  });
+
+  it('makes the budget take memory back when the index grows', async () => {
+    for (let n = 0; n < 500; n += 1) put(`more${n}`, n);
+    const table = { tableBytes: memory.bytesMax - memory.usedBytes, liveBytes: 0, indexBytes: 0 };
+    memory.add({ memory: { ...table, deadBytes: 0, unusedBytes: 0 }, rows: undefined });
+    await until(() => indexes.backlog.size === 0);
+    expect(memory.usedBytes).to.be.at.most(memory.bytesMax);
+    expect(indexes.status[0]!.state).to.equal('failed');
   });
 
   it('shows whole in queries, even if it stays in the backlog', async () => {
