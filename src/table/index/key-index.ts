@@ -8,7 +8,7 @@ import type { Listener } from '../../store/listeners.ts';
 import { SortedTexts, uint32Text } from '../../store/sorted-texts.ts';
 import type { HashedKey } from '../../store/store.ts';
 import type { Basics } from '../parts.ts';
-import { ranked, type Spelled } from './spelled.ts';
+import { lastsOf, ranked, type Spelled } from './spelled.ts';
 
 export interface KeyIndexOptions extends Pick<Basics, 'store' | 'clock'> {
   readonly values: KeyValues;
@@ -48,8 +48,10 @@ export class KeyIndex implements Listener {
   readonly #shared = new SortedTexts();
   /** The entries of `#shared` whose values are superseded, if the store has no ids. */
   readonly #superseded = new SortedTexts();
-  /** The values whose spellings have changed in this batch. A row may have thousands, so it is not settled after each record. */
-  readonly #unsettled = new Set<string>();
+  /** By value, the hashes of the spellings that have changed in this batch. */
+  readonly #unsettled = new Map<string, number[]>();
+  /** By value, `lastsOf` its spellings after the last batch, if it has many more than those. A row may have thousands. */
+  readonly #lasts = new Map<string, HashedKey[]>();
   /** Hashes of keys to add. */
   #waiting: number[] = [];
   /** Where the walk through the store goes on. undefined: the index is not kept. */
@@ -126,7 +128,7 @@ export class KeyIndex implements Listener {
   }
 
   keyRewritten(hash: number): void {
-    if (this.respelled > 0) for (const value of this.#sharedValues(hash)) this.#unsettled.add(value);
+    if (this.respelled > 0) for (const value of this.#sharedValues(hash)) this.#unsettle(value, hash);
   }
 
   keyRemoved(key: Buffer, hash: number, id: number): void {
@@ -138,20 +140,48 @@ export class KeyIndex implements Listener {
     if (isLeft || !this.#texts.delete(value + uint32Text(hash)) || !this.#shared.delete(uint32Text(hash) + value))
       return;
     const [other, third] = this.#hashesOf(value, 2);
-    if (third === undefined) this.#shared.delete(uint32Text(other!) + value);
+    if (third === undefined) {
+      this.#shared.delete(uint32Text(other!) + value);
+      this.#lasts.delete(value);
+    }
     this.respelled -= 1;
   }
 
   /** Decides which spellings are current. */
   batchEnded(): void {
-    const { store } = this.#options;
-    for (const value of this.#unsettled) {
-      const spellings = this.spellings(value);
+    for (const [value, changed] of this.#unsettled) {
+      const contenders = this.#contenders(value, changed);
+      const spellings = contenders ?? this.spellings(value);
       // Reading the keys may have shown that a schema has changed, and the index has begun again then.
       if (!this.#unsettled.delete(value)) return;
+      const lasts = lastsOf(spellings);
+      if (contenders !== undefined || spellings.length > fewSpellingsMax * lasts.length) this.#lasts.set(value, lasts);
+      else this.#lasts.delete(value);
       for (const [i, { key, copy, id }] of spellings.entries())
-        this.#setSuperseded(value, store.hashOf(key, 0, key.length) >>> 0, id, i > 0 && !copy.isTombstone);
+        this.#setSuperseded(value, this.#hashOf(key), id, i > 0 && !copy.isTombstone);
     }
+  }
+
+  /** Ranks the changed spellings and the former last ones, since all others stay superseded. Returns undefined if another may be last now. */
+  #contenders(value: string, changed: readonly number[]): HashedKey[] | undefined {
+    const lasts = this.#lasts.get(value);
+    if (lasts === undefined) return undefined;
+    const spellings = [...new Set([...changed, ...lasts.map(({ key }) => this.#hashOf(key))])]
+      .filter((hash) => this.#shared.has(uint32Text(hash) + value))
+      .flatMap((hash) => this.#spelled(value, hash));
+    const isReached = ({ copy: last }: Spelled): boolean =>
+      spellings.some(({ copy }) => copy.partition === last.partition && copy.offset >= last.offset);
+    return lasts.every(isReached) ? ranked(spellings) : undefined;
+  }
+
+  #unsettle(value: string, hash: number): void {
+    const hashes = this.#unsettled.get(value);
+    if (hashes === undefined) this.#unsettled.set(value, [hash]);
+    else hashes.push(hash);
+  }
+
+  #hashOf(key: Buffer): number {
+    return this.#options.store.hashOf(key, 0, key.length) >>> 0;
   }
 
   #setSuperseded(value: string, hash: number, id: number, isSuperseded: boolean): void {
@@ -225,7 +255,7 @@ export class KeyIndex implements Listener {
   /** Whether another spelling has a later record than this key, which has a value. The store must keep order. */
   isSuperseded(key: Buffer): boolean {
     const { store } = this.#options;
-    const stored = this.hidden === 0 ? [] : store.keysWithHash(store.hashOf(key, 0, key.length), 0);
+    const stored = this.hidden === 0 ? [] : store.keysWithHash(this.#hashOf(key), 0);
     return stored.some((each) => each.key.equals(key) && store.rows!.currentOf(each.id) === undefined);
   }
 
@@ -264,6 +294,9 @@ export class KeyIndex implements Listener {
       if (this.#lessons === values.lessons) store.listeners.spelled(value);
       else store.listeners.tell('keysChanged');
       this.#lessons = values.lessons;
+    } else {
+      // Another spelling of the value may have the same hash.
+      this.keyRewritten(hash);
     }
     return true;
   }
@@ -273,13 +306,13 @@ export class KeyIndex implements Listener {
     const hashes = this.#hashesOf(value, 3);
     if (hashes.length < 2) return;
     for (const each of hashes.length === 2 ? hashes : [hash]) this.#shared.add(uint32Text(each) + value);
-    this.#unsettled.add(value);
+    this.#unsettle(value, hash);
     this.respelled += 1;
     if (this.respelled === 1) this.#options.store.listeners.tell('keysChanged');
   }
 
   #sharedValuesOf(key: Buffer): readonly string[] {
-    return this.respelled === 0 ? [] : this.#sharedValues(this.#options.store.hashOf(key, 0, key.length) >>> 0);
+    return this.respelled === 0 ? [] : this.#sharedValues(this.#hashOf(key));
   }
 
   /** The values with several spellings that keys with this hash have: nearly always one or none. */
@@ -315,7 +348,7 @@ export class KeyIndex implements Listener {
 
   #forget(): void {
     const { rows, listeners } = this.#options.store;
-    for (const each of [this.#texts, this.#shared, this.#superseded, this.#unsettled]) each.clear();
+    for (const each of [this.#texts, this.#shared, this.#superseded, this.#unsettled, this.#lasts]) each.clear();
     [this.respelled, this.hidden] = [0, 0];
     this.#hasSkipped = false;
     this.isBuilt = false;

@@ -23,11 +23,16 @@ export function holdsValue({ copy, hidesValue }: Spelled): boolean {
 /** Puts the spelling that counts first. As between copies of a key, the offset decides within a partition and the time between them. */
 export function ranked<T extends Spelled>(spellings: T[]): T[] {
   if (spellings.length < 2) return spellings;
+  const first = lastsOf(spellings).reduce((a, b) => (beats(b.copy, a.copy) ? b : a));
+  return [first, ...spellings.filter((each) => each !== first)];
+}
+
+/** Returns the spelling with the last record of each partition. */
+export function lastsOf<T extends Spelled>(spellings: readonly T[]): T[] {
   const lasts = new Map<number, T>();
   for (const each of spellings) {
     const { partition, offset } = each.copy;
     if (offset > (lasts.get(partition)?.copy.offset ?? -1)) lasts.set(partition, each);
   }
-  const first = [...lasts.values()].reduce((a, b) => (beats(b.copy, a.copy) ? b : a));
-  return [first, ...spellings.filter((each) => each !== first)];
+  return [...lasts.values()];
 }

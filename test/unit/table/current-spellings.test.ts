@@ -2,7 +2,7 @@ import { expect } from 'chai';
 import { tableFormat } from '../../../src/formats/formats.ts';
 import { systemClock } from '../../../src/runtime/clock.ts';
 import { ArenaStore } from '../../../src/store/arena-store.ts';
-import { keyHash } from '../../../src/store/key-hash.ts';
+import { type KeyHash, keyHash } from '../../../src/store/key-hash.ts';
 import { KeyIndex } from '../../../src/table/index/key-index.ts';
 import { PlainStore } from '../../support/plain-store.ts';
 import { Random } from '../../support/protocol/mutations.ts';
@@ -16,8 +16,8 @@ class Spellings {
   readonly records = new Map<string, { row: number; partition: number; offset: number; isValue: boolean }>();
   #offset = 0;
 
-  constructor(ordered: boolean) {
-    this.store = new ArenaStore({ tombstoneRetentionMs: 0, ordered, hash: keyHash([1, 2]) });
+  constructor(ordered: boolean, hash = keyHash([1, 2])) {
+    this.store = new ArenaStore({ tombstoneRetentionMs: 0, ordered, hash });
     this.index = new KeyIndex({ store: this.store, values: this.values, skipsBytes: false, clock: systemClock });
     this.index.build();
   }
@@ -79,7 +79,38 @@ describe('the current spelling of a row', () => {
     });
   }
 
-  it('is decided once for a batch, however many spellings the row has', async () => {
+  it('is decided for a new spelling that has the hash of another one', async () => {
+    const hash: KeyHash = (_bytes, start, end) => 2 * ((end - start) % 2);
+    const table = new Spellings(true, hash);
+    await table.index.working;
+    for (const spelling of [0, 1, 2]) {
+      table.write(1, spelling);
+      table.store.listeners.endBatch();
+    }
+    expect(table.current).to.deep.equal(table.expected);
+  });
+
+  it('is the first of all spellings of a crowded row, whatever their partitions and times are', async () => {
+    const [table, random] = [new Spellings(true), new Random(7)];
+    const { store, index } = table;
+    const plain = new PlainStore(store);
+    await index.working;
+    const keyOf = (spelling: number): Buffer => Buffer.from(`{"id":${' '.repeat(spelling)}1}`);
+    for (let offset = 0; offset < 3_000; offset += 1) {
+      const [key, partition, timestampMs] = [keyOf(random.below(60)), random.below(3), offset + 1 + random.below(100)];
+      if (random.below(5) > 0) plain.put(key, Buffer.from('1'), { partition, offset, timestampMs });
+      else plain.delete(key, partition, offset, 0, timestampMs);
+      if (random.below(2) === 0) continue;
+      store.listeners.endBatch();
+      if (random.below(30) === 0)
+        Array.from(store.dropBefore([0, 0, 0].with(random.below(3), offset - random.below(20)), () => {}));
+      const [first] = index.siblings(key);
+      const expected = first?.copy.isTombstone === false ? [first.key.toString()] : [];
+      expect(table.current, `offset ${offset}`).to.deep.equal(expected);
+    }
+  });
+
+  it('is decided once for a batch, and then without a look at all spellings', async () => {
     const table = new Spellings(true);
     const { store, index } = table;
     await index.working;
@@ -92,5 +123,11 @@ describe('the current spelling of a row', () => {
     for (let record = 0; record < 600; record += 1) table.write(1, record % 300);
     store.listeners.endBatch();
     expect({ lookUps, current: table.current }).to.deep.equal({ lookUps: 300, current: table.expected });
+    lookUps = 0;
+    for (let spelling = 290; spelling < 310; spelling += 1) {
+      table.write(1, spelling);
+      store.listeners.endBatch();
+    }
+    expect({ lookUps, current: table.current }).to.deep.equal({ lookUps: 60, current: table.expected });
   });
 });
