@@ -51,16 +51,21 @@ export interface Listener {
 /** These members may be used for each record, so each has a list of its own. */
 const frequent = [
   ...['rowChanging', 'rowChanged', 'expired', 'keyAdded', 'keyRewritten', 'keyRemoved', 'batchEnded'],
-  ...['arrived', 'changed', 'needs', 'bytes'],
+  ...['arrived', 'needs', 'bytes'],
 ] as const satisfies readonly (keyof Listener)[];
 
-type ByMember = { [Member in (typeof frequent)[number]]: readonly Required<Pick<Listener, Member>>[] };
+type ByMember = { [Member in (typeof frequent)[number] | 'changed']: readonly Required<Pick<Listener, Member>>[] };
 
 /** The one list through which everybody hears of a table's changes. A member that no listener has costs a write nothing. */
 export class Listeners {
   /** The listeners without names, by their members. Each array is replaced and never changed, so that a listener may leave during a call. */
-  readonly with = Object.fromEntries(frequent.map((member) => [member, []])) as unknown as ByMember;
+  readonly with = Object.defineProperty(Object.fromEntries(frequent.map((member) => [member, []])), 'changed', {
+    get: () => (this.#withChanged ??= [...this.#ofClients]),
+  }) as unknown as ByMember;
   readonly all = new Set<Listener>();
+  /** The listeners with `changed`. Clients may bring thousands at once, so their array is made only when it is needed. */
+  readonly #ofClients = new Set<Listener>();
+  #withChanged: readonly Listener[] | undefined;
   readonly #byName = new Map<string, Set<Listener>>();
 
   /**
@@ -71,10 +76,15 @@ export class Listeners {
     const lists: Record<keyof ByMember, readonly Listener[]> = this.with;
     const members = names === undefined ? frequent.filter((member) => member in listener) : [];
     this.all.add(listener);
+    if (names === undefined && 'changed' in listener) {
+      this.#ofClients.add(listener);
+      this.#withChanged = undefined;
+    }
     for (const member of members) lists[member] = [...lists[member], listener];
     for (const name of names ?? []) this.#byName.set(name, (this.#byName.get(name) ?? new Set()).add(listener));
     return () => {
       if (!this.all.delete(listener)) return;
+      if (this.#ofClients.delete(listener)) this.#withChanged = undefined;
       for (const member of members) lists[member] = lists[member].filter((each) => each !== listener);
       for (const name of names ?? []) {
         const named = this.#byName.get(name);

@@ -16,6 +16,15 @@ describe('the listeners of a table', () => {
     expect([listeners.awaitArrivals, listeners.all.size]).to.deep.equal([false, 0]);
   });
 
+  it('may come and go by tens of thousands, as the prefixes of clients do', () => {
+    const listeners = new Listeners();
+    expect(listeners.with.changed).to.have.length(0);
+    const stops = Array.from({ length: 50_000 }, () => listeners.add({ changed: () => {} }));
+    expect(listeners.with.changed).to.have.length(50_000);
+    for (const stop of stops.slice(1)) stop();
+    expect(listeners.with.changed).to.have.length(1);
+  });
+
   it('all hear of a change during which one of them leaves', () => {
     const listeners = new Listeners();
     const heard: string[] = [];
