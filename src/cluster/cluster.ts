@@ -6,7 +6,7 @@ import type { Service } from '../runtime/lifecycle.ts';
 import type { Logger } from '../runtime/logger.ts';
 import type { Metrics } from '../runtime/metrics.ts';
 import type { Holder, Peers } from '../table/peers.ts';
-import type { Shard } from '../table/shard/shard.ts';
+import type { Shard } from '../table/shard.ts';
 import { membersMax } from './membership/member-set.ts';
 import { type Membership, type Self, takenMessage } from './membership/membership.ts';
 import { askHealth, healthEveryMs, Peer, type Reach, type RequestOutcome } from './peer.ts';

@@ -1,5 +1,5 @@
 import type { PartitionStatus } from '../kafka/follow/follower.ts';
-import { Shard } from '../table/shard/shard.ts';
+import { Shard } from '../table/shard.ts';
 
 /** What a node says of itself at `/health/ready`. */
 export interface Health {

@@ -17,7 +17,7 @@ import {
   type WriteGroup,
   type WrittenRecord,
   writeName,
-} from '../table/write/operation.ts';
+} from '../table/protocol/operation.ts';
 import type { RawAnswer } from './peer-answer.ts';
 import { fromJson, toJson } from './plain-data.ts';
 

@@ -12,7 +12,7 @@ import type {
   PeerQuestion,
   SentQuestion,
 } from '../table/peers.ts';
-import { Shard } from '../table/shard/shard.ts';
+import { Shard } from '../table/shard.ts';
 import { Breaker } from './breaker.ts';
 import { type Health, parseHealth } from './health.ts';
 import { encodeQuestion, parseHeld } from './holder-calls.ts';

@@ -9,7 +9,7 @@ import { Metrics } from '../runtime/metrics.ts';
 import type { StoredValue } from '../store/store.ts';
 import { TableApi, type Write } from '../table/api/table-api.ts';
 import { openTable as makeTable } from '../table/open-table.ts';
-import { contentTypeOf } from '../table/replica/apply.ts';
+import { contentTypeOf } from '../table/protocol/records.ts';
 import type { ChangePage, QueryResult, Table, WatchPosition, Written as WrittenRecord } from '../table/table.ts';
 import { ttlMsMax } from '../table/write/write-checks.ts';
 import { DecodedValues, type Entry } from './decoded-values.ts';

@@ -7,7 +7,7 @@ import { membersSuffix } from '../runtime/access.ts';
 import { FatalError } from '../runtime/errors.ts';
 import { canonicalHostPort, isLoopback } from '../runtime/host-port.ts';
 import type { ValuesOf } from '../runtime/options/read-options.ts';
-import { Shard } from '../table/shard/shard.ts';
+import { Shard } from '../table/shard.ts';
 import type { ConfigFile } from './config-file.ts';
 import { ConfigWatch } from './config-watch.ts';
 import type { options } from './options.ts';

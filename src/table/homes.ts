@@ -1,7 +1,7 @@
 import { type PartitionerName, partitioners } from '../kafka/partitioner.ts';
 import type { Store } from '../store/store.ts';
-import { type AgreedHomes, OldRecords } from './write/old-records.ts';
-import type { Generation } from './write/side-records.ts';
+import { type AgreedHomes, OldRecords } from './protocol/old-records.ts';
+import type { Generation } from './protocol/side-records.ts';
 
 /** `auto`: the partitioner that fits most keys of the topic. */
 export type PartitionerChoice = PartitionerName | 'auto';

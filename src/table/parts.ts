@@ -4,9 +4,9 @@ import type { Clock } from '../runtime/clock.ts';
 import type { Logger } from '../runtime/logger.ts';
 import type { Metrics } from '../runtime/metrics.ts';
 import type { Store } from '../store/store.ts';
+import type { MemoryBudget } from './memory/memory-budget.ts';
 import type { Peers } from './peers.ts';
-import type { MemoryBudget } from './replica/memory-budget.ts';
-import type { Shard } from './shard/shard.ts';
+import type { Shard } from './shard.ts';
 
 /** What a table has before any of its parts is made. Each part takes what it needs, with `Pick`. */
 export interface Basics {

@@ -5,13 +5,13 @@ import type { BitacoraError } from '../runtime/errors.ts';
 import { raisePosition } from '../runtime/positions.ts';
 import type { KeyCopy, KeyRange, StoredValue } from '../store/store.ts';
 import { Deadline } from './deadline.ts';
-import type { Shard } from './shard/shard.ts';
-import type { NamedCall, Outcome } from './write/operation.ts';
-import type { ShownTicket } from './write/tickets.ts';
+import type { NamedCall, Outcome } from './protocol/operation.ts';
+import type { ShownTicket } from './protocol/tickets.ts';
+import type { Shard } from './shard.ts';
 
 export { isNote, shownType } from '../formats/kept/row-note.ts';
 export type { StoredValue } from '../store/store.ts';
-export { NewTicket, NoOutcome, type ShownTicket, type Ticket } from './write/tickets.ts';
+export { NewTicket, NoOutcome, type ShownTicket, type Ticket } from './protocol/tickets.ts';
 
 /** All that a table knows of other nodes. */
 export interface Peers {

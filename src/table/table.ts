@@ -25,26 +25,26 @@ import {
   sessionAfter,
   timed,
 } from './peers.ts';
+import { isOwnHeader } from './protocol/records.ts';
 import { LocalQueries } from './query/local-queries.ts';
 import { QueryLog } from './query/query-log.ts';
 import type { QueryResult } from './query/result.ts';
 import { ConsistentReads, notYet } from './read/consistent-reads.ts';
 import { Lookups, type MissLookupPolicy, notCaughtUp, readingOf } from './read/lookup.ts';
 import { Scan } from './read/scan.ts';
+import { watchStoredKeys } from './read/stored-keys.ts';
 import { ValueRoom } from './read/value-room.ts';
 import type { RecordWindow } from './records/record-window.ts';
 import type { Replica, ReplicaStatus } from './replica/replica.ts';
 import { Samples } from './samples.ts';
-import type { Shard } from './shard/shard.ts';
+import type { Shard } from './shard.ts';
 import { errorAsAnswer, inSlices } from './slices.ts';
 import { SplitKeys } from './split-keys.ts';
 import type { ViewedQuery } from './view.ts';
 import type { ChangePage } from './watch/change.ts';
 import { type KeyListener, listenToKeys } from './watch/key-listeners.ts';
-import { watchStoredKeys } from './watch/stored-keys.ts';
 import type { WatchRequest } from './watch/watch-filter.ts';
 import { changesOfMatches, watchSelected } from './watch/watch-filter.ts';
-import { isOwnHeader } from './write/records.ts';
 import { Writes, type WritesOptions } from './write/writes.ts';
 
 export type { HeaderList } from '../kafka/log.ts';
@@ -52,6 +52,7 @@ export type { KeyRange, Memory, ScanPage, StoredValue, ValueView } from '../stor
 export type { IndexList } from './index/field-indexes.ts';
 export { keyBytesMax } from './key-limits.ts';
 export type { CallOutcome, Consistency, HolderAnswer, HolderQuestion, OwnerCall, Reading } from './peers.ts';
+export type { Condition, Operation, OperationKeys, OwnedWrite, Transaction, WriteGroup } from './protocol/operation.ts';
 export type { QueryResult } from './query/result.ts';
 export { type Scan, scanLimitMax } from './read/scan.ts';
 export { type SplitKey, splitExamplesMax } from './split-keys.ts';
@@ -60,7 +61,6 @@ export type { KeyListener } from './watch/key-listeners.ts';
 export type { WatchRequest } from './watch/watch-filter.ts';
 export { formatWatchPosition, parseWatchPosition, type WatchPosition } from './watch/watch-position.ts';
 export type { Wait, Written } from './write/after-append.ts';
-export type { Condition, Operation, OperationKeys, OwnedWrite, Transaction, WriteGroup } from './write/operation.ts';
 export { isTime } from './write/operations.ts';
 export type { Rehomed, RehomeRequest } from './write/rehome.ts';
 export type { Ownership } from './write/writes.ts';

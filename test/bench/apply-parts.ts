@@ -14,8 +14,9 @@ export interface ApplyParts {
 export async function makeApply(partitions: number, { ordered }: { ordered: boolean }): Promise<ApplyParts> {
   const { applyRecords, ApplyCounters: Counters } =
     await built<typeof import('../../src/table/replica/apply.ts')>('table/replica/apply.js');
-  const { FirstRecords } =
-    await built<typeof import('../../src/table/write/first-records.ts')>('table/write/first-records.js');
+  const { FirstRecords } = await built<typeof import('../../src/table/replica/first-records.ts')>(
+    'table/replica/first-records.js',
+  );
   const { ArenaStore } = await built<typeof import('../../src/store/arena-store.ts')>('store/arena-store.js');
   const { keyHash } = await built<typeof import('../../src/store/key-hash.ts')>('store/key-hash.js');
   const { Homes } = await built<typeof import('../../src/table/homes.ts')>('table/homes.js');

@@ -6,7 +6,7 @@ import { Metrics } from '../../src/runtime/metrics.ts';
 import type { PartitionerChoice } from '../../src/table/homes.ts';
 import { openTable } from '../../src/table/open-table.ts';
 import type { Holder, HolderQuestion, Peer, Peers } from '../../src/table/peers.ts';
-import { Shard } from '../../src/table/shard/shard.ts';
+import { Shard } from '../../src/table/shard.ts';
 import type { Table } from '../../src/table/table.ts';
 import { MemoryLog } from './memory-log.ts';
 import { keepingLogger, maxMessageBytes } from './replica-rig.ts';

@@ -5,7 +5,7 @@ import { isFenced, type TransactionalWriter } from '../../kafka/write/transactio
 import { Backoff, type Clock, pause, unlessAborted } from '../../runtime/clock.ts';
 import { BitacoraError, type ErrorCode, rootMessage } from '../../runtime/errors.ts';
 import type { Logger } from '../../runtime/logger.ts';
-import { contentTypeOf } from '../../table/replica/apply.ts';
+import { contentTypeOf } from '../../table/protocol/records.ts';
 import { Outbox, type SourceRecord, type Work } from './work.ts';
 
 /**

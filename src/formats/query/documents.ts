@@ -1,3 +1,4 @@
+import { BitacoraError } from '../../runtime/errors.ts';
 import { type Bytes, type Format, rowParts } from '../format.ts';
 import { closeBrace, type Document, documentOf, isValid, openBrace, skipSpace } from '../json/bytes.ts';
 import type { Projection } from './projection.ts';
@@ -89,4 +90,8 @@ export function isDecoded({ documents }: Format, { latin1, contentType }: Bytes)
 export function utf8Of(latin1: string): string {
   // A byte beyond ASCII counts twice here. That finds one much sooner than a pattern does.
   return Buffer.byteLength(latin1) > latin1.length ? Buffer.from(latin1, 'latin1').toString('utf8') : latin1;
+}
+
+export function missingSchema(): BitacoraError {
+  return new BitacoraError('schema_unavailable', 'The registry has not returned the schema of a value that may match.');
 }

@@ -1,7 +1,7 @@
 import { isDeepStrictEqual } from 'node:util';
 import { BitacoraError } from '../../runtime/errors.ts';
 import type { Logger } from '../../runtime/logger.ts';
-import { bytesOf, type MemoryBudget } from '../../table/replica/memory-budget.ts';
+import { bytesOf, type MemoryBudget } from '../../table/memory/memory-budget.ts';
 import type { Table } from '../../table/table.ts';
 import type { TableSettings } from '../table-settings.ts';
 import type { Opener } from '../tables/opener.ts';

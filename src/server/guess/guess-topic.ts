@@ -8,8 +8,8 @@ import type { KafkaClient } from '../../kafka/client.ts';
 import { policiesOf, retentionNotice } from '../../kafka/follow/retention.ts';
 import type { SampledRecord } from '../../kafka/read/newest-records.ts';
 import { BitacoraError } from '../../runtime/errors.ts';
-import { contentTypeOf } from '../../table/replica/apply.ts';
-import { isReserved } from '../../table/write/old-records.ts';
+import { isReserved } from '../../table/protocol/old-records.ts';
+import { contentTypeOf } from '../../table/protocol/records.ts';
 import { previewOf } from './preview.ts';
 
 export interface GuessedSettings {

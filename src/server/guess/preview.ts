@@ -5,8 +5,8 @@ import { headBytes, rowKeyBytes, writeHead, writeRowKey } from '../../formats/re
 import type { SampledRecord } from '../../kafka/read/newest-records.ts';
 import { withDeadline } from '../../runtime/clock.ts';
 import { paced } from '../../runtime/turns.ts';
-import { headersJson } from '../../table/records/apply-records.ts';
-import { contentTypeOf } from '../../table/replica/apply.ts';
+import { contentTypeOf } from '../../table/protocol/records.ts';
+import { headersJson } from '../../table/replica/apply-records.ts';
 
 const entriesMax = 50;
 const charactersMax = 1024 * 1024;

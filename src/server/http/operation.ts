@@ -5,7 +5,7 @@ import type { Clock } from '../../runtime/clock.ts';
 import type { ErrorCode } from '../../runtime/errors.ts';
 import type { Metrics } from '../../runtime/metrics.ts';
 import type { LiveResults, TableApi } from '../../table/api/table-api.ts';
-import type { MemoryBudget } from '../../table/replica/memory-budget.ts';
+import type { MemoryBudget } from '../../table/memory/memory-budget.ts';
 import type { ClientTables, Need, Tables } from '../tables.ts';
 import type { Query } from './parameters.ts';
 import type { ResponseWriter } from './response-writer.ts';

@@ -1,6 +1,6 @@
 import { BitacoraError } from '../../runtime/errors.ts';
+import { resultBytesMax } from '../../table/protocol/operation.ts';
 import { isTime, type Operation, type OperationKeys, type Transaction } from '../../table/table.ts';
-import { resultBytesMax } from '../../table/write/operation.ts';
 import { checkGroup } from '../../table/write/write-checks.ts';
 import { fits, keysOf, type Request } from './command.ts';
 import { applyRequest, dataCommands } from './data/data-commands.ts';

@@ -1,8 +1,8 @@
 import { BitacoraError } from '../../runtime/errors.ts';
 import { whenRested } from '../../runtime/long-work.ts';
 import { paced } from '../../runtime/turns.ts';
+import { resultBytesMax } from '../../table/protocol/operation.ts';
 import type { Consistency, Reading, StoredValue } from '../../table/table.ts';
-import { resultBytesMax } from '../../table/write/operation.ts';
 import { togetherMax } from '../../table/write/write-checks.ts';
 import { type Call, type Command, keysOf, linearizable, local, nameOf, type Request } from './command.ts';
 import { isHash } from './data/hash-record.ts';

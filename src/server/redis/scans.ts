@@ -1,7 +1,7 @@
 import { BitacoraError } from '../../runtime/errors.ts';
 import type { TableApi } from '../../table/api/table-api.ts';
+import { resultBytesMax } from '../../table/protocol/operation.ts';
 import { type Consistency, scanLimitMax } from '../../table/table.ts';
-import { resultBytesMax } from '../../table/write/operation.ts';
 import { defaultTopic } from '../options.ts';
 import { type Call, type Command, linearizable, local, nameOf, ok, syntaxError } from './command.ts';
 import { typeOf } from './data/keys.ts';

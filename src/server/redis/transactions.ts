@@ -1,6 +1,6 @@
 import { BitacoraError } from '../../runtime/errors.ts';
 import { paced } from '../../runtime/turns.ts';
-import { resultBytesMax } from '../../table/write/operation.ts';
+import { resultBytesMax } from '../../table/protocol/operation.ts';
 import { togetherMax } from '../../table/write/write-checks.ts';
 import { allKeys, type Call, type Command, keysOf, keysReadBy, linearizable, ok, type Request } from './command.ts';
 import type { Watched } from './operations.ts';

@@ -1,7 +1,7 @@
 import type { Cluster, Standing } from '../../cluster/cluster.ts';
 import { type Clock, pause } from '../../runtime/clock.ts';
 import { BitacoraError } from '../../runtime/errors.ts';
-import type { TopicChoice } from '../../table/write/side-records.ts';
+import type { TopicChoice } from '../../table/protocol/side-records.ts';
 import type { CatchUp } from './catch-up.ts';
 import { OwnEntry, type OwnEntryOptions } from './own-entry.ts';
 import type { Register } from './register.ts';

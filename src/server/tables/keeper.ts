@@ -3,7 +3,7 @@ import { BitacoraError, FatalError } from '../../runtime/errors.ts';
 import type { Service } from '../../runtime/lifecycle.ts';
 import type { Logger } from '../../runtime/logger.ts';
 import { withCommas } from '../../runtime/with-commas.ts';
-import type { MemoryBudget } from '../../table/replica/memory-budget.ts';
+import type { MemoryBudget } from '../../table/memory/memory-budget.ts';
 import type { Table } from '../../table/table.ts';
 import type { TableList, TableSettings, TableSource } from '../table-settings.ts';
 import { Tables } from '../tables.ts';

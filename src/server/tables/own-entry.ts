@@ -1,6 +1,6 @@
 import type { Cluster, Standing } from '../../cluster/cluster.ts';
 import type { Clock } from '../../runtime/clock.ts';
-import { choiceNodesMax, type TopicChoice } from '../../table/write/side-records.ts';
+import { choiceNodesMax, type TopicChoice } from '../../table/protocol/side-records.ts';
 import type { Register } from './register.ts';
 
 export interface OwnEntryOptions {

@@ -5,7 +5,7 @@ import { membersSuffix } from '../../runtime/access.ts';
 import { type Clock, pause, withDeadline } from '../../runtime/clock.ts';
 import { BitacoraError } from '../../runtime/errors.ts';
 import type { Logger } from '../../runtime/logger.ts';
-import { type IdCheck, idRecord, type TopicChoice, tableRecord } from '../../table/write/side-records.ts';
+import { type IdCheck, idRecord, type TopicChoice, tableRecord } from '../../table/protocol/side-records.ts';
 import { SideTopic } from '../../table/write/side-topic.ts';
 
 export interface RegisterOptions {

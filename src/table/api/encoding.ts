@@ -4,9 +4,9 @@ import { BitacoraError } from '../../runtime/errors.ts';
 import type { Key } from '../keys/row.ts';
 import { checkTakesWrites } from '../kind.ts';
 import { local } from '../peers.ts';
+import type { OwnedWrite } from '../protocol/operation.ts';
 import type { Rights } from '../rights.ts';
 import { errorAsAnswer, fitOneSlice, inSlicesOfBytes } from '../slices.ts';
-import type { OwnedWrite } from '../write/operation.ts';
 import { ttlMsMax } from '../write/write-checks.ts';
 
 /** A value as text that the table's format encodes. `recordName`: the type that the client has named. */

@@ -1,9 +1,9 @@
 import type { Expr } from '../../formats/query/expr.ts';
 import type { Path } from '../../formats/query/path.ts';
-import type { Walk } from '../query/walk.ts';
+import type { Walk } from '../index/walk.ts';
 import type { View } from '../view.ts';
 import { type Column, pageBits, pageRows } from './column.ts';
-import type { Columns } from './columns.ts';
+
 import { Block, type RowPages } from './row-pages.ts';
 import { ColumnTest, type Selector, selectorFor } from './selection.ts';
 
@@ -16,6 +16,13 @@ export interface Taker {
   /** See `WorkBudget`. */
   spend(units: number): boolean;
   nowMs(): number;
+}
+
+/** What a scan needs of `Columns`. */
+interface ColumnCache {
+  readonly all: readonly Column[];
+  has(rowPages: RowPages): boolean;
+  grown(used: readonly Column[]): void;
 }
 
 /** The values that the loops of one block read may have so many bytes. */
@@ -35,7 +42,7 @@ export class ColumnScan {
   /** It gives up once it has decoded so many rows that are stored as JSON. */
   storedRowsLeft = Number.POSITIVE_INFINITY;
   readonly used: readonly Column[];
-  readonly #columns: Columns;
+  readonly #columns: ColumnCache;
   readonly #rowPages: RowPages;
   readonly #selector: Selector;
   readonly #tests: ColumnTest[] = [];
@@ -43,7 +50,7 @@ export class ColumnScan {
   readonly #read: readonly Column[];
 
   /** `read`: the fields that are read of each match. `used` has a column for these, and for those of `where`. */
-  constructor(columns: Columns, rowPages: RowPages, used: readonly Column[], where: Expr, read: readonly Path[]) {
+  constructor(columns: ColumnCache, rowPages: RowPages, used: readonly Column[], where: Expr, read: readonly Path[]) {
     this.used = used;
     this.#columns = columns;
     this.#rowPages = rowPages;

@@ -10,16 +10,17 @@ import type { Row } from '../keys/row.ts';
 import type { TableKind } from '../kind.ts';
 import type { Basics } from '../parts.ts';
 import type { Consistency } from '../peers.ts';
+import type { KeyRecord } from '../protocol/records.ts';
 import type { ConsistentReads } from '../read/consistent-reads.ts';
+import type { Holders } from '../read/holders.ts';
 import { notCaughtUp } from '../read/lookup.ts';
 import type { Replica } from '../replica/replica.ts';
-import type { Holders } from '../shard/holders.ts';
 import { inSlices } from '../slices.ts';
 import type { View } from '../view.ts';
 import { checkWrittenKey } from '../write/write-checks.ts';
 import { badCursor, type Cursor, formatCursor, parseCursor, searchName } from './cursor.ts';
 import { matchesOf } from './key-matches.ts';
-import { type KeyRecord, PartitionSearch } from './partition-search.ts';
+import { PartitionSearch } from './partition-search.ts';
 import { type Contest, type Verdict, verdictOn } from './verdicts.ts';
 
 export interface HistoryParts extends Pick<Basics, 'log' | 'store' | 'clock'> {

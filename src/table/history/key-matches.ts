@@ -1,8 +1,8 @@
 import type { KeyValues } from '../../formats/key-values.ts';
-import type { RecordSlices } from '../../kafka/log.ts';
 import { paced } from '../../runtime/turns.ts';
 import { keyBytesMax } from '../key-limits.ts';
 import type { Row } from '../keys/row.ts';
+import { withBytes } from '../protocol/records.ts';
 import type { View } from '../view.ts';
 import type { SearchParts } from './partition-search.ts';
 
@@ -25,16 +25,4 @@ export function matchesOf(row: Row, values: KeyValues | undefined, view: View): 
     }
     return found;
   };
-}
-
-function withBytes({ count, buffer, keyStarts, keyLengths }: RecordSlices, key: Buffer): number[] {
-  const found: number[] = [];
-  for (let i = 0; i < count; i += 1) {
-    if (keyLengths[i] !== key.length) continue;
-    // Keys mostly differ at their ends, and a call of `compare` takes longer than this loop.
-    let at = key.length - 1;
-    while (at >= 0 && buffer[keyStarts[i]! + at] === key[at]) at -= 1;
-    if (at < 0) found.push(i);
-  }
-  return found;
 }

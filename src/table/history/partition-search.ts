@@ -1,25 +1,8 @@
-import { excessiveHeaders, type Log, type RecordSlices } from '../../kafka/log.ts';
+import type { Log, RecordSlices } from '../../kafka/log.ts';
 import { BitacoraError } from '../../runtime/errors.ts';
 import { rankMs } from '../../store/copies.ts';
-import { readTime } from '../../store/expiry.ts';
-import { contentTypeOf } from '../replica/apply.ts';
-import { authorOf } from '../write/records.ts';
+import { type KeyRecord, recordAt } from '../protocol/records.ts';
 import type { Place } from './cursor.ts';
-
-/** A record of the key, as the log has it. */
-export interface KeyRecord {
-  readonly partition: number;
-  readonly offset: number;
-  /** The time that counts between partitions. */
-  readonly timestampMs: number;
-  readonly key: Buffer;
-  readonly value: Buffer | null;
-  readonly contentType: string | undefined;
-  readonly expiresAtMs: number | undefined;
-  readonly author: string | undefined;
-  /** Its headers are too large, so no node applies it. */
-  readonly isSkipped: boolean;
-}
 
 export interface SearchParts {
   readonly log: Pick<Log, 'readStretch' | 'ends'>;
@@ -120,20 +103,4 @@ export class PartitionSearch {
     this.hasHoles = true;
     return false;
   }
-}
-
-export function recordAt(slices: RecordSlices, i: number): KeyRecord {
-  const copy = (start: number, length: number): Buffer => Buffer.from(slices.buffer.subarray(start, start + length));
-  const headers = slices.headers?.get(i);
-  return {
-    partition: slices.partition,
-    offset: slices.offsets[i]!,
-    timestampMs: (headers && readTime(headers, 'asOf')) ?? slices.timestampsMs[i]!,
-    key: copy(slices.keyStarts[i]!, slices.keyLengths[i]!),
-    value: slices.valueLengths[i]! < 0 ? null : copy(slices.valueStarts[i]!, slices.valueLengths[i]!),
-    contentType: headers && contentTypeOf(headers),
-    expiresAtMs: headers && readTime(headers, 'expiresAt'),
-    author: headers && authorOf(headers),
-    isSkipped: headers === excessiveHeaders,
-  };
 }

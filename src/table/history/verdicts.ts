@@ -1,6 +1,6 @@
 import { rankMs } from '../../store/copies.ts';
 import type { Spelled } from '../index/spelled.ts';
-import type { KeyRecord } from './partition-search.ts';
+import type { KeyRecord } from '../protocol/records.ts';
 
 /** What a table knows of a row: the last record of each spelling in each partition, and the one that counts. */
 export interface Contest {

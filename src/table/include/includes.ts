@@ -6,7 +6,7 @@ import { Deadline } from '../deadline.ts';
 import type { Consistency } from '../peers.ts';
 import { Rights } from '../rights.ts';
 import type { Table } from '../table.ts';
-import { Inclusion, type ReadListener } from './inclusion.ts';
+import { type IncludePlan, Inclusion, type ReadListener } from './inclusion.ts';
 import { Source } from './source.ts';
 
 /** The other tables of a node. */
@@ -16,10 +16,10 @@ export interface OtherTables {
 }
 
 /** The includes of one request, with the tables and the rights that it has at its start. See docs/adr/0036-includes.md. */
-export class Includes {
+export class Includes implements IncludePlan {
   readonly own: Source;
   readonly plan: readonly PlannedInclude<Source>[];
-  /** The tables that rows are included from, each once. */
+
   readonly sources: readonly Source[];
   readonly #text: string;
   readonly #others: OtherTables;

@@ -1,7 +1,7 @@
 import { attempt } from '../../formats/codec.ts';
 import type { Document } from '../../formats/json/bytes.ts';
 import { itemsOf, JsonReader } from '../../formats/json/text.ts';
-import { DocumentReader, shownJson } from '../../formats/query/documents.ts';
+import { DocumentReader, missingSchema, shownJson } from '../../formats/query/documents.ts';
 import { Filter } from '../../formats/query/filter.ts';
 import type { PlannedInclude } from '../../formats/query/include-plan.ts';
 import { Order, type Place } from '../../formats/query/order.ts';
@@ -10,14 +10,21 @@ import { BitacoraError } from '../../runtime/errors.ts';
 import { paced } from '../../runtime/turns.ts';
 import type { StoredValue } from '../../store/store.ts';
 import type { Deadline } from '../deadline.ts';
-import { missingSchema } from '../query/result.ts';
 import { awaited, type Steps } from '../steps.ts';
 import type { Table } from '../table.ts';
 import { foreignValues, keyTextOf } from './foreign-keys.ts';
-import type { Includes } from './includes.ts';
+
 import type { Source } from './source.ts';
 
 type Planned = PlannedInclude<Source>;
+
+/** What a request includes, and from where. */
+export interface IncludePlan {
+  readonly own: Source;
+  readonly plan: readonly Planned[];
+  /** The tables that rows are included from, each once. */
+  readonly sources: readonly Source[];
+}
 
 /** What one entry gets. */
 export interface Included {
@@ -52,7 +59,7 @@ const nestedMember = '$included';
 
 /** Finds the included rows for one response. Its steps throw `include_too_large`, and as a query does. */
 export class Inclusion {
-  readonly #includes: Includes;
+  readonly #includes: IncludePlan;
   readonly #onRead: ReadListener | undefined;
   readonly #pace: ReturnType<typeof paced>;
   readonly #deadline: Deadline;
@@ -65,7 +72,7 @@ export class Inclusion {
   #length = 0;
   #cut: string[] = [];
 
-  constructor(includes: Includes, deadline: Deadline, onRead: ReadListener | undefined) {
+  constructor(includes: IncludePlan, deadline: Deadline, onRead: ReadListener | undefined) {
     this.#includes = includes;
     this.#onRead = onRead;
     this.#pace = paced(deadline.clock);

@@ -1,10 +1,10 @@
 import type { Deadline } from '../deadline.ts';
 import { type Consistency, local, sessionAfter } from '../peers.ts';
+import type { OwnedWrite } from '../protocol/operation.ts';
 import type { Scan } from '../read/scan.ts';
 import { fitOneSlice, inSlicesOfBytes } from '../slices.ts';
 import type { View } from '../view.ts';
 import type { Watch } from '../watch/watch-filter.ts';
-import type { OwnedWrite } from '../write/operation.ts';
 import { KeyFinder, type KeyFinderOptions } from './key-finder.ts';
 import { Keys, type RowsToRead } from './keys.ts';
 import { type Key, type Row, rowOfBytes } from './row.ts';

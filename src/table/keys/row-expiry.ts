@@ -1,10 +1,10 @@
 import type { StoredValue } from '../../store/store.ts';
 import type { Basics } from '../parts.ts';
 import { type Consistency, linearizable, local, sessionAfter } from '../peers.ts';
+import { type OwnedWrite, versionOf } from '../protocol/operation.ts';
 import type { Replica } from '../replica/replica.ts';
 import { View } from '../view.ts';
 import type { Written } from '../write/after-append.ts';
-import { type OwnedWrite, versionOf } from '../write/operation.ts';
 import { expireOperation } from '../write/operations.ts';
 import type { Writes } from '../write/writes.ts';
 import type { KeyFinder } from './key-finder.ts';

@@ -1,7 +1,7 @@
 import { BitacoraError } from '../../runtime/errors.ts';
 import { rankMs } from '../../store/copies.ts';
 import { holdsValue, type Spelled } from '../index/spelled.ts';
-import type { Condition, OwnedWrite } from '../write/operation.ts';
+import type { Condition, OwnedWrite } from '../protocol/operation.ts';
 import type { Row } from './row.ts';
 
 /** What a write does to a row, as far as its other spellings care. */

@@ -5,10 +5,10 @@ import { FieldNames } from '../../formats/query/hints/field-names.ts';
 import { paced } from '../../runtime/turns.ts';
 import type { Rows } from '../../store/rows.ts';
 import type { Deadline } from '../deadline.ts';
-import type { Table } from '../table.ts';
+import { keyWalk } from '../index/walk.ts';
+import type { Basics } from '../parts.ts';
 import type { View, ViewedQuery } from '../view.ts';
 import { rowOf } from './search.ts';
-import { keyWalk } from './walk.ts';
 
 /** docs/QUERIES.md states these. */
 const limits = { fields: 16, values: 1_000, keys: 10_000, bytes: 2 * 1024 * 1024, valueBytes: 256 * 1024 } as const;
@@ -20,7 +20,7 @@ const idStep = 2_654_435_761;
  * the first value shows that. It yields whatever it has to wait for, and takes no further turn after the deadline.
  */
 export function* hintsFor(
-  table: Table,
+  table: Pick<Basics, 'store' | 'format' | 'shard' | 'clock'>,
   query: ViewedQuery,
   fields: readonly FieldFilter[],
   deadline: Deadline | undefined,

@@ -1,12 +1,12 @@
 import type { Columns } from '../columns/columns.ts';
 import type { FieldIndexes } from '../index/field-indexes.ts';
 import type { KeyFinder } from '../keys/key-finder.ts';
+import { Allowance } from '../memory/allowance.ts';
 import type { Basics } from '../parts.ts';
 import { type Consistency, timed } from '../peers.ts';
 import type { ConsistentReads } from '../read/consistent-reads.ts';
 import { Scan, type ScanOptions } from '../read/scan.ts';
 import type { ViewedQuery } from '../view.ts';
-import { Allowance } from './allowance.ts';
 import { PagingIndex } from './paths/paging-index.ts';
 import type { QueryResult } from './result.ts';
 import { runAtOnce, runQuery } from './run.ts';

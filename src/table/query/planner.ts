@@ -1,7 +1,7 @@
+import type { Walk } from '../index/walk.ts';
 import { throughIndexes, throughPagingIndex } from './paths/indexes.ts';
 import { byKey, throughAllRows } from './paths/rows.ts';
 import { type AccessPath, costs, type Offer, type Search } from './search.ts';
-import type { Walk } from './walk.ts';
 
 /** A later path is chosen only if it costs less. */
 const paths: readonly AccessPath[] = [throughIndexes, byKey, throughAllRows, throughPagingIndex];

@@ -1,5 +1,4 @@
 import type { Place } from '../../formats/query/order.ts';
-import { BitacoraError } from '../../runtime/errors.ts';
 import type { StoredValue } from '../../store/store.ts';
 
 export interface QueryResult {
@@ -30,7 +29,3 @@ export type QueryFacts = Pick<QueryResult, 'index' | 'examined' | 'notJson' | 'p
 
 /** Keys and values of one page, unless it has only one entry. */
 export const pageBytesMax = 1024 * 1024;
-
-export function missingSchema(): BitacoraError {
-  return new BitacoraError('schema_unavailable', 'The registry has not returned the schema of a value that may match.');
-}

@@ -1,5 +1,5 @@
 import type { Document } from '../../formats/json/bytes.ts';
-import { DocumentReader, type NoDocument } from '../../formats/query/documents.ts';
+import { DocumentReader, missingSchema, type NoDocument } from '../../formats/query/documents.ts';
 import { holdsInSteps } from '../../formats/query/expr.ts';
 import { searchBytesPerTurn } from '../../formats/query/filter.ts';
 import { Sieve } from '../../formats/query/sieve.ts';
@@ -10,6 +10,7 @@ import type { StoredValue } from '../../store/store.ts';
 import type { ColumnScan } from '../columns/column-scan.ts';
 import type { Deadline } from '../deadline.ts';
 import { documentIn } from '../index/field-indexes.ts';
+import type { Walk } from '../index/walk.ts';
 import { notCaughtUp } from '../read/lookup.ts';
 import type { ViewedQuery } from '../view.ts';
 import { indexAdvice, wantedIndexes } from './index-advice.ts';
@@ -17,14 +18,13 @@ import { Beginning, End, type Moment } from './moments.ts';
 import { throughIndexes } from './paths/indexes.ts';
 import { throughAllRows } from './paths/rows.ts';
 import { cheapest, pays, walkOf } from './planner.ts';
-import { missingSchema, type QueryResult } from './result.ts';
+import type { QueryResult } from './result.ts';
 import { type AccessPath, type Offer, type QueryParts, rowOf, type Search } from './search.ts';
 import type { Best } from './sinks/best.ts';
 import { CountSink } from './sinks/count.ts';
 import { GroupSink, type GroupsEnd } from './sinks/groups.ts';
 import { PageSink } from './sinks/page.ts';
 import type { Sink } from './sinks/sink.ts';
-import type { Walk } from './walk.ts';
 
 /** A query keeps the event loop for this long at a time. */
 const sliceMs = 2;

@@ -5,12 +5,12 @@ import type { Rows } from '../../store/rows.ts';
 import type { ColumnScan } from '../columns/column-scan.ts';
 import type { Columns } from '../columns/columns.ts';
 import type { FieldIndexes } from '../index/field-indexes.ts';
+import type { Walk } from '../index/walk.ts';
 import type { KeyFinder } from '../keys/key-finder.ts';
+import type { Allowance } from '../memory/allowance.ts';
 import type { View, ViewedQuery } from '../view.ts';
-import type { Allowance } from './allowance.ts';
 import type { PagingIndex } from './paths/paging-index.ts';
 import type { Best } from './sinks/best.ts';
-import type { Walk } from './walk.ts';
 
 export interface QueryParts {
   readonly rows: Rows;

@@ -5,7 +5,7 @@ import { waitMsOf } from '../deadline.ts';
 import type { Basics } from '../parts.ts';
 import type { Consistency } from '../peers.ts';
 import type { Replica } from '../replica/replica.ts';
-import type { Holders } from '../shard/holders.ts';
+import type { Holders } from './holders.ts';
 
 /** A partition, and the position that it has to reach. */
 type Target = readonly [partition: number, position: number];

@@ -2,7 +2,7 @@ import type { Lineage } from '../../kafka/follow/lineage.ts';
 import type { Log, PartitionEnds, RecordSlices } from '../../kafka/log.ts';
 import type { Clock } from '../../runtime/clock.ts';
 import type { Store } from '../../store/store.ts';
-import { bytesOf, type MemoryBudget } from '../replica/memory-budget.ts';
+import { bytesOf, type MemoryBudget } from '../memory/memory-budget.ts';
 import { Stretches } from './stretches.ts';
 
 /** Which records a table keeps. */

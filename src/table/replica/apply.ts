@@ -1,17 +1,16 @@
 import type { KeptRow } from '../../formats/format.ts';
-import { isFailure, isNote } from '../../formats/kept/row-note.ts';
-import { withSchemaId } from '../../formats/schema-id.ts';
+import { isFailure } from '../../formats/kept/row-note.ts';
 import { excessiveHeaders, type RecordHeaders, type RecordSlices } from '../../kafka/log.ts';
 import { readTime } from '../../store/expiry.ts';
 import type { RecordView, Store } from '../../store/store.ts';
 import type { Homes } from '../homes.ts';
 import { keyBytesMax } from '../key-limits.ts';
 import type { Decoding } from '../kind.ts';
+import { readEnding } from '../protocol/ending.ts';
+import { isReserved } from '../protocol/old-records.ts';
+import { type Authorship, contentTypeOf, hasForeignHeaders } from '../protocol/records.ts';
 import type { Changes } from '../watch/changes.ts';
-import { readEnding } from '../write/ending.ts';
-import type { FirstRecords } from '../write/first-records.ts';
-import { isReserved } from '../write/old-records.ts';
-import { type Authorship, contentTypeHeader, hasForeignHeaders } from '../write/records.ts';
+import type { FirstRecords } from './first-records.ts';
 import type { Overruns } from './overruns.ts';
 
 /** A record that is dated further ahead comes from a producer with a wrong clock. */
@@ -180,12 +179,6 @@ function touchGroup(
     hashes[i] = keyLength > keyBytesMax ? 0 : store.hashOf(buffer, keyStart, keyStart + keyLength);
   }
   store.touch(hashes, groupCount);
-}
-
-export function contentTypeOf(headers: RecordHeaders): string | undefined {
-  const given = headers.get(contentTypeHeader)?.toString('latin1');
-  // A producer's header must not pass for the note of a row.
-  return withSchemaId(isNote(given) ? `?${given.slice(1)}` : given, headers);
 }
 
 /** A literal, because V8 is slower to fill an object that was made by spreading another. */

@@ -1,7 +1,7 @@
 import type { Logger } from '../../runtime/logger.ts';
 import type { ExpiredValues, KeyCopy, Store } from '../../store/store.ts';
-import type { Ending } from '../write/ending.ts';
-import { type Version, versionOf } from '../write/operation.ts';
+import type { Ending } from '../protocol/ending.ts';
+import { type Version, versionOf } from '../protocol/operation.ts';
 
 /** A record of another producer that came just before the tombstone of an expired value, and so has to be written again. */
 export interface Overrun extends Version {

@@ -3,10 +3,7 @@ import { recognize } from '../../kafka/follow/landmarks.ts';
 import type { Log, PartitionEnds, TopicDescription } from '../../kafka/log.ts';
 import { entryLayoutVersion } from '../../store/entry-layout.ts';
 import type { SnapshotHeader, SnapshotSummary } from '../../store/snapshot/snapshot-format.ts';
-
-/** Taken off the retention of tombstones, for clocks that differ and for the time that reading takes. */
-const marginPart = 0.1;
-const marginMsMin = 60_000;
+import { tombstonesLast } from '../protocol/records.ts';
 
 /** Stands for the coverage of nodes without SHARD. */
 const whole = 'no SHARD';
@@ -104,11 +101,6 @@ export async function otherSchemas(
 export function otherCoverage({ coverage: then = whole }: SnapshotHeader, now = whole): Refusal | undefined {
   if (then === now) return undefined;
   return { code: 'other_settings', reason: `the snapshot is of a node with ${then}, and this one has ${now}` };
-}
-
-/** Whether Kafka and all nodes still have every tombstone that is at most `ageMs` old. */
-export function tombstonesLast(ageMs: number, deleteRetentionMs: number): boolean {
-  return ageMs < deleteRetentionMs - Math.max(marginMsMin, deleteRetentionMs * marginPart);
 }
 
 /** Whether tombstones that were written since the snapshot may be gone already. */

@@ -2,7 +2,7 @@ import type { Format } from '../../formats/format.ts';
 import { framingBytesMax } from '../../formats/schema-id.ts';
 import type { RecordSlices } from '../../kafka/log.ts';
 import { type Clock, pause, unlessAborted } from '../../runtime/clock.ts';
-import { contentTypeOf } from './apply.ts';
+import { contentTypeOf } from '../protocol/records.ts';
 
 const retryMs = 1_000;
 

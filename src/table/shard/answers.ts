@@ -8,13 +8,13 @@ import { type HolderAnswer, type HolderQuery, type HolderQuestion, topicIn } fro
 import type { LocalQueries } from '../query/local-queries.ts';
 import type { GroupsEnd } from '../query/sinks/groups.ts';
 import type { ConsistentReads } from '../read/consistent-reads.ts';
+import { firstPartitions } from '../read/holders.ts';
 import { notCaughtUp } from '../read/lookup.ts';
 import { Scan, type ScanOptions } from '../read/scan.ts';
+import type { Shard } from '../shard.ts';
 import { inSlices } from '../slices.ts';
 import { View } from '../view.ts';
 import type { Writes } from '../write/writes.ts';
-import { firstPartitions } from './holders.ts';
-import type { Shard } from './shard.ts';
 
 export interface AnswerParts extends ScanOptions {
   readonly shard: Shard;

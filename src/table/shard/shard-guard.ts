@@ -5,8 +5,9 @@ import type { DeadCopy, DropGuard, KeyCopy } from '../../store/store.ts';
 import type { KeyFinder } from '../keys/key-finder.ts';
 import type { Basics } from '../parts.ts';
 import { timed } from '../peers.ts';
+import { versionOf } from '../protocol/operation.ts';
+import type { Holders } from '../read/holders.ts';
 import type { Replica } from '../replica/replica.ts';
-import type { Holders } from './holders.ts';
 
 export interface ShardGuardParts extends Pick<Basics, 'clock' | 'readTimeoutMs'> {
   readonly holders: Holders;
@@ -44,7 +45,7 @@ export class ShardGuard implements DropGuard {
   }
 
   offer(entry: Copy & { copyKey(): Buffer }): void {
-    const name = nameOf(entry);
+    const name = versionOf(entry);
     if (this.#offeredBytes >= offeredBytesMax || this.#offered.has(name) || this.#hiding.has(name)) return;
     this.#offered.add(name);
     const { partition, offset, timestampMs, isTombstone } = entry;
@@ -74,7 +75,7 @@ export class ShardGuard implements DropGuard {
   }
 
   #release(copy: DeadCopy): void {
-    this.#offered.delete(nameOf(copy));
+    this.#offered.delete(versionOf(copy));
     this.#offeredBytes -= copyBytes + copy.key.length;
   }
 
@@ -94,7 +95,7 @@ export class ShardGuard implements DropGuard {
       for (const [i, copy] of copies.entries()) {
         if (!hides[i]) this.#allowed.push(copy);
         else this.#release(copy);
-        if (hides[i] && this.#hiding.size < hidingMax) this.#hiding.add(nameOf(copy));
+        if (hides[i] && this.#hiding.size < hidingMax) this.#hiding.add(versionOf(copy));
       }
     }
     this.#isAsking = false;
@@ -136,8 +137,4 @@ export class ShardGuard implements DropGuard {
       return first?.key.equals(copy.key) === true && older.some((each) => each.copy.isLive);
     });
   }
-}
-
-function nameOf({ partition, offset }: Copy): string {
-  return `${partition}:${offset}`;
 }

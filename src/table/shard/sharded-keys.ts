@@ -5,7 +5,7 @@ import { keyBytesMax } from '../key-limits.ts';
 import type { KeyFinder } from '../keys/key-finder.ts';
 import type { Lookup } from '../keys/row.ts';
 import type { Consistency } from '../peers.ts';
-import type { Holders } from './holders.ts';
+import type { Holders } from '../read/holders.ts';
 
 /** Of texts and keys in one question, so that the spellings fit into the answer. */
 const askedMax = 100;

@@ -1,6 +1,6 @@
 import type { Format } from '../../formats/format.ts';
 import type { Document } from '../../formats/json/bytes.ts';
-import { DocumentReader } from '../../formats/query/documents.ts';
+import { DocumentReader, missingSchema } from '../../formats/query/documents.ts';
 import { Order, type Place } from '../../formats/query/order.ts';
 import { queryLimitMax } from '../../formats/query/query.ts';
 import { BitacoraError, hasCode } from '../../runtime/errors.ts';
@@ -9,7 +9,7 @@ import type { StoredValue } from '../../store/store.ts';
 import type { Deadline } from '../deadline.ts';
 import type { KeyFinder } from '../keys/key-finder.ts';
 import type { Consistency, HeldMatches, HolderQuery, Timed } from '../peers.ts';
-import { missingSchema, pageBytesMax, type QueryFacts, type QueryResult } from '../query/result.ts';
+import { pageBytesMax, type QueryFacts, type QueryResult } from '../query/result.ts';
 import { GroupSink } from '../query/sinks/groups.ts';
 import { PageSink } from '../query/sinks/page.ts';
 import type { ViewedQuery } from '../view.ts';

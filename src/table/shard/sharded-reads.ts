@@ -4,7 +4,7 @@ import { bestOf } from '../../store/copies.ts';
 import type { KeyCopy, StoredValue } from '../../store/store.ts';
 import type { Deadline } from '../deadline.ts';
 import type { Consistency, HolderAnswer, Reading } from '../peers.ts';
-import { firstPartitions, type Holders, type HoldersOptions, type Send } from './holders.ts';
+import { firstPartitions, type Holders, type HoldersOptions, type Send } from '../read/holders.ts';
 
 export type ShardParts = HoldersOptions & { readonly holders: Holders };
 

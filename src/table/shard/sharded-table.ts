@@ -1,6 +1,7 @@
 import { BitacoraError, orThrow } from '../../runtime/errors.ts';
 import type { KeyFinder } from '../keys/key-finder.ts';
 import type { WatchedRows } from '../keys/row-watch.ts';
+import { Allowance } from '../memory/allowance.ts';
 import {
   type Consistency,
   type HolderAnswer,
@@ -10,7 +11,6 @@ import {
   type Reading,
   timed,
 } from '../peers.ts';
-import { Allowance } from '../query/allowance.ts';
 import { notCaughtUp } from '../read/lookup.ts';
 import type { Scan } from '../read/scan.ts';
 import { ValueRoom } from '../read/value-room.ts';

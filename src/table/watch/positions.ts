@@ -4,7 +4,7 @@ import type { TopicDescription } from '../../kafka/log.ts';
 import { BitacoraError } from '../../runtime/errors.ts';
 import type { Basics } from '../parts.ts';
 import { topicName } from '../peers.ts';
-import { tombstonesLast } from '../replica/resume.ts';
+import { tombstonesLast } from '../protocol/records.ts';
 import { type WatchPosition, withStarts } from './watch-position.ts';
 
 export interface PositionsOptions extends Pick<Basics, 'store' | 'clock'> {

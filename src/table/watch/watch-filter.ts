@@ -1,9 +1,8 @@
 import type { Format } from '../../formats/format.ts';
-import { DocumentReader } from '../../formats/query/documents.ts';
+import { DocumentReader, missingSchema } from '../../formats/query/documents.ts';
 import type { Filter } from '../../formats/query/filter.ts';
 import type { Clock } from '../../runtime/clock.ts';
 import { nextTurn, paced } from '../../runtime/turns.ts';
-import { missingSchema } from '../query/result.ts';
 import type { Change, ChangePage, WatchedKeys } from './change.ts';
 import { Decoded } from './decoded.ts';
 import type { WatchPosition } from './watch-position.ts';

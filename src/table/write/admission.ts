@@ -2,9 +2,9 @@ import { withDeadline } from '../../runtime/clock.ts';
 import { BitacoraError } from '../../runtime/errors.ts';
 import { expectWrite } from '../../runtime/long-work.ts';
 import { checkTakesWrites } from '../kind.ts';
+import type { KeyWrite } from '../protocol/operation.ts';
 import { checkTopic } from '../read/consistent-reads.ts';
 import { notCaughtUp } from '../read/lookup.ts';
-import type { KeyWrite } from './operation.ts';
 import type { WriteParts } from './parts.ts';
 
 /** Decides whether a write may begin, what it has to wait for, and when its time ends. */

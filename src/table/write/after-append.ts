@@ -1,8 +1,8 @@
 import { BitacoraError } from '../../runtime/errors.ts';
 import { rankMs } from '../../store/copies.ts';
-import type { Outcome, WrittenRecord } from './operation.ts';
+import type { Outcome, WrittenRecord } from '../protocol/operation.ts';
+import { headersOf } from '../protocol/records.ts';
 import type { WriteParts } from './parts.ts';
-import { headersOf } from './records.ts';
 
 // Once Kafka has acknowledged a write, the node waits until its own reads see it, and completes a deletion.
 

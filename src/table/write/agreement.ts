@@ -1,10 +1,7 @@
 import type { Epoch } from '../../kafka/log.ts';
 import { Backoff, pause } from '../../runtime/clock.ts';
 import { BitacoraError, hasCode, ownerChanged } from '../../runtime/errors.ts';
-import { notCaughtUp } from '../read/lookup.ts';
-import { inSlices } from '../slices.ts';
-import { type AgreedHomes, type Fence, fenceKey, fenceValue, homesKey, homesValue } from './old-records.ts';
-import type { WriteParts } from './parts.ts';
+import { type AgreedHomes, type Fence, fenceKey, fenceValue, homesKey, homesValue } from '../protocol/old-records.ts';
 import {
   agreementRecord,
   type Generation,
@@ -12,7 +9,10 @@ import {
   ownerRecord,
   spellingRecord,
   type TableSide,
-} from './side-records.ts';
+} from '../protocol/side-records.ts';
+import { notCaughtUp } from '../read/lookup.ts';
+import { inSlices } from '../slices.ts';
+import type { WriteParts } from './parts.ts';
 import type { SideTopic } from './side-topic.ts';
 
 export interface OwnerParts extends WriteParts {

@@ -1,8 +1,8 @@
 import type { Composer, QueuedWrite } from '../../kafka/log.ts';
 import type { BitacoraError } from '../../runtime/errors.ts';
 import type { KeyCopy, StoredValue } from '../../store/store.ts';
-import type { Operation, OperationKeys, Outcome, WrittenRecord } from './operation.ts';
-import type { ShownTicket } from './tickets.ts';
+import type { Operation, OperationKeys, Outcome, WrittenRecord } from '../protocol/operation.ts';
+import type { ShownTicket } from '../protocol/tickets.ts';
 
 /** Room for the lengths, deltas and headers of a record. */
 const frameBytes = 64;

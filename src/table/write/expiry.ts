@@ -1,8 +1,8 @@
 import { paced } from '../../runtime/turns.ts';
 import { hasExpired } from '../../store/expiry.ts';
 import type { ExpiredValues } from '../../store/store.ts';
+import type { OwnedWrite } from '../protocol/operation.ts';
 import { inSlices } from '../slices.ts';
-import type { OwnedWrite } from './operation.ts';
 import type { WriteParts } from './parts.ts';
 import type { Router } from './router.ts';
 

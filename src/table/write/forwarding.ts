@@ -1,10 +1,10 @@
 import { Backoff, pause, withDeadline } from '../../runtime/clock.ts';
 import { BitacoraError, hasCode } from '../../runtime/errors.ts';
 import { type CallOutcome, type Peer, topicName } from '../peers.ts';
+import { isLaterEpoch, NewTicket, NoOutcome, type ShownTicket, type Ticket } from '../protocol/tickets.ts';
 import { sliceEnd } from '../slices.ts';
 import type { OwnerParts } from './agreement.ts';
 import type { Call } from './call.ts';
-import { isLaterEpoch, NewTicket, NoOutcome, type ShownTicket, type Ticket } from './tickets.ts';
 
 export interface ForwardingOptions extends OwnerParts {
   /** Whether the peer can still own the partition. */

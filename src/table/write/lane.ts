@@ -1,7 +1,7 @@
 import { Backoff, type Clock, pause } from '../../runtime/clock.ts';
 import { hasCode, ownerChanged } from '../../runtime/errors.ts';
+import type { Outcome } from '../protocol/operation.ts';
 import type { Call } from './call.ts';
-import type { Outcome } from './operation.ts';
 
 /** One try to run a call. Tries at the same node keep their order. */
 export interface Try {

@@ -1,7 +1,7 @@
 import { BitacoraError, hasCode } from '../../runtime/errors.ts';
 import type { StoredValue } from '../../store/store.ts';
+import type { Outcome, OwnedWrite, Transaction, WriteGroup } from '../protocol/operation.ts';
 import { Call } from './call.ts';
-import type { Outcome, OwnedWrite, Transaction, WriteGroup } from './operation.ts';
 import { writeOperation } from './operations.ts';
 
 /** Whether a node of release 0.1.0 understands the call. */

@@ -2,10 +2,10 @@ import type { AppendedBatch, Batch, BatchRoom, Exceptions } from '../../kafka/lo
 import { recordBytesMax, wholeBatch } from '../../kafka/log.ts';
 import { BitacoraError, ownerChanged } from '../../runtime/errors.ts';
 import { asLongWork, isResting } from '../../runtime/long-work.ts';
+import type { HomeRecord } from '../protocol/records.ts';
+import { KeyWatch } from '../replica/first-records.ts';
 import type { Job } from './call.ts';
-import { KeyWatch } from './first-records.ts';
 import { PendingState } from './pending-state.ts';
-import type { HomeRecord } from './records.ts';
 import type { PartitionParts, Tenure } from './tenure.ts';
 import { bytesOfHeaders } from './write-checks.ts';
 

@@ -1,8 +1,16 @@
 import { BitacoraError } from '../../runtime/errors.ts';
 import type { StoredValue } from '../../store/store.ts';
-import { isCount } from './old-records.ts';
-import type { Condition, KeyWrite, Operation, OwnedWrite, Transaction, Version, WriteGroup } from './operation.ts';
-import { writeName } from './operation.ts';
+import { isCount } from '../protocol/old-records.ts';
+import type {
+  Condition,
+  KeyWrite,
+  Operation,
+  OwnedWrite,
+  Transaction,
+  Version,
+  WriteGroup,
+} from '../protocol/operation.ts';
+import { writeName } from '../protocol/operation.ts';
 
 const none: readonly Buffer[] = [];
 

@@ -2,8 +2,8 @@ import type { BatchRoom, Composer, QueuedWrite } from '../../kafka/log.ts';
 import { withDeadline } from '../../runtime/clock.ts';
 import { type BitacoraError, hasCode, ownerChanged } from '../../runtime/errors.ts';
 import { afterRest, isResting } from '../../runtime/long-work.ts';
+import type { Outcome } from '../protocol/operation.ts';
 import { type Call, Job } from './call.ts';
-import type { Outcome } from './operation.ts';
 import { OperationBatch, readBackMsMax } from './operation-batch.ts';
 import { type PartitionParts, Tenure } from './tenure.ts';
 

@@ -1,9 +1,9 @@
 import type { BitacoraError } from '../../runtime/errors.ts';
 import type { Homes } from '../homes.ts';
 import type { Basics } from '../parts.ts';
+import type { Authorship } from '../protocol/records.ts';
+import type { Holders } from '../read/holders.ts';
 import type { Replica } from '../replica/replica.ts';
-import type { Holders } from '../shard/holders.ts';
-import type { Authorship } from './records.ts';
 
 /** The parts of a table that its writes use. */
 export interface WriteParts extends Omit<Basics, 'format' | 'readTimeoutMs' | 'metrics'>, Authorship {

@@ -1,7 +1,7 @@
 import { patched } from '../../formats/edit.ts';
 import type { TableFormat } from '../../formats/format.ts';
 import { BitacoraError } from '../../runtime/errors.ts';
-import type { Operation } from './operation.ts';
+import type { Operation } from '../protocol/operation.ts';
 import { expireOperation, type NewExpiry, presentValue } from './operations.ts';
 import { checkHash } from './write-checks.ts';
 

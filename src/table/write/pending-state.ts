@@ -3,9 +3,9 @@ import { BitacoraError } from '../../runtime/errors.ts';
 import { beats } from '../../store/copies.ts';
 import { hasExpired } from '../../store/expiry.ts';
 import type { KeyCopy, StoredValue } from '../../store/store.ts';
+import type { KeyWrite, Transaction } from '../protocol/operation.ts';
+import { endingRecord, type HomeRecord, homeRecord, keptHeaders, noCopies } from '../protocol/records.ts';
 import type { Job } from './call.ts';
-import type { KeyWrite, Transaction } from './operation.ts';
-import { endingRecord, type HomeRecord, homeRecord, keptHeaders, noCopies } from './records.ts';
 import type { PartitionParts, Tenure } from './tenure.ts';
 import { checkValueSize } from './write-checks.ts';
 

@@ -1,6 +1,6 @@
 import type { HeaderList, Log } from '../../kafka/log.ts';
 import { BitacoraError } from '../../runtime/errors.ts';
-import { type Version, versionOf } from './operation.ts';
+import { type Version, versionOf } from '../protocol/operation.ts';
 
 const fetchesMax = 64;
 const keptBytesMax = 8 * 1024 * 1024;

@@ -1,8 +1,8 @@
 import type { PartitionerName } from '../../kafka/partitioner.ts';
 import { pause } from '../../runtime/clock.ts';
 import { BitacoraError, errorTable } from '../../runtime/errors.ts';
+import type { AgreedHomes } from '../protocol/old-records.ts';
 import type { OwnerParts } from './agreement.ts';
-import type { AgreedHomes } from './old-records.ts';
 
 export interface RehomeRequest {
   /** undefined: the one that nodes have agreed on. */

@@ -2,14 +2,13 @@ import type { HeaderList, Log, RecordSlices } from '../../kafka/log.ts';
 import { BitacoraError, hasCode, rootMessage } from '../../runtime/errors.ts';
 import { type Copy, rankMs } from '../../store/copies.ts';
 import type { KeyCopy } from '../../store/store.ts';
-import { type KeyRecord, recordAt } from '../history/partition-search.ts';
 import type { KeyIndex } from '../index/key-index.ts';
 import { ranked, type Spelled } from '../index/spelled.ts';
+import { readEnding } from '../protocol/ending.ts';
+import { type Operation, type Outcome, type Version, versionOf } from '../protocol/operation.ts';
+import { type KeyRecord, keptHeaders, recordAt, withBytes } from '../protocol/records.ts';
 import { cannotRestore, type Overrun } from '../replica/overruns.ts';
-import { readEnding } from './ending.ts';
-import { type Operation, type Outcome, type Version, versionOf } from './operation.ts';
 import type { WriteParts } from './parts.ts';
-import { keptHeaders } from './records.ts';
 import type { Router } from './router.ts';
 
 export interface RestorerOptions extends WriteParts, Pick<Router, 'isInCharge'> {
@@ -199,11 +198,8 @@ export class Restorer {
 /** Whether Kafka shows that the key has no record from the offset `from` up to, but not including, the given one. */
 async function lacksKey(log: Log, key: Buffer, from: number, { partition, offset: to }: Version): Promise<boolean> {
   let isFound = false;
-  const onRecords = async ({ count, offsets, buffer, keyStarts, keyLengths }: RecordSlices): Promise<void> => {
-    for (let i = 0; i < count && !isFound; i += 1) {
-      if (offsets[i]! < from || offsets[i]! >= to || keyLengths[i] !== key.length) continue;
-      isFound = key.equals(buffer.subarray(keyStarts[i]!, keyStarts[i]! + key.length));
-    }
+  const onRecords = async (slices: RecordSlices): Promise<void> => {
+    isFound ||= withBytes(slices, key).some((i) => slices.offsets[i]! >= from && slices.offsets[i]! < to);
   };
   for (let next = from; next < to && !isFound; ) {
     const stretch = await log.readStretch({ partition, from: next, to, onRecords });

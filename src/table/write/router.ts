@@ -2,13 +2,13 @@ import { blameQuota } from '../../kafka/log.ts';
 import { pause, withDeadline } from '../../runtime/clock.ts';
 import { BitacoraError, type ErrorCode, hasCode, ownerChanged } from '../../runtime/errors.ts';
 import type { OwnerCall, Peer } from '../peers.ts';
+import type { Outcome } from '../protocol/operation.ts';
 import { notCaughtUp } from '../read/lookup.ts';
 import type { OwnerParts } from './agreement.ts';
 import type { Call, Job } from './call.ts';
 import { Forwarding, tooLate } from './forwarding.ts';
 import { Lane, type Try } from './lane.ts';
 import { type OldOwner, runForOldOwner, suitsOldOwner } from './old-owners.ts';
-import type { Outcome } from './operation.ts';
 import { OwnedPartition } from './owned-partition.ts';
 
 /** A node that has not taken its partition over again for this long no longer counts as the owner. */

@@ -5,8 +5,8 @@ import { sideSettings } from '../../kafka/side-topic.ts';
 import { pause, unlessAborted, withDeadline } from '../../runtime/clock.ts';
 import { BitacoraError, hasCode } from '../../runtime/errors.ts';
 import type { Basics } from '../parts.ts';
+import { type SideRecord, SideRecords } from '../protocol/side-records.ts';
 import { OffsetWaits } from '../replica/offset-waits.ts';
-import { type SideRecord, SideRecords } from './side-records.ts';
 
 export interface SideTopicOptions extends Pick<Basics, 'clock' | 'logger'> {
   /** This class stops it. */

@@ -1,10 +1,10 @@
 import { ageMsOf, type Moment, momentNow } from '../../kafka/follow/lineage.ts';
 import type { BatchSender, Epoch, KeyedRecord, SendOutcome, TopicDescription } from '../../kafka/log.ts';
 import { hasCode, ownerChanged } from '../../runtime/errors.ts';
+import { isLaterEpoch, isSameEpoch, isStale, NewTicket } from '../protocol/tickets.ts';
 import type { OwnerParts } from './agreement.ts';
 import type { Call } from './call.ts';
 import { RecordHeaders } from './record-headers.ts';
-import { isLaterEpoch, isSameEpoch, isStale, NewTicket } from './tickets.ts';
 
 export interface PartitionParts extends OwnerParts {
   readonly partition: number;

@@ -2,9 +2,9 @@ import { isJson } from '../../formats/codec.ts';
 import { type HeaderList, wholeBatch } from '../../kafka/log.ts';
 import { BitacoraError } from '../../runtime/errors.ts';
 import { checkKey } from '../key-limits.ts';
-import { isReserved } from './old-records.ts';
-import type { KeyWrite, WriteGroup } from './operation.ts';
-import { type Authorship, headersOf, isOwnHeader } from './records.ts';
+import { isReserved } from '../protocol/old-records.ts';
+import type { KeyWrite, WriteGroup } from '../protocol/operation.ts';
+import { type Authorship, headersOf, isOwnHeader } from '../protocol/records.ts';
 
 /** The content type of a value that Redis clients see as a hash. */
 export const hashType = 'application/vnd.bitacora.hash.v1+json';

@@ -2,7 +2,7 @@ import { expect } from 'chai';
 import { ExportDecoder, ExportEncoder, type ExportedRecord, fingerprint } from '../../../src/cli/export-format.ts';
 import type { LoggedRecord } from '../../../src/cli/record-json.ts';
 import { FatalError } from '../../../src/runtime/errors.ts';
-import { fenceKey, homesKey } from '../../../src/table/write/old-records.ts';
+import { fenceKey, homesKey } from '../../../src/table/protocol/old-records.ts';
 
 const header = { topic: 'prices', partitions: 2, settings: { 'cleanup.policy': 'compact' } };
 const plain = { topic: 'prices', partition: 1, timestampMs: 7, value: Buffer.from('1'), headers: new Map() };

@@ -1,7 +1,7 @@
 import { expect } from 'chai';
 import { CatchUp } from '../../../src/server/tables/catch-up.ts';
 import { abandonedAfterMs, Handover } from '../../../src/server/tables/handover.ts';
-import type { TopicChoice } from '../../../src/table/write/side-records.ts';
+import type { TopicChoice } from '../../../src/table/protocol/side-records.ts';
 import { FakeClock } from '../../support/fake-clock.ts';
 
 describe('a node whose topic another one has left', () => {

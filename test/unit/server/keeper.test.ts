@@ -10,7 +10,7 @@ import { abandonedAfterMs } from '../../../src/server/tables/handover.ts';
 import { TableKeeper } from '../../../src/server/tables/keeper.ts';
 import type { OpenRequest, OpenTable } from '../../../src/server/tables/opener.ts';
 import { Register } from '../../../src/server/tables/register.ts';
-import { tableRecord } from '../../../src/table/write/side-records.ts';
+import { tableRecord } from '../../../src/table/protocol/side-records.ts';
 import { FakeClock } from '../../support/fake-clock.ts';
 import { MemoryLog } from '../../support/memory-log.ts';
 import { SteeredLog } from '../../support/steered-log.ts';

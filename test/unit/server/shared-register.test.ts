@@ -4,7 +4,7 @@ import { abandonedAfterMs, type HandoverOptions, noticedWithinMs } from '../../.
 import { forgottenAfterMs } from '../../../src/server/tables/own-entry.ts';
 import type { Reading } from '../../../src/server/tables/reading.ts';
 import { Slot } from '../../../src/server/tables/slot.ts';
-import { SideRecords, type TopicChoice, tableRecord } from '../../../src/table/write/side-records.ts';
+import { SideRecords, type TopicChoice, tableRecord } from '../../../src/table/protocol/side-records.ts';
 import { FakeClock } from '../../support/fake-clock.ts';
 import { silentLogger } from '../../support/kafka-log.ts';
 

@@ -63,10 +63,9 @@ const doors: Readonly<Record<string, readonly string[]>> = {
   broker: ['broker.ts', 'local-broker.ts', 'hosted-broker.ts', 'config.ts', 'options.ts'],
   client: ['client.ts', 'wire/'],
   table: [
-    ...['table.ts', 'open-table.ts', 'homes.ts', 'peers.ts', 'slices.ts', 'shard/shard.ts', 'api/table-api.ts'],
-    ...['replica/apply.ts', 'replica/memory-budget.ts', 'write/operation.ts'],
-    ...['write/side-topic.ts', 'write/side-records.ts', 'write/write-checks.ts'],
-    ...['write/old-records.ts', 'records/apply-records.ts'],
+    ...['table.ts', 'open-table.ts', 'homes.ts', 'peers.ts', 'slices.ts', 'shard.ts', 'api/table-api.ts'],
+    ...['memory/memory-budget.ts', 'replica/apply-records.ts', 'write/side-topic.ts', 'write/write-checks.ts'],
+    ...['protocol/operation.ts', 'protocol/records.ts', 'protocol/side-records.ts', 'protocol/old-records.ts'],
   ],
   cluster: [
     'cluster.ts',
@@ -99,6 +98,14 @@ const doors: Readonly<Record<string, readonly string[]>> = {
   ],
   cli: ['dispatch.ts', 'commands.ts', 'data-commands.ts', 'start-command.ts', 'broker-command.ts', 'output.ts'],
 };
+
+/** The files and folders of src/table, lowest first. Each may import only those before it. docs/ARCHITECTURE.md has the same order. */
+const tableParts = [
+  ...['key-limits.ts', 'slices.ts', 'steps.ts', 'deadline.ts', 'view.ts', 'kind.ts', 'shard.ts', 'split-keys.ts'],
+  ...['memory', 'protocol', 'homes.ts', 'peers.ts', 'parts.ts', 'samples.ts'],
+  ...['index', 'watch', 'records', 'replica', 'read', 'write', 'keys', 'columns', 'query', 'history'],
+  ...['table.ts', 'shard', 'open-table.ts', 'rights.ts', 'include', 'query-page.ts', 'live', 'api'],
+];
 
 /** Packages that one place alone knows, so that another can take its place there. Node.js' own are free unless named. */
 const packages: Readonly<Record<string, readonly string[]>> = {
@@ -160,8 +167,6 @@ const pure = [
 const circlesOfTypes: Readonly<Record<string, number>> = {
   // A command gets the session and the shared state, and these keep commands for transactions and scripts.
   'server/redis server/redis/data server/redis/lua': 13,
-  'table/columns': 2,
-  'table/include': 2,
 };
 
 /** Files beside the modules: what people run and import. */
@@ -235,6 +240,18 @@ describe('imports in src', () => {
           .filter(({ target }) => target !== undefined && !isBelow(path, target))
           .map(({ target }) => `${path} imports ${target}`),
       );
+    expect(upward).to.deep.equal([]);
+  });
+
+  it('go down only among the parts of table, types included', () => {
+    const partOf = (path: string | undefined): string => /^src\/table\/([^/]+)/.exec(path ?? '')?.[1] ?? '';
+    const own = files.filter(({ path }) => roomOf(path) === 'table');
+    expect([...new Set(own.map(({ path }) => partOf(path)))]).to.have.members(tableParts);
+    const upward = own.flatMap(({ path, imports }) =>
+      imports
+        .filter(({ target }) => tableParts.indexOf(partOf(target)) > tableParts.indexOf(partOf(path)))
+        .map(({ target }) => `${path} imports ${target}`),
+    );
     expect(upward).to.deep.equal([]);
   });
 

@@ -4,7 +4,7 @@ import type { ArenaStore } from '../../../src/store/arena-store.ts';
 import { Homes } from '../../../src/table/homes.ts';
 import { keyBytesMax } from '../../../src/table/key-limits.ts';
 import { type ApplyContext, ApplyCounters, applyRecords } from '../../../src/table/replica/apply.ts';
-import { FirstRecords } from '../../../src/table/write/first-records.ts';
+import { FirstRecords } from '../../../src/table/replica/first-records.ts';
 import { testStore } from '../../support/replica-rig.ts';
 import { SliceBuilder } from '../../support/slice-builder.ts';
 

@@ -3,7 +3,7 @@ import type { BitacoraError } from '../../../src/runtime/errors.ts';
 import { runOperationOf } from '../../../src/server/redis/operations.ts';
 import { TableApi } from '../../../src/table/api/table-api.ts';
 import type { CallOutcome, OwnerCall } from '../../../src/table/peers.ts';
-import { Shard } from '../../../src/table/shard/shard.ts';
+import { Shard } from '../../../src/table/shard.ts';
 import { FakeClock } from '../../support/fake-clock.ts';
 import { MemoryLog } from '../../support/memory-log.ts';
 import { OwnerNode, writeTimeoutMs } from '../../support/owner-rig.ts';

@@ -9,7 +9,7 @@ import { writeSnapshot } from '../../../src/store/snapshot/snapshot-writer.ts';
 import { Homes } from '../../../src/table/homes.ts';
 import type { HolderAnswer } from '../../../src/table/peers.ts';
 import { ApplyCounters, applyRecords } from '../../../src/table/replica/apply.ts';
-import { FirstRecords } from '../../../src/table/write/first-records.ts';
+import { FirstRecords } from '../../../src/table/replica/first-records.ts';
 import { testStore } from '../../support/replica-rig.ts';
 import { keyCount, reach, SnapshotRig, subject } from '../../support/snapshot-rig.ts';
 

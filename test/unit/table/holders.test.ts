@@ -1,8 +1,8 @@
 import { expect } from 'chai';
 import { BitacoraError } from '../../../src/runtime/errors.ts';
 import type { Holder, HolderAnswer } from '../../../src/table/peers.ts';
-import { Holders, type HoldersOptions } from '../../../src/table/shard/holders.ts';
-import { Shard } from '../../../src/table/shard/shard.ts';
+import { Holders, type HoldersOptions } from '../../../src/table/read/holders.ts';
+import { Shard } from '../../../src/table/shard.ts';
 import { FakeClock } from '../../support/fake-clock.ts';
 
 const empty: HolderAnswer = { partitions: 1, positions: [0], owners: [], copies: [], keys: [], after: undefined };

@@ -1,7 +1,7 @@
 import { expect } from 'chai';
 import { type PartitionerName, partitioners } from '../../../src/kafka/partitioner.ts';
 import { Homes } from '../../../src/table/homes.ts';
-import { homesKey, homesValue } from '../../../src/table/write/old-records.ts';
+import { homesKey, homesValue } from '../../../src/table/protocol/old-records.ts';
 import { PlainStore } from '../../support/plain-store.ts';
 import { testStore } from '../../support/replica-rig.ts';
 

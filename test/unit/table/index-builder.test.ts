@@ -5,7 +5,7 @@ import { nextTurn } from '../../../src/runtime/turns.ts';
 import { uint32Text } from '../../../src/store/sorted-texts.ts';
 import { FieldIndex } from '../../../src/table/index/field-index.ts';
 import { FieldIndexes } from '../../../src/table/index/field-indexes.ts';
-import { MemoryBudget } from '../../../src/table/replica/memory-budget.ts';
+import { MemoryBudget } from '../../../src/table/memory/memory-budget.ts';
 import { testCount } from '../../support/counts.ts';
 import { silentLogger } from '../../support/kafka-log.ts';
 import { Random } from '../../support/protocol/mutations.ts';

@@ -10,7 +10,7 @@ import type { SnapshotFile } from '../../../src/store/snapshot/snapshot-file.ts'
 import { footerBytes, tailBytes } from '../../../src/store/snapshot/snapshot-format.ts';
 import { FieldIndexes, type IndexList } from '../../../src/table/index/field-indexes.ts';
 import { IndexKeeper } from '../../../src/table/index/index-keeper.ts';
-import { MemoryBudget } from '../../../src/table/replica/memory-budget.ts';
+import { MemoryBudget } from '../../../src/table/memory/memory-budget.ts';
 import { PlainStore } from '../../support/plain-store.ts';
 import { Random } from '../../support/protocol/mutations.ts';
 import { nodeSizes, reach, SnapshotRig, subject } from '../../support/snapshot-rig.ts';

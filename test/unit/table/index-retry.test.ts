@@ -2,7 +2,7 @@ import { expect } from 'chai';
 import { plain } from '../../../src/formats/format.ts';
 import { jsonLogger } from '../../../src/runtime/logger.ts';
 import { FieldIndexes } from '../../../src/table/index/field-indexes.ts';
-import { MemoryBudget } from '../../../src/table/replica/memory-budget.ts';
+import { MemoryBudget } from '../../../src/table/memory/memory-budget.ts';
 import { FakeClock } from '../../support/fake-clock.ts';
 import { PlainStore } from '../../support/plain-store.ts';
 import { testStore } from '../../support/replica-rig.ts';

@@ -2,7 +2,7 @@ import { expect } from 'chai';
 import { recordsFormat } from '../../../src/formats/records/record-format.ts';
 import { ArenaStore } from '../../../src/store/arena-store.ts';
 import { keyHash } from '../../../src/store/key-hash.ts';
-import { bytesOf, defaultMemoryMax, MemoryBudget } from '../../../src/table/replica/memory-budget.ts';
+import { bytesOf, defaultMemoryMax, MemoryBudget } from '../../../src/table/memory/memory-budget.ts';
 import { ask } from '../../support/http-client.ts';
 import { type NodeOptions, startReadyNode, type TestNode } from '../../support/http-node.ts';
 import { PlainStore } from '../../support/plain-store.ts';

@@ -1,6 +1,6 @@
 import { expect } from 'chai';
 import { Path } from '../../../src/formats/query/path.ts';
-import type { Cache } from '../../../src/table/replica/memory-budget.ts';
+import type { Cache } from '../../../src/table/memory/memory-budget.ts';
 import { mebibyte, QueryBench } from '../../support/query-bench.ts';
 
 /** Adds a cache that takes all room but `freeBytes`, and that is dropped before any column. Returns whether it is still there. */

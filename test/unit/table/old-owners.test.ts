@@ -1,8 +1,8 @@
 import { expect } from 'chai';
 import { runOperationOf } from '../../../src/server/redis/operations.ts';
+import type { WriteGroup } from '../../../src/table/protocol/operation.ts';
 import { Call } from '../../../src/table/write/call.ts';
 import { runForOldOwner } from '../../../src/table/write/old-owners.ts';
-import type { WriteGroup } from '../../../src/table/write/operation.ts';
 
 describe('an operation for an owner of release 0.1.0', () => {
   /** The keys that the owner is asked to write with their conditions, or the error. */

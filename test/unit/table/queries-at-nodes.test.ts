@@ -4,7 +4,7 @@ import { parseQuery, type QueryTexts } from '../../../src/formats/query/query.ts
 import { partitioners } from '../../../src/kafka/partitioner.ts';
 import { BitacoraError } from '../../../src/runtime/errors.ts';
 import { isTurnDue, nextTurn } from '../../../src/runtime/turns.ts';
-import { Allowance } from '../../../src/table/query/allowance.ts';
+import { Allowance } from '../../../src/table/memory/allowance.ts';
 import { View } from '../../../src/table/view.ts';
 import { testCount } from '../../support/counts.ts';
 import { FakeClock } from '../../support/fake-clock.ts';

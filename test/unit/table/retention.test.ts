@@ -1,5 +1,6 @@
 import { expect } from 'chai';
 import { beats } from '../../../src/store/copies.ts';
+import { fenceKey, fenceValue, homesKey, homesValue, OldRecords } from '../../../src/table/protocol/old-records.ts';
 import {
   type ChangePage,
   formatWatchPosition,
@@ -8,7 +9,6 @@ import {
   type WatchRequest,
 } from '../../../src/table/table.ts';
 import { Removals } from '../../../src/table/watch/removals.ts';
-import { fenceKey, fenceValue, homesKey, homesValue, OldRecords } from '../../../src/table/write/old-records.ts';
 import { testCount } from '../../support/counts.ts';
 import { settled } from '../../support/fake-clock.ts';
 import { fc } from '../../support/fast-check.ts';

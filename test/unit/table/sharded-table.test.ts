@@ -2,7 +2,7 @@ import { expect } from 'chai';
 import { partitioners } from '../../../src/kafka/partitioner.ts';
 import { BitacoraError } from '../../../src/runtime/errors.ts';
 import { ArenaStore } from '../../../src/store/arena-store.ts';
-import { Shard } from '../../../src/table/shard/shard.ts';
+import { Shard } from '../../../src/table/shard.ts';
 import type { Consistency, KeyRange, Table } from '../../../src/table/table.ts';
 import { FakeClock } from '../../support/fake-clock.ts';
 import { MemoryLog } from '../../support/memory-log.ts';

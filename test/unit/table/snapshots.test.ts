@@ -13,7 +13,7 @@ import { SnapshotFile } from '../../../src/store/snapshot/snapshot-file.ts';
 import type { SnapshotDisk } from '../../../src/store/snapshot/snapshot-writer.ts';
 import { Homes } from '../../../src/table/homes.ts';
 import { Replica } from '../../../src/table/replica/replica.ts';
-import { Shard } from '../../../src/table/shard/shard.ts';
+import { Shard } from '../../../src/table/shard.ts';
 import { Table } from '../../../src/table/table.ts';
 import { FailingDisk } from '../../support/failing-disk.ts';
 import { FakeClock, settled } from '../../support/fake-clock.ts';

@@ -1,4 +1,4 @@
-import { type KeyWrite, resultBytesMax } from '../../../table/write/operation.ts';
+import { type KeyWrite, resultBytesMax } from '../../../table/protocol/operation.ts';
 import { ErrorReply } from '../resp.ts';
 import { Fields, fieldOf, hashType, isHash } from './hash-record.ts';
 import type { Item } from './item.ts';

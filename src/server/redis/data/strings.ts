@@ -1,4 +1,4 @@
-import { resultBytesMax } from '../../../table/write/operation.ts';
+import { resultBytesMax } from '../../../table/protocol/operation.ts';
 import { allKeys, always, type Command, nameOf, ok, oneKey, syntaxError, wrongCount } from '../command.ts';
 import { ErrorReply, type Reply } from '../resp.ts';
 import { isHash, stringOf } from './hash-record.ts';

@@ -1,5 +1,5 @@
 import { createHash } from 'node:crypto';
-import { resultBytesMax } from '../../../table/write/operation.ts';
+import { resultBytesMax } from '../../../table/protocol/operation.ts';
 import { nameOf } from '../command.ts';
 import { fromUtf8, toUtf8 } from '../data/hash-record.ts';
 import { Refusal, valuesBytesMax } from '../data/keyspace.ts';

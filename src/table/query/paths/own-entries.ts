@@ -2,8 +2,8 @@ import { DocumentReader } from '../../../formats/query/documents.ts';
 import { SortedTexts, TextList, uint32Text } from '../../../store/sorted-texts.ts';
 import { type FieldIndex, sections } from '../../index/field-index.ts';
 import { documentIn } from '../../index/field-indexes.ts';
+import { keyWalk, type Walk } from '../../index/walk.ts';
 import type { Search } from '../search.ts';
-import { keyWalk, type Walk } from '../walk.ts';
 import { indexesOf, type Stretch, type Stretches } from './stretches.ts';
 
 /** Copying takes a turn after so many entries of others. */

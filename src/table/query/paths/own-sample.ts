@@ -1,8 +1,8 @@
 import { DocumentReader } from '../../../formats/query/documents.ts';
 import type { FieldIndex } from '../../index/field-index.ts';
 import { documentIn } from '../../index/field-indexes.ts';
+import { keyWalk, type Walk } from '../../index/walk.ts';
 import type { Search } from '../search.ts';
-import { keyWalk, type Walk } from '../walk.ts';
 import { indexesOf, isSorted, type Stretches } from './stretches.ts';
 
 const [sampledRowsMax, sampledBytesMax] = [32, 64 * 1024];

@@ -7,8 +7,8 @@ import { TextList } from '../../../store/sorted-texts.ts';
 import { FieldIndex } from '../../index/field-index.ts';
 import { documentIn, type FieldIndexes } from '../../index/field-indexes.ts';
 import { IndexBuilder, type IndexParts } from '../../index/index-builder.ts';
+import type { Cache } from '../../memory/memory-budget.ts';
 import type { Basics } from '../../parts.ts';
-import type { Cache } from '../../replica/memory-budget.ts';
 
 export interface PagingIndexOptions extends IndexParts, Pick<Basics, 'logger'> {
   readonly indexes: FieldIndexes;

@@ -1,5 +1,5 @@
+import { compareKey, idWalk, keyWalk } from '../../index/walk.ts';
 import { type AccessPath, costs } from '../search.ts';
-import { compareKey, idWalk, keyWalk } from '../walk.ts';
 
 /** A view with so few keys is always walked by key. */
 const fewKeys = 1_024;

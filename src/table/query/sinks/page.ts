@@ -7,9 +7,9 @@ import type { ColumnScan } from '../../columns/column-scan.ts';
 import type { Block } from '../../columns/row-pages.ts';
 import { SortCells } from '../../columns/sort-cells.ts';
 import type { FieldIndexes } from '../../index/field-indexes.ts';
+import { compareKey } from '../../index/walk.ts';
 import type { ViewedQuery } from '../../view.ts';
 import { pageBytesMax, type QueryFacts, type QueryResult } from '../result.ts';
-import { compareKey } from '../walk.ts';
 import { Best } from './best.ts';
 import type { Keyed, Sink } from './sink.ts';
 

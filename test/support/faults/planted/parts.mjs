@@ -4,7 +4,7 @@ import { isRetriable } from '../../../../src/kafka/protocol/errors.ts';
 import { Coordinator } from '../../../../src/kafka/write/coordinator.ts';
 import { PartitionWriter } from '../../../../src/kafka/write/writer.ts';
 import { systemClock } from '../../../../src/runtime/clock.ts';
-import { FirstRecords } from '../../../../src/table/write/first-records.ts';
+import { FirstRecords } from '../../../../src/table/replica/first-records.ts';
 import { Tenure } from '../../../../src/table/write/tenure.ts';
 
 /** The owner does not look for records that came between an operation and its batch. That check alone keeps it from a wrong reply. */

@@ -1,5 +1,5 @@
 import { expect } from 'chai';
-import { MemoryBudget } from '../../../../src/table/replica/memory-budget.ts';
+import { MemoryBudget } from '../../../../src/table/memory/memory-budget.ts';
 import { ask } from '../../../support/http-client.ts';
 import { HeldLog, startNode, startReadyNode, type TestNode } from '../../../support/http-node.ts';
 import { until } from '../../../support/until.ts';

@@ -1,7 +1,7 @@
 import { expect } from 'chai';
 import { documentOf, isValid } from '../../../../src/formats/json/bytes.ts';
 import { parseQuery } from '../../../../src/formats/query/query.ts';
-import { MemoryBudget } from '../../../../src/table/replica/memory-budget.ts';
+import { MemoryBudget } from '../../../../src/table/memory/memory-budget.ts';
 import { View } from '../../../../src/table/view.ts';
 import { AccessFile, tokenOf } from '../../../support/access-file.ts';
 import { testCount } from '../../../support/counts.ts';

@@ -1,12 +1,19 @@
-import { schemaHeader, schemaHeadersIn, withoutSchemaId } from '../../formats/schema-id.ts';
-import type { AppendRecord, HeaderList, RecordHeaders } from '../../kafka/log.ts';
+import { isNote } from '../../formats/kept/row-note.ts';
+import { schemaHeader, schemaHeadersIn, withoutSchemaId, withSchemaId } from '../../formats/schema-id.ts';
+import {
+  type AppendRecord,
+  excessiveHeaders,
+  type HeaderList,
+  type RecordHeaders,
+  type RecordSlices,
+} from '../../kafka/log.ts';
 import { rankMs } from '../../store/copies.ts';
-import { timeHeaders } from '../../store/expiry.ts';
+import { readTime, timeHeaders } from '../../store/expiry.ts';
 import type { KeyCopy } from '../../store/store.ts';
 import { type Ending, endingHeader, formatEnding } from './ending.ts';
 import type { KeyWrite } from './operation.ts';
 
-export const contentTypeHeader = 'content-type';
+const contentTypeHeader = 'content-type';
 const authorHeader = 'bitacora-author';
 /** No token has a longer name, but any producer may set the header. */
 const authorBytesMax = 256;
@@ -29,7 +36,7 @@ export function isOwnHeader(name: string, { recordsAuthors = false }: Authorship
   return ownHeaders.has(name) || (recordsAuthors && name === authorHeader);
 }
 
-export function authorOf(headers: RecordHeaders): string | undefined {
+function authorOf(headers: RecordHeaders): string | undefined {
   return headers.get(authorHeader)?.toString('utf8', 0, authorBytesMax);
 }
 
@@ -50,6 +57,15 @@ export const noCopies: readonly KeyCopy[] = [];
 
 /** The clocks of nodes and brokers may differ by this much. */
 const clocksDifferMsMax = 60_000;
+
+/** Taken off the retention of tombstones, for clocks that differ and for the time that reading takes. */
+const marginPart = 0.1;
+const marginMsMin = 60_000;
+
+/** Whether Kafka and all nodes still have every tombstone that is at most `ageMs` old. */
+export function tombstonesLast(ageMs: number, deleteRetentionMs: number): boolean {
+  return ageMs < deleteRetentionMs - Math.max(marginMsMin, deleteRetentionMs * marginPart);
+}
 
 /** The record that sets or deletes a key. It wins over the key's `copies` in other partitions, the first of which counts. */
 export function homeRecord(write: KeyWrite, partition: number, copies: readonly KeyCopy[], nowMs: number): HomeRecord {
@@ -106,4 +122,54 @@ export function keptHeaders(
     !isOwnHeader(name, authorship) && !idHeader.test(name) && !added.some(([other]) => other === name);
   const all = [...before.filter(([name]) => isKept(name)), ...added];
   return all.length === 0 ? undefined : all;
+}
+
+export function contentTypeOf(headers: RecordHeaders): string | undefined {
+  const given = headers.get(contentTypeHeader)?.toString('latin1');
+  // A producer's header must not pass for the note of a row.
+  return withSchemaId(isNote(given) ? `?${given.slice(1)}` : given, headers);
+}
+
+/** A record of a key, as the log has it. */
+export interface KeyRecord {
+  readonly partition: number;
+  readonly offset: number;
+  /** The time that counts between partitions. */
+  readonly timestampMs: number;
+  readonly key: Buffer;
+  readonly value: Buffer | null;
+  readonly contentType: string | undefined;
+  readonly expiresAtMs: number | undefined;
+  readonly author: string | undefined;
+  /** Its headers are too large, so no node applies it. */
+  readonly isSkipped: boolean;
+}
+
+export function recordAt(slices: RecordSlices, i: number): KeyRecord {
+  const copy = (start: number, length: number): Buffer => Buffer.from(slices.buffer.subarray(start, start + length));
+  const headers = slices.headers?.get(i);
+  return {
+    partition: slices.partition,
+    offset: slices.offsets[i]!,
+    timestampMs: (headers && readTime(headers, 'asOf')) ?? slices.timestampsMs[i]!,
+    key: copy(slices.keyStarts[i]!, slices.keyLengths[i]!),
+    value: slices.valueLengths[i]! < 0 ? null : copy(slices.valueStarts[i]!, slices.valueLengths[i]!),
+    contentType: headers && contentTypeOf(headers),
+    expiresAtMs: headers && readTime(headers, 'expiresAt'),
+    author: headers && authorOf(headers),
+    isSkipped: headers === excessiveHeaders,
+  };
+}
+
+/** The indexes of the records that have exactly this key. */
+export function withBytes({ count, buffer, keyStarts, keyLengths }: RecordSlices, key: Buffer): number[] {
+  const found: number[] = [];
+  for (let i = 0; i < count; i += 1) {
+    if (keyLengths[i] !== key.length) continue;
+    // Keys mostly differ at their ends, and a call of `compare` takes longer than this loop.
+    let at = key.length - 1;
+    while (at >= 0 && buffer[keyStarts[i]! + at] === key[at]) at -= 1;
+    if (at < 0) found.push(i);
+  }
+  return found;
 }

@@ -1,7 +1,8 @@
 import { isUtf8 } from 'node:buffer';
 import { headBytes, rowKeyBytes, writeHead, writeRowKey } from '../../formats/records/record-row.ts';
 import { excessiveHeaders, type RecordHeaders, type RecordSlices } from '../../kafka/log.ts';
-import { type ApplyContext, contentTypeOf, emptyRecord } from '../replica/apply.ts';
+import { contentTypeOf } from '../protocol/records.ts';
+import { type ApplyContext, emptyRecord } from './apply.ts';
 
 const noHeaders = Buffer.alloc(0);
 /** Most rows are put together here. */

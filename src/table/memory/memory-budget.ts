@@ -3,7 +3,7 @@ import { BitacoraError } from '../../runtime/errors.ts';
 import type { Metrics } from '../../runtime/metrics.ts';
 import { withCommas } from '../../runtime/with-commas.ts';
 import type { Store } from '../../store/store.ts';
-import { Allowance } from '../query/allowance.ts';
+import { Allowance } from './allowance.ts';
 
 /** The rest is for requests, snapshots, and overwritten values that are not cleared yet. */
 const defaultShare = 0.75;

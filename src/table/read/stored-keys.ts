@@ -1,10 +1,10 @@
 import { hasCode } from '../../runtime/errors.ts';
 import { checkKey } from '../key-limits.ts';
-import type { ConsistentReads } from '../read/consistent-reads.ts';
-import { Scan, type ScanOptions } from '../read/scan.ts';
-import type { ChangePage } from './change.ts';
-import { gone } from './positions.ts';
-import type { WatchRequest } from './watch-filter.ts';
+import type { ChangePage } from '../watch/change.ts';
+import { gone } from '../watch/positions.ts';
+import type { WatchRequest } from '../watch/watch-filter.ts';
+import type { ConsistentReads } from './consistent-reads.ts';
+import { Scan, type ScanOptions } from './scan.ts';
 
 /** A client can send a position with any number of partitions, and the wait for each takes a timer. */
 const waitsAtOnceMax = 1_000;

@@ -5,10 +5,10 @@ import type { KeyCopy } from '../../store/store.ts';
 import type { Homes } from '../homes.ts';
 import type { Basics } from '../parts.ts';
 import { type Consistency, type Holder, type HolderAnswer, local, type Peers, type SentQuestion } from '../peers.ts';
-import { ValueRoom } from '../read/value-room.ts';
 import type { Replica } from '../replica/replica.ts';
+import type { Shard } from '../shard.ts';
 import { sliceEnd } from '../slices.ts';
-import type { Shard } from './shard.ts';
+import { ValueRoom } from './value-room.ts';
 
 export interface HoldersOptions extends Pick<Basics, 'readTimeoutMs' | 'clock'> {
   readonly shard: Shard;
