@@ -14,8 +14,6 @@ const crowdedRows = 1_650;
 const shares = [0.95, 1.015, 1.1];
 /** A node drops no index because of a table of records, which takes some memory even without records. */
 const emptyTableBytes = 64 * 1024;
-/** A query may open a column of this size before the node drops another. */
-const newColumnBytes = 256 * 1024;
 
 /** What a node says of its memory. */
 async function memoryAt(doors: Doors) {
@@ -64,7 +62,7 @@ export const tightMemory: Strain = async (world) => {
     };
     await until(hasSettled, { what: () => `old records to leave node ${number}: ${JSON.stringify(memory)}` });
     const { usedBytes, columnBytes, areReady } = memory;
-    const limitBytes = columnBytes > 0 ? memoryMax * 0.9 + newColumnBytes : memoryMax + emptyTableBytes;
+    const limitBytes = columnBytes > 0 ? memoryMax * 0.9 : memoryMax + emptyTableBytes;
     if (usedBytes + columnBytes > limitBytes || !areReady)
       model.disagree('the memory', `node ${number}`, `${JSON.stringify(memory)} of ${memoryMax}`);
     return memory;
