@@ -1,4 +1,4 @@
-// Speaks the public HTTP API (docs/API.md) and keeps the login. CONTRIBUTING.md says why this is not `src/web`.
+// Speaks the public HTTP API (docs/API.md) and keeps the login. ADR 42 says why this is not `src/web`.
 import { pause } from './dom.js';
 
 /**

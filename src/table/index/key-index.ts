@@ -10,7 +10,7 @@ import type { HashedKey } from '../../store/store.ts';
 import type { Basics } from '../parts.ts';
 import { lastsOf, ranked, type Spelled } from './spelled.ts';
 
-export interface KeyIndexOptions extends Pick<Basics, 'store' | 'clock'> {
+export interface KeyIndexOptions extends Pick<Basics, 'store' | 'memory' | 'clock'> {
   readonly values: KeyValues;
   /** Leave out keys that are only bytes, as long as no key has a value. */
   readonly skipsBytes: boolean;
@@ -372,7 +372,7 @@ export class KeyIndex implements Listener {
   }
 
   async #addAll(): Promise<void> {
-    const { store, values, clock } = this.#options;
+    const { store, values, memory, clock } = this.#options;
     for (await nextTurn(); this.#next !== undefined; await nextTurn()) {
       if (this.#waiting.length === 0) {
         if (this.#next >= 2 ** 32) break;
@@ -382,6 +382,7 @@ export class KeyIndex implements Listener {
       }
       const lacking = this.#addWaiting();
       this.batchEnded();
+      memory?.shed();
       try {
         if (lacking !== undefined) await values.prepare(lacking);
         this.problem = undefined;
