@@ -54,19 +54,23 @@ const frequent = [
   ...['arrived', 'needs', 'bytes'],
 ] as const satisfies readonly (keyof Listener)[];
 
-type ByMember = { [Member in (typeof frequent)[number] | 'changed']: readonly Required<Pick<Listener, Member>>[] };
+type Having<Member extends keyof Listener> = Required<Pick<Listener, Member>>;
+type ByMember = { [Member in (typeof frequent)[number]]: readonly Having<Member>[] };
 
 /** The one list through which everybody hears of a table's changes. A member that no listener has costs a write nothing. */
 export class Listeners {
   /** The listeners without names, by their members. Each array is replaced and never changed, so that a listener may leave during a call. */
-  readonly with = Object.defineProperty(Object.fromEntries(frequent.map((member) => [member, []])), 'changed', {
-    get: () => (this.#withChanged ??= [...this.#ofClients]),
-  }) as unknown as ByMember;
+  readonly with = Object.fromEntries(frequent.map((member) => [member, []])) as unknown as ByMember;
   readonly all = new Set<Listener>();
   /** The listeners with `changed`. Clients may bring thousands at once, so their array is made only when it is needed. */
   readonly #ofClients = new Set<Listener>();
   #withChanged: readonly Listener[] | undefined;
   readonly #byName = new Map<string, Set<Listener>>();
+
+  get withChanged(): readonly Having<'changed'>[] {
+    this.#withChanged ??= [...this.#ofClients];
+    return this.#withChanged as Having<'changed'>[];
+  }
 
   /**
    * Calls the listener until the returned function is called. With `names`, it hears of no single change except `arrived` and `spelled` for

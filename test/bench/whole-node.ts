@@ -37,7 +37,8 @@ export async function startWholeNode(environment: Readonly<Record<string, string
   const startedMs = performance.now();
   await node.run();
   for (const table of node.tables.all) {
-    while (table.status().state !== 'serving' || table.keys.finder?.delay !== undefined) await delay(2);
+    // The node may be that of an earlier release, so this goes by its status alone.
+    while (table.status().state !== 'serving' || table.status().reason?.includes('its keys')) await delay(2);
   }
   return { node, port, startMs: performance.now() - startedMs };
 }

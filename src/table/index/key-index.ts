@@ -382,7 +382,7 @@ export class KeyIndex implements Listener {
       }
       const lacking = this.#addWaiting();
       this.batchEnded();
-      memory?.shed();
+      memory?.takeBack();
       try {
         if (lacking !== undefined) await values.prepare(lacking);
         this.problem = undefined;

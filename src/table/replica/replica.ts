@@ -422,7 +422,7 @@ export class Replica implements Service {
     if (!signal.aborted) this.onComplete?.();
     try {
       while (lineage === this.#follower.lineage && !signal.aborted && !store.buildIndex()) await yieldToEventLoop();
-      this.#options.memory?.shed();
+      this.#options.memory?.takeBack();
     } catch (error) {
       this.#fail(error);
     }

@@ -68,7 +68,7 @@ export class Changes {
     const { store, clock } = this.#options;
     if (this.#isKept && !this.#isWaitedFor && clock.monotonicMs() - this.#usedAtMs >= keptWithoutWatchersMs)
       this.#forget();
-    return this.#isKept || store.listeners.with.changed.length > 0;
+    return this.#isKept || store.listeners.withChanged.length > 0;
   }
 
   get #isWaitedFor(): boolean {
@@ -129,9 +129,9 @@ export class Changes {
 
   /** The value has expired. Its tombstone follows, unless no node can write one. */
   expired(key: Buffer, id: number): void {
-    const { changed, expired } = this.#options.store.listeners.with;
-    if (changed.length > 0) this.#tell(key.toString('latin1'), undefined);
-    for (const listener of expired) listener.expired(key, id);
+    const { listeners } = this.#options.store;
+    if (listeners.withChanged.length > 0) this.#tell(key.toString('latin1'), undefined);
+    for (const listener of listeners.with.expired) listener.expired(key, id);
   }
 
   /** Memory is about to drop the records before `starts`. */
@@ -168,7 +168,7 @@ export class Changes {
   }
 
   #tell(key: string, record: RecordVersion | undefined): void {
-    for (const listener of this.#options.store.listeners.with.changed) listener.changed(key, record);
+    for (const listener of this.#options.store.listeners.withChanged) listener.changed(key, record);
   }
 
   /** Call this before memory is cleared because the topic is another one or has lost records. */

@@ -18,11 +18,11 @@ describe('the listeners of a table', () => {
 
   it('may come and go by tens of thousands, as the prefixes of clients do', () => {
     const listeners = new Listeners();
-    expect(listeners.with.changed).to.have.length(0);
+    expect(listeners.withChanged).to.have.length(0);
     const stops = Array.from({ length: 50_000 }, () => listeners.add({ changed: () => {} }));
-    expect(listeners.with.changed).to.have.length(50_000);
+    expect(listeners.withChanged).to.have.length(50_000);
     for (const stop of stops.slice(1)) stop();
-    expect(listeners.with.changed).to.have.length(1);
+    expect(listeners.withChanged).to.have.length(1);
   });
 
   it('all hear of a change during which one of them leaves', () => {
