@@ -57,13 +57,16 @@ const { node, port } = await startWholeNode({
   ...environment,
 });
 const table = node.tables.first;
+const indexes = table.indexes!;
+const set = indexes.set.bind(indexes);
+// The node would drop each index that its settings do not have.
+indexes.set = () => {};
 
 async function setIndexes({ list }: SetIndexes): Promise<IndexesSet> {
-  const indexes = table.indexes!;
   // An old release has no columns.
   table.columns?.drop();
   const startedMs = performance.now();
-  indexes.set(list);
+  set(list);
   while (indexes.status.some(({ state }) => state === 'building')) await delay(10);
   return { status: indexes.status, buildMs: performance.now() - startedMs };
 }
