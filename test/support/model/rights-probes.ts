@@ -14,6 +14,8 @@ export interface Probe {
   send(doors: Doors): Promise<unknown>;
   /** What the token with the prefixes must get, so that equal refusals do not pass. */
   readonly expected?: { readonly what: string; holds(response: never): boolean };
+  /** With SHARD, a node may keep none of the token's rows, so `expected` has to hold at one of the nodes. */
+  readonly goesByOwnShard?: true;
 }
 
 type Argument = string | Buffer;
@@ -62,7 +64,8 @@ const mistakes = [{ salry: 1 }, { salary: -1 }, { age: 'none' }, { emial: 'a' },
 
 function hinted(where: object, isExpected: boolean): Probe {
   const probe = http('GET', '/rpc/query', { query: { where: JSON.stringify(where) } });
-  return isExpected ? expecting(probe, 'a hint', ({ body }: Response) => body.hints !== undefined) : probe;
+  if (!isExpected) return probe;
+  return { ...expecting(probe, 'a hint', ({ body }: Response) => body.hints !== undefined), goesByOwnShard: true };
 }
 
 /** Reads of one key each. */

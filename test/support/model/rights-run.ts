@@ -106,13 +106,17 @@ class RightsRun {
 
   /** Sends each request to both tables, and compares the responses. */
   async send(token: 'part' | 'links' | 'none', probes: readonly Probe[], { changes = false } = {}): Promise<void> {
-    for (const { name, send, expected } of probes) {
+    for (const { name, send, expected, goesByOwnShard } of probes) {
       const number = this.#random.pick(this.#twins[0]!.cluster.numbers);
       const ask = ({ cluster }: Twin) => send(cluster.doors(number, token)).catch((error: unknown) => error);
       const responses = await Promise.all(this.#twins.map(ask));
       const texts = this.#compare(`token "${token}" at node ${number}: ${name}`, responses);
       const wrong = responses.findIndex((each) => each instanceof Error || !expected?.holds(each as never));
       if (token !== 'none' && expected !== undefined && wrong >= 0 && texts[0] === texts[1]) {
+        const { cluster } = this.#twins[wrong]!;
+        const others = goesByOwnShard ? cluster.numbers.filter((each) => each !== number) : [];
+        const elsewhere = await Promise.all(others.map((each) => send(cluster.doors(each, token))));
+        if (elsewhere.some((each) => expected.holds(each as never))) continue;
         this.faults.push(`FAULT neither table gives ${expected.what}: ${name}\n  ${texts[wrong]!.slice(0, 500)}`);
       }
       // A node reads its own writes, so one node needs no wait.
