@@ -310,8 +310,10 @@ export class FieldIndexes implements Listener, Indexes {
     for (const index of indexes) {
       index.clear();
       if (fault === undefined) index.retryBytes = takenBytes * retryFactor + retryBytesMin;
-      index.failure = fault ?? 'it does not fit into 90% of MEMORY_MAX';
-      logger.error(`the index on ${index.name} was given up, so queries work without it: ${index.failure}`);
+      index.failure = fault ?? 'it does not fit into 90% of MEMORY_MAX. Raise that, or delete rows';
+      logger.error(
+        `the index on ${index.name} was given up, so queries work without it, and includes that need it fail: ${index.failure}`,
+      );
     }
   }
 }
