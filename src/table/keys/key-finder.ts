@@ -235,9 +235,11 @@ export class KeyFinder implements Lookup {
       for (const value of [...exact, ...short]) values.add(value);
     }
     const stored = [...values].flatMap((value) => this.spellings(value).map(({ key }) => key));
-    // The other node may keep no key to spell a new one like.
-    const { example } = this.index;
-    return example === undefined || stored.length >= texts.length ? stored : [...stored, example];
+    const hasSchema = (key: Buffer): boolean => this.values.mayHaveValue(key);
+    // The other node takes a key in plain text for a spelling only once it has met a schema. It may also keep no key to spell a new one like.
+    const needsSchema = keys.some(hasSchema) && !stored.some(hasSchema);
+    const example = this.index.example ?? (needsSchema ? this.values.example : undefined);
+    return example !== undefined && (needsSchema || stored.length < texts.length) ? [...stored, example] : stored;
   }
 
   /** What the index would have for keys that other nodes keep. */

@@ -4,7 +4,7 @@ import { loadCommand } from '../../../src/cli/load-command.ts';
 import { Output } from '../../../src/cli/output.ts';
 import type { Row } from './key-kinds.ts';
 import { acknowledged, newDelete, type Step } from './step.ts';
-import type { World } from './world.ts';
+import { timeOf, type World } from './world.ts';
 
 interface Load {
   readonly toTopic: boolean;
@@ -49,10 +49,16 @@ const loads: Readonly<Record<string, Load>> = {
   'load --topic --sync without KEY_FORMAT': { toTopic: true, sync: true, lacksKeyFormat: true },
 };
 
+/** Without the format, the command is like any other producer: it cannot date a row after another spelling from the future. */
+function hasFutureRecords(world: World): boolean {
+  const isFuture = (row: Row): boolean => world.recordsOf(row).some((record) => timeOf(record) > Date.now());
+  return world.topic.partitions > 1 && world.rows.some(isFuture);
+}
+
 export const loadSteps: readonly Step[] = Object.entries(loads).map(([name, how]) => ({
   name,
   appliesTo: (world) =>
     !(how.toTopic && world.rows.some((row) => world.isExpiring(row))) &&
-    (!how.lacksKeyFormat || world.scenario.keys === 'json'),
+    (!how.lacksKeyFormat || (world.scenario.keys === 'json' && !hasFutureRecords(world))),
   run: (world, row) => load(world, row, how),
 }));

@@ -41,7 +41,11 @@ export async function outlive(writes: readonly Write[]): Promise<void> {
 
 /** Tells the model of acknowledged writes that take effect in their order. */
 export async function acknowledged(world: World, how: string, ...writes: readonly Write[]): Promise<void> {
-  for (const write of writes) world.model.set(write.row, stateAfter(write), `${how}: ${described(write)}`);
+  for (const write of writes) {
+    // Outside a transaction, DEL writes nothing for a row without a value, so the spellings that a foreign tombstone hides stay.
+    const isIdle = /^Redis (?!multi)/.test(how) && write.value === undefined && world.model.get(write.row).mayReturn;
+    world.model.set(write.row, isIdle ? world.model.get(write.row) : stateAfter(write), `${how}: ${described(write)}`);
+  }
   await outlive(writes);
 }
 

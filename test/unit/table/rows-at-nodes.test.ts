@@ -1,14 +1,19 @@
 import { expect } from 'chai';
 import { tableFormat } from '../../../src/formats/formats.ts';
+import { SchemaRegistry } from '../../../src/formats/registry.ts';
 import { partitioners } from '../../../src/kafka/partitioner.ts';
+import { systemClock } from '../../../src/runtime/clock.ts';
 import type { BitacoraError } from '../../../src/runtime/errors.ts';
 import { TableApi } from '../../../src/table/api/table-api.ts';
 import type { Condition, Table } from '../../../src/table/table.ts';
 import { View } from '../../../src/table/view.ts';
 import type { Writes } from '../../../src/table/write/writes.ts';
 import { testCount } from '../../support/counts.ts';
+import { silentLogger } from '../../support/kafka-log.ts';
 import type { MemoryLog } from '../../support/memory-log.ts';
+import { framed } from '../../support/model/schemas.ts';
 import { Random } from '../../support/protocol/mutations.ts';
+import { registered, scriptedRegistry } from '../../support/scripted-registry.ts';
 import { type ShardNode, shardNodes } from '../../support/shard-rig.ts';
 import { until } from '../../support/until.ts';
 
@@ -144,6 +149,28 @@ describe('keys by value at nodes that keep a part of the table each', () => {
       };
       expect(await write(late, spellings[0]!(item), 'first', 'absent')).to.equal(false);
       expect((await read(late, spellings[0]!(item)))?.latin1).to.equal('second');
+    }
+  });
+});
+
+describe('a node with SHARD that keeps no key with a schema', () => {
+  it('deletes a row by its framed bytes, although the topic has it in plain text', async () => {
+    const server = await scriptedRegistry({ 'schemas/ids/1': registered('"string"') });
+    const registry = new SchemaRegistry({ url: server.url }, { clock: systemClock, logger: silentLogger });
+    const format = () => tableFormat({ topic: 'topic', key: 'auto', value: 'string', registry });
+    const { topic, nodes } = await shardNodes(2, { partitions: 1, replicas: 1, format, clock: systemClock });
+    const [holder, other] = nodes.map(({ table }) => new TableApi(table));
+    const valueOfRow = async () => (await holder!.reads.get(Buffer.from('a'), linearizable)).reading.found?.latin1;
+    try {
+      for (const key of [framed('text', 'z'), Buffer.from('a')]) {
+        topic.appendForeign(0, key, Buffer.from('v'), Date.now());
+        await holder!.reads.get(Buffer.from('z'), linearizable);
+      }
+      expect(await valueOfRow()).to.equal('v');
+      await other!.writes.one({ key: framed('text', 'a'), value: null, onlyIf: 'present' }, 'applied');
+      expect(await valueOfRow()).to.equal(undefined);
+    } finally {
+      await Promise.all([...nodes.map(({ table }) => table.stop()), server.stop()]);
     }
   });
 });
