@@ -223,13 +223,15 @@ export class KeyFinder implements Lookup {
     return keys.map((key) => lookup.spellings(this.index.placeOf(key)));
   }
 
-  /** The stored keys here that any of the texts may mean, and those with the value of any of the keys. */
-  async meant(texts: readonly Buffer[], keys: readonly Buffer[]): Promise<Buffer[]> {
-    const values = new Set<string>();
-    for (const key of keys) {
-      const value = await this.valueOf(key);
-      if (value !== undefined) values.add(value);
+  /** The stored keys here that any of the texts may mean, and those with the value of any of the keys. `wait` waits for the index. */
+  async meant(texts: readonly Buffer[], keys: readonly Buffer[], wait: () => Promise<unknown>): Promise<Buffer[]> {
+    for (const key of keys) await this.values.prepare(key);
+    // Any other request may make the index begin again, so nothing is awaited between the last check and the look-ups.
+    while (!this.isPlain) {
+      await wait();
+      if (this.index.isBuilt) break;
     }
+    const values = new Set(keys.flatMap((key) => this.values.valueOf(key, false) ?? []));
     for (const text of texts) {
       const { exact, short } = this.values.meanings(text);
       for (const value of [...exact, ...short]) values.add(value);
@@ -244,7 +246,9 @@ export class KeyFinder implements Lookup {
 
   /** What the index would have for keys that other nodes keep. */
   async placesOf(keys: readonly Buffer[]): Promise<string[]> {
-    for (const key of keys) await this.valueOf(key, true);
+    for (const key of keys) await this.values.prepare(key);
+    // A key may change the order of fields, and no request may use the index before it knows that.
+    for (const key of keys) this.values.valueOf(key, true);
     this.index.learn([]);
     return keys.map((key) => this.index.placeOf(key));
   }

@@ -55,9 +55,9 @@ export async function answerFromMemory(parts: AnswerParts, question: HolderQuest
   const scan = range?.byValue ? parts.keys.scan() : new Scan(parts);
   const only = partitions.length === 1 ? partitions[0] : undefined;
   await Promise.all([range && scan.sorted(undefined, deadline), parts.reads.reach({ ...consistency, deadline }, only)]);
-  if (meant !== undefined && finder?.isPlain === false)
-    await (question.needsAllKeys ? finder.whole(deadline) : finder.ready(true, false, deadline));
-  const spellings = meant && (await finder?.meant(meant.texts, meant.keys));
+  const indexed = (): Promise<unknown> =>
+    question.needsAllKeys ? finder!.whole(deadline) : finder!.ready(true, false, deadline);
+  const spellings = meant && (await finder?.meant(meant.texts, meant.keys, indexed));
   if (range !== undefined) await scan.fetch(range, deadline);
   const page = range && scan.page({ ...range, keysOnly: true });
   const found = question.query && (await matchesOf(parts, question.query, partitions, deadline));

@@ -24,13 +24,15 @@ export async function gatherKeys(
   const texts = values.takesText && given.length === 0 ? keys.filter((key) => !values.mayHaveValue(key)) : given;
   // A node of release 0.1.0 names no spellings, but knows these bytes. With `auto`, a text may be a key as it is.
   const candidates = new Map([...keys, ...texts].map((key) => [key.toString('latin1'), key]));
+  const named: Buffer[] = [];
   const needsAllKeys = consistency.level !== 'local' && consistency.deadline !== undefined;
   for (let at = 0; at < Math.max(texts.length, keys.length); at += askedMax) {
     const meant = { texts: texts.slice(at, at + askedMax), keys: keys.slice(at, at + askedMax) };
     for (const { answer } of await holders.ask(partitions, { consistency }, (send) => send({ meant, needsAllKeys }))) {
-      for (const key of orThrow(answer).keys) candidates.set(key.toString('latin1'), key);
+      for (const key of orThrow(answer).keys) named.push(key);
     }
   }
+  for (const key of named) candidates.set(key.toString('latin1'), key);
   const framed = values.takesText ? [...candidates.values()].filter((key) => key[0]! < 2) : [];
   for (const key of framed) {
     const text = (await finder.valueOf(key)) === undefined ? key : Buffer.from(values.textOf(key));
@@ -43,12 +45,25 @@ export async function gatherKeys(
     const bestFirst = orThrow(each).toSorted((a, b) => (beats(a, b) ? -1 : 1));
     return bestFirst.length === 0 ? [] : [spelledOf(asked[i]!, bestFirst)];
   });
-  const places = await finder.placesOf(stored.map(({ key }) => key));
+  // The example of another node may have no record any more.
+  if (values.takesText && !values.hasAny) await finder.placesOf(named);
+  await finder.placesOf(stored.map(({ key }) => key));
   const byKey = new Map(stored.map((each) => [each.key.toString('latin1'), each]));
   const byPlace = new Map<string, Spelled[]>();
-  for (const [i, place] of places.entries()) byPlace.set(place, [...(byPlace.get(place) ?? []), stored[i]!]);
+  let version: number | undefined;
   return {
-    spellings: (value) => ranked(byPlace.get(value) ?? []),
+    spellings(value) {
+      // The place of a key changes when this node meets its fields in another order, which may be after the answers came.
+      if (version !== values.version) {
+        version = values.version;
+        byPlace.clear();
+        for (const each of stored) {
+          const place = finder.index.placeOf(each.key);
+          byPlace.set(place, [...(byPlace.get(place) ?? []), each]);
+        }
+      }
+      return ranked(byPlace.get(value) ?? []);
+    },
     exactly: (key) => byKey.get(key.toString('latin1')),
   };
 }

@@ -57,6 +57,8 @@ export async function raced(world: World, how: string, writes: readonly Write[])
   const answer = await world.anyNode().http('GET', '/rpc', { query: { key: row.texts[0] } });
   const value = answer.json().value as Value | undefined;
   const winner = writes.map(stateAfter).find((state) => shown(state.value) === shown(value));
+  const isIdle = how.startsWith('Redis pipeline') && writes.every((each) => each.value === undefined);
+  if (isIdle && value === undefined && world.model.get(row).mayReturn) return;
   world.model.set(row, winner ?? { value }, `${how}: ${writes.map(described).join(' | ')}`);
   if (winner === undefined)
     world.model.disagree(row.name, 'GET', `${shown(value)}, which is none of the racing writes`);

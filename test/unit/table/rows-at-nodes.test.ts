@@ -101,6 +101,34 @@ describe('keys by value at nodes that keep a part of the table each', () => {
     });
   }
 
+  for (const turns of [0, 8, 18]) {
+    it(`tell all spellings, though another request shows a new order of fields ${turns} steps into the answer`, async () => {
+      const items = Array.from({ length: 20 }, (_, item) => item);
+      for (const item of items) for (const at of [0, 1]) produce(spellings[at]!(item), 'v', at + 1);
+      const { table } = nodes[0]!;
+      await until(async () => (await scan(table, true)).length === items.length);
+      const finder = table.keys.finder!;
+      const keys = items.map((item) => Buffer.from(spellings[0]!(item)));
+      const meant = () => finder.meant([], keys, () => finder.ready(true));
+      const before = await meant();
+      const during = meant();
+      for (let turn = 0; turn < turns; turn += 1) await undefined;
+      await finder.placesOf([Buffer.from(spellings[2]!(100))]);
+      expect(before).not.to.have.length(0);
+      expect(await during).to.have.deep.members(before);
+    });
+  }
+
+  it('keep the spellings that they have gathered when they meet a new order of fields', async () => {
+    for (const at of [0, 1]) produce(spellings[at]!(1), 'v', at + 1);
+    const { table } = nodes[0]!;
+    await until(async () => (await scan(table, true)).length === 1);
+    const [finder, key] = [table.keys.finder!, Buffer.from(spellings[0]!(1))];
+    const lookup = await finder.gather!([], [key], linearizable);
+    await finder.placesOf([Buffer.from(spellings[2]!(100))]);
+    expect(lookup.spellings(finder.index.placeOf(key))).to.have.length(2);
+  });
+
   it('let one of the nodes that race for a new key have it, however each spells it', async () => {
     for (const [i, spell] of spellings.entries()) produce(spell(100 + i), 'v', i + 1);
     await until(async () => (await scan(nodes[0]!.table, true)).length === 3);
