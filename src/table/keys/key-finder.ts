@@ -80,6 +80,11 @@ export class KeyFinder implements Lookup {
     return index.isBuilt && index.working === undefined && index.problem === undefined;
   }
 
+  /** Changes whenever `placeOf` a key may change. */
+  get placesVersion(): number {
+    return 2 * this.values.version + Number(this.values.hasAny);
+  }
+
   /** Whether a scan can be by value. Nodes of release 0.1.0 that keep a part of the table know only bytes. */
   get haveOrder(): boolean {
     const { peers, topic } = this.#options;
@@ -177,12 +182,13 @@ export class KeyFinder implements Lookup {
       if (purpose === 'read' && consistency.level !== 'local') await this.whole(consistency.deadline);
       else await this.ready(purpose !== 'read', isBytesWrite, consistency.deadline);
     }
-    const rows: Row[] = [];
+    const [rows, version]: [Row[], number] = [[], this.placesVersion];
     for (const key of keys) {
       if (Buffer.isBuffer(key)) rows.push(this.#rowOfKey(key, await this.valueOf(key), lookup, view));
       else rows.push(await this.#rowOfText(key.text, search, lookup));
     }
-    return rows;
+    // A row may have been looked up under a place that it no longer has.
+    return this.gather !== undefined && version !== this.placesVersion ? this.find(keys, search) : rows;
   }
 
   /** The values of the rows that the text names, or would name if they were written, the closest first. */
@@ -226,17 +232,16 @@ export class KeyFinder implements Lookup {
   /** The stored keys here that any of the texts may mean, and those with the value of any of the keys. `wait` waits for the index. */
   async meant(texts: readonly Buffer[], keys: readonly Buffer[], wait: () => Promise<unknown>): Promise<Buffer[]> {
     for (const key of keys) await this.values.prepare(key);
-    // Any other request may make the index begin again, so nothing is awaited between the last check and the look-ups.
-    while (!this.isPlain) {
-      await wait();
-      if (this.index.isBuilt) break;
-    }
+    const isPlain = this.isPlain;
+    if (!isPlain) await wait();
     const values = new Set(keys.flatMap((key) => this.values.valueOf(key, false) ?? []));
     for (const text of texts) {
       const { exact, short } = this.values.meanings(text);
       for (const value of [...exact, ...short]) values.add(value);
     }
     const stored = [...values].flatMap((value) => this.spellings(value).map(({ key }) => key));
+    // Another request, or a schema that these look-ups have met, may have made the index begin again.
+    if (!isPlain && !this.index.isBuilt) return this.meant(texts, keys, wait);
     const hasSchema = (key: Buffer): boolean => this.values.mayHaveValue(key);
     // The other node takes a key in plain text for a spelling only once it has met a schema. It may also keep no key to spell a new one like.
     const needsSchema = keys.some(hasSchema) && !stored.some(hasSchema);

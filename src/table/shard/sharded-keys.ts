@@ -54,8 +54,8 @@ export async function gatherKeys(
   return {
     spellings(value) {
       // The place of a key changes when this node meets its fields in another order, which may be after the answers came.
-      if (version !== values.version) {
-        version = values.version;
+      if (version !== finder.placesVersion) {
+        version = finder.placesVersion;
         byPlace.clear();
         for (const each of stored) {
           const place = finder.index.placeOf(each.key);

@@ -62,7 +62,8 @@ export class ShardedQuery {
   async page(): Promise<QueryResult> {
     const { order, limit, texts } = this.#query;
     const matches: [key: Buffer, value: StoredValue][] = [];
-    const rows = new Set<string>();
+    const rowOf = (key: Buffer): string => this.#finder?.index.placeOf(key) ?? key.toString('latin1');
+    let [rows, version] = [new Set<string>(), this.#finder?.placesVersion];
     const sink = new PageSink(this.#query, (id) => ({
       copyKey: () => matches[id]![0],
       copy: () => matches[id]![1],
@@ -79,8 +80,10 @@ export class ShardedQuery {
       const { items: candidates, end } = answer;
       for await (const [{ key }, value, document] of this.#matching(candidates)) {
         const keyText = key.toString('latin1');
-        // A row may get another spelling between two rounds.
-        const row = this.#finder?.index.placeOf(key) ?? keyText;
+        // A row may get another spelling between two rounds, and a new order of fields changes the places of all rows.
+        if (version !== this.#finder?.placesVersion)
+          [rows, version] = [new Set(matches.map(([each]) => rowOf(each))), this.#finder?.placesVersion];
+        const row = rowOf(key);
         // Beyond the end, other rows may be missing.
         if (rows.has(row) || (end !== undefined && order.placeOf(document, keyText).text > end.text)) continue;
         rows.add(row);
