@@ -21,10 +21,10 @@ export interface BrokerOptions {
   readonly flush: FlushPolicy;
   /** Start although records are gone that were on the disk. */
   readonly acceptsDataLoss?: boolean;
-  /** ACCESS_FILE's names, tokens and rights; undefined: every client may do everything. */
+  /** The file with names, tokens and rights (ACCESS_FILE). Without it, every client may do everything. */
   readonly accessFile: string | undefined;
   readonly connectionsMax: number;
-  /** undefined: `requestBytesPreset`, or more if a topic allows larger messages. */
+  /** If this is undefined, the limit is `requestBytesPreset`, or more if a topic allows larger messages. */
   readonly requestBytesMax: number | undefined;
   /** For topics created without a partition count. */
   readonly defaultPartitions: number;

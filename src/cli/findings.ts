@@ -6,9 +6,9 @@ export interface NodeState {
   readonly id: string;
   /** Where this command reaches it. Absent: at its id. */
   readonly address?: string;
-  /** What it says of itself, or what is wrong with it: "does not respond". */
+  /** The health that the node reports, or the reason why there is no report, such as "does not respond". */
   readonly health: Health | string;
-  /** How long ago it announced itself in Kafka; undefined: it did not. */
+  /** How long ago the node announced itself in Kafka, or undefined if it did not. */
   readonly heardMs: number | undefined;
   /** The name of its cluster: by default, the first topic of KAFKA_TOPIC. Absent if it did not announce itself. */
   readonly firstTopic?: string | undefined;
@@ -21,9 +21,9 @@ export interface Findings {
   readonly kafka: ClusterState | string;
   /** Whether `kafka` says why TLS or the login failed. */
   readonly isLoginRefused?: boolean;
-  /** What to change then, as a part of a sentence. Absent: the brokers do not tell. */
+  /** Advice for a refused login, as a part of a sentence. It is absent if the brokers give no reason. */
   readonly loginAdvice?: string;
-  /** Empty: they do not respond. undefined: this user may not ask. */
+  /** The list is empty if the controllers do not respond, and undefined if this user may not ask for them. */
   readonly controllers: readonly ControllerState[] | undefined;
   readonly nodes: readonly NodeState[];
 }
@@ -45,7 +45,7 @@ export interface NodeTable {
   readonly isEmpty?: boolean;
 }
 
-/** What a node says of the records that it has left out of a table. */
+/** A node's report on the records that it has left out of a table. */
 export interface NodeSkipped {
   readonly summary: string;
   readonly advice: string;

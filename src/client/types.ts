@@ -96,7 +96,7 @@ export interface GroupOptions<By extends string = string, Values extends Aggrega
 export interface Match<T = unknown> extends ScannedKey {
   /** Nobody checks that it really is a `T`. A number that JavaScript would round is a string with all its digits. */
   readonly value: T;
-  /** The same as text. */
+  /** The value as JSON text. */
   readonly json: string;
 }
 

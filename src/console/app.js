@@ -58,7 +58,7 @@ const app = {
   traffic: new Traffic(),
   /** Why there is no status. @type {Error | undefined} */
   problem: undefined,
-  /** The pages of `bitacora explore`. undefined: this is a node. @type {import('./explore.js').Explore | undefined} */
+  /** The pages of `bitacora explore`; a node has none. @type {import('./explore.js').Explore | undefined} */
   explore: undefined,
   /** Ends the pause before the next poll. */
   pollSoon: () => {},

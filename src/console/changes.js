@@ -15,10 +15,10 @@ const fieldsMax = 20;
 
 /** The state of the page for one address. */
 export class ChangesPage {
-  // What is shown: `place` is the address.
+  // The user's choices, besides the address.
   isPaused = false;
 
-  // What the node has said about the place.
+  // The node's answers for the address.
   /** The newest first. @type {(import('./api.js').Entry & { event: string, reason?: string })[]} */
   changes = [];
   /** The latest version of each key that the page has seen. @type {Map<string, import('./fields.js').Row>} */

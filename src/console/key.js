@@ -23,14 +23,14 @@ import { formsOf } from './value.js';
 
 /** The state of the open key. It follows every later version of the key. */
 export class KeyPanel {
-  // What is shown, besides the key of the address.
+  // The user's choices, besides the key.
   /** @type {import('./value.js').Form | undefined} */
   form;
   /** The tab "History", if it is open. @type {import('./history.js').View | undefined} */
   history;
 
-  // What the node has said about the key.
-  /** undefined while it is loading; null: the key has no value. @type {Found | null | undefined} */
+  // The node's answers for the key.
+  /** It is undefined while loading, and null if the key has no value. @type {Found | null | undefined} */
   found;
   /** The entry of a key that does not fit the format. @type {import('./api.js').Entry | undefined} */
   misfit;
@@ -132,7 +132,7 @@ async function readHeaders(path, { partition, offset }, signal) {
   }
 }
 
-/** @param {string} path @returns {Promise<Found | undefined>} undefined: the key has no value */
+/** @param {string} path @returns {Promise<Found | undefined>} undefined if the key has no value */
 async function read(path) {
   try {
     for (let attempt = 1; ; attempt += 1) {

@@ -18,13 +18,13 @@ const pageKeys = 100;
 
 /** The state of the page for one table. */
 export class KeysPage {
-  // What is shown: `place` is the address. The user's other choices are not in the address.
+  // The user's choices that are not in the address.
   /** A click on a cell edits it. */
   isEditing = false;
   /** Where the pages up to this one begin. */
   trail = [''];
 
-  // What the node has said about the place.
+  // The node's answers for the address.
   /** @type {import('./query.js').Page | undefined} */
   list;
   /** The count of all pages, or why the node could not count. @type {number | Error | undefined} */
@@ -62,7 +62,7 @@ export class KeysPage {
   /** @type {import('./search.js').Box} */
   searchBox = {};
   completion = new Completion();
-  /** What has just been done to a key. */
+  /** The notice of the last edit of a key. */
   done = { key: '', text: '' };
 
   /** `visit` gives the page its table. @param {import('./app.js').Host} host @param {Place} before the address until now */

@@ -6,7 +6,7 @@ export interface Protocol {
   readonly metadata: Buffer;
 }
 
-/** What a restart restores of a member. */
+/** The part of a group member that the broker restores after a restart. */
 export interface MemberSnapshot {
   readonly memberId: string;
   readonly groupInstanceId: string | null;

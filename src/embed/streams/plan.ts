@@ -2,7 +2,7 @@ import type { Format, FormatOf } from '../value-formats.ts';
 
 /** Where a value comes from. After `groupBy`, the key is the group's. */
 export interface StreamRecord {
-  /** null: the record has none. */
+  /** The key is null if the record has none. */
   readonly key: string | null;
   readonly topic: string;
   readonly partition: number;
@@ -23,7 +23,7 @@ export interface Source {
   readonly topic: string;
   readonly format: AnyFormat;
   readonly steps: readonly Step[];
-  /** The format of the values after the last step; undefined: no step has changed them. */
+  /** The format of the values after the last step, or undefined if no step has changed them. */
   readonly changedFormat?: AnyFormat;
 }
 
@@ -38,6 +38,6 @@ export interface TablePlan {
 export interface Plan {
   readonly source: Source;
   readonly target: string;
-  /** undefined: the values are written to the target as they are. */
+  /** Without a table, the values are written to the target as they are. */
   readonly table?: TablePlan;
 }

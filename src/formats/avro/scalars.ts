@@ -184,7 +184,7 @@ export function decimalRecord(type: Type, { reading }: Names): Type {
   };
 }
 
-/** As text, or as the number that Avro stores if there is no such text. Both can be written. */
+/** Shows a date or time as ISO 8601 text, or as Avro's number if it has no such text. Writes accept both forms. */
 export function dateOrTime(type: Type, time: NumberedTime, view: View): Type {
   const label = `a date or time in ISO 8601, or ${type.label}`;
   const numberOf = (value: unknown, isKey: boolean | undefined): unknown => {
