@@ -185,10 +185,10 @@ function registerMetrics(
 ): void {
   const { topics, server, faults, maintenance } = parts;
   const gauge = (name: string, help: string, read: () => number): void => {
-    metrics.gauge({ name: `bitacora_broker_${name}`, help, read });
+    metrics.gauge(`bitacora_broker_${name}`, help, read);
   };
   const counter = (name: string, help: string, read: () => number): void => {
-    metrics.counter({ name: `bitacora_broker_${name}_total`, help, read });
+    metrics.counter(`bitacora_broker_${name}_total`, help, read);
   };
   gauge('connections', 'Client connections.', () => server.connections);
   counter('requests', 'Requests received.', () => server.stats.requests);
@@ -204,18 +204,20 @@ function registerMetrics(
   );
   counter('cleaning_failures', 'Failed cleanups and compactions. Each one is retried.', () => maintenance.failures);
   gauge('partitions', 'Partitions of all topics.', () => topics.partitionCount);
-  metrics.gauge({
-    name: 'bitacora_broker_partition_bytes',
-    help: 'Size on disk, by topic and partition.',
-    labelNames: ['topic', 'partition'],
-    read: () => perPartition(topics, (log) => log.sizeBytes),
-  });
-  metrics.gauge({
-    name: 'bitacora_broker_partition_end_offset',
-    help: 'Next offset, by topic and partition.',
-    labelNames: ['topic', 'partition'],
-    read: () => perPartition(topics, (log) => log.endOffset),
-  });
+  metrics.gauge(
+    'bitacora_broker_partition_bytes',
+    'Size on disk, by topic and partition.',
+    () => perPartition(topics, (log) => log.sizeBytes),
+    'topic',
+    'partition',
+  );
+  metrics.gauge(
+    'bitacora_broker_partition_end_offset',
+    'Next offset, by topic and partition.',
+    () => perPartition(topics, (log) => log.endOffset),
+    'topic',
+    'partition',
+  );
 }
 
 function perPartition(topics: Topics, read: (log: { sizeBytes: number; endOffset: number }) => number) {

@@ -111,28 +111,28 @@ function registerMetrics(metrics: Metrics, statuses: () => Statuses): void {
   const each = (pick: (status: StreamStatus) => number) => () =>
     [...statuses()].map(([stream, status]) => ({ labels: { stream }, value: pick(status) }));
   const labelNames = ['stream'];
-  metrics.counter({
-    name: 'bitacora_stream_records_total',
-    help: 'Records that this process has read, and whose results are committed.',
-    labelNames,
-    read: each(({ records }) => records),
-  });
-  metrics.counter({
-    name: 'bitacora_stream_failures_total',
-    help: 'How often work on a partition was interrupted by an error.',
-    labelNames,
-    read: each(({ failures }) => failures),
-  });
-  metrics.counter({
-    name: 'bitacora_stream_dead_letters_total',
-    help: 'Records that were given up, and written to the dead-letter topic.',
-    labelNames,
-    read: each(({ deadLetters }) => deadLetters),
-  });
-  metrics.gauge({
-    name: 'bitacora_stream_lag_records',
-    help: 'Records that this process still has to read.',
-    labelNames,
-    read: each(({ partitions }) => partitions.reduce((sum, { lag }) => sum + (lag ?? 0), 0)),
-  });
+  metrics.counter(
+    'bitacora_stream_records_total',
+    'Records that this process has read, and whose results are committed.',
+    each(({ records }) => records),
+    ...labelNames,
+  );
+  metrics.counter(
+    'bitacora_stream_failures_total',
+    'How often work on a partition was interrupted by an error.',
+    each(({ failures }) => failures),
+    ...labelNames,
+  );
+  metrics.counter(
+    'bitacora_stream_dead_letters_total',
+    'Records that were given up, and written to the dead-letter topic.',
+    each(({ deadLetters }) => deadLetters),
+    ...labelNames,
+  );
+  metrics.gauge(
+    'bitacora_stream_lag_records',
+    'Records that this process still has to read.',
+    each(({ partitions }) => partitions.reduce((sum, { lag }) => sum + (lag ?? 0), 0)),
+    ...labelNames,
+  );
 }

@@ -388,39 +388,38 @@ export class Cluster implements Service, Peers {
 
   #registerMetrics(): void {
     const { metrics, membership } = this.#options;
-    metrics.gauge({
-      name: 'bitacora_cluster_members',
-      help: 'Other nodes, by state: reachable, unreachable, misaddressed (another node responds there) or unknown.',
-      labelNames: ['state'],
-      read: () => {
+    metrics.gauge(
+      'bitacora_cluster_members',
+      'Other nodes, by state: reachable, unreachable, misaddressed (another node responds there) or unknown.',
+      () => {
         const counts: Record<Reach, number> = { reachable: 0, unreachable: 0, misaddressed: 0, unknown: 0 };
         for (const { reach } of this.#peers.values()) counts[reach] += 1;
         return Object.entries(counts).map(([state, value]) => ({ labels: { state }, value }));
       },
-    });
-    metrics.gauge({
-      name: 'bitacora_cluster_registered',
-      help: '1 while this node is registered, so that others find it. By registry: topic, zookeeper or list.',
-      labelNames: ['registry'],
-      read: () => [{ labels: { registry: membership.registry }, value: membership.isRegistered ? 1 : 0 }],
-    });
-    metrics.gauge({
-      name: 'bitacora_cluster_ignored_entries',
-      help: 'Entries in the list of nodes that are malformed, or not signed with the CLUSTER_SECRET of this node.',
-      read: () => membership.members.ignored,
-    });
-    metrics.counter({
-      name: 'bitacora_peer_requests_total',
-      help:
-        'Requests to other nodes for keys, by outcome: answered, or why not. unauthorized: the nodes have different CLUSTER_SECRETs. ' +
+      'state',
+    );
+    metrics.gauge(
+      'bitacora_cluster_registered',
+      '1 while this node is registered, so that others find it. By registry: topic, zookeeper or list.',
+      () => [{ labels: { registry: membership.registry }, value: membership.isRegistered ? 1 : 0 }],
+      'registry',
+    );
+    metrics.gauge(
+      'bitacora_cluster_ignored_entries',
+      'Entries in the list of nodes that are malformed, or not signed with the CLUSTER_SECRET of this node.',
+      () => membership.members.ignored,
+    );
+    metrics.counter(
+      'bitacora_peer_requests_total',
+      'Requests to other nodes for keys, by outcome: answered, or why not. unauthorized: the nodes have different CLUSTER_SECRETs. ' +
         'breaker_open: not sent, because the node has failed several times in a row.',
-      labelNames: ['outcome'],
-      read: () => Object.entries(this.#requests).map(([outcome, value]) => ({ labels: { outcome }, value })),
-    });
-    metrics.gauge({
-      name: 'bitacora_peer_breakers_open',
-      help: 'Other nodes that are left alone because they failed several times in a row.',
-      read: () => [...this.#peers.values()].filter(({ isFailing }) => isFailing).length,
-    });
+      () => Object.entries(this.#requests).map(([outcome, value]) => ({ labels: { outcome }, value })),
+      'outcome',
+    );
+    metrics.gauge(
+      'bitacora_peer_breakers_open',
+      'Other nodes that are left alone because they failed several times in a row.',
+      () => [...this.#peers.values()].filter(({ isFailing }) => isFailing).length,
+    );
   }
 }

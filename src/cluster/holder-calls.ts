@@ -1,5 +1,6 @@
 import { BitacoraError, type ErrorCode, errorTable } from '../runtime/errors.ts';
-import type { Consistency, HolderAnswer, HolderQuestion } from '../table/peers.ts';
+import type { Consistency } from '../table/consistency.ts';
+import type { HolderAnswer, HolderQuestion } from '../table/peers.ts';
 import { partitionsMax, type RawAnswer } from './peer-answer.ts';
 
 // Both ends of `POST /rpc/cluster/keys`, by which a node asks another for keys in partitions that it does not keep itself. The question is JSON. The

@@ -1,6 +1,6 @@
 import type { Dispatcher, Pool } from 'undici';
 import type { Clock } from '../runtime/clock.ts';
-import { countPeerConnection } from '../runtime/descriptors.ts';
+import { peerConnectionsMax } from '../runtime/descriptors.ts';
 import { sendWithin } from '../runtime/http-request.ts';
 import { packageOnDemand } from '../runtime/on-demand.ts';
 import { isTracing, traced } from '../runtime/tracing.ts';
@@ -56,8 +56,6 @@ export interface PeerRequest {
   readonly trace?: Readonly<Record<string, string>> | undefined;
 }
 
-/** A `PeerHttp` sends this many requests at a time, and further ones wait. */
-const connections = 32;
 const waitingMax = 2_048;
 /** A node names its position in each partition. */
 const headerBytesMax = 128 * 1024;
@@ -86,6 +84,8 @@ const poolClass = packageOnDemand<typeof Pool>('undici/lib/dispatcher/pool.js');
 
 /** Keep-alive connections to one peer. Redirects are not followed, and responses are not judged here. */
 export class PeerHttp {
+  /** It sends this many requests at a time, and further ones wait. */
+  readonly #connections = peerConnectionsMax();
   readonly #newPool: () => Pool;
   #pool: Pool | undefined;
   readonly #clock: Clock;
@@ -99,7 +99,7 @@ export class PeerHttp {
     this.#clock = clock;
     this.#newPool = () =>
       new (poolClass())(url, {
-        connections,
+        connections: this.#connections,
         pipelining: 1,
         connect: { timeout: connectTimeoutMs, noDelay: true },
         keepAliveTimeout: idleTimeoutMs,
@@ -108,9 +108,7 @@ export class PeerHttp {
         // Each exchange has its own deadline.
         headersTimeout: 0,
         bodyTimeout: 0,
-      })
-        .on('connect', () => countPeerConnection(1))
-        .on('disconnect', () => countPeerConnection(-1));
+      });
   }
 
   /** Rejects with a `PeerRequestError`. */
@@ -148,7 +146,7 @@ export class PeerHttp {
           else cancel = afterTimeout(this.#clock, graceMs, expire);
         });
         exchange.onSettled = () => cancel();
-        if (this.#current >= connections) exchange.waitsUntilMs = this.#clock.monotonicMs() + timeoutMs;
+        if (this.#current >= this.#connections) exchange.waitsUntilMs = this.#clock.monotonicMs() + timeoutMs;
         exchange.onEnd = () => {
           this.#current -= 1;
           this.#startNext();
@@ -169,7 +167,7 @@ export class PeerHttp {
   }
 
   #startNext(): void {
-    while (this.#current < connections && !this.#isClosed) {
+    while (this.#current < this.#connections && !this.#isClosed) {
       const exchange = this.#waiting.shift();
       if (exchange === undefined) return;
       this.#current += 1;

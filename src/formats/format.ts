@@ -24,8 +24,6 @@ export interface Format {
   jsonOf?(latin1: string, contentType: string | undefined): string | undefined;
   /** Whether `members` may know more later, because a schema is missing that the registry did not return. */
   lacksSchema?(latin1: string, contentType?: string): boolean;
-  /** Equal as long as bytes that begin like these are read by the same schema. undefined: there is no registry. */
-  schemaOf?(latin1: string, contentType?: string): string | undefined;
   /** The columns that hold JSON as text, by the schema of the value. */
   jsonColumns?(value: Buffer, contentType: string | undefined): ReadonlySet<string> | undefined;
   /** The schemas by which it has read bytes. Absent: there is no registry. */

@@ -22,7 +22,7 @@ import { type Answer, isAbsent, type Schema, type SchemaRegistry } from './regis
 import { RegistrySpellings } from './registry-spellings.ts';
 import { type Choice, type Target, written, writtenAsOne } from './registry-writer.ts';
 import { confluentHeaderIn, framed, framingBytesMax, framingOf, type SchemaName, schemaIdIn } from './schema-id.ts';
-import { fingerprintOf, UsedSchemas } from './used-schemas.ts';
+import { UsedSchemas } from './used-schemas.ts';
 
 /** Larger values would hold up other requests while they are decoded. */
 export const decodedBytesMax = 1024 * 1024;
@@ -107,11 +107,6 @@ export class RegistryFormat implements Format {
       this.#jsonColumns.set(schema, jsonColumnsOf(own, others, dialect === 'debezium'));
     }
     return this.#jsonColumns.get(schema);
-  }
-
-  schemaOf(latin1: string, contentType?: string): string | undefined {
-    const found = this.#candidates(latin1, contentType).find(({ path }) => !isAbsent(this.schemas.known(path)));
-    return (found && fingerprintOf(this.schemas.known(found.path))) ?? '';
   }
 
   members(latin1: string, contentType?: string): string {

@@ -80,15 +80,16 @@ export class UsedSchemas {
 
   /**
    * Whether the registry still says what it said for `toText`. If so, these schemas count as used. While the registry is down, they are
-   * taken for unchanged, and `follow` finds out.
+   * taken for unchanged, and `follow` finds out, unless the caller `needsAll` of them now.
    */
-  async adopt(text: string): Promise<boolean> {
+  async adopt(text: string, needsAll = false): Promise<boolean> {
     const registry = this.#registry;
     const { version, apicurioId, fingerprints = {} } = JSON.parse(text) as Saved;
     if (version !== formatVersion || apicurioId !== registry.apicurioId) return false;
     const saved = Object.entries(fingerprints);
     for (const [path] of saved) await registry.find(path);
-    if (saved.some(([path, then]) => (fingerprintOf(registry.known(path)) ?? then) !== then)) return false;
+    if (saved.some(([path, then]) => (fingerprintOf(registry.known(path)) ?? (needsAll ? '' : then)) !== then))
+      return false;
     for (const [path, then] of saved) this.#note(path, then);
     return true;
   }
@@ -116,7 +117,7 @@ interface Saved {
 }
 
 /** Equal for answers by which bytes mean the same. undefined: the registry has not answered. */
-export function fingerprintOf(answer: Answer): string | undefined {
+function fingerprintOf(answer: Answer): string | undefined {
   if ('codec' in answer) return answer.fingerprint;
   return answer.isFinal ? none : undefined;
 }

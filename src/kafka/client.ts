@@ -9,24 +9,24 @@ import { Brokers } from './connection/brokers.ts';
 import type { Throttled } from './connection/throttles.ts';
 import { leftOutText } from './create-topic.ts';
 import { unfit } from './follow/topic-guard.ts';
-import type {
-  Appended,
-  AppendRecord,
-  Epoch,
-  HeaderList,
-  Log,
-  LogReader,
-  PartitionEnds,
-  QueuedWrite,
-  ReadFrom,
-  ReadHandler,
-  Stretch,
-  StretchRequest,
-  TopicDescription,
-  TopicSettings,
-  TransactionHolder,
+import {
+  type Appended,
+  type AppendRecord,
+  blameQuota,
+  type Epoch,
+  type HeaderList,
+  type Log,
+  type LogReader,
+  type PartitionEnds,
+  type QueuedWrite,
+  type ReadFrom,
+  type ReadHandler,
+  type Stretch,
+  type StretchRequest,
+  type TopicDescription,
+  type TopicSettings,
+  type TransactionHolder,
 } from './log.ts';
-import { blameQuota } from './log.ts';
 import type { KafkaConnection } from './options.ts';
 import { newestRecords, type TopicSample } from './read/newest-records.ts';
 import { OwnBatches } from './read/own-batches.ts';
@@ -361,31 +361,27 @@ class KafkaTopic implements Log {
   register(metrics: Metrics): void {
     const sum = (pick: (commit: GroupCommit) => number) => () =>
       [...this.#writers.values()].reduce((total, writer) => total + pick(writer), 0);
-    metrics.counter({
-      name: 'bitacora_log_appends_total',
-      help: 'Writes to Kafka, by outcome: appended, refused (not written) or unknown.',
-      labelNames: ['outcome'],
-      read: () => [
+    metrics.counter(
+      'bitacora_log_appends_total',
+      'Writes to Kafka, by outcome: appended, refused (not written) or unknown.',
+      () => [
         { labels: { outcome: 'appended' }, value: sum((commit) => commit.stats.appended)() },
         { labels: { outcome: 'refused' }, value: sum((commit) => commit.stats.refused)() },
         { labels: { outcome: 'unknown' }, value: sum((commit) => commit.stats.unknown)() },
       ],
-    });
-    metrics.counter({
-      name: 'bitacora_log_append_batches_total',
-      help: 'Batches in which the writes were sent.',
-      read: sum((commit) => commit.stats.batches),
-    });
-    metrics.gauge({
-      name: 'bitacora_log_append_queue_records',
-      help: 'Writes that wait for the batch in flight.',
-      read: sum((commit) => commit.queued),
-    });
-    metrics.gauge({
-      name: 'bitacora_log_append_queue_bytes',
-      help: 'Bytes of writes that wait for Kafka.',
-      read: () => this.#budget.bytes,
-    });
+      'outcome',
+    );
+    metrics.counter(
+      'bitacora_log_append_batches_total',
+      'Batches in which the writes were sent.',
+      sum((commit) => commit.stats.batches),
+    );
+    metrics.gauge(
+      'bitacora_log_append_queue_records',
+      'Writes that wait for the batch in flight.',
+      sum((commit) => commit.queued),
+    );
+    metrics.gauge('bitacora_log_append_queue_bytes', 'Bytes of writes that wait for Kafka.', () => this.#budget.bytes);
     registerReaderMetrics(metrics, this.#readerStats);
   }
 }

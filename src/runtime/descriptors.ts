@@ -17,21 +17,11 @@ export function connectionsWithin(limit: number | undefined, connectionsMax: num
 
 /**
  * How a node and its embedded broker share what the process may open. The rest is for files, or clients that connect would keep the
- * broker from writing. Connections to other nodes have a share too, which comes out of that rest only in a node with a broker.
+ * broker from writing.
  */
-const shares = { node: 5 / 8, broker: 1 / 8, peers: 1 / 8 } as const;
+const shares = { node: 5 / 8, broker: 1 / 8 } as const;
 /** Of all servers of this thread; the embedded broker has a thread of its own. */
 const connections = new Set<Socket>();
-/** The connections that this thread has opened to other nodes. */
-let peerConnections = 0;
-
-/**
- * Counts a connection to another node as it opens (1) and closes (-1). Under load there are about 160 to each node, which would use up the
- * descriptors for files. They are never refused, but those beyond their share leave less room for clients.
- */
-export function countPeerConnection(change: 1 | -1): void {
-  peerConnections += change;
-}
 
 function shareOf(part: keyof typeof shares): number {
   return Math.max(1, Math.floor((descriptorLimit() ?? Number.POSITIVE_INFINITY) * shares[part]));
@@ -42,13 +32,19 @@ export function brokerConnectionsMax(): number {
   return shareOf('broker');
 }
 
+/**
+ * How many connections each kind of request to another node may have. There are five kinds, and their descriptors come out of those for
+ * files, so a low limit leaves all kinds together about 32.
+ */
+export function peerConnectionsMax(): number {
+  return Math.min(32, Math.max(6, Math.floor((descriptorLimit() ?? Number.POSITIVE_INFINITY) / 256)));
+}
+
 /** Ends new connections to the server while all servers of this thread together have `part` of what the node may have. */
 export function limitConnections(server: Server, part = 1): void {
   const connectionsMax = Math.floor(shareOf('node') * part);
-  const peersShare = shareOf('peers');
   server.prependListener('connection', (socket: Socket) => {
-    const excess = Math.max(0, peerConnections - peersShare);
-    if (connections.size + excess >= connectionsMax) return void socket.destroy();
+    if (connections.size >= connectionsMax) return void socket.destroy();
     connections.add(socket);
     socket.once('close', () => connections.delete(socket));
   });

@@ -349,6 +349,21 @@ export function hasCode<Code extends ErrorCode>(error: unknown, code: Code): err
   return error instanceof BitacoraError && error.code === code;
 }
 
+/** Returns the `BitacoraError` that the work throws in place of its result. A bug still throws. */
+export function orError<T>(work: () => T): T | BitacoraError {
+  try {
+    return work();
+  } catch (error) {
+    return knownError(error);
+  }
+}
+
+/** Returns a caught `BitacoraError`, and throws any other error again. */
+export function knownError(error: unknown): BitacoraError {
+  if (error instanceof BitacoraError) return error;
+  throw error;
+}
+
 /** Returns the result, unless it is an error. */
 export function orThrow<T>(result: T | BitacoraError): T {
   if (result instanceof BitacoraError) throw result;

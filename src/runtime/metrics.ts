@@ -7,18 +7,15 @@ const prometheus = packageOnDemand<typeof import('prom-client')>('prom-client');
 
 type Sample = { readonly labels: Record<string, string>; readonly value: number };
 
-/** The current value of a metric: one number, or one for each set of label values. */
-export type Samples = number | readonly Sample[];
+/** The current value of a metric: one number, one for each value of its only label, or one for each set of label values. */
+export type Samples = number | Readonly<Record<string, number>> | Sample[];
 
-export interface MetricOptions {
-  /** Prometheus name; it ends in its unit, or in `_total` for a counter. */
-  name: string;
-  help: string;
-  labelNames?: readonly string[];
-  read: () => Samples;
-}
+/** The name ends in its unit, or in `_total` for a counter. */
+type Definition = [name: string, help: string, read: () => Samples, ...labelNames: string[]];
 
-export interface HistogramOptions extends Pick<MetricOptions, 'name' | 'help'> {
+export interface HistogramOptions {
+  readonly name: string;
+  readonly help: string;
   /** The upper bound of each bucket, in ascending order. */
   readonly bounds: readonly number[];
   /** For each set of labels: how many were observed, how many of them in each bucket, and their sum. */
@@ -47,13 +44,13 @@ export class Metrics {
     this.#reads = shared === undefined ? new Map() : shared.#reads;
     this.#labels = labels;
     if (!process) return;
-    for (const each of processorTimes) this.counter(each);
-    this.gauge(eventLoopDelay());
-    this.counter({
-      name: 'bitacora_dropped_log_lines_total',
-      help: 'Log lines that were dropped because the standard output was full or failed.',
-      read: droppedLogLines,
-    });
+    for (const each of processorTimes) this.counter(...each);
+    this.gauge(...eventLoopDelay());
+    this.counter(
+      'bitacora_dropped_log_lines_total',
+      'Log lines that were dropped because the standard output was full or failed.',
+      droppedLogLines,
+    );
   }
 
   /** The same registry for one of several owners of the same metrics, whose samples get these labels. */
@@ -66,13 +63,9 @@ export class Metrics {
     for (const reads of this.#reads.values()) for (const [read, owner] of reads) if (owner === this) reads.delete(read);
   }
 
-  gauge(options: MetricOptions): void {
-    this.#register('Gauge', options);
-  }
+  readonly gauge = (...definition: Definition): void => this.#register('Gauge', definition);
 
-  counter(options: MetricOptions): void {
-    this.#register('Counter', options);
-  }
+  readonly counter = (...definition: Definition): void => this.#register('Counter', definition);
 
   histogram({ name, help, bounds, read }: HistogramOptions): void {
     const series = () =>
@@ -113,11 +106,10 @@ export class Metrics {
     return parts.join('');
   }
 
-  #register(kind: 'Gauge' | 'Counter', { name, help, labelNames = [], read }: MetricOptions): void {
+  #register(kind: 'Gauge' | 'Counter', [name, help, read, ...labelNames]: Definition): void {
     const ownLabels = this.#labels;
     const readLabelled = (): readonly Sample[] => {
-      const samples = this.isHidden ? [] : read();
-      const list = typeof samples === 'number' ? [{ labels: {}, value: samples }] : samples;
+      const list = this.isHidden ? [] : listOf(read(), labelNames[0]!);
       return list.map(({ labels, value }) => ({ labels: { ...ownLabels, ...labels }, value }));
     };
     const reads = this.#reads.get(name);
@@ -138,23 +130,29 @@ export class Metrics {
   }
 }
 
+function listOf(samples: Samples, labelName: string): readonly Sample[] {
+  if (typeof samples === 'number') return [{ labels: {}, value: samples }];
+  if (Array.isArray(samples)) return samples;
+  return Object.entries(samples).map(([label, value]) => ({ labels: { [labelName]: label }, value }));
+}
+
 /** Those of prom-client would count only from the first scrape. */
-const processorTimes: readonly MetricOptions[] = [
+const processorTimes: readonly Definition[] = [
   processorTime('process_cpu_user_seconds_total', 'user'),
   processorTime('process_cpu_system_seconds_total', 'system'),
   processorTime('process_cpu_seconds_total', 'user', 'system'),
 ];
 
-function processorTime(name: string, ...kinds: (keyof NodeJS.CpuUsage)[]): MetricOptions {
+function processorTime(name: string, ...kinds: (keyof NodeJS.CpuUsage)[]): Definition {
   const read = (): number => kinds.reduce((sum, kind) => sum + process.cpuUsage()[kind], 0) / 1e6;
-  return { name, help: `Total ${kinds.join(' and ')} CPU time spent in seconds.`, read };
+  return [name, `Total ${kinds.join(' and ')} CPU time spent in seconds.`, read];
 }
 
 function newRegistry(hasProcess: boolean): Registry {
   const registry = new (prometheus().Registry)();
   if (!hasProcess) return registry;
   prometheus().collectDefaultMetrics({ register: registry });
-  for (const { name } of processorTimes) registry.removeSingleMetric(name);
+  for (const [name] of processorTimes) registry.removeSingleMetric(name);
   // These include the timer's own 10 ms, which hides short stalls; `eventLoopDelay` measures the same without it.
   for (const what of ['min', 'max', 'mean', 'stddev', 'p50', 'p90', 'p99']) {
     registry.removeSingleMetric(`nodejs_eventloop_lag_${what}_seconds`);
@@ -170,20 +168,18 @@ const nanosecondsPerSecond = 1e9;
  * How long work waits because something else blocks the event loop. `monitorEventLoopDelay` includes the interval of its timer, which is
  * subtracted here, so an idle process is at 0. Each scrape starts a new measurement.
  */
-function eventLoopDelay(): MetricOptions {
+function eventLoopDelay(): Definition {
   const histogram = monitorEventLoopDelay({ resolution: delayResolutionMs });
   histogram.enable();
-  return {
-    name: 'bitacora_event_loop_delay_seconds',
-    help: 'How long timers were late because the event loop was blocked, since the last scrape. Quantile 1 is the longest delay.',
-    labelNames: ['quantile'],
-    read: () => {
-      const samples = ['0.5', '0.99', '1'].map((quantile) => {
-        const seconds = histogram.percentile(Number(quantile) * 100) / nanosecondsPerSecond;
-        return { labels: { quantile }, value: Math.max(0, seconds - delayResolutionMs / 1_000) };
-      });
-      histogram.reset();
-      return samples;
-    },
+  const help =
+    'How long timers were late because the event loop was blocked, since the last scrape. Quantile 1 is the longest delay.';
+  const read = (): Samples => {
+    const samples = ['0.5', '0.99', '1'].map((quantile) => {
+      const seconds = histogram.percentile(Number(quantile) * 100) / nanosecondsPerSecond;
+      return { labels: { quantile }, value: Math.max(0, seconds - delayResolutionMs / 1_000) };
+    });
+    histogram.reset();
+    return samples;
   };
+  return ['bitacora_event_loop_delay_seconds', help, read, 'quantile'];
 }

@@ -6,7 +6,6 @@ export const keyBytesMax = 65_536;
 /** Throws for a key that cannot be. */
 export function checkKey({ length }: Buffer): void {
   if (length === 0) throw new BitacoraError('key_empty', 'A key must have at least one byte.');
-  if (length > keyBytesMax) {
+  if (length > keyBytesMax)
     throw new BitacoraError('key_too_long', `The key has ${length} bytes; up to ${keyBytesMax} are allowed.`);
-  }
 }

@@ -60,7 +60,7 @@ export function openTable(options: OpenTableOptions): Table {
     snapshots: kept,
     settings: { partitions, maxMessageBytes: maxMessageBytesFor(valueBytesMax) },
   });
-  memory?.add(store, window && (() => replica.trim()));
+  memory?.add(store, window && (() => replica.dropper.trim()));
   const parts = { ...options, store, replica, homes, missLookup, window };
   const sharded = shard && { ...parts, shard, peers: options.peers! };
   const holders = sharded && new Holders(sharded);

@@ -1,10 +1,9 @@
 import { createHash } from 'node:crypto';
+import type { QueryTexts } from '../formats/query/query.ts';
 import type { TopicDescription } from '../kafka/log.ts';
-import type { Clock } from '../runtime/clock.ts';
 import type { BitacoraError } from '../runtime/errors.ts';
-import { raisePosition } from '../runtime/positions.ts';
 import type { KeyCopy, KeyRange, StoredValue } from '../store/store.ts';
-import { Deadline } from './deadline.ts';
+import type { Consistency } from './consistency.ts';
 import type { NamedCall, Outcome } from './protocol/operation.ts';
 import type { ShownTicket } from './protocol/tickets.ts';
 import type { Shard } from './shard.ts';
@@ -73,14 +72,10 @@ export interface HolderQuestion {
 export type SentQuestion = HolderQuestion & { readonly timeoutMs: number };
 
 /** As `parseQuery` takes it, but with several prefixes. */
-export interface HolderQuery {
+export interface HolderQuery extends Pick<QueryTexts, 'sort' | 'limit' | 'after' | 'count'> {
   readonly where: string;
   /** Sent together with `count`, which is all that a node without groups then returns. */
   readonly group?: string | undefined;
-  readonly sort?: readonly string[] | undefined;
-  readonly limit?: number | undefined;
-  readonly after?: string | undefined;
-  readonly count?: boolean | undefined;
   readonly prefixes: readonly Buffer[];
 }
 
@@ -115,39 +110,6 @@ export interface HolderAnswer {
   readonly orders?: FieldNames | undefined;
   /** Where to continue in the range; undefined: these were all. */
   readonly after: Buffer | undefined;
-}
-
-/**
- * - `local`: this node's memory as it is.
- * - `session`: at least as new as the positions that the client has seen.
- * - `linearizable`: with everything that was in the topic when the request came.
- *
- * Whatever a read waits for ends at `deadline`.
- */
-export type Consistency = (
-  | { readonly level: 'local' }
-  | { readonly level: 'session'; readonly positions: ReadonlyMap<number, number> }
-  | { readonly level: 'linearizable' }
-) & { readonly deadline?: Deadline | undefined };
-
-export type Timed = Consistency & { readonly deadline: Deadline };
-
-/** Starts the time of a request that may wait more than once, unless it has a deadline already. */
-export function timed(asked: Consistency, limit: { readonly clock: Clock; readonly readTimeoutMs: number }): Timed {
-  if (asked.deadline !== undefined) return asked as Timed;
-  const deadline = new Deadline(limit.clock, limit.readTimeoutMs);
-  const { level } = asked;
-  return level === 'session' ? { level, positions: asked.positions, deadline } : { level, deadline };
-}
-
-export const local = { level: 'local' } as const;
-export const linearizable = { level: 'linearizable' } as const;
-
-/** A read that sees these records. */
-export function sessionAfter(records: readonly Pick<KeyCopy, 'partition' | 'offset'>[]) {
-  const positions = new Map<number, number>();
-  for (const { partition, offset } of records) raisePosition(positions, partition, offset + 1);
-  return { level: 'session', positions } as const;
 }
 
 export interface Peer {
@@ -203,10 +165,7 @@ export interface Reading {
 }
 
 /** What a node has in memory, with what a peer needs to weigh it. */
-export interface Peeked extends Reading {
-  /** By partition. */
-  readonly positions: readonly number[];
-  readonly caughtUp: boolean;
+export interface Peeked extends Reading, Omit<PeerAnswer, 'value'> {
   /** As `Replica.memoryName` writes it. */
   readonly topic: string;
 }

@@ -1,10 +1,10 @@
 import { shownJson } from '../formats/query/documents.ts';
-import { type FieldFilter, Filter } from '../formats/query/filter.ts';
+import { Filter } from '../formats/query/filter.ts';
 import type { Hint } from '../formats/query/hints/field-check.ts';
 import { hasCode } from '../runtime/errors.ts';
 import { paced } from '../runtime/turns.ts';
 import type { StoredValue } from '../store/store.ts';
-import type { Deadline } from './deadline.ts';
+import type { Deadline } from './consistency.ts';
 import type { Included, IncludedTables, Inclusion } from './include/inclusion.ts';
 import { hintsFor } from './query/hints.ts';
 import type { QueryResult } from './query/result.ts';
@@ -80,6 +80,7 @@ export function* cutPage(
   const { count, groups, groupedRows, index, examined, notJson, positions } = result;
   const isEmpty = entries.length === 0 && !count && !groupedRows && after === undefined;
   const isDoubtful = explains && query.after === undefined && (isEmpty || !!result.idleFields?.length);
+  const needing = (field: string) => Filter.parse(JSON.stringify({ [field]: { $exists: true } })).fields[0]!;
   const doubted = isDoubtful
     ? [...(isEmpty ? query.filter.fields : []), ...(result.idleFields ?? []).map(needing)]
     : [];
@@ -97,8 +98,4 @@ export function* cutPage(
     hints,
     included: inclusion?.end(positions),
   };
-}
-
-function needing(field: string): FieldFilter {
-  return Filter.parse(JSON.stringify({ [field]: { $exists: true } })).fields[0]!;
 }

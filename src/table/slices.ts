@@ -6,6 +6,8 @@ const sliceItems = 128;
 /** A format takes tens of milliseconds for this much JSON of the worst shape. */
 const sliceBytes = 64 * 1024;
 
+type SizeOf<In> = (item: In) => number;
+
 /** Returns the results of `work` in the order of the items. Each slice waits for the one before, and gives other requests a turn. */
 export function inSlices<In, Out>(items: readonly In[], work: (item: In) => Promise<Out>): Promise<Out[]> {
   const share = (): number => sliceBytes / sliceItems;
@@ -13,14 +15,14 @@ export function inSlices<In, Out>(items: readonly In[], work: (item: In) => Prom
 }
 
 /** Whether `inSlicesOfBytes` would take all items at once. */
-export function fitOneSlice<In>(items: readonly In[], bytesOf: (item: In) => number): boolean {
+export function fitOneSlice<In>(items: readonly In[], bytesOf: SizeOf<In>): boolean {
   return items.length < 2 || sliceEnd(items, bytesOf, 0) === items.length;
 }
 
 /** For work that grows with the size of the items. `work` returns one result for each item of a slice. Other requests get a turn in between. */
 export async function inSlicesOfBytes<In, Out>(
   items: readonly In[],
-  bytesOf: (item: In) => number,
+  bytesOf: SizeOf<In>,
   work: (slice: readonly In[]) => readonly Out[] | Promise<readonly Out[]>,
 ): Promise<Out[]> {
   const results: Out[] = [];
@@ -32,12 +34,7 @@ export async function inSlicesOfBytes<In, Out>(
 }
 
 /** Where the slice ends that begins at `from`. It has at least one item. */
-export function sliceEnd<In>(
-  items: readonly In[],
-  bytesOf: (item: In) => number,
-  from: number,
-  bytesMax = sliceBytes,
-): number {
+export function sliceEnd<In>(items: readonly In[], bytesOf: SizeOf<In>, from: number, bytesMax = sliceBytes): number {
   let bytes = 0;
   for (let at = from; at < items.length; at += 1) {
     bytes += bytesOf(items[at]!);

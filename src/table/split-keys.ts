@@ -1,3 +1,4 @@
+import { SharedWork } from '../runtime/promises.ts';
 import { nextTurn } from '../runtime/turns.ts';
 import type { Store } from '../store/store.ts';
 
@@ -13,7 +14,7 @@ export class SplitKeys {
   readonly #store: Pick<Store, 'rows' | 'size' | 'copies'>;
   /** The ids that the last search has found. They are checked at each use. */
   #ids: number[] = [];
-  #search: Promise<void> | undefined;
+  readonly #search = new SharedWork();
 
   constructor(store: Pick<Store, 'rows' | 'size' | 'copies'>) {
     this.#store = store;
@@ -36,10 +37,7 @@ export class SplitKeys {
   async find(): Promise<void> {
     const wanted = Math.min(splitExamplesMax, this.#store.size.splitKeys);
     if (this.#store.rows === undefined || this.examples.length >= wanted) return;
-    this.#search ??= this.#searchFor(wanted).finally(() => {
-      this.#search = undefined;
-    });
-    await this.#search;
+    await this.#search.join(() => this.#searchFor(wanted));
   }
 
   async #searchFor(wanted: number): Promise<void> {

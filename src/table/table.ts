@@ -4,8 +4,10 @@ import type { HeaderList } from '../kafka/log.ts';
 import type { Clock } from '../runtime/clock.ts';
 import { BitacoraError } from '../runtime/errors.ts';
 import type { Service } from '../runtime/lifecycle.ts';
+import { getOrAdd } from '../runtime/maps.ts';
 import type { Store, StoredValue, ValueView } from '../store/store.ts';
 import { Columns } from './columns/columns.ts';
+import { type Consistency, local, sessionAfter, timed } from './consistency.ts';
 import { History } from './history/history.ts';
 import type { Partitioning } from './homes.ts';
 import { FieldIndexes, type IndexList } from './index/field-indexes.ts';
@@ -14,21 +16,16 @@ import { Keys, RecordKeys } from './keys/keys.ts';
 import { KeysByValue } from './keys/keys-by-value.ts';
 import type { WatchedRows } from './keys/row-watch.ts';
 import type { TableKind } from './kind.ts';
+import { Allowance } from './memory/allowance.ts';
 import type { Basics } from './parts.ts';
-import {
-  type Consistency,
-  type HolderAnswer,
-  type HolderQuestion,
-  local,
-  type Peeked,
-  type Reading,
-  sessionAfter,
-  timed,
-} from './peers.ts';
+import type { HolderAnswer, HolderQuestion, Peeked, Reading } from './peers.ts';
 import { isOwnHeader } from './protocol/records.ts';
-import { LocalQueries } from './query/local-queries.ts';
+import { PagingIndex } from './query/paths/paging-index.ts';
 import { QueryLog } from './query/query-log.ts';
 import type { QueryResult } from './query/result.ts';
+import { runAtOnce, runQuery } from './query/run.ts';
+import type { QueryParts } from './query/search.ts';
+import type { GroupsEnd } from './query/sinks/groups.ts';
 import { ConsistentReads, notYet } from './read/consistent-reads.ts';
 import { Lookups, type MissLookupPolicy, notCaughtUp, readingOf } from './read/lookup.ts';
 import { Scan } from './read/scan.ts';
@@ -43,15 +40,15 @@ import { SplitKeys } from './split-keys.ts';
 import type { ViewedQuery } from './view.ts';
 import type { ChangePage } from './watch/change.ts';
 import { type KeyListener, listenToKeys } from './watch/key-listeners.ts';
-import type { WatchRequest } from './watch/watch-filter.ts';
-import { changesOfMatches, watchSelected } from './watch/watch-filter.ts';
+import { changesOfMatches, type WatchRequest, watchSelected } from './watch/watch-filter.ts';
 import { Writes, type WritesOptions } from './write/writes.ts';
 
 export type { HeaderList } from '../kafka/log.ts';
 export type { KeyRange, Memory, ScanPage, StoredValue, ValueView } from '../store/store.ts';
+export type { Consistency } from './consistency.ts';
 export type { IndexList } from './index/field-indexes.ts';
 export { keyBytesMax } from './key-limits.ts';
-export type { CallOutcome, Consistency, HolderAnswer, HolderQuestion, OwnerCall, Reading } from './peers.ts';
+export type { CallOutcome, HolderAnswer, HolderQuestion, OwnerCall, Reading } from './peers.ts';
 export type { Condition, Operation, OperationKeys, OwnedWrite, Transaction, WriteGroup } from './protocol/operation.ts';
 export type { QueryResult } from './query/result.ts';
 export { type Scan, scanLimitMax } from './read/scan.ts';
@@ -64,9 +61,6 @@ export type { Wait, Written } from './write/after-append.ts';
 export { isTime } from './write/operations.ts';
 export type { Rehomed, RehomeRequest } from './write/rehome.ts';
 export type { Ownership } from './write/writes.ts';
-
-/** How a table treats its clients. */
-export type TableLimits = Pick<Basics, 'valueBytesMax' | 'readTimeoutMs' | 'writeTimeoutMs'>;
 
 export interface TableParts extends Omit<Basics, 'format'>, Omit<WritesOptions, keyof Basics> {
   readonly indexes?: IndexList | undefined;
@@ -113,7 +107,7 @@ export class Table implements Service {
   readonly queryLog: QueryLog;
   readonly readTimeoutMs: number;
   relations = new Relations();
-  protected readonly queries: LocalQueries;
+  readonly #queryParts: QueryParts;
   readonly #parts: TableParts;
   readonly #lookups: Lookups | undefined;
   readonly #nowMs = () => this.#parts.clock.nowMs();
@@ -144,7 +138,7 @@ export class Table implements Service {
     const { format, kind, reads, writes } = this;
     const [values, keyParts] = [format.keyValues, { ...parts, format, reads, writes, latest }];
     this.keys = values
-      ? new KeysByValue({ ...keyParts, values, agreement: writes, read: this.read.bind(this) })
+      ? new KeysByValue({ ...keyParts, values, read: this.read.bind(this) })
       : new (kind.hasRecords ? RecordKeys : Keys)(keyParts);
     const keys = this.keys.finder;
     replica.changes.spellingsOf = keys?.index.fewSpellings.bind(keys.index);
@@ -154,8 +148,13 @@ export class Table implements Service {
     const rowParts = { rows: store.rows!, format: format.value };
     this.columns = indexes && new Columns({ ...parts, ...rowParts, indexes, isOrdered: () => store.isOrdered });
     this.columns?.set(parts.columns ?? []);
-    this.queries = new LocalQueries({ ...parts, format, reads, keys, indexes, columns: this.columns });
-    this.history = new History({ ...parts, kind, reads, finder: keys });
+    this.#queryParts = {
+      ...{ ...rowParts, indexes: indexes!, columns: this.columns, clock, positions: () => replica.positions },
+      paging: indexes && new PagingIndex({ ...parts, ...rowParts, indexes }),
+      keys: keys?.values.areUnique ? undefined : keys,
+      allowance: parts.memory?.queries.local ?? new Allowance(),
+    };
+    this.history = new History({ ...parts, reads, finder: keys });
     this.recordsAuthors = parts.recordsAuthors ?? false;
     this.queryLog = new QueryLog({ ...parts, table: this.name, indexes, rowCount: () => this.rowCount });
     replica.onComplete = () => {
@@ -165,11 +164,11 @@ export class Table implements Service {
       // Only a node has a log that people read, and these settings.
       if (parts.isOwner !== false) void this.samples.advise(this.topic, parts.logger);
     };
-    metrics.counter({
-      name: 'bitacora_undecodable_total',
-      help: 'Keys and values that were shown as bytes because they do not fit the format of the table.',
-      read: () => format.counts?.undecodable ?? 0,
-    });
+    metrics.counter(
+      'bitacora_undecodable_total',
+      'Keys and values that were shown as bytes because they do not fit the format of the table.',
+      () => format.counts?.undecodable ?? 0,
+    );
   }
 
   /** Starts to read the topic. `status` says when the table is ready. */
@@ -336,10 +335,7 @@ export class Table implements Service {
     const asked = await inSlices(keys, (key) =>
       errorAsAnswer(async () => {
         const scope = this.#scopeOf(key, consistency);
-        if (waiting.level !== 'local') {
-          if (!reached.has(scope)) reached.set(scope, this.reads.reach(waiting, scope));
-          await reached.get(scope);
-        }
+        if (waiting.level !== 'local') await getOrAdd(reached, scope, () => this.reads.reach(waiting, scope));
         return this.view(key) === undefined ? askedRoom.admit(await this.#readNow(key, consistency)) : undefined;
       }),
     );
@@ -371,25 +367,17 @@ export class Table implements Service {
   }
 
   /**
-   * Reads keys in their order, once they are sorted and memory is as `consistency` asks in all partitions. Peers are not asked.
-   * Rejects with `scan_disabled`, `not_caught_up` or `scan_not_ready`, and as `read` does. The scan's methods throw the first three too, because a
+   * Reads keys in their order, once they are sorted and memory is as `consistency` asks in all partitions. With `rows`, it lists
+   * each row once. Peers are not asked. Rejects with `scan_disabled`, `not_caught_up` or `scan_not_ready`, and as `read` does. The scan's methods throw the first three too, because a
    * topic may have to be read again at any time.
    */
-  scan(consistency: Consistency): Promise<Scan> {
-    return this.#opened(new Scan(this.#parts), consistency);
+  scan(consistency: Consistency, of: 'bytes' | 'rows' = 'bytes'): Promise<Scan> {
+    return this.scanHere(consistency, of);
   }
 
-  /** Like `scan`, but lists each row once. */
-  scanRows(consistency: Consistency): Promise<Scan> {
-    return this.scanRowsHere(consistency);
-  }
-
-  /** The same for whatever part of the table this node keeps. */
-  scanRowsHere(consistency: Consistency): Promise<Scan> {
-    return this.#opened(this.keys.scan(), consistency);
-  }
-
-  async #opened(scan: Scan, consistency: Consistency): Promise<Scan> {
+  /** Like `scan`, for whatever part of the table this node keeps. */
+  async scanHere(consistency: Consistency, of: 'bytes' | 'rows' = 'rows'): Promise<Scan> {
+    const scan = of === 'rows' ? this.keys.scan() : new Scan(this.#parts);
     await Promise.all([scan.sorted(undefined, consistency.deadline), this.reads.reach(consistency)]);
     scan.check();
     return scan;
@@ -397,12 +385,20 @@ export class Table implements Service {
 
   /** Rejects as `scan` does, or with `query_too_slow`, `too_many_groups` or `schema_unavailable`. */
   query(query: ViewedQuery, consistency: Consistency): Promise<QueryResult> {
-    return this.queries.result(query, consistency);
+    return this.queryHere(query, consistency);
+  }
+
+  /** Like `query`, for whatever part of the table this node keeps. */
+  async queryHere(query: ViewedQuery, asked: Consistency, end?: GroupsEnd): Promise<QueryResult> {
+    const consistency = timed(asked, this);
+    await this.scanHere(consistency, 'bytes');
+    return runQuery(this.#queryParts, query, consistency.deadline, end);
   }
 
   /** A local query that an index answers without any wait. undefined: use `query`. */
   queryAtOnce(query: ViewedQuery): QueryResult | undefined {
-    return this.shard === undefined ? this.queries.resultAtOnce(query) : undefined;
+    const isWhole = this.shard === undefined && this.replica.hasCaughtUp && this.store.isOrdered;
+    return isWhole ? runAtOnce(this.#queryParts, query) : undefined;
   }
 
   /**
@@ -410,7 +406,7 @@ export class Table implements Service {
    * `position_not_reached`, or with `position_gone`: the client must start again. Without `rows`, keys are bytes.
    */
   watch(request: WatchRequest, rows?: WatchedRows): Promise<ChangePage> {
-    const ofBytes = (each: WatchRequest): Promise<ChangePage> => watchStoredKeys(this.#parts, this.reads, each);
+    const ofBytes = (each: WatchRequest): Promise<ChangePage> => watchStoredKeys(this, each);
     const watch = rows === undefined ? ofBytes : this.keys.watch(ofBytes, rows);
     const { query } = request;
     return query ? watchSelected(watch, request, this.clock, (all) => changesOfMatches(query, all)) : watch(request);

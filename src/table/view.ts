@@ -28,12 +28,14 @@ export class View {
 
   /** `known`: the prefixes of further rows that the client knows of, such as those that a writer may only read. */
   static ofKeys(granted: Prefixes, known: Prefixes = []): View {
-    return granted.some(isEmpty) ? View.all : new View(withoutOverlap([...granted, ...known]), granted);
+    return granted.some(({ length }) => length === 0)
+      ? View.all
+      : new View(withoutOverlap([...granted, ...known]), granted);
   }
 
   /** The prefixes judge the record's own key, and say nothing about the keys of rows. */
   static ofRecords(granted: Prefixes): View {
-    if (granted.some(isEmpty)) return View.all;
+    if (granted.some(({ length }) => length === 0)) return View.all;
     return new View(granted.length === 0 ? [] : everyKey, [], withoutOverlap(granted));
   }
 
@@ -41,7 +43,7 @@ export class View {
     this.prefixes = prefixes;
     this.granted = granted;
     this.recordKeys = recordKeys;
-    this.hasAllKeys = prefixes.some(isEmpty);
+    this.hasAllKeys = prefixes.some(({ length }) => length === 0);
     this.#partitions = partitions;
   }
 
@@ -77,12 +79,12 @@ export class View {
 
   /** Whether a row with this key exists for the client. In a table of records, `seesRecord` has to agree. */
   has(key: Buffer): boolean {
-    return this.hasAllKeys || beginsWithAny(key, this.prefixes);
+    return this.hasAllKeys || this.prefixes.some((prefix) => beginsWith(key, prefix));
   }
 
   /** Whether the client has the right to all rows whose keys begin with these bytes. */
   grants(keys: Buffer): boolean {
-    return this.granted === undefined || beginsWithAny(keys, this.granted);
+    return this.granted?.some((prefix) => beginsWith(keys, prefix)) ?? true;
   }
 
   sees(entry: EntryCursor): boolean {
@@ -114,14 +116,6 @@ export function withoutOverlap(all: Prefixes): Buffer[] {
   return prefixes;
 }
 
-function isEmpty({ length }: Buffer): boolean {
-  return length === 0;
-}
-
-function beginsWithAny(key: Buffer, prefixes: Prefixes): boolean {
-  return prefixes.some((prefix) => beginsWith(key, prefix));
-}
-
 export function beginsWith(key: Buffer, prefix: Buffer): boolean {
   return hasPrefixAt(key, 0, key.length, prefix);
 }
@@ -130,7 +124,7 @@ export function hasPrefix({ chunk, keyStart, keyEnd }: EntryCursor, prefix: Buff
   return hasPrefixAt(chunk.bytes, keyStart, keyEnd, prefix);
 }
 
-function hasPrefixAt(bytes: Buffer, start: number, end: number, prefix: Buffer): boolean {
+export function hasPrefixAt(bytes: Buffer, start: number, end: number, prefix: Buffer): boolean {
   if (end - start < prefix.length) return false;
   for (let i = 0; i < prefix.length; i += 1) if (bytes[start + i] !== prefix[i]) return false;
   return true;

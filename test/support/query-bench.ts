@@ -5,7 +5,7 @@ import { systemClock } from '../../src/runtime/clock.ts';
 import { ArenaStore } from '../../src/store/arena-store.ts';
 import { keyHash } from '../../src/store/key-hash.ts';
 import { Columns } from '../../src/table/columns/columns.ts';
-import { Deadline } from '../../src/table/deadline.ts';
+import { Deadline } from '../../src/table/consistency.ts';
 import { FieldIndexes } from '../../src/table/index/field-indexes.ts';
 import { KeyIndex } from '../../src/table/index/key-index.ts';
 import { MemoryBudget } from '../../src/table/memory/memory-budget.ts';

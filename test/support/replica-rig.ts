@@ -10,7 +10,7 @@ import { keyHash } from '../../src/store/key-hash.ts';
 import { Homes, type PartitionerChoice } from '../../src/table/homes.ts';
 import { RecordWindow, type WindowLimits } from '../../src/table/records/record-window.ts';
 import { Replica } from '../../src/table/replica/replica.ts';
-import { Table, type TableLimits, type TableParts } from '../../src/table/table.ts';
+import { Table, type TableParts } from '../../src/table/table.ts';
 import { FakeClock, settled } from './fake-clock.ts';
 import { MemoryLog } from './memory-log.ts';
 import { SteeredLog } from './steered-log.ts';
@@ -95,7 +95,7 @@ export class ReplicaRig {
   }
 
   /** A database over the rig's parts. */
-  table(limits: TableLimits & Pick<TableParts, 'readOnly' | 'name'>): Table {
+  table(limits: Pick<TableParts, 'valueBytesMax' | 'readTimeoutMs' | 'writeTimeoutMs' | 'readOnly' | 'name'>): Table {
     const { log, store, replica, clock } = this;
     const metrics = new Metrics({ process: false });
     return new Table({

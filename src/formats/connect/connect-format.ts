@@ -83,10 +83,6 @@ export class ConnectFormat implements Format {
     return this.#options.framed?.schemas;
   }
 
-  schemaOf(latin1: string, contentType?: string): string | undefined {
-    return this.#options.framed?.schemaOf(latin1, contentType);
-  }
-
   members(latin1: string, contentType?: string): string {
     const { part, framed, misfit } = this.#options;
     if (isFramed(latin1.charCodeAt(0), contentType)) {

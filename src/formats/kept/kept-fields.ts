@@ -57,7 +57,7 @@ export function keptFieldsProblem(list: readonly string[]): string | undefined {
   if (list.length > keptFieldsMax) return `a table may keep up to ${keptFieldsMax} fields by name`;
   if (new Set(list).size < list.length) return 'a field is there twice';
   try {
-    const item = list.find((name) => new Path(name).indexes.some((index, depth) => depth > 0 && index >= 0));
+    const item = list.find((name) => Path.of(name).indexes.some((index, depth) => depth > 0 && index >= 0));
     return item && `${shown(item)} may mean an item of an array: keep the field that has the number in it`;
   } catch (error) {
     if (error instanceof BitacoraError) return error.detail;

@@ -92,6 +92,12 @@ export function utf8Of(latin1: string): string {
   return Buffer.byteLength(latin1) > latin1.length ? Buffer.from(latin1, 'latin1').toString('utf8') : latin1;
 }
 
-export function missingSchema(): BitacoraError {
-  return new BitacoraError('schema_unavailable', 'The registry has not returned the schema of a value that may match.');
+/** Gets the schema of a value for which a reader has returned `lacking`. Rejects with `schema_unavailable`. */
+export async function awaitSchema(format: Format, { latin1, contentType }: Bytes): Promise<void> {
+  await format.prepare?.(latin1, contentType);
+  if (format.lacksSchema?.(latin1, contentType))
+    throw new BitacoraError(
+      'schema_unavailable',
+      'The registry has not returned the schema of a value that may match.',
+    );
 }

@@ -100,7 +100,7 @@ export class Filter implements Clause {
     checkDepth(depth);
     const members = membersOf(json).map(([name, value]) => {
       if (isFieldName(name)) {
-        const path = new Path(name);
+        const path = Path.of(name);
         return this.#noted(path, value, this.#field(path, value, depth));
       }
       if (name !== '$and' && name !== '$or') throw unknown(name);
@@ -187,24 +187,15 @@ export function operatorsIn(json: string): [name: string, json: string][] | unde
 function constantOf(json: string, isBound = false): Constant {
   if (/^[-\d.]+e[+-]?0*[1-9]\d{4}/i.test(json))
     throw invalid('A number in a filter may have an exponent of up to four digits.');
-  if (
-    /\\ud[89a-f]|[\ud800-\udfff]/i.test(json) &&
-    json.startsWith('"') &&
-    /\p{Surrogate}/u.test(JSON.parse(json) as string)
-  ) {
+  const mayHaveHalf = json.startsWith('"') && /\\ud[89a-f]|[\ud800-\udfff]/i.test(json);
+  if (mayHaveHalf && /\p{Surrogate}/u.test(JSON.parse(json) as string))
     throw invalid('A text in the filter has half of a surrogate pair.');
-  }
   return new Constant(json, true, isBound);
 }
 
 function constantsOf(operator: string, json: string): Constant[] {
   const items = json.startsWith('[') ? itemsOf(json) : undefined;
-  if (
-    items === undefined ||
-    items.length > filterLimits.inValues ||
-    items.some((item) => operatorsIn(item) !== undefined)
-  ) {
+  if (items === undefined || items.length > filterLimits.inValues || items.some(operatorsIn))
     throw invalid(`${operator} takes an array of up to ${filterLimits.inValues} values, without operators.`);
-  }
   return items.map((item) => constantOf(item));
 }

@@ -34,8 +34,7 @@ function foldedCharacter(character: string): string {
 export function foldedAt(document: Document, at: number): string {
   const { bytes } = document;
   const end = skipString(bytes, at, document.end);
-  for (let i = at + 1; i < end; i += 1) {
+  for (let i = at + 1; i < end; i += 1)
     if (bytes[i]! > 0x7f || bytes[i] === backslash) return folded(unescaped(bytes, at, end).toString());
-  }
   return bytes.toString('latin1', timeMarkAt(document, at) > 0 ? at + 2 : at + 1, end - 1).toLowerCase();
 }

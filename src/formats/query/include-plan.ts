@@ -50,9 +50,9 @@ export function planIncludes<T extends Includable>(
 ): readonly PlannedInclude<T>[] {
   let count = 0;
   const plan = (given: Include, from: T, depth: number): PlannedInclude<T> => {
-    if (depth > includeLimits.depth) throw tooDeep();
+    if (depth > includeLimits.depth) throw invalid(tooDeep);
     count += 1;
-    if (count > includeLimits.count) throw tooMany();
+    if (count > includeLimits.count) throw invalid(tooMany);
     const { name, link, where, fields, order, limit, include = [] } = given.link ? given : refined(given, from);
     const source = find(link!.table);
     checkLink(name, link!, from, source);
@@ -121,8 +121,6 @@ function indexFor(name: string, { names }: Link, source: Includable, order: Orde
   if (index !== undefined) return index;
   const wanted = sortedBy === undefined || names.includes(sortedBy) ? names : [...names, sortedBy];
   const listed = wanted.length === 1 ? wanted[0] : `[${wanted.join(', ')}]`;
-  throw new BitacoraError(
-    'index_missing',
-    `The include ${shown(name)} needs an index. Add "indexes: [${listed}]" to the settings of table "${source.name}", or set INDEXES=${source.name}:${wanted.join('+')}.`,
-  );
+  const detail = `The include ${shown(name)} needs an index. Add "indexes: [${listed}]" to the settings of table "${source.name}", or set INDEXES=${source.name}:${wanted.join('+')}.`;
+  throw new BitacoraError('index_missing', detail);
 }

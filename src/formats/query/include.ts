@@ -41,6 +41,8 @@ export interface Include {
 
 const members = ['table', 'key', 'on', 'where', 'fields', 'sort', 'limit', 'include'];
 const example = '{"customer":{"table":"customers","key":"customer_id"}}';
+export const tooDeep = `Includes may be nested ${includeLimits.depth} levels deep, with those that relations have.`;
+export const tooMany = `A request may have up to ${includeLimits.count} includes, with the nested ones.`;
 
 /** Reads names with commas between them, an array of names, or an object of includes. Throws `parameter_invalid`. */
 export function parseIncludes(text: string): readonly Include[] {
@@ -52,21 +54,21 @@ export function parseIncludes(text: string): readonly Include[] {
 }
 
 function includesIn(json: string, depth: number): readonly Include[] {
-  if (depth > includeLimits.depth) throw tooDeep();
+  if (depth > includeLimits.depth) throw invalid(tooDeep);
   if (json.startsWith('[')) return named(namesIn(json, '"include"'));
   if (!json.startsWith('{')) throw invalid(`"include" must be an array of names, or an object such as ${example}.`);
   const all = uniqueMembers(json, '"include"');
-  if (all.size > includeLimits.count) throw tooMany();
+  if (all.size > includeLimits.count) throw invalid(tooMany);
   return [...all].map(([name, member]) => includeOf(checkedName(name), member, depth));
 }
 
 /** `lines.product` is `product` inside `lines`. */
 function named(names: readonly string[]): readonly Include[] {
-  if (names.length > includeLimits.count) throw tooMany();
+  if (names.length > includeLimits.count) throw invalid(tooMany);
   const inner = new Map<string, string[]>();
   for (const each of names) {
     const [first, second, ...deeper] = each.trim().split('.').map(checkedName);
-    if (deeper.length > 0) throw tooDeep();
+    if (deeper.length > 0) throw invalid(tooDeep);
     const known = inner.get(first!) ?? [];
     inner.set(first!, second === undefined || known.includes(second) ? known : [...known, second]);
   }
@@ -76,10 +78,7 @@ function named(names: readonly string[]): readonly Include[] {
 function includeOf(name: string, json: string, depth: number): Include {
   const place = `The include ${shown(name)}`;
   if (!json.startsWith('{')) throw invalid(`${place} must be an object. Write {} for the relation of this name.`);
-  const texts = uniqueMembers(json, place);
-  const stranger = [...texts.keys()].find((each) => !members.includes(each));
-  if (stranger !== undefined)
-    throw invalid(`${place} has a member ${shown(stranger)}. Known members: ${members.join(', ')}.`);
+  const texts = uniqueMembers(json, place, members);
   const read = <T>(member: string, parse: (text: string) => T): T | undefined =>
     texts.has(member) ? parse(texts.get(member)!) : undefined;
   return {
@@ -106,7 +105,7 @@ function linkOf(texts: ReadonlyMap<string, string>, place: string): Link | undef
     throw invalid(`${place} needs either "key", for one row, or "on", for a list of rows.`);
   const [table, by, json] = [JSON.parse(tableJson) as string, key === undefined ? 'on' : 'key', (key ?? on)!] as const;
   if (by === 'key' && json.startsWith('"'))
-    return { table, by, parentFields: [fieldIn(json)], names: [], childFields: [] };
+    return { table, by, parentFields: [fieldOf(JSON.parse(json) as string)], names: [], childFields: [] };
   const pairs = json.startsWith('{') ? uniqueMembers(json, `${place}: "${by}"`) : new Map<string, string>();
   const fields = [...pairs.values()];
   if (pairs.size === 0 || pairs.size > includeLimits.fields || !fields.every((field) => field.startsWith('"'))) {
@@ -115,16 +114,13 @@ function linkOf(texts: ReadonlyMap<string, string>, place: string): Link | undef
     throw invalid(`${place}: "${by}" must be ${form}, with 1 to ${includeLimits.fields} members.`);
   }
   const names = [...pairs.keys()];
-  return { table, by, parentFields: fields.map(fieldIn), names, childFields: by === 'on' ? names.map(fieldOf) : [] };
-}
-
-function fieldIn(json: string): Path {
-  return fieldOf(JSON.parse(json) as string);
+  const parentFields = fields.map((field) => fieldOf(JSON.parse(field) as string));
+  return { table, by, parentFields, names, childFields: by === 'on' ? names.map(fieldOf) : [] };
 }
 
 function fieldOf(name: string): Path {
   if (!isFieldName(name)) throw invalid(`${shown(name)} is no field: those do not begin with $.`);
-  return new Path(name);
+  return Path.of(name);
 }
 
 function namesIn(json: string, place: string): readonly string[] {
@@ -133,9 +129,12 @@ function namesIn(json: string, place: string): readonly string[] {
   throw invalid(`${place} must be an array of names.`);
 }
 
-function uniqueMembers(json: string, place: string): ReadonlyMap<string, string> {
+/** Returns the JSON of each member. Throws `parameter_invalid` if one is there twice, or is not among those `known`. */
+export function uniqueMembers(json: string, place: string, known?: readonly string[]): ReadonlyMap<string, string> {
   const texts = new Map<string, string>();
   for (const [name, member] of membersOf(json)) {
+    if (known?.includes(name) === false)
+      throw invalid(`${place} has no member ${shown(name)}. Known members: ${known.join(', ')}.`);
     if (texts.has(name)) throw invalid(`${place} has ${shown(name)} twice.`);
     texts.set(name, member);
   }
@@ -148,12 +147,4 @@ function checkedName(name: string): string {
   throw invalid(
     `${shown(name)} cannot name an include. Use up to ${includeLimits.nameLength} letters, digits, _ and -.`,
   );
-}
-
-export function tooDeep(): Error {
-  return invalid(`Includes may be nested ${includeLimits.depth} levels deep, with those that relations have.`);
-}
-
-export function tooMany(): Error {
-  return invalid(`A request may have up to ${includeLimits.count} includes, with the nested ones.`);
 }

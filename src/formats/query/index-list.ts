@@ -1,4 +1,4 @@
-import { BitacoraError } from '../../runtime/errors.ts';
+import { BitacoraError, orError } from '../../runtime/errors.ts';
 import { Path } from './path.ts';
 
 export const indexesMax = 16;
@@ -25,11 +25,6 @@ export function columnsProblem(list: readonly string[]): string | undefined {
 }
 
 function fieldsProblem(names: readonly string[]): string | undefined {
-  try {
-    for (const name of names) new Path(name);
-    return undefined;
-  } catch (error) {
-    if (error instanceof BitacoraError) return error.detail;
-    throw error;
-  }
+  const paths = orError(() => names.map(Path.of));
+  return paths instanceof BitacoraError ? paths.detail : undefined;
 }

@@ -19,6 +19,10 @@ function conditionOf(path: Path, points: readonly string[]): Condition {
   return { path, points, ranges: points.map((text) => [text, successor(text)]) };
 }
 
+function numbersIn(meanings: Constant['meanings']): number[] {
+  return meanings.map(({ nearest }) => nearest).filter(Number.isFinite);
+}
+
 export function oneOf(path: Path, constants: readonly Constant[]): Test {
   if (constants.length === 1) return equalTo(path, constants[0]!);
   const meanings = constants.flatMap((constant) => constant.meanings);
@@ -46,12 +50,6 @@ export function oneOf(path: Path, constants: readonly Constant[]): Test {
   };
   const isExact = constants.every(({ isPlain }) => isPlain);
   return { op: 'test', path, visit: isListed, numbers, condition, isExact };
-}
-
-function numbersIn(meanings: Constant['meanings']): number[] {
-  const numbers: number[] = [];
-  for (const { nearest } of meanings) if (Number.isFinite(nearest)) numbers.push(nearest);
-  return numbers;
 }
 
 export function compared(path: Path, constant: Constant, isAbove: boolean, includes: boolean): Test {

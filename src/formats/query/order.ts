@@ -14,7 +14,7 @@ export class SortField {
 
   constructor(name: string) {
     this.isDescending = name.startsWith('-');
-    this.path = new Path(this.isDescending ? name.slice(1) : name);
+    this.path = Path.of(this.isDescending ? name.slice(1) : name);
   }
 
   /** The sort text of the value that counts: of an array, the item that comes first in this direction. */

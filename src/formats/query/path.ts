@@ -24,6 +24,9 @@ export interface Reached {
 
 const partsMax = 16;
 const lengthMax = 1_000;
+/** Queries name the same few fields again and again. */
+const knownPaths = new Map<string, Path>();
+const knownPathsMax = 128;
 
 /** Other names that begin with `$` are operators. */
 export function isFieldName(name: string): boolean {
@@ -58,37 +61,6 @@ export function itemAt({ bytes, end }: Document, at: number, index: number): num
   return item;
 }
 
-type ParsedName = Pick<Path, 'name' | 'rowParts' | 'parts' | 'names' | 'rests' | 'indexes'>;
-
-/** Queries name the same few fields again and again. */
-const parsedNames = new Map<string, ParsedName>();
-const parsedNamesMax = 128;
-
-function parseName(given: string): ParsedName {
-  // A part of a string would keep the whole request in memory.
-  const name = structuredClone(given);
-  // A name such as `Order no.` is no path.
-  const parts = /^\.|\.\.|\.$/.test(name) ? [name] : name.split('.', partsMax + 1);
-  if (name.length > lengthMax || parts.length > partsMax) {
-    throw invalid(
-      `The field ${shown(name)} is too long: up to ${lengthMax} characters in ${partsMax} parts are allowed.`,
-    );
-  }
-  if (name === '') throw invalid('The name of a field is empty.');
-  if (/\p{Surrogate}/u.test(name)) throw invalid('The name of a field has half of a surrogate pair.');
-  const parsed = {
-    name,
-    rowParts: rowPartsOf(name),
-    parts,
-    names: parts.map((part) => Buffer.from(part)),
-    rests: parts.slice(1).map((_, i) => Buffer.from(parts.slice(i).join('.'))),
-    indexes: parts.map((part) => (/^(0|[1-9]\d*)$/.test(part) ? Number(part) : -1)),
-  };
-  if (parsedNames.size === parsedNamesMax) parsedNames.clear();
-  parsedNames.set(name, parsed);
-  return parsed;
-}
-
 /** A field, or one inside others: `address.city`, `items.0.price`. It leads to several values where it meets arrays, as in MongoDB. */
 export class Path {
   readonly name: string;
@@ -107,15 +79,30 @@ export class Path {
   /** How many parts `#inObjects` has followed last. */
   #depth = 0;
 
-  /** Throws `parameter_invalid`. */
-  constructor(name: string) {
-    const parsed = parsedNames.get(name) ?? parseName(name);
-    this.name = parsed.name;
-    this.rowParts = parsed.rowParts;
-    this.parts = parsed.parts;
-    this.names = parsed.names;
-    this.rests = parsed.rests;
-    this.indexes = parsed.indexes;
+  /** Throws `parameter_invalid`. Callers may share a path, so a visitor must not search by any. */
+  static of(name: string): Path {
+    if (knownPaths.size > knownPathsMax) knownPaths.clear();
+    // A part of a string would keep the whole request in memory.
+    const path = knownPaths.get(name) ?? new Path(structuredClone(name));
+    knownPaths.set(path.name, path);
+    return path;
+  }
+
+  private constructor(name: string) {
+    // A name such as `Order no.` is no path.
+    const parts = /^\.|\.\.|\.$/.test(name) ? [name] : name.split('.', partsMax + 1);
+    if (name.length > lengthMax || parts.length > partsMax) {
+      const allowed = `up to ${lengthMax} characters in ${partsMax} parts are allowed`;
+      throw invalid(`The field ${shown(name)} is too long: ${allowed}.`);
+    }
+    if (name === '') throw invalid('The name of a field is empty.');
+    if (/\p{Surrogate}/u.test(name)) throw invalid('The name of a field has half of a surrogate pair.');
+    this.name = name;
+    this.rowParts = rowPartsOf(name);
+    this.parts = parts;
+    this.names = parts.map((part) => Buffer.from(part));
+    this.rests = parts.slice(1).map((_, i) => Buffer.from(parts.slice(i).join('.')));
+    this.indexes = parts.map((part) => (/^(0|[1-9]\d*)$/.test(part) ? Number(part) : -1));
   }
 
   /** Whether the visitor returns true for one of the values. A document that is no object has no fields. */
@@ -188,9 +175,8 @@ export class Path {
     const place = at * (partsMax + 1) + depth;
     if (this.#searched?.has(place)) return false;
     this.#searched?.add(place);
-    for (let item = firstItem(bytes, at, end), i = 0; item !== missing; item = nextItem(bytes, item, end), i += 1) {
+    for (let item = firstItem(bytes, at, end), i = 0; item !== missing; item = nextItem(bytes, item, end), i += 1)
       if (isLast ? visit(document, item, false) : this.#inItem(document, item, i, depth, visit)) return true;
-    }
     return isLast && visit(document, at, true);
   }
 

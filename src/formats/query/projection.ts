@@ -18,14 +18,40 @@ export class Projection {
     if (names.length > fieldsMax) throw invalid(`"fields" may have up to ${fieldsMax} fields.`);
     this.names = names;
     this.#isQueried = isQueried;
-    for (const name of names) keep(this.#kept, new Path(name).parts);
+    for (const name of names) keep(this.#kept, Path.of(name).parts);
   }
 
   /** `json` must be valid. The result is an object with the members in their order. `isTyped`: as in `Document`. */
   of(json: string, isTyped = false): string {
     const inner = isTyped ? jsonInText(json) : undefined;
     const reader = new JsonReader(inner ?? json);
-    return reader.first === '{' ? cut(reader, this.#kept, isTyped && inner === undefined, this.#isQueried)! : '{}';
+    return reader.first === '{' ? this.#cut(reader, this.#kept, isTyped && inner === undefined)! : '{}';
+  }
+
+  /** Reads the next value. undefined: nothing of it is left. */
+  #cut(reader: JsonReader, kept: Kept | true | undefined, opensTexts: boolean): string | undefined {
+    const { first } = reader;
+    if (typeof kept !== 'object' || (first !== '[' && first !== '{')) {
+      const value = reader.value();
+      const inner = opensTexts && typeof kept === 'object' ? jsonInText(value) : undefined;
+      return inner !== undefined ? this.#cut(new JsonReader(inner), kept, false) : kept === true ? value : undefined;
+    }
+    if (first === '[') {
+      const items = reader.map(() => this.#cut(reader, kept, opensTexts && reader.first !== '"'));
+      const left = items.filter((item) => item !== undefined);
+      // An item without the field sorts as null, and so does an array without items.
+      return `[${this.#isQueried && left.length > 0 ? items.map((item) => item ?? 'null') : left}]`;
+    }
+    let dropped: Set<string> | undefined;
+    const members = reader.map(() => {
+      const name = reader.name();
+      const wanted = dropped?.has(name) ? undefined : kept.get(name);
+      const left = this.#cut(reader, wanted, opensTexts);
+      // Queries see only the first member of a name, so a second one must not take its place.
+      if (this.#isQueried && wanted !== undefined && left === undefined) dropped = (dropped ?? new Set()).add(name);
+      return left && `${JSON.stringify(name)}:${left}`;
+    });
+    return `{${members.filter((member) => member !== undefined)}}`;
   }
 }
 
@@ -39,35 +65,4 @@ function keep(kept: Kept, [name, ...rest]: readonly string[]): void {
   if (inner !== true) keep(inner, rest);
   // See `Path.rests`.
   if (rest.length > 0) kept.set([name, ...rest].join('.'), true);
-}
-
-/** Reads the next value. undefined: nothing of it is left. */
-function cut(
-  reader: JsonReader,
-  kept: Kept | true | undefined,
-  opensTexts: boolean,
-  isQueried: boolean,
-): string | undefined {
-  const { first } = reader;
-  if (typeof kept !== 'object' || (first !== '[' && first !== '{')) {
-    const value = reader.value();
-    const inner = opensTexts && typeof kept === 'object' ? jsonInText(value) : undefined;
-    return inner !== undefined ? cut(new JsonReader(inner), kept, false, isQueried) : kept === true ? value : undefined;
-  }
-  if (first === '[') {
-    const items = reader.map(() => cut(reader, kept, opensTexts && reader.first !== '"', isQueried));
-    const left = items.filter((item) => item !== undefined);
-    // An item without the field sorts as null, and so does an array without items.
-    return `[${isQueried && left.length > 0 ? items.map((item) => item ?? 'null') : left}]`;
-  }
-  let dropped: Set<string> | undefined;
-  const members = reader.map(() => {
-    const name = reader.name();
-    const wanted = dropped?.has(name) ? undefined : kept.get(name);
-    const left = cut(reader, wanted, opensTexts, isQueried);
-    // Queries see only the first member of a name, so a second one must not take its place.
-    if (isQueried && wanted !== undefined && left === undefined) dropped = (dropped ?? new Set()).add(name);
-    return left && `${JSON.stringify(name)}:${left}`;
-  });
-  return `{${members.filter((member) => member !== undefined)}}`;
 }

@@ -1,3 +1,4 @@
+import { getOrAdd } from '../../runtime/maps.ts';
 import {
   type Document,
   documentInText,
@@ -64,8 +65,7 @@ class Steps {
 
   without(bits: number): Steps {
     if (bits === 0) return this;
-    if (!this.#subsets.has(bits)) this.#subsets.set(bits, new Steps(this.all.filter(({ at }) => !(bits & (1 << at)))));
-    return this.#subsets.get(bits)!;
+    return getOrAdd(this.#subsets, bits, () => new Steps(this.all.filter(({ at }) => !(bits & (1 << at)))));
   }
 }
 

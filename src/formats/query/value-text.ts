@@ -61,15 +61,13 @@ export function textAt(document: Document, at: number, lengthMax = Number.POSITI
   const { bytes, end } = document;
   if (at === missing) return nullText;
   const kind = kindAt(document, at);
-  if ((kind === kinds.object || kind === kinds.array) && depth < depthMax) {
+  if ((kind === kinds.object || kind === kinds.array) && depth < depthMax)
     return nestedText(document, at, kind, lengthMax, depth);
-  }
   const after = kind === kinds.string ? skipString(bytes, at, end) : skipValue(bytes, at, end);
   valueEnd = after;
   if (kind === kinds.string) return tags.string + stringText(bytes, timeMarkAt(document, at) > 0 ? at + 1 : at, after);
-  if (kind === kinds.number) {
+  if (kind === kinds.number)
     return plainNumberText(bytes, at, after) ?? numberText(bytes.toString('latin1', at, after), true);
-  }
   if (kind === kinds.boolean) return bytes[at] === 0x66 ? '\x08' : '\x09';
   return nullText;
 }
@@ -120,9 +118,8 @@ function nestedText(document: Document, at: number, kind: Kind, lengthMax: numbe
 }
 
 function stringText(bytes: Buffer, start: number, end: number): string {
-  for (let at = start; at < end; at += 1) {
+  for (let at = start; at < end; at += 1)
     if (bytes[at] === backslash) return closed(unescaped(bytes, start, end).toString('latin1'));
-  }
   return `${bytes.toString('latin1', start + 1, end - 1)}\x00\x01`;
 }
 

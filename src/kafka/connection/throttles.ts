@@ -74,18 +74,18 @@ export class Throttles {
   register(metrics: Metrics): void {
     const byKind = (pick: (seen: Seen) => number) => () =>
       allKinds.map((kind) => ({ labels: { kind }, value: pick(this.#seen[kind]) }));
-    metrics.counter({
-      name: 'bitacora_log_throttles_total',
-      help: 'Responses in which Kafka asked the node to wait because of a quota, by kind: writes, reads or other requests.',
-      labelNames: ['kind'],
-      read: byKind(({ count }) => count),
-    });
-    metrics.counter({
-      name: 'bitacora_log_throttle_seconds_total',
-      help: 'How long connections to Kafka had to wait because of a quota, by kind.',
-      labelNames: ['kind'],
-      read: byKind(({ totalMs }) => totalMs / 1_000),
-    });
+    metrics.counter(
+      'bitacora_log_throttles_total',
+      'Responses in which Kafka asked the node to wait because of a quota, by kind: writes, reads or other requests.',
+      byKind(({ count }) => count),
+      'kind',
+    );
+    metrics.counter(
+      'bitacora_log_throttle_seconds_total',
+      'How long connections to Kafka had to wait because of a quota, by kind.',
+      byKind(({ totalMs }) => totalMs / 1_000),
+      'kind',
+    );
   }
 }
 

@@ -19,26 +19,23 @@ export class CallMetrics {
   readonly #closed = new Map<CloseReason, number>();
 
   constructor(metrics: Metrics, connections: () => number) {
-    metrics.counter({
-      name: 'bitacora_avro_calls_total',
-      help: 'Calls on the Avro port, by message and outcome: ok or the code of an error. A call with several keys counts once.',
-      labelNames: ['message', 'outcome'],
-      read: () =>
+    metrics.counter(
+      'bitacora_avro_calls_total',
+      'Calls on the Avro port, by message and outcome: ok or the code of an error. A call with several keys counts once.',
+      () =>
         [...this.#calls].flatMap(([message, outcomes]) =>
           [...outcomes].map(([outcome, value]) => ({ labels: { message, outcome }, value })),
         ),
-    });
-    metrics.counter({
-      name: 'bitacora_avro_connections_closed_total',
-      help: 'Closed connections of the Avro port, by reason. See docs/AVRO.md.',
-      labelNames: ['reason'],
-      read: () => [...this.#closed].map(([reason, value]) => ({ labels: { reason }, value })),
-    });
-    metrics.gauge({
-      name: 'bitacora_avro_connections',
-      help: 'Open connections of the Avro port.',
-      read: connections,
-    });
+      'message',
+      'outcome',
+    );
+    metrics.counter(
+      'bitacora_avro_connections_closed_total',
+      'Closed connections of the Avro port, by reason. See docs/AVRO.md.',
+      () => [...this.#closed].map(([reason, value]) => ({ labels: { reason }, value })),
+      'reason',
+    );
+    metrics.gauge('bitacora_avro_connections', 'Open connections of the Avro port.', connections);
   }
 
   /** `message` is one of ours or empty: names that clients make up must not become labels. */

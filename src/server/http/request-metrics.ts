@@ -34,12 +34,14 @@ export class RequestMetrics {
   #last: { route: string; method: string | undefined; status: number; count: Count } | undefined;
 
   constructor(metrics: Metrics) {
-    metrics.counter({
-      name: 'bitacora_http_requests_total',
-      help: 'HTTP requests that the node has responded to.',
-      labelNames: ['route', 'method', 'status'],
-      read: () => this.#read(),
-    });
+    metrics.counter(
+      'bitacora_http_requests_total',
+      'HTTP requests that the node has responded to.',
+      () => this.#read(),
+      'route',
+      'method',
+      'status',
+    );
     metrics.histogram({
       name: 'bitacora_http_request_duration_seconds',
       help: 'Time from the request line to the response, for reads and writes of data.',

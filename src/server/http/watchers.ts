@@ -9,16 +9,8 @@ export class Watchers {
   events = 0;
 
   constructor(metrics: Metrics) {
-    metrics.gauge({
-      name: 'bitacora_watchers',
-      help: 'Open watches and streams of live results.',
-      read: () => this.#open.size,
-    });
-    metrics.counter({
-      name: 'bitacora_watch_events_total',
-      help: 'Changes sent to watchers.',
-      read: () => this.events,
-    });
+    metrics.gauge('bitacora_watchers', 'Open watches and streams of live results.', () => this.#open.size);
+    metrics.counter('bitacora_watch_events_total', 'Changes sent to watchers.', () => this.events);
   }
 
   /** Aborts the watcher when the node stops. Call `remove` at the end. */

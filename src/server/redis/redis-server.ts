@@ -46,17 +46,13 @@ export class RedisServer extends SocketServer<Connection> {
       ),
       counts: new Float64Array(served.length),
     };
-    metrics.counter({
-      name: 'bitacora_redis_commands_total',
-      help: 'Commands on the Redis port, by command.',
-      labelNames: ['command'],
-      read: () => [...this.#commands].map(([command, value]) => ({ labels: { command }, value })),
-    });
-    metrics.gauge({
-      name: 'bitacora_redis_connections',
-      help: 'Open connections of the Redis port.',
-      read: () => this.#clients,
-    });
+    metrics.counter(
+      'bitacora_redis_commands_total',
+      'Commands on the Redis port, by command.',
+      () => [...this.#commands].map(([command, value]) => ({ labels: { command }, value })),
+      'command',
+    );
+    metrics.gauge('bitacora_redis_connections', 'Open connections of the Redis port.', () => this.#clients);
   }
 
   /** How often each command was sent, if at all. */

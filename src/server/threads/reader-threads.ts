@@ -72,18 +72,18 @@ export class ReaderThreads implements Service {
   /** For all nodes, whether or not they have threads. */
   static register(metrics: Metrics, threads: ReaderThreads | undefined): void {
     const sum = (at: number) => threads!.#counts.reduce((total, counts) => total + counts[at]!, 0);
-    metrics.counter({
-      name: 'bitacora_reader_thread_reads_total',
-      help: 'Reads that reader threads (READ_THREADS) responded to without the main thread.',
-      labelNames: ['protocol'],
-      read: () =>
+    metrics.counter(
+      'bitacora_reader_thread_reads_total',
+      'Reads that reader threads (READ_THREADS) responded to without the main thread.',
+      () =>
         threads === undefined
           ? []
           : [
               { labels: { protocol: 'http' }, value: sum(0) },
               { labels: { protocol: 'redis' }, value: sum(getsAt) },
             ],
-    });
+      'protocol',
+    );
   }
 
   /** Rejects with a `FatalError` if the ports cannot be opened. */

@@ -1,9 +1,9 @@
 import type { Encoded, Form, Likeness } from '../../formats/format.ts';
 import type { HeaderList } from '../../kafka/log.ts';
 import { BitacoraError } from '../../runtime/errors.ts';
+import { local } from '../consistency.ts';
 import type { Key } from '../keys/row.ts';
 import { checkTakesWrites } from '../kind.ts';
-import { local } from '../peers.ts';
 import type { OwnedWrite } from '../protocol/operation.ts';
 import type { Rights } from '../rights.ts';
 import { errorAsAnswer, fitOneSlice, inSlicesOfBytes } from '../slices.ts';

@@ -1,22 +1,16 @@
 import type { CallOutcome, HolderAnswer, HolderQuestion, OwnerCall, Peeked } from '../peers.ts';
-import type { Rights } from '../rights.ts';
 import type { Rehomed, RehomeRequest } from '../write/rehome.ts';
+import { ApiGroup } from './api-group.ts';
 
 /** What other nodes and administrators ask of a table. Any client with the rights may send these requests too. */
-export class PeerApi {
-  readonly #rights: Rights;
-
-  constructor(rights: Rights) {
-    this.#rights = rights;
-  }
-
+export class PeerApi extends ApiGroup {
   peek(key: Buffer): Peeked {
-    this.#rights.check('read', key);
-    return this.#rights.table.peek(key);
+    this.rights.check('read', key);
+    return this.table.peek(key);
   }
 
   async hold(question: HolderQuestion): Promise<HolderAnswer> {
-    const rights = this.#rights;
+    const rights = this.rights;
     const { keys, meant, query, orders, range } = question;
     for (const key of keys) rights.check('read', key);
     // These look at all keys, or tell of their fields.
@@ -26,13 +20,13 @@ export class PeerApi {
   }
 
   async writeAsOwner(request: OwnerCall): Promise<readonly CallOutcome[]> {
-    const { table, client, author } = this.#rights;
+    const { table, client, author } = this.rights;
     const calls = client?.isNode ? request.calls : request.calls.map((call) => ({ ...call, author }));
-    return table.writes.runForwarded({ ...request, calls }, client && ((keys) => this.#rights.checkKeys(keys)));
+    return table.writes.runForwarded({ ...request, calls }, client && ((keys) => this.rights.checkKeys(keys)));
   }
 
   async rehome(request: RehomeRequest): Promise<Rehomed> {
-    this.#rights.check('admin');
-    return this.#rights.table.writes.rehome(request);
+    this.rights.check('admin');
+    return this.table.writes.rehome(request);
   }
 }

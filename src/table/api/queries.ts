@@ -1,61 +1,56 @@
 import { membersOf } from '../../formats/json/text.ts';
 import type { Query } from '../../formats/query/query.ts';
-import { BitacoraError } from '../../runtime/errors.ts';
-import { Includes, type OtherTables } from '../include/includes.ts';
-import type { LiveRequest, LiveResults } from '../live/live-results.ts';
-import type { Subscription } from '../live/shared-query.ts';
-import { type Consistency, timed } from '../peers.ts';
+import { BitacoraError, orError } from '../../runtime/errors.ts';
+import { type Consistency, timed } from '../consistency.ts';
+import { Includes } from '../include/includes.ts';
+import { Inclusion } from '../include/inclusion.ts';
+import type { LiveResults } from '../live/live-results.ts';
+import type { LiveRequest, Subscription } from '../live/shared-query.ts';
 import type { SlowQuery } from '../query/query-log.ts';
 import type { QueryResult } from '../query/result.ts';
 import { cutPage, type PageOptions, type QueryPage } from '../query-page.ts';
-import type { Rights } from '../rights.ts';
 import { atOnce, inSteps } from '../steps.ts';
 import type { ViewedQuery } from '../view.ts';
+import { ApiGroup } from './api-group.ts';
 
 /** More would keep other requests waiting. */
 const atOnceBytesMax = 128 * 1024;
 
 /** Answers queries from the rows that the client may read. */
-export class QueryApi {
-  readonly #rights: Rights;
-  readonly #others: OtherTables | undefined;
-
-  constructor(rights: Rights, others?: OtherTables) {
-    this.#rights = rights;
-    this.#others = others;
-  }
-
+export class QueryApi extends ApiGroup {
   /** The matches with their stored bytes. */
   async result(query: Query, consistency: Consistency): Promise<QueryResult> {
-    const { table } = this.#rights;
     const within = this.#readable(query);
-    return table.queryLog.measure(within, false, () => table.query(within, consistency));
+    return this.table.queryLog.measure(within, false, () => this.table.query(within, consistency));
   }
 
   /** The matches with their values as JSON, and what they include. */
   async page(query: Query, asked: Consistency, options: PageOptions): Promise<QueryPage> {
-    const { table } = this.#rights;
+    const { table } = this;
     const within = this.#readable(query);
     const includes = this.#includes(query.texts.include);
     return table.queryLog.measure(within, false, async () => {
       const consistency = timed(asked, table);
       const { deadline } = consistency;
       const [result] = await Promise.all([table.query(within, consistency), includes?.reach(consistency)]);
-      return inSteps(cutPage(table, within, result, { ...options, deadline }, includes?.begin(deadline)));
+      return inSteps(
+        cutPage(table, within, result, { ...options, deadline }, includes && new Inclusion(includes, deadline)),
+      );
     });
   }
 
   /** A local query that takes little work and no wait. It logs no refusal. undefined: `page` knows more. */
   pageAtOnce(query: Query, options: PageOptions): QueryPage | undefined {
-    const { table } = this.#rights;
+    const { table } = this;
     table.kind.checkQuery?.(query);
     const startMs = table.clock.monotonicMs();
-    const within = this.#rights.view('read').ask(query);
+    const within = this.rights.view('read').ask(query);
     const result = within.view.isEmpty || table.kind.hasRecords ? undefined : table.queryAtOnce(within);
     let bytes = 0;
     for (const [, { latin1 }] of result?.entries ?? []) bytes += latin1.length;
     if (result === undefined || bytes > atOnceBytesMax) return undefined;
-    const page = atOnce(cutPage(table, within, result, options, this.#includes(query.texts.include, true)?.begin()));
+    const includes = this.#includes(query.texts.include, true);
+    const page = atOnce(cutPage(table, within, result, options, includes && new Inclusion(includes)));
     if (page !== undefined) table.queryLog.note(query, false, startMs, page);
     return page;
   }
@@ -64,42 +59,38 @@ export class QueryApi {
   async live(results: LiveResults, request: Omit<LiveRequest, 'query'> & { query: Query }): Promise<Subscription> {
     const query = this.#readable(request.query);
     const includes = this.#includes(query.texts.include);
-    return results.subscribe(this.#rights.table, { ...request, query }, this.#rights.watch(), includes);
+    return results.subscribe(this.rights, { ...request, query }, includes);
   }
 
   /** The slowest recent queries of all clients. undefined: this client is no admin of the whole table. It logs no refusal. */
   get slowest(): readonly SlowQuery[] | undefined {
-    return this.#rights.allow('admin') ? this.#rights.table.queryLog.slowest : undefined;
+    return this.rights.allow('admin') ? this.table.queryLog.slowest : undefined;
   }
 
   /** The JSON of the relations of whose tables the client may read something. undefined: there is none. It logs no refusal. */
   get relations(): string | undefined {
-    const { json } = this.#rights.table.relations;
-    if (json === undefined || this.#rights.client === undefined) return json;
-    if (this.#rights.view('read').isEmpty) return undefined;
+    const { json } = this.table.relations;
+    if (json === undefined || this.rights.client === undefined) return json;
+    if (this.rights.view('read').isEmpty) return undefined;
     const usable = [...membersOf(json)].filter(([name]) => {
-      try {
-        return this.#includes(name, true) !== undefined;
-      } catch (error) {
-        if (!(error instanceof BitacoraError)) throw error;
-        // The parts of a key are checked after all rights. The client should learn that they do not fit.
-        return error.code === 'parameter_invalid';
-      }
+      const includes = orError(() => this.#includes(name, true));
+      // The parts of a key are checked after all rights. The client should learn that they do not fit.
+      return !(includes instanceof BitacoraError) || includes.code === 'parameter_invalid';
     });
     return usable.length === 0 ? undefined : `{${usable.map(([name, each]) => `${JSON.stringify(name)}:${each}`)}}`;
   }
 
   /** Narrows the query to the rows that the client may read. */
   #readable(query: Query): ViewedQuery {
-    const { kind, name } = this.#rights.table;
+    const { kind, name } = this.table;
     kind.checkQuery?.(query);
     if (query.texts.prefix?.length) kind.refuse?.('prefix', name);
-    const within = this.#rights.view('read').ask(query);
-    if (within.view.isEmpty) throw this.#rights.refusal('read');
+    const within = this.rights.view('read').ask(query);
+    if (within.view.isEmpty) throw this.rights.refusal('read');
     return within;
   }
 
   #includes(text: string | undefined, isQuiet = false): Includes | undefined {
-    return text === undefined ? undefined : new Includes(text, this.#rights, this.#others, isQuiet);
+    return text === undefined ? undefined : new Includes(text, this.rights, this.others, isQuiet);
   }
 }

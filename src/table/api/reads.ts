@@ -1,18 +1,18 @@
 import type { HeaderList } from '../../kafka/log.ts';
 import { BitacoraError } from '../../runtime/errors.ts';
 import type { ValueView } from '../../store/store.ts';
-import type { Deadline } from '../deadline.ts';
+import { type Consistency, linearizable, local, timed } from '../consistency.ts';
 import type { HistoryPage, HistoryRequest } from '../history/history.ts';
-import { Includes, type OtherTables } from '../include/includes.ts';
-import type { Included, IncludedTables } from '../include/inclusion.ts';
+import { Includes } from '../include/includes.ts';
+import { type Included, type IncludedTables, Inclusion } from '../include/inclusion.ts';
 import { countingKey, isWithin, type Key, type Row } from '../keys/row.ts';
-import { type Consistency, linearizable, local, type Reading, timed } from '../peers.ts';
+import type { Reading } from '../peers.ts';
 import { ValueRoom } from '../read/value-room.ts';
-import type { Rights } from '../rights.ts';
 import { inSlices } from '../slices.ts';
 import { atOnce, inSteps, type Steps } from '../steps.ts';
 import type { Readings } from '../table.ts';
 import type { View } from '../view.ts';
+import { ApiGroup } from './api-group.ts';
 
 /** What a key has, and the bytes that it stands for. */
 export interface Found {
@@ -33,68 +33,61 @@ export interface EachFound {
 }
 
 /** Reads keys. A record outside of the client's view is like one that does not exist. */
-export class ReadApi {
-  readonly #rights: Rights;
-  readonly #others: OtherTables | undefined;
-
-  constructor(rights: Rights, others: OtherTables | undefined) {
-    this.#rights = rights;
-    this.#others = others;
-  }
-
+export class ReadApi extends ApiGroup {
   /** Reads a row by its text. Returns at once if it is in memory. */
   get(text: Buffer, consistency: Consistency): Found | Promise<Found> {
-    const { table } = this.#rights;
-    const view = this.#rights.view('read');
+    const { table } = this;
+    const view = this.rights.view('read');
     const key = table.keys.recall(text, view, consistency);
     const waitsOnce = consistency.level === 'local' && table.shard === undefined;
     if (key === undefined) return this.#find(text, view, waitsOnce ? consistency : timed(consistency, table));
-    if (!view.has(key)) throw this.#rights.refusal('read');
+    if (!view.has(key)) throw this.rights.refusal('read');
     const reading = table.read(key, consistency);
     return reading instanceof Promise ? reading.then((each) => foundIn(view, key, each)) : foundIn(view, key, reading);
   }
 
   /** Like `get`, with the rows of other tables that `include` asks for. */
   async getIncluding(text: Buffer, include: string, asked: Consistency): Promise<FoundIncluding> {
-    const includes = new Includes(include, this.#rights, this.#others);
-    const { replica } = this.#rights.table;
-    const consistency = timed(asked, this.#rights.table);
+    const includes = new Includes(include, this.rights, this.others);
+    const { replica } = this.table;
+    const consistency = timed(asked, this.table);
     const before = [...replica.positions];
     const [found] = await Promise.all([(async () => this.get(text, consistency))(), includes.reach(consistency)]);
     // The row may have changed since it was read. The present positions would then claim a write that it lacks.
     const [read, latest] = [found.reading.found, this.recall(text)?.reading.found];
     const isLatest = latest !== undefined && latest.partition === read?.partition && latest.offset === read.offset;
-    return inSteps(including(found, includes, isLatest ? [...replica.positions] : before, consistency.deadline));
+    const inclusion = new Inclusion(includes, consistency.deadline);
+    return inSteps(including(found, inclusion, isLatest ? [...replica.positions] : before));
   }
 
   /** A row in memory that the client may read, with the rows that `include` asks for. It logs no refusal. undefined: `get` knows more. */
   recall(text: Buffer, include?: string): FoundIncluding | undefined {
-    const { table } = this.#rights;
-    const view = this.#rights.view('read');
+    const { table } = this;
+    const view = this.rights.view('read');
     const key = table.kind.hasRecords ? undefined : table.keys.recall(text, view);
     const reading = key !== undefined && view.has(key) ? table.recall(key) : undefined;
     const found = reading && { key: key!, reading };
     if (found === undefined || include === undefined) return found;
-    const includes = new Includes(include, this.#rights, this.#others, true);
-    return atOnce(including(found, includes, [...table.replica.positions]));
+    const includes = new Includes(include, this.rights, this.others, true);
+    return atOnce(including(found, new Inclusion(includes), [...table.replica.positions]));
   }
 
   /** Reads as `readMany` does. Rejects if a text is no key of the table. */
   async getMany(keys: readonly Key[], consistency: Consistency, valueBytesMax: number): Promise<EachFound[]> {
-    const { table } = this.#rights;
-    const view = this.#rights.view('read');
-    if (view.recordKeys?.length === 0 && keys.length > 0) throw this.#rights.refusal('read');
+    const { table } = this;
+    const view = this.rights.view('read');
+    if (view.recordKeys?.length === 0 && keys.length > 0) throw this.rights.refusal('read');
     const { rows, consistency: left } = await table.keys.rowsToRead(keys, view, timed(consistency, table));
     const allowed = rows.filter((row) => isWithin(view, row));
     const counting = allowed.map((row) => countingKey(view, row));
     const asked = allowed.map(({ key }, i) => counting[i] ?? key);
     const readings = await (view.recordKeys === undefined
       ? table.readMany(asked, left, valueBytesMax)
-      : this.#ownRecords(asked, view, left, valueBytesMax));
+      : this.#ownRecords(asked, left, valueBytesMax));
     let at = -1;
     return rows.map((row): EachFound => {
       if (row !== allowed[at + 1])
-        return { key: row.isRefused ? undefined : row.key, reading: this.#rights.refusal('read') };
+        return { key: row.isRefused ? undefined : row.key, reading: this.rights.refusal('read') };
       at += 1;
       return { key: row.key, reading: counting[at] ? readings[at]! : withoutValue(readings[at]!) };
     });
@@ -102,41 +95,40 @@ export class ReadApi {
 
   /** Rejects if a text is no key of the table. */
   async checkKeys(keys: readonly Key[]): Promise<void> {
-    await this.#rights.table.keys.rowsToRead(keys, this.#rights.view('read'), local);
+    await this.table.keys.rowsToRead(keys, this.rights.view('read'), local);
   }
 
   /** Reads exactly these bytes. Returns at once if there is nothing to wait for. */
   read(key: Buffer, consistency?: Consistency): Reading | Promise<Reading> {
-    this.#rights.check('read', key);
-    return this.#rights.table.read(key, consistency);
+    this.rights.check('read', key);
+    return this.table.read(key, consistency);
   }
 
   /** Reads exactly these bytes. Each key gets its reading or its error. */
   async readMany(keys: readonly Buffer[], consistency: Consistency, valueBytesMax: number): Promise<Readings> {
-    if (this.#rights.allow('read')) return this.#rights.table.readMany(keys, consistency, valueBytesMax);
+    if (this.rights.allow('read')) return this.table.readMany(keys, consistency, valueBytesMax);
     return (await this.getMany(keys, consistency, valueBytesMax)).map(({ reading }) => reading);
   }
 
   /** The value in memory, without copying it: only valid until other code runs. undefined: `read` knows more. */
   view(key: Buffer): ValueView | undefined {
-    this.#rights.check('read', key);
-    return this.#rights.table.view(key);
+    this.rights.check('read', key);
+    return this.table.view(key);
   }
 
   /** See `Keys.recallOrAbsent`. */
   keyAtOnce(text: Buffer): Buffer | undefined {
-    return this.#rights.table.keys.recallOrAbsent(text);
+    return this.table.keys.recallOrAbsent(text);
   }
 
   /** For a value that a read has returned. See `Table.headersOf`. */
   async headersOf({ key, reading: { found } }: Found): Promise<HeaderList | undefined> {
-    return found === undefined ? [] : this.#rights.table.headersOf(key, found);
+    return found === undefined ? [] : this.table.headersOf(key, found);
   }
 
   /** A page of the key's records in Kafka, the newest first. A client with prefixes gets only those whose own bytes have one of them. */
   async history(request: Omit<HistoryRequest, 'consistency'>): Promise<HistoryPage & { readonly mayWrite: boolean }> {
-    const rights = this.#rights;
-    const { table } = rights;
+    const { rights, table } = this;
     rights.checkAny('history');
     table.kind.refuse?.('history', table.name);
     const view = rights.view('history');
@@ -151,27 +143,20 @@ export class ReadApi {
   }
 
   async #find(text: Buffer, view: View, consistency: Consistency): Promise<Found> {
-    const { table } = this.#rights;
-    const { rows, consistency: left } = await table.keys.rowsToRead([{ text }], view, consistency);
-    if (!isWithin(view, rows[0]!)) throw this.#rights.refusal('read');
+    const { rows, consistency: left } = await this.table.keys.rowsToRead([{ text }], view, consistency);
+    if (!isWithin(view, rows[0]!)) throw this.rights.refusal('read');
     const counting = countingKey(view, rows[0]!);
     const key = counting ?? rows[0]!.key;
-    const reading = await table.read(key, left);
+    const reading = await this.table.read(key, left);
     return { key, reading: counting ? reading : withoutValue(reading) };
   }
 
   /** The records of others must not use up the room of the response. */
-  async #ownRecords(
-    keys: readonly Buffer[],
-    view: View,
-    consistency: Consistency,
-    bytesMax: number,
-  ): Promise<Readings> {
-    const { table } = this.#rights;
+  async #ownRecords(keys: readonly Buffer[], consistency: Consistency, bytesMax: number): Promise<Readings> {
     const room = new ValueRoom(bytesMax);
-    return inSlices([...(await table.readMany(keys, consistency, 0)).entries()], async ([i, reading]) => {
-      const own = reading instanceof BitacoraError ? undefined : table.recall(keys[i]!);
-      return own && view.seesRecord(own.found) ? room.admit(own) : withoutValue(reading);
+    return inSlices([...(await this.table.readMany(keys, consistency, 0)).entries()], async ([i, reading]) => {
+      const own = reading instanceof BitacoraError ? undefined : this.table.recall(keys[i]!);
+      return own && this.rights.view('read').seesRecord(own.found) ? room.admit(own) : withoutValue(reading);
     });
   }
 }
@@ -184,14 +169,8 @@ function withoutValue<T extends Reading | BitacoraError>(reading: T): T {
   return reading instanceof BitacoraError ? reading : { ...reading, found: undefined };
 }
 
-function* including(
-  { key, reading }: Found,
-  includes: Includes,
-  positions: readonly number[],
-  deadline?: Deadline,
-): Steps<FoundIncluding> {
+function* including({ key, reading }: Found, inclusion: Inclusion, positions: number[]): Steps<FoundIncluding> {
   if (reading.found === undefined) return { key, reading };
-  const inclusion = includes.begin(deadline);
   const included = yield* inclusion.of(reading.found);
   return { key, reading, included, tables: inclusion.end(positions) };
 }

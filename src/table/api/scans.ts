@@ -1,12 +1,12 @@
 import { parseQuery } from '../../formats/query/query.ts';
 import { BitacoraError } from '../../runtime/errors.ts';
 import type { KeyRange, ScanPage } from '../../store/store.ts';
-import type { Deadline } from '../deadline.ts';
-import { type Consistency, local, timed } from '../peers.ts';
+import { type Consistency, type Deadline, local, timed } from '../consistency.ts';
 import type { QueryResult } from '../query/result.ts';
 import { checkLimit, type Scan, scanLimitMax } from '../read/scan.ts';
-import type { Rights } from '../rights.ts';
+import { errorAsAnswer } from '../slices.ts';
 import type { Table } from '../table.ts';
+import { ApiGroup } from './api-group.ts';
 import { QueryApi } from './queries.ts';
 
 /** The keys that a client asks for. Without `limit`, it reads `all`. */
@@ -21,35 +21,23 @@ export interface RowRange extends Range {
 }
 
 /** A scan of one range that the client may read. Its methods throw as those of `Scan` do. */
-export class RangeScan {
-  readonly #scan: Scan;
-  readonly #deadline: Deadline | undefined;
-  readonly range: KeyRange;
+export type RangeScan = ReturnType<typeof rangeScan>;
 
-  constructor(scan: Scan, range: KeyRange, deadline?: Deadline) {
-    this.#deadline = deadline;
-    this.#scan = scan;
-    this.range = range;
-  }
-
-  get positions(): readonly number[] {
-    return this.#scan.positions;
-  }
-
-  /** Gets the first page. The returned function reads it, so that it need not wait in memory. */
-  async first(): Promise<() => ScanPage> {
-    await this.#scan.fetch(this.range, this.#deadline);
-    return () => this.#scan.page(this.range);
-  }
-
-  /** The pages of one response. */
-  pages(): AsyncGenerator<ScanPage, void, undefined> {
-    return this.#scan.pages(this.range, this.#deadline);
-  }
-
-  all(): AsyncGenerator<ScanPage['entries'], void, undefined> {
-    return this.#scan.all(this.range);
-  }
+function rangeScan(scan: Scan, range: KeyRange, deadline?: Deadline) {
+  return {
+    range,
+    get positions(): readonly number[] {
+      return scan.positions;
+    },
+    /** Gets the first page. The returned function reads it, so that it need not wait in memory. */
+    async first(): Promise<() => ScanPage> {
+      await scan.fetch(range, deadline);
+      return () => scan.page(range);
+    },
+    /** Returns the pages of one response. */
+    pages: () => scan.pages(range, deadline),
+    all: () => scan.all(range),
+  };
 }
 
 /** One response of a scan with a filter. */
@@ -58,31 +46,25 @@ export interface MatchScan extends Pick<QueryResult, 'positions' | 'notJson'> {
 }
 
 /** Lists and counts keys. Unlike a query, a scan refuses a client that may read only a part of its range. */
-export class ScanApi {
-  readonly #rights: Rights;
-
-  constructor(rights: Rights) {
-    this.#rights = rights;
-  }
-
+export class ScanApi extends ApiGroup {
   /** Lists the keys that the store has. */
   async bytes(range: Range, consistency: Consistency): Promise<RangeScan> {
     const checked = this.#checked(range);
-    return new RangeScan(await this.#rights.table.scan(consistency), checked);
+    return rangeScan(await this.table.scan(consistency), checked);
   }
 
   /** Lists each row once. */
   async rows(range: RowRange, consistency: Consistency): Promise<RangeScan> {
-    const { table } = this.#rights;
+    const { table } = this;
     const checked = this.#checked(range);
     const first = timed(consistency, table);
-    const scan = await table.scanRows(first);
+    const scan = await table.scan(first, 'rows');
     const { order = (range.from ?? range.to) === undefined ? 'bytes' : 'key' } = range;
     const byValue = order === 'key' && (table.keys.finder?.haveOrder ?? false);
     const [from, to] = await Promise.all(
       [range.from, range.to].map((key) => (byValue ? key : key && table.keys.boundOf(key))),
     );
-    return new RangeScan(scan, { ...checked, from, to, byValue }, first.deadline);
+    return rangeScan(scan, { ...checked, from, to, byValue }, first.deadline);
   }
 
   /** Lists the rows that match a filter, with their stored bytes. */
@@ -97,7 +79,7 @@ export class ScanApi {
       ...parseQuery({ where, prefix, limit }),
       after: after && { text: after.toString('latin1'), first: '' },
     };
-    const result = await new QueryApi(this.#rights).result(query, consistency);
+    const result = await new QueryApi(this.rights).result(query, consistency);
     const page: ScanPage = {
       entries: result.entries.map(([key, stored]) => [key, stored]),
       after: result.after && Buffer.from(result.after.text, 'latin1'),
@@ -107,31 +89,26 @@ export class ScanApi {
 
   /** The table with its counts. undefined: they would tell of keys that the client may not read. */
   get totals(): Pick<Table, 'count' | 'randomKey' | 'expiring'> | undefined {
-    return this.#rights.allow('read') ? this.#rights.table : undefined;
+    return this.rights.allow('read') ? this.table : undefined;
   }
 
   /** How many of the rows that the status pages may tell of this node keeps. undefined: it cannot tell now. */
   async rowCount(): Promise<number | undefined> {
-    const { table, shown } = this.#rights;
+    const { table, shown } = this.rights;
     if (!shown.isPrivate) return table.rowCount;
     if (shown.recordKeys !== undefined || !table.isReadyHere) return undefined;
-    try {
-      let count = 0;
-      for (const prefix of shown.prefixes) {
-        const scan = await table.scanRowsHere(local);
-        for await (const { length } of scan.all({ prefix, keysOnly: true })) count += length;
-      }
-      return count;
-    } catch (error) {
-      if (error instanceof BitacoraError) return undefined;
-      throw error;
-    }
+    let count = 0;
+    const error = await errorAsAnswer(async () => {
+      for (const prefix of shown.prefixes)
+        for await (const { length } of (await table.scanHere(local)).all({ prefix, keysOnly: true })) count += length;
+    });
+    return error === undefined ? count : undefined;
   }
 
   #checked({ prefix, from, to, after, keysOnly = false, limit = scanLimitMax }: Range): KeyRange {
-    const { kind, keys, name } = this.#rights.table;
+    const { kind, keys, name } = this.table;
     checkLimit(limit);
-    this.#rights.check('read', prefix);
+    this.rights.check('read', prefix);
     if (prefix?.length) kind.refuse?.('prefix', name);
     return { prefix, from, to, after: after && keys.afterOf(after), limit, keysOnly };
   }

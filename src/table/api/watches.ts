@@ -1,14 +1,13 @@
 import type { Filter } from '../../formats/query/filter.ts';
+import { local } from '../consistency.ts';
 import { isWithin } from '../keys/row.ts';
 import type { WatchedRows } from '../keys/row-watch.ts';
-import { local } from '../peers.ts';
 import { checkLimit } from '../read/scan.ts';
-import type { Rights } from '../rights.ts';
 import type { View } from '../view.ts';
 import type { ChangePage } from '../watch/change.ts';
 import type { KeyListener } from '../watch/key-listeners.ts';
-import type { WatchRequest } from '../watch/watch-filter.ts';
-import { WatchFilter, watchSelected } from '../watch/watch-filter.ts';
+import { WatchFilter, type WatchRequest, watchSelected } from '../watch/watch-filter.ts';
+import { ApiGroup } from './api-group.ts';
 
 /** Returns the next page of a watch. Rejects as `Table.watch` does. */
 export type NextChanges = (request: Omit<WatchRequest, 'keys' | 'needsAll'>) => Promise<ChangePage>;
@@ -16,16 +15,10 @@ export type NextChanges = (request: Omit<WatchRequest, 'keys' | 'needsAll'>) => 
 type Prefix = { readonly prefix: Buffer };
 
 /** Follows changes. A client gets nothing after it has lost its rights. */
-export class WatchApi {
-  readonly #rights: Rights;
-
-  constructor(rights: Rights) {
-    this.#rights = rights;
-  }
-
+export class WatchApi extends ApiGroup {
   /** The filter of one watcher, until the signal aborts. */
   filter(filter: Filter, signal: AbortSignal): WatchFilter {
-    const { kind, format } = this.#rights.table;
+    const { kind, format } = this.table;
     kind.checkQuery?.({ filter });
     return new WatchFilter(filter, format.value, signal);
   }
@@ -38,18 +31,18 @@ export class WatchApi {
   /** Watches one row by its text, or those with a prefix. See `WatchedRows` for `showsBytes`. */
   async rows(watched: { readonly text: Buffer } | Prefix, showsBytes = false): Promise<NextChanges> {
     if ('prefix' in watched) return this.#watch(watched, { text: undefined, showsBytes });
-    const view = this.#rights.view('read');
-    const [row] = (await this.#rights.table.keys.rowsToRead([watched], view, local)).rows;
-    if (!isWithin(view, row!)) throw this.#rights.refusal('read');
+    const view = this.rights.view('read');
+    const [row] = (await this.table.keys.rowsToRead([watched], view, local)).rows;
+    if (!isWithin(view, row!)) throw this.rights.refusal('read');
     return this.#watch({ key: row!.key }, { text: watched.text, showsBytes });
   }
 
   /** Calls the listener for each change of a key with the prefix, until the returned function is called or the client loses the right. */
   listen(prefix: Buffer, listener: KeyListener): () => void {
-    const rights = this.#rights;
-    if (rights.client === undefined) return rights.table.listen(prefix, listener);
+    const rights = this.rights;
+    if (rights.client === undefined) return this.table.listen(prefix, listener);
     rights.check('read', prefix);
-    const stop = rights.table.listen(prefix, {
+    const stop = this.table.listen(prefix, {
       changed: (key, record) => {
         if (rights.renew().allow('read', prefix)) return listener.changed(key, record);
         // It logs the refusal.
@@ -65,8 +58,7 @@ export class WatchApi {
 
   /** Checks the rights before and after each wait. */
   #watch(keys: WatchRequest['keys'], rows: Omit<WatchedRows, 'view'> | undefined): NextChanges {
-    const rights = this.#rights;
-    const { table } = rights;
+    const { rights, table } = this;
     const latestView = (): View => {
       const view = rights.renew().view('read');
       if (!view.has('key' in keys ? keys.key : keys.prefix)) throw rights.refusal('read');

@@ -1,16 +1,17 @@
 import { patchText } from '../../formats/edit.ts';
-import { BitacoraError } from '../../runtime/errors.ts';
+import { BitacoraError, orError } from '../../runtime/errors.ts';
+import type { FoundRows, RowChange, RowRequest } from '../keys/keys.ts';
 import type { Key, Row } from '../keys/row.ts';
-import type { FoundRows, RowChange, RowRequest } from '../keys/row-writes.ts';
 import { ambiguous, type WritePlan } from '../keys/write-plan.ts';
 import { checkTakesWrites } from '../kind.ts';
 import type { Condition, Operation, OwnedWrite, WrittenRecord } from '../protocol/operation.ts';
 import type { Rights } from '../rights.ts';
-import { asAnswer, beginInSlices } from '../slices.ts';
+import { beginInSlices, errorAsAnswer } from '../slices.ts';
 import { type Executed, type Wait, type WriteOutcome, type Written, writtenOf } from '../write/after-append.ts';
 import { expireOperation } from '../write/operations.ts';
 import { patchOperation } from '../write/patch.ts';
 import { checkHash, checkValueSize, checkWrittenKey } from '../write/write-checks.ts';
+import { ApiGroup } from './api-group.ts';
 import { type EncodedWrite, encode, encodeAll, expiryOf, type PlainWrite, type Write } from './encoding.ts';
 
 /** A change to the value that a key has. */
@@ -37,19 +38,18 @@ type Request<T> = Omit<RowRequest<T>, 'view' | 'author' | 'check'> & Partial<Pic
 const noKeys: readonly Buffer[] = [];
 
 /** Writes rows. The public methods reject, and the private ones may also throw. */
-export class WriteApi {
-  readonly #rights: Rights;
+export class WriteApi extends ApiGroup {
   readonly #onWritten: OnWritten | undefined;
 
   constructor(rights: Rights, onWritten: OnWritten | undefined) {
-    this.#rights = rights;
+    super(rights);
     this.#onWritten = onWritten;
   }
 
   /** Sets or deletes a row. Deleting one that does not exist is a write like any other. Without `async`, which would take a fifth of the time. */
   one(write: Write, wait: Wait): Promise<Written> {
     try {
-      const encoded = encode(this.#rights, write);
+      const encoded = encode(this.rights, write);
       const written =
         encoded instanceof Promise ? encoded.then((each) => this.#one(each, wait)) : this.#one(encoded, wait);
       return this.#onWritten === undefined ? written : written.then((each) => this.#told([each], each));
@@ -60,27 +60,28 @@ export class WriteApi {
 
   /** Makes all writes or none; no reader sees only some of them. Rejects with `partitions_differ` unless the keys belong to one partition. */
   async all(given: readonly Write[], wait: Wait): Promise<readonly Written[]> {
-    const { table } = this.#rights;
-    const encoded = encodeAll(this.#rights, given);
+    const encoded = encodeAll(this.rights, given);
     const writes = encoded instanceof Promise ? await encoded : encoded;
-    if (writes.some(({ isRefused }) => isRefused)) throw this.#rights.refusal('write');
+    if (writes.some(({ isRefused }) => isRefused)) throw this.rights.refusal('write');
     const make = (plans: readonly WritePlan[]): Promise<readonly Written[]> => {
       const group = writes.map((write, i) => this.#recordOf(write, plans[i]!));
-      return table.writes.writeTogether(group, this.#waitFor(writes, wait));
+      return this.table.writes.writeTogether(group, this.#waitFor(writes, wait));
     };
     const recordsOf = (all: readonly Written[]) => all.map(({ key }, i) => ({ key, isDeletion: !writes[i]!.value }));
-    const written = await table.keys.writeMany(this.#checked({ changes: writes.map(changeOf), wait, make, recordsOf }));
+    const written = await this.table.keys.writeMany(
+      this.#checked({ changes: writes.map(changeOf), wait, make, recordsOf }),
+    );
     return this.#told(written, written);
   }
 
   /** Whether `all` begins these writes by bytes at once, so that later writes cannot overtake them. */
   beginsAtOnce(writes: readonly Write[]): boolean {
-    return this.#rights.table.keys.beginsAtOnce(writes);
+    return this.table.keys.beginsAtOnce(writes);
   }
 
   /** Each write succeeds or fails by itself, and those of one row keep their order. If a key or value does not fit the table's format, it rejects and writes nothing. */
   async each(given: readonly Write[], wait: Wait): Promise<(Written | Failed)[]> {
-    const writes = await encodeAll(this.#rights, given);
+    const writes = await encodeAll(this.rights, given);
     const rows = await this.#rowsOf(writes);
     const outcomes = await (this.#append(writes, wait, rows) ?? this.#inSlices(writes, wait, rows));
     return outcomes.map((outcome, i) => {
@@ -91,12 +92,12 @@ export class WriteApi {
 
   /** false: each write needs a plan for its row, so `setEach` could keep other requests waiting. */
   get setsQuickly(): boolean {
-    return this.#rights.table.keys.areBytes;
+    return this.table.keys.areBytes;
   }
 
   /** Like `one` for each, in one call. The keys must differ. All have begun when it returns, so later writes cannot overtake them. */
   async setEach(writes: readonly PlainWrite[], wait: Wait): Promise<readonly WriteOutcome[]> {
-    const { kind } = this.#rights.table;
+    const { kind } = this.table;
     if (kind.refusesRequests) checkTakesWrites(kind);
     const outcomes = await (this.#append(writes, wait) ?? Promise.all(writes.map((each) => this.#outcome(each, wait))));
     if (this.#onWritten) for (const each of outcomes) if (!(each instanceof BitacoraError)) this.#onWritten(each);
@@ -105,24 +106,24 @@ export class WriteApi {
 
   /** Rejects if a value does not fit the table's format. */
   async checkValues(writes: readonly Write[]): Promise<void> {
-    await encodeAll(this.#rights, writes);
+    await encodeAll(this.rights, writes);
   }
 
   /** Returns the bytes of the keys that the writes would go to, and writes nothing. Rejects if one of them is beyond a limit. */
   async plan(writes: readonly Write[]): Promise<Buffer[]> {
-    const encoded = await encodeAll(this.#rights, writes);
+    const encoded = await encodeAll(this.rights, writes);
     return (await this.#rowsOf(encoded)).map(({ key }, i) => {
       checkWrittenKey(key);
-      checkValueSize({ key, value: encoded[i]!.value }, this.#rights.table.valueBytesMax);
+      checkValueSize({ key, value: encoded[i]!.value }, this.table.valueBytesMax);
       return key;
     });
   }
 
   /** Changes fields of a value, or when it expires. Rejects with `key_not_found` if the key has no value. */
   async amend({ key, patch, ttlMs, onlyIf }: Amendment, wait: Wait): Promise<Written> {
-    const { table, author } = this.#rights;
+    const { table, author } = this.rights;
     const { format, writes } = table;
-    const expiresAtMs = expiryOf(this.#rights, ttlMs);
+    const expiresAtMs = expiryOf(this.rights, ttlMs);
     // A bad patch need not travel to the owner.
     if (patch !== undefined) patchText(patch);
     const make = async ([plan]: readonly WritePlan[]): Promise<Written> => {
@@ -133,7 +134,7 @@ export class WriteApi {
       return writtenOf(executed.records[0]!, executed);
     };
     // The error for a value that does not fit its schema may show a part of it. A new expiry shows nothing.
-    const check = ([row]: readonly Row[]): void => patch && this.#rights.check('read', row!.key);
+    const check = ([row]: readonly Row[]): void => patch && this.rights.check('read', row!.key);
     const changes = [{ key, effect: 'change', onlyIf } as const];
     return table.keys.write(this.#checked({ changes, wait, check, make, recordsOf: () => [] }));
   }
@@ -141,8 +142,8 @@ export class WriteApi {
   /** Runs an operation on exact bytes, and resolves when this node's reads see its writes. `replaced`: the keys to which it gives a value whatever they have. */
   execute<Args, Result>(operation: Operation<Args, Result>, args: Args, replaced = noKeys): Promise<Executed<Result>> {
     try {
-      const { table, client, author } = this.#rights;
-      if (client !== undefined) this.#rights.checkKeys(operation.keys(args));
+      const { table, client, author } = this.rights;
+      if (client !== undefined) this.rights.checkKeys(operation.keys(args));
       const executed = table.keys.areBytes
         ? table.writes.execute(operation, args, 'applied', author)
         : this.#executeOnRows(operation, args, replaced);
@@ -154,13 +155,13 @@ export class WriteApi {
 
   /** Does now what the node does by itself within seconds, so it needs no right. See `Expiry.remove`. */
   removeExpired(keys?: readonly Buffer[]): Promise<boolean> {
-    return this.#rights.table.writes.removeExpired(keys);
+    return this.table.writes.removeExpired(keys);
   }
 
   #one(write: EncodedWrite, wait: Wait, found?: FoundRows): Promise<Written> {
-    const { keys, writes } = this.#rights.table;
+    const { keys, writes } = this.table;
     if (keys.areBytes) return writes.write(this.#plainRecord(write), wait);
-    if (write.isRefused) throw this.#rights.refusal('write');
+    if (write.isRefused) throw this.rights.refusal('write');
     const request = this.#checked<Written>({
       changes: [changeOf(write)],
       wait,
@@ -172,15 +173,9 @@ export class WriteApi {
 
   /** Hands the writes to Kafka in one call. undefined: each needs a plan for its row, or an owner, or has to wait. */
   #append(all: readonly EncodedWrite[], wait: Wait, rows?: readonly Row[]): Promise<WriteOutcome[]> | undefined {
-    const { keys, writes } = this.#rights.table;
+    const { keys, writes } = this.table;
     if (!keys.areBytes || !writes.canAppend(all)) return undefined;
-    const records = all.map((write, i) => {
-      try {
-        return this.#plainRecord(write, rows?.[i]?.key);
-      } catch (error) {
-        return asAnswer(error);
-      }
-    });
+    const records = all.map((write, i) => orError(() => this.#plainRecord(write, rows?.[i]?.key)));
     return writes.appendEach(records, wait);
   }
 
@@ -194,19 +189,15 @@ export class WriteApi {
   }
 
   #outcome(write: EncodedWrite, wait: Wait, found?: FoundRows): Promise<WriteOutcome> {
-    try {
-      return this.#one(write, wait, found).catch(asAnswer);
-    } catch (error) {
-      return Promise.reject(error).catch(asAnswer);
-    }
+    return errorAsAnswer(() => this.#one(write, wait, found));
   }
 
   #rowsOf(writes: readonly EncodedWrite[]): Promise<readonly Row[]> {
-    return this.#rights.table.keys.rowsToWrite(writes.map(changeOf), this.#rights.view('write'));
+    return this.table.keys.rowsToWrite(writes.map(changeOf), this.rights.view('write'));
   }
 
   #executeOnRows<Args, Result>(operation: Operation<Args, Result>, args: Args, replaced: readonly Buffer[]) {
-    const { table, author } = this.#rights;
+    const { table, author } = this.rights;
     const names = new Set(replaced.map((key) => key.toString('latin1')));
     const changes = operation
       .keys(args)
@@ -230,7 +221,7 @@ export class WriteApi {
 
   /** Makes the request one of this client. */
   #checked<T>({ changes, wait, make, recordsOf, check: checkMore }: Request<T>): RowRequest<T> {
-    const rights = this.#rights;
+    const rights = this.rights;
     const check = (rows: readonly Row[]): void => {
       if (rows.some(({ key, isRefused }) => isRefused || !rights.allow('write', key))) throw rights.refusal('write');
       checkMore?.(rows);
@@ -240,22 +231,22 @@ export class WriteApi {
 
   /** Only memory that has the tombstone of a row shows all spellings that it hides. */
   #waitFor(writes: readonly EncodedWrite[], wait: Wait): Wait {
-    const { finder } = this.#rights.table.keys;
+    const { finder } = this.table.keys;
     return finder?.haveSpellings && writes.some(({ value }) => value === null) ? 'applied' : wait;
   }
 
   /** For a table whose keys are their bytes. */
   #plainRecord(write: EncodedWrite, found?: Buffer): OwnedWrite {
-    if (write.isRefused) throw this.#rights.refusal('write');
-    const key = found ?? this.#rights.table.keys.bytesOf(write.key);
-    this.#rights.check('write', key);
+    if (write.isRefused) throw this.rights.refusal('write');
+    const key = found ?? this.table.keys.bytesOf(write.key);
+    this.rights.check('write', key);
     return this.#recordOf(write, { key, onlyIf: write.onlyIf, beatsMs: undefined });
   }
 
   /** Names each field, because a spread is slow. */
   #recordOf(write: EncodedWrite, { key, onlyIf, beatsMs }: Pick<WritePlan, 'key' | 'onlyIf' | 'beatsMs'>): OwnedWrite {
     const { value, expiresAtMs, contentType, headers, keepsHeaders } = write;
-    const { author } = this.#rights;
+    const { author } = this.rights;
     const record = { key, value, expiresAtMs, contentType, onlyIf, headers, keepsHeaders, beatsMs, author };
     checkHash(record);
     return record;

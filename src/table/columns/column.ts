@@ -39,7 +39,7 @@ export class Column {
   #pageBytes = 0;
 
   constructor(field: string, bit: number) {
-    this.path = new Path(field);
+    this.path = Path.of(field);
     this.bit = bit;
   }
 

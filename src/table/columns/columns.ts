@@ -173,7 +173,7 @@ export class Columns implements Cache {
     while (this.#wanted.size > 0 && indexes.isComplete) {
       await nextTurn();
       if (!isOrdered() || !indexes.isComplete) continue;
-      const paths = [...this.#wanted].map((field) => new Path(field));
+      const paths = [...this.#wanted].map((field) => Path.of(field));
       this.#wanted.clear();
       await this.#buildAll(paths).catch((error: unknown) =>
         logger.error(`cannot build columns: ${rootMessage(error)}`),

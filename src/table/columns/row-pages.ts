@@ -182,12 +182,12 @@ export class RowPages {
   }
 }
 
-function hasUnfit(columns: readonly Column[], page: number, offset: number): boolean {
-  return columns.some(({ pages }) => pages[page]!.codes[offset] === codes.unfit);
-}
-
 /** An array with holes would be slower. */
 function place<T>(pages: (T | undefined)[], number: number, page: T): void {
   while (pages.length <= number) pages.push(undefined);
   pages[number] = page;
+}
+
+function hasUnfit(columns: readonly Column[], page: number, offset: number): boolean {
+  return columns.some(({ pages }) => pages[page]!.codes[offset] === codes.unfit);
 }

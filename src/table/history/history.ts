@@ -3,34 +3,21 @@ import { workMs } from '../../runtime/clock.ts';
 import { BitacoraError, orThrow } from '../../runtime/errors.ts';
 import { bestOf, rankMs } from '../../store/copies.ts';
 import type { KeyCopy } from '../../store/store.ts';
-import type { Homes } from '../homes.ts';
+import type { Consistency } from '../consistency.ts';
 import type { Spelled } from '../index/spelled.ts';
 import type { KeyFinder } from '../keys/key-finder.ts';
 import type { Row } from '../keys/row.ts';
-import type { TableKind } from '../kind.ts';
-import type { Basics } from '../parts.ts';
-import type { Consistency } from '../peers.ts';
 import type { KeyRecord } from '../protocol/records.ts';
-import type { ConsistentReads } from '../read/consistent-reads.ts';
-import type { Holders } from '../read/holders.ts';
+import type { ReadParts } from '../read/consistent-reads.ts';
 import { notCaughtUp } from '../read/lookup.ts';
-import type { Replica } from '../replica/replica.ts';
 import { inSlices } from '../slices.ts';
 import type { View } from '../view.ts';
 import { checkWrittenKey } from '../write/write-checks.ts';
 import { badCursor, type Cursor, formatCursor, parseCursor, searchName } from './cursor.ts';
-import { matchesOf } from './key-matches.ts';
-import { PartitionSearch } from './partition-search.ts';
+import { matchesOf, PartitionSearch } from './partition-search.ts';
 import { type Contest, type Verdict, verdictOn } from './verdicts.ts';
 
-export interface HistoryParts extends Pick<Basics, 'log' | 'store' | 'clock'> {
-  readonly replica: Replica;
-  readonly homes: Homes;
-  readonly holders?: Holders | undefined;
-  readonly kind: TableKind;
-  readonly finder: KeyFinder | undefined;
-  readonly reads: ConsistentReads;
-}
+export type HistoryParts = Omit<ReadParts, 'format'> & { readonly finder: KeyFinder | undefined };
 
 export interface HistoryRequest {
   /** The key as the client has named it. */
@@ -84,11 +71,7 @@ export class History {
       throw new BitacoraError('too_many_histories', detail);
     }
     this.#searches += 1;
-    try {
-      return await this.#page(request, find, view);
-    } finally {
-      this.#searches -= 1;
-    }
+    return this.#page(request, find, view).finally(() => (this.#searches -= 1));
   }
 
   async #page(request: HistoryRequest, find: () => Promise<Row>, view: View): Promise<HistoryPage> {
@@ -126,11 +109,7 @@ export class History {
   }
 
   /** Takes records from the partition that has the latest time, until a limit is reached. `favoured` wins a tie, as its current record has. */
-  async #merge(
-    searches: readonly PartitionSearch[],
-    limit: number,
-    favoured: PartitionSearch | undefined,
-  ): Promise<KeyRecord[]> {
+  async #merge(searches: readonly PartitionSearch[], limit: number, favoured?: PartitionSearch): Promise<KeyRecord[]> {
     const { clock } = this.#parts;
     const startedMs = workMs(clock);
     const records: KeyRecord[] = [];
@@ -194,11 +173,9 @@ export class History {
   }
 
   /** The record as the table applies it. */
-  async #asApplied({
-    value,
-    contentType,
-  }: KeyRecord): Promise<Pick<KeyVersion, 'value' | 'contentType' | 'isDeletion'>> {
-    const { decoding, kept } = this.#parts.kind;
+  async #asApplied(record: KeyRecord): Promise<Pick<KeyVersion, 'value' | 'contentType' | 'isDeletion'>> {
+    const { value, contentType } = record;
+    const { decoding, kept } = this.#parts.replica.kind;
     if (value === null || decoding === undefined) return { value, contentType, isDeletion: value === null };
     const latin1 = value.toString('latin1');
     await decoding.format.prepare?.(latin1, contentType);

@@ -1,12 +1,10 @@
 import { parseIncludes } from '../../formats/query/include.ts';
 import { type PlannedInclude, planIncludes } from '../../formats/query/include-plan.ts';
 import { invalid, shown } from '../../formats/query/path.ts';
-import { BitacoraError } from '../../runtime/errors.ts';
-import { Deadline } from '../deadline.ts';
-import type { Consistency } from '../peers.ts';
+import { orError } from '../../runtime/errors.ts';
+import type { Consistency } from '../consistency.ts';
 import { Rights } from '../rights.ts';
 import type { Table } from '../table.ts';
-import { type IncludePlan, Inclusion, type ReadListener } from './inclusion.ts';
 import { Source } from './source.ts';
 
 /** The other tables of a node. */
@@ -16,7 +14,7 @@ export interface OtherTables {
 }
 
 /** The includes of one request, with the tables and the rights that it has at its start. See docs/adr/0036-includes.md. */
-export class Includes implements IncludePlan {
+export class Includes {
   readonly own: Source;
   readonly plan: readonly PlannedInclude<Source>[];
 
@@ -61,14 +59,8 @@ export class Includes implements IncludePlan {
   /** Returns a function that tells whether a table, its relations, an index in use, or the client's right to read it is no longer as at the start. */
   watch(): () => boolean {
     const rights = this.sources.map(({ rights }) => rights.watch());
-    const isOutdated = ({ table, relations }: Source): boolean => {
-      try {
-        return table.relations !== relations || this.#others.find(table.name) !== table;
-      } catch (error) {
-        if (error instanceof BitacoraError) return true;
-        throw error;
-      }
-    };
+    const isOutdated = ({ table, relations }: Source): boolean =>
+      table.relations !== relations || orError(() => this.#others.find(table.name)) !== table;
     const lists = flattened(this.plan).filter(({ index }) => index !== undefined);
     const lacksIndex = ({ source, index }: PlannedInclude<Source>): boolean =>
       !source.indexes().some((fields) => fields.join() === index!.join());
@@ -82,12 +74,6 @@ export class Includes implements IncludePlan {
   /** Waits until the included tables are as the client asks. The positions of a session belong to the request's own table. */
   async reach(consistency: Consistency): Promise<void> {
     if (consistency.level === 'linearizable') await Promise.all(this.sources.map((each) => each.reach(consistency)));
-  }
-
-  /** Begins the work for one response. */
-  begin(deadline?: Deadline, onRead?: ReadListener): Inclusion {
-    const { clock, readTimeoutMs } = this.own.table;
-    return new Inclusion(this, deadline ?? new Deadline(clock, readTimeoutMs), onRead);
   }
 }
 

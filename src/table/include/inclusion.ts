@@ -1,30 +1,23 @@
 import { attempt } from '../../formats/codec.ts';
 import type { Document } from '../../formats/json/bytes.ts';
 import { itemsOf, JsonReader } from '../../formats/json/text.ts';
-import { DocumentReader, missingSchema, shownJson } from '../../formats/query/documents.ts';
+import { awaitSchema, DocumentReader, shownJson } from '../../formats/query/documents.ts';
 import { Filter } from '../../formats/query/filter.ts';
 import type { PlannedInclude } from '../../formats/query/include-plan.ts';
-import { Order, type Place } from '../../formats/query/order.ts';
-import type { Query } from '../../formats/query/query.ts';
+import type { Place } from '../../formats/query/order.ts';
+import { parseQuery } from '../../formats/query/query.ts';
 import { BitacoraError } from '../../runtime/errors.ts';
 import { paced } from '../../runtime/turns.ts';
 import type { StoredValue } from '../../store/store.ts';
-import type { Deadline } from '../deadline.ts';
+import { Deadline } from '../consistency.ts';
 import { awaited, type Steps } from '../steps.ts';
 import type { Table } from '../table.ts';
 import { foreignValues, keyTextOf } from './foreign-keys.ts';
+import type { Includes } from './includes.ts';
 
 import type { Source } from './source.ts';
 
 type Planned = PlannedInclude<Source>;
-
-/** What a request includes, and from where. */
-export interface IncludePlan {
-  readonly own: Source;
-  readonly plan: readonly Planned[];
-  /** The tables that rows are included from, each once. */
-  readonly sources: readonly Source[];
-}
 
 /** What one entry gets. */
 export interface Included {
@@ -54,12 +47,12 @@ export interface ReadListener {
 /** For the includes of one entry. docs/INCLUDES.md states them. */
 const entryLimits = { rows: 10_000, length: 16 * 1024 * 1024 } as const;
 const defaultLimit = 100;
-const byKey = new Order([]);
+const plainQuery = parseQuery({});
 const nestedMember = '$included';
 
 /** Finds the included rows for one response. Its steps throw `include_too_large`, and as a query does. */
 export class Inclusion {
-  readonly #includes: IncludePlan;
+  readonly #includes: Includes;
   readonly #onRead: ReadListener | undefined;
   readonly #pace: ReturnType<typeof paced>;
   readonly #deadline: Deadline;
@@ -72,10 +65,12 @@ export class Inclusion {
   #length = 0;
   #cut: string[] = [];
 
-  constructor(includes: IncludePlan, deadline: Deadline, onRead: ReadListener | undefined) {
+  constructor(includes: Includes, given?: Deadline, onRead?: ReadListener) {
+    const { clock, readTimeoutMs } = includes.own.table;
+    const deadline = given ?? new Deadline(clock, readTimeoutMs);
     this.#includes = includes;
     this.#onRead = onRead;
-    this.#pace = paced(deadline.clock);
+    this.#pace = paced(clock);
     this.#deadline = deadline;
     this.#reserveMs = Math.max(0, deadline.leftMs - deadline.timeoutMs / 2);
     this.#positions = includes.sources.map((source) => [...source.table.replica.positions]);
@@ -139,7 +134,7 @@ export class Inclusion {
   }
 
   *#list(include: Planned, values: readonly string[] | undefined, place: string): Steps<string> {
-    const { source, where, limit = defaultLimit } = include;
+    const { source, where, index, order = plainQuery.order, limit = defaultLimit } = include;
     // A value that no filter can have equals nothing.
     const equal = values && attempt(() => Filter.equal(include.link.childFields, values));
     if (equal === undefined) return '[]';
@@ -151,7 +146,8 @@ export class Inclusion {
     let after: Place | undefined;
     // A page also ends at a size, and loses rows that change while it is made.
     do {
-      const page = yield* source.resultOf(queryOf(include, filter, limit - rows.length, after), this.#deadline);
+      const query = { ...plainQuery, filter, order, limit: limit - rows.length, after, index: index!.join() };
+      const page = yield* source.resultOf(query, this.#deadline);
       ({ after } = page);
       if (after !== undefined && rows.length + page.entries.length < limit) seen ??= new Set();
       for (const [key, stored] of page.entries) {
@@ -198,31 +194,13 @@ export class Inclusion {
   }
 }
 
-function queryOf({ order = byKey, index }: Planned, filter: Filter, limit: number, after: Place | undefined): Query {
-  return {
-    texts: {},
-    filter,
-    grouping: undefined,
-    order,
-    fields: undefined,
-    limit,
-    after,
-    isCount: false,
-    index: index!.join(),
-  };
-}
-
 /** undefined: the value is not JSON. */
-function* documentOf({ table }: Source, stored: StoredValue): Steps<Document | undefined> {
-  const format = table.format.value;
-  const reader = new DocumentReader(format);
-  let document = reader.of(stored);
-  if (document === 'lacking') {
-    yield async () => format.prepare?.(stored.latin1, stored.contentType);
-    document = reader.of(stored);
-  }
-  if (document === 'lacking') throw missingSchema();
-  return document === 'not JSON' ? undefined : document;
+function* documentOf(source: Source, stored: StoredValue): Steps<Document | undefined> {
+  const format = source.table.format.value;
+  const document = new DocumentReader(format).of(stored);
+  if (document !== 'lacking') return document === 'not JSON' ? undefined : document;
+  yield () => awaitSchema(format, stored);
+  return yield* documentOf(source, stored);
 }
 
 /** Text has no fields, and matches no filter. A row that cannot be decoded must not pass for a missing one. */

@@ -2,13 +2,13 @@ import type { Keep } from '../../formats/kept/kept-fields.ts';
 import type { Includable, Relations } from '../../formats/query/include-plan.ts';
 import type { Query } from '../../formats/query/query.ts';
 import { pause } from '../../runtime/clock.ts';
-import { BitacoraError, hasCode } from '../../runtime/errors.ts';
+import { BitacoraError, hasCode, orThrow } from '../../runtime/errors.ts';
 import type { StoredValue } from '../../store/store.ts';
-import type { Deadline } from '../deadline.ts';
+import type { Consistency, Deadline } from '../consistency.ts';
 import { countingKey, isWithin } from '../keys/row.ts';
-import type { Consistency } from '../peers.ts';
 import type { QueryResult } from '../query/result.ts';
 import type { Rights } from '../rights.ts';
+import { errorAsAnswer } from '../slices.ts';
 import { awaited, type Steps } from '../steps.ts';
 import type { Table } from '../table.ts';
 import type { View } from '../view.ts';
@@ -90,14 +90,11 @@ export class Source implements Includable {
 
   async #keyOf(text: Buffer, deadline: Deadline): Promise<Buffer | undefined> {
     const { table, view } = this;
-    try {
-      const [row] = (await table.keys.rowsToRead([{ text }], view, { level: 'local', deadline })).rows;
-      return isWithin(view, row!) ? countingKey(view, row!) : undefined;
-    } catch (error) {
-      // No row has a key that does not fit the format. If all stored keys are known, only a new one would need the schema.
-      if (hasCode(error, 'parameter_invalid')) return undefined;
-      if (hasCode(error, 'schema_unavailable') && table.keys.finder!.isWhole) return undefined;
-      throw error;
-    }
+    const found = await errorAsAnswer(() => table.keys.rowsToRead([{ text }], view, { level: 'local', deadline }));
+    // No row has a key that does not fit the format. If all stored keys are known, only a new one would need the schema.
+    if (hasCode(found, 'parameter_invalid')) return undefined;
+    if (hasCode(found, 'schema_unavailable') && table.keys.finder!.isWhole) return undefined;
+    const [row] = orThrow(found).rows;
+    return isWithin(view, row!) ? countingKey(view, row!) : undefined;
   }
 }

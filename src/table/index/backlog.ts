@@ -1,5 +1,6 @@
 import type { Bytes } from '../../formats/format.ts';
 import type { Clock } from '../../runtime/clock.ts';
+import { SharedWork } from '../../runtime/promises.ts';
 import { nextTurn, stepUnits, WorkBudget } from '../../runtime/turns.ts';
 import type { Rows } from '../../store/rows.ts';
 
@@ -28,7 +29,7 @@ export class Backlog {
   #bytes = 0;
   #taken = 0;
   /** All queries that wait share one turn. With one each, they would take the turns that work the backlog off. */
-  #turn: Promise<void> | undefined;
+  readonly #turn = new SharedWork();
   /** Begins with the first change of a turn. */
   #budget: WorkBudget | undefined;
   #restsUntilMs = Number.NEGATIVE_INFINITY;
@@ -69,7 +70,7 @@ export class Backlog {
     }
     const earlier = isNew ? undefined : this.#rows.valueOf(id)?.copy();
     this.#waiting.set(id, { earlier, newBytes: 0 });
-    this.#bytes += bytesOf(earlier);
+    this.#bytes += earlier?.latin1.length ?? 0;
     return true;
   }
 
@@ -84,12 +85,7 @@ export class Backlog {
   /** Waits until the keys that are here now are gone, but no longer than `msMax`. */
   async workedOff(msMax: number): Promise<void> {
     const [takenThen, budget] = [this.#taken + this.size, new WorkBudget(this.#clock, msMax)];
-    while (this.size > 0 && this.#taken < takenThen && budget.spend(stepUnits)) {
-      this.#turn ??= nextTurn().then(() => {
-        this.#turn = undefined;
-      });
-      await this.#turn;
-    }
+    while (this.size > 0 && this.#taken < takenThen && budget.spend(stepUnits)) await this.#turn.join(nextTurn);
     // The queries must not all begin in one turn.
     await nextTurn();
   }
@@ -99,7 +95,7 @@ export class Backlog {
     for (const [id, { earlier, newBytes }] of this.#waiting) {
       this.#waiting.delete(id);
       this.#taken += 1;
-      this.#bytes -= bytesOf(earlier) + newBytes;
+      this.#bytes -= (earlier?.latin1.length ?? 0) + newBytes;
       yield [id, earlier];
     }
   }
@@ -108,8 +104,4 @@ export class Backlog {
     this.#waiting.clear();
     this.#bytes = 0;
   }
-}
-
-function bytesOf(value: Bytes | undefined): number {
-  return value?.latin1.length ?? 0;
 }

@@ -3,7 +3,6 @@ import type { NoDocument } from '../../formats/query/documents.ts';
 import { Path } from '../../formats/query/path.ts';
 import { writeText } from '../../formats/query/value-text.ts';
 import { copyText, IdSet, SortedTexts, TextList, TextSorter } from '../../store/sorted-texts.ts';
-import type { SchemaSample } from './schema-samples.ts';
 
 /** The first character of an entry. A query looks into each section. */
 export const sections = {
@@ -32,8 +31,8 @@ let valuesMax = 0;
 export interface SavedIndex {
   /** The pieces of `SortedTexts` that are not loaded yet. */
   readonly pieces: Buffer[];
-  /** undefined once they are checked. No piece is loaded before. */
-  samples: readonly SchemaSample[] | undefined;
+  /** The schemas of the values, from `UsedSchemas.toText`. No piece is loaded while this is set. */
+  schemas: string | undefined;
 }
 
 /** Finds documents by the values of some fields. Each entry is a section, a sort text for each field, and the id of the key. */
@@ -48,7 +47,7 @@ export class FieldIndex {
   /** The entries of ids below this come in order, from `sorter` or `saved`. It has those of them that are loaded and have not changed. */
   sortedTo = 0;
   /** The ids below `sortedTo` whose sorted entries are out of date. */
-  changed = noIds();
+  changed = new IdSet();
   /** Each of these is set until its entries are loaded. */
   sorter: TextSorter | undefined = new TextSorter();
   saved: SavedIndex | undefined;
@@ -62,7 +61,7 @@ export class FieldIndex {
   constructor(fields: readonly string[]) {
     this.name = fields.join();
     this.fields = fields;
-    this.paths = fields.map((field) => new Path(field));
+    this.paths = fields.map((field) => Path.of(field));
   }
 
   get isBuilt(): boolean {
@@ -132,7 +131,7 @@ export class FieldIndex {
 
   finish(): void {
     this.builtTo = Number.POSITIVE_INFINITY;
-    this.changed = noIds();
+    this.changed = new IdSet();
   }
 
   clear(): void {
@@ -140,16 +139,12 @@ export class FieldIndex {
     this.texts.clear();
     this.builtTo = 0;
     this.sortedTo = 0;
-    this.changed = noIds();
+    this.changed = new IdSet();
     this.sorter = new TextSorter();
     this.saved = undefined;
     this.failure = undefined;
     this.retryBytes = undefined;
   }
-}
-
-function noIds(): IdSet {
-  return new IdSet(Buffer.alloc(0));
 }
 
 function addValue(document: Document, at: number, isSpread: boolean): boolean {

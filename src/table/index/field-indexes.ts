@@ -11,7 +11,6 @@ import type { Basics } from '../parts.ts';
 import { Backlog } from './backlog.ts';
 import { FieldIndex, type SavedIndex, sections } from './field-index.ts';
 import { IndexBuilder, type IndexParts } from './index-builder.ts';
-import { contentTypeIn, SchemaSamples } from './schema-samples.ts';
 
 /** For each index, its fields. */
 export type IndexList = readonly (readonly string[])[];
@@ -39,7 +38,6 @@ export class FieldIndexes implements Listener, Indexes {
   isComplete = false;
   /** Counts how often the store was cleared, or its values got another meaning. */
   clearings = 0;
-  readonly samples: SchemaSamples;
   /** It grows only while no index is being built, and no build goes on until it is empty. */
   readonly backlog: Backlog;
   readonly #options: FieldIndexesOptions;
@@ -57,7 +55,6 @@ export class FieldIndexes implements Listener, Indexes {
     const { rows, format, memory, clock } = options;
     this.#options = options;
     this.#reader = new DocumentReader(format);
-    this.samples = new SchemaSamples(rows, format);
     this.backlog = new Backlog(rows, clock);
     this.#builder = new IndexBuilder({ ...options, documentOf: (entry) => this.#documentIn(entry) });
     rows.listeners.add(this);
@@ -217,7 +214,6 @@ export class FieldIndexes implements Listener, Indexes {
   #rebuild(): void {
     this.clearings += 1;
     this.#checked = new IdSet();
-    this.samples.clear();
     this.backlog.clear();
     for (const index of this.all) index.clear();
     this.#options.rows.listeners.tell('invalidated');
@@ -230,7 +226,6 @@ export class FieldIndexes implements Listener, Indexes {
   }
 
   #documentIn(entry: EntryCursor): Document | NoDocument {
-    this.samples.note(entry);
     const document = documentIn(this.#reader, entry);
     if (typeof document === 'object' || document === 'lacking' || !this.#reader.decodes) return document;
     // A value that cannot be decoded now may be decoded later, when somebody has registered its schema.
@@ -285,14 +280,15 @@ export class FieldIndexes implements Listener, Indexes {
 
   /** Takes one turn. An index that cannot be loaded is built from all values. */
   async #loadSome(index: FieldIndex, saved: SavedIndex): Promise<void> {
-    const { clock, logger } = this.#options;
-    const { pieces, samples } = saved;
+    const { format, clock, logger } = this.#options;
+    const { pieces, schemas } = saved;
     const { changed } = index;
     try {
-      if (samples !== undefined && !(await this.samples.adopt(samples, changed)))
+      // A write has to decode the former value of its row to remove its entries.
+      if (schemas !== undefined && !(await format.schemas?.adopt(schemas, true)))
         throw new Error('a schema of its values is missing or has changed');
       if (index.saved !== saved) return;
-      saved.samples = undefined;
+      saved.schemas = undefined;
       const budget = new WorkBudget(clock);
       while (pieces.length > 0 && budget.spend(stepUnits)) index.texts.appendPiece(pieces.shift()!, changed);
       if (pieces.length === 0) index.saved = undefined;
@@ -327,5 +323,6 @@ export function documentIn(reader: DocumentReader, entry: EntryCursor): Document
 }
 
 function typeFor({ decodes }: DocumentReader, entry: EntryCursor): string | undefined {
-  return decodes ? contentTypeIn(entry) : undefined;
+  if (!decodes || !entry.hasContentType) return undefined;
+  return entry.chunk.bytes.toString('latin1', entry.contentTypeStart, entry.contentTypeEnd);
 }

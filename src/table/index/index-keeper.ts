@@ -1,29 +1,32 @@
-import type { TableFormat } from '../../formats/format.ts';
+import type { Format, TableFormat } from '../../formats/format.ts';
 import type { DumpPart, PartKeeper, PartName } from '../../store/snapshot/snapshot-file.ts';
 import { IdSet } from '../../store/sorted-texts.ts';
 import type { FieldIndex } from './field-index.ts';
 import type { FieldIndexes } from './field-indexes.ts';
-import type { SchemaSample } from './schema-samples.ts';
 
 /**
  * Increase this with every change to what `FieldIndex.writeEntries` writes for a stored value, or to the leaves of `SortedTexts`. Nodes then
  * rebuild their indexes once.
  */
-const version = 2;
+const version = 3;
+/** Stands for the schemas of values that need none. */
+const noSchemas = 'null';
 
 /** Writes the indexes of a table into its snapshots, and hands them back at a start. */
 export class IndexKeeper implements PartKeeper {
   readonly #indexes: FieldIndexes;
   /** How values become documents. An index that was made in another way is not used. */
   readonly #reading: string;
+  readonly #schemas: Format['schemas'];
 
   constructor(indexes: FieldIndexes, { names, value }: TableFormat) {
     this.#indexes = indexes;
+    this.#schemas = value.prepare && value.schemas;
     this.#reading = value.documents === undefined ? 'as stored' : `as ${names.value}`;
   }
 
   beginDump(): { readonly parts: readonly DumpPart[]; end(): void } {
-    const changed = new IdSet(Buffer.alloc(0));
+    const changed = new IdSet();
     const parts = this.#indexes.all
       .filter(({ isBuilt }) => isBuilt)
       .map((index) => ({ ...this.#nameOf(index), pieces: this.#piecesOf(index, changed, index.clearings) }));
@@ -40,21 +43,21 @@ export class IndexKeeper implements PartKeeper {
 
   restored({ name }: PartName, pieces: readonly Buffer[]): void {
     const index = this.#indexes.all.find((each) => this.#nameOf(each).name === name);
-    const samples = pieces.at(-1);
-    if (index === undefined || pieces.length < 2 || samples!.length === 0) return;
-    const saved = { pieces: pieces.slice(0, -2), samples: JSON.parse(samples!.toString()) as SchemaSample[] };
+    const schemas = pieces.at(-1)?.toString();
+    if (index === undefined || pieces.length < 2 || schemas === '') return;
+    const saved = { pieces: pieces.slice(0, -2), schemas: schemas === noSchemas ? undefined : schemas };
     index.restore(saved, new IdSet(pieces.at(-2)!));
   }
 
-  #nameOf({ paths }: FieldIndex): PartName {
-    return { name: `index ${JSON.stringify(paths.map(({ name }) => name))} ${this.#reading}`, version };
+  #nameOf({ fields }: FieldIndex): PartName {
+    return { name: `index ${JSON.stringify(fields)} ${this.#reading}`, version };
   }
 
   *#piecesOf(index: FieldIndex, changed: IdSet, clearings: number): Generator<Buffer, void> {
     yield* index.texts.pieces();
     // An index that was removed from the settings meanwhile, given up or built again, has lost its entries.
-    const samples = clearings === index.clearings ? this.#indexes.samples.list() : undefined;
+    const schemas = clearings === index.clearings ? (this.#schemas?.toText() ?? noSchemas) : '';
     yield Buffer.from(changed.bits);
-    yield Buffer.from(samples === undefined ? '' : JSON.stringify(samples));
+    yield Buffer.from(schemas);
   }
 }

@@ -2,6 +2,8 @@ import type { KeyValues } from '../../formats/key-values.ts';
 import { bytesSortText } from '../../formats/sort-text.ts';
 import { pause } from '../../runtime/clock.ts';
 import type { BitacoraError } from '../../runtime/errors.ts';
+import { getOrAdd } from '../../runtime/maps.ts';
+import { deferred } from '../../runtime/promises.ts';
 import { nextTurn } from '../../runtime/turns.ts';
 import { rankMs } from '../../store/copies.ts';
 import type { Listener } from '../../store/listeners.ts';
@@ -21,6 +23,8 @@ const hashChars = 4;
 const keysPerTurn = 1_024;
 /** Listing more spellings than these takes too long to do it for each record. */
 const fewSpellingsMax = 8;
+/** The last spellings of one row take about this much. */
+const lastsBytes = 400;
 const retryMs = 1_000;
 /** With more keys that wait for their schema, it is cheaper to look at all keys again. */
 const waitingMax = 100_000;
@@ -57,8 +61,7 @@ export class KeyIndex implements Listener {
   /** Where the walk through the store goes on. undefined: the index is not kept. */
   #next: number | undefined;
   #working: Promise<void> | undefined;
-  #trying: Promise<void> | undefined;
-  #endTrying = (): void => {};
+  #trying = deferred();
   #exampleMs = Number.NEGATIVE_INFINITY;
   #hasSkipped = false;
   /** See `buildEarly`. */
@@ -75,7 +78,7 @@ export class KeyIndex implements Listener {
   }
 
   get bytes(): number {
-    return this.#texts.bytes + this.#shared.bytes + this.#superseded.bytes;
+    return this.#texts.bytes + this.#shared.bytes + this.#superseded.bytes + lastsBytes * this.#lasts.size;
   }
 
   /** Resolves when the index has all keys of the store. undefined: it has. */
@@ -85,14 +88,7 @@ export class KeyIndex implements Listener {
 
   /** Like `working`, but also resolves when there is a `problem`. */
   get trying(): Promise<void> | undefined {
-    if (this.#working === undefined || this.problem !== undefined) return undefined;
-    this.#trying ??= new Promise<void>((resolve) => {
-      this.#endTrying = () => {
-        this.#trying = undefined;
-        resolve();
-      };
-    });
-    return this.#trying;
+    return this.problem === undefined ? this.#working && this.#trying.promise : undefined;
   }
 
   /** Starts to keep the index, unless it is kept. */
@@ -128,7 +124,8 @@ export class KeyIndex implements Listener {
   }
 
   keyRewritten(hash: number): void {
-    if (this.respelled > 0) for (const value of this.#sharedValues(hash)) this.#unsettle(value, hash);
+    if (this.respelled > 0)
+      for (const value of this.#sharedValues(hash)) getOrAdd(this.#unsettled, value, () => []).push(hash);
   }
 
   keyRemoved(key: Buffer, hash: number, id: number): void {
@@ -172,12 +169,6 @@ export class KeyIndex implements Listener {
     const isReached = ({ copy: last }: Spelled): boolean =>
       spellings.some(({ copy }) => copy.partition === last.partition && copy.offset >= last.offset);
     return lasts.every(isReached) ? ranked(spellings) : undefined;
-  }
-
-  #unsettle(value: string, hash: number): void {
-    const hashes = this.#unsettled.get(value);
-    if (hashes === undefined) this.#unsettled.set(value, [hash]);
-    else hashes.push(hash);
   }
 
   #hashOf(key: Buffer): number {
@@ -231,13 +222,7 @@ export class KeyIndex implements Listener {
     );
   }
 
-  /** The spellings of a stored key; none if it is only bytes. */
-  siblings(key: Buffer): Spelled[] {
-    const value = this.#options.values.valueOf(key, false);
-    return typeof value === 'string' ? this.spellings(value) : [];
-  }
-
-  /** Like `siblings`, but faster, and none if the key is the only spelling of its value. */
+  /** Returns the spellings of a stored key, or none if it is the only spelling of its value. */
   respelledAs(key: Buffer): Spelled[] {
     for (const value of this.#sharedValuesOf(key)) {
       const spellings = this.spellings(value);
@@ -306,7 +291,7 @@ export class KeyIndex implements Listener {
     const hashes = this.#hashesOf(value, 3);
     if (hashes.length < 2) return;
     for (const each of hashes.length === 2 ? hashes : [hash]) this.#shared.add(uint32Text(each) + value);
-    this.#unsettle(value, hash);
+    getOrAdd(this.#unsettled, value, () => []).push(hash);
     this.respelled += 1;
     if (this.respelled === 1) this.#options.store.listeners.tell('keysChanged');
   }
@@ -371,6 +356,11 @@ export class KeyIndex implements Listener {
     this.#working ??= this.#addAll();
   }
 
+  #endTrying(): void {
+    this.#trying.resolve();
+    this.#trying = deferred();
+  }
+
   async #addAll(): Promise<void> {
     const { store, values, memory, clock } = this.#options;
     for (await nextTurn(); this.#next !== undefined; await nextTurn()) {
@@ -404,9 +394,7 @@ export class KeyIndex implements Listener {
     const waiting = this.#waiting;
     for (let left = keysPerTurn; left > 0 && waiting.length > 0 && waiting === this.#waiting; left -= 1) {
       const hash = waiting.at(-1)!;
-      for (const { key, copy } of store.keysWithHash(hash, 0)) {
-        if (!this.#add(key, hash, copy.timestampMs)) return key;
-      }
+      for (const { key, copy } of store.keysWithHash(hash, 0)) if (!this.#add(key, hash, copy.timestampMs)) return key;
       waiting.pop();
     }
     return undefined;

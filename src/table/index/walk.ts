@@ -1,6 +1,6 @@
 import type { EntryCursor } from '../../store/entry-layout.ts';
 import type { Rows } from '../../store/rows.ts';
-import { hasPrefix } from '../view.ts';
+import { hasPrefix, type View } from '../view.ts';
 
 /**
  * Gives ids to `examine` until that returns false, and returns whether none is left. The next call goes on after the last id given.
@@ -37,12 +37,7 @@ export function idWalk(rows: Rows): Walk {
 }
 
 /** Walks the keys with the prefixes in their order, from `first` on. */
-export function keyWalk(
-  rows: Rows,
-  prefixes: readonly Buffer[],
-  first?: Buffer,
-  hasEnough?: (id: number) => boolean,
-): Walk {
+export function keyWalk(rows: Rows, { prefixes }: View, first?: Buffer, hasEnough?: (id: number) => boolean): Walk {
   const walkOf = (prefix: Buffer): Walk => {
     let from = first !== undefined && first.compare(prefix) > 0 ? first : prefix;
     return (examine) => {
@@ -65,8 +60,7 @@ export function compareKey({ chunk: { bytes }, keyStart, keyEnd }: EntryCursor, 
 /** Compares bytes with a text that has one character for each byte. */
 export function compare(bytes: Buffer, start: number, end: number, text: string): number {
   const length = Math.min(end - start, text.length);
-  for (let i = 0; i < length; i += 1) {
+  for (let i = 0; i < length; i += 1)
     if (bytes[start + i] !== text.charCodeAt(i)) return bytes[start + i]! - text.charCodeAt(i);
-  }
   return end - start - text.length;
 }

@@ -3,16 +3,14 @@ import type { KeyValues } from '../../formats/key-values.ts';
 import { integerText } from '../../formats/sort-text.ts';
 import { withDeadline } from '../../runtime/clock.ts';
 import { BitacoraError, orThrow } from '../../runtime/errors.ts';
-import { type Deadline, waitMsOf } from '../deadline.ts';
+import { type Consistency, type Deadline, local, waitMsOf } from '../consistency.ts';
 import { KeyIndex } from '../index/key-index.ts';
 import { type Spelled, spelledOf } from '../index/spelled.ts';
-import type { Basics } from '../parts.ts';
-import { type Consistency, local, type Reading } from '../peers.ts';
-import type { ConsistentReads } from '../read/consistent-reads.ts';
+import type { Reading } from '../peers.ts';
+import type { ReadParts } from '../read/consistent-reads.ts';
 import { notCaughtUp } from '../read/lookup.ts';
-import type { Replica } from '../replica/replica.ts';
 import { View } from '../view.ts';
-import type { Agreement } from '../write/agreement.ts';
+import type { Writes } from '../write/writes.ts';
 import { NewKeys } from './new-keys.ts';
 import { type Key, type Lookup, type Row, rowOfBytes } from './row.ts';
 
@@ -25,14 +23,11 @@ export interface Search {
   readonly view: View;
 }
 
-export interface KeyFinderOptions
-  extends Pick<Basics, 'topic' | 'peers' | 'format' | 'store' | 'readTimeoutMs' | 'clock'> {
+export interface KeyFinderOptions extends ReadParts {
   /** false: this process writes like any other producer, without conditions. */
   readonly isOwner?: boolean;
   readonly values: KeyValues;
-  readonly replica: Replica;
-  readonly reads: ConsistentReads;
-  readonly agreement: Pick<Agreement, 'spelling' | 'agreeOnSpelling'>;
+  readonly writes: Writes;
   read(key: Buffer, consistency: Consistency): Reading | Promise<Reading>;
 }
 
@@ -93,7 +88,7 @@ export class KeyFinder implements Lookup {
 
   /** Whether nodes have agreed on how to spell new keys, which they do for conditions. */
   get isAgreed(): boolean {
-    return this.#options.isOwner !== false && this.#options.agreement.spelling !== undefined;
+    return this.#options.isOwner !== false && this.#options.writes.agreement.spelling !== undefined;
   }
 
   /** Why look-ups have to wait, as text for users; undefined if they need not. */
@@ -163,9 +158,8 @@ export class KeyFinder implements Lookup {
       const encoded = await this.#encoded(keys);
       const isAsGiven = (key: Key, i: number): boolean =>
         Buffer.isBuffer(key) ? !this.values.mayHaveValue(key) : encoded[i] === key.text;
-      if (this.values.areUnique || keys.every(isAsGiven)) {
+      if (this.values.areUnique || keys.every(isAsGiven))
         return encoded.map((key) => rowOfBytes(view.isPrivate ? orThrow(key) : this.#newKeys.orThrow(key)));
-      }
     }
     let lookup: Lookup = this;
     if (this.gather !== undefined) {
@@ -232,16 +226,19 @@ export class KeyFinder implements Lookup {
   /** The stored keys here that any of the texts may mean, and those with the value of any of the keys. `wait` waits for the index. */
   async meant(texts: readonly Buffer[], keys: readonly Buffer[], wait: () => Promise<unknown>): Promise<Buffer[]> {
     for (const key of keys) await this.values.prepare(key);
-    const isPlain = this.isPlain;
-    if (!isPlain) await wait();
-    const values = new Set(keys.flatMap((key) => this.values.valueOf(key, false) ?? []));
-    for (const text of texts) {
-      const { exact, short } = this.values.meanings(text);
-      for (const value of [...exact, ...short]) values.add(value);
-    }
-    const stored = [...values].flatMap((value) => this.spellings(value).map(({ key }) => key));
-    // Another request, or a schema that these look-ups have met, may have made the index begin again.
-    if (!isPlain && !this.index.isBuilt) return this.meant(texts, keys, wait);
+    // A table with a schema can look plain while its index is built again, so this is asked only once.
+    const { isPlain } = this;
+    let stored: Buffer[];
+    do {
+      if (!isPlain) await wait();
+      const values = new Set(keys.flatMap((key) => this.values.valueOf(key, false) ?? []));
+      for (const text of texts) {
+        const { exact, short } = this.values.meanings(text);
+        for (const value of [...exact, ...short]) values.add(value);
+      }
+      stored = [...values].flatMap((value) => this.spellings(value).map(({ key }) => key));
+      // Another request, or a schema that these look-ups have met, may have made the index begin again.
+    } while (!isPlain && !this.index.isBuilt);
     const hasSchema = (key: Buffer): boolean => this.values.mayHaveValue(key);
     // The other node takes a key in plain text for a spelling only once it has met a schema. It may also keep no key to spell a new one like.
     const needsSchema = keys.some(hasSchema) && !stored.some(hasSchema);
@@ -326,7 +323,7 @@ export class KeyFinder implements Lookup {
     const found = stored?.isAbsent ? undefined : stored;
     if (found !== undefined && (purpose === 'read' || found.value === undefined)) return found;
     if (purpose === 'condition') await this.#agree(text, found, view);
-    const agreed = this.#options.agreement.spelling;
+    const agreed = this.#options.writes.agreement.spelling;
     if (agreed !== undefined) await this.values.prepare(agreed);
     const like = agreed && this.values.spell(text, agreed, true);
     const home = like && view.grants(like) ? like : undefined;
@@ -354,15 +351,15 @@ export class KeyFinder implements Lookup {
   }
 
   async #agree(text: Buffer, found: Row | undefined, view: View): Promise<void> {
-    const { agreement } = this.#options;
+    const { agreement, admission } = this.#options.writes;
     if (agreement.spelling !== undefined) return;
     const own = found?.key ?? (await this.#newKeys.spell(text, view));
     // A request that is going to be refused agrees on nothing.
     if (own === undefined || !view.grants(own)) return;
     const example = this.#newKeys.example(view) ?? own;
-    if (this.values.mayHaveValue(example) && (await this.valueOf(example)) !== undefined) {
-      await agreement.agreeOnSpelling(example);
-    }
+    if (!this.values.mayHaveValue(example) || (await this.valueOf(example)) === undefined) return;
+    admission.begin();
+    await agreement.agreeOnSpelling(example);
   }
 
   /** The latest schema may fill in fields that the text leaves out. */

@@ -1,28 +1,16 @@
-import type { Deadline } from '../deadline.ts';
-import { type Consistency, local, sessionAfter } from '../peers.ts';
-import type { OwnedWrite } from '../protocol/operation.ts';
+import { type Consistency, type Deadline, local, sessionAfter } from '../consistency.ts';
 import type { Scan } from '../read/scan.ts';
-import { fitOneSlice, inSlicesOfBytes } from '../slices.ts';
+import { inSlicesOfBytes } from '../slices.ts';
 import type { View } from '../view.ts';
 import type { Watch } from '../watch/watch-filter.ts';
-import { KeyFinder, type KeyFinderOptions } from './key-finder.ts';
-import { Keys, type RowsToRead } from './keys.ts';
-import { type Key, type Row, rowOfBytes } from './row.ts';
-import type { RowParts } from './row-expiry.ts';
+import type { RowsToRead } from './keys.ts';
+import { type Key, lengthOf, rowOfBytes } from './row.ts';
 import { RowScan } from './row-scan.ts';
 import { type WatchedRows, watchRows } from './row-watch.ts';
-import { type FoundRows, type RowChange, type RowRequest, RowWrites } from './row-writes.ts';
+import { RowWrites } from './row-writes.ts';
 
 /** A key is its value, which producers may spell in several ways. See docs/adr/0025-keys-by-value.md. */
-export class KeysByValue extends Keys {
-  declare readonly finder: KeyFinder;
-  readonly #writes: RowWrites;
-
-  constructor(options: KeyFinderOptions & Omit<RowParts, 'finder'>) {
-    super(options, new KeyFinder(options));
-    this.#writes = new RowWrites({ ...options, finder: this.finder });
-  }
-
+export class KeysByValue extends RowWrites {
   override recall(text: Buffer, view: View, { level }: Consistency = local): Buffer | undefined {
     return level === 'local' ? this.finder.recall(text, view)?.key : undefined;
   }
@@ -57,36 +45,4 @@ export class KeysByValue extends Keys {
     if (finder.values.areUnique) return watch;
     return (request) => watchRows({ ...rows, finder, store: options.store, clock: options.clock, watch }, request);
   }
-
-  override rowsToWrite(changes: readonly RowChange[], view: View): Promise<readonly Row[]> {
-    return inSlicesOfBytes(changes, keyLengthOf, (slice) => this.#writes.find(slice, view));
-  }
-
-  override write<T>(request: RowRequest<T>, found?: FoundRows): Promise<T> {
-    return this.#writes.write(request, found);
-  }
-
-  override writeMany<T>(request: RowRequest<T>): Promise<T> {
-    if (this.beginsAtOnce(request.changes)) return this.#writes.write(request);
-    return Promise.resolve(this.#writes.earlierBegun)
-      .then(() => this.rowsToWrite(request.changes, request.view))
-      .then((rows) => this.#writes.write(request, { rows, mayBeOld: false }));
-  }
-
-  /** The search for the rows of long keys takes several turns. */
-  override beginsAtOnce(changes: readonly { readonly key: Key }[]): boolean {
-    return fitOneSlice(changes, keyLengthOf);
-  }
-
-  override expire(tombstone: OwnedWrite): Promise<void> {
-    return this.#writes.expire(tombstone);
-  }
-}
-
-function lengthOf(key: Key): number {
-  return (Buffer.isBuffer(key) ? key : key.text).length;
-}
-
-function keyLengthOf({ key }: { readonly key: Key }): number {
-  return lengthOf(key);
 }

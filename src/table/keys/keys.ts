@@ -1,21 +1,47 @@
 import { partitionAt, rowKeyIn } from '../../formats/records/record-row.ts';
-import { hasCode } from '../../runtime/errors.ts';
-import type { Deadline } from '../deadline.ts';
+import { hasCode, orThrow } from '../../runtime/errors.ts';
+import type { Consistency, Deadline } from '../consistency.ts';
 import type { Basics } from '../parts.ts';
-import type { Consistency } from '../peers.ts';
-import type { OwnedWrite } from '../protocol/operation.ts';
+import type { OwnedWrite, WrittenRecord } from '../protocol/operation.ts';
 import { Scan, type ScanOptions } from '../read/scan.ts';
+import { errorAsAnswer } from '../slices.ts';
 import type { View } from '../view.ts';
 import type { Watch } from '../watch/watch-filter.ts';
+import type { Wait } from '../write/after-append.ts';
 import type { Writes } from '../write/writes.ts';
 import type { KeyFinder } from './key-finder.ts';
 import { type Key, type Row, rowOfBytes } from './row.ts';
 import type { WatchedRows } from './row-watch.ts';
-import type { FoundRows, RowChange, RowRequest } from './row-writes.ts';
-import { planWrite } from './write-plan.ts';
+import { type Intent, planWrite, type WritePlan } from './write-plan.ts';
 
 export interface KeysOptions extends ScanOptions, Pick<Basics, 'format'> {
   readonly writes: Pick<Writes, 'write'>;
+}
+
+export interface RowChange extends Intent {
+  readonly key: Key;
+}
+
+/** Writes that are made together or not at all. */
+export interface RowRequest<T> {
+  readonly changes: readonly RowChange[];
+  readonly view: View;
+  /** The tombstones of other spellings get this name too. */
+  readonly author: string | undefined;
+  readonly wait: Wait;
+  /** Throws if the client may not write these rows, one for each change. */
+  check(rows: readonly Row[]): void;
+  /** Writes the records, with one plan for each change. */
+  make(plans: readonly WritePlan[]): Promise<T>;
+  /** The records that `make` has written, in their order. */
+  recordsOf(made: T): readonly Pick<WrittenRecord, 'key' | 'isDeletion'>[];
+}
+
+/** The rows of a request's changes, for which the caller has looked already. */
+export interface FoundRows {
+  readonly rows: readonly Row[];
+  /** They only give the request its turn, and are found again then. */
+  readonly mayBeOld: boolean;
 }
 
 /** The rows to read, and what is left to wait for. */
@@ -76,12 +102,8 @@ export class Keys {
   /** The bytes of `from` or `to`. With the format `auto`, text that does not fit the subject stands for itself. */
   async boundOf(text: Buffer): Promise<Buffer> {
     const { key, names } = this.options.format;
-    try {
-      return await key.bytesOf(text, 'text');
-    } catch (error) {
-      if (hasCode(error, 'parameter_invalid') && names.key === 'auto') return text;
-      throw error;
-    }
+    const bytes = await errorAsAnswer(() => key.bytesOf(text, 'text'));
+    return hasCode(bytes, 'parameter_invalid') && names.key === 'auto' ? text : orThrow(bytes);
   }
 
   /** Turns a watch of stored keys into one of rows. */

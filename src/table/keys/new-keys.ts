@@ -67,9 +67,8 @@ export class NewKeys {
     const { values, index } = this.#options;
     if (Buffer.isBuffer(key)) return key;
     // The keys of the table show that the text is none, even if the registry has no schema for new ones.
-    if (key.code === 'schema_unavailable' && index.example !== undefined) {
+    if (key.code === 'schema_unavailable' && index.example !== undefined)
       throw values.refusal("The key does not fit the schema of the table's keys.");
-    }
     throw key.code === 'parameter_invalid' ? values.refusal(key.detail) : key;
   }
 }

@@ -1,8 +1,7 @@
 import type { StoredValue } from '../../store/store.ts';
-import type { Basics } from '../parts.ts';
-import { type Consistency, linearizable, local, sessionAfter } from '../peers.ts';
+import { type Consistency, linearizable, local, sessionAfter } from '../consistency.ts';
 import { type OwnedWrite, versionOf } from '../protocol/operation.ts';
-import type { Replica } from '../replica/replica.ts';
+import type { ReplicaParts } from '../replica/replica.ts';
 import { View } from '../view.ts';
 import type { Written } from '../write/after-append.ts';
 import { expireOperation } from '../write/operations.ts';
@@ -12,10 +11,9 @@ import type { Row } from './row.ts';
 import type { RowTurns } from './row-turns.ts';
 import { planWrite, tombstoneIfUnchanged } from './write-plan.ts';
 
-export interface RowParts extends Pick<Basics, 'writeTimeoutMs' | 'clock'> {
+export interface RowParts extends Pick<ReplicaParts, 'replica' | 'writeTimeoutMs' | 'clock'> {
   readonly finder: KeyFinder;
   readonly writes: Writes;
-  readonly replica: Replica;
   /** Reads linearizably. */
   latest(key: Buffer): Promise<StoredValue | undefined>;
 }

@@ -2,7 +2,7 @@ import { bytesTag } from '../../formats/sort-text.ts';
 import { BitacoraError } from '../../runtime/errors.ts';
 import { nextTurn } from '../../runtime/turns.ts';
 import type { KeyRange, ScanPage, StoredValue } from '../../store/store.ts';
-import type { Deadline } from '../deadline.ts';
+import type { Deadline } from '../consistency.ts';
 import { pageEntriesMax, Scan, type ScanOptions } from '../read/scan.ts';
 import { beginsWith } from '../view.ts';
 import type { KeyFinder } from './key-finder.ts';
@@ -60,9 +60,8 @@ export class RowScan extends Scan {
       next !== undefined;
     ) {
       this.check();
-      if (!index.isBuilt || values.version !== version) {
+      if (!index.isBuilt || values.version !== version)
         throw new BitacoraError('scan_not_ready', 'The node is indexing its keys. Try again later.');
-      }
       const rows = index.from(next);
       let leftOfTurn = passedPerTurn;
       next = undefined;

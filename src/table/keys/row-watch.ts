@@ -100,7 +100,7 @@ function rowChanges(
 ): Change[] {
   const { index, values } = finder;
   const { key, record, gone, position } = change;
-  const others = index.siblings(key).filter((each) => !each.key.equals(key));
+  const others = index.spellings(index.placeOf(key)).filter((each) => !each.key.equals(key));
   if (others.length === 0) return isWatched(key) ? [change] : [];
   // A recent change of the key at which the walk stands has a buffer of its own.
   const isWalked = position.walk?.after === key;

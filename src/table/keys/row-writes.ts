@@ -1,43 +1,19 @@
 import { BitacoraError, hasCode } from '../../runtime/errors.ts';
 import { rankMs } from '../../store/copies.ts';
+import { type Consistency, linearizable, local } from '../consistency.ts';
 import type { Spelled } from '../index/spelled.ts';
-import { type Consistency, linearizable, local } from '../peers.ts';
-import { type OwnedWrite, versionOf, type WrittenRecord } from '../protocol/operation.ts';
+import { type OwnedWrite, versionOf } from '../protocol/operation.ts';
+import { fitOneSlice, inSlicesOfBytes } from '../slices.ts';
 import { View } from '../view.ts';
-import type { Wait, Written } from '../write/after-append.ts';
-import type { Purpose } from './key-finder.ts';
-import type { Key, Row } from './row.ts';
+import { notAllDeleted, type Written } from '../write/after-append.ts';
+import { KeyFinder, type KeyFinderOptions, type Purpose } from './key-finder.ts';
+import { type FoundRows, Keys, type RowChange, type RowRequest } from './keys.ts';
+import { type Key, lengthOf, type Row } from './row.ts';
 import { expireRow, type RowParts } from './row-expiry.ts';
 import { RowTurns } from './row-turns.ts';
-import { type Intent, leftoversOf, planWrite, tombstoneIfUnchanged, type WritePlan } from './write-plan.ts';
-
-export interface RowChange extends Intent {
-  readonly key: Key;
-}
-
-/** Writes that are made together or not at all. */
-export interface RowRequest<T> {
-  readonly changes: readonly RowChange[];
-  readonly view: View;
-  /** The tombstones of other spellings get this name too. */
-  readonly author: string | undefined;
-  readonly wait: Wait;
-  /** Throws if the client may not write these rows, one for each change. */
-  check(rows: readonly Row[]): void;
-  /** Writes the records, with one plan for each change. */
-  make(plans: readonly WritePlan[]): Promise<T>;
-  /** The records that `make` has written, in their order. */
-  recordsOf(made: T): readonly Pick<WrittenRecord, 'key' | 'isDeletion'>[];
-}
+import { leftoversOf, planWrite, tombstoneIfUnchanged, type WritePlan } from './write-plan.ts';
 
 type Manner = Pick<RowRequest<unknown>, 'wait' | 'author'>;
-
-/** The rows of a request's changes, for which the caller has looked already. */
-export interface FoundRows {
-  readonly rows: readonly Row[];
-  /** They only give the request its turn, and are found again then. */
-  readonly mayBeOld: boolean;
-}
 
 /** What a request has written. */
 interface Made<T> {
@@ -52,30 +28,26 @@ const nothingBuried: ReadonlySet<string> = new Set();
 const attemptsMax = 8;
 
 /** Carries out the plans of all writes to a table whose rows may have several spellings. */
-export class RowWrites {
+export abstract class RowWrites extends Keys {
+  declare readonly finder: KeyFinder;
   readonly #options: RowParts;
   readonly #turns = new RowTurns();
   /** Resolves when the earlier writes by bytes have found their rows, since clients of Avro and Redis rely on their order. */
   #finding: Promise<unknown> | undefined;
 
-  constructor(options: RowParts) {
-    this.#options = options;
+  constructor(options: KeyFinderOptions & Omit<RowParts, 'finder'>) {
+    super(options, new KeyFinder(options));
+    this.#options = { ...options, finder: this.finder };
   }
 
-  /** Resolves when the earlier writes by bytes have begun. A write that brings its own rows has to wait for this to keep its place. */
-  get earlierBegun(): Promise<unknown> | undefined {
-    return this.#finding;
-  }
-
-  write<T>(request: RowRequest<T>, found?: FoundRows): Promise<T> {
+  override write<T>(request: RowRequest<T>, found?: FoundRows): Promise<T> {
     const { changes, view } = request;
     if (found !== undefined) return this.#begin(request, found.rows, found.mayBeOld);
-    if (!changes.every(({ key }) => Buffer.isBuffer(key))) {
-      return this.find(changes, view).then((rows) => this.#begin(request, rows));
-    }
-    const known = changes.map(({ key }) => this.#options.finder.rowAtOnce(key as Buffer, view));
+    if (!changes.every(({ key }) => Buffer.isBuffer(key)))
+      return this.#find(changes, view).then((rows) => this.#begin(request, rows));
+    const known = changes.map(({ key }) => this.finder.rowAtOnce(key as Buffer, view));
     if (this.#finding === undefined && !known.includes(undefined)) return this.#begin(request, known as Row[]);
-    const [earlier, finding] = [this.#finding, this.find(changes, view)];
+    const [earlier, finding] = [this.#finding, this.#find(changes, view)];
     const begun = Promise.allSettled([earlier, finding])
       .then(() => finding)
       .then((rows) => ({ result: this.#begin(request, rows) }));
@@ -88,8 +60,8 @@ export class RowWrites {
   }
 
   /** One row for each change. */
-  async find(changes: readonly RowChange[], view: View, consistency: Consistency = local): Promise<readonly Row[]> {
-    const { finder } = this.#options;
+  async #find(changes: readonly RowChange[], view: View, consistency: Consistency = local): Promise<readonly Row[]> {
+    const { finder } = this;
     const keys = changes.map(({ key }) => key);
     const areBytes = keys.every((key) => Buffer.isBuffer(key));
     // Writes by bytes wait for each other, so none waits for a registry that is down. They go by the spellings that are known.
@@ -107,7 +79,23 @@ export class RowWrites {
     }
   }
 
-  expire(tombstone: OwnedWrite): Promise<void> {
+  override rowsToWrite(changes: readonly RowChange[], view: View): Promise<readonly Row[]> {
+    return inSlicesOfBytes(changes, keyLengthOf, (slice) => this.#find(slice, view));
+  }
+
+  override writeMany<T>(request: RowRequest<T>): Promise<T> {
+    if (this.beginsAtOnce(request.changes)) return this.write(request);
+    return Promise.resolve(this.#finding)
+      .then(() => this.rowsToWrite(request.changes, request.view))
+      .then((rows) => this.write(request, { rows, mayBeOld: false }));
+  }
+
+  /** The search for the rows of long keys takes several turns. */
+  override beginsAtOnce(changes: readonly { readonly key: Key }[]): boolean {
+    return fitOneSlice(changes, keyLengthOf);
+  }
+
+  override expire(tombstone: OwnedWrite): Promise<void> {
     return expireRow(this.#options, this.#turns, tombstone);
   }
 
@@ -125,7 +113,7 @@ export class RowWrites {
         return dependsOnRow || before.length > 0 || (after.length > 0 && change.effect === 'delete');
       });
     const find = async (): Promise<readonly Row[]> => {
-      if (clock.monotonicMs() < deadlineMs) return this.find(changes, view);
+      if (clock.monotonicMs() < deadlineMs) return this.#find(changes, view);
       const detail = 'Earlier writes to the same row took too long. Nothing was written. Try again.';
       throw new BitacoraError('overloaded', detail);
     };
@@ -139,7 +127,7 @@ export class RowWrites {
     const { changes, view } = request;
     let rows = withOneSpellingEach(found, changes);
     const findAgain = async (): Promise<readonly Row[]> =>
-      withOneSpellingEach(await this.find(changes, view, linearizable), changes);
+      withOneSpellingEach(await this.#find(changes, view, linearizable), changes);
     for (let attempt = 1; attempt <= attemptsMax; attempt += 1) {
       request.check(rows);
       const planned = rows.map((row, i) => planWrite(row, changes[i]!));
@@ -190,7 +178,7 @@ export class RowWrites {
     planned: readonly WritePlan[],
     manner: Manner,
   ): Promise<{ plans: readonly WritePlan[]; hasChanged: boolean }> {
-    this.#options.writes.checkWritable();
+    this.#options.writes.admission.begin();
     for (const { refusal } of planned) if (refusal !== undefined) throw refusal;
     // The write's own bytes may have a later value, which this node has not read yet.
     const buriesOwn = planned.some(({ key, before }) => before.some((each) => each.key.equals(key)));
@@ -210,9 +198,9 @@ export class RowWrites {
   /** Deletes the spellings that are left, such as those that the node has read only together with the tombstone that hides them. */
   async #sweep<T>({ result, deleted, buried }: Made<T>, manner: Manner): Promise<T> {
     const changes = deleted.map(({ key }): RowChange => ({ key, effect: 'delete' }));
-    const findHere = (): Promise<readonly Row[]> => this.find(changes, View.all);
+    const findHere = (): Promise<readonly Row[]> => this.#find(changes, View.all);
     // A later write may be acknowledged, and not applied yet. A tombstone after it would hide it.
-    const find = (): Promise<readonly Row[]> => this.find(changes, View.all, linearizable);
+    const find = (): Promise<readonly Row[]> => this.#find(changes, View.all, linearizable);
     const leftIn = (rows: readonly Row[]): Spelled[] =>
       rows.flatMap(leftoversOf).filter(({ copy }) => !buried.has(versionOf(copy)));
     try {
@@ -229,11 +217,8 @@ export class RowWrites {
   }
 
   /** Returns the tombstone of each different spelling. Where conditions are in use, one gets none if another node was faster. */
-  #buryAll(
-    spellings: readonly Spelled[],
-    { wait, author }: Manner,
-    ifUnchanged = false,
-  ): Promise<(Written | undefined)[]> {
+  #buryAll(spellings: readonly Spelled[], manner: Manner, ifUnchanged = false): Promise<(Written | undefined)[]> {
+    const { wait, author } = manner;
     const { finder, writes, clock } = this.#options;
     const isConditional = ifUnchanged || finder.isAgreed || writes.hasConditions;
     const bury = async (spelled: Spelled): Promise<Written> => {
@@ -287,7 +272,4 @@ function writtenAtOnce(cause: unknown): BitacoraError {
   return new BitacoraError('write_outcome_unknown', detail, { cause });
 }
 
-function notAllDeleted(cause: unknown): never {
-  const detail = 'The key is deleted, but perhaps not its older spellings, which may come back. Delete it again.';
-  throw new BitacoraError('write_outcome_unknown', detail, { cause });
-}
+const keyLengthOf = ({ key }: { readonly key: Key }): number => lengthOf(key);

@@ -48,3 +48,7 @@ export function countingKey(view: View, { key, spellings: [first] }: Row): Buffe
   if (first === undefined) return key;
   return view.has(first.key) ? first.key : undefined;
 }
+
+export function lengthOf(key: Key): number {
+  return (Buffer.isBuffer(key) ? key : key.text).length;
+}

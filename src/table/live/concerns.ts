@@ -62,7 +62,6 @@ export class Concerns {
     // Most changes to a table with SHARD happen at other nodes, so its queries run at an interval.
     const ofRows = isWhole && { rowChanging: hear, rowChanged: hear, invalidated, keysChanged: invalidated };
     this.stop = table.store.listeners.add({ expired, withdrawn, ...ofRows });
-    if (table.replica.changes.positions.withdrawal !== undefined) withdrawn();
   }
 
   add(kept: Kept): void {

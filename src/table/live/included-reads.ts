@@ -1,5 +1,7 @@
+import { attempt } from '../../formats/codec.ts';
 import type { Document } from '../../formats/json/bytes.ts';
 import type { Condition } from '../../formats/query/expr.ts';
+import { getOrAdd } from '../../runtime/maps.ts';
 import { cut, FieldIndex, sections } from '../index/field-index.ts';
 import type { Table } from '../table.ts';
 import type { View } from '../view.ts';
@@ -16,18 +18,15 @@ export class Reader {
   bytes = 0;
   /** This is called inside a write, so it must not read the store. */
   readonly outdate: () => void;
-  readonly reads: IncludedReads;
   readonly #names = new Map<Readers, string[]>();
 
-  constructor(reads: IncludedReads, outdate: () => void) {
-    this.reads = reads;
+  constructor(outdate: () => void) {
     this.outdate = outdate;
   }
 
   enter(readers: Readers, name: string): void {
     if (!readers.add(name, this)) return;
-    if (!this.#names.has(readers)) this.#names.set(readers, []);
-    this.#names.get(readers)!.push(name);
+    getOrAdd(this.#names, readers, () => []).push(name);
     this.bytes += nameBytes + name.length;
   }
 
@@ -113,13 +112,10 @@ export class IncludedReads {
       for (const value of [...exact, ...short]) reader.enter(this.#byValue, value);
       if (keys.recall(text, view) !== undefined) return;
     }
-    try {
-      const key = format.key.bytesOf(text, 'text');
-      if (Buffer.isBuffer(key) && !keys?.haveSpellings) reader.enter(this.#byBytes, key.toString('latin1'));
-      else this.#noteEncoded(reader, key as Buffer | Promise<Buffer>).catch(() => {});
-    } catch {
-      // The format cannot write the text, so it has no further meaning.
-    }
+    // A text that the format cannot write has no further meaning.
+    const key = attempt(() => format.key.bytesOf(text, 'text'));
+    if (Buffer.isBuffer(key) && !keys?.haveSpellings) reader.enter(this.#byBytes, key.toString('latin1'));
+    else if (key !== undefined) this.#noteEncoded(reader, key).catch(() => {});
   }
 
   /** The latest schema may fill in fields that a text leaves out. The registry has to be asked for it, so this may end after the read. */
@@ -138,8 +134,10 @@ export class IncludedReads {
     if (!this.armed.has(reader)) return;
     const fields = conditions.map(({ path }) => path.name);
     const name = JSON.stringify(fields);
-    if (!this.#children.has(name)) this.#children.set(name, { index: new FieldIndex(fields), readers: new Readers() });
-    const { readers } = this.#children.get(name)!;
+    const { readers } = getOrAdd(this.#children, name, () => ({
+      index: new FieldIndex(fields),
+      readers: new Readers(),
+    }));
     for (const entry of entriesOf(conditions)) reader.enter(readers, entry);
   }
 

@@ -1,21 +1,20 @@
-import type { Deadline } from '../deadline.ts';
+import type { Deadline } from '../consistency.ts';
 import type { Includes } from '../include/includes.ts';
-import type { Inclusion } from '../include/inclusion.ts';
+import { Inclusion } from '../include/inclusion.ts';
 import type { Table } from '../table.ts';
-import type { Concerns } from './concerns.ts';
-import { Reader } from './included-reads.ts';
+import { type IncludedReads, Reader } from './included-reads.ts';
 
 /** The includes of one live query, and what its last run has read of their tables. */
 export class LiveIncludes {
   /** When the first of the included rows expires. */
   expiresAtMs = Number.POSITIVE_INFINITY;
   readonly #includes: Includes;
-  readonly #concerns: ReadonlyMap<Table, Concerns>;
+  readonly #readsOf: (table: Table) => IncludedReads;
   readonly #readers = new Map<Table, Reader>();
 
-  constructor(includes: Includes, concerns: ReadonlyMap<Table, Concerns>) {
+  constructor(includes: Includes, readsOf: (table: Table) => IncludedReads) {
     this.#includes = includes;
-    this.#concerns = concerns;
+    this.#readsOf = readsOf;
   }
 
   get bytes(): number {
@@ -26,15 +25,15 @@ export class LiveIncludes {
   arm(outdate: () => void): void {
     this.forget();
     for (const table of this.#includes.tables) {
-      const reader = new Reader(this.#concerns.get(table)!.included, outdate);
+      const reader = new Reader(outdate);
       this.#readers.set(table, reader);
-      reader.reads.armed.add(reader);
+      this.#readsOf(table).armed.add(reader);
     }
   }
 
   /** Unlike `forget`, this takes little time, so it may be called inside a write. */
   disarm(): void {
-    for (const reader of this.#readers.values()) reader.reads.armed.delete(reader);
+    for (const [table, reader] of this.#readers) this.#readsOf(table).armed.delete(reader);
   }
 
   forget(): void {
@@ -49,15 +48,9 @@ export class LiveIncludes {
       source.checkWhole();
       await source.reach({ level: 'local', deadline });
     }
-    return this.#includes.begin(deadline, {
-      key: ({ table, view }, text) => {
-        const reader = this.#readers.get(table)!;
-        reader.reads.noteRow(reader, text, view);
-      },
-      children: ({ table }, equal) => {
-        const reader = this.#readers.get(table)!;
-        reader.reads.noteChildren(reader, equal.conditions);
-      },
+    return new Inclusion(this.#includes, deadline, {
+      key: ({ table, view }, text) => this.#readsOf(table).noteRow(this.#readers.get(table)!, text, view),
+      children: ({ table }, equal) => this.#readsOf(table).noteChildren(this.#readers.get(table)!, equal.conditions),
       found: (_, { expiresAtMs }) => {
         this.expiresAtMs = Math.min(this.expiresAtMs, expiresAtMs ?? this.expiresAtMs);
       },

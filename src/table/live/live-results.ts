@@ -2,17 +2,15 @@ import { createHash } from 'node:crypto';
 import { BitacoraError } from '../../runtime/errors.ts';
 import type { Logger } from '../../runtime/logger.ts';
 import { paced } from '../../runtime/turns.ts';
+import { local, timed } from '../consistency.ts';
 import type { Includes } from '../include/includes.ts';
 import type { Basics } from '../parts.ts';
-import { type Consistency, local, timed } from '../peers.ts';
-import type { PageOptions } from '../query-page.ts';
+import type { Rights } from '../rights.ts';
 import type { Table } from '../table.ts';
-import type { ViewedQuery } from '../view.ts';
 import { Concerns } from './concerns.ts';
 import { LiveIncludes } from './live-includes.ts';
 import { Scheduler } from './scheduler.ts';
-import type { Subscription } from './shared-query.ts';
-import { SharedQuery } from './shared-query.ts';
+import { type LiveRequest, SharedQuery, type Subscription } from './shared-query.ts';
 
 const mebibyte = 1024 * 1024;
 
@@ -24,15 +22,6 @@ export interface LiveResultsOptions extends Pick<Basics, 'clock'>, Partial<Pick<
   readonly limits?: Partial<typeof defaultLimits>;
 }
 
-export interface LiveRequest {
-  readonly query: ViewedQuery;
-  /** Holds for the first result. Later results are never older. */
-  readonly consistency: Consistency;
-  readonly options: PageOptions;
-  /** Called when the subscription may have something to take. It may have something from the beginning, too. It must not throw. */
-  readonly onNews: () => void;
-}
-
 /** A table that live queries are on, or include. */
 interface LiveTable {
   /** A table gets another one when it is offered again after a withdrawal. */
@@ -40,7 +29,7 @@ interface LiveTable {
   readonly table: Table;
   readonly concerns: Concerns;
   readonly queries: Set<SharedQuery>;
-  readonly state: { isWithdrawn: boolean };
+  isWithdrawn: boolean;
 }
 
 /** The live queries of one main thread. A query runs again after a change that may concern it. See docs/adr/0032-live-results.md. */
@@ -59,55 +48,39 @@ export class LiveResults {
     this.#scheduler = scheduler;
     this.#logger = logger;
     this.#limits = { ...defaultLimits, ...limits };
-    metrics?.gauge({
-      name: 'bitacora_live_queries',
-      help: 'Different queries whose results are kept live.',
-      read: () => this.#used.queries,
-    });
-    metrics?.counter({
-      name: 'bitacora_live_runs_total',
-      help: 'Runs of live queries.',
-      read: () => scheduler.runs,
-    });
-    metrics?.counter({
-      name: 'bitacora_live_seconds_total',
-      help: 'Time spent on keeping results live. If it grows by 0.25 a second, results come less often than they change.',
-      read: () => scheduler.usedMs / 1_000,
-    });
+    metrics?.gauge('bitacora_live_queries', 'Different queries whose results are kept live.', () => this.#used.queries);
+    metrics?.counter('bitacora_live_runs_total', 'Runs of live queries.', () => scheduler.runs);
+    metrics?.counter(
+      'bitacora_live_seconds_total',
+      'Time spent on keeping results live. If it grows by 0.25 a second, results come less often than they change.',
+      () => scheduler.usedMs / 1_000,
+    );
   }
 
   /**
    * Rejects with `too_many_live_queries` or `scan_disabled`, or as a scan does if the
    * consistency cannot be had. All other errors are outcomes. The caller must close the subscription.
    */
-  async subscribe(
-    table: Table,
-    request: LiveRequest,
-    haveRightsChanged?: () => boolean,
-    includes?: Includes,
-  ): Promise<Subscription> {
+  async subscribe(rights: Rights, request: LiveRequest, includes?: Includes): Promise<Subscription> {
+    const [{ table }, haveRightsChanged] = [rights, rights.watch()];
     const { query, options, onNews } = request;
     const needsRun = request.consistency.level !== 'local';
     const isWhole = table.shard === undefined;
     const first = timed(request.consistency, table);
-    if (isWhole && (needsRun || table.indexes === undefined)) await table.scanRowsHere(first);
-    for (const each of includes?.tables ?? []) if (each.indexes === undefined) await each.scanRowsHere(local);
+    if (isWhole && (needsRun || table.indexes === undefined)) await table.scanHere(first);
+    for (const each of includes?.tables ?? []) if (each.indexes === undefined) await each.scanHere(local);
     if (includes !== undefined) await includes.reach(first);
     // With SHARD, each run may ask other nodes, which may be behind.
     const consistency = isWhole ? local : request.consistency;
     const lives = [...new Set([table, ...(includes?.tables ?? [])])].map((each) => this.#liveTable(each));
-    const name = nameOf(lives, query, consistency, options, includes);
+    const name = nameOf(lives, { ...request, consistency }, includes);
     if (!this.#queries.has(name)) {
-      try {
-        this.#admit(name);
-      } catch (error) {
-        for (const live of lives) this.#closeIfIdle(live);
-        throw error;
-      }
+      this.#admit(lives, name);
       const added = new SharedQuery({
         ...{ table, query, consistency, options, scheduler: this.#scheduler, logger: this.#logger },
         concerns: lives[0]!.concerns,
-        includes: includes && new LiveIncludes(includes, new Map(lives.map((each) => [each.table, each.concerns]))),
+        includes:
+          includes && new LiveIncludes(includes, (of) => lives.find((each) => each.table === of)!.concerns.included),
         resize: this.#resize,
       });
       this.#queries.set(name, added);
@@ -116,17 +89,21 @@ export class LiveResults {
     const shared = this.#queries.get(name)!;
     const haveIncludesChanged = includes?.watch();
     const isOver = (): boolean =>
-      lives.some(({ state }) => state.isWithdrawn) ||
-      haveRightsChanged?.() === true ||
-      haveIncludesChanged?.() === true;
+      lives.some(({ isWithdrawn }) => isWithdrawn) || haveRightsChanged() || haveIncludesChanged?.() === true;
     return shared.join(onNews, needsRun, isOver, () => this.#release(lives, name));
   }
 
-  #admit(name: string): void {
+  #admit(lives: readonly LiveTable[], name: string): void {
     const [used, limits] = [this.#used, this.#limits];
-    if (used.queries >= limits.queries) throw tooMany(`It has ${limits.queries} different ones`);
-    if (used.textBytes + name.length > limits.textBytes)
-      throw tooMany(`Their texts would take more than ${limits.textBytes} bytes`);
+    const areTooMany = used.queries >= limits.queries;
+    if (areTooMany || used.textBytes + name.length > limits.textBytes) {
+      for (const live of lives) this.#closeIfIdle(live);
+      throw tooMany(
+        areTooMany
+          ? `It has ${limits.queries} different ones`
+          : `Their texts would take more than ${limits.textBytes} bytes`,
+      );
+    }
     used.queries += 1;
     used.textBytes += name.length;
   }
@@ -141,20 +118,20 @@ export class LiveResults {
   #liveTable(table: Table): LiveTable {
     const known = this.#tables.get(table);
     // A swap may be undone while slow clients of the earlier time have not left.
-    if (known !== undefined && !known.state.isWithdrawn) return known;
-    const [queries, state] = [new Set<SharedQuery>(), { isWithdrawn: false }];
+    if (known !== undefined && !known.isWithdrawn) return known;
+    const queries = new Set<SharedQuery>();
     const withdrawn = async (): Promise<void> => {
-      state.isWithdrawn = true;
+      opened.isWithdrawn = true;
       const pace = paced();
-      for (const { listeners } of queries) {
+      for (const { listeners } of queries)
         for (const listener of listeners) {
           listener();
           await pace();
         }
-      }
     };
     const concerns = new Concerns(table, this.#scheduler, () => void withdrawn());
-    const opened = { id: this.#tableIds++, table, concerns, queries, state };
+    const isWithdrawn = table.replica.changes.positions.withdrawal !== undefined;
+    const opened = { id: this.#tableIds++, table, concerns, queries, isWithdrawn };
     this.#tables.set(table, opened);
     return opened;
   }
@@ -180,19 +157,14 @@ export class LiveResults {
 }
 
 /** Clients share a query if this is equal. Rights change a result only through the view and `includes`. */
-function nameOf(
-  lives: readonly LiveTable[],
-  { texts, view }: ViewedQuery,
-  consistency: Consistency,
-  options: PageOptions,
-  includes: Includes | undefined,
-): string {
+function nameOf(lives: readonly LiveTable[], request: LiveRequest, includes: Includes | undefined): string {
+  const { query, consistency, options } = request;
   const positions = consistency.level === 'session' ? [...consistency.positions] : [];
-  const keys = [texts.prefix?.toString('latin1'), view.name];
+  const keys = [query.texts.prefix?.toString('latin1'), query.view.name];
   const facts = [consistency.level, positions, Object.values(options)];
   // The name of includes has all relations of their tables, which must not count as the text of each query.
   const included = includes && createHash('sha256').update(includes.name).digest('base64');
-  return JSON.stringify([lives.map(({ id }) => id), { ...texts, prefix: undefined }, keys, facts, included]);
+  return JSON.stringify([lives.map(({ id }) => id), { ...query.texts, prefix: undefined }, keys, facts, included]);
 }
 
 function tooMany(why: string): BitacoraError {

@@ -43,11 +43,6 @@ interface Lane extends Account {
   lastStartMs: number;
 }
 
-/** A time in ms that stands still while the event loop is idle. */
-function eventLoopBusyMs(): number {
-  return performance.now() - performance.nodeTiming.idleTime;
-}
-
 /**
  * Keeps live queries within a quarter of the main thread. Each lane pays for its runs afterwards, and rests while it owes too much. The lanes
  * that owe share the quarter equally, so slow queries cannot starve quick ones. See docs/adr/0032-live-results.md.
@@ -207,3 +202,6 @@ export class Scheduler {
 function newLane(boundMs: number): Lane {
   return { boundMs, queue: new Set(), debtMs: 0, running: 0, lastStartMs: 0 };
 }
+
+/** A time in ms that stands still while the event loop is idle. */
+const eventLoopBusyMs = (): number => performance.now() - performance.nodeTiming.idleTime;

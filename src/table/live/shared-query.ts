@@ -4,7 +4,7 @@ import { Backoff } from '../../runtime/clock.ts';
 import { BitacoraError } from '../../runtime/errors.ts';
 import type { Logger } from '../../runtime/logger.ts';
 import { paced } from '../../runtime/turns.ts';
-import { type Consistency, timed } from '../peers.ts';
+import { type Consistency, timed } from '../consistency.ts';
 import { cutPage, type PageOptions, type QueryPage } from '../query-page.ts';
 import { inSteps } from '../steps.ts';
 import type { Table } from '../table.ts';
@@ -29,11 +29,17 @@ export interface Subscription {
   close(): void;
 }
 
-export interface SharedQueryParts {
-  readonly table: Table;
+export interface LiveRequest {
   readonly query: ViewedQuery;
+  /** Holds for the first result. Later results are never older. */
   readonly consistency: Consistency;
   readonly options: PageOptions;
+  /** Called when the subscription may have something to take. It may have something from the beginning, too. It must not throw. */
+  readonly onNews: () => void;
+}
+
+export interface SharedQueryParts extends Omit<LiveRequest, 'onNews'> {
+  readonly table: Table;
   readonly concerns: Concerns;
   readonly includes: LiveIncludes | undefined;
   readonly scheduler: Scheduler;

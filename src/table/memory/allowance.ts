@@ -1,10 +1,14 @@
 import { withDeadline } from '../../runtime/clock.ts';
 import { BitacoraError } from '../../runtime/errors.ts';
-import type { Deadline } from '../deadline.ts';
+import { deferred } from '../../runtime/promises.ts';
+import type { Deadline } from '../consistency.ts';
 
 /** A query that holds no more than this is never kept waiting. */
 const lightBytesMax = 64 * 1024;
 const mebibyte = 1024 * 1024;
+
+/** Returns whether a query may go on with so many bytes. */
+export type Fits = (bytes: number) => boolean;
 
 /**
  * The memory of the queries that run at a time. They share a fixed amount, and one at a time has the *turn*, in which only its own limits apply.
@@ -13,7 +17,7 @@ const mebibyte = 1024 * 1024;
 export class Allowance {
   #freeBytes: number;
   #isTurnTaken = false;
-  readonly #waiting = new Set<(hasTurn: true) => void>();
+  readonly #waiting = new Set<() => void>();
 
   /** Queries share a sixteenth of `memoryMax`, within the bounds that docs/QUERIES.md states. */
   constructor(memoryMax = Number.POSITIVE_INFINITY) {
@@ -21,10 +25,7 @@ export class Allowance {
   }
 
   /** Repeats `attempt` until it has a result. It must end without one as soon as `fits` refuses the bytes that it holds. */
-  async run<Result>(
-    deadline: Deadline,
-    attempt: (fits: (bytes: number) => boolean) => Promise<Result | undefined>,
-  ): Promise<Result> {
+  async run<Result>(deadline: Deadline, attempt: (fits: Fits) => Promise<Result | undefined>): Promise<Result> {
     const own = { bytes: 0, hasTurn: false, needsTurn: false };
     const hold = (bytes: number): void => {
       this.#freeBytes += own.bytes - bytes;
@@ -56,10 +57,7 @@ export class Allowance {
 
   async #takeTurn({ leftMs, timeoutMs, clock }: Deadline): Promise<void> {
     if (this.#isTurnTaken) {
-      let give!: (hasTurn: true) => void;
-      const given = new Promise<true>((resolve) => {
-        give = resolve;
-      });
+      const { promise: given, resolve: give } = deferred();
       this.#waiting.add(give);
       await withDeadline(given, Math.max(0, leftMs), clock);
       if (this.#waiting.delete(give)) {
@@ -73,6 +71,6 @@ export class Allowance {
   #passTurn(): void {
     const [next] = this.#waiting;
     this.#isTurnTaken = next !== undefined && this.#waiting.delete(next);
-    next?.(true);
+    next?.();
   }
 }

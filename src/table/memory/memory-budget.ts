@@ -89,8 +89,7 @@ export class MemoryBudget {
     else this.#guests.delete(store);
   }
 
-  register(metrics: Metrics): void {
-    const gauge = (name: string, help: string, read: () => number) => metrics.gauge({ name, help, read });
+  register({ gauge }: Metrics): void {
     gauge('bitacora_memory_used_bytes', 'Memory that keys and values take.', () => this.usedBytes);
     gauge(
       'bitacora_columns_bytes',
@@ -132,9 +131,8 @@ export class MemoryBudget {
 
   /** Drops what was used least recently from the caches, until they fit. */
   shed(): void {
-    while (this.caches.size > 0 && !this.hasRoom(this.#cachedBytes + this.runBytes)) {
+    while (this.caches.size > 0 && !this.hasRoom(this.#cachedBytes + this.runBytes))
       [...this.caches].reduce((a, b) => (b.oldestUseMs < a.oldestUseMs ? b : a)).dropOldest();
-    }
   }
 
   /** Call this when rows or indexes have grown. */

@@ -1,4 +1,6 @@
+import type { Appended } from '../../kafka/log.ts';
 import { type PartitionerName, partitioners } from '../../kafka/partitioner.ts';
+import { hasPrefixAt } from '../view.ts';
 
 // Nodes of release 0.1.0 keep their agreement in the table's own topic. Later ones read these records, and write them only while they must.
 
@@ -9,10 +11,7 @@ export const homesKey = Buffer.from('\0bitacora/homes');
 const nodeLengthMax = 300;
 
 export function isReserved(buffer: Buffer, keyStart: number, keyEnd: number): boolean {
-  return (
-    buffer[keyStart] === 0 &&
-    buffer.compare(prefix, 0, prefix.length, keyStart, Math.min(keyEnd, keyStart + prefix.length)) === 0
-  );
+  return hasPrefixAt(buffer, keyStart, keyEnd, prefix);
 }
 
 /** Names the owner of a partition. */
@@ -32,14 +31,10 @@ export interface AgreedHomes {
   readonly partitions: number;
 }
 
-interface ReservedRecord {
-  readonly partition: number;
-  readonly offset: number;
-  readonly timestampMs: number;
-  readonly key: Buffer;
-  /** undefined: a tombstone. */
-  readonly value: Buffer | undefined;
-}
+/** A tombstone has no value. */
+type ReservedRecord = Appended & { readonly key: Buffer; readonly value: Buffer | undefined };
+
+type Saved = { fences: [number, Fence][]; homes?: AgreedHomes; homesOffset?: number };
 
 /** The records that nodes have written for each other into a table's topic. */
 export class OldRecords {
@@ -89,11 +84,7 @@ export class OldRecords {
   resumed(text: string): void {
     this.clear();
     if (text === '') return;
-    const { fences, homes, homesOffset } = JSON.parse(text) as {
-      fences: [number, Fence][];
-      homes?: AgreedHomes;
-      homesOffset?: number;
-    };
+    const { fences, homes, homesOffset } = JSON.parse(text) as Saved;
     this.#fences = new Map(fences);
     this.homes = homes;
     this.#homesOffset = homesOffset;
@@ -112,19 +103,12 @@ export function fenceKey(partition: number): Buffer {
 
 export type Owner = Pick<Fence, 'producerId' | 'producerEpoch' | 'node'>;
 
-export function fenceValue({ producerId, producerEpoch, node }: Owner): Buffer {
-  return Buffer.from(JSON.stringify({ producerId, producerEpoch, node }));
-}
-
-export function homesValue({ partitioner, partitions }: AgreedHomes): Buffer {
-  return Buffer.from(JSON.stringify({ partitioner, partitions }));
-}
-
 export function parseFence(
   { producerId, producerEpoch, node }: Fields,
   { offset, timestampMs }: Pick<Fence, 'offset' | 'timestampMs'>,
 ): Fence | undefined {
-  if (!isCount(producerId) || !isCount(producerEpoch) || !isNode(node)) return undefined;
+  if (node !== undefined && (typeof node !== 'string' || node.length > nodeLengthMax)) return undefined;
+  if (!isCount(producerId) || !isCount(producerEpoch)) return undefined;
   return { producerId, producerEpoch, node, offset, timestampMs };
 }
 
@@ -146,8 +130,4 @@ export function parseObject(value: Buffer): Fields {
 
 export function isCount(value: unknown): value is number {
   return Number.isSafeInteger(value) && (value as number) >= 0;
-}
-
-function isNode(value: unknown): value is string | undefined {
-  return value === undefined || (typeof value === 'string' && value.length <= nodeLengthMax);
 }

@@ -36,10 +36,6 @@ export function isOwnHeader(name: string, { recordsAuthors = false }: Authorship
   return ownHeaders.has(name) || (recordsAuthors && name === authorHeader);
 }
 
-function authorOf(headers: RecordHeaders): string | undefined {
-  return headers.get(authorHeader)?.toString('utf8', 0, authorBytesMax);
-}
-
 export function hasForeignHeaders(headers: RecordHeaders, authorship: Authorship): boolean {
   for (const name of headers.keys()) if (!isOwnHeader(name, authorship)) return true;
   return headers.nullNames?.some((name) => !isOwnHeader(name, authorship)) ?? false;
@@ -113,13 +109,9 @@ export function headersOf(
 }
 
 /** The headers of a record that a changed value keeps, followed by the new ones, which replace those of the same name. */
-export function keptHeaders(
-  before: HeaderList,
-  authorship: Authorship,
-  added: HeaderList = [],
-): HeaderList | undefined {
+export function keptHeaders(before: HeaderList, rules: Authorship, added: HeaderList = []): HeaderList | undefined {
   const isKept = (name: string): boolean =>
-    !isOwnHeader(name, authorship) && !idHeader.test(name) && !added.some(([other]) => other === name);
+    !isOwnHeader(name, rules) && !idHeader.test(name) && !added.some(([other]) => other === name);
   const all = [...before.filter(([name]) => isKept(name)), ...added];
   return all.length === 0 ? undefined : all;
 }
@@ -146,7 +138,8 @@ export interface KeyRecord {
 }
 
 export function recordAt(slices: RecordSlices, i: number): KeyRecord {
-  const copy = (start: number, length: number): Buffer => Buffer.from(slices.buffer.subarray(start, start + length));
+  const copy = (start: number, length: number): Buffer =>
+    Buffer.from(slices.buffer.subarray(start, start + Math.max(0, length)));
   const headers = slices.headers?.get(i);
   return {
     partition: slices.partition,
@@ -156,7 +149,7 @@ export function recordAt(slices: RecordSlices, i: number): KeyRecord {
     value: slices.valueLengths[i]! < 0 ? null : copy(slices.valueStarts[i]!, slices.valueLengths[i]!),
     contentType: headers && contentTypeOf(headers),
     expiresAtMs: headers && readTime(headers, 'expiresAt'),
-    author: headers && authorOf(headers),
+    author: headers?.get(authorHeader)?.toString('utf8', 0, authorBytesMax),
     isSkipped: headers === excessiveHeaders,
   };
 }

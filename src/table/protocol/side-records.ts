@@ -1,7 +1,16 @@
 import { randomUUID } from 'node:crypto';
 import { loadKey, sideKeyPrefix } from '../../kafka/side-topic.ts';
-import type { AgreedHomes, Fence, Fields, Owner } from './old-records.ts';
-import { isCount, parseFence, parseHomes, parseObject } from './old-records.ts';
+import { getOrAdd } from '../../runtime/maps.ts';
+import {
+  type AgreedHomes,
+  type Fence,
+  type Fields,
+  isCount,
+  type Owner,
+  parseFence,
+  parseHomes,
+  parseObject,
+} from './old-records.ts';
 
 // The records of a table's side topic. docs/UPGRADING.md has their format.
 
@@ -131,8 +140,7 @@ export class SideRecords {
   }
 
   #sideOf(topicId: string): TableSide {
-    const side = this.#byTopicId.get(topicId) ?? new TableSide();
-    this.#byTopicId.set(topicId, side);
+    const side = getOrAdd(this.#byTopicId, topicId, () => new TableSide());
     if (this.#byTopicId.size > topicIdsMax) this.#byTopicId.delete(this.#byTopicId.keys().next().value!);
     return side;
   }

@@ -4,7 +4,7 @@ import { FieldCheck, type Hint } from '../../formats/query/hints/field-check.ts'
 import { FieldNames } from '../../formats/query/hints/field-names.ts';
 import { paced } from '../../runtime/turns.ts';
 import type { Rows } from '../../store/rows.ts';
-import type { Deadline } from '../deadline.ts';
+import type { Deadline } from '../consistency.ts';
 import { keyWalk } from '../index/walk.ts';
 import type { Basics } from '../parts.ts';
 import type { View, ViewedQuery } from '../view.ts';
@@ -88,6 +88,6 @@ function* idsOf(rows: Rows, view: View): Generator<number, void> {
     next = id;
     return false;
   };
-  const walk = keyWalk(rows, view.prefixes);
+  const walk = keyWalk(rows, view);
   while (!walk(take)) yield next;
 }

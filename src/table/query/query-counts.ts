@@ -19,37 +19,35 @@ export class QueryCounts {
   #totalMs = 0;
   #examined = 0;
 
-  constructor({ metrics, clock }: Pick<Basics, 'metrics' | 'clock'>) {
-    metrics.counter({
-      name: 'bitacora_queries_total',
-      help: 'Queries at all ports, and runs of live queries. The outcome is ok, slow (100 ms or more), too_slow (out of time) or failed.',
-      labelNames: ['outcome', 'live'],
-      read: () =>
+  constructor({ metrics: { gauge, counter }, clock }: Pick<Basics, 'metrics' | 'clock'>) {
+    counter(
+      'bitacora_queries_total',
+      'Queries at all ports, and runs of live queries. The outcome is ok, slow (100 ms or more), too_slow (out of time) or failed.',
+      () =>
         outcomes.flatMap((outcome) => [
           { labels: { outcome, live: 'false' }, value: this.#once[outcome] },
           { labels: { outcome, live: 'true' }, value: this.#live[outcome] },
         ]),
-    });
-    metrics.gauge({
-      name: 'bitacora_recent_queries',
-      help: 'Queries of the last five minutes by outcome, for readers that keep no history, such as the console.',
-      labelNames: ['outcome'],
-      read: () => {
-        const recent = this.#recentAt(clock.monotonicMs());
-        const sumOf = (outcome: QueryOutcome): number => recent.reduce((sum, { counts }) => sum + counts[outcome], 0);
-        return outcomes.map((outcome) => ({ labels: { outcome }, value: sumOf(outcome) }));
+      'outcome',
+      'live',
+    );
+    gauge(
+      'bitacora_recent_queries',
+      'Queries of the last five minutes by outcome, for readers that keep no history, such as the console.',
+      () => {
+        const sums = none();
+        for (const { counts } of this.#recentAt(clock.monotonicMs()))
+          for (const outcome of outcomes) sums[outcome] += counts[outcome];
+        return sums;
       },
-    });
-    metrics.counter({
-      name: 'bitacora_query_seconds_total',
-      help: 'Time from the start to the end of queries, with their waits.',
-      read: () => this.#totalMs / 1_000,
-    });
-    metrics.counter({
-      name: 'bitacora_query_examined_rows_total',
-      help: 'Rows that successful queries have examined.',
-      read: () => this.#examined,
-    });
+      'outcome',
+    );
+    counter(
+      'bitacora_query_seconds_total',
+      'Time from the start to the end of queries, with their waits.',
+      () => this.#totalMs / 1_000,
+    );
+    counter('bitacora_query_examined_rows_total', 'Rows that successful queries have examined.', () => this.#examined);
   }
 
   /** `atMs` is by the monotonic clock. */

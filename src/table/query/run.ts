@@ -1,5 +1,5 @@
 import type { Document } from '../../formats/json/bytes.ts';
-import { DocumentReader, missingSchema, type NoDocument } from '../../formats/query/documents.ts';
+import { awaitSchema, DocumentReader, type NoDocument } from '../../formats/query/documents.ts';
 import { holdsInSteps } from '../../formats/query/expr.ts';
 import { searchBytesPerTurn } from '../../formats/query/filter.ts';
 import { Sieve } from '../../formats/query/sieve.ts';
@@ -8,9 +8,10 @@ import { nextQueryTurn, WorkBudget } from '../../runtime/turns.ts';
 import type { EntryCursor } from '../../store/entry-layout.ts';
 import type { StoredValue } from '../../store/store.ts';
 import type { ColumnScan } from '../columns/column-scan.ts';
-import type { Deadline } from '../deadline.ts';
+import type { Deadline } from '../consistency.ts';
 import { documentIn } from '../index/field-indexes.ts';
 import type { Walk } from '../index/walk.ts';
+import type { Fits } from '../memory/allowance.ts';
 import { notCaughtUp } from '../read/lookup.ts';
 import type { ViewedQuery } from '../view.ts';
 import { indexAdvice, wantedIndexes } from './index-advice.ts';
@@ -49,20 +50,17 @@ export function runQuery(
 ): Promise<QueryResult> {
   const { indexes, keys, allowance } = parts;
   const { clearings } = indexes;
-  const check = (): void => {
-    if (indexes.clearings !== clearings) throw notCaughtUp('The query would leave keys out.');
-  };
   let path = cheapest;
   let attempts = 0;
   return allowance.run(deadline, async (fits) => {
     if (indexes.backlog.size > 0 && attempts === 0)
       await indexes.backlog.workedOff(Math.max(0, Math.min(deadline.leftMs, deadline.timeoutMs / 4)));
     while (lacksKeys(parts) && deadline.leftMs > 0) await keys!.ready(true, false, deadline);
-    check();
+    if (indexes.clearings !== clearings) throw notCaughtUp('The query would leave keys out.');
     const sink = query.grouping ? new GroupSink(query, end) : sinkOf(parts, query);
     const run = new Run<QueryResult | Promise<QueryResult>>(parts, query, sink);
     if (lacksKeys(parts) || (attempts++ > 0 && deadline.leftMs < 0)) throw run.tooSlow(deadline);
-    const result = await run.inSlices(path, deadline, check, fits);
+    const result = await run.inSlices(path, deadline, fits);
     if (run.hasLostPlan) path = throughAllRows;
     return result;
   });
@@ -136,19 +134,16 @@ class Run<Result> implements Search {
           });
   }
 
-  /** Returns undefined if the query has to begin again. `check` throws if the rows are gone. See `Allowance.run` for `fits`. */
-  async inSlices(
-    path: AccessPath,
-    deadline: Deadline,
-    check: () => void,
-    fits: (bytes: number) => boolean,
-  ): Promise<Awaited<Result> | undefined> {
+  /** Returns undefined if the query has to begin again.   */
+  async inSlices(path: AccessPath, deadline: Deadline, fits: Fits): Promise<Awaited<Result> | undefined> {
+    const { clearings } = this.parts.indexes;
     const offer = path(this, Number.POSITIVE_INFINITY)!;
     if (offer.index === undefined) this.#sieve = Sieve.of(this.query.filter);
     let stopListening: (() => void) | undefined;
     const pause = async (): Promise<void> => {
       if (deadline.leftMs < 0) throw this.tooSlow(deadline);
-      await (this.#lacking === undefined ? nextQueryTurn() : this.#getSchema());
+      await (this.#lacking === undefined ? nextQueryTurn() : awaitSchema(this.parts.format, this.#lacking));
+      this.#lacking = undefined;
       this.#beginSlice();
     };
     this.#begin(offer);
@@ -158,9 +153,8 @@ class Run<Result> implements Search {
         if (this.hasLostPlan || !fits(this.#sink.bytes + this.#moment.bytes)) return undefined;
         stopListening ??= this.#listen();
         await (this.#large === undefined ? pause() : this.#considerLarge(pause));
-        check();
         this.hasLostPlan = offer.isIntact?.() === false;
-        if (this.hasLostPlan || this.#hasLostKeys) return undefined;
+        if (this.hasLostPlan || this.#hasLostKeys || this.parts.indexes.clearings !== clearings) return undefined;
       }
       // The columns of this slice may have pushed a paging index out of memory before the walk came to it.
       this.hasLostPlan = offer.isIntact?.() === false;
@@ -318,14 +312,6 @@ class Run<Result> implements Search {
     if (matches && !this.#sink.add(id, document, { keyText: key })) this.#notJson += 1;
     // The filter may have needed no condition.
     await step();
-  }
-
-  async #getSchema(): Promise<void> {
-    const { format } = this.parts;
-    const { latin1, contentType } = this.#lacking!;
-    this.#lacking = undefined;
-    await format.prepare?.(latin1, contentType);
-    if (format.lacksSchema?.(latin1, contentType)) throw missingSchema();
   }
 
   #listen(): () => void {

@@ -1,19 +1,16 @@
 import { blameQuota } from '../../kafka/log.ts';
 import { withDeadline } from '../../runtime/clock.ts';
 import { BitacoraError, type ErrorCode } from '../../runtime/errors.ts';
-import { waitMsOf } from '../deadline.ts';
-import type { Basics } from '../parts.ts';
-import type { Consistency } from '../peers.ts';
+import { type Consistency, waitMsOf } from '../consistency.ts';
 import type { Replica } from '../replica/replica.ts';
-import type { Holders } from './holders.ts';
+import type { HolderParts } from './holders.ts';
 
 /** A partition, and the position that it has to reach. */
 type Target = readonly [partition: number, position: number];
 
-export interface ConsistentReadsOptions extends Pick<Basics, 'log' | 'readTimeoutMs' | 'clock'> {
-  readonly replica: Replica;
-  readonly holders?: Holders | undefined;
-}
+export type ConsistentReadsOptions = Pick<HolderParts, 'log' | 'replica' | 'holders' | 'readTimeoutMs' | 'clock'>;
+
+export type ReadParts = HolderParts & { readonly reads: ConsistentReads };
 
 /** How often a session read that waits for a position asks Kafka whether there is such a position at all. */
 const checkPositionEveryMs = 500;
@@ -65,10 +62,8 @@ export class ConsistentReads {
       else {
         const [partition, position] = late[0]!;
         const reason = replica.blockedBy(partition) ?? log.quotaError?.()?.reason;
-        throw new BitacoraError(
-          'position_not_reached',
-          `The node did not reach offset ${position} of partition ${partition} within ${readTimeoutMs} ms${reason === undefined ? '' : `: ${reason}`}.`,
-        );
+        const detail = `The node did not reach offset ${position} of partition ${partition} within ${readTimeoutMs} ms${reason === undefined ? '' : `: ${reason}`}.`;
+        throw new BitacoraError('position_not_reached', detail);
       }
     }
   }

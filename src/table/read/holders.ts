@@ -2,20 +2,20 @@ import { pause, withDeadline } from '../../runtime/clock.ts';
 import { BitacoraError, hasCode, orThrow } from '../../runtime/errors.ts';
 import { raisePosition } from '../../runtime/positions.ts';
 import type { KeyCopy } from '../../store/store.ts';
-import type { Homes } from '../homes.ts';
-import type { Basics } from '../parts.ts';
-import { type Consistency, type Holder, type HolderAnswer, local, type Peers, type SentQuestion } from '../peers.ts';
-import type { Replica } from '../replica/replica.ts';
+import { type Consistency, local } from '../consistency.ts';
+import type { Holder, HolderAnswer, Peers, SentQuestion } from '../peers.ts';
+import type { ReplicaParts } from '../replica/replica.ts';
 import type { Shard } from '../shard.ts';
 import { sliceEnd } from '../slices.ts';
 import { ValueRoom } from './value-room.ts';
 
-export interface HoldersOptions extends Pick<Basics, 'readTimeoutMs' | 'clock'> {
+export interface HoldersOptions extends Pick<ReplicaParts, 'replica' | 'homes' | 'readTimeoutMs' | 'clock'> {
   readonly shard: Shard;
   readonly peers: Pick<Peers, 'timeoutMs' | 'holders' | 'recheck'>;
-  readonly replica: Replica;
-  readonly homes: Homes;
 }
+
+/** A node that keeps the whole table has no holders. */
+export type HolderParts = ReplicaParts & { readonly holders?: Holders | undefined };
 
 /** What one node has answered for these partitions, or why no node has. */
 interface Share<T> {
@@ -184,13 +184,11 @@ export class Holders {
   /** Calls `ask` for a few nodes that together keep the partitions, and for others if these do not answer. */
   async ask<T>(
     partitions: readonly number[],
-    {
-      consistency,
-      timeoutMs = this.#timeFor(consistency),
-    }: { readonly consistency: Consistency; readonly timeoutMs?: number },
+    how: { readonly consistency: Consistency; readonly timeoutMs?: number },
     ask: (send: Send, partitions: readonly number[]) => Promise<T | BitacoraError | undefined>,
   ): Promise<readonly Share<T>[]> {
     const { replica, peers, clock } = this.#options;
+    const { consistency, timeoutMs = this.#timeFor(consistency) } = how;
     const topic = replica.memoryName;
     if (topic === undefined)
       throw new BitacoraError('not_caught_up', 'The node is opening the topic. Try again later.');
@@ -206,9 +204,8 @@ export class Holders {
       const send: Send = async (what) => {
         isQuery ||= what.query !== undefined;
         const answer = await holder.hold({ ...question, keys: [], withValues: false, timeoutMs: leftMs(), ...what });
-        if (answer !== undefined && !(answer instanceof BitacoraError)) {
+        if (answer !== undefined && !(answer instanceof BitacoraError))
           for (const [i, owner] of answer.owners.entries()) this.#owners.set(part[i]!, owner);
-        }
         return answer;
       };
       // A query may take as long at any node. An empty question shows whether this one responds and has reached the positions.

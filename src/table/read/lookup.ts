@@ -1,11 +1,11 @@
 import { BitacoraError } from '../../runtime/errors.ts';
 import { raisePosition } from '../../runtime/positions.ts';
+import { deferred } from '../../runtime/promises.ts';
 import { beats } from '../../store/copies.ts';
 import { hasExpired } from '../../store/expiry.ts';
 import type { Store, StoredValue } from '../../store/store.ts';
-import type { Basics } from '../parts.ts';
 import type { Peer, PeerAnswer, Peers, Reading } from '../peers.ts';
-import type { Replica } from '../replica/replica.ts';
+import type { Replica, ReplicaParts } from '../replica/replica.ts';
 
 /** What this node knows of the topic at one moment. */
 export interface LocalView {
@@ -33,17 +33,17 @@ export type LookupOutcome =
   | { readonly kind: 'unknown'; readonly shown: boolean };
 
 /** Answers that were not used, by reason. */
-export interface DroppedAnswers {
+class DroppedAnswers {
   /** From a peer that is behind this node. */
-  stale: number;
+  stale = 0;
   /** At a position that the partition does not have. */
-  forged: number;
+  forged = 0;
   /** Ahead of what this node has heard of the partition's end, while Kafka could not be asked. */
-  unverified: number;
+  unverified = 0;
   /** A value whose record this node has read past without finding it: a later record has replaced it. */
-  contradicted: number;
+  contradicted = 0;
   /** "Not found" from a peer that is still reading. */
-  unread: number;
+  unread = 0;
 }
 
 /** An answer from beyond the end that this node has heard of. */
@@ -54,11 +54,7 @@ interface Ahead {
 }
 
 /** The state of the key at exactly these positions, by an answer from within the topic. */
-interface State {
-  /** By partition. */
-  readonly positions: readonly number[];
-  readonly value: StoredValue | undefined;
-}
+type State = Omit<PeerAnswer, 'caughtUp'>;
 
 /**
  * One look-up of a key that is not in memory: peers answer, Kafka delivers records, deadlines pass, in any order. A pure state
@@ -79,7 +75,7 @@ interface State {
  */
 export class LookupRace {
   outcome: LookupOutcome | undefined;
-  readonly dropped: DroppedAnswers = { stale: 0, forged: 0, unverified: 0, contradicted: 0, unread: 0 };
+  readonly dropped = new DroppedAnswers();
   readonly #home: number;
   readonly #pending: Set<string>;
   /** What Kafka said, by partition. */
@@ -229,9 +225,8 @@ export class LookupRace {
   }
 
   #outweighs(a: State, b: State): boolean {
-    if (a.value !== undefined && b.value !== undefined && a.value.partition !== b.value.partition) {
+    if (a.value !== undefined && b.value !== undefined && a.value.partition !== b.value.partition)
       return beats(a.value, b.value);
-    }
     const partition = this.#partitionOf(a.value === undefined ? b : a);
     const [inA, inB] = [positionIn(a, partition), positionIn(b, partition)];
     if (inA !== inB) return inA > inB;
@@ -259,10 +254,9 @@ function stateOf({ positions, caughtUp, value }: PeerAnswer): State {
 /** When peers are asked for a key that is not in memory: `behind` means while this node has not caught up in its partition. */
 export type MissLookupPolicy = 'always' | 'behind' | 'never';
 
-export interface LookupsOptions extends Pick<Basics, 'store' | 'log' | 'clock' | 'metrics'> {
+export interface LookupsOptions extends Pick<ReplicaParts, 'store' | 'log' | 'replica' | 'clock' | 'metrics'> {
   readonly policy: MissLookupPolicy;
   readonly peers: Peers;
-  readonly replica: Replica;
 }
 
 const outcomeNames = { log: 'log_won', found: 'hit', absent: 'not_found', unknown: 'unknown' } as const;
@@ -279,12 +273,26 @@ export class Lookups {
   readonly #options: LookupsOptions;
   readonly #current = new Map<string, Promise<Reading>>();
   readonly #outcomes = { hit: 0, not_found: 0, log_won: 0, unknown: 0 };
-  readonly #dropped: DroppedAnswers = { stale: 0, forged: 0, unverified: 0, contradicted: 0, unread: 0 };
+  readonly #dropped = new DroppedAnswers();
   #callers = 0;
 
   constructor(options: LookupsOptions) {
     this.#options = options;
-    this.#registerMetrics();
+    const { metrics } = options;
+    metrics.counter('bitacora_lookup_callers_total', 'Reads that waited for peers.', () => this.#callers);
+    metrics.counter(
+      'bitacora_lookups_total',
+      'Keys that peers were asked for, by outcome: hit, not_found, log_won (the record came from Kafka first) or unknown.',
+      () => this.#outcomes,
+      'outcome',
+    );
+    metrics.counter(
+      'bitacora_peer_answers_dropped_total',
+      'Answers of peers that were not used, by reason: stale (from behind this node), forged (from beyond the end of the partition), ' +
+        'unverified, contradicted (overwritten since) or unread ("not found" from a peer that has not caught up).',
+      () => ({ ...this.#dropped }),
+      'reason',
+    );
   }
 
   /**
@@ -319,10 +327,7 @@ export class Lookups {
     });
     const ids = asked.map(({ id }) => id);
     const race = new LookupRace(ids, home, here());
-    let settle: (outcome: LookupOutcome) => void = () => {};
-    const settled = new Promise<LookupOutcome>((resolve) => {
-      settle = resolve;
-    });
+    const { promise: settled, resolve: settle } = deferred<LookupOutcome>();
     const on = (event: (here: LocalView) => void): void => {
       event(here());
       if (race.outcome !== undefined) settle(race.outcome);
@@ -372,29 +377,6 @@ export class Lookups {
           'A peer has a newer value than this node has heard of, and Kafka did not confirm it in time. Try again later.',
         );
     }
-  }
-
-  #registerMetrics(): void {
-    const { metrics } = this.#options;
-    metrics.counter({
-      name: 'bitacora_lookup_callers_total',
-      help: 'Reads that waited for peers.',
-      read: () => this.#callers,
-    });
-    metrics.counter({
-      name: 'bitacora_lookups_total',
-      help: 'Keys that peers were asked for, by outcome: hit, not_found, log_won (the record came from Kafka first) or unknown.',
-      labelNames: ['outcome'],
-      read: () => Object.entries(this.#outcomes).map(([outcome, value]) => ({ labels: { outcome }, value })),
-    });
-    metrics.counter({
-      name: 'bitacora_peer_answers_dropped_total',
-      help:
-        'Answers of peers that were not used, by reason: stale (from behind this node), forged (from beyond the end of the partition), ' +
-        'unverified, contradicted (overwritten since) or unread ("not found" from a peer that has not caught up).',
-      labelNames: ['reason'],
-      read: () => Object.entries(this.#dropped).map(([reason, value]) => ({ labels: { reason }, value })),
-    });
   }
 }
 

@@ -2,9 +2,8 @@ import { unlessAborted, withDeadline } from '../../runtime/clock.ts';
 import { BitacoraError } from '../../runtime/errors.ts';
 import { nextTurn } from '../../runtime/turns.ts';
 import type { KeyRange, ScanPage, Store } from '../../store/store.ts';
-import { type Deadline, waitMsOf } from '../deadline.ts';
-import type { Basics } from '../parts.ts';
-import type { Replica } from '../replica/replica.ts';
+import { type Deadline, waitMsOf } from '../consistency.ts';
+import type { ReplicaParts } from '../replica/replica.ts';
 import { notCaughtUp } from './lookup.ts';
 
 /** Entries in one response. */
@@ -22,9 +21,7 @@ export function checkLimit(limit: number): void {
   throw new BitacoraError('parameter_invalid', `limit must be from 1 to ${scanLimitMax}.`);
 }
 
-export interface ScanOptions extends Pick<Basics, 'store' | 'readTimeoutMs' | 'clock'> {
-  readonly replica: Replica;
-}
+export type ScanOptions = Pick<ReplicaParts, 'store' | 'replica' | 'readTimeoutMs' | 'clock'>;
 
 /** Reads the keys of all partitions in byte order, from this node's memory. Every method throws a `BitacoraError`. */
 export class Scan {

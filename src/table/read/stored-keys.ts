@@ -3,21 +3,19 @@ import { checkKey } from '../key-limits.ts';
 import type { ChangePage } from '../watch/change.ts';
 import { gone } from '../watch/positions.ts';
 import type { WatchRequest } from '../watch/watch-filter.ts';
-import type { ConsistentReads } from './consistent-reads.ts';
+import type { ReadParts } from './consistent-reads.ts';
 import { Scan, type ScanOptions } from './scan.ts';
 
 /** A client can send a position with any number of partitions, and the wait for each takes a timer. */
 const waitsAtOnceMax = 1_000;
 
+type WatchedTable = ScanOptions & Pick<ReadParts, 'reads'>;
+
 /** Returns the next changes of stored keys, once the keys are sorted and memory has reached the watcher's position. */
-export async function watchStoredKeys(
-  options: ScanOptions,
-  reads: ConsistentReads,
-  request: WatchRequest,
-): Promise<ChangePage> {
-  const { replica } = options;
+export async function watchStoredKeys(table: WatchedTable, request: WatchRequest): Promise<ChangePage> {
+  const { replica, reads } = table;
   const { changes } = replica;
-  const scan = new Scan(options);
+  const scan = new Scan(table);
   const sorted = scan.sorted(request.signal);
   if (sorted !== undefined) await sorted;
   scan.check();

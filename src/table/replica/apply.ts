@@ -1,6 +1,7 @@
 import type { KeptRow } from '../../formats/format.ts';
 import { isFailure } from '../../formats/kept/row-note.ts';
 import { excessiveHeaders, type RecordHeaders, type RecordSlices } from '../../kafka/log.ts';
+import { FatalError, rootMessage } from '../../runtime/errors.ts';
 import { readTime } from '../../store/expiry.ts';
 import type { RecordView, Store } from '../../store/store.ts';
 import type { Homes } from '../homes.ts';
@@ -8,7 +9,7 @@ import { keyBytesMax } from '../key-limits.ts';
 import type { Decoding } from '../kind.ts';
 import { readEnding } from '../protocol/ending.ts';
 import { isReserved } from '../protocol/old-records.ts';
-import { type Authorship, contentTypeOf, hasForeignHeaders } from '../protocol/records.ts';
+import { type Authorship, contentTypeOf, hasForeignHeaders, recordAt } from '../protocol/records.ts';
 import type { Changes } from '../watch/changes.ts';
 import type { FirstRecords } from './first-records.ts';
 import type { Overruns } from './overruns.ts';
@@ -95,11 +96,9 @@ export function applyRecords(context: ApplyContext, slices: RecordSlices, nowMs:
     const keyStart = keyStarts[i]!;
     const keyEnd = keyStart + keyLength;
     if (isReserved(buffer, keyStart, keyEnd)) {
-      const valueEnd = valueStarts[i]! + valueLengths[i]!;
-      const value = valueLengths[i]! < 0 ? undefined : buffer.subarray(valueStarts[i]!, valueEnd);
-      const [offset, timestampMs] = [offsets[i]!, timestampsMs[i]!];
+      const { key, value, offset } = recordAt(slices, i);
       homes.records.applied(
-        { partition, offset, timestampMs, key: buffer.subarray(keyStart, keyEnd), value },
+        { partition, offset, timestampMs: timestampsMs[i]!, key, value: value ?? undefined },
         partitions,
       );
       counters.applied += 1;
@@ -166,12 +165,8 @@ function keepRow(record: RecordView, { value, note }: KeptRow, counters: ApplyCo
 }
 
 /** Prepares the store for the records from `first` on, and fills in the hashes of their keys. */
-function touchGroup(
-  store: Store,
-  { count, buffer, keyStarts, keyLengths }: RecordSlices,
-  first: number,
-  hashes: Int32Array,
-): void {
+function touchGroup(store: Store, slices: RecordSlices, first: number, hashes: Int32Array): void {
+  const { count, buffer, keyStarts, keyLengths } = slices;
   const groupCount = Math.min(groupRecords, count - first);
   for (let i = 0; i < groupCount; i += 1) {
     const keyStart = keyStarts[first + i]!;
@@ -197,4 +192,13 @@ export function emptyRecord(buffer: Buffer, partition: number): RecordView {
     hasHeaders: false,
     hash: undefined,
   };
+}
+
+/** Says why the store could not take a record. */
+export function storeFailure(error: unknown): FatalError {
+  if (error instanceof FatalError) return error;
+  // V8 throws this error when the system has no more memory.
+  const isFull = error instanceof RangeError && /allocation failed/i.test(error.message);
+  const what = isFull ? 'the topic does not fit into the memory of this machine' : 'a record could not be applied';
+  return new FatalError(`${what}: ${rootMessage(error)}`, { cause: error });
 }

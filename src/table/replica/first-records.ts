@@ -1,11 +1,7 @@
 import type { RecordView } from '../../store/store.ts';
 
-/** What the node applies of some keys while an owner's batch is in flight. Keys have one character for each byte. */
-export class KeyWatch {
-  readonly keys = new Set<string>();
-  /** The offset of each key's first record. */
-  readonly firstOffsets = new Map<string, number>();
-}
+/** The offset of each key's first record while an owner's batch is in flight, which is infinite until it has one. Keys have one character for each byte. */
+export type KeyWatch = Map<string, number>;
 
 /** Shows the owner of a partition whether another producer has written a key between an operation and the append of its batch. */
 export class FirstRecords {
@@ -25,6 +21,6 @@ export class FirstRecords {
   applied({ buffer, keyStart, keyEnd, partition, offset }: RecordView): void {
     const watch = this.#byPartition.get(partition);
     const name = buffer.toString('latin1', keyStart, keyEnd);
-    if (watch?.keys.has(name) && !watch.firstOffsets.has(name)) watch.firstOffsets.set(name, offset);
+    if (watch?.get(name) === Number.POSITIVE_INFINITY) watch.set(name, offset);
   }
 }

@@ -3,22 +3,14 @@ import type { Basics } from '../parts.ts';
 import type { ApplyCounters } from './apply.ts';
 
 export function registerReplicaMetrics(
-  { metrics, store }: Pick<Basics, 'metrics' | 'store'>,
+  { metrics: { gauge, counter }, store }: Pick<Basics, 'metrics' | 'store'>,
   counters: ApplyCounters,
   status: () => FollowerStatus & { readonly ready: boolean },
 ): void {
-  const gauge = (name: string, help: string, read: () => number) => metrics.gauge({ name, help, read });
-  const byPartition = (name: string, help: string, pick: 'position' | 'end' | 'lag' | 'blocked') =>
-    metrics.gauge({
-      name,
-      help,
-      labelNames: ['partition'],
-      read: () =>
-        status().partitions.map((partition) => ({
-          labels: { partition: String(partition.partition) },
-          value: partition[pick] ?? 0,
-        })),
-    });
+  const byPartition = (name: string, help: string, pick: 'position' | 'end' | 'lag' | 'blocked'): void => {
+    const read = () => Object.fromEntries(status().partitions.map((each) => [each.partition, each[pick] ?? 0]));
+    gauge(name, help, read, 'partition');
+  };
   byPartition('bitacora_position', 'The next offset to apply, by partition.', 'position');
   byPartition('bitacora_log_end', 'The end of each partition when Kafka was last asked.', 'end');
   byPartition('bitacora_lag_offsets', 'Offsets between the position and the end, by partition.', 'lag');
@@ -35,42 +27,41 @@ export function registerReplicaMetrics(
   gauge('bitacora_split_keys', 'Keys with records in several partitions.', () => store.size.splitKeys);
   gauge('bitacora_key_bytes', 'Bytes of keys held.', () => store.size.keyBytes);
   gauge('bitacora_value_bytes', 'Bytes of values held.', () => store.size.valueBytes);
-  metrics.gauge({
-    name: 'bitacora_store_memory_bytes',
-    help: 'Memory for keys and values, by kind: live entries, dead ones, unused space, the hash table, and the index for scans.',
-    labelNames: ['kind'],
-    read: () => {
+  gauge(
+    'bitacora_store_memory_bytes',
+    'Memory for keys and values, by kind: live entries, dead ones, unused space, the hash table, and the index for scans.',
+    () => {
       const { tableBytes, liveBytes, deadBytes, unusedBytes, indexBytes } = store.memory;
-      const kinds = { table: tableBytes, live: liveBytes, dead: deadBytes, unused: unusedBytes, index: indexBytes };
-      return Object.entries(kinds).map(([kind, value]) => ({ labels: { kind }, value }));
+      return { table: tableBytes, live: liveBytes, dead: deadBytes, unused: unusedBytes, index: indexBytes };
     },
-  });
-  metrics.counter({
-    name: 'bitacora_records_total',
-    help: 'Records read from Kafka, by result: applied, superseded (a newer one is known), or why the node skipped them.',
-    labelNames: ['result'],
-    read: () => [
-      { labels: { result: 'applied' }, value: counters.applied },
-      { labels: { result: 'superseded' }, value: counters.superseded },
-      { labels: { result: 'without_key' }, value: counters.withoutKey },
-      { labels: { result: 'key_too_long' }, value: counters.keyTooLong },
-      { labels: { result: 'headers_too_long' }, value: counters.headersTooLong },
-      { labels: { result: 'not_a_row' }, value: counters.notRows },
-    ],
-  });
-  metrics.counter({
-    name: 'bitacora_misdated_records_total',
-    help: 'Records with a timestamp of more than an hour ahead: a producer’s clock is wrong.',
-    read: () => counters.misdated,
-  });
-  metrics.counter({
-    name: 'bitacora_rebuilds_total',
-    help: 'Times the node dropped its memory and read the topic again.',
-    read: () => counters.rebuilds,
-  });
-  metrics.counter({
-    name: 'bitacora_vanished_values_total',
-    help: 'Values that the node dropped because Kafka had deleted their records.',
-    read: () => counters.vanished,
-  });
+    'kind',
+  );
+  counter(
+    'bitacora_records_total',
+    'Records read from Kafka, by result: applied, superseded (a newer one is known), or why the node skipped them.',
+    () => ({
+      applied: counters.applied,
+      superseded: counters.superseded,
+      without_key: counters.withoutKey,
+      key_too_long: counters.keyTooLong,
+      headers_too_long: counters.headersTooLong,
+      not_a_row: counters.notRows,
+    }),
+    'result',
+  );
+  counter(
+    'bitacora_misdated_records_total',
+    'Records with a timestamp of more than an hour ahead: a producer’s clock is wrong.',
+    () => counters.misdated,
+  );
+  counter(
+    'bitacora_rebuilds_total',
+    'Times the node dropped its memory and read the topic again.',
+    () => counters.rebuilds,
+  );
+  counter(
+    'bitacora_vanished_values_total',
+    'Values that the node dropped because Kafka had deleted their records.',
+    () => counters.vanished,
+  );
 }

@@ -1,4 +1,5 @@
 import { type Clock, DeadlineTimer } from '../../runtime/clock.ts';
+import { getOrAdd } from '../../runtime/maps.ts';
 
 interface Wait {
   readonly position: number;
@@ -21,8 +22,7 @@ export class OffsetWaits {
 
   /** Resolves to true once `advance` reaches `position`, to false after `timeoutMs` or `abandon`. */
   wait(partition: number, position: number, timeoutMs: number): Promise<boolean> {
-    const waits = this.#waits.get(partition) ?? [];
-    this.#waits.set(partition, waits);
+    const waits = getOrAdd(this.#waits, partition, () => []);
     // Most waits are for the newest offset, so a search from the end takes one step.
     let at = waits.length;
     while (at > 0 && waits[at - 1]!.position > position) at -= 1;

@@ -8,6 +8,7 @@ import type { RecordSlices, TopicDescription } from '../../kafka/log.ts';
 import { pause } from '../../runtime/clock.ts';
 import type { BitacoraError, FatalError } from '../../runtime/errors.ts';
 import type { Service } from '../../runtime/lifecycle.ts';
+import { deferred } from '../../runtime/promises.ts';
 import type { Share } from '../../store/share.ts';
 import type { ExpiredValues } from '../../store/store.ts';
 import type { Homes } from '../homes.ts';
@@ -17,7 +18,7 @@ import { memoryPrefix, topicName } from '../peers.ts';
 import type { Authorship } from '../protocol/records.ts';
 import type { RecordWindow } from '../records/record-window.ts';
 import { Changes, type ChangesOptions } from '../watch/changes.ts';
-import { type ApplyContext, ApplyCounters, applyRecords } from './apply.ts';
+import { type ApplyContext, ApplyCounters, applyRecords, storeFailure } from './apply.ts';
 import { applyAsRows } from './apply-records.ts';
 import { Dropper } from './dropper.ts';
 import { FirstRecords } from './first-records.ts';
@@ -27,7 +28,6 @@ import { Overruns } from './overruns.ts';
 import { snapshotCoverage } from './resume.ts';
 import { type Skipped, SkippedRecords } from './skipped.ts';
 import { SnapshotKeeper, type SnapshotOptions, type StartedFrom } from './snapshot-keeper.ts';
-import { storeFailure } from './store-failure.ts';
 import { Sweeper } from './sweeper.ts';
 import { awaitValueSchemas } from './value-schemas.ts';
 
@@ -68,6 +68,9 @@ export interface ReplicaStatus extends FollowerStatus {
   readonly skipped?: Skipped;
 }
 
+/** What a table has once its replica is made. Each later part takes what it needs, with `Pick`. */
+export type ReplicaParts = Basics & { readonly replica: Replica; readonly homes: Homes };
+
 /** The jobs that differ between a table of keys and a table of records. */
 interface Upkeep extends Pick<FollowerOptions, 'narrow'>, Pick<TopicMemory, 'prepare'> {
   apply(context: ApplyContext, records: RecordSlices, nowMs: number): void;
@@ -97,13 +100,15 @@ export class Replica implements Service {
   delay: string | undefined;
   readonly firstRecords = new FirstRecords();
   readonly overruns: Overruns;
+  readonly dropper: Dropper;
+  /** Resolves when the sort that follows catching up has ended: the keys are in order, or the topic was dropped, or the node stops. */
+  sorting: Promise<void> = Promise.resolve();
   /** Resolves when everything has been applied that the topic held at the start. */
   readonly caughtUp: Promise<void>;
   readonly #options: ReplicaOptions;
   readonly #memoryPrefix: string;
   readonly #follower: Follower;
   readonly #upkeep: Upkeep;
-  readonly #dropper: Dropper;
   readonly #waits: OffsetWaits;
   readonly #snapshots: SnapshotKeeper | undefined;
   readonly #counters = new ApplyCounters();
@@ -114,7 +119,6 @@ export class Replica implements Service {
   /** A schema has changed by which records were decoded, since memory was last empty. */
   #isOutdated = false;
   #sweeping: Promise<void> = Promise.resolve();
-  #sorting: Promise<void> = Promise.resolve();
 
   constructor(options: ReplicaOptions) {
     this.#options = options;
@@ -130,7 +134,7 @@ export class Replica implements Service {
     this.changes = new Changes({ ...options, lineage, coverage, kept, onlyGrows: window !== undefined });
     const parts = { ...options, lineage, changes: this.changes, overruns: this.overruns, counters: this.#counters };
     this.sweeper = new Sweeper(parts);
-    this.#dropper = new Dropper({
+    this.dropper = new Dropper({
       ...parts,
       waits: this.#waits,
       look: () => this.look(),
@@ -148,16 +152,14 @@ export class Replica implements Service {
         coverage: snapshotCoverage(coverage, this.kind.settings),
         schemas: decoder?.schemas,
       });
-    let resolveCaughtUp = (): void => {};
-    this.caughtUp = new Promise((resolve) => {
-      resolveCaughtUp = resolve;
-    });
+    const caughtUp = deferred();
+    this.caughtUp = caughtUp.promise;
     const memory: TopicMemory = {
       resume: (opening, signal) => this.#resume(opening, signal),
       resumeEarly: async (signal) => {
         const early = await this.#snapshots?.resumeEarly(signal);
         // Once the follower has taken it.
-        if (early !== undefined) this.#sorting = yieldToEventLoop().then(() => this.#orderKeys());
+        if (early !== undefined) this.sorting = yieldToEventLoop().then(() => this.#orderKeys());
         return early;
       },
       whyNotCreate: async () => this.#snapshots?.whyNotCreate(),
@@ -180,11 +182,11 @@ export class Replica implements Service {
         if (homes.objection !== undefined) logger.warn(homes.objection);
         this.#skipped.log(logger, this.#follower.lineage!.topic.topic);
         this.#share();
-        resolveCaughtUp();
-        this.#sorting = this.#orderKeys();
+        caughtUp.resolve();
+        this.sorting = this.#orderKeys();
         this.overruns.review();
       },
-      dropBefore: (starts, lineage) => this.#dropper.moveStarts(() => starts, lineage),
+      dropBefore: (starts, lineage) => this.dropper.moveStarts(() => starts, lineage),
       clear: (reason) => {
         this.#counters.rebuilds += 1;
         this.#snapshots?.discard(reason);
@@ -225,7 +227,7 @@ export class Replica implements Service {
   #upkeepOfRecords(window: RecordWindow): Upkeep {
     return {
       narrow: (ends) => window.narrow(ends),
-      prepare: () => this.#dropper.dropping,
+      prepare: () => this.dropper.dropping,
       apply: (context, records, nowMs) => {
         applyAsRows(context, records, nowMs);
         window.applied(records);
@@ -288,11 +290,6 @@ export class Replica implements Service {
   /** Whether everything has been applied that the topic held when the node started to read it. */
   get hasCaughtUp(): boolean {
     return this.#follower.lineage?.hasCaughtUp ?? false;
-  }
-
-  /** Resolves when the sort that follows catching up has ended: the keys are in order, or the topic was dropped, or the node stops. */
-  get sorting(): Promise<void> {
-    return this.#sorting;
   }
 
   /** How old memory is, if it is what a snapshot had because Kafka has not answered since the start; else undefined. */
@@ -410,7 +407,7 @@ export class Replica implements Service {
     const starts = opening.ends.map(({ earliest }) => earliest);
     const hasMoved = resumed.logStarts.some((start, partition) => start < starts[partition]!);
     // There may be watchers if the node has served the snapshot while Kafka was away.
-    if (hasMoved && (await this.#dropper.drop(starts))) this.changes.endRemovals();
+    if (hasMoved && (await this.dropper.drop(starts))) this.changes.endRemovals();
     return resumed;
   }
 
@@ -464,15 +461,10 @@ export class Replica implements Service {
     this.#options.onFatal(failure);
   }
 
-  /** See `Dropper.trim`. */
-  trim(): void {
-    this.#dropper.trim();
-  }
-
   /** If the topic takes more than MEMORY_MAX, the node stays up and says so, since a restart would end the same way. */
   #checkMemory(lineage: Lineage): void {
     const { memory, store } = this.#options;
-    if (memory === undefined) this.#dropper.trim();
+    if (memory === undefined) this.dropper.trim();
     if (this.#hasFailed || !memory?.isExceededBy(store)) return;
     const { offsetsDone, offsetsTotal } = lineage.progress;
     const excess = memory.excess(store, lineage.hasCaughtUp ? 1 : offsetsDone / offsetsTotal);

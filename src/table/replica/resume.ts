@@ -31,9 +31,8 @@ export interface Refusal {
  */
 export function refusalOf(header: SnapshotHeader, summary: SnapshotSummary, now: NodeNow): Refusal | undefined {
   const { topic, ends, ordered, coverage, nowMs } = now;
-  if (topic.topicId === undefined && header.topicId !== undefined) {
+  if (topic.topicId === undefined && header.topicId !== undefined)
     return { code: 'no_topic_id', reason: 'the snapshot has a topic id, and these brokers have none' };
-  }
   const differs = (code: Refusal['code'], what: string, then: unknown, found: unknown): Refusal | undefined =>
     then === found ? undefined : { code, reason: `the snapshot has ${what} ${then}, but now it is ${found}` };
   const difference =

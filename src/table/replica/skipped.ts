@@ -46,7 +46,7 @@ const growthToLog = 10;
 export class SkippedRecords {
   readonly #counters: ApplyCounters;
   /** Added to the counters. */
-  readonly #corrections = new Map<Reason, number>();
+  readonly #corrections: Partial<Record<Reason, number>> = {};
   #logged: SkippedCounts = {};
 
   constructor(counters: ApplyCounters) {
@@ -55,43 +55,36 @@ export class SkippedRecords {
 
   /** Counts on from the numbers in a snapshot, or from zero. */
   restart(counts: SkippedCounts = {}): void {
-    for (const name of names) this.#corrections.set(name, (counts[name] ?? 0) - this.#counters[name]);
+    for (const name of names) this.#corrections[name] = (counts[name] ?? 0) - this.#counters[name];
     this.#logged = {};
   }
 
   /** undefined: no record was skipped. */
   get counts(): SkippedCounts | undefined {
-    const found = this.#found();
-    return found.length === 0 ? undefined : Object.fromEntries(found.map((name) => [name, this.#count(name)]));
+    const all = names.map((name) => [name, this.#counters[name] + (this.#corrections[name] ?? 0)] as const);
+    const found = all.filter(([, count]) => count > 0);
+    return found.length === 0 ? undefined : Object.fromEntries(found);
   }
 
   get status(): Skipped | undefined {
     const { counts } = this;
     if (counts === undefined) return undefined;
-    const found = this.#found();
-    const texts = found.map((name) => {
-      const count = this.#count(name);
-      return `${withCommas(count)} ${count === 1 ? 'record' : 'records'} ${reasons[name].what}`;
-    });
+    const found = Object.keys(counts) as Reason[];
+    const texts = found.map(
+      (name) => `${withCommas(counts[name]!)} record${counts[name] === 1 ? '' : 's'} ${reasons[name].what}`,
+    );
     return { ...counts, summary: texts.join(' and '), advice: found.map((name) => reasons[name].advice).join(' ') };
   }
 
   /** Logs the first record of each reason, and after that only much larger numbers. */
   log(logger: Logger, topic: string): void {
-    const grown = this.#found().filter((name) => this.#count(name) >= growthToLog * (this.#logged[name] ?? 0));
+    const { counts = {} } = this;
+    const grown = names.filter((name) => (counts[name] ?? -1) >= growthToLog * (this.#logged[name] ?? 0));
     if (grown.length === 0) return;
-    const { summary, advice, ...counts } = this.status!;
+    const { summary, advice } = this.status!;
     this.#logged = counts;
     // A connector that works well writes records without a row.
     const level = grown.every((name) => name === 'notRows') ? 'info' : 'warn';
     logger[level](`skipped ${summary} in topic "${topic}". ${advice}`);
-  }
-
-  #count(name: Reason): number {
-    return this.#counters[name] + (this.#corrections.get(name) ?? 0);
-  }
-
-  #found(): Reason[] {
-    return names.filter((name) => this.#count(name) > 0);
   }
 }

@@ -138,14 +138,14 @@ export class SnapshotKeeper {
   }
 
   /** The topic is read from its beginning. If the snapshot has records that the topic does not have, it is moved aside. */
-  startOver({ topic, ends }: Opening): void {
+  startOver(opening: Opening): void {
     const { file, log, coverage, logger } = this.#options;
     this.#idle = this.#idle.then(async () => {
       const isDistrusted = this.#isDistrusted;
       this.#isDistrusted = false;
       await this.#look(async (snapshot) => {
         // Of partitions that this node no longer keeps, nothing can be said.
-        if (otherCoverage(snapshot.header, coverage) === undefined && (await isAhead(snapshot, { topic, ends }, log))) {
+        if (otherCoverage(snapshot.header, coverage) === undefined && (await isAhead(snapshot, opening, log))) {
           const path = await file.moveAside(snapshot);
           const advice = hasOnlyRows(coverage)
             ? 'it has only their rows, so their producer has to write them again'
@@ -189,9 +189,8 @@ export class SnapshotKeeper {
       const startedMs = clock.monotonicMs();
       homes.records.resumed(header.owners);
       this.#options.overruns.resumed(summary.overruns);
-      for (const fault of await file.restore(snapshot, signal)) {
+      for (const fault of await file.restore(snapshot, signal))
         logger.warn(`cannot use an order in the snapshot ${file.path}: ${rootMessage(fault)}; sorting again`);
-      }
       const seconds = ((clock.monotonicMs() - startedMs) / 1000).toFixed(1);
       const keys = valuesAmong(summary);
       logger.info(`resumed from the snapshot: ${keys} keys in ${seconds} s`);
@@ -255,14 +254,6 @@ export class SnapshotKeeper {
     }
   }
 
-  /** Never rejects. */
-  async #write(): Promise<void> {
-    if (this.#isLate) return;
-    this.#writing = new AbortController();
-    const source = this.#options.source();
-    if (source !== undefined && this.#isDue(source)) await this.#writeOne(source, this.#writing.signal);
-  }
-
   /** Whether a new snapshot would be worth more than the last one. */
   #isDue({ topic: { topicId }, positions, logStarts, caughtUpAtMs, deleteRetentionMs }: Lineage): boolean {
     const { clock, file } = this.#options;
@@ -276,9 +267,14 @@ export class SnapshotKeeper {
     return ageMs < 0 || (caughtUpAtMs > saved.caughtUpAtMs && ageMs > deleteRetentionMs * refreshPart);
   }
 
-  async #writeOne(source: Lineage, signal: AbortSignal): Promise<void> {
+  /** Never rejects. */
+  async #write(): Promise<void> {
+    const source = this.#options.source();
+    if (this.#isLate || source === undefined || !this.#isDue(source)) return;
+    this.#writing = new AbortController();
+    const { signal } = this.#writing;
     const { file, homes, coverage, schemas, clock, logger } = this.#options;
-    const { deleteRetentionMs, logStarts, caughtUpAtMs } = source;
+    const { deleteRetentionMs, logStarts, caughtUpAtMs, landmarksText: landmarks } = source;
     const { topic, topicId, clusterId } = source.topic;
     // Taken before the first entry: a restart reads again what is applied from now on.
     const positions = [...source.positions];
@@ -287,7 +283,7 @@ export class SnapshotKeeper {
     const about = {
       ...saved,
       topic,
-      landmarks: source.landmarksText,
+      landmarks,
       clusterId,
       partitioner: homes.keptBy(positions.length),
       owners: homes.records.toText(),
@@ -316,8 +312,7 @@ export class SnapshotKeeper {
     }
   }
 
-  #register(metrics: Metrics): void {
-    const gauge = (name: string, help: string, read: () => number) => metrics.gauge({ name, help, read });
+  #register({ gauge, counter }: Metrics): void {
     gauge(
       'bitacora_snapshot_last_success_timestamp_seconds',
       'When the last snapshot was complete; 0 before the first of this process.',
@@ -330,26 +325,18 @@ export class SnapshotKeeper {
     );
     gauge('bitacora_snapshot_bytes', 'Bytes of the last snapshot.', () => this.#last.bytes);
     gauge('bitacora_snapshot_restored_keys', 'Keys restored from a snapshot at the start.', () => this.#restored);
-    metrics.counter({
-      name: 'bitacora_snapshot_failures_total',
-      help: 'Snapshots that could not be written.',
-      read: () => this.#failures,
-    });
-    metrics.gauge({
-      name: 'bitacora_snapshot_start',
-      help: 'Always 1; the label says whether the start resumed from a snapshot, or why not.',
-      labelNames: ['outcome'],
-      read: () => (this.#outcome === undefined ? [] : [{ labels: { outcome: this.#outcome }, value: 1 }]),
-    });
+    counter('bitacora_snapshot_failures_total', 'Snapshots that could not be written.', () => this.#failures);
+    gauge(
+      'bitacora_snapshot_start',
+      'Always 1; the label says whether the start resumed from a snapshot, or why not.',
+      () => (this.#outcome === undefined ? {} : { [this.#outcome]: 1 }),
+      'outcome',
+    );
   }
 }
 
 /** Whether a snapshot has records that the topic does not have, because it is another topic or has lost them. */
-async function isAhead(
-  { header, summary }: Restored,
-  { topic, ends }: Omit<Opening, 'at'>,
-  log: Log,
-): Promise<boolean> {
+async function isAhead({ header, summary }: Restored, { topic, ends }: Opening, log: Log): Promise<boolean> {
   if (summary.entries === 0) return false;
   const hasIds = header.topicId !== undefined && topic.topicId !== undefined;
   if ((hasIds && header.topicId !== topic.topicId) || header.clusterId !== topic.clusterId) return true;

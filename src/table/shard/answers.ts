@@ -2,35 +2,24 @@ import { parseQuery } from '../../formats/query/query.ts';
 import { BitacoraError } from '../../runtime/errors.ts';
 import { bestOf } from '../../store/copies.ts';
 import type { KeyCopy } from '../../store/store.ts';
-import { Deadline } from '../deadline.ts';
-import type { Keys } from '../keys/keys.ts';
-import { type HolderAnswer, type HolderQuery, type HolderQuestion, topicIn } from '../peers.ts';
-import type { LocalQueries } from '../query/local-queries.ts';
+import { Deadline } from '../consistency.ts';
+import { type HolderAnswer, type HolderQuestion, topicIn } from '../peers.ts';
 import type { GroupsEnd } from '../query/sinks/groups.ts';
-import type { ConsistentReads } from '../read/consistent-reads.ts';
 import { firstPartitions } from '../read/holders.ts';
 import { notCaughtUp } from '../read/lookup.ts';
-import { Scan, type ScanOptions } from '../read/scan.ts';
-import type { Shard } from '../shard.ts';
+import { Scan } from '../read/scan.ts';
 import { inSlices } from '../slices.ts';
+import type { Table } from '../table.ts';
 import { View } from '../view.ts';
-import type { Writes } from '../write/writes.ts';
-
-export interface AnswerParts extends ScanOptions {
-  readonly shard: Shard;
-  readonly keys: Keys;
-  readonly reads: ConsistentReads;
-  readonly writes: Writes;
-  readonly queries: LocalQueries;
-}
 
 /** Values in one answer to another node, unless a single one is larger. */
 const heldBytesMax = 4 * 1024 * 1024;
 
 /** Answers another node from memory. It never asks others in turn. */
-export async function answerFromMemory(parts: AnswerParts, question: HolderQuestion): Promise<HolderAnswer> {
+export async function answerFromMemory(table: Table, question: HolderQuestion): Promise<HolderAnswer> {
   const { partitions, consistency, keys, withValues, range, meant, orders = [], example } = question;
-  const { store, replica, shard, clock, readTimeoutMs } = parts;
+  const { store, replica, clock, readTimeoutMs } = table;
+  const shard = table.shard!;
   const deadline = new Deadline(clock, Math.min(readTimeoutMs, question.timeoutMs ?? readTimeoutMs));
   const topic = replica.memoryName;
   if (topic !== undefined && topic !== question.topic) {
@@ -46,21 +35,20 @@ export async function answerFromMemory(parts: AnswerParts, question: HolderQuest
     throw new BitacoraError('partition_unavailable', detail);
   }
   if (!replica.hasCaughtUp || replica.staleMs !== undefined) throw notCaughtUp('Another node has to answer.');
-  const { finder } = parts.keys;
-  if (finder === undefined && range?.byValue) {
+  const { finder } = table.keys;
+  if (finder === undefined && range?.byValue)
     throw new BitacoraError('topic_unusable', 'The nodes of this table have different values of KEY_FORMAT.');
-  }
   if (example !== undefined && finder?.values.hasAny === false) await finder.valueOf(example, true);
   finder?.index.learn(orders);
-  const scan = range?.byValue ? parts.keys.scan() : new Scan(parts);
+  const scan = range?.byValue ? table.keys.scan() : new Scan(table);
   const only = partitions.length === 1 ? partitions[0] : undefined;
-  await Promise.all([range && scan.sorted(undefined, deadline), parts.reads.reach({ ...consistency, deadline }, only)]);
+  await Promise.all([range && scan.sorted(undefined, deadline), table.reads.reach({ ...consistency, deadline }, only)]);
   const indexed = (): Promise<unknown> =>
     question.needsAllKeys ? finder!.whole(deadline) : finder!.ready(true, false, deadline);
   const spellings = meant && (await finder?.meant(meant.texts, meant.keys, indexed));
   if (range !== undefined) await scan.fetch(range, deadline);
   const page = range && scan.page({ ...range, keysOnly: true });
-  const found = question.query && (await matchesOf(parts, question.query, partitions, deadline));
+  const found = question.query && (await matchesOf(table, question, deadline));
   if (!replica.hasCaughtUp) throw notCaughtUp('Another node has to answer.');
   const copies: KeyCopy[][] = [];
   let bytes = 0;
@@ -76,7 +64,7 @@ export async function answerFromMemory(parts: AnswerParts, question: HolderQuest
   return {
     partitions: replica.partitions!,
     positions: partitions.map((partition) => replica.position(partition)),
-    owners: partitions.map((partition) => parts.writes.ownerOf(partition)),
+    owners: partitions.map((partition) => table.writes.agreement.ownerOf(partition)?.node),
     copies,
     keys: spellings ?? page?.entries.map(([key]) => key) ?? [],
     ...(range?.byValue && { orders: finder!.values.orders.all }),
@@ -85,18 +73,15 @@ export async function answerFromMemory(parts: AnswerParts, question: HolderQuest
   };
 }
 
-async function matchesOf(
-  { replica, shard, queries }: AnswerParts,
-  { prefixes, ...texts }: HolderQuery,
-  partitions: readonly number[],
-  deadline: Deadline,
-): Promise<Pick<HolderAnswer, 'keys' | 'matches'>> {
-  const isAll = firstPartitions(replica.partitions!).every((each) => !shard.holds(each) || partitions.includes(each));
+async function matchesOf(table: Table, question: HolderQuestion, deadline: Deadline): Promise<Partial<HolderAnswer>> {
+  const [{ prefixes, ...texts }, { partitions }] = [question.query!, question];
+  const all = firstPartitions(table.replica.partitions!);
+  const isAll = all.every((each) => !table.shard!.holds(each) || partitions.includes(each));
   // The sender may ask for a client with prefixes.
   const view = isAll ? View.ofKeys(prefixes) : View.ofKeys(prefixes).inPartitions(partitions);
   const query = view.ask(parseQuery({ ...texts, count: texts.count && texts.group === undefined }));
   const { order } = query;
-  const result = await queries.result(query, { level: 'local', deadline }, asStates);
+  const result = await table.queryHere(query, { level: 'local', deadline }, asStates);
   const { entries, count, groups: groups1, index, examined, notJson } = result;
   const places = entries.map(([, , place]) => order.format(place));
   const after = result.after && order.format(result.after);

@@ -2,16 +2,14 @@ import { BitacoraError } from '../../runtime/errors.ts';
 import { nextTurn } from '../../runtime/turns.ts';
 import { beats, type Copy } from '../../store/copies.ts';
 import type { DeadCopy, DropGuard, KeyCopy } from '../../store/store.ts';
+import { timed } from '../consistency.ts';
 import type { KeyFinder } from '../keys/key-finder.ts';
-import type { Basics } from '../parts.ts';
-import { timed } from '../peers.ts';
 import { versionOf } from '../protocol/operation.ts';
 import type { Holders } from '../read/holders.ts';
-import type { Replica } from '../replica/replica.ts';
+import type { ReplicaParts } from '../replica/replica.ts';
 
-export interface ShardGuardParts extends Pick<Basics, 'clock' | 'readTimeoutMs'> {
+export interface ShardGuardParts extends Pick<ReplicaParts, 'replica' | 'clock' | 'readTimeoutMs'> {
   readonly holders: Holders;
-  readonly replica: Replica;
   /** A table whose keys are only bytes has no finder. */
   readonly finder: KeyFinder | undefined;
 }

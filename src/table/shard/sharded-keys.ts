@@ -1,10 +1,11 @@
 import { orThrow } from '../../runtime/errors.ts';
+import { getOrAdd } from '../../runtime/maps.ts';
 import { beats } from '../../store/copies.ts';
+import type { Consistency } from '../consistency.ts';
 import { ranked, type Spelled, spelledOf } from '../index/spelled.ts';
 import { keyBytesMax } from '../key-limits.ts';
 import type { KeyFinder } from '../keys/key-finder.ts';
 import type { Lookup } from '../keys/row.ts';
-import type { Consistency } from '../peers.ts';
 import type { Holders } from '../read/holders.ts';
 
 /** Of texts and keys in one question, so that the spellings fit into the answer. */
@@ -28,9 +29,8 @@ export async function gatherKeys(
   const needsAllKeys = consistency.level !== 'local' && consistency.deadline !== undefined;
   for (let at = 0; at < Math.max(texts.length, keys.length); at += askedMax) {
     const meant = { texts: texts.slice(at, at + askedMax), keys: keys.slice(at, at + askedMax) };
-    for (const { answer } of await holders.ask(partitions, { consistency }, (send) => send({ meant, needsAllKeys }))) {
+    for (const { answer } of await holders.ask(partitions, { consistency }, (send) => send({ meant, needsAllKeys })))
       for (const key of orThrow(answer).keys) named.push(key);
-    }
   }
   for (const key of named) candidates.set(key.toString('latin1'), key);
   const framed = values.takesText ? [...candidates.values()].filter((key) => key[0]! < 2) : [];
@@ -57,10 +57,7 @@ export async function gatherKeys(
       if (version !== finder.placesVersion) {
         version = finder.placesVersion;
         byPlace.clear();
-        for (const each of stored) {
-          const place = finder.index.placeOf(each.key);
-          byPlace.set(place, [...(byPlace.get(place) ?? []), each]);
-        }
+        for (const each of stored) getOrAdd(byPlace, finder.index.placeOf(each.key), () => []).push(each);
       }
       return ranked(byPlace.get(value) ?? []);
     },

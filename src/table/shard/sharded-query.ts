@@ -1,14 +1,15 @@
 import type { Format } from '../../formats/format.ts';
 import type { Document } from '../../formats/json/bytes.ts';
-import { DocumentReader, missingSchema } from '../../formats/query/documents.ts';
+import { awaitSchema, DocumentReader } from '../../formats/query/documents.ts';
 import { Order, type Place } from '../../formats/query/order.ts';
 import { queryLimitMax } from '../../formats/query/query.ts';
 import { BitacoraError, hasCode } from '../../runtime/errors.ts';
 import { paced } from '../../runtime/turns.ts';
 import type { StoredValue } from '../../store/store.ts';
-import type { Deadline } from '../deadline.ts';
+import type { Consistency, Deadline, Timed } from '../consistency.ts';
 import type { KeyFinder } from '../keys/key-finder.ts';
-import type { Consistency, HeldMatches, HolderQuery, Timed } from '../peers.ts';
+import type { Fits } from '../memory/allowance.ts';
+import type { HeldMatches, HolderQuery } from '../peers.ts';
 import { pageBytesMax, type QueryFacts, type QueryResult } from '../query/result.ts';
 import { GroupSink } from '../query/sinks/groups.ts';
 import { PageSink } from '../query/sinks/page.ts';
@@ -81,9 +82,11 @@ export class ShardedQuery {
       for await (const [{ key }, value, document] of this.#matching(candidates)) {
         const keyText = key.toString('latin1');
         // A row may get another spelling between two rounds, and a new order of fields changes the places of all rows.
-        if (version !== this.#finder?.placesVersion)
-          [rows, version] = [new Set(matches.map(([each]) => rowOf(each))), this.#finder?.placesVersion];
-        const row = rowOf(key);
+        let row = rowOf(key);
+        while (version !== this.#finder?.placesVersion) {
+          version = this.#finder?.placesVersion;
+          [rows, row] = [new Set(matches.map(([each]) => rowOf(each))), rowOf(key)];
+        }
         // Beyond the end, other rows may be missing.
         if (rows.has(row) || (end !== undefined && order.placeOf(document, keyText).text > end.text)) continue;
         rows.add(row);
@@ -113,8 +116,8 @@ export class ShardedQuery {
     return { entries: [], after: undefined, count, ...this.#facts };
   }
 
-  /** See `Allowance.run`. */
-  async groups(fits: (bytes: number) => boolean): Promise<QueryResult | undefined> {
+  /** Returns undefined if the groups do not fit. */
+  async groups(fits: Fits): Promise<QueryResult | undefined> {
     const sink = new GroupSink(this.#query);
     if (this.#areApart) {
       let [heldBytes, isHolding] = [0, true];
@@ -168,9 +171,9 @@ export class ShardedQuery {
     const reader = new DocumentReader(format);
     const pace = paced();
     for (const [candidate, value] of await this.#values(candidates, Number.POSITIVE_INFINITY)) {
-      await (format.prepare?.(value.latin1, value.contentType) ?? pace());
-      const document = reader.of(value);
-      if (document === 'lacking') throw missingSchema();
+      await pace();
+      let document = reader.of(value);
+      for (; document === 'lacking'; document = reader.of(value)) await awaitSchema(format, value);
       if (document !== 'not JSON' && (await this.#query.filter.matchesInTurns(document)))
         yield [candidate, value, document];
     }

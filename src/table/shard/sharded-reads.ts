@@ -2,8 +2,8 @@ import { BitacoraError, orThrow } from '../../runtime/errors.ts';
 import { raisePosition } from '../../runtime/positions.ts';
 import { bestOf } from '../../store/copies.ts';
 import type { KeyCopy, StoredValue } from '../../store/store.ts';
-import type { Deadline } from '../deadline.ts';
-import type { Consistency, HolderAnswer, Reading } from '../peers.ts';
+import type { Consistency, Deadline } from '../consistency.ts';
+import type { HolderAnswer, Reading } from '../peers.ts';
 import { firstPartitions, type Holders, type HoldersOptions, type Send } from '../read/holders.ts';
 
 export type ShardParts = HoldersOptions & { readonly holders: Holders };
@@ -32,11 +32,6 @@ export async function readShards(
     const found = best?.found ?? (best?.isLive ? withoutValue(best) : undefined);
     return { partition, position, found, source: isOwn ? 'log' : 'peer' };
   });
-}
-
-function withoutValue({ partition, offset, timestampMs }: KeyCopy): StoredValue {
-  const value = Buffer.alloc(0);
-  return { partition, offset, timestampMs, expiresAtMs: undefined, contentType: undefined, value, latin1: '' };
 }
 
 /** The rounds of one scan or query through all partitions. It notes how far the nodes were, so that no later round sees an older state. */
@@ -91,4 +86,9 @@ export function mergePages<T extends { readonly text: string }, End extends { re
   // Beyond the first end of a node's page, its keys would be missing.
   const [end] = [...ends, ...(sorted.length > limit ? [sorted[limit - 1]!] : [])].sort(byText);
   return { items: sorted.filter(({ text }) => end === undefined || text <= end.text), end };
+}
+
+function withoutValue({ partition, offset, timestampMs }: KeyCopy): StoredValue {
+  const value = Buffer.alloc(0);
+  return { partition, offset, timestampMs, expiresAtMs: undefined, contentType: undefined, value, latin1: '' };
 }

@@ -1,6 +1,6 @@
 import type { KeyRange, ScanPage } from '../../store/store.ts';
+import { type Consistency, timed } from '../consistency.ts';
 import type { KeyFinder } from '../keys/key-finder.ts';
-import { type Consistency, timed } from '../peers.ts';
 import { pageEntriesMax, Scan, type ScanOptions } from '../read/scan.ts';
 import { beginsWith } from '../view.ts';
 import { mergePages, type ShardParts, ShardSession } from './sharded-reads.ts';
@@ -50,7 +50,7 @@ export class ShardedScan extends Scan {
     const finder = range.byValue ? this.#finder : undefined;
     // Other nodes could only say that they cannot answer.
     for (const text of [range.from, range.to]) if (text !== undefined) finder?.values.bound(text);
-    const { version, all: orders } = finder?.values.orders ?? {};
+    const [version, orders] = [finder?.placesVersion, finder?.values.orders.all];
     const shares = await this.#session.ask({ consistency }, (send) =>
       send({ range, orders, example: finder?.values.example }),
     );
@@ -58,8 +58,8 @@ export class ShardedScan extends Scan {
     const keys = shares.flatMap(({ answer }) => answer.keys);
     const both = [...keys, ...shares.flatMap(({ answer }) => answer.after ?? [])];
     const texts = await finder?.placesOf(both);
-    // The nodes have compared fields in different orders.
-    if (version !== finder?.values.orders.version) return this.#keysIn(range, consistency);
+    // The nodes have compared fields in different orders, or only some of them have met a schema.
+    if (version !== finder?.placesVersion) return this.#keysIn(range, consistency);
     const placed = both.map((key, i) => ({ key, text: texts?.[i] ?? key.toString('latin1') }));
     const distinct = new Map(placed.slice(0, keys.length).map((each) => [each.text, each]));
     const { items, end } = mergePages([...distinct.values()], placed.slice(keys.length), range.limit);

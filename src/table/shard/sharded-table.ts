@@ -1,16 +1,8 @@
-import { BitacoraError, orThrow } from '../../runtime/errors.ts';
-import type { KeyFinder } from '../keys/key-finder.ts';
+import { BitacoraError, knownError, orThrow } from '../../runtime/errors.ts';
+import { type Consistency, local, timed } from '../consistency.ts';
 import type { WatchedRows } from '../keys/row-watch.ts';
 import { Allowance } from '../memory/allowance.ts';
-import {
-  type Consistency,
-  type HolderAnswer,
-  type HolderQuestion,
-  local,
-  type Peeked,
-  type Reading,
-  timed,
-} from '../peers.ts';
+import type { HolderAnswer, HolderQuestion, Peeked, Reading } from '../peers.ts';
 import { notCaughtUp } from '../read/lookup.ts';
 import type { Scan } from '../read/scan.ts';
 import { ValueRoom } from '../read/value-room.ts';
@@ -20,7 +12,7 @@ import { type QueryResult, type Readings, Table, type TableParts } from '../tabl
 import type { ViewedQuery } from '../view.ts';
 import type { ChangePage } from '../watch/change.ts';
 import type { WatchRequest } from '../watch/watch-filter.ts';
-import { type AnswerParts, answerFromMemory } from './answers.ts';
+import { answerFromMemory } from './answers.ts';
 import { gatherKeys } from './sharded-keys.ts';
 import { ShardedQuery } from './sharded-query.ts';
 import { readShards, type ShardParts } from './sharded-reads.ts';
@@ -34,7 +26,7 @@ const meetingMs = 10_000;
 
 /** This node keeps some partitions of the table, and asks other nodes for the rest. See docs/adr/0019-tables-larger-than-one-node.md. */
 export class ShardedTable extends Table {
-  readonly #own: TableParts & ShardParts & AnswerParts;
+  readonly #own: TableParts & ShardParts;
   readonly #startedMs: number;
   readonly #allowance: Allowance;
   #hasMet = false;
@@ -42,18 +34,13 @@ export class ShardedTable extends Table {
   constructor(parts: TableParts & ShardParts) {
     // A missing key is asked for where it can be, and not at any node.
     super({ ...parts, missLookup: 'never' });
-    const { keys, reads, writes, queries } = this;
-    this.#own = { ...parts, keys, reads, writes, queries };
+    this.#own = parts;
     const { shard, holders, clock } = parts;
     this.#startedMs = clock.monotonicMs();
     this.#allowance = parts.memory?.queries.merging ?? new Allowance();
-    const hold = (question: HolderQuestion) =>
-      this.hold(question).catch((error: unknown) => {
-        if (error instanceof BitacoraError) return error;
-        throw error;
-      });
+    const hold = (question: HolderQuestion) => this.hold(question).catch(knownError);
     holders.self = { shard, areHomesKept: true, isLeftAlone: false, hold };
-    const { finder } = keys;
+    const { finder } = this.keys;
     if (finder !== undefined) finder.gather = (...asked) => gatherKeys(holders, finder, ...asked);
   }
 
@@ -96,17 +83,9 @@ export class ShardedTable extends Table {
     return refusals.map((refusal) => (refusal instanceof BitacoraError ? refusal : room.admit(found.next().value!)));
   }
 
-  override async scan(consistency: Consistency): Promise<Scan> {
-    return this.#scan(consistency, undefined);
-  }
-
-  override async scanRows(consistency: Consistency): Promise<Scan> {
-    return this.#scan(consistency, this.keys.finder);
-  }
-
-  #scan(consistency: Consistency, finder: KeyFinder | undefined): Scan {
-    if (this.#own.replica.partitions === undefined) throw notCaughtUp('A scan would leave keys out.');
-    return new ShardedScan(this.#own, consistency, finder);
+  override async scan(consistency: Consistency, of?: 'bytes' | 'rows'): Promise<Scan> {
+    if (this.replica.partitions === undefined) throw notCaughtUp('A scan would leave keys out.');
+    return new ShardedScan(this.#own, consistency, of === 'rows' ? this.keys.finder : undefined);
   }
 
   override async query(query: ViewedQuery, consistency: Consistency): Promise<QueryResult> {
@@ -135,7 +114,7 @@ export class ShardedTable extends Table {
   }
 
   override hold(question: HolderQuestion): Promise<HolderAnswer> {
-    return answerFromMemory(this.#own, question);
+    return answerFromMemory(this, question);
   }
 
   async #readOne(key: Buffer, consistency: Consistency): Promise<Reading> {

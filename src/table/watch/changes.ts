@@ -2,11 +2,12 @@ import type { Lineage } from '../../kafka/follow/lineage.ts';
 import type { BitacoraError } from '../../runtime/errors.ts';
 import { nextTurn } from '../../runtime/turns.ts';
 import type { KeyState, StoredValue } from '../../store/store.ts';
-import { type ChangePage, matcher, namesOf, type WatchedKeys } from './change.ts';
+import type { Version } from '../protocol/operation.ts';
+import { type ChangePage, matcher, namesOf } from './change.ts';
 import { Decoded, type Transition } from './decoded.ts';
 import { Interests } from './interests.ts';
 import { Positions, type PositionsOptions } from './positions.ts';
-import { RecentChanges, Recorded, type RecordVersion, type Selection } from './recent-changes.ts';
+import { RecentChanges, Recorded, type Selection } from './recent-changes.ts';
 import { Removals } from './removals.ts';
 import { WaitingWatchers } from './waiting-watchers.ts';
 import { newWalk, walkPage, withRemovals } from './walks.ts';
@@ -76,15 +77,15 @@ export class Changes {
   }
 
   /** What `applied` needs to know of the key from before the record. It has the value only while there are live queries. */
-  before(key: Buffer, nowMs: number): RecordVersion | KeyState | undefined {
+  before(key: Buffer, nowMs: number): Version | KeyState | undefined {
     const { store } = this.#options;
     return this.#interests.size > 0 ? store.state(key, Number.NEGATIVE_INFINITY) : store.copies(key, nowMs)[0];
   }
 
   /** The store has applied the record. */
-  applied(key: Buffer, { partition, offset }: RecordVersion, former: RecordVersion | KeyState | undefined): void {
+  applied(key: Buffer, { partition, offset }: Version, former: Version | KeyState | undefined): void {
     const formerState = former !== undefined && 'record' in former ? former : undefined;
-    const before = formerState?.record ?? (former as RecordVersion | undefined);
+    const before = formerState?.record ?? (former as Version | undefined);
     const { store, lineage, clock, recentBytesMax = defaultRecentBytesMax } = this.#options;
     const state = store.state(key, clock.nowMs())!;
     // The record may be older than the key's copy in another partition.
@@ -167,7 +168,7 @@ export class Changes {
     this.#options.store.listeners.tell('withdrawn');
   }
 
-  #tell(key: string, record: RecordVersion | undefined): void {
+  #tell(key: string, record: Version | undefined): void {
     for (const listener of this.#options.store.listeners.withChanged) listener.changed(key, record);
   }
 
@@ -189,10 +190,10 @@ export class Changes {
     const untilMs = clock.monotonicMs() + waitMs;
     const entered = query && this.#interests.of(query, this.#recent.next);
     const interest = needsAll || 'key' in keys ? undefined : entered;
-    const selection = { matches: matcher(keys), limit, isLive: query !== undefined, interest };
+    const selection = { keys, matches: matcher(keys), limit, isLive: query !== undefined, interest };
     let position = after;
     for (;;) {
-      const page = this.#page(position, keys, selection);
+      const page = this.#page(position, selection);
       // A long walk must not block the event loop.
       if (!page.isCurrent) await nextTurn();
       const leftMs = untilMs - clock.monotonicMs();
@@ -217,33 +218,33 @@ export class Changes {
   }
 
   /** Synchronous, so that memory does not change meanwhile. */
-  #page(after: WatchRequest['after'], keys: WatchedKeys, selection: Selection): ChangePage {
+  #page(after: WatchRequest['after'], selection: Selection): ChangePage {
     const now = this.positions.now(this.positions.caughtUp());
     this.#usedAtMs = this.#options.clock.monotonicMs();
     if (!this.#isKept) this.#recent.since = now.seen;
     this.#isKept = true;
-    const page = this.#recordsPage(after, now, keys, selection);
+    const page = this.#recordsPage(after, now, selection);
     if (now.starts === undefined || this.#options.onlyGrows) return page;
     return withRemovals(this.#options, this.#removals, page, after, now, selection);
   }
 
   /** The changes that records have made. */
-  #recordsPage(after: WatchRequest['after'], now: WatchPosition, keys: WatchedKeys, selection: Selection): ChangePage {
+  #recordsPage(after: WatchRequest['after'], now: WatchPosition, selection: Selection): ChangePage {
     if (after === 'now') return { changes: [], position: now, isCurrent: true };
-    const walkFrom = (from: WatchPosition) => walkPage(this.#options, this.#recent, from, now, keys, selection);
+    const walkFrom = (from: WatchPosition) => walkPage(this.#options, this.#recent, from, now, selection);
     if (after === 'start') return walkFrom({ ...now, walk: newWalk(undefined) });
     const isRecent = this.#recent.hasAllSince(after.seen);
     this.positions.check(after, now, isRecent);
     const { timeMs, seen, walk } = after;
-    if (walk === undefined && isRecent) return this.#sharedPage(after, now, keys, selection);
+    if (walk === undefined && isRecent) return this.#sharedPage(after, now, selection);
     const from = walk === undefined ? { ...now, timeMs, walk: newWalk(seen) } : after;
     return walkFrom(withinPartitions(from, now.seen.length));
   }
 
   /** A page of recent changes. Empty ones are not shared, because they are soon outdated. */
-  #sharedPage(after: WatchPosition, now: WatchPosition, keys: WatchedKeys, selection: Selection): ChangePage {
-    const isOwn = selection.interest !== undefined || keys.spellingsOf !== undefined;
-    if (isOwn) return this.#recent.page(after.seen, now, selection);
+  #sharedPage(after: WatchPosition, now: WatchPosition, selection: Selection): ChangePage {
+    const { keys, interest } = selection;
+    if (interest !== undefined || keys.spellingsOf !== undefined) return this.#recent.page(after.seen, now, selection);
     const name = `${selection.limit} ${selection.isLive} ${'key' in keys ? `key ${namesOf(keys).map((each) => `${each.length} ${each}`)}` : keys.prefix.toString('latin1')}`;
     const shared = this.#sharedPages.find((each) => each.after === after && each.name === name);
     if (shared !== undefined) return shared.page;

@@ -3,6 +3,7 @@ import type { Clause } from '../../formats/query/expr.ts';
 import { filterLimits } from '../../formats/query/filter.ts';
 import type { Path, Visitor } from '../../formats/query/path.ts';
 import { textAt } from '../../formats/query/value-text.ts';
+import { getOrAdd } from '../../runtime/maps.ts';
 
 /** The search for each field may pass over the whole value. A change waits for searches through this many bytes at most. */
 const searchedBytesMax = 2 * 1024 * 1024;
@@ -86,9 +87,8 @@ export class ConstantIndex<Posting> {
   }
 
   #enter([path, text]: Point): Posting {
-    const field = this.#fields.get(path.name) ?? this.#newField(path);
-    const shared = field.byText.get(text) ?? { posting: this.#newPosting(), filters: 0 };
-    field.byText.set(text, shared);
+    const { byText } = getOrAdd(this.#fields, path.name, () => this.#newField(path));
+    const shared = getOrAdd(byText, text, () => ({ posting: this.#newPosting(), filters: 0 }));
     shared.filters += 1;
     return shared.posting;
   }
@@ -108,8 +108,6 @@ export class ConstantIndex<Posting> {
       if (shared !== undefined) this.#found(shared.posting);
       return false;
     };
-    const field = { path, byText, visit };
-    this.#fields.set(path.name, field);
-    return field;
+    return { path, byText, visit };
   }
 }

@@ -83,7 +83,11 @@ export class Interests {
 
   dropBefore(number: number): void {
     const drop = (numbers: number[]): void => {
-      if (numbers.length > 0 && numbers[0]! < number) numbers.splice(0, firstFrom(numbers, number));
+      if (numbers.length > 0 && numbers[0]! < number)
+        numbers.splice(
+          0,
+          firstWhere(numbers, (each) => each >= number),
+        );
     };
     drop(this.#unsorted);
     for (const { numbers } of this.#constants.postings()) drop(numbers);
@@ -102,9 +106,8 @@ export class Interests {
 export function merged(interest: Interest, from: number): Interest {
   if (interest.lists.length <= listsMax) return interest;
   const all = new Set<number>();
-  for (const numbers of interest.lists) {
-    for (let i = firstFrom(numbers, from); i < numbers.length; i += 1) all.add(numbers[i]!);
-  }
+  for (const numbers of interest.lists)
+    for (let i = firstWhere(numbers, (each) => each >= from); i < numbers.length; i += 1) all.add(numbers[i]!);
   return { ...interest, lists: [[...all].sort((a, b) => a - b)] };
 }
 
@@ -112,10 +115,6 @@ export function merged(interest: Interest, from: number): Interest {
 export function nextOfInterest({ since, lists }: Interest, from: number): number {
   if (from < since) return from;
   let next = Number.POSITIVE_INFINITY;
-  for (const numbers of lists) next = Math.min(next, numbers[firstFrom(numbers, from)] ?? next);
+  for (const numbers of lists) next = Math.min(next, numbers[firstWhere(numbers, (each) => each >= from)] ?? next);
   return next;
-}
-
-function firstFrom(numbers: readonly number[], from: number): number {
-  return firstWhere(numbers, (number) => number >= from);
 }

@@ -2,6 +2,7 @@ import { createHash, randomBytes } from 'node:crypto';
 import type { Lineage } from '../../kafka/follow/lineage.ts';
 import type { TopicDescription } from '../../kafka/log.ts';
 import { BitacoraError } from '../../runtime/errors.ts';
+import { getOrAdd } from '../../runtime/maps.ts';
 import type { Basics } from '../parts.ts';
 import { topicName } from '../peers.ts';
 import { tombstonesLast } from '../protocol/records.ts';
@@ -74,16 +75,11 @@ export class Positions {
 
   /** Without a topic id, other nodes cannot recognize the topic, so the name is random. */
   #nameOf(topic: TopicDescription): string {
-    let name = this.#topicNames.get(topic);
-    if (name === undefined) {
-      const id = topic.topicId ?? randomBytes(8).toString('hex');
-      name = createHash('sha256')
-        .update(`${topicName(topic)} ${id}${this.#options.coverage ?? ''}${this.#options.kept ?? ''}`)
-        .digest('base64url')
-        .slice(0, 8);
-      this.#topicNames.set(topic, name);
-    }
-    return name;
+    return getOrAdd(this.#topicNames, topic, () => {
+      const { coverage = '', kept = '' } = this.#options;
+      const text = `${topicName(topic)} ${topic.topicId ?? randomBytes(8).toString('hex')}${coverage}${kept}`;
+      return createHash('sha256').update(text).digest('base64url').slice(0, 8);
+    });
   }
 }
 

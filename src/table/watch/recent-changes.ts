@@ -1,14 +1,15 @@
 import { firstWhere } from '../../runtime/first-where.ts';
+import { getOrAdd } from '../../runtime/maps.ts';
 import type { KeyState, StoredValue } from '../../store/store.ts';
-import type { Change, ChangePage } from './change.ts';
+import type { Version } from '../protocol/operation.ts';
+import type { Change, ChangePage, WatchedKeys } from './change.ts';
 import type { Transition } from './decoded.ts';
 import { type Interest, merged, nextOfInterest } from './interests.ts';
 import type { WatchPosition } from './watch-position.ts';
 
-export type RecordVersion = Pick<StoredValue, 'partition' | 'offset'>;
-
 /** Which changes a watcher wants. */
 export interface Selection {
+  readonly keys: WatchedKeys;
   readonly matches: (name: string) => boolean;
   /** The most changes in a page. */
   readonly limit: number;
@@ -28,7 +29,7 @@ const transitionBytes = 400;
  * A change in the order in which this node applied it. There may be fifty thousand in a second, and the garbage collector copies each one, so they are
  * small: the key and the position are made for those who ask.
  */
-export class Recorded implements RecordVersion {
+export class Recorded implements Version {
   /** The key, one character for each byte. */
   readonly name: string;
   readonly record: StoredValue;
@@ -46,7 +47,7 @@ export class Recorded implements RecordVersion {
   constructor(
     name: string,
     { record, gone }: KeyState,
-    { partition, offset }: RecordVersion,
+    { partition, offset }: Version,
     base: WatchPosition,
     transition: Transition | undefined,
   ) {
@@ -148,7 +149,7 @@ export class RecentChanges {
     const meeting = firstWhere(recent, (change) => change.covers(seen));
     // From here on, the watcher has each key as this node had it before the change.
     const inStep = first >= meeting ? first : meeting + 1;
-    const mixed = first < meeting ? mixedChanges(recent, first, inStep, isNew) : undefined;
+    const mixed = first < meeting ? mixedChanges(recent.slice(first, inStep), first, isNew) : undefined;
     const changes: Change[] = [];
     const wanted = interest && merged(interest, this.first + inStep);
     const known = [...seen];
@@ -169,9 +170,8 @@ export class RecentChanges {
         changes.push(shown.at({ ...change.position, seen: [...known] }, false));
       }
       bytes += change.bytes;
-      if (changes.length >= limit || bytes >= pageBytesMax) {
+      if (changes.length >= limit || bytes >= pageBytesMax)
         return { changes, position: changes.at(-1)!.position, isCurrent: false };
-      }
     }
     return { changes, position: now, isCurrent: true };
   }
@@ -185,20 +185,14 @@ interface Mixed {
   lastSeen: number;
 }
 
-function mixedChanges(
-  recent: readonly Recorded[],
-  from: number,
-  to: number,
-  isNew: (change: Recorded) => boolean,
-): Map<string, Mixed> {
+/** `first` is the index of the first of these changes among all recent ones. */
+function mixedChanges(changes: Recorded[], first: number, isNew: (change: Recorded) => boolean): Map<string, Mixed> {
   const byName = new Map<string, Mixed>();
-  for (let i = from; i < Math.min(to, recent.length); i += 1) {
-    const change = recent[i]!;
-    const mixed = byName.get(change.name) ?? { last: change, lastNew: undefined, lastSeen: -1 };
-    byName.set(change.name, mixed);
+  for (const [i, change] of changes.entries()) {
+    const mixed = getOrAdd(byName, change.name, () => ({ last: change, lastNew: undefined, lastSeen: -1 }));
     mixed.last = change;
     if (isNew(change)) mixed.lastNew = change;
-    else mixed.lastSeen = i;
+    else mixed.lastSeen = first + i;
   }
   return byName;
 }

@@ -88,9 +88,8 @@ export class Removals {
   /** Whether every removal between these starts is known. */
   hasAll(from: readonly number[], to: readonly number[]): boolean {
     const reached = [...from];
-    for (const run of this.#runs) {
+    for (const run of this.#runs)
       if (run.from <= reached[run.partition]! && reached[run.partition]! < run.to) reached[run.partition] = run.to;
-    }
     return to.every((start, partition) => reached[partition]! >= start);
   }
 

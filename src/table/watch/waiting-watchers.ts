@@ -1,4 +1,5 @@
 import type { Clock } from '../../runtime/clock.ts';
+import { addToCount, getOrAdd } from '../../runtime/maps.ts';
 import { nextTurn } from '../../runtime/turns.ts';
 import { namesOf, type WatchedKeys } from './change.ts';
 import type { Interest } from './interests.ts';
@@ -61,37 +62,33 @@ export class WaitingWatchers {
       ended?.add(waiting);
       for (const name of names) {
         this.size += 1;
-        if (groups === this.#byPrefix && !groups.has(name)) this.#countLength(name.length, 1);
-        groups.set(name, (groups.get(name) ?? new Set()).add(waiting));
+        if (groups === this.#byPrefix && !groups.has(name)) addToCount(this.#prefixLengths, name.length, 1);
+        getOrAdd(groups, name, () => new Set()).add(waiting);
       }
     });
   }
 
   /** The waits that the signal ends. */
   #endedBy(signal: AbortSignal): Set<Waiting> {
-    const known = this.#bySignal.get(signal);
-    if (known !== undefined) return known;
-    const waits = new Set<Waiting>();
-    this.#bySignal.set(signal, waits);
-    signal.addEventListener('abort', () => {
-      for (const { end } of waits) end();
+    return getOrAdd(this.#bySignal, signal, () => {
+      signal.addEventListener('abort', () => {
+        for (const { end } of this.#bySignal.get(signal)!) end();
+      });
+      return new Set();
     });
-    return waits;
   }
 
   /** Wakes the watchers of the key. `before` is the position right before its change. */
   wake(key: string, before: WatchPosition): void {
     if (this.size === 0) return;
     this.#wakeGroup(this.#byKey, key, before);
-    for (const length of this.#prefixLengths.keys()) {
+    for (const length of this.#prefixLengths.keys())
       if (length <= key.length) this.#wakeGroup(this.#byPrefix, key.slice(0, length), before);
-    }
   }
 
   wakeAll(outcome: Outcome): void {
-    for (const groups of [this.#byKey, this.#byPrefix]) {
+    for (const groups of [this.#byKey, this.#byPrefix])
       for (const name of groups.keys()) this.#wakeGroup(groups, name, outcome);
-    }
   }
 
   #wakeGroup(groups: Map<string, Set<Waiting>>, name: string, outcome: Outcome): void {
@@ -118,12 +115,6 @@ export class WaitingWatchers {
 
   #remove(groups: Map<string, Set<Waiting>>, name: string): void {
     groups.delete(name);
-    if (groups === this.#byPrefix) this.#countLength(name.length, -1);
-  }
-
-  #countLength(length: number, change: 1 | -1): void {
-    const count = (this.#prefixLengths.get(length) ?? 0) + change;
-    if (count === 0) this.#prefixLengths.delete(length);
-    else this.#prefixLengths.set(length, count);
+    if (groups === this.#byPrefix) addToCount(this.#prefixLengths, name.length, -1);
   }
 }

@@ -1,6 +1,6 @@
-import type { ChangedKeys, KeyRange, KeyState, Store } from '../../store/store.ts';
+import type { ChangedKeys, KeyRange, KeyState } from '../../store/store.ts';
 import type { Basics } from '../parts.ts';
-import { type Change, type ChangePage, matcher, namesOf, type WatchedKeys } from './change.ts';
+import { type Change, type ChangePage, matcher, namesOf } from './change.ts';
 import { firstSight, type Transition } from './decoded.ts';
 import { gone } from './positions.ts';
 import { pageBytesMax, type RecentChanges, type Selection } from './recent-changes.ts';
@@ -28,11 +28,10 @@ export function walkPage(
   recent: RecentChanges,
   from: WatchPosition,
   now: WatchPosition,
-  keys: WatchedKeys,
   selection: Selection,
 ): ChangePage {
   const { after, since } = from.walk!;
-  const { limit, isLive } = selection;
+  const { keys, limit, isLive } = selection;
   const changes: Change[] = [];
   let { timeMs, seen } = from;
   // Once changes are missing, the watcher has newer states than the changes since `seen` would show.
@@ -47,15 +46,25 @@ export function walkPage(
     seen = now.seen;
     if (since === undefined) timeMs = now.timeMs;
   }
-  const changesIn = (range: Pick<KeyRange, 'prefix' | 'to'>): ChangedKeys =>
-    changedSince(store, { ...range, after, limit: limit - changes.length }, since, keys, clock.nowMs());
+  const changesIn = ({ prefix, to }: Pick<KeyRange, 'prefix' | 'to'>): ChangedKeys => {
+    const [range, nowMs] = [{ prefix, to, after, limit: limit - changes.length }, clock.nowMs()];
+    if (since === undefined || keys.spellingsOf === undefined) return store.changes(range, since, nowMs);
+    // A key has also changed if one of its spellings has, to which the walk may not come.
+    const hasChanged = ({ key }: { key: Buffer }): boolean =>
+      store.copies(key, nowMs).some(({ partition, offset }) => offset >= (since[partition] ?? 0));
+    const all = store.changes(range, [], nowMs);
+    return { ...all, entries: all.entries.filter((each) => [each, ...keys.spellingsOf!(each.key)].some(hasChanged)) };
+  };
   const ofKey = (name: string): readonly KeyState[] =>
     changesIn({ prefix: Buffer.from(name, 'latin1'), to: Buffer.from(`${name}\0`, 'latin1') }).entries;
   const page = 'key' in keys ? { entries: namesOf(keys).flatMap(ofKey), after: undefined } : changesIn(keys);
   const reached = isMissing ? now.seen : undefined;
-  const at = (key: Buffer): WatchPosition => {
-    return { topic: from.topic, timeMs, seen, walk: { after: key, since, reached } };
-  };
+  const at = (key: Buffer): WatchPosition => ({
+    topic: from.topic,
+    timeMs,
+    seen,
+    walk: { after: key, since, reached },
+  });
   const transition = isLive && since === undefined ? firstSight : undefined;
   for (const state of page.entries) changes.push(changeOf(state, at(state.key), transition));
   if (page.after !== undefined) return { changes, position: at(page.after), isCurrent: false };
@@ -88,9 +97,8 @@ export function withRemovals(
   const changes = [...untold.changes];
   let [passed, bytes] = [0, 0];
   for (const { name, record, isIdle } of removals.since(untold.position.starts!)) {
-    if (changes.length >= limit || bytes >= pageBytesMax || passed >= passedRemovalsMax) {
+    if (changes.length >= limit || bytes >= pageBytesMax || passed >= passedRemovalsMax)
       return { changes, position: withStarts(now, told), isCurrent: false };
-    }
     told[record.partition] = record.offset + 1;
     const key = matches(name) ? Buffer.from(name, 'latin1') : undefined;
     const state =
@@ -115,23 +123,5 @@ function pageWithStarts(page: ChangePage, starts: readonly number[]): ChangePage
     changes: changes.map((change) => changeOf(change, withStarts(change.position, starts), change.transition)),
     position: withStarts(position, starts),
     isCurrent,
-  };
-}
-
-/** As `Store.changes`, but a key has also changed if a spelling has that the walk does not come to. */
-function changedSince(
-  store: Store,
-  range: KeyRange,
-  since: readonly number[] | undefined,
-  { spellingsOf }: WatchedKeys,
-  nowMs: number,
-): ChangedKeys {
-  if (since === undefined || spellingsOf === undefined) return store.changes(range, since, nowMs);
-  const hasChanged = (key: Buffer): boolean =>
-    store.copies(key, nowMs).some(({ partition, offset }) => offset >= (since[partition] ?? 0));
-  const { entries, after } = store.changes(range, [], nowMs);
-  return {
-    entries: entries.filter(({ key }) => hasChanged(key) || spellingsOf(key).some((each) => hasChanged(each.key))),
-    after,
   };
 }

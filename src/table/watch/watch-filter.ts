@@ -1,5 +1,5 @@
 import type { Format } from '../../formats/format.ts';
-import { DocumentReader, missingSchema } from '../../formats/query/documents.ts';
+import { awaitSchema, DocumentReader } from '../../formats/query/documents.ts';
 import type { Filter } from '../../formats/query/filter.ts';
 import type { Clock } from '../../runtime/clock.ts';
 import { nextTurn, paced } from '../../runtime/turns.ts';
@@ -88,12 +88,6 @@ export async function changesOfMatches(query: WatchFilter, all: readonly Change[
 /** Most values need no promise. */
 function matches(query: WatchFilter, value: Decoded): boolean | Promise<boolean> {
   const document = value.document(query.reader);
-  if (document === 'lacking') return matchesWithSchema(query, value);
+  if (document === 'lacking') return awaitSchema(query.format, value.stored).then(() => matches(query, value));
   return document !== 'not JSON' && query.filter.matchesInTurns(document);
-}
-
-async function matchesWithSchema(query: WatchFilter, value: Decoded): Promise<boolean> {
-  await query.format.prepare?.(value.stored.latin1, value.stored.contentType);
-  if (value.document(query.reader) !== 'lacking') return matches(query, value);
-  throw missingSchema();
 }

@@ -22,9 +22,8 @@ export class Admission {
     checkTakesWrites(replica.kind);
     const refused = refuseWrites?.();
     if (refused !== undefined) throw refused;
-    if (this.isReadOnly) {
+    if (this.isReadOnly)
       throw new BitacoraError('read_only', 'This node takes no writes (READ_ONLY=true). Write to another one.');
-    }
     const { refusal } = replica;
     if (refusal !== undefined) throw new BitacoraError('topic_unusable', `The node refuses writes: ${refusal}.`);
     checkTopic(replica);
@@ -72,9 +71,8 @@ export class Admission {
     const home = homes.of(key, replica.partitions!);
     if (value !== null && key.length + value.length > roomBytes && (holders?.holds(home) ?? true))
       memory?.requireRoom(key.length + value.length);
-    if (value === null && replica.partitions! > 1 && !replica.hasCaughtUp) {
+    if (value === null && replica.partitions! > 1 && !replica.hasCaughtUp)
       throw notCaughtUp('It may not know yet in which partitions the key has to be deleted.');
-    }
     return home;
   }
 }

@@ -16,12 +16,7 @@ interface Visibility {
   readonly reason?: string;
 }
 
-export interface Written extends Visibility {
-  readonly key: Buffer;
-  readonly partition: number;
-  readonly offset: number;
-  readonly timestampMs: number;
-}
+export type Written = Visibility & Omit<WrittenRecord, 'isDeletion'>;
 
 /** What has become of one write among several. */
 export type WriteOutcome = Written | BitacoraError;
@@ -115,8 +110,8 @@ export function writtenOf(record: WrittenRecord, { applied, reason }: Visibility
   return { key, partition, offset, timestampMs, applied, reason };
 }
 
-function notAllDeleted(cause: unknown): never {
+export function notAllDeleted(cause: unknown): never {
   const detail =
-    'The key is deleted, but perhaps not its older records in other partitions, which may come back. Delete it again.';
+    'The key is deleted, but perhaps not its older records in other partitions or under other spellings, which may come back. Delete it again.';
   throw new BitacoraError('write_outcome_unknown', detail, { cause });
 }

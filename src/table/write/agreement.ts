@@ -1,7 +1,8 @@
 import type { Epoch } from '../../kafka/log.ts';
 import { Backoff, pause } from '../../runtime/clock.ts';
 import { BitacoraError, hasCode, ownerChanged } from '../../runtime/errors.ts';
-import { type AgreedHomes, type Fence, fenceKey, fenceValue, homesKey, homesValue } from '../protocol/old-records.ts';
+import { SharedWork } from '../../runtime/promises.ts';
+import { type AgreedHomes, type Fence, fenceKey, homesKey, type Owner } from '../protocol/old-records.ts';
 import {
   agreementRecord,
   type Generation,
@@ -37,7 +38,7 @@ const pendingMsPerPartition = 50;
 export class Agreement {
   readonly #options: WriteParts & { readonly side: SideTopic };
   #terms: Terms | undefined;
-  #settling: Promise<void> | undefined;
+  readonly #settling = new SharedWork();
   #saidWhy: string | undefined;
 
   constructor(options: WriteParts, side: SideTopic) {
@@ -99,25 +100,21 @@ export class Agreement {
 
   /** Takes one step towards `terms`: proposes an agreement if there is none, or waits for a pending one. */
   settle(): Promise<void> {
-    this.#settling ??= this.#settle().finally(() => {
-      this.#settling = undefined;
-    });
-    return this.#settling;
+    return this.#settling.join(() => this.#settle());
   }
 
   /** Waits until the node has applied all that owners wrote under the generation before. */
   async reachMarkers(): Promise<void> {
     const { shard } = this.#options;
-    for (const [partition, end] of (this.active?.markers ?? []).entries()) {
+    for (const [partition, end] of (this.active?.markers ?? []).entries())
       if (shard?.reads(partition) ?? true) await this.#reach(partition, end);
-    }
   }
 
   /** Tells other nodes that this one owns the partition. Returns the offset after what this has written to the partition. */
   async announce(partition: number, epoch: Epoch): Promise<number> {
     const { side, replica, peers } = this.#options;
     const owner = { producerId: epoch.producerId, producerEpoch: epoch.producerEpoch, node: peers?.ownId ?? '' };
-    if (this.whyOldRecords !== undefined) return this.#writeOld(epoch, fenceKey(partition), fenceValue(owner));
+    if (this.whyOldRecords !== undefined) return this.#writeOld(epoch, fenceKey(partition), owner);
     side.hint(ownerRecord(replica.topic?.topicId, partition, owner));
     return epoch.end;
   }
@@ -167,16 +164,17 @@ export class Agreement {
   }
 
   /** As release 0.1.0 does it: the owner of partition 0 writes the record, if there is none. */
-  async #proposeOld(proposal: AgreedHomes): Promise<void> {
+  async #proposeOld({ partitioner, partitions }: AgreedHomes): Promise<void> {
     const { log, homes } = this.#options;
     const epoch = await log.takeOver(0, this.ownerOf(0)?.producerId);
     await this.#reach(0, await this.announce(0, epoch));
     if (homes.records.homes === undefined)
-      await this.#reach(0, await this.#writeOld(epoch, homesKey, homesValue(proposal)));
+      await this.#reach(0, await this.#writeOld(epoch, homesKey, { partitioner, partitions }));
   }
 
-  async #writeOld(epoch: Epoch, key: Buffer, value: Buffer): Promise<number> {
+  async #writeOld(epoch: Epoch, key: Buffer, fields: Owner | AgreedHomes): Promise<number> {
     const { topic, clock, logger } = this.#options;
+    const value = Buffer.from(JSON.stringify(fields));
     const why = this.whyOldRecords;
     if (why !== this.#saidWhy && why !== undefined) {
       logger.warn(

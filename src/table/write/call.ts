@@ -14,6 +14,8 @@ export class Call {
   readonly declared: OperationKeys;
   /** All declared keys; those that it writes come first. */
   readonly keys: readonly Buffer[];
+  /** The keys, with one character for each byte. */
+  readonly names: readonly string[];
   /** About the size of the arguments. */
   readonly bytes: number;
   /** By the monotonic clock. A ticket may shorten it. */
@@ -35,6 +37,7 @@ export class Call {
     this.declared = operation.keys(this.args);
     const { reads, writes } = this.declared;
     this.keys = reads.length === 0 || reads === writes ? writes : [...writes, ...reads];
+    this.names = this.keys.map((key) => key.toString('latin1'));
     this.bytes = bytesIn(args) + this.keys.length * frameBytes;
     this.deadlineMs = deadlineMs;
     const beatsMs = (args as { readonly beatsMs?: number } | null | undefined)?.beatsMs;
@@ -69,8 +72,6 @@ export class Job implements QueuedWrite {
   /** With SHARD, for each key of the call: its copies in partitions that this node does not keep. */
   readonly elsewhere: readonly (readonly KeyCopy[])[] | undefined;
   readonly isBlind: boolean;
-  /** The keys of the call, one character for each byte. */
-  readonly names: readonly string[];
   // The rest is from its last run.
   result: unknown;
   refusal: BitacoraError | undefined;
@@ -97,7 +98,6 @@ export class Job implements QueuedWrite {
     this.terms = terms;
     this.elsewhere = elsewhere;
     this.isBlind = call.operation.isBlind?.(call.args) ?? false;
-    this.names = call.keys.map((key) => key.toString('latin1'));
     this.#resolve = resolve;
     this.#reject = reject;
   }

@@ -1,5 +1,6 @@
 import { Backoff, pause, withDeadline } from '../../runtime/clock.ts';
 import { BitacoraError, hasCode } from '../../runtime/errors.ts';
+import { getOrAdd } from '../../runtime/maps.ts';
 import { type CallOutcome, type Peer, topicName } from '../peers.ts';
 import { isLaterEpoch, NewTicket, NoOutcome, type ShownTicket, type Ticket } from '../protocol/tickets.ts';
 import { sliceEnd } from '../slices.ts';
@@ -45,14 +46,10 @@ export class Forwarding {
     if (this.#bytes + call.bytes > waitingBytesMax) return tooLate();
     this.#bytes += call.bytes;
     const route = `${partition} ${peer.id}`;
-    const outcome = await new Promise<Forwarded>((settle) => {
-      const waiting = this.#routes.get(route);
-      if (waiting !== undefined) waiting.push({ call, settle });
-      else {
-        this.#routes.set(route, [{ call, settle }]);
-        void this.#sendAll(route, peer, partition);
-      }
-    });
+    const isIdle = !this.#routes.has(route);
+    const settled = new Promise<Forwarded>((settle) => getOrAdd(this.#routes, route, () => []).push({ call, settle }));
+    if (isIdle) void this.#sendAll(route, peer, partition);
+    const outcome = await settled;
     this.#bytes -= call.bytes;
     return outcome;
   }

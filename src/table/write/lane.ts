@@ -1,5 +1,6 @@
 import { Backoff, type Clock, pause } from '../../runtime/clock.ts';
 import { hasCode, ownerChanged } from '../../runtime/errors.ts';
+import { getOrAdd } from '../../runtime/maps.ts';
 import type { Outcome } from '../protocol/operation.ts';
 import type { Call } from './call.ts';
 
@@ -86,10 +87,7 @@ export class Lane {
       return fail(turn.call, error);
     }
     turn.error = error;
-    for (const key of turn.call.keys) {
-      const name = key.toString('latin1');
-      if (this.#failed.get(name)?.push(turn) === undefined) this.#failed.set(name, [turn]);
-    }
+    for (const name of turn.call.names) getOrAdd(this.#failed, name, () => []).push(turn);
     const outcome = this.#hold(turn);
     this.#end(turn, false);
     return outcome;
@@ -147,7 +145,7 @@ export class Lane {
       const stayingKeys = new Set<string>();
       for (const turn of this.#held) {
         const hasTime = oldest.deadlineMs <= soonMs && turn.call.deadlineMs > soonMs;
-        const names = hasTime ? turn.call.keys.map((key) => key.toString('latin1')) : [];
+        const { names } = turn.call;
         const stays = hasTime && (needsOwner(turn.call) || names.some((name) => stayingKeys.has(name)));
         (stays ? staying : failed).push(turn);
         if (stays && !turn.call.mayBeOvertaken) for (const name of names) stayingKeys.add(name);

@@ -1,9 +1,16 @@
-import type { AppendedBatch, Batch, BatchRoom, Exceptions } from '../../kafka/log.ts';
-import { recordBytesMax, wholeBatch } from '../../kafka/log.ts';
+import {
+  type AppendedBatch,
+  type Batch,
+  type BatchRoom,
+  type Exceptions,
+  recordBytesMax,
+  wholeBatch,
+} from '../../kafka/log.ts';
 import { BitacoraError, ownerChanged } from '../../runtime/errors.ts';
 import { asLongWork, isResting } from '../../runtime/long-work.ts';
+import { getOrAdd } from '../../runtime/maps.ts';
 import type { HomeRecord } from '../protocol/records.ts';
-import { KeyWatch } from '../replica/first-records.ts';
+import type { KeyWatch } from '../replica/first-records.ts';
 import type { Job } from './call.ts';
 import { PendingState } from './pending-state.ts';
 import type { PartitionParts, Tenure } from './tenure.ts';
@@ -45,9 +52,9 @@ export class OperationBatch implements Batch<Job> {
       job.count = 0;
       return 'added';
     }
-    const isBlocked = this.#blocked.size > 0 && job.names.some((name) => this.#blocked.has(name));
+    const isBlocked = this.#blocked.size > 0 && job.call.names.some((name) => this.#blocked.has(name));
     if (isBlocked || (!job.isBlind && !(this.#canRead && state.hasHeadersFor(job)))) {
-      for (const name of job.names) this.#blocked.add(name);
+      for (const name of job.call.names) this.#blocked.add(name);
       return 'later';
     }
     if (job.isBlind) state.run(job);
@@ -100,13 +107,13 @@ export class OperationBatch implements Batch<Job> {
     return first === 0 || !isOver;
   }
 
-  #watchKeys({ names }: Job): void {
+  #watchKeys({ call: { names } }: Job): void {
     const { replica, partition } = this.#options;
     if (this.#watch === undefined) {
-      this.#watch = new KeyWatch();
+      this.#watch = new Map();
       replica.firstRecords.watch(partition, this.#watch);
     }
-    for (const name of names) this.#watch.keys.add(name);
+    for (const name of names) getOrAdd(this.#watch, name, () => Number.POSITIVE_INFINITY);
   }
 
   #noteRecords(jobs: readonly Job[], { baseOffset, logAppendTimeMs }: AppendedBatch): void {
@@ -165,12 +172,11 @@ export class OperationBatch implements Batch<Job> {
 
   /** `gapEnd`: the records before it are those of others; undefined: the node could not read them. */
   #judge(jobs: readonly Job[], gapEnd: number | undefined): Exceptions<Job> {
-    const { firstOffsets } = this.#watch!;
-    const doubtful = new Set([...firstOffsets].flatMap(([name, offset]) => (offset < (gapEnd ?? 0) ? [name] : [])));
+    const doubtful = new Set([...this.#watch!].flatMap(([name, offset]) => (offset < (gapEnd ?? 0) ? [name] : [])));
     const exceptions = new Map<Job, BitacoraError | 'again'>(refusalsOf(jobs));
     for (const job of jobs) {
       if (job.isBlind || job.terms !== this.sender.terms) continue;
-      const isDoubtful = gapEnd === undefined || job.names.some((name) => doubtful.has(name));
+      const isDoubtful = gapEnd === undefined || job.call.names.some((name) => doubtful.has(name));
       // Pending writes did not get the offsets that the job has seen, and its result may name one.
       if (job.count === 0 && (isDoubtful || job.hasReadPending)) exceptions.set(job, 'again');
       if (job.count === 0 || !isDoubtful) continue;
@@ -182,13 +188,8 @@ export class OperationBatch implements Batch<Job> {
 }
 
 function refusalsOf(jobs: readonly Job[]): Map<Job, BitacoraError> | undefined {
-  let refusals: Map<Job, BitacoraError> | undefined;
-  for (const job of jobs) {
-    if (job.refusal === undefined) continue;
-    refusals ??= new Map();
-    refusals.set(job, job.refusal);
-  }
-  return refusals;
+  const refused = jobs.filter(({ refusal }) => refusal !== undefined);
+  return refused.length === 0 ? undefined : new Map(refused.map((job) => [job, job.refusal!]));
 }
 
 function unconfirmed(): BitacoraError {

@@ -16,6 +16,7 @@ export interface Patch extends NewExpiry {
 
 /** Changes some fields of a value. */
 export function patchOperation({ value: format, names }: TableFormat): Operation<Patch, undefined> {
+  const formatsDiffer = `The node that writes to this partition has VALUE_FORMAT=${names.value}, and this one has another. Nothing was written. Give all nodes the same format, or use PUT.`;
   return {
     name: 'patch',
     // The error for a value that does not fit its schema may show a part of it.
@@ -28,7 +29,7 @@ export function patchOperation({ value: format, names }: TableFormat): Operation
     ...(format.prepare && { prepare: ({ latin1, contentType }) => format.prepare!(latin1, contentType) }),
     run(transaction, { key, patch, format: expected, expiresAtMs, onlyIf }) {
       // The patch would change other fields than those that the client has seen.
-      if (expected !== names.value) throw formatsDiffer(names.value);
+      if (expected !== names.value) throw new BitacoraError('value_mismatch', formatsDiffer);
       const found = presentValue(transaction, key, onlyIf);
       const { contentType } = found;
       const write = { key, value: patched(format, found, patch), contentType, keepsHeaders: true };
@@ -36,9 +37,4 @@ export function patchOperation({ value: format, names }: TableFormat): Operation
       transaction.write({ ...write, expiresAtMs: expiresAtMs ?? found.expiresAtMs });
     },
   };
-}
-
-function formatsDiffer(own: string): BitacoraError {
-  const detail = `The node that writes to this partition has VALUE_FORMAT=${own}, and this one has another. Nothing was written. Give all nodes the same format, or use PUT.`;
-  return new BitacoraError('value_mismatch', detail);
 }

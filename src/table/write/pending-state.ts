@@ -83,7 +83,8 @@ export class PendingState implements Transaction {
     try {
       job.result = job.call.operation.run(this, job.call.args);
     } catch (error) {
-      job.refusal = error instanceof BitacoraError ? error : failedByBug(job, error);
+      const failure = `Operation "${job.call.operation.name}" failed, and nothing was written: ${error}`;
+      job.refusal = error instanceof BitacoraError ? error : new BitacoraError('internal', failure, { cause: error });
       this.undo(job);
     }
     job.count = this.writes.length - job.first;
@@ -141,7 +142,7 @@ export class PendingState implements Transaction {
       };
       record = endingRecord(record, complete, ending, partitions);
     }
-    this.writes.push(new PendingValue(this.#job.names[at]!, write, record, this.from + this.writes.length));
+    this.writes.push(new PendingValue(this.#job.call.names[at]!, write, record, this.from + this.writes.length));
   }
 
   #withHeaders(write: KeyWrite): KeyWrite {
@@ -172,7 +173,7 @@ export class PendingState implements Transaction {
       const write = writes[this.#indexed]!;
       this.#byName.set(write.name, write);
     }
-    const pending = this.#byName.get(this.#job.names[at]!);
+    const pending = this.#byName.get(this.#job.call.names[at]!);
     if (pending !== undefined) this.#job.hasReadPending = true;
     return pending;
   }
@@ -183,9 +184,4 @@ export class PendingState implements Transaction {
     const here = this.#options.store.copies(call.keys[at]!, this.nowMs, withValues);
     return elsewhere === undefined ? here : [...here, ...elsewhere[at]!].sort((a, b) => (beats(a, b) ? -1 : 1));
   }
-}
-
-function failedByBug({ call }: Job, cause: unknown): BitacoraError {
-  const detail = `Operation "${call.operation.name}" failed, and nothing was written: ${cause}`;
-  return new BitacoraError('internal', detail, { cause });
 }

@@ -1,6 +1,7 @@
 import type { HeaderList, Log } from '../../kafka/log.ts';
 import { BitacoraError } from '../../runtime/errors.ts';
 import { type Version, versionOf } from '../protocol/operation.ts';
+import { bytesOfHeaders } from './write-checks.ts';
 
 const fetchesMax = 64;
 const keptBytesMax = 8 * 1024 * 1024;
@@ -44,7 +45,8 @@ export class RecordHeaders {
   set(version: Version, headers: HeaderList | BitacoraError): void {
     this.#known.set(versionOf(version), headers);
     // An error makes `trim` drop everything, so that the next batch asks again.
-    this.#bytes += bytesOf(headers);
+    if (headers instanceof BitacoraError) this.#bytes = Number.POSITIVE_INFINITY;
+    else this.#bytes += bytesOfHeaders(headers) + entryBytes * (headers.length + 1);
   }
 
   /** Call this after a batch has used what was fetched. */
@@ -53,9 +55,4 @@ export class RecordHeaders {
     this.#known.clear();
     this.#bytes = 0;
   }
-}
-
-function bytesOf(headers: HeaderList | BitacoraError): number {
-  if (headers instanceof BitacoraError) return Number.POSITIVE_INFINITY;
-  return headers.reduce((sum, [name, value]) => sum + name.length + (value?.length ?? 0) + entryBytes, entryBytes);
 }

@@ -78,14 +78,8 @@ async function settledPartitions({ log, agreement, writeTimeoutMs, clock }: Owne
   }
 }
 
-async function removeOldRecords({
-  log,
-  replica,
-  homes,
-  agreement,
-  writeTimeoutMs,
-  clock,
-}: OwnerParts): Promise<number> {
+async function removeOldRecords(parts: OwnerParts): Promise<number> {
+  const { log, replica, homes, agreement, writeTimeoutMs, clock } = parts;
   const { homes: old, all } = homes.records;
   // Nodes that have read the tombstone and nodes that have not must choose the same homes.
   if (old !== undefined && !isSame(old, agreement.active!)) await agreement.move(old);

@@ -1,5 +1,6 @@
 import type { HeaderList, Log, RecordSlices } from '../../kafka/log.ts';
 import { BitacoraError, hasCode, rootMessage } from '../../runtime/errors.ts';
+import { getOrAdd } from '../../runtime/maps.ts';
 import { type Copy, rankMs } from '../../store/copies.ts';
 import type { KeyCopy } from '../../store/store.ts';
 import type { KeyIndex } from '../index/key-index.ts';
@@ -17,6 +18,8 @@ export interface RestorerOptions extends WriteParts, Pick<Router, 'isInCharge'> 
   /** Runs the operation at this node, which takes the partition over if it has to. */
   readonly runHere: (operation: Operation<undefined>, partition: number) => Promise<Outcome>;
 }
+
+type WholeRecord = KeyRecord & { readonly headers: HeaderList };
 
 /** The node in charge may be of an earlier release, or unable to write. The other nodes wait this long for it. */
 const othersWaitMs = 5_000;
@@ -46,8 +49,7 @@ export class Restorer {
     const { isInCharge, clock } = this.#options;
     const nowMs = clock.monotonicMs();
     const isDue = (overrun: Overrun): boolean => {
-      if (!this.#tries.has(overrun)) this.#tries.set(overrun, { sinceMs: nowMs, dueMs: nowMs });
-      const { sinceMs, dueMs } = this.#tries.get(overrun)!;
+      const { sinceMs, dueMs } = getOrAdd(this.#tries, overrun, () => ({ sinceMs: nowMs, dueMs: nowMs }));
       return dueMs <= nowMs && (nowMs - sinceMs >= othersWaitMs || isInCharge(overrun.key, overrun.partition));
     };
     this.#waiting = open.filter(isDue).reverse();
@@ -136,7 +138,7 @@ export class Restorer {
     const tombstones = this.#laterSpellings(overrun);
     for (const each of tombstones) if (!(await this.#hidesByMistake(each, record))) return;
     const mistaken = new Set(tombstones.map(({ copy }) => versionOf(copy)));
-    const { records } = await runHere(this.#operation(overrun, home, record, headers, mistaken), home);
+    const { records } = await runHere(this.#operation(overrun, home, { ...record, headers }, mistaken), home);
     if (records.length > 0)
       logger.info(`restored offset ${offset} of partition ${partition}, which an expiry had overwritten`);
   }
@@ -145,14 +147,8 @@ export class Restorer {
    * The operation is never forwarded, because it skips the checks that the writes of clients have to pass. `mistaken` has the versions of
    * the tombstones under other spellings that the restore may hide.
    */
-  #operation(
-    overrun: Overrun,
-    home: number,
-    record: KeyRecord,
-    headers: HeaderList,
-    mistaken: ReadonlySet<string>,
-  ): Operation<undefined> {
-    const { key, value, expiresAtMs, contentType } = record;
+  #operation(overrun: Overrun, home: number, record: WholeRecord, mistaken: Set<string>): Operation<undefined> {
+    const { key, value, expiresAtMs, contentType, headers } = record;
     const kept = keptHeaders(headers, this.#options);
     return {
       name: 'restore',

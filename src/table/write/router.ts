@@ -1,6 +1,7 @@
 import { blameQuota } from '../../kafka/log.ts';
 import { pause, withDeadline } from '../../runtime/clock.ts';
 import { BitacoraError, type ErrorCode, hasCode, ownerChanged } from '../../runtime/errors.ts';
+import { getOrAdd } from '../../runtime/maps.ts';
 import type { OwnerCall, Peer } from '../peers.ts';
 import type { Outcome } from '../protocol/operation.ts';
 import { notCaughtUp } from '../read/lookup.ts';
@@ -59,22 +60,20 @@ export class Router {
    * `condition_unconfirmed` or `partitions_differ`.
    */
   run(call: Call): Promise<Outcome> {
-    const { homes, replica, clock } = this.#options;
+    const { homes, replica } = this.#options;
     const partition = homes.of(call.keys[0]!, replica.partitions ?? 1);
-    let lane = this.#lanes.get(partition);
-    if (lane === undefined) {
-      lane = new Lane({
-        plan: (each) => this.#plan(each),
-        needsOwner: (each) => !each.onlyFollows || homes.agreed !== undefined,
-        mayRetry: (...failed) => this.#mayRetry(...failed),
-        recover: (...held) => this.#recover(...held),
-        fail: (...failed) => this.#fail(...failed),
-        clock,
-      });
-      this.#lanes.set(partition, lane);
-    }
-    return lane.run(call);
+    return getOrAdd(this.#lanes, partition, this.#newLane).run(call);
   }
+
+  readonly #newLane = (): Lane =>
+    new Lane({
+      plan: (each) => this.#plan(each),
+      needsOwner: (each) => !each.onlyFollows || this.#options.homes.agreed !== undefined,
+      mayRetry: (...failed) => this.#mayRetry(...failed),
+      recover: (...held) => this.#recover(...held),
+      fail: (...failed) => this.#fail(...failed),
+      clock: this.#options.clock,
+    });
 
   /** Runs a call that another node has forwarded to this one as the owner of the partition. */
   async runForwarded(call: Call, { partition, ticket }: Pick<OwnerCall, 'partition' | 'ticket'>): Promise<Outcome> {
@@ -197,8 +196,10 @@ export class Router {
       return outcome;
     }
     if (able.length < all.length) throw onlyOldOwners;
-    if (outdated !== undefined && !this.#keeps(partition)) throw needsUpgrade(outdated, partition, call);
-    throw this.#keeps(partition) ? notCaughtUp('No other node can make the write.') : holders!.unavailable(partition);
+    if (this.#keeps(partition)) throw notCaughtUp('No other node can make the write.');
+    if (outdated === undefined) throw holders!.unavailable(partition);
+    const detail = `The node ${outdated.id} keeps partition ${partition}, but its version is too old for the operation "${call.operation.name}". Nothing was written. Upgrade that node, or read the value and write it with If-Match.`;
+    throw new BitacoraError('partition_unavailable', detail);
   }
 
   async #runHere(call: Call, partition: number): Promise<Outcome> {
@@ -220,11 +221,7 @@ export class Router {
       const here = call.keys.map((key) => store.get(key, clock.nowMs()));
       await call.prepare([...here, ...(elsewhere ?? []).flat().map(({ found }) => found)]);
     }
-    let owned = this.#partitions.get(partition);
-    if (owned === undefined) {
-      owned = new OwnedPartition({ ...this.#options, partition });
-      this.#partitions.set(partition, owned);
-    }
+    const owned = getOrAdd(this.#partitions, partition, () => new OwnedPartition({ ...this.#options, partition }));
     return owned.run(call, { terms, elsewhere });
   }
 
@@ -246,9 +243,4 @@ export class Router {
     const detail = `The keys belong to partitions ${all.join(', ')}, but an atomic batch can only write to one. Nothing was written. ${advice}`;
     throw new BitacoraError('partitions_differ', detail);
   }
-}
-
-function needsUpgrade({ id }: Peer, partition: number, { operation }: Call): BitacoraError {
-  const detail = `The node ${id} keeps partition ${partition}, but its version is too old for the operation "${operation.name}". Nothing was written. Upgrade that node, or read the value and write it with If-Match.`;
-  return new BitacoraError('partition_unavailable', detail);
 }

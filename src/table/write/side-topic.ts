@@ -4,7 +4,9 @@ import type { Log, RecordSlices } from '../../kafka/log.ts';
 import { sideSettings } from '../../kafka/side-topic.ts';
 import { pause, unlessAborted, withDeadline } from '../../runtime/clock.ts';
 import { BitacoraError, hasCode } from '../../runtime/errors.ts';
+import { SharedWork } from '../../runtime/promises.ts';
 import type { Basics } from '../parts.ts';
+import { recordAt } from '../protocol/records.ts';
 import { type SideRecord, SideRecords } from '../protocol/side-records.ts';
 import { OffsetWaits } from '../replica/offset-waits.ts';
 
@@ -33,7 +35,7 @@ export class SideTopic {
   readonly #stopping = new AbortController();
   #follower: Follower | undefined;
   #refusal: { readonly why: string; readonly atMs: number } | undefined;
-  #finding: Promise<void> | undefined;
+  readonly #finding = new SharedWork();
   #watching: Promise<void> | undefined;
 
   constructor(options: SideTopicOptions) {
@@ -67,7 +69,7 @@ export class SideTopic {
     this.run();
     const read = async (): Promise<boolean> => {
       // A question that is under way may be older than the topic.
-      if (this.#finding !== undefined) await this.#finding;
+      if (this.#finding.running !== undefined) await this.#finding.running;
       await this.#find();
       const follower = this.#follower;
       if (follower === undefined) return true;
@@ -124,10 +126,7 @@ export class SideTopic {
 
   #find(): Promise<void> {
     if (this.#follower !== undefined || this.#refusal !== undefined) return Promise.resolve();
-    this.#finding ??= this.#findOnce().finally(() => {
-      this.#finding = undefined;
-    });
-    return this.#finding;
+    return this.#finding.join(() => this.#findOnce());
   }
 
   async #findOnce(): Promise<void> {
@@ -169,13 +168,10 @@ export class SideTopic {
   }
 
   #apply(records: RecordSlices): void {
-    const { partition, count, buffer, offsets, timestampsMs, keyStarts, keyLengths, valueStarts, valueLengths } =
-      records;
-    for (let i = 0; i < count && partition === 0; i += 1) {
-      if (valueLengths[i]! < 0) continue;
-      const key = buffer.toString('latin1', keyStarts[i], keyStarts[i]! + Math.max(0, keyLengths[i]!));
-      const value = buffer.subarray(valueStarts[i], valueStarts[i]! + valueLengths[i]!);
-      this.records.applied(key, value, { offset: offsets[i]!, timestampMs: timestampsMs[i]! });
+    for (let i = 0; i < records.count && records.partition === 0; i += 1) {
+      const { key, value, offset } = recordAt(records, i);
+      if (value !== null)
+        this.records.applied(key.toString('latin1'), value, { offset, timestampMs: records.timestampsMs[i]! });
     }
   }
 }

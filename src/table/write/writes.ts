@@ -2,6 +2,7 @@ import { plain, type TableFormat } from '../../formats/format.ts';
 import type { Appended } from '../../kafka/log.ts';
 import { membersSuffix } from '../../runtime/access.ts';
 import { BitacoraError, type ErrorCode } from '../../runtime/errors.ts';
+import { addToCount } from '../../runtime/maps.ts';
 import { isTracing, traced } from '../../runtime/tracing.ts';
 import { type CallOutcome, type OwnerCall, topicName } from '../peers.ts';
 import type { KeyWrite, Operation, OperationKeys, Outcome, OwnedWrite, WriteGroup } from '../protocol/operation.ts';
@@ -9,12 +10,21 @@ import { type HomeRecord, homeRecord, noCopies } from '../protocol/records.ts';
 import type { LoadMark } from '../protocol/side-records.ts';
 import { asAnswer, errorAsAnswer } from '../slices.ts';
 import { Admission } from './admission.ts';
-import type { Executed, Start, Wait, WriteOutcome, Written } from './after-append.ts';
-import { afterAppend, afterOne, startAt, visible, writtenOf } from './after-append.ts';
+import {
+  afterAppend,
+  afterOne,
+  type Executed,
+  type Start,
+  startAt,
+  visible,
+  type Wait,
+  type WriteOutcome,
+  type Written,
+  writtenOf,
+} from './after-append.ts';
 import { Agreement } from './agreement.ts';
 import { Call } from './call.ts';
 import { Expiry } from './expiry.ts';
-import { FirstCalls } from './first-calls.ts';
 import type { OldOwner } from './old-owners.ts';
 import { expireOperation, isExpiry, writeOperation } from './operations.ts';
 import type { WriteParts } from './parts.ts';
@@ -65,25 +75,26 @@ const unwritten: ReadonlySet<ErrorCode> = new Set([
 export class Writes {
   readonly #options: WritesOptions;
   readonly #operations: ReadonlyMap<string, Operation>;
-  readonly #admission: Admission;
+  readonly admission: Admission;
   readonly #side: SideTopic;
-  readonly #agreement: Agreement;
+  readonly agreement: Agreement;
   readonly #router: Router;
   readonly #expiry: Expiry;
   readonly #restorer: Restorer;
-  readonly #firstCalls = new FirstCalls();
+  /** Counts by key the calls that began before the table had owners, and are still under way. A write straight to Kafka would overtake them. */
+  readonly #firstCalls = new Map<string, number>();
   #isRunning = false;
 
   constructor(options: WritesOptions, { read, keyIndex, expire }: TableCalls) {
     const { log, writeTimeoutMs: timeoutMs, readOnly = false, operations = [], clock, logger } = options;
     this.#options = options;
-    this.#admission = new Admission(options);
+    this.admission = new Admission(options);
     const own = [writeOperation, expireOperation, patchOperation(options.format ?? plain)];
     this.#operations = new Map([...own, ...operations].map((each) => [each.name, each]));
     const recreates = () => this.#mayOwn;
     this.#side = new SideTopic({ log: log.beside(membersSuffix), recreates, timeoutMs, clock, logger });
-    this.#agreement = new Agreement(options, this.#side);
-    this.#router = new Router({ ...options, agreement: this.#agreement }, read);
+    this.agreement = new Agreement(options, this.#side);
+    this.#router = new Router({ ...options, agreement: this.agreement }, read);
     const { isInCharge } = this.#router;
     this.#expiry = new Expiry({ ...options, expire, isInCharge });
     this.#restorer = new Restorer({ ...options, keyIndex, isInCharge, runHere: this.#runHere.bind(this) });
@@ -97,29 +108,24 @@ export class Writes {
   }
 
   get isReadOnly(): boolean {
-    return this.#admission.isReadOnly;
+    return this.admission.isReadOnly;
   }
 
   set isReadOnly(isReadOnly: boolean) {
     const { replica } = this.#options;
-    this.#admission.isReadOnly = isReadOnly || replica.kind.whyReadOnly !== undefined;
+    this.admission.isReadOnly = isReadOnly || replica.kind.whyReadOnly !== undefined;
     replica.expired = this.#mayOwn ? this.#expiry : undefined;
     replica.overruns.restorer = this.#mayOwn ? this.#restorer : undefined;
     if (this.#isRunning) this.run();
   }
 
   get #mayOwn(): boolean {
-    return this.#options.isOwner !== false && !this.#admission.isReadOnly;
+    return this.#options.isOwner !== false && !this.admission.isReadOnly;
   }
 
   /** Whether this process's writes go through owners, which check conditions. */
   get hasConditions(): boolean {
     return this.#options.isOwner !== false && this.#options.homes.agreed !== undefined;
-  }
-
-  /** Throws unless the table takes writes. */
-  checkWritable(): void {
-    this.#admission.begin();
   }
 
   /** What `bitacora load --topic` has last said of the topic. Rejects with `log_unavailable`. */
@@ -144,35 +150,22 @@ export class Writes {
 
   get ownership(): Ownership {
     const { homes } = this.#options;
-    const { whyOldRecords } = this.#agreement;
+    const { whyOldRecords } = this.agreement;
     return { partitions: homes.agreed?.partitions, oldRecords: homes.records.all.length, whyOldRecords };
-  }
-
-  get spelling(): Buffer | undefined {
-    return this.#agreement.spelling;
-  }
-
-  agreeOnSpelling(example: Buffer): Promise<void> {
-    this.#admission.begin();
-    return this.#agreement.agreeOnSpelling(example);
-  }
-
-  ownerOf(partition: number): string | undefined {
-    return this.#agreement.ownerOf(partition)?.node;
   }
 
   /** Writes one record. Throws or rejects as `Log.append` does, or with `topic_unusable`. */
   write(write: OwnedWrite, wait: Wait, notAfterMs?: number): Promise<Written> {
-    const deadlineMs = this.#admission.begin(notAfterMs);
+    const deadlineMs = this.admission.begin(notAfterMs);
     checkWrite(write, this.#options);
     const held =
-      this.#admission.hold(deadlineMs) ??
-      (this.#side.isKnown ? undefined : this.#admission.released(this.#side.refresh(), deadlineMs));
+      this.admission.hold(deadlineMs) ??
+      (this.#side.isKnown ? undefined : this.admission.released(this.#side.refresh(), deadlineMs));
     if (held !== undefined) return held.then(() => this.write(write, wait, deadlineMs));
-    const home = this.#admission.homeFor(write);
+    const home = this.admission.homeFor(write);
     const start = startAt(this.#options, home, deadlineMs, write.author);
     const needsOwner = this.#needsOwner(write);
-    if (needsOwner || this.#firstCalls.has(write.key)) {
+    if (needsOwner || (this.#firstCalls.size > 0 && this.#firstCalls.has(write.key.toString('latin1')))) {
       const call = new Call(writeOperation, [write], deadlineMs, write.author);
       call.onlyFollows = !needsOwner;
       // Another node may judge the condition before it has read a write that this one has sent straight to Kafka.
@@ -192,9 +185,9 @@ export class Writes {
     if (!(error instanceof BitacoraError && unwritten.has(error.code)) || this.#needsOwner(write)) throw error;
     const leftMs = deadlineMs - clock.monotonicMs();
     // With less time, a sure failure would often become an unknown outcome.
-    if (leftMs < writeTimeoutMs / 10 || !this.#side.isKnown || this.#admission.isHeld) throw error;
-    this.#admission.begin();
-    const home = this.#admission.homeFor(write);
+    if (leftMs < writeTimeoutMs / 10 || !this.#side.isKnown || this.admission.isHeld) throw error;
+    this.admission.begin();
+    const home = this.admission.homeFor(write);
     return this.#append(write, wait, startAt(this.#options, home, deadlineMs, write.author), deadlineMs);
   }
 
@@ -206,8 +199,8 @@ export class Writes {
 
   /** Whether `appendEach` can make these writes now. In a trace, each write needs a span of its own. */
   canAppend(writes: readonly Conditional[]): boolean {
-    if (!this.#firstCalls.isEmpty || isTracing()) return false;
-    return !writes.some((write) => this.#needsOwner(write)) && this.#side.isKnown && !this.#admission.isHeld;
+    if (this.#firstCalls.size > 0 || isTracing()) return false;
+    return !writes.some((write) => this.#needsOwner(write)) && this.#side.isKnown && !this.admission.isHeld;
   }
 
   /** Like `write` for each, with one promise. A write that is an error already keeps its place among the outcomes. */
@@ -220,9 +213,9 @@ export class Writes {
     const starts = writes.map((write): Start | BitacoraError => {
       if (write instanceof BitacoraError) return write;
       try {
-        deadlineMs ??= this.#admission.begin();
+        deadlineMs ??= this.admission.begin();
         checkWrite(write, this.#options);
-        const home = this.#admission.homeFor(write, roomBytes);
+        const home = this.admission.homeFor(write, roomBytes);
         records.push(this.#recordOf(write, home, nowMs));
         return startAt(this.#options, home, deadlineMs, write.author);
       } catch (error) {
@@ -246,9 +239,9 @@ export class Writes {
 
   /** Makes all writes or none; no reader sees only some of them. Rejects with `partitions_differ` unless the keys belong to one partition. */
   async writeTogether(group: WriteGroup, wait: Wait): Promise<readonly Written[]> {
-    this.#admission.begin();
+    this.admission.begin();
     checkGroup(group, this.#options);
-    for (const write of group) this.#admission.homeFor(write);
+    for (const write of group) this.admission.homeFor(write);
     const executed = await this.execute(writeOperation, group, wait, group[0]?.author);
     return executed.records.map((record) => writtenOf(record, executed));
   }
@@ -264,11 +257,11 @@ export class Writes {
     author?: string,
     notAfterMs?: number,
   ): Promise<Executed<Result>> {
-    const deadlineMs = this.#admission.begin(notAfterMs);
+    const deadlineMs = this.admission.begin(notAfterMs);
     const call = new Call(operation, args, deadlineMs, author);
     for (const key of call.keys) checkWrittenKey(key);
     const { homes, replica } = this.#options;
-    const held = this.#admission.hold(deadlineMs);
+    const held = this.admission.hold(deadlineMs);
     if (held !== undefined) return held.then(() => this.execute(operation, args, wait, author, deadlineMs));
     const start = startAt(this.#options, homes.of(call.keys[0]!, replica.partitions!), call.deadlineMs, author);
     return this.#route(call).then(({ result, records }) => {
@@ -285,13 +278,12 @@ export class Writes {
     notAfterMs?: number,
   ): Promise<readonly CallOutcome[]> {
     const { replica, clock } = this.#options;
-    const deadlineMs = Math.min(this.#admission.begin(notAfterMs), clock.monotonicMs() + request.timeoutMs);
-    const held = this.#admission.hold(deadlineMs);
+    const deadlineMs = Math.min(this.admission.begin(notAfterMs), clock.monotonicMs() + request.timeoutMs);
+    const held = this.admission.hold(deadlineMs);
     if (held !== undefined) return held.then(() => this.runForwarded(request, guard, deadlineMs));
     const topic = topicName(replica.topic!);
-    if (topic !== request.topic) {
+    if (topic !== request.topic)
       throw new BitacoraError('topic_unusable', `This node serves ${topic}, not ${request.topic}.`);
-    }
     const calls = request.calls.map(({ name, args, author }) => {
       const operation = this.#operations.get(name);
       if (operation?.accepts(args)) return new Call(operation, args, deadlineMs, author);
@@ -310,7 +302,7 @@ export class Writes {
 
   /** Rejects with `rehome_refused` if the nodes cannot move to other homes. */
   rehome(request: RehomeRequest): Promise<Rehomed> {
-    return this.#admission.admit(() => rehome({ ...this.#options, agreement: this.#agreement }, request));
+    return this.admission.admit(() => rehome({ ...this.#options, agreement: this.agreement }, request));
   }
 
   #needsOwner({ onlyIf, keepsHeaders = false }: Conditional): boolean {
@@ -331,7 +323,7 @@ export class Writes {
 
   /** Runs an operation that no other node knows. This node takes the partition over if it has to. */
   #runHere(operation: Operation<undefined>, partition: number): Promise<Outcome> {
-    return this.#admission.admit((deadlineMs) =>
+    return this.admission.admit((deadlineMs) =>
       this.#router.runForwarded(new Call(operation, undefined, deadlineMs), { partition }),
     );
   }
@@ -340,7 +332,12 @@ export class Writes {
     const outcome = isTracing()
       ? traced('CLIENT', 'write through owner', {}, async () => this.#router.run(call))
       : this.#router.run(call);
-    if (this.#options.homes.agreed === undefined && !call.mayBeOvertaken) this.#firstCalls.add(call.keys, outcome);
+    if (this.#options.homes.agreed !== undefined || call.mayBeOvertaken) return outcome;
+    for (const name of call.names) addToCount(this.#firstCalls, name, 1);
+    const end = (): void => {
+      for (const name of call.names) addToCount(this.#firstCalls, name, -1);
+    };
+    outcome.then(end, end);
     return outcome;
   }
 }

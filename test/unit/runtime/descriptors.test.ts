@@ -26,11 +26,13 @@ describe('the limit of open files', () => {
     expect(stdout).to.equal('300\n');
   });
 
-  it('leaves less room for clients only while connections to other nodes exceed their share', async function () {
+  it('gives requests to other nodes fewer connections under a low limit', async function () {
     onLinuxOnly(this);
     const program = fileURLToPath(new URL('peer-connections-process.ts', import.meta.url));
-    const command = ['-c', 'ulimit -n 320 && exec "$0" "$@"', process.execPath, ...typeScriptFlags, program];
-    const { stdout } = await promisify(execFile)('sh', command);
-    expect(stdout).to.equal('served\nrefused\nserved\n');
+    const connectionsWith = async (limit: number): Promise<number> => {
+      const command = ['-c', `ulimit -n ${limit} && exec "$0" "$@"`, process.execPath, ...typeScriptFlags, program];
+      return Number((await promisify(execFile)('sh', command)).stdout);
+    };
+    expect([await connectionsWith(1_024), await connectionsWith(4_096)]).to.deep.equal([6, 16]);
   });
 });

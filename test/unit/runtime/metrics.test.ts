@@ -16,8 +16,8 @@ describe('metrics', () => {
 
   it('tell a number as it is when somebody asks', async () => {
     let value = 3;
-    metrics.gauge({ name: 'things', help: 'How many.', read: () => value });
-    metrics.counter({ name: 'events_total', help: 'So far.', read: () => value * 10 });
+    metrics.gauge('things', 'How many.', () => value);
+    metrics.counter('events_total', 'So far.', () => value * 10);
     expect(await linesOf('things')).to.deep.equal(['# HELP things How many.', '# TYPE things gauge', 'things 3']);
     expect(await linesOf('events_total')).to.deep.equal([
       '# HELP events_total So far.',
@@ -34,8 +34,8 @@ describe('metrics', () => {
   it('tell a number for each set of labels, and drop those that are gone', async () => {
     let partitions = ['0', '1'];
     const read = () => partitions.map((partition) => ({ labels: { partition }, value: Number(partition) + 7 }));
-    metrics.gauge({ name: 'position', help: 'Where.', labelNames: ['partition'], read });
-    metrics.counter({ name: 'reads_total', help: 'How often.', labelNames: ['partition'], read });
+    metrics.gauge('position', 'Where.', read, 'partition');
+    metrics.counter('reads_total', 'How often.', read, 'partition');
     expect((await linesOf('position')).slice(2)).to.deep.equal([
       'position{partition="0"} 7',
       'position{partition="1"} 8',
@@ -66,7 +66,7 @@ describe('metrics', () => {
 
   it('of two registries do not mix', async () => {
     const other = new Metrics();
-    other.gauge({ name: 'things', help: 'Others.', read: () => 1 });
+    other.gauge('things', 'Others.', () => 1);
     expect(await linesOf('things')).to.deep.equal([]);
   });
 });

@@ -63,7 +63,16 @@ const doors: Readonly<Record<string, readonly string[]>> = {
   broker: ['broker.ts', 'local-broker.ts', 'hosted-broker.ts', 'config.ts', 'options.ts'],
   client: ['client.ts', 'wire/'],
   table: [
-    ...['table.ts', 'open-table.ts', 'homes.ts', 'peers.ts', 'slices.ts', 'shard.ts', 'api/table-api.ts'],
+    ...[
+      'table.ts',
+      'open-table.ts',
+      'homes.ts',
+      'peers.ts',
+      'consistency.ts',
+      'slices.ts',
+      'shard.ts',
+      'api/table-api.ts',
+    ],
     ...['memory/memory-budget.ts', 'replica/apply-records.ts', 'write/side-topic.ts', 'write/write-checks.ts'],
     ...['protocol/operation.ts', 'protocol/records.ts', 'protocol/side-records.ts', 'protocol/old-records.ts'],
   ],
@@ -101,7 +110,7 @@ const doors: Readonly<Record<string, readonly string[]>> = {
 
 /** The files and folders of src/table, lowest first. Each may import only those before it. docs/ARCHITECTURE.md has the same order. */
 const tableParts = [
-  ...['key-limits.ts', 'slices.ts', 'steps.ts', 'deadline.ts', 'view.ts', 'kind.ts', 'shard.ts', 'split-keys.ts'],
+  ...['key-limits.ts', 'slices.ts', 'steps.ts', 'consistency.ts', 'view.ts', 'kind.ts', 'shard.ts', 'split-keys.ts'],
   ...['memory', 'protocol', 'homes.ts', 'peers.ts', 'parts.ts', 'samples.ts'],
   ...['index', 'watch', 'records', 'replica', 'read', 'write', 'keys', 'columns', 'query', 'history'],
   ...['table.ts', 'shard', 'open-table.ts', 'rights.ts', 'include', 'query-page.ts', 'live', 'api'],

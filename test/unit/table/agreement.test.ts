@@ -2,12 +2,14 @@ import { expect } from 'chai';
 import { partitioners } from '../../../src/kafka/partitioner.ts';
 import { BitacoraError } from '../../../src/runtime/errors.ts';
 import { addOperation as add } from '../../../src/server/redis/operations.ts';
-import { fenceKey, fenceValue, homesKey, homesValue } from '../../../src/table/protocol/old-records.ts';
+import { fenceKey, homesKey } from '../../../src/table/protocol/old-records.ts';
 import { agreementRecord } from '../../../src/table/protocol/side-records.ts';
 import { MemoryLog } from '../../support/memory-log.ts';
 import { type OwnerNode, ownerNodes } from '../../support/owner-rig.ts';
 import { putIn } from '../../support/table-writes.ts';
 import { until } from '../../support/until.ts';
+
+const jsonOf = (fields: object): Buffer => Buffer.from(JSON.stringify(fields));
 
 describe('the agreement of owners', () => {
   let topic: MemoryLog;
@@ -125,7 +127,7 @@ describe('the agreement of owners', () => {
   it('gives way to a record of release 0.1.0, until a rehome removes that', async () => {
     await start();
     await incr();
-    topic.appendForeign(0, homesKey, homesValue({ partitioner: 'fnv1a', partitions: 2 }), Date.now());
+    topic.appendForeign(0, homesKey, jsonOf({ partitioner: 'fnv1a', partitions: 2 }), Date.now());
     await until(() => nodes.every(({ homes }) => homes.agreed?.partitioner === 'fnv1a'));
     expect(await incr()).to.deep.equal({ count: 2, partition: partitioners.fnv1a(bytes(moving), 2) });
     expect(await node.table.writes.rehome({}).catch(({ detail }) => detail)).to.contain('--remove-old-records');
@@ -144,7 +146,7 @@ describe('the agreement of owners', () => {
 
   it('is not needed to remove the record of an old owner', async () => {
     await start(1);
-    topic.appendForeign(1, fenceKey(1), fenceValue({ producerId: 7, producerEpoch: 0, node: 'old' }), Date.now());
+    topic.appendForeign(1, fenceKey(1), jsonOf({ producerId: 7, producerEpoch: 0, node: 'old' }), Date.now());
     await until(() => node.homes.records.all.length === 1);
     const rehomed = await node.table.writes.rehome({ removesOldRecords: true });
     expect(rehomed).to.deep.equal({ before: undefined, after: undefined, removedRecords: 1 });
@@ -153,7 +155,7 @@ describe('the agreement of owners', () => {
 
   it('does not say that a rehome has written nothing after its first tombstone', async () => {
     await start(1);
-    const owner = fenceValue({ producerId: 7, producerEpoch: 0, node: 'old' });
+    const owner = jsonOf({ producerId: 7, producerEpoch: 0, node: 'old' });
     for (const partition of [1, 2]) topic.appendForeign(partition, fenceKey(partition), owner, Date.now());
     await until(() => node.homes.records.all.length === 2);
     const append = node.log.append.bind(node.log);

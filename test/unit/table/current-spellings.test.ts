@@ -104,7 +104,7 @@ describe('the current spelling of a row', () => {
       store.listeners.endBatch();
       if (random.below(30) === 0)
         Array.from(store.dropBefore([0, 0, 0].with(random.below(3), offset - random.below(20)), () => {}));
-      const [first] = index.siblings(key);
+      const [first] = index.spellings(index.placeOf(key));
       const expected = first?.copy.isTombstone === false ? [first.key.toString()] : [];
       expect(table.current, `offset ${offset}`).to.deep.equal(expected);
     }

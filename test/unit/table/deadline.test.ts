@@ -4,7 +4,7 @@ import { parseQuery } from '../../../src/formats/query/query.ts';
 import { pause } from '../../../src/runtime/clock.ts';
 import type { BitacoraError } from '../../../src/runtime/errors.ts';
 import { TableApi } from '../../../src/table/api/table-api.ts';
-import { linearizable, local } from '../../../src/table/peers.ts';
+import { linearizable, local } from '../../../src/table/consistency.ts';
 import type { Table } from '../../../src/table/table.ts';
 import { FakeClock } from '../../support/fake-clock.ts';
 import { ReplicaRig, testStore } from '../../support/replica-rig.ts';

@@ -1,6 +1,6 @@
 import { expect } from 'chai';
+import { linearizable } from '../../../src/table/consistency.ts';
 import { History, type HistoryParts } from '../../../src/table/history/history.ts';
-import { linearizable } from '../../../src/table/peers.ts';
 import { View } from '../../../src/table/view.ts';
 
 describe('the searches for histories', () => {

@@ -1,9 +1,11 @@
 import { expect } from 'chai';
 import { type PartitionerName, partitioners } from '../../../src/kafka/partitioner.ts';
 import { Homes } from '../../../src/table/homes.ts';
-import { homesKey, homesValue } from '../../../src/table/protocol/old-records.ts';
+import { homesKey } from '../../../src/table/protocol/old-records.ts';
 import { PlainStore } from '../../support/plain-store.ts';
 import { testStore } from '../../support/replica-rig.ts';
+
+const jsonOf = (fields: object): Buffer => Buffer.from(JSON.stringify(fields));
 
 const partitions = 12;
 const names = Object.keys(partitioners) as PartitionerName[];
@@ -41,7 +43,7 @@ describe('home of a key', () => {
     const homes = new Homes('murmur2-tag', store);
     expect(homes.objection).to.equal(undefined);
     const agreed = { partitioner: 'crc32' as const, partitions };
-    const record = { partition: 0, offset: 0, timestampMs: 0, key: homesKey, value: homesValue(agreed) };
+    const record = { partition: 0, offset: 0, timestampMs: 0, key: homesKey, value: jsonOf(agreed) };
     homes.records.applied(record, partitions);
     expect(usedBy(homes)).to.deep.equal(['crc32']);
     expect(homes.objection).to.match(/^PARTITIONER=murmur2-tag has no effect: .* by crc32 /);

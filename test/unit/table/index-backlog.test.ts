@@ -4,7 +4,7 @@ import { parseQuery, type QueryTexts } from '../../../src/formats/query/query.ts
 import { systemClock } from '../../../src/runtime/clock.ts';
 import { ArenaStore } from '../../../src/store/arena-store.ts';
 import { keyHash } from '../../../src/store/key-hash.ts';
-import { Deadline } from '../../../src/table/deadline.ts';
+import { Deadline } from '../../../src/table/consistency.ts';
 import { FieldIndexes } from '../../../src/table/index/field-indexes.ts';
 import { Allowance } from '../../../src/table/memory/allowance.ts';
 import { MemoryBudget } from '../../../src/table/memory/memory-budget.ts';

@@ -3,6 +3,7 @@ import { setImmediate as nextTurn } from 'node:timers/promises';
 import { crc32c } from '@node-rs/crc32';
 import { expect } from 'chai';
 import { type Format, plain } from '../../../src/formats/format.ts';
+import type { UsedSchemas } from '../../../src/formats/used-schemas.ts';
 import { systemClock } from '../../../src/runtime/clock.ts';
 import { jsonLogger } from '../../../src/runtime/logger.ts';
 import type { ArenaStore } from '../../../src/store/arena-store.ts';
@@ -46,9 +47,14 @@ class Indexed {
     const prepare = async (latin1: string): Promise<void> => {
       hasSchema ||= latin1.startsWith(framing);
     };
+    const adopt = async (text: string, needsAll: boolean): Promise<boolean> => {
+      if (needsAll) await prepare(framing);
+      return text === schema;
+    };
+    const schemas = { toText: () => schema, adopt, onChange: () => {} } as unknown as UsedSchemas;
     const format: Format = {
       ...plain.value,
-      ...(schema !== '' && { prepare, lacksSchema: () => !hasSchema }),
+      ...(schema !== '' && { prepare, lacksSchema: () => !hasSchema, schemas }),
       documents: { isAsStored, shown: decode, comparable: decode },
     };
     this.format = format;
@@ -262,8 +268,8 @@ describe('indexes in a snapshot', function () {
     const found = parts.map(({ version, pieces }) => [version, crc32c(Buffer.concat([...pieces]))]);
     end();
     expect(found, 'increase `version` in index-keeper.ts').to.deep.equal([
-      [2, 1_097_792_059],
-      [2, 1_940_373_002],
+      [3, 1_800_887_578],
+      [3, 1_431_442_200],
     ]);
   });
 });

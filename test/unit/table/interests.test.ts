@@ -1,6 +1,7 @@
 import { expect } from 'chai';
 import { plain } from '../../../src/formats/format.ts';
 import { Filter } from '../../../src/formats/query/filter.ts';
+import { Path } from '../../../src/formats/query/path.ts';
 import type { StoredValue } from '../../../src/store/store.ts';
 import { Decoded } from '../../../src/table/watch/decoded.ts';
 import { type Interest, Interests, nextOfInterest } from '../../../src/table/watch/interests.ts';
@@ -16,10 +17,9 @@ describe('the interests of live queries', () => {
     const enter = (where: object): Interest => {
       const filter = Filter.parse(JSON.stringify(where));
       const { path } = filter.conditions[0]!;
-      const some = path.some.bind(path);
       path.some = (...args) => {
         searches += 1;
-        return some(...args);
+        return Path.prototype.some.apply(path, args);
       };
       return interests.of(new WatchFilter(filter, plain.value, new AbortController().signal), 0)!;
     };
@@ -53,6 +53,7 @@ describe('the interests of live queries', () => {
     const lists = Array.from({ length: count / 2 }, (_, i) => new Proxy([count - 2 - 2 * i], counted));
     const matches = (name: string): boolean => /^k1\d$/.test(name);
     const { changes } = recent.page([0], base, {
+      keys: { prefix: Buffer.alloc(0) },
       matches,
       limit: 100,
       isLive: true,

@@ -18,7 +18,7 @@ describe('caches give way to memory that grows without a write:', () => {
   it('the columns of a single row', async () => {
     const bench = await new QueryBench(4 * mebibyte).fill(10, (a) => ({ a }));
     const isKept = fillRoom(bench, 10_000);
-    const scan = bench.columns.scan({ op: 'and', args: [] }, [], [new Path('a')])!;
+    const scan = bench.columns.scan({ op: 'and', args: [] }, [], [Path.of('a')])!;
     expect(isKept()).to.equal(true);
     expect(scan.one(3)!.count).to.equal(1);
     expect(isKept()).to.equal(false);

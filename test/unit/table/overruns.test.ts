@@ -134,7 +134,8 @@ describe('a record that comes just before the tombstone of an expired value', ()
   }
 
   function valueAt(table: Table): string | undefined {
-    const counting = table.keys.finder?.index.siblings(bytes(key))[0]?.key ?? bytes(key);
+    const index = table.keys.finder?.index;
+    const counting = index?.spellings(index.placeOf(bytes(key)))[0]?.key ?? bytes(key);
     return table.store.get(counting, clock.nowMs())?.latin1;
   }
 

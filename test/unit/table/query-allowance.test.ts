@@ -1,6 +1,6 @@
 import { expect } from 'chai';
 import { nextTurn } from '../../../src/runtime/turns.ts';
-import { Deadline } from '../../../src/table/deadline.ts';
+import { Deadline } from '../../../src/table/consistency.ts';
 import { Allowance } from '../../../src/table/memory/allowance.ts';
 import { FakeClock } from '../../support/fake-clock.ts';
 import { mebibyte, QueryBench } from '../../support/query-bench.ts';

@@ -1,6 +1,6 @@
 import { expect } from 'chai';
 import { beats } from '../../../src/store/copies.ts';
-import { fenceKey, fenceValue, homesKey, homesValue, OldRecords } from '../../../src/table/protocol/old-records.ts';
+import { fenceKey, homesKey, OldRecords } from '../../../src/table/protocol/old-records.ts';
 import {
   type ChangePage,
   formatWatchPosition,
@@ -16,6 +16,8 @@ import { MemoryLog } from '../../support/memory-log.ts';
 import { maxMessageBytes, ReplicaRig, type ReplicaRigOptions, testStore } from '../../support/replica-rig.ts';
 import { SteeredLog } from '../../support/steered-log.ts';
 import { until } from '../../support/until.ts';
+
+const jsonOf = (fields: object): Buffer => Buffer.from(JSON.stringify(fields));
 
 const lookMs = 2_000;
 const guardMs = 62_000;
@@ -289,8 +291,8 @@ describe('a table whose topic loses its oldest records', () => {
 
   it('forgets the records of owners that Kafka has deleted, also after a snapshot', () => {
     const written = new OldRecords();
-    const owner = fenceValue({ producerId: 1, producerEpoch: 1, node: 'node:1' });
-    const homes = homesValue({ partitioner: 'crc32', partitions: 1 });
+    const owner = jsonOf({ producerId: 1, producerEpoch: 1, node: 'node:1' });
+    const homes = jsonOf({ partitioner: 'crc32', partitions: 1 });
     written.applied({ partition: 0, offset: 4, timestampMs: 0, key: fenceKey(0), value: owner }, 1);
     written.applied({ partition: 0, offset: 5, timestampMs: 0, key: homesKey, value: homes }, 1);
     const records = new OldRecords();

@@ -53,7 +53,7 @@ describe('keys by value at nodes that keep a part of the table each', () => {
 
   async function scan(table: Table, byValue: boolean): Promise<[number, string][]> {
     const entries: [number, string][] = [];
-    const scanning = await table.scanRows(linearizable);
+    const scanning = await table.scan(linearizable, 'rows');
     let after: Buffer | undefined;
     do {
       for await (const page of scanning.pages({ after, limit: 3, byValue })) {

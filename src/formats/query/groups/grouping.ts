@@ -1,5 +1,6 @@
 import { documentOf, isValid } from '../../json/bytes.ts';
 import { membersOf } from '../../json/text.ts';
+import { uniqueMembers } from '../include.ts';
 import { invalid, isFieldName, Path, shown } from '../path.ts';
 
 /** docs/QUERIES.md states these. */
@@ -41,29 +42,20 @@ export class Grouping {
     if (!json.trim().startsWith('{') || !isValid(documentOf(json)))
       throw invalid(`"group" must be an object such as ${example}.`);
     this.json = json;
-    const members = membersOf(json.trim());
-    const stranger = members.find(([name]) => name !== 'by' && name !== 'values');
-    if (stranger !== undefined)
-      throw invalid(`"group" has no member ${shown(stranger[0])}. Write one like ${example}.`);
-    refuseRepeated(members.map(([name]) => name));
-    const { by = '[]', values = '{}' } = Object.fromEntries(members);
+    const { by = '[]', values = '{}' } = Object.fromEntries(uniqueMembers(json.trim(), '"group"', ['by', 'values']));
     this.by = fieldsIn(by);
     this.values = aggregatesIn(values);
     this.names = [...this.by, ...this.values].map(({ name }) => name);
     if (this.names.length === 0)
       throw invalid(`"group" needs a field in "by" or a member in "values", as in ${example}.`);
-    refuseRepeated(this.names);
+    const repeated = this.names.find((name, i) => this.names.indexOf(name) < i);
+    if (repeated !== undefined) throw invalid(`"group" has the name ${shown(repeated)} twice. Rename or remove one.`);
   }
 
   /** All fields that it reads. */
   get paths(): Path[] {
     return [...this.by, ...this.values.flatMap(({ path }) => path ?? [])];
   }
-}
-
-function refuseRepeated(names: readonly string[]): void {
-  const repeated = names.find((name, i) => names.indexOf(name) < i);
-  if (repeated !== undefined) throw invalid(`"group" has the name ${shown(repeated)} twice. Rename or remove one.`);
 }
 
 function fieldsIn(json: string): Path[] {
@@ -82,7 +74,7 @@ function aggregatesIn(json: string): Aggregate[] {
   return members.map(([name, value]) => {
     // `sort` has to be able to name it.
     if (name.startsWith('-')) throw invalid(`The name ${shown(name)} in "values" must not begin with "-".`);
-    new Path(name);
+    Path.of(name);
     const [only, other] = value.startsWith('{') ? membersOf(value) : [];
     const operator = operators.find((each) => each === only?.[0]);
     if (operator === undefined || other !== undefined)
@@ -97,5 +89,5 @@ function aggregatesIn(json: string): Aggregate[] {
 /** MongoDB's way to name a field would otherwise find nothing. */
 function pathOf(name: string): Path {
   if (!isFieldName(name)) throw invalid(`Write the field ${shown(name)} in "group" without the "$".`);
-  return new Path(name);
+  return Path.of(name);
 }

@@ -10,6 +10,9 @@ const idEnd = 2 ** 17;
 /** States have their texts in Base64, and their numbers too. */
 const stateBytesMax = 3 * groupLimits.allBytes;
 
+const tooManyBytes = `The values of all groups may have up to ${groupLimits.allBytes} bytes. Narrow the filter, or use shorter fields.`;
+const inTooManyGroups = `A row may count in up to ${groupLimits.groupsOfRow} groups, and one has more items in the arrays of "by". Leave it out by the filter, or group by fewer arrays.`;
+
 /** The different values of one field in `by`, and their combinations with those of the fields before. */
 interface Level {
   readonly idOfValue: Map<string, number>;
@@ -75,7 +78,7 @@ export class Groups {
     const ids = new Set<number>();
     this.grouping.by[field]!.someFrom(reached, (document, at, isSpread) => {
       if (!isSpread) ids.add(this.idOf(field, valueTextAt(document, at)));
-      if (ids.size > groupLimits.groupsOfRow) throw inTooManyGroups();
+      if (ids.size > groupLimits.groupsOfRow) throw refusal(inTooManyGroups);
       return false;
     });
     return [...ids];
@@ -115,7 +118,7 @@ export class Groups {
   groupsOf(lists: readonly (readonly number[])[]): readonly number[] {
     if (lists.length === 1) return lists[0]!;
     const count = lists.reduce((product, { length }) => product * length, 1);
-    if (count > groupLimits.groupsOfRow) throw inTooManyGroups();
+    if (count > groupLimits.groupsOfRow) throw refusal(inTooManyGroups);
     let combinations = count === 0 ? [] : [0];
     for (const [field, ids] of lists.entries())
       combinations = combinations.flatMap((before) => ids.map((id) => this.combined(field, before, id)));
@@ -148,7 +151,7 @@ export class Groups {
     const state = [this.counts[group], ...keys, ...this.totals.map((totals) => totals?.stateOf(group) ?? '')].join();
     // Sums may have hundreds of digits each.
     this.#stateBytes += state.length;
-    if (this.#stateBytes > stateBytesMax) throw tooManyBytes();
+    if (this.#stateBytes > stateBytesMax) throw refusal(tooManyBytes);
     return state;
   }
 
@@ -185,20 +188,8 @@ export class Groups {
 
   #grow(bytes: number): void {
     this.#bytes += bytes;
-    if (this.#bytes > groupLimits.allBytes) throw tooManyBytes();
+    if (this.#bytes > groupLimits.allBytes) throw refusal(tooManyBytes);
   }
-}
-
-function tooManyBytes(): BitacoraError {
-  return refusal(
-    `The values of all groups may have up to ${groupLimits.allBytes} bytes. Narrow the filter, or use shorter fields.`,
-  );
-}
-
-function inTooManyGroups(): BitacoraError {
-  return refusal(
-    `A row may count in up to ${groupLimits.groupsOfRow} groups, and one has more items in the arrays of "by". Leave it out by the filter, or group by fewer arrays.`,
-  );
 }
 
 function refusal(detail: string): BitacoraError {

@@ -1,3 +1,4 @@
+import { getOrAdd } from '../../../runtime/maps.ts';
 import { withRoomFor } from '../../../runtime/with-room.ts';
 import { missing, skipValue } from '../../json/bytes.ts';
 import { partsOf } from '../../numbers.ts';
@@ -203,11 +204,7 @@ class Sums implements Totals {
   /** Moves the units of the double into the rest. */
   #whole(group: number): Rest {
     const [cells, at] = [this.#cells, 3 * group];
-    let rest = this.#rests.get(group);
-    if (rest === undefined) {
-      rest = new Rest();
-      this.#rests.set(group, rest);
-    }
+    const rest = getOrAdd(this.#rests, group, () => new Rest());
     if (cells[at] !== 0) rest.add(BigInt(cells[at]!), powersOfTen.indexOf(cells[at + 1]!));
     cells[at] = 0;
     return rest;

@@ -166,9 +166,8 @@ function heldText(held: ReadonlySet<string>): string {
 function adviceOn(held: string, kind: Kind, constant: string, needsText: boolean): string {
   if (held === 'objects') return ' Name a field inside, after a dot.';
   if (needsText) return ' $prefix and $contains find only text.';
-  if (held === 'text' && kind === kinds.number) {
+  if (held === 'text' && kind === kinds.number)
     return ` Write "${constant}" to compare texts, among which "10" comes before "9", or store the field as a number.`;
-  }
   const isQuoted =
     (held === 'numbers' && /^"-?\d+(\.\d+)?"$/.test(constant)) ||
     (held === 'true or false' && /^"(true|false)"$/.test(constant));

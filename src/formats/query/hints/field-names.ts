@@ -69,9 +69,8 @@ export class FieldNames {
       this.#addInside(inner, inner.start, above, level);
     } else if (bytes[start] === openBracket) {
       let item = firstItem(bytes, start, end);
-      for (let i = 0; i < itemsMax && item !== missing && this.#goesOn(); i += 1, item = nextItem(bytes, item, end)) {
+      for (let i = 0; i < itemsMax && item !== missing && this.#goesOn(); i += 1, item = nextItem(bytes, item, end))
         this.#addInside(document, item, above, level + 1);
-      }
     } else if (bytes[start] === openBrace) {
       for (let member = firstItem(bytes, start, end); member !== missing && this.#goesOn(); ) {
         const nameEnd = skipString(bytes, member, end);

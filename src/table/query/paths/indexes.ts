@@ -7,7 +7,7 @@ import { type AccessPath, costs, type Offer, type Search } from '../search.ts';
 import type { Best } from '../sinks/best.ts';
 import { OwnEntries } from './own-entries.ts';
 import { ownCostsOf, ownEntryCount } from './own-sample.ts';
-import { entriesOf, isSorted, type Stretch, type Stretches, stretchesOf } from './stretches.ts';
+import { entriesOf, indexesOf, isSorted, type Stretch, type Stretches, stretchesOf } from './stretches.ts';
 
 /** Goes through the table's indexes. The size of a stretch tells of other rows, so a private view goes by a sample of its own. */
 export const throughIndexes: AccessPath = (search) => {
@@ -15,7 +15,8 @@ export const throughIndexes: AccessPath = (search) => {
   const { all } = search.parts.indexes;
   const usable = query.index === undefined ? all : all.filter(({ name }) => name === query.index);
   const stretches = stretchesOf(query, usable, query.view.isPrivate ? ownCostsOf(search) : undefined);
-  return stretches && new IndexOffer(stretches, search, nameOf(stretches));
+  const names = stretches && indexesOf(stretches).map(({ name }) => name);
+  return stretches && new IndexOffer(stretches, search, names!.join(' or '));
 };
 
 /** Without an index in the order of the sort, each further page would pass over all matches again. Clients need not know of this index. */
@@ -120,9 +121,4 @@ function indexWalk(stretch: Stretch, { query, best }: Search, own: OwnEntries | 
     else texts.walkUp(from, visit);
     return isDone;
   };
-}
-
-function nameOf(stretches: Stretches): string {
-  if (stretches.every(({ index }) => index === stretches[0]!.index)) return stretches[0]?.index.name ?? '';
-  return [...new Set(stretches.map(({ index }) => index.name))].join(' or ');
 }

@@ -69,7 +69,7 @@ export class OwnEntries {
     const { rows, format } = this.#search.parts;
     const reader = new DocumentReader(format);
     this.#copies ??= new Map(indexesOf(this.#stretches).map((index) => [index, new SortedTexts()]));
-    this.#keys ??= keyWalk(rows, this.#search.query.view.prefixes);
+    this.#keys ??= keyWalk(rows, this.#search.query.view);
     let goesOn = true;
     const isWhole = this.#keys((id) => {
       const cost = this.#copyRow(id, reader);

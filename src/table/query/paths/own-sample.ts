@@ -16,17 +16,17 @@ type Sample = Map<FieldIndex, string[]>;
 
 /** Returns a function that compares ways through indexes by the first rows of a private view. It reads them when they are first needed. */
 export function ownCostsOf(search: Search): (choices: readonly Stretches[]) => number[] {
-  const { prefixes, recordKeys } = search.query.view;
+  const { view } = search.query;
   const sample: Sample = new Map();
   const costOf = (stretches: Stretches): number => {
-    addTo(sample, stretches, search, keyWalk(search.parts.rows, prefixes));
+    addTo(sample, stretches, search, keyWalk(search.parts.rows, view));
     let rows = countCovered(stretches, sample);
     // If the sample has a match in neither index, the index with more different values is likely to have fewer matches.
     for (const index of indexesOf(stretches)) rows += 1 / (new Set(sample.get(index)).size + 1);
     return isSorted(stretches) ? rows / sortedFactor : rows;
   };
   // A client's first records may lie anywhere, so a table of records has no sample.
-  return (choices) => choices.map((each) => (recordKeys === undefined ? costOf(each) : 0));
+  return (choices) => choices.map((each) => (view.recordKeys === undefined ? costOf(each) : 0));
 }
 
 /** Estimates how many entries the stretches have in the view. Fields often rise with the key, so its rows are spread over all of the view's keys. */

@@ -11,7 +11,7 @@ export const byKey: AccessPath = ({ parts: { rows }, query: { view, order, after
     best.bound !== undefined && compareKey(rows.entryOf(id)!, best.bound.text) > 0;
   return {
     cost: () => 2 * costs.triedRows * costs.jump,
-    open: () => keyWalk(rows, view.prefixes, after && Buffer.from(after.text, 'latin1'), isBeyondPage),
+    open: () => keyWalk(rows, view, after && Buffer.from(after.text, 'latin1'), isBeyondPage),
     // The end of the page is far away if matches are rare.
     expectedRows: (examined) => (best.bound === undefined ? (examined * limit) / (best.size + 1) : 0),
   };
@@ -28,7 +28,7 @@ export const throughAllRows: AccessPath = (search, costToBeat) => {
   if (costToBeat <= leastCost) return undefined;
   const keys = view.hasAllKeys ? Number.POSITIVE_INFINITY : search.keyCount;
   if (keys <= fewKeys || keys * costs.jump < rows.idEnd)
-    return { cost: () => leastCost + keys * costs.jump, open: () => keyWalk(rows, view.prefixes) };
+    return { cost: () => leastCost + keys * costs.jump, open: () => keyWalk(rows, view) };
   const cost = leastCost + rows.idEnd;
   if (cost >= costToBeat) return undefined;
   const scan = search.useColumns();

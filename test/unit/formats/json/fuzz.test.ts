@@ -15,7 +15,7 @@ import { metered } from '../../../support/metered.ts';
 import type { Random } from '../../../support/protocol/mutations.ts';
 import { damaged, parsed, randomJson } from '../../../support/random-json.ts';
 
-const paths = ['a', 'a.a', 'a.0.b'].map((name) => new Path(name));
+const paths = ['a', 'a.a', 'a.0.b'].map((name) => Path.of(name));
 const order = new Order(['a']);
 const projection = new Projection(['a.a', 'b']);
 
@@ -90,7 +90,7 @@ describe('the scanner of bytes', () => {
 
   it('searches an array once for each part of a path, although a number may mean an item or a field', () => {
     const document = meteredDocument(`{"a":${'[{"0":'.repeat(15)}"${'x'.repeat(2_000)}"${'}]'.repeat(15)}}`, 200);
-    expect(new Path(`a${'.0'.repeat(15)}`).some(document, () => false)).to.equal(false);
+    expect(Path.of(`a${'.0'.repeat(15)}`).some(document, () => false)).to.equal(false);
   });
 
   it('has the same depth limit as the scanner of text', () => {

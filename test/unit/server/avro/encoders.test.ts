@@ -9,7 +9,6 @@ import {
   scanEncoder,
   type WithTopic,
 } from '../../../../src/server/avro/encoders.ts';
-import { RangeScan } from '../../../../src/table/api/scans.ts';
 import {
   type ChangePage,
   formatWatchPosition,
@@ -209,7 +208,7 @@ class ScanStub {
 
 function lazy(stub: ScanStub, range: KeyRange): LazyPage {
   const scan = stub as unknown as Scan;
-  return new LazyPage(new RangeScan(scan, range), () => scan.page(range));
+  return new LazyPage({ positions: scan.positions, range }, () => scan.page(range));
 }
 
 function pageByAvsc({ entries, after }: ScanPage, positions: readonly number[], keysOnly: boolean): Buffer {

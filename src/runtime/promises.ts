@@ -1,0 +1,26 @@
+export interface Deferred<T> {
+  readonly promise: Promise<T>;
+  resolve(value: T): void;
+}
+
+/** Stands in for `Promise.withResolvers`, which Node.js 20 lacks. */
+export function deferred<T = void>(): Deferred<T> {
+  let resolve!: (value: T) => void;
+  const promise = new Promise<T>((given) => {
+    resolve = given;
+  });
+  return { promise, resolve };
+}
+
+/** Lets the callers that come while work is under way share it. */
+export class SharedWork {
+  /** It is undefined while no work is under way. */
+  running: Promise<void> | undefined;
+
+  join(work: () => Promise<void>): Promise<void> {
+    this.running ??= work().finally(() => {
+      this.running = undefined;
+    });
+    return this.running;
+  }
+}

@@ -1,0 +1,16 @@
+import type { OtherTables } from '../include/includes.ts';
+import type { Rights } from '../rights.ts';
+import type { Table } from '../table.ts';
+
+/** One group of `TableApi`, for one request. */
+export class ApiGroup {
+  protected readonly rights: Rights;
+  protected readonly table: Table;
+  protected readonly others: OtherTables | undefined;
+
+  constructor(rights: Rights, others?: OtherTables) {
+    this.rights = rights;
+    this.table = rights.table;
+    this.others = others;
+  }
+}
