@@ -84,7 +84,7 @@ const poolClass = packageOnDemand<typeof Pool>('undici/lib/dispatcher/pool.js');
 
 /** Keep-alive connections to one peer. Redirects are not followed, and responses are not judged here. */
 export class PeerHttp {
-  /** It sends this many requests at a time, and further ones wait. */
+  /** This many requests are under way at a time, and further ones wait. */
   readonly #connections = peerConnectionsMax();
   readonly #newPool: () => Pool;
   #pool: Pool | undefined;

@@ -28,10 +28,17 @@ export class UsedSchemas {
   readonly #registry: SchemaRegistry;
   /** By path. */
   readonly #uses = new Map<string, Use>();
+  /** The paths about which the registry had said nothing when bytes needed them. */
+  readonly #unanswered = new Set<string>();
   readonly #listeners = new Set<() => void>();
 
   constructor(registry: SchemaRegistry) {
     this.#registry = registry;
+  }
+
+  /** Whether some bytes could not be read, because the registry has still not answered. */
+  get lacksSome(): boolean {
+    return [...this.#unanswered].some((path) => fingerprintOf(this.#registry.known(path)) === undefined);
   }
 
   /** Like `SchemaRegistry.known`, and notes the answer. */
@@ -80,7 +87,7 @@ export class UsedSchemas {
 
   /**
    * Whether the registry still says what it said for `toText`. If so, these schemas count as used. While the registry is down, they are
-   * taken for unchanged, and `follow` finds out, unless the caller `needsAll` of them now.
+   * taken for unchanged, and `follow` finds out. With `needsAll`, a schema that is not available counts as changed.
    */
   async adopt(text: string, needsAll = false): Promise<boolean> {
     const registry = this.#registry;
@@ -95,6 +102,7 @@ export class UsedSchemas {
   }
 
   #note(path: string, fingerprint: string | undefined): void {
+    if (fingerprint === undefined && this.#unanswered.size < missingMax) this.#unanswered.add(path);
     if (fingerprint === undefined || (fingerprint === none && this.#uses.size >= missingMax)) return;
     const isSure = fingerprint !== none && 'codec' in this.#registry.known(path);
     const askedAtMs = this.#registry.clock.monotonicMs();

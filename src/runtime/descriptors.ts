@@ -33,8 +33,8 @@ export function brokerConnectionsMax(): number {
 }
 
 /**
- * How many connections each kind of request to another node may have. There are five kinds, and their descriptors come out of those for
- * files, so a low limit leaves all kinds together about 32.
+ * Returns how many connections to one other node each kind of request may have. Five kinds use many, and their descriptors come out of
+ * those for files, so a low limit leaves the five kinds 30 connections together.
  */
 export function peerConnectionsMax(): number {
   return Math.min(32, Math.max(6, Math.floor((descriptorLimit() ?? Number.POSITIVE_INFINITY) / 256)));

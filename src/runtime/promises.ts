@@ -14,7 +14,7 @@ export function deferred<T = void>(): Deferred<T> {
 
 /** Lets the callers that come while work is under way share it. */
 export class SharedWork {
-  /** It is undefined while no work is under way. */
+  /** The promise of the work that is under way, if there is any. */
   running: Promise<void> | undefined;
 
   join(work: () => Promise<void>): Promise<void> {

@@ -375,7 +375,7 @@ export class Table implements Service {
     return this.scanHere(consistency, of);
   }
 
-  /** Like `scan`, for whatever part of the table this node keeps. */
+  /** Scans whatever part of the table this node keeps, by default its rows. */
   async scanHere(consistency: Consistency, of: 'bytes' | 'rows' = 'rows'): Promise<Scan> {
     const scan = of === 'rows' ? this.keys.scan() : new Scan(this.#parts);
     await Promise.all([scan.sorted(undefined, consistency.deadline), this.reads.reach(consistency)]);
@@ -391,7 +391,8 @@ export class Table implements Service {
   /** Like `query`, for whatever part of the table this node keeps. */
   async queryHere(query: ViewedQuery, asked: Consistency, end?: GroupsEnd): Promise<QueryResult> {
     const consistency = timed(asked, this);
-    await this.scanHere(consistency, 'bytes');
+    // Memory may be cleared between the end of the wait and this step.
+    (await this.scanHere(consistency, 'bytes')).check();
     return runQuery(this.#queryParts, query, consistency.deadline, end);
   }
 

@@ -79,7 +79,7 @@ export class Path {
   /** How many parts `#inObjects` has followed last. */
   #depth = 0;
 
-  /** Throws `parameter_invalid`. Callers may share a path, so a visitor must not search by any. */
+  /** Throws `parameter_invalid`. Callers share paths, so a visitor must not start another search. */
   static of(name: string): Path {
     if (knownPaths.size > knownPathsMax) knownPaths.clear();
     // A part of a string would keep the whole request in memory.

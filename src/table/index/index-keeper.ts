@@ -5,11 +5,11 @@ import type { FieldIndex } from './field-index.ts';
 import type { FieldIndexes } from './field-indexes.ts';
 
 /**
- * Increase this with every change to what `FieldIndex.writeEntries` writes for a stored value, or to the leaves of `SortedTexts`. Nodes then
+ * Increase this with every change to what `FieldIndex.writeEntries` writes for a stored value, to the JSON that a format makes of it, or to the leaves of `SortedTexts`. Nodes then
  * rebuild their indexes once.
  */
 const version = 3;
-/** Stands for the schemas of values that need none. */
+/** This text stands for the schemas of a table without a registry. */
 const noSchemas = 'null';
 
 /** Writes the indexes of a table into its snapshots, and hands them back at a start. */
@@ -44,7 +44,7 @@ export class IndexKeeper implements PartKeeper {
   restored({ name }: PartName, pieces: readonly Buffer[]): void {
     const index = this.#indexes.all.find((each) => this.#nameOf(each).name === name);
     const schemas = pieces.at(-1)?.toString();
-    if (index === undefined || pieces.length < 2 || schemas === '') return;
+    if (index === undefined || pieces.length < 2 || schemas === '' || (schemas === noSchemas && this.#schemas)) return;
     const saved = { pieces: pieces.slice(0, -2), schemas: schemas === noSchemas ? undefined : schemas };
     index.restore(saved, new IdSet(pieces.at(-2)!));
   }
@@ -55,9 +55,9 @@ export class IndexKeeper implements PartKeeper {
 
   *#piecesOf(index: FieldIndex, changed: IdSet, clearings: number): Generator<Buffer, void> {
     yield* index.texts.pieces();
-    // An index that was removed from the settings meanwhile, given up or built again, has lost its entries.
-    const schemas = clearings === index.clearings ? (this.#schemas?.toText() ?? noSchemas) : '';
+    // An index that was removed from the settings meanwhile, given up or built again, has lost its entries. Values without their schema have none.
+    const isWhole = clearings === index.clearings && !this.#schemas?.lacksSome;
     yield Buffer.from(changed.bits);
-    yield Buffer.from(schemas);
+    yield Buffer.from(isWhole ? (this.#schemas?.toText() ?? noSchemas) : '');
   }
 }

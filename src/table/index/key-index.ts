@@ -23,7 +23,7 @@ const hashChars = 4;
 const keysPerTurn = 1_024;
 /** Listing more spellings than these takes too long to do it for each record. */
 const fewSpellingsMax = 8;
-/** The last spellings of one row take about this much. */
+/** The last spellings of one row take about this many bytes. */
 const lastsBytes = 400;
 const retryMs = 1_000;
 /** With more keys that wait for their schema, it is cheaper to look at all keys again. */

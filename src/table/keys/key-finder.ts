@@ -226,7 +226,7 @@ export class KeyFinder implements Lookup {
   /** The stored keys here that any of the texts may mean, and those with the value of any of the keys. `wait` waits for the index. */
   async meant(texts: readonly Buffer[], keys: readonly Buffer[], wait: () => Promise<unknown>): Promise<Buffer[]> {
     for (const key of keys) await this.values.prepare(key);
-    // A table with a schema can look plain while its index is built again, so this is asked only once.
+    // A table with a schema can look plain while its index is built again, so `isPlain` is read only once.
     const { isPlain } = this;
     let stored: Buffer[];
     do {

@@ -31,7 +31,7 @@ export interface AgreedHomes {
   readonly partitions: number;
 }
 
-/** A tombstone has no value. */
+/** A record with a reserved key. The value of a tombstone is undefined. */
 type ReservedRecord = Appended & { readonly key: Buffer; readonly value: Buffer | undefined };
 
 type Saved = { fences: [number, Fence][]; homes?: AgreedHomes; homesOffset?: number };

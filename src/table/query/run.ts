@@ -134,7 +134,7 @@ class Run<Result> implements Search {
           });
   }
 
-  /** Returns undefined if the query has to begin again.   */
+  /** Returns undefined if the query has to begin again, because it lacks memory or has lost its plan, its keys or its rows. */
   async inSlices(path: AccessPath, deadline: Deadline, fits: Fits): Promise<Awaited<Result> | undefined> {
     const { clearings } = this.parts.indexes;
     const offer = path(this, Number.POSITIVE_INFINITY)!;

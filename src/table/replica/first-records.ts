@@ -1,6 +1,6 @@
 import type { RecordView } from '../../store/store.ts';
 
-/** The offset of each key's first record while an owner's batch is in flight, which is infinite until it has one. Keys have one character for each byte. */
+/** Maps the keys of an owner's batch to the offsets of their first records meanwhile. A key without a record has an infinite offset. */
 export type KeyWatch = Map<string, number>;
 
 /** Shows the owner of a partition whether another producer has written a key between an operation and the append of its batch. */

@@ -68,7 +68,7 @@ export interface ReplicaStatus extends FollowerStatus {
   readonly skipped?: Skipped;
 }
 
-/** What a table has once its replica is made. Each later part takes what it needs, with `Pick`. */
+/** A table has these parts once its replica is made. Each later part takes what it needs, with `Pick`. */
 export type ReplicaParts = Basics & { readonly replica: Replica; readonly homes: Homes };
 
 /** The jobs that differ between a table of keys and a table of records. */

@@ -83,8 +83,8 @@ export class PendingState implements Transaction {
     try {
       job.result = job.call.operation.run(this, job.call.args);
     } catch (error) {
-      const failure = `Operation "${job.call.operation.name}" failed, and nothing was written: ${error}`;
-      job.refusal = error instanceof BitacoraError ? error : new BitacoraError('internal', failure, { cause: error });
+      const bug = (): string => `Operation "${job.call.operation.name}" failed, and nothing was written: ${error}`;
+      job.refusal = error instanceof BitacoraError ? error : new BitacoraError('internal', bug(), { cause: error });
       this.undo(job);
     }
     job.count = this.writes.length - job.first;

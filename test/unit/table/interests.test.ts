@@ -14,9 +14,11 @@ describe('the interests of live queries', () => {
   it('search a large value for the fields with most constants, and leave the others to their watchers', () => {
     const interests = new Interests(() => {});
     let searches = 0;
+    const spied: Path[] = [];
     const enter = (where: object): Interest => {
       const filter = Filter.parse(JSON.stringify(where));
       const { path } = filter.conditions[0]!;
+      spied.push(path);
       path.some = (...args) => {
         searches += 1;
         return Path.prototype.some.apply(path, args);
@@ -27,6 +29,7 @@ describe('the interests of live queries', () => {
     const common = [1, 2].map((n) => enter({ n }));
     const value = new Decoded(stored(`{"n":1,"f19":1,"text":"${'v'.repeat(1_000_000)}"}`));
     interests.add(0, { former: undefined, value });
+    for (const path of spied) Reflect.deleteProperty(path, 'some');
     expect(searches).to.be.within(1, 2);
     expect([rare[19]!, ...common].map((each) => nextOfInterest(each, 0))).to.deep.equal([
       0,
