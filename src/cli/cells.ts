@@ -121,8 +121,14 @@ export function memberCells(json: string, names: readonly string[]): Cells {
 function valueAt(json: string | undefined, path: readonly string[]): string | undefined {
   if (json === undefined || path.length === 0) return json;
   if (json.startsWith('{')) {
-    const [first, whole] = memberCells(json, [path[0]!, path.join('.')]);
-    return valueAt(first, path.slice(1)) ?? whole;
+    // As in a filter, the first part counts if it leads to a value, and otherwise the longest name with dots.
+    const ends = [1, ...path.slice(1).map((_, cut) => path.length - cut)];
+    const members = memberCells(
+      json,
+      ends.map((end) => path.slice(0, end).join('.')),
+    );
+    const found = ends.map((end, i) => valueAt(members[i], path.slice(end)));
+    return found.find((each, i) => each !== undefined && (each !== '[]' || ends[i] === path.length)) ?? found[0];
   }
   if (!json.startsWith('[')) return undefined;
   return `[${itemsOf(json).flatMap((item) => valueAt(item, path) ?? [])}]`;

@@ -11,7 +11,7 @@ export const keptFieldsMax = 200;
 /** Increase this with every change to what a record leaves in memory. Snapshots and peers with another number are not used. */
 const rulesVersion = 1;
 /** Increase this with a change to how a path cuts a field. Snapshots with another number are not used, but peers are. */
-const pathsVersion = 2;
+const pathsVersion = 3;
 const keepsRows = 'KEEP=rows';
 
 /** See `Keeper.settings`. */

@@ -6,7 +6,7 @@ import { Constant } from './constant.ts';
 import { type Clause, clauseOf, type Expr, holds, holdsInSteps, joined, not } from './expr.ts';
 import { folded } from './fold.ts';
 import { compared, containing, equalTo, oneOf, prefixed } from './operators.ts';
-import { invalid, isFieldName, Path, shown } from './path.ts';
+import { invalid, Path, shown } from './path.ts';
 import { kinds } from './value-text.ts';
 
 /** A member of a filter that names a field, with the JSON of its value or operators. */
@@ -23,6 +23,10 @@ export const searchBytesPerTurn = 512 * 1024;
 
 const known =
   '$eq, $ne, $gt, $gte, $lt, $lte, $in, $nin, $exists, $prefix, $contains and $not for a field, and $and and $or';
+
+/** Our operators, and those that MongoDB has for a whole filter. */
+const operatorName =
+  /^\$(and|n?or|not|eq|ne|gte?|lte?|n?in|exists|prefix|contains|expr|where|text|comment|jsonSchema)$/;
 
 /** A subset of MongoDB's filters. docs/QUERIES.md describes it. */
 export class Filter implements Clause {
@@ -99,7 +103,7 @@ export class Filter implements Clause {
     if (!json.startsWith('{')) throw invalid(`A filter must be an object such as {"price":5}, not ${shown(json)}.`);
     checkDepth(depth);
     const members = membersOf(json).map(([name, value]) => {
-      if (isFieldName(name)) {
+      if (isFieldName(name, value)) {
         const path = Path.of(name);
         return this.#noted(path, value, this.#field(path, value, depth));
       }
@@ -168,6 +172,11 @@ export class Filter implements Clause {
     if (this.#operators > filterLimits.operators)
       throw invalid(`A filter may have up to ${filterLimits.operators} conditions.`);
   }
+}
+
+/** A name with `$` is a field, such as `$type`, unless it may be meant as an operator, or as a misspelled `$and` or `$or`. */
+function isFieldName(name: string, json: string): boolean {
+  return !name.startsWith('$') || name.startsWith('$record') || !(operatorName.test(name) || /^\[\s*\{/.test(json));
 }
 
 function checkDepth(depth: number): void {

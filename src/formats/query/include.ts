@@ -2,7 +2,7 @@ import { documentOf, isValid } from '../json/bytes.ts';
 import { membersOf } from '../json/text.ts';
 import { Filter } from './filter.ts';
 import { Order } from './order.ts';
-import { invalid, isFieldName, Path, shown } from './path.ts';
+import { invalid, Path, shown } from './path.ts';
 import { Projection } from './projection.ts';
 
 /** docs/INCLUDES.md states them. */
@@ -105,7 +105,7 @@ function linkOf(texts: ReadonlyMap<string, string>, place: string): Link | undef
     throw invalid(`${place} needs either "key", for one row, or "on", for a list of rows.`);
   const [table, by, json] = [JSON.parse(tableJson) as string, key === undefined ? 'on' : 'key', (key ?? on)!] as const;
   if (by === 'key' && json.startsWith('"'))
-    return { table, by, parentFields: [fieldOf(JSON.parse(json) as string)], names: [], childFields: [] };
+    return { table, by, parentFields: [Path.of(JSON.parse(json) as string)], names: [], childFields: [] };
   const pairs = json.startsWith('{') ? uniqueMembers(json, `${place}: "${by}"`) : new Map<string, string>();
   const fields = [...pairs.values()];
   if (pairs.size === 0 || pairs.size > includeLimits.fields || !fields.every((field) => field.startsWith('"'))) {
@@ -114,13 +114,8 @@ function linkOf(texts: ReadonlyMap<string, string>, place: string): Link | undef
     throw invalid(`${place}: "${by}" must be ${form}, with 1 to ${includeLimits.fields} members.`);
   }
   const names = [...pairs.keys()];
-  const parentFields = fields.map((field) => fieldOf(JSON.parse(field) as string));
-  return { table, by, parentFields, names, childFields: by === 'on' ? names.map(fieldOf) : [] };
-}
-
-function fieldOf(name: string): Path {
-  if (!isFieldName(name)) throw invalid(`${shown(name)} is no field: those do not begin with $.`);
-  return Path.of(name);
+  const parentFields = fields.map((field) => Path.of(JSON.parse(field) as string));
+  return { table, by, parentFields, names, childFields: by === 'on' ? names.map((name) => Path.of(name)) : [] };
 }
 
 function namesIn(json: string, place: string): readonly string[] {

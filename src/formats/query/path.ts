@@ -5,7 +5,6 @@ import {
   documentInText,
   findMember,
   firstItem,
-  isNested,
   missing,
   nextItem,
   openBrace,
@@ -27,11 +26,6 @@ const lengthMax = 1_000;
 /** Queries name the same few fields again and again. */
 const knownPaths = new Map<string, Path>();
 const knownPathsMax = 128;
-
-/** Other names that begin with `$` are operators. */
-export function isFieldName(name: string): boolean {
-  return !name.startsWith('$') || /^\$record(\.|$)/.test(name);
-}
 
 /** The `rowParts` into which a path leads. */
 function rowPartsOf(name: string): number {
@@ -70,8 +64,8 @@ export class Path {
   hasMetArray = false;
   /** The UTF-8 of each part. */
   readonly names: readonly Buffer[];
-  /** For each part but the last, the UTF-8 of the path from there on. A field of this name counts unless the part leads further. */
-  readonly rests: readonly Buffer[];
+  /** For each part, the names that it makes with the parts after it, the longest first: `a.b.c` and `a.b`. */
+  readonly #dotted: readonly (readonly Buffer[])[];
   /** For each part, the item of an array that it may mean; -1: none. */
   readonly indexes: readonly number[];
   /** The arrays that this search has met since a number meant both an item and a field. Each such number would double the work. */
@@ -101,7 +95,9 @@ export class Path {
     this.rowParts = rowPartsOf(name);
     this.parts = parts;
     this.names = parts.map((part) => Buffer.from(part));
-    this.rests = parts.slice(1).map((_, i) => Buffer.from(parts.slice(i).join('.')));
+    this.#dotted = parts.map((_, from) =>
+      parts.slice(from + 1).map((_, cut) => Buffer.from(parts.slice(from, parts.length - cut).join('.'))),
+    );
     this.indexes = parts.map((part) => (/^(0|[1-9]\d*)$/.test(part) ? Number(part) : -1));
   }
 
@@ -146,21 +142,52 @@ export class Path {
     return inner === undefined ? { document, at: missing, depth } : this.reachFrom(inner, inner.start, depth);
   }
 
-  /** Follows the path as long as it meets objects. */
+  /** Returns where a member with dots in its name leads from the object at `start`, if that member counts. `first` parts have led to the object. */
+  dottedFrom(document: Document, start: number, first: number): Reached | undefined {
+    if (this.#leads(document, this.#byPart(document, start, first))) return undefined;
+    const at = this.#byDots(document, start, first);
+    return at === missing ? undefined : { document, at, depth: this.#depth };
+  }
+
+  /** Follows the path as long as it meets objects. A member with dots in its name counts if the part alone leads to no value. */
   #inObjects(document: Document, start: number, first: number): number {
-    const { bytes, end } = document;
-    const names = this.names;
-    let at = start;
-    let depth = first;
-    for (; at !== missing && depth < names.length && bytes[at] === openBrace; depth += 1) {
-      const inner = findMember(bytes, at, end, names[depth]!);
-      const isStuck = depth + 1 < names.length && !isNested(document, inner);
-      const whole = isStuck ? findMember(bytes, at, end, this.rests[depth]!) : missing;
-      if (whole !== missing) depth = names.length - 1;
-      at = whole === missing ? inner : whole;
-    }
+    this.#depth = first;
+    if (start === missing || first === this.names.length || document.bytes[start] !== openBrace) return start;
+    const at = this.#byPart(document, start, first);
+    if (first + 1 === this.names.length || this.#leads(document, at)) return at;
+    const depth = this.#depth;
+    const dotted = this.#byDots(document, start, first);
+    if (dotted !== missing) return dotted;
     this.#depth = depth;
     return at;
+  }
+
+  #byPart(document: Document, start: number, first: number): number {
+    return this.#inObjects(document, findMember(document.bytes, start, document.end, this.names[first]!), first + 1);
+  }
+
+  #byDots(document: Document, start: number, first: number): number {
+    const names = this.#dotted[first]!;
+    for (let cut = 0; cut < names.length; cut += 1) {
+      const member = findMember(document.bytes, start, document.end, names[cut]!);
+      const at = this.#inObjects(document, member, this.names.length - cut);
+      if (this.#leads(document, at)) return at;
+    }
+    return missing;
+  }
+
+  /** Whether `#inObjects` has ended at a value, or at an array of which an item has the next part. */
+  #leads({ bytes, end }: Document, at: number): boolean {
+    const depth = this.#depth;
+    if (at === missing || depth === this.names.length) return at !== missing;
+    if (bytes[at] !== openBracket) return false;
+    for (let item = firstItem(bytes, at, end), i = 0; item !== missing; item = nextItem(bytes, item, end), i += 1) {
+      if (i === this.indexes[depth]) return true;
+      if (bytes[item] !== openBrace) continue;
+      if (findMember(bytes, item, end, this.names[depth]!) !== missing) return true;
+      if (this.#dotted[depth]!.some((name) => findMember(bytes, item, end, name) !== missing)) return true;
+    }
+    return false;
   }
 
   #from(document: Document, start: number, first: number, visit: Visitor): boolean {

@@ -1,16 +1,38 @@
+import { getOrAdd } from '../../runtime/maps.ts';
 import { documentInText, documentOf } from '../json/bytes.ts';
 import { JsonReader } from '../json/text.ts';
 import { invalid, Path } from './path.ts';
 
 const fieldsMax = 200;
 
-/** The members to keep, each whole (true) or in parts. */
-type Kept = Map<string, Kept | true>;
+/** The members of an object to keep, each whole (true) or in parts. A member may have several parts of a path in its name. */
+class Kept {
+  readonly #paths: readonly (readonly string[])[];
+  /** It is filled only for objects that a value has, because a path of 16 parts can be split in 32,768 ways. */
+  #members: Map<string, Kept | true> | undefined;
+
+  constructor(paths: readonly (readonly string[])[]) {
+    this.#paths = paths;
+  }
+
+  get(name: string): Kept | true | undefined {
+    this.#members ??= this.#split();
+    return this.#members.get(name);
+  }
+
+  #split(): Map<string, Kept | true> {
+    const rests = new Map<string, (readonly string[])[]>();
+    for (const parts of this.#paths)
+      for (let end = 1; end <= parts.length; end += 1)
+        getOrAdd(rests, parts.slice(0, end).join('.'), () => []).push(parts.slice(end));
+    return new Map([...rests].map(([name, all]) => [name, all.some(({ length }) => length === 0) || new Kept(all)]));
+  }
+}
 
 /** Cuts JSON down to some fields. */
 export class Projection {
   readonly names: readonly string[];
-  readonly #kept: Kept = new Map();
+  readonly #kept: Kept;
   readonly #isQueried: boolean;
 
   /** With `isQueried`, queries on the fields find in the result what they find in the whole JSON. Throws `parameter_invalid`. */
@@ -18,7 +40,7 @@ export class Projection {
     if (names.length > fieldsMax) throw invalid(`"fields" may have up to ${fieldsMax} fields.`);
     this.names = names;
     this.#isQueried = isQueried;
-    for (const name of names) keep(this.#kept, Path.of(name).parts);
+    this.#kept = new Kept(names.map((name) => Path.of(name).parts));
   }
 
   /** `json` must be valid. The result is an object with the members in their order. `isTyped`: as in `Document`. */
@@ -57,12 +79,4 @@ export class Projection {
 
 function jsonInText(json: string): string | undefined {
   return json.startsWith('"') ? documentInText(documentOf(json, true), 0)?.bytes.toString() : undefined;
-}
-
-function keep(kept: Kept, [name, ...rest]: readonly string[]): void {
-  const inner = rest.length === 0 ? true : (kept.get(name!) ?? new Map());
-  kept.set(name!, inner);
-  if (inner !== true) keep(inner, rest);
-  // See `Path.rests`.
-  if (rest.length > 0) kept.set([name, ...rest].join('.'), true);
 }

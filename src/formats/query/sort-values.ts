@@ -4,7 +4,6 @@ import {
   documentInText,
   findMember,
   firstItem,
-  isNested,
   missing,
   nextItem,
   openBrace,
@@ -37,12 +36,15 @@ interface Step {
 class Steps {
   readonly all: readonly Step[];
   readonly ended: readonly Step[];
+  /** The steps with several parts left, which a member with dots in its name may have. */
+  readonly nested: readonly Step[];
   #branches: readonly Branch[] | undefined;
   readonly #subsets = new Map<number, Steps>();
 
   constructor(all: readonly Step[]) {
     this.all = all;
     this.ended = all.filter((step) => partOf(step) === undefined);
+    this.nested = all.filter(({ field, depth }) => depth + 1 < field.path.parts.length);
   }
 
   /** One for each next part. */
@@ -52,13 +54,7 @@ class Steps {
       const { field, depth } = steps[0]!;
       const onward = new Steps(steps.map((step) => ({ ...step, depth: step.depth + 1 })));
       const bits = bitsOf(steps);
-      const rests = steps.flatMap((step) => {
-        const { rests, parts } = step.field.path;
-        return depth < rests.length
-          ? { name: rests[depth]!, ended: new Steps([{ ...step, depth: parts.length }]) }
-          : [];
-      });
-      return { name: field.path.names[depth]!, index: field.path.indexes[depth]!, onward, bits, rests };
+      return { name: field.path.names[depth]!, index: field.path.indexes[depth]!, onward, bits };
     });
     return this.#branches;
   }
@@ -75,8 +71,6 @@ interface Branch {
   readonly onward: Steps;
   /** One for each of its fields. */
   readonly bits: number;
-  /** See `Path.rests`. */
-  readonly rests: readonly { readonly name: Buffer; readonly ended: Steps }[];
 }
 
 /** In the order of the fields. */
@@ -114,15 +108,14 @@ function follow(document: Document, at: number, steps: Steps, texts: Texts): voi
 function inValue(document: Document, at: number, steps: Steps, texts: Texts): void {
   const { bytes, end } = document;
   for (const step of steps.ended) texts[step.at] = sortTextAt(document, at);
-  for (const { name, onward, rests } of steps.branches) {
+  for (const { name, onward } of steps.branches) {
     const inner = bytes[at] === openBrace ? findMember(bytes, at, end, name) : missing;
     follow(document, inner, onward, texts);
-    if (rests.length === 0 || bytes[at] !== openBrace || isNested(document, inner)) continue;
-    inText(document, inner, onward, texts);
-    for (const rest of rests) {
-      const whole = findMember(bytes, at, end, rest.name);
-      if (whole !== missing) follow(document, whole, rest.ended, texts);
-    }
+    if (onward.ended.length < onward.all.length && inner !== missing) inText(document, inner, onward, texts);
+  }
+  for (const step of bytes[at] === openBrace ? steps.nested : []) {
+    const dotted = step.field.path.dottedFrom(document, at, step.depth);
+    if (dotted !== undefined) follow(document, dotted.at, new Steps([{ ...step, depth: dotted.depth }]), texts);
   }
 }
 

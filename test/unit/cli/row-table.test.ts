@@ -35,6 +35,11 @@ describe('a table of entries', () => {
     expect(lines[1]).to.equal('a             5.1');
   });
 
+  it('finds a field whose path is split into names in any way', () => {
+    const { lines } = tableOf({ a: '{"log":[],"log.origin":{"file.line":7}}' }, { fields: ['log.origin.file.line'] });
+    expect(lines[1]).to.match(/^a +7$/);
+  });
+
   it('tells groups apart that differ only in their kind', () => {
     const groups = ['{"a.b":null}', '{"a.b":5}', '{"a.b":"5"}', '{"a.b":"6"}', '{"a.b":"null"}'];
     expect(groupTable(groups, ['a.b'], false)).to.deep.equal(['a.b', 'null', '5', '"5"', '6', '"null"']);

@@ -1,7 +1,7 @@
 import { documentOf, isValid } from '../../json/bytes.ts';
 import { membersOf } from '../../json/text.ts';
 import { uniqueMembers } from '../include.ts';
-import { invalid, isFieldName, Path, shown } from '../path.ts';
+import { invalid, Path, shown } from '../path.ts';
 
 /** docs/QUERIES.md states these. */
 export const groupLimits = {
@@ -62,7 +62,7 @@ function fieldsIn(json: string): Path[] {
   const names: unknown = JSON.parse(json);
   if (!Array.isArray(names) || names.length > groupLimits.fields || names.some((name) => typeof name !== 'string'))
     throw invalid(`"by" must be an array of up to ${groupLimits.fields} fields, such as ["category"].`);
-  return names.map(pathOf);
+  return names.map((name) => Path.of(name));
 }
 
 function aggregatesIn(json: string): Aggregate[] {
@@ -82,12 +82,6 @@ function aggregatesIn(json: string): Aggregate[] {
     const operand = only![1];
     if (operator === '$count' ? !/^\{\s*\}$/.test(operand) : !operand.startsWith('"'))
       throw invalid(`Write {"$count":{}} to count rows. The other operators take a field, such as {"$sum":"price"}.`);
-    return { name, operator, path: operator === '$count' ? undefined : pathOf(JSON.parse(operand) as string) };
+    return { name, operator, path: operator === '$count' ? undefined : Path.of(JSON.parse(operand) as string) };
   });
-}
-
-/** MongoDB's way to name a field would otherwise find nothing. */
-function pathOf(name: string): Path {
-  if (!isFieldName(name)) throw invalid(`Write the field ${shown(name)} in "group" without the "$".`);
-  return Path.of(name);
 }

@@ -1,0 +1,80 @@
+import { expect } from 'chai';
+import { documentOf } from '../../../../src/formats/json/bytes.ts';
+import { Filter } from '../../../../src/formats/query/filter.ts';
+import { Grouping } from '../../../../src/formats/query/groups/grouping.ts';
+import { Groups } from '../../../../src/formats/query/groups/groups.ts';
+import { Order } from '../../../../src/formats/query/order.ts';
+import { Projection } from '../../../../src/formats/query/projection.ts';
+import { sortTextsOf } from '../../../../src/formats/query/sort-values.ts';
+import { fc } from '../../../support/fast-check.ts';
+
+const J = JSON.stringify;
+const matches = (where: object, json: string): boolean => Filter.parse(J(where)).matches(documentOf(json));
+
+function groupsOf(field: string, json: string): unknown[] {
+  const groups = new Groups(new Grouping(J({ by: [field] })));
+  groups.add(documentOf(json));
+  return groups.counts.map((_, group) => JSON.parse(groups.jsonOf(group))[field]);
+}
+
+/** Checks that filters, groups, both ways to sort and projections agree on the one value of the field. */
+function expectValue(field: string, row: object, value: number): void {
+  const order = new Order([field]);
+  const sortText = order.fields[0]!.textOf(documentOf(J({ [field]: value })));
+  for (const json of [J(row), new Projection([field], { isQueried: true }).of(J(row))]) {
+    expect(matches({ [field]: value }, json), json).to.equal(true);
+    expect(matches({ [field]: { $gt: value } }, json), json).to.equal(false);
+    expect(groupsOf(field, json), json).to.deep.equal([value]);
+    expect(order.fields[0]!.textOf(documentOf(json)), json).to.equal(sortText);
+    expect(sortTextsOf(order.fields)(documentOf(json)), json).to.deep.equal([sortText]);
+  }
+}
+
+describe('a field with dots in its name', () => {
+  it('is found beside an object or an array that lacks the rest of the path', () => {
+    expectValue('log.level', { log: { logger: 9 }, 'log.level': 1 }, 1);
+    expectValue('tags.count', { tags: [9, { name: 9 }], 'tags.count': 1 }, 1);
+    expectValue('log.origin.file.line', { log: { origin: {} }, 'log.origin': { file: {}, 'file.line': 1 } }, 1);
+    expectValue('a.b.c', { a: {}, 'a.b': [{ c: 1 }] }, 1);
+  });
+
+  it('gives way to the field inside an object or an array', () => {
+    expectValue('a.b', { 'a.b': 9, a: { b: 1 } }, 1);
+    expectValue('a.b', { 'a.b': 9, a: [{ b: 1 }] }, 1);
+    expect([1, 9].map((n) => matches({ 'a.0': n }, '{"a.0":9,"a":[1]}'))).to.deep.equal([true, false]);
+    expectValue('a.b.c', { 'a.b.c': 9, a: [{ 'b.c': 1 }] }, 1);
+  });
+
+  it('is found however the path is split into names, beside members that lead nowhere', () => {
+    const parts = ['a', 'b', 'c', 'd', 'e'];
+    const step = fc.record({
+      length: fc.integer({ min: 1, max: 5 }),
+      decoy: fc.constantFrom(undefined, {}, { x: 9 }, [9], 9),
+    });
+    fc.assert(
+      fc.property(fc.array(step, { minLength: 5, maxLength: 5 }), (steps) => {
+        const rowFrom = (first: number): unknown => {
+          if (first === parts.length) return 1;
+          const { length, decoy } = steps[first]!;
+          const name = parts.slice(first, first + length).join('.');
+          return { [parts[first]!]: decoy, [name]: rowFrom(Math.min(parts.length, first + length)) };
+        };
+        expectValue(parts.join('.'), rowFrom(0) as object, 1);
+      }),
+    );
+  });
+});
+
+describe('a field that begins with $', () => {
+  it('can be named', () => {
+    expectValue('$type', { $type: 1, type: 9 }, 1);
+    expectValue('$meta.$id', { $meta: { $id: 1 } }, 1);
+  });
+
+  it('is not taken for an operator that filters lack, or for a misspelled one', () => {
+    for (const where of [{ $nor: [] }, { $where: 'a > 1' }, { $gt: 5 }, { $adn: [{ a: 1 }] }])
+      expect(() => Filter.parse(J(where)))
+        .to.throw()
+        .with.property('code', 'parameter_invalid');
+  });
+});
