@@ -128,8 +128,9 @@ function valueAt(json: string | undefined, path: readonly string[]): string | un
       ends.map((end) => path.slice(0, end).join('.')),
     );
     const found = ends.map((end, i) => valueAt(members[i], path.slice(end)));
-    return found.find((each, i) => each !== undefined && (each !== '[]' || ends[i] === path.length)) ?? found[0];
+    return found.find((each) => each !== undefined);
   }
   if (!json.startsWith('[')) return undefined;
-  return `[${itemsOf(json).flatMap((item) => valueAt(item, path) ?? [])}]`;
+  const values = itemsOf(json).flatMap((item) => valueAt(item, path) ?? []);
+  return values.length === 0 ? undefined : `[${values}]`;
 }

@@ -24,9 +24,9 @@ export const searchBytesPerTurn = 512 * 1024;
 const known =
   '$eq, $ne, $gt, $gte, $lt, $lte, $in, $nin, $exists, $prefix, $contains and $not for a field, and $and and $or';
 
-/** Our operators, and those that MongoDB has for a whole filter. */
+/** Matches our operators, and MongoDB's operators for a whole filter. */
 const operatorName =
-  /^\$(and|n?or|not|eq|ne|gte?|lte?|n?in|exists|prefix|contains|expr|where|text|comment|jsonSchema)$/;
+  /^\$(and|n?or|not|eq|ne|gte?|lte?|n?in|exists|prefix|contains|expr|where|text|comment|jsonSchema|regex|search)$/i;
 
 /** A subset of MongoDB's filters. docs/QUERIES.md describes it. */
 export class Filter implements Clause {
@@ -174,9 +174,11 @@ export class Filter implements Clause {
   }
 }
 
-/** A name with `$` is a field, such as `$type`, unless it may be meant as an operator, or as a misspelled `$and` or `$or`. */
+/** A name with `$` is a field, such as `$type`, unless it is that of an operator, or has a filter or a list of filters as its value. */
 function isFieldName(name: string, json: string): boolean {
-  return !name.startsWith('$') || name.startsWith('$record') || !(operatorName.test(name) || /^\[\s*\{/.test(json));
+  if (!name.startsWith('$') || /^\$record(\.|$)/.test(name)) return true;
+  const hasFilters = /^\[\s*\{/.test(json) || (json.startsWith('{') && operatorsIn(json) === undefined);
+  return !hasFilters && !operatorName.test(name);
 }
 
 function checkDepth(depth: number): void {

@@ -1,6 +1,7 @@
 import { BitacoraError } from '../../runtime/errors.ts';
 import { rowParts } from '../format.ts';
 import {
+  backslash,
   type Document,
   documentInText,
   findMember,
@@ -9,6 +10,10 @@ import {
   nextItem,
   openBrace,
   openBracket,
+  quote,
+  skipString,
+  unescaped,
+  valueAfter,
 } from '../json/bytes.ts';
 
 /** Gets a value, or `missing`, and returns true to end the search. The document may be one inside a text. `isSpread`: it is an array whose items came before. */
@@ -64,8 +69,8 @@ export class Path {
   hasMetArray = false;
   /** The UTF-8 of each part. */
   readonly names: readonly Buffer[];
-  /** For each part, the names that it makes with the parts after it, the longest first: `a.b.c` and `a.b`. */
-  readonly #dotted: readonly (readonly Buffer[])[];
+  /** For each part, this maps the names that begin with it, such as `a`, `a.b` and `a.b.c`, to the depths after them. */
+  readonly #depthsOfNames: readonly ReadonlyMap<string, number>[];
   /** For each part, the item of an array that it may mean; -1: none. */
   readonly indexes: readonly number[];
   /** The arrays that this search has met since a number meant both an item and a field. Each such number would double the work. */
@@ -95,9 +100,9 @@ export class Path {
     this.rowParts = rowPartsOf(name);
     this.parts = parts;
     this.names = parts.map((part) => Buffer.from(part));
-    this.#dotted = parts.map((_, from) =>
-      parts.slice(from + 1).map((_, cut) => Buffer.from(parts.slice(from, parts.length - cut).join('.'))),
-    );
+    const namesFrom = (first: number) =>
+      parts.slice(first).map((_, i) => [parts.slice(first, first + i + 1).join('.'), first + i + 1] as const);
+    this.#depthsOfNames = parts.map((_, first) => new Map(namesFrom(first)));
     this.indexes = parts.map((part) => (/^(0|[1-9]\d*)$/.test(part) ? Number(part) : -1));
   }
 
@@ -142,50 +147,61 @@ export class Path {
     return inner === undefined ? { document, at: missing, depth } : this.reachFrom(inner, inner.start, depth);
   }
 
-  /** Returns where a member with dots in its name leads from the object at `start`, if that member counts. `first` parts have led to the object. */
-  dottedFrom(document: Document, start: number, first: number): Reached | undefined {
-    if (this.#leads(document, this.#byPart(document, start, first))) return undefined;
-    const at = this.#byDots(document, start, first);
-    return at === missing ? undefined : { document, at, depth: this.#depth };
+  /**
+   * Returns the member with the longest name of several parts that leads to a value, in the object at `start` after `first` parts. Returns
+   * undefined if there is none, or if the next part alone leads to a value.
+   */
+  dottedMember(document: Document, start: number, first: number): Reached | undefined {
+    const members = this.#members(document, start, first);
+    const leads = (depth: number): boolean =>
+      members[depth] !== undefined && this.#leads(document, members[depth], depth, new Set());
+    for (let depth = members.length - 1; depth > first + 1; depth -= 1)
+      if (leads(depth)) return leads(first + 1) ? undefined : { document, at: members[depth]!, depth };
+    return undefined;
   }
 
-  /** Follows the path as long as it meets objects. A member with dots in its name counts if the part alone leads to no value. */
+  /** Follows the path as long as it meets objects. */
   #inObjects(document: Document, start: number, first: number): number {
+    const { bytes, end } = document;
+    const { length } = this.names;
     this.#depth = first;
-    if (start === missing || first === this.names.length || document.bytes[start] !== openBrace) return start;
-    const at = this.#byPart(document, start, first);
-    if (first + 1 === this.names.length || this.#leads(document, at)) return at;
-    const depth = this.#depth;
-    const dotted = this.#byDots(document, start, first);
-    if (dotted !== missing) return dotted;
-    this.#depth = depth;
-    return at;
+    if (start === missing || first === length || bytes[start] !== openBrace) return start;
+    const at = this.#inObjects(document, findMember(bytes, start, end, this.names[first]!), first + 1);
+    if (first + 1 === length || (at !== missing && this.#depth === length)) return at;
+    const dotted = this.dottedMember(document, start, first);
+    return dotted === undefined ? at : this.#inObjects(document, dotted.at, dotted.depth);
   }
 
-  #byPart(document: Document, start: number, first: number): number {
-    return this.#inObjects(document, findMember(document.bytes, start, document.end, this.names[first]!), first + 1);
-  }
-
-  #byDots(document: Document, start: number, first: number): number {
-    const names = this.#dotted[first]!;
-    for (let cut = 0; cut < names.length; cut += 1) {
-      const member = findMember(document.bytes, start, document.end, names[cut]!);
-      const at = this.#inObjects(document, member, this.names.length - cut);
-      if (this.#leads(document, at)) return at;
+  /** Returns the values of the object's members that the path may go on with, by the depth after their names. */
+  #members({ bytes, end }: Document, start: number, first: number): number[] {
+    const members: number[] = [];
+    const initial = this.names[first]![0];
+    for (let at = firstItem(bytes, start, end); at !== missing && bytes[at] === quote; ) {
+      const nameEnd = skipString(bytes, at, end);
+      const value = valueAfter(bytes, nameEnd, end);
+      if (value === missing) break;
+      const mayFit = bytes[at + 1] === initial || bytes[at + 1] === backslash;
+      const depth = mayFit ? this.#depthsOfNames[first]!.get(unescaped(bytes, at, nameEnd).toString()) : undefined;
+      if (depth !== undefined) members[depth] ??= value;
+      at = nextItem(bytes, value, end);
     }
-    return missing;
+    return members;
   }
 
-  /** Whether `#inObjects` has ended at a value, or at an array of which an item has the next part. */
-  #leads({ bytes, end }: Document, at: number): boolean {
-    const depth = this.#depth;
-    if (at === missing || depth === this.names.length) return at !== missing;
-    if (bytes[at] !== openBracket) return false;
+  /** Whether the rest of the path leads to any value. A number may mean an item and a field, so `seen` notes the places that it has tried. */
+  #leads(document: Document, at: number, depth: number, seen: Set<number>): boolean {
+    const { bytes, end } = document;
+    if (depth === this.names.length) return true;
+    if (bytes[at] === openBrace)
+      return this.#members(document, at, depth).some((value, next) => this.#leads(document, value, next, seen));
+    if (bytes[at] !== openBracket) {
+      const inner = documentInText(document, at);
+      return inner !== undefined && this.#leads(inner, inner.start, depth, new Set());
+    }
+    if (seen.size === seen.add(at * (partsMax + 1) + depth).size) return false;
     for (let item = firstItem(bytes, at, end), i = 0; item !== missing; item = nextItem(bytes, item, end), i += 1) {
-      if (i === this.indexes[depth]) return true;
-      if (bytes[item] !== openBrace) continue;
-      if (findMember(bytes, item, end, this.names[depth]!) !== missing) return true;
-      if (this.#dotted[depth]!.some((name) => findMember(bytes, item, end, name) !== missing)) return true;
+      if (bytes[item] === openBrace && this.#leads(document, item, depth, seen)) return true;
+      if (i === this.indexes[depth] && this.#leads(document, item, depth + 1, seen)) return true;
     }
     return false;
   }

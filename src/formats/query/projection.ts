@@ -1,38 +1,14 @@
-import { getOrAdd } from '../../runtime/maps.ts';
 import { documentInText, documentOf } from '../json/bytes.ts';
 import { JsonReader } from '../json/text.ts';
 import { invalid, Path } from './path.ts';
 
 const fieldsMax = 200;
 
-/** The members of an object to keep, each whole (true) or in parts. A member may have several parts of a path in its name. */
-class Kept {
-  readonly #paths: readonly (readonly string[])[];
-  /** It is filled only for objects that a value has, because a path of 16 parts can be split in 32,768 ways. */
-  #members: Map<string, Kept | true> | undefined;
-
-  constructor(paths: readonly (readonly string[])[]) {
-    this.#paths = paths;
-  }
-
-  get(name: string): Kept | true | undefined {
-    this.#members ??= this.#split();
-    return this.#members.get(name);
-  }
-
-  #split(): Map<string, Kept | true> {
-    const rests = new Map<string, (readonly string[])[]>();
-    for (const parts of this.#paths)
-      for (let end = 1; end <= parts.length; end += 1)
-        getOrAdd(rests, parts.slice(0, end).join('.'), () => []).push(parts.slice(end));
-    return new Map([...rests].map(([name, all]) => [name, all.some(({ length }) => length === 0) || new Kept(all)]));
-  }
-}
-
 /** Cuts JSON down to some fields. */
 export class Projection {
   readonly names: readonly string[];
-  readonly #kept: Kept;
+  /** The fields map to true, and their beginnings to false. A member may have several parts of a path in its name. */
+  readonly #kept = new Map<string, boolean>();
   readonly #isQueried: boolean;
 
   /** With `isQueried`, queries on the fields find in the result what they find in the whole JSON. Throws `parameter_invalid`. */
@@ -40,22 +16,24 @@ export class Projection {
     if (names.length > fieldsMax) throw invalid(`"fields" may have up to ${fieldsMax} fields.`);
     this.names = names;
     this.#isQueried = isQueried;
-    this.#kept = new Kept(names.map((name) => Path.of(name).parts));
+    for (const { parts } of names.map((name) => Path.of(name)))
+      for (let end = 1; end < parts.length; end += 1) this.#kept.set(parts.slice(0, end).join('.'), false);
+    for (const name of names) this.#kept.set(name, true);
   }
 
   /** `json` must be valid. The result is an object with the members in their order. `isTyped`: as in `Document`. */
   of(json: string, isTyped = false): string {
     const inner = isTyped ? jsonInText(json) : undefined;
     const reader = new JsonReader(inner ?? json);
-    return reader.first === '{' ? this.#cut(reader, this.#kept, isTyped && inner === undefined)! : '{}';
+    return reader.first === '{' ? this.#cut(reader, '', isTyped && inner === undefined)! : '{}';
   }
 
-  /** Reads the next value. undefined: nothing of it is left. */
-  #cut(reader: JsonReader, kept: Kept | true | undefined, opensTexts: boolean): string | undefined {
+  /** Reads the next value, and returns what is left of it. `kept` is true to keep it whole, or else the path that leads into it. */
+  #cut(reader: JsonReader, kept: string | true | undefined, opensTexts: boolean): string | undefined {
     const { first } = reader;
-    if (typeof kept !== 'object' || (first !== '[' && first !== '{')) {
+    if (typeof kept !== 'string' || (first !== '[' && first !== '{')) {
       const value = reader.value();
-      const inner = opensTexts && typeof kept === 'object' ? jsonInText(value) : undefined;
+      const inner = opensTexts && typeof kept === 'string' ? jsonInText(value) : undefined;
       return inner !== undefined ? this.#cut(new JsonReader(inner), kept, false) : kept === true ? value : undefined;
     }
     if (first === '[') {
@@ -67,7 +45,8 @@ export class Projection {
     let dropped: Set<string> | undefined;
     const members = reader.map(() => {
       const name = reader.name();
-      const wanted = dropped?.has(name) ? undefined : kept.get(name);
+      const isWhole = dropped?.has(name) ? undefined : this.#kept.get(kept + name);
+      const wanted = isWhole === false ? `${kept}${name}.` : isWhole;
       const left = this.#cut(reader, wanted, opensTexts);
       // Queries see only the first member of a name, so a second one must not take its place.
       if (this.#isQueried && wanted !== undefined && left === undefined) dropped = (dropped ?? new Set()).add(name);

@@ -36,7 +36,7 @@ interface Step {
 class Steps {
   readonly all: readonly Step[];
   readonly ended: readonly Step[];
-  /** The steps with several parts left, which a member with dots in its name may have. */
+  /** These steps have several parts left, so a member with dots in its name may match them. */
   readonly nested: readonly Step[];
   #branches: readonly Branch[] | undefined;
   readonly #subsets = new Map<number, Steps>();
@@ -113,10 +113,17 @@ function inValue(document: Document, at: number, steps: Steps, texts: Texts): vo
     follow(document, inner, onward, texts);
     if (onward.ended.length < onward.all.length && inner !== missing) inText(document, inner, onward, texts);
   }
-  for (const step of bytes[at] === openBrace ? steps.nested : []) {
-    const dotted = step.field.path.dottedFrom(document, at, step.depth);
-    if (dotted !== undefined) follow(document, dotted.at, new Steps([{ ...step, depth: dotted.depth }]), texts);
+  if (bytes[at] === openBrace && steps.nested.length > 0) inDottedMembers(document, at, steps, texts);
+}
+
+/** The fields that lead into one member go on together, since they may share an array there. */
+function inDottedMembers(document: Document, at: number, { nested }: Steps, texts: Texts): void {
+  const byMember = new Map<number, Step[]>();
+  for (const step of nested) {
+    const member = step.field.path.dottedMember(document, at, step.depth);
+    if (member !== undefined) getOrAdd(byMember, member.at, () => []).push({ ...step, depth: member.depth });
   }
+  for (const [member, steps] of byMember) follow(document, member, new Steps(steps), texts);
 }
 
 /** For the fields that lead into the JSON of a text. */

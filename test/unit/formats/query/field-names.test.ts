@@ -36,6 +36,7 @@ describe('a field with dots in its name', () => {
     expectValue('tags.count', { tags: [9, { name: 9 }], 'tags.count': 1 }, 1);
     expectValue('log.origin.file.line', { log: { origin: {} }, 'log.origin': { file: {}, 'file.line': 1 } }, 1);
     expectValue('a.b.c', { a: {}, 'a.b': [{ c: 1 }] }, 1);
+    expectValue('a.b.c', { a: [{ b: 9 }, { b: { x: 9 } }], 'a.b.c': 1 }, 1);
   });
 
   it('gives way to the field inside an object or an array', () => {
@@ -43,6 +44,21 @@ describe('a field with dots in its name', () => {
     expectValue('a.b', { 'a.b': 9, a: [{ b: 1 }] }, 1);
     expect([1, 9].map((n) => matches({ 'a.0': n }, '{"a.0":9,"a":[1]}'))).to.deep.equal([true, false]);
     expectValue('a.b.c', { 'a.b.c': 9, a: [{ 'b.c': 1 }] }, 1);
+  });
+
+  it('gives way to JSON in a text, and leads into it', () => {
+    const holdsOne = (row: object): boolean => Filter.parse('{"a.b.c":1}').matches(documentOf(J(row), true));
+    expect(holdsOne({ a: { b: '{"c":1}' }, 'a.b.c': 2 })).to.equal(true);
+    expect(holdsOne({ 'a.b': '{"c":1}' })).to.equal(true);
+  });
+
+  it('gives two fields of a sort the values of one item', () => {
+    const items = [
+      { x: 1, y: 9 },
+      { x: 2, y: 3 },
+    ];
+    const placeOf = (row: object) => new Order(['a.b.x', 'a.b.y']).placeOf(documentOf(J(row)), '');
+    expect(placeOf({ 'a.b': items })).to.deep.equal(placeOf({ a: { b: items } }));
   });
 
   it('is found however the path is split into names, beside members that lead nowhere', () => {
@@ -72,7 +88,14 @@ describe('a field that begins with $', () => {
   });
 
   it('is not taken for an operator that filters lack, or for a misspelled one', () => {
-    for (const where of [{ $nor: [] }, { $where: 'a > 1' }, { $gt: 5 }, { $adn: [{ a: 1 }] }])
+    for (const where of [
+      { $nor: [] },
+      { $where: 'a > 1' },
+      { $gt: 5 },
+      { $adn: [{ a: 1 }] },
+      { $match: { a: 1 } },
+      { $OR: 1 },
+    ])
       expect(() => Filter.parse(J(where)))
         .to.throw()
         .with.property('code', 'parameter_invalid');

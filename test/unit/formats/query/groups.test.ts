@@ -84,7 +84,6 @@ describe('groups', () => {
       '{}': 'needs a field',
       '{"by":"a"}': 'must be an array',
       '{"_id":"$a"}': 'no member "_id"',
-
       '{"by":["a"],"values":{"a":{"$count":{}}}}': 'twice',
       '{"values":{"n":{"$sum":1}}}': 'to count rows',
       '{"values":{"n":{"$push":"a"}}}': 'one of $count',
