@@ -117,8 +117,8 @@ export function valueAfter(bytes: Buffer, nameEnd: number, end: number): number 
   return at >= end ? missing : at;
 }
 
-/** The value of the first member with this name, in the object at `start`. */
-export function findMember(bytes: Buffer, start: number, end: number, name: Buffer): number {
+/** The value of the first member with this name, in the object at `start`. With `isPrefix`, the name only has to begin so. */
+export function findMember(bytes: Buffer, start: number, end: number, name: Buffer, isPrefix = false): number {
   const { length } = name;
   for (let at = nameAt(bytes, firstItem(bytes, start, end)); at !== missing; ) {
     let same = 0;
@@ -131,8 +131,9 @@ export function findMember(bytes: Buffer, start: number, end: number, name: Buff
     // Most JSON has no spaces, and a scan spends its time here.
     const isTight = nameEnd + 1 < end && bytes[nameEnd] === colon && bytes[nameEnd + 1]! > 0x20;
     const value = isTight ? nameEnd + 1 : valueAfter(bytes, nameEnd, end);
-    if (value === missing || (same === length && next === quote)) return value;
-    if (next === backslash && unescaped(bytes, at, nameEnd).equals(name)) return value;
+    if (value === missing || (same === length && (next === quote || isPrefix))) return value;
+    if (next === backslash && name.equals(unescaped(bytes, at, nameEnd).subarray(0, isPrefix ? length : undefined)))
+      return value;
     const after = skipValue(bytes, value, end);
     const isFollowed = after + 1 < end && bytes[after] === comma && bytes[after + 1] === quote;
     at = isFollowed ? after + 1 : nameAt(bytes, itemAfter(bytes, after, end));

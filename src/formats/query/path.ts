@@ -71,6 +71,8 @@ export class Path {
   readonly names: readonly Buffer[];
   /** For each part, this maps the names that begin with it, such as `a`, `a.b` and `a.b.c`, to the depths after them. */
   readonly #depthsOfNames: readonly ReadonlyMap<string, number>[];
+  /** The UTF-8 of each part with a dot after it. */
+  readonly #stems: readonly Buffer[];
   /** For each part, the item of an array that it may mean; -1: none. */
   readonly indexes: readonly number[];
   /** The arrays that this search has met since a number meant both an item and a field. Each such number would double the work. */
@@ -100,6 +102,7 @@ export class Path {
     this.rowParts = rowPartsOf(name);
     this.parts = parts;
     this.names = parts.map((part) => Buffer.from(part));
+    this.#stems = parts.map((part) => Buffer.from(`${part}.`));
     const namesFrom = (first: number) =>
       parts.slice(first).map((_, i) => [parts.slice(first, first + i + 1).join('.'), first + i + 1] as const);
     this.#depthsOfNames = parts.map((_, first) => new Map(namesFrom(first)));
@@ -152,6 +155,7 @@ export class Path {
    * undefined if there is none, or if the next part alone leads to a value.
    */
   dottedMember(document: Document, start: number, first: number): Reached | undefined {
+    if (findMember(document.bytes, start, document.end, this.#stems[first]!, true) === missing) return undefined;
     const members = this.#members(document, start, first);
     const leads = (depth: number): boolean =>
       members[depth] !== undefined && this.#leads(document, members[depth], depth, new Set());
@@ -168,6 +172,15 @@ export class Path {
     if (start === missing || first === length || bytes[start] !== openBrace) return start;
     const at = this.#inObjects(document, findMember(bytes, start, end, this.names[first]!), first + 1);
     if (first + 1 === length || (at !== missing && this.#depth === length)) return at;
+    // Mostly the first item of an array has the field, which saves a pass over the object.
+    const item =
+      at !== missing && this.#depth + 1 === length && bytes[at] === openBracket ? firstItem(bytes, at, end) : missing;
+    if (
+      item !== missing &&
+      bytes[item] === openBrace &&
+      findMember(bytes, item, end, this.names[length - 1]!) !== missing
+    )
+      return at;
     const dotted = this.dottedMember(document, start, first);
     return dotted === undefined ? at : this.#inObjects(document, dotted.at, dotted.depth);
   }

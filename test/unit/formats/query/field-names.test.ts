@@ -39,6 +39,10 @@ describe('a field with dots in its name', () => {
     expectValue('a.b.c', { a: [{ b: 9 }, { b: { x: 9 } }], 'a.b.c': 1 }, 1);
   });
 
+  it('is found if its name has escapes', () => {
+    expect(matches({ 'a.b': 1 }, '{"a":{},"a\\u002eb":1}')).to.equal(true);
+  });
+
   it('gives way to the field inside an object or an array', () => {
     expectValue('a.b', { 'a.b': 9, a: { b: 1 } }, 1);
     expectValue('a.b', { 'a.b': 9, a: [{ b: 1 }] }, 1);
