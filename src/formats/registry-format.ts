@@ -31,6 +31,11 @@ export const decodedBytesMax = 1024 * 1024;
 const jsonPerByteMax = 64;
 const jsonLengthMin = 64 * 1024;
 
+/** No Protobuf message begins with a lower byte, but the indexes that name a message in Confluent's framing do. */
+const protobufTagMin = 8;
+/** The indexes that name the first message of a file. */
+const firstMessage = Buffer.of(0);
+
 export interface RegistryFormatOptions {
   readonly part: Part;
   /** Has the schema for what is written and for what names none, and tells the registry the context of an id. */
@@ -161,7 +166,7 @@ export class RegistryFormat implements Format {
     }
     const { json, codec, candidate } = found;
     const as = { name: codec.nameOf?.(candidate.data), like: { codec, bytes: candidate.data }, isEdit: true };
-    // Negative if a header has the start of the data: the indexes of a Protobuf message.
+    // Negative if the data begins with indexes of a Protobuf message that the value itself lacks.
     const framingBytes = latin1.length - candidate.data.length;
     const write = (changed: string): Buffer => {
       const data = codec.write(changed, as);
@@ -313,18 +318,20 @@ export class RegistryFormat implements Format {
   ): Decoded | string | undefined {
     if (latin1.length > decodedBytesMax) return `It has more than ${decodedBytesMax} bytes.`;
     let problem: string | undefined;
-    for (const candidate of this.#candidates(latin1, contentType)) {
-      const schema = this.schemas.known(candidate.path);
+    for (const given of this.#candidates(latin1, contentType)) {
+      const schema = this.schemas.known(given.path);
       if ('problem' in schema) {
         problem ??= schema.problem;
         if (isAbsent(schema)) continue;
         break;
       }
       try {
-        const { apicurio } = candidate;
-        const codec = apicurio ? apicurioCodec(this.#codecOf(schema), schema.type, apicurio) : this.#codecOf(schema);
+        const { codec, candidate } = this.#readerOf(given, schema);
         const { data } = candidate;
         const json = view === 'queried' && codec.queried !== undefined ? codec.queried(data) : codec.read(data);
+        // Protobuf skips unknown fields, so many other bytes would pass for an empty message.
+        if (candidate !== given && given.data.length > 0 && (view === 'shown' ? json : codec.read(data)) === '{}')
+          throw new Error('it has no framing, and none of its fields is in the first message');
         const lengthMax = jsonLengthMin + jsonPerByteMax * data.length;
         // Queries see every value that reads show, however much the defaults add to it.
         if (json.length > lengthMax && (view === 'shown' || codec.read(data).length > lengthMax))
@@ -336,6 +343,16 @@ export class RegistryFormat implements Format {
       }
     }
     return problem;
+  }
+
+  /** Returns the codec for a candidate, and the candidate with the data that this codec expects. */
+  #readerOf(candidate: Candidate, schema: Schema): Pick<Decoded, 'codec' | 'candidate'> {
+    const { path, data, apicurio } = candidate;
+    const codec = this.#codecOf(schema);
+    if (apicurio) return { codec: apicurioCodec(codec, schema.type, apicurio), candidate };
+    const isUnframed = path === this.#latest && schema.type === 'PROTOBUF' && this.#options.part === 'value';
+    const lacksIndexes = isUnframed && (data.length === 0 || data[0]! >= protobufTagMin);
+    return { codec, candidate: lacksIndexes ? { ...candidate, data: Buffer.concat([firstMessage, data]) } : candidate };
   }
 
   /** The member `schema`. It names the type where that is not the schema's first. */

@@ -133,6 +133,34 @@ describe('a table with a schema registry', () => {
     });
   });
 
+  it('reads, finds and patches Protobuf without framing as the first message of the latest schema', async () => {
+    const order = 'syntax = "proto3"; message Order { int32 id = 1; string state = 2; } message C { string s = 1; }';
+    server.answers['subjects/orders-value/versions/latest'] = registered(order, { id: 10, schemaType: 'PROTOBUF' });
+    const format = tableFormat({ topic: 'orders', key: 'string', value: 'registry', registry });
+    const node = await startReadyNode({ format });
+    nodes.push(node);
+    for (const [bytes, value] of [
+      ['', {}],
+      // This value has the indexes of its message, but no id.
+      ['02020a0178', { s: 'x' }],
+      ['0801120470616964', { id: 1, state: 'paid' }],
+    ] as const) {
+      await write(node, hex(bytes));
+      expect((await get(node, 'k')).json()).to.deep.include({ value });
+    }
+    expect((await ask(node, 'POST', '/rpc/query', { body: '{"where":{"id":1}}' })).text).to.include('"paid"');
+    await ask(node, 'PATCH', '/rpc?key=k', {
+      headers: { 'content-type': 'application/merge-patch+json' },
+      body: '{"id":2}',
+    });
+    expect((await get(node, 'k', { accept: 'application/octet-stream' })).body).to.deep.equal(hex('0802120470616964'));
+    // The text "hi" is also field 13 with the number 105.
+    await write(node, Buffer.from('hi'));
+    expect((await get(node, 'k')).text)
+      .to.include('"value":"hi"')
+      .and.include('none of its fields');
+  });
+
   it('writes keys and values with the latest schemas, and shows them everywhere', async () => {
     const key = '{"age":1}';
     const target = `/rpc?key=${encodeURIComponent(key)}`;
