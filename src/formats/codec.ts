@@ -25,6 +25,8 @@ export interface Codec {
   readonly names?: readonly string[];
   /** Which of `names` the value in `bytes` is. Absent: the first. Throws a `MalformedError`. */
   nameOf?(bytes: Buffer): string;
+  /** The full name of the value's type, or undefined if that has none. Absent: `nameOf` and `names` tell it. Throws a `MalformedError`. */
+  typeOf?(bytes: Buffer): string | undefined;
   /** If the first of `names` has one field, its name. */
   readonly onlyField?: string | undefined;
   /** The same schema, with the logical types that Kafka Connect and Debezium name in it. Absent: this one. */

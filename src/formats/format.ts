@@ -22,6 +22,8 @@ export interface Format {
   prepare?(latin1: string, contentType?: string): Promise<unknown> | undefined;
   /** The JSON of bytes that name a schema which is here. */
   jsonOf?(latin1: string, contentType: string | undefined): string | undefined;
+  /** The name that its schema gives the type of a value, such as an Avro record. The value must be one that `documents` can decode. */
+  typeOf?(value: Buffer, contentType: string | undefined): string | undefined;
   /** Whether `members` may know more later, because a schema is missing that the registry did not return. */
   lacksSchema?(latin1: string, contentType?: string): boolean;
   /** The columns that hold JSON as text, by the schema of the value. */

@@ -31,6 +31,11 @@ export const decodedBytesMax = 1024 * 1024;
 const jsonPerByteMax = 64;
 const jsonLengthMin = 64 * 1024;
 
+/** A value names its schema and its type within so many bytes. */
+const typeBytesMax = 512;
+/** The title of a JSON Schema may have any length, and each row repeats it. */
+const typeLengthMax = 1_000;
+
 /** No Protobuf message begins with a lower byte, but the indexes that name a message in Confluent's framing do. */
 const protobufTagMin = 8;
 /** The indexes that name the first message of a file. */
@@ -129,6 +134,17 @@ export class RegistryFormat implements Format {
   jsonOf(latin1: string, contentType: string | undefined): string | undefined {
     const found = this.#decode(latin1, contentType);
     return typeof found === 'object' ? found.json : undefined;
+  }
+
+  typeOf(value: Buffer, contentType: string | undefined): string | undefined {
+    for (const given of this.#candidates(value.toString('latin1', 0, typeBytesMax), contentType)) {
+      const schema = this.schemas.known(given.path);
+      if ('problem' in schema) continue;
+      const { codec, candidate } = this.#readerOf(given, schema);
+      const nameOf = codec.typeOf ?? codec.nameOf ?? (() => codec.names?.[0]);
+      return attempt(() => nameOf(candidate.data))?.slice(0, typeLengthMax) || undefined;
+    }
+    return undefined;
   }
 
   /** Like `jsonOf`, but a change event stays whole. */

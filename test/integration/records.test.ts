@@ -172,6 +172,46 @@ describe(`a table of records, on ${kafkaName}`, function () {
     }
   });
 
+  it('names the type of each value, for filters and groups too', async () => {
+    const avro = (name: string) => ({ type: 'record', name, namespace: 'shop', fields: [{ name: 'id', type: 'int' }] });
+    const proto = 'syntax = "proto3"; package shop; message Made { int32 id = 1; } message Paid { int32 id = 1; }';
+    const registry = await scriptedRegistry({
+      'schemas/ids/1': registered(avro('Made')),
+      'schemas/ids/2': registered([avro('Made'), avro('Paid'), 'int']),
+      'schemas/ids/3': registered(proto, { schemaType: 'PROTOBUF' }),
+      'schemas/ids/4': registered({ title: 'shop.Paid' }, { schemaType: 'JSON' }),
+      'schemas/ids/5': registered({ type: 'object' }, { schemaType: 'JSON' }),
+    });
+    const cases = [
+      ['00000000010e', 'shop.Made'],
+      ['0000000002000e', 'shop.Made'],
+      ['0000000002020e', 'shop.Paid'],
+      ['0000000003000807', 'shop.Made'],
+      ['000000000302020807', 'shop.Paid'],
+      ['00000000047b7d', 'shop.Paid'],
+      // These are a number, JSON without a title, a branch that the union lacks, and JSON without a schema.
+      ['0000000002040e', undefined],
+      ['00000000057b7d', undefined],
+      ['0000000002060e', undefined],
+      ['7b7d', undefined],
+    ] as const;
+    try {
+      const records = cases.map(([hex]) => ({ partition: 0, key: 'k', value: Buffer.from(hex, 'hex') }));
+      await produceRaw(kafka, topic, records);
+      const node = await serve({}, { SCHEMA_REGISTRY_URL: registry.url });
+      expect((await allRows(node)).map(({ value }) => value.$record.type)).to.deep.equal(cases.map(([, type]) => type));
+      const paid = await allRows(node, { where: { '$record.type': 'shop.Paid' } });
+      expect(paid.map(({ key }) => key)).to.deep.equal(['0:2', '0:4', '0:5']);
+      const group = { by: ['$record.type'], values: { count: { $count: {} } } };
+      expect((await ask(node, { where: { id: 7 }, group })).groups).to.have.deep.members([
+        { '$record.type': 'shop.Made', count: 3 },
+        { '$record.type': 'shop.Paid', count: 2 },
+      ]);
+    } finally {
+      await registry.stop();
+    }
+  });
+
   it('begins at `since`, and lets records go as they age', async () => {
     const at = (ageMs: number, value: string) => ({ partition: 0, value, timestamp: String(Date.now() - ageMs) });
     await produceRaw(kafka, topic, [at(7_200_000, 'old'), at(0, 'new'), at(-3_600_000, 'ahead')]);

@@ -39,6 +39,10 @@ export function avroCodec(schema: string, references: readonly string[], isConne
     return json;
   };
   const fields = isObject(parsed) && Array.isArray(parsed.fields) ? parsed.fields : [];
+  const typeNames = [parsed]
+    .flat()
+    .map((branch) => typeNameOf(branch, ''))
+    .map((name) => (Object.hasOwn(primitives, name) || name === 'array' || name === 'map' ? undefined : name));
   const comparable = reader('comparable');
   /** Text may fit several types of a union. It must lead to the key that shows it, so the first of them counts. */
   const asWritten = (bytes: Buffer): Buffer => attempt(() => codec.write(codec.read(bytes))) ?? bytes;
@@ -48,6 +52,7 @@ export function avroCodec(schema: string, references: readonly string[], isConne
     comparable: hasChoices ? (bytes) => comparable(asWritten(bytes)) : comparable,
     queried: reader('queried'),
     names: [Array.isArray(parsed) ? 'union' : typeNameOf(parsed, '')],
+    typeOf: (bytes) => typeNames[Array.isArray(parsed) ? new Walk(bytes, 0).long() : 0],
     onlyField: fields.length === 1 ? (fields[0] as { name: string }).name : undefined,
     forConnect: () => {
       forConnect ??= avroCodec(schema, references, true);

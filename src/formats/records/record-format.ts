@@ -134,12 +134,22 @@ class RecordFormat implements Format {
     const labels = parts & rowParts.labels ? this.#labels(bytes, record, view) : '';
     if (labels === undefined) return undefined;
     const place = `"partition":${partitionAt(bytes, start)},"offset":${offsetAt(bytes, start)}`;
-    const own = `"$record":{${labels}"time":${this.#timeJson(record.timeMs, view)},${place}`;
+    const hasType = parts === rowParts.all && typeof value === 'object';
+    const type = hasType ? this.#typeMember(bytes, valueStart, end, contentType) : '';
+    const own = `"$record":{${type}${labels}"time":${this.#timeJson(record.timeMs, view)},${place}`;
     if (fields !== undefined) return documentOf(withMember(fields, `${own}}`), true);
     let ofValue = '"value":null';
     if (typeof value === 'object') ofValue = `"value":${jsonOf(value)}`;
     else if (needsValue) ofValue = this.#values.value.members(bytes.toString('latin1', valueStart, end), contentType);
     return documentOf(`{${own},${ofValue}}}`, true);
+  }
+
+  /** The member for the type of a decoded value, with a comma after it. It is empty if no schema names the type. */
+  #typeMember(bytes: Buffer, start: number, end: number, contentType: string | undefined): string {
+    const format = this.#values.value;
+    if (format.typeOf === undefined || format.documents?.isAsStored(bytes[start] ?? -1, contentType)) return '';
+    const type = format.typeOf(bytes.subarray(start, end), contentType);
+    return type === undefined ? '' : `"type":${JSON.stringify(type)},`;
   }
 
   /** The members for key and headers, each with a comma after it. */
