@@ -31,7 +31,7 @@ function choices(all, isRecords) {
   const rank = (/** @type {string} */ name) =>
     name === recordKey
       ? 0
-      : /^\$record\.(partition|offset|headers)/.test(name)
+      : /^\$record\.(partition|offset|header)/.test(name)
         ? 3
         : name.startsWith('$record.')
           ? 2

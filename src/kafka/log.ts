@@ -214,8 +214,13 @@ export interface TransactionHolder {
 
 /** The last value of each header, unless it is null. */
 export interface RecordHeaders extends ReadonlyMap<string, Buffer> {
-  /** The names of headers with a null value; absent: there are none. */
-  readonly nullNames?: readonly string[];
+  /** All headers in their order. It is absent if the map has them all, because no name is repeated and no value is null. */
+  readonly list?: HeaderList;
+}
+
+/** Returns all headers in their order, with values that no longer depend on the buffer of their batch. */
+export function copyOfHeaderList(headers: RecordHeaders): HeaderList {
+  return Array.from(headers.list ?? headers, ([name, value]) => [name, value && Buffer.from(value)]);
 }
 
 /** The node applies a record batch within these limits at once, so that no reader sees only a part of it. */

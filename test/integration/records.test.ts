@@ -212,6 +212,32 @@ describe(`a table of records, on ${kafkaName}`, function () {
     }
   });
 
+  it('has all values of repeated headers, and the binary numbers of Spring', async () => {
+    const hex = (text: string) => Buffer.from(text, 'hex');
+    const [offset, time] = ['kafka_dlt-original-offset', 'retry_topic-original-timestamp'];
+    const headers = [
+      { cause: ['timeout', hex('ff'), 'gave up'], trace: 'a1' },
+      { [offset]: [hex('000000000000002a'), hex('00000000000000c8')], 'kafka_dlt-original-partition': hex('00000003') },
+      { [offset]: hex('0020000000000001'), [time]: hex('019b76daa800'), 'x-original-timestamp': hex('ff'.repeat(8)) },
+      { [offset]: '12345678', [time]: '', other: hex('0000002a') },
+    ];
+    const records = headers.map((each) => ({ partition: 0, key: 'k', value: '{}', headers: each }));
+    await produceRaw(kafka, topic, records);
+    const node = await serve();
+    const rows = (await allRows(node)).map(({ value }) => value.$record);
+    expect(rows[0].headers).to.deep.equal({ cause: 'gave up', trace: 'a1' });
+    expect(rows[1].headers[offset]).to.deep.equal({ base64: 'AAAAAAAAAMg=' });
+    expect(rows.map(({ headerValues }) => headerValues)).to.deep.equal([
+      { cause: ['timeout', { base64: '/w==' }, 'gave up'] },
+      { [offset]: [42, 200], 'kafka_dlt-original-partition': [3] },
+      { [offset]: ['9007199254740993'], [time]: [1_767_225_600_000], 'x-original-timestamp': [-1] },
+      undefined,
+    ]);
+    const keysOf = async (name: string, value: unknown) =>
+      (await allRows(node, { where: { [`$record.headerValues.${name}`]: value } })).map(({ key }) => key);
+    expect([await keysOf('cause', 'timeout'), await keysOf(offset, 42)]).to.deep.equal([['0:0'], ['0:1']]);
+  });
+
   it('begins at `since`, and lets records go as they age', async () => {
     const at = (ageMs: number, value: string) => ({ partition: 0, value, timestamp: String(Date.now() - ageMs) });
     await produceRaw(kafka, topic, [at(7_200_000, 'old'), at(0, 'new'), at(-3_600_000, 'ahead')]);

@@ -4,7 +4,7 @@ import { BitacoraError } from '../../runtime/errors.ts';
  * How a table of records keeps one record in memory. It is never written to a disk or sent.
  *
  * The key is partition and offset, big-endian, so that keys sort as the log does. The value has a head of fixed size, and then the
- * record's key, its headers as JSON, and its value.
+ * record's key, its headers as `headerMembers` writes them, and its value.
  */
 
 export const rowKeyBytes = 11;

@@ -261,24 +261,22 @@ export class BatchColumns {
   }
 }
 
-/** If a header is repeated its last value counts, as in Kafka's `lastHeader`. If that is null, only `nullNames` has the header. */
+/** If a header is repeated its last value counts, as in Kafka's `lastHeader`. If that is null, only `list` has the header. */
 function headersAt(reader: WireReader): RecordHeaders | undefined {
   const count = reader.varint();
   if (count < 0) throw new WireError(`a record has ${count} headers`);
-  let headers: (Map<string, Buffer> & { nullNames?: string[] }) | undefined;
+  let headers: (Map<string, Buffer> & { list?: [string, Buffer | null][] }) | undefined;
   for (let left = count; left > 0; left -= 1) {
     const nameLength = reader.varint();
     if (nameLength < 0) throw new WireError('a header of a record has no name');
     const name = reader.text(nameLength);
     const valueLength = reader.varint();
     headers ??= new Map();
-    if (valueLength >= 0) {
-      headers.set(name, reader.slice(valueLength));
-    } else {
-      headers.delete(name);
-      headers.nullNames ??= [];
-      headers.nullNames.push(name);
-    }
+    const value = valueLength < 0 ? null : reader.slice(valueLength);
+    if (value === null || headers.has(name)) headers.list ??= [...headers];
+    headers.list?.push([name, value]);
+    if (value === null) headers.delete(name);
+    else headers.set(name, value);
   }
   return headers;
 }

@@ -2,6 +2,7 @@ import { type Clock, pause } from '../../runtime/clock.ts';
 import { BitacoraError } from '../../runtime/errors.ts';
 import { TopicAdmin } from '../admin.ts';
 import {
+  copyOfHeaderList,
   excessiveHeaders,
   type PartitionEnds,
   type ReadFrom,
@@ -156,5 +157,5 @@ function copyOf(slices: RecordSlices, i: number): SampledRecord {
 function copyOfHeaders(headers: RecordHeaders): RecordHeaders {
   if (headers === excessiveHeaders) return headers;
   const copy = new Map([...headers].map(([name, value]) => [name, Buffer.from(value)]));
-  return Object.assign(copy, headers.nullNames && { nullNames: headers.nullNames });
+  return Object.assign(copy, headers.list && { list: copyOfHeaderList(headers) });
 }

@@ -38,7 +38,7 @@ export function isOwnHeader(name: string, { recordsAuthors = false }: Authorship
 
 export function hasForeignHeaders(headers: RecordHeaders, authorship: Authorship): boolean {
   for (const name of headers.keys()) if (!isOwnHeader(name, authorship)) return true;
-  return headers.nullNames?.some((name) => !isOwnHeader(name, authorship)) ?? false;
+  return headers.list?.some(([name]) => !isOwnHeader(name, authorship)) ?? false;
 }
 
 /** Consumers drop a record whose id they have seen, so a changed value must not keep it. */

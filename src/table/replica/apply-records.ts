@@ -1,4 +1,4 @@
-import { isUtf8 } from 'node:buffer';
+import { headerMembers } from '../../formats/records/record-headers.ts';
 import { headBytes, rowKeyBytes, writeHead, writeRowKey } from '../../formats/records/record-row.ts';
 import { excessiveHeaders, type RecordHeaders, type RecordSlices } from '../../kafka/log.ts';
 import { contentTypeOf } from '../protocol/records.ts';
@@ -50,12 +50,7 @@ function copy(from: Buffer, start: number, length: number, to: Buffer, at: numbe
   else for (let i = 0; i < length; i += 1) to[at + i] = from[start + i]!;
 }
 
+/** The headers as a row stores them. */
 export function headersJson(headers: RecordHeaders): string {
-  if (headers === excessiveHeaders) return 'null';
-  const members = [...headers].map(([name, value]) => {
-    const json = isUtf8(value) ? JSON.stringify(value.toString()) : `{"base64":"${value.toString('base64')}"}`;
-    return `${JSON.stringify(name)}:${json}`;
-  });
-  const nulls = [...new Set(headers.nullNames)].filter((name) => !headers.has(name));
-  return `{${[...members, ...nulls.map((name) => `${JSON.stringify(name)}:null`)].join()}}`;
+  return headers === excessiveHeaders ? 'null' : headerMembers(headers.list ?? headers);
 }
