@@ -1,12 +1,13 @@
 // The tab "History" of a key: its versions in Kafka, what each has changed, and how to restore one.
 import { oldRecordsWarning } from './about.js';
-import { ApiError, fromBase64, readEntries, request } from './api.js';
+import { ApiError, fromBase64, readEntries, request, versionOf } from './api.js';
 import { button, count, dateTime, h } from './dom.js';
 import { changedNames, fieldsOf } from './fields.js';
 import { preview } from './value.js';
 
 /**
- * @typedef {import('./api.js').Entry & { deleted?: true, author?: string, current?: true, lost?: string, spelling?: string, bytes?: string }} Version
+ * @typedef {import('./api.js').Entry & { deleted?: true, author?: string, current?: true, lost?: string, spelling?: string, bytes?: string,
+ *   headers?: { name: string, value?: string }[] }} Version
  * @typedef {{ versions: Version[], after?: string, searched?: { offsetsLeft: number }, note?: string, mayWrite?: boolean, topic?: string }} Page
  * @typedef {import('./key.js').KeyPanel} KeyPanel
  * @typedef {object} View
@@ -62,9 +63,7 @@ async function restore(own, { bytes = '', contentType, schema, decodeError }, fo
   const current = page.versions.find((each) => each.current && !each.deleted);
   const isLive = current !== undefined && (current.expiresAt ?? Number.POSITIVE_INFINITY) > Date.now();
   /** @type {Record<string, string>} */
-  const headers = isLive
-    ? { 'If-Match': `"${nameOf(current)}${page.topic ? `@${page.topic}` : ''}"` }
-    : { 'If-None-Match': '*' };
+  const headers = isLive ? { 'If-Match': `"${versionOf({ ...page, ...current })}"` } : { 'If-None-Match': '*' };
   // With any other type, the table's format would encode the bytes again. The parameters may name the schema.
   const isText = /^(auto|bytes|json)$/.test(format) && !schema && decodeError === undefined;
   const parameters = /;.*/.exec(contentType ?? '')?.[0] ?? '';
@@ -84,12 +83,12 @@ async function restore(own, { bytes = '', contentType, schema, decodeError }, fo
   }
 }
 
-const nameOf = (/** @type {Version} */ { partition, offset }) => `${partition}-${offset}`;
+const cut = (/** @type {string} */ text) => (text.length > 300 ? `${text.slice(0, 300)}…` : text);
 
 /** @param {View} own */
 export function historyView(own) {
-  const format = own.panel.host.table()?.format.value ?? 'auto';
-  const { page, isLoading, problem, message } = own;
+  const { panel, page, isLoading, problem, message } = own;
+  const format = panel.host.table()?.format.value ?? 'auto';
   const { versions, after, searched, note } = page;
   const left = `${count(searched?.offsetsLeft ?? 0)} offsets are left to search.`;
   return [
@@ -116,18 +115,19 @@ export function historyView(own) {
 
 /** @param {Version} version */
 function heading(version) {
-  const { timestamp, author, current, lost, spelling, expiresAt } = version;
+  const { timestamp, author, current, lost, spelling, expiresAt, headers } = version;
   return [
     h(
       'div.version',
       h('strong', dateTime(timestamp)),
       author !== undefined && h('span', `by ${author}`),
-      h('span.muted', `version ${nameOf(version)}`, spelling && ', another spelling'),
+      h('span.muted', `version ${versionOf(version)}`, spelling && ', another spelling'),
       expiresAt !== undefined && h('span.muted', `expiry ${dateTime(expiresAt)}`),
       current && h('span.tag', 'current'),
       lost && h('span.tag', { class: 'tag lost' }, 'lost'),
     ),
     lost && h('p.hint', lost),
+    headers && h('p.hint', cut(`Headers: ${headers.map(({ name, value = null }) => `${name}=${value}`).join(', ')}`)),
   ];
 }
 
@@ -138,7 +138,6 @@ function changes(version, older, format) {
   if (after === undefined) return h('p', h('code', preview(version)));
   const names = changedNames(before ?? new Map(), after);
   if (names.length === 0) return h('p.muted', 'No field has changed.');
-  const cut = (/** @type {string} */ json) => (json.length > 300 ? `${json.slice(0, 300)}…` : json);
   const rows = names.slice(0, changesMax).map((name) => {
     const [was, is] = [before?.get(name), after.get(name)];
     const now = is === undefined ? h('i.muted', 'removed') : h(before ? 'ins' : 'span', cut(is));

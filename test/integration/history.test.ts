@@ -144,6 +144,37 @@ describe('the history of a key', function () {
     expect(await change()).to.deep.equal([[], 'ana']);
   });
 
+  it('shows the headers of each version in their order, without those that nodes make', async () => {
+    await start(1, { RECORD_AUTHOR: 'true' });
+    const lists = [
+      [
+        { name: 'cause', value: 'timeout' },
+        { name: 'none', value: null },
+        { name: 'cause', value: '/w==', encoding: 'base64' },
+      ],
+      undefined,
+      [{ name: 'trace', value: 'a1' }],
+    ];
+    for (const list of lists) {
+      const query = { key: 'k', value: 1, ttlMs: 600_000, headers: JSON.stringify(list) };
+      await cluster.doors(0).ok('PUT', '/rpc', { query });
+    }
+    const { versions } = await historyAt(cluster.doors(0), { key: 'k' });
+    expect(versions.map(({ headers }) => headers)).to.deep.equal(lists.toReversed());
+  });
+
+  it('counts headers towards the size of a page, and loses no version for it', async () => {
+    const producer = kafkajsClient(stage.broker).producer();
+    await producer.connect();
+    const message = { key: 'k', value: '1', partition: 0, headers: { h: Array<string>(20_000).fill('') } };
+    await producer.send({ topic: topic.name, messages: Array(7).fill(message) }).finally(() => producer.disconnect());
+    await start(1, {});
+    const page = await cluster.doors(0).ok<{ versions: object[] }>('GET', '/rpc/history', { query: { key: 'k' } });
+    expect(page.versions.length).to.be.within(1, 5);
+    const { versions } = await historyAt(cluster.doors(0), { key: 'k' });
+    expect(versions.map(({ offset }) => offset)).to.deep.equal([6, 5, 4, 3, 2, 1, 0]);
+  });
+
   it('does not believe a client that names an author as nodes do', async () => {
     await start(1, { RECORD_AUTHOR: 'true' });
     const doors = cluster.doors(0, 'ana');
@@ -202,7 +233,9 @@ describe('the history of a key', function () {
   it('shows changed fields in the console, and restores a version only over the one shown', async function () {
     await start(1, { VALUE_FORMAT: 'json' }, false);
     const [doors, query] = [cluster.doors(0), { key: 'k' }];
-    const put = (price: number) => doors.ok('PUT', '/rpc', { query, body: { name: 'tea', price } });
+    const headers = '[{"name":"trace","value":"a1"},{"name":"none","value":null}]';
+    const put = (price: number) =>
+      doors.ok('PUT', '/rpc', { query: { ...query, headers }, body: { name: 'tea', price } });
     await put(1);
     await put(2);
     const browser = await orSkip(this, startBrowser({ hosts: [] }));
@@ -212,6 +245,7 @@ describe('the history of a key', function () {
       await page.goto(`http://127.0.0.1:${doors.ports.http}/#/keys/${topic.name}?key=k`);
       await click('History');
       expect(await page.locator('.versions dl').first().textContent()).to.equal('price1 → 2');
+      expect(await page.getByText('Headers: trace=a1, none=null').count()).to.equal(2);
       await click('Restore this version');
       await put(3);
       await click('Restore');

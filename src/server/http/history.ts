@@ -5,6 +5,7 @@ import { namedTopic } from '../other-topic.ts';
 import { topicMember } from './json.ts';
 import { LongResponse } from './long-response.ts';
 import type { Call } from './operation.ts';
+import { headersJson } from './record-headers.ts';
 
 interface HistoryValues {
   readonly key: Buffer;
@@ -48,7 +49,8 @@ function versionJson(format: TableFormat, version: KeyVersion, counting: Buffer,
     spelling: key.equals(counting) ? undefined : key.toString('base64'),
     bytes: withBytes ? value?.toString('base64') : undefined,
   });
-  return `{${format.key.members(key.toString('latin1'))},${shown}${place}${facts}}`;
+  const headers = version.headers.length === 0 ? '' : `,"headers":${headersJson(version.headers)}`;
+  return `{${format.key.members(key.toString('latin1'))},${shown}${place}${facts}${headers}}`;
 }
 
 /** The members of an object, each after a comma. */

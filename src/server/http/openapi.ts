@@ -399,6 +399,7 @@ const schemas = {
         'lost?': { ...string, description: 'Why a record in another partition or spelling counts in its place.' },
         'spelling?': { ...string, description: 'The bytes of its key in base64, if the row has others now.' },
         'bytes?': string,
+        'headers?': recordHeaders,
       }),
     },
     'after?': { ...string, description: 'Where to continue; absent on the last page.' },

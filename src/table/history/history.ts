@@ -7,17 +7,17 @@ import type { Consistency } from '../consistency.ts';
 import type { Spelled } from '../index/spelled.ts';
 import type { KeyFinder } from '../keys/key-finder.ts';
 import type { Row } from '../keys/row.ts';
-import type { KeyRecord } from '../protocol/records.ts';
+import { type Authorship, isOwnHeader, type KeyRecord } from '../protocol/records.ts';
 import type { ReadParts } from '../read/consistent-reads.ts';
 import { notCaughtUp } from '../read/lookup.ts';
 import { inSlices } from '../slices.ts';
 import type { View } from '../view.ts';
-import { checkWrittenKey } from '../write/write-checks.ts';
+import { bytesOfHeaders, checkWrittenKey } from '../write/write-checks.ts';
 import { badCursor, type Cursor, formatCursor, parseCursor, searchName } from './cursor.ts';
-import { matchesOf, PartitionSearch } from './partition-search.ts';
+import { type FoundRecord, matchesOf, PartitionSearch } from './partition-search.ts';
 import { type Contest, type Verdict, verdictOn } from './verdicts.ts';
 
-export type HistoryParts = Omit<ReadParts, 'format'> & { readonly finder: KeyFinder | undefined };
+export type HistoryParts = Omit<ReadParts, 'format'> & Authorship & { readonly finder: KeyFinder | undefined };
 
 export interface HistoryRequest {
   /** The key as the client has named it. */
@@ -29,7 +29,7 @@ export interface HistoryRequest {
   readonly consistency: Consistency;
 }
 
-export interface KeyVersion extends KeyRecord, Verdict {
+export interface KeyVersion extends FoundRecord, Verdict {
   /** It is a tombstone, or a change event that deletes the row. */
   readonly isDeletion: boolean;
 }
@@ -52,6 +52,8 @@ const searchMsMax = 2_000;
 /** A page that has something to show does not make its client wait for more. */
 const patienceMs = 500;
 const pageBytesMax = 2 * 1024 * 1024;
+/** The JSON of a header has so many bytes besides its name and value. */
+const headerJsonBytes = 24;
 /** After all times that `rankMs` returns. */
 const firstMs = 2 ** 42;
 
@@ -99,6 +101,7 @@ export class History {
       key: row.key,
       versions: await inSlices(records, async (record) => ({
         ...record,
+        headers: record.headers.filter(([header]) => !isOwnHeader(header, this.#parts)),
         ...verdictOn(record, contest),
         ...(await this.#asApplied(record)),
       })),
@@ -109,10 +112,14 @@ export class History {
   }
 
   /** Takes records from the partition that has the latest time, until a limit is reached. `favoured` wins a tie, as its current record has. */
-  async #merge(searches: readonly PartitionSearch[], limit: number, favoured?: PartitionSearch): Promise<KeyRecord[]> {
+  async #merge(
+    searches: readonly PartitionSearch[],
+    limit: number,
+    favoured?: PartitionSearch,
+  ): Promise<FoundRecord[]> {
     const { clock } = this.#parts;
     const startedMs = workMs(clock);
-    const records: KeyRecord[] = [];
+    const records: FoundRecord[] = [];
     let open = searches
       .filter(({ offsetsLeft }) => offsetsLeft > 0)
       .sort((a, b) => Number(a === favoured) - Number(b === favoured));
@@ -123,6 +130,7 @@ export class History {
       if (record !== undefined) {
         records.push(record);
         pageBytes += record.key.length + (record.value?.length ?? 0) + (record.contentType?.length ?? 0);
+        pageBytes += bytesOfHeaders(record.headers) + headerJsonBytes * record.headers.length;
       } else {
         const isLate = workMs(clock) - startedMs >= (records.length > 0 ? patienceMs : searchMsMax);
         if (windows > 0 && (isLate || readBytes >= searchBytesMax)) break;

@@ -1,5 +1,5 @@
 import type { KeyValues } from '../../formats/key-values.ts';
-import type { Log, RecordSlices } from '../../kafka/log.ts';
+import { copyOfHeaderList, type HeaderList, type Log, type RecordSlices } from '../../kafka/log.ts';
 import { BitacoraError } from '../../runtime/errors.ts';
 import { paced } from '../../runtime/turns.ts';
 import { rankMs } from '../../store/copies.ts';
@@ -8,6 +8,10 @@ import type { Row } from '../keys/row.ts';
 import { type KeyRecord, recordAt, withBytes } from '../protocol/records.ts';
 import type { View } from '../view.ts';
 import type { Place } from './cursor.ts';
+
+export interface FoundRecord extends KeyRecord {
+  readonly headers: HeaderList;
+}
 
 export interface SearchParts {
   readonly log: Pick<Log, 'readStretch' | 'ends'>;
@@ -19,6 +23,8 @@ export interface SearchParts {
 
 /** A window that has more is given up for a shorter one. */
 const windowBytesMax = 4 * 1024 * 1024;
+/** A header of two bytes takes a hundred in memory, so a window keeps only its newest records once they have this many. */
+const windowHeadersMax = 50_000;
 const firstSpan = 1_024;
 const growthMax = 8;
 
@@ -36,7 +42,7 @@ export class PartitionSearch {
   /** How many offsets the next window has. */
   #span = firstSpan;
   /** The newest is last. */
-  #found: KeyRecord[] = [];
+  #found: FoundRecord[] = [];
 
   constructor(parts: SearchParts, partition: number, earliest: number, { below, latestMs }: Place) {
     this.#parts = parts;
@@ -58,7 +64,7 @@ export class PartitionSearch {
   }
 
   /** The next record. undefined: `readWindow` has to come first. */
-  take(): KeyRecord | undefined {
+  take(): FoundRecord | undefined {
     return this.#found.pop();
   }
 
@@ -72,13 +78,18 @@ export class PartitionSearch {
     const { log, matches, recordsMax } = this.#parts;
     const [partition, to] = [this.#partition, this.#below];
     const from = Math.max(this.#earliest, to - this.#span);
-    let found: KeyRecord[] = [];
+    let found: FoundRecord[] = [];
+    let isFull = false;
     let latestMs: number | undefined;
     const onRecords = async (slices: RecordSlices): Promise<void> => {
       const { offsets, timestampsMs, count } = slices;
       const own = (await matches(slices)).filter((i) => offsets[i]! >= this.#earliest && offsets[i]! < to);
-      if (own.length > 0)
-        found = [...found, ...own.slice(-recordsMax).map((i) => recordAt(slices, i))].slice(-recordsMax);
+      if (own.length > 0) {
+        found = [...found, ...own.slice(-recordsMax).map((i) => foundAt(slices, i))].slice(-recordsMax);
+        const oldest = oldestToKeep(found);
+        if (oldest > 0) found = found.slice(oldest);
+        isFull ||= oldest > 0 || found.length === recordsMax;
+      }
       for (let i = 0; i < count; i += 1) latestMs = Math.max(latestMs ?? 0, rankMs(timestampsMs[i]!));
     };
     let [first, next, bytes] = [from, from, 0];
@@ -94,7 +105,7 @@ export class PartitionSearch {
       this.hasHoles ||= stretch.hasHoles;
     }
     this.#found = found;
-    this.#below = found.length === recordsMax ? found[0]!.offset : first;
+    this.#below = isFull ? found[0]!.offset : first;
     this.#latestMs = Math.min(this.#latestMs, latestMs ?? this.#latestMs);
     this.#span = Math.ceil((to - first) * Math.min(growthMax, windowBytesMax / 2 / bytes));
     return true;
@@ -108,6 +119,21 @@ export class PartitionSearch {
     this.hasHoles = true;
     return false;
   }
+}
+
+/** The index from which on the records have `windowHeadersMax` headers, or 0 if they have fewer. */
+function oldestToKeep(records: readonly FoundRecord[]): number {
+  let headerCount = 0;
+  for (let i = records.length - 1; i > 0; i -= 1) {
+    headerCount += records[i]!.headers.length;
+    if (headerCount >= windowHeadersMax) return i;
+  }
+  return 0;
+}
+
+function foundAt(slices: RecordSlices, i: number): FoundRecord {
+  const headers = slices.headers?.get(i);
+  return { ...recordAt(slices, i), headers: headers === undefined ? [] : copyOfHeaderList(headers) };
 }
 
 /** Finds the records of a row, in each spelling that is within the view. Rejects with `schema_unavailable`. */
