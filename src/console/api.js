@@ -85,23 +85,21 @@ export function versionOf({ partition, offset, topic }) {
  * @param {string} text
  */
 export function parseEntries(text) {
-  const opening = /"value":\s*(?=[^"\s])|"[^"\\]*(?:\\.[^"\\]*)*"/g;
-  const tokens = /"[^"\\]*(?:\\.[^"\\]*)*"|[[\]{},]/g;
+  // A greedy pattern for strings overflows the stack on a large value.
+  const opening = /"value":\s*(?=[^"\s])|".*?(?<!\\)(?:\\\\)*"/gs;
+  const tokens = /".*?(?<!\\)(?:\\\\)*"|[[\]{},]/gs;
   let changed = '';
   let copied = 0;
   for (let found = opening.exec(text); found !== null; found = opening.exec(text)) {
     if (found[0].endsWith('"')) continue;
     const start = opening.lastIndex;
     tokens.lastIndex = start;
-    let end = text.length;
-    for (let depth = 0, token = tokens.exec(text); token !== null; token = tokens.exec(text)) {
-      if (depth === 0 && (token[0] === ',' || token[0] === '}')) {
-        end = token.index;
-        break;
-      }
+    let token = tokens.exec(text);
+    for (let depth = 0; token !== null && (depth > 0 || !',}'.includes(token[0])); token = tokens.exec(text)) {
       if (token[0] === '{' || token[0] === '[') depth += 1;
       if (token[0] === '}' || token[0] === ']') depth -= 1;
     }
+    const end = token?.index ?? text.length;
     changed += `${text.slice(copied, found.index)}"valueJson":${JSON.stringify(text.slice(start, end))}`;
     copied = opening.lastIndex = end;
   }

@@ -25,7 +25,7 @@ export function fieldsOf({ value, valueJson, schema, encoding }, format) {
 export function membersOf(json) {
   return new Map(
     itemsOf(json).map((member) => {
-      const [name = ''] = /^"[^"\\]*(?:\\.[^"\\]*)*"/.exec(member) ?? [];
+      const [name = ''] = /^".*?(?<!\\)(?:\\\\)*"/s.exec(member) ?? [];
       return [JSON.parse(name), member.slice(name.length + 1)];
     }),
   );
@@ -35,7 +35,7 @@ export function membersOf(json) {
 export function itemsOf(json) {
   const items = [];
   let [depth, start] = [0, 1];
-  for (const { 0: token, index } of json.matchAll(/"[^"\\]*(?:\\.[^"\\]*)*"|[[\]{},]/g)) {
+  for (const { 0: token, index } of json.matchAll(/".*?(?<!\\)(?:\\\\)*"|[[\]{},]/gs)) {
     if (token === '{' || token === '[') depth += 1;
     else if (token === '}' || token === ']') depth -= 1;
     if ((depth === 1 && token === ',') || (depth === 0 && index > start)) {

@@ -33,8 +33,7 @@ function textOf(bytes) {
 
 /** @param {Forms} forms @returns {Form[]} */
 export function formNames({ json, text }) {
-  const names = /** @type {Form[]} */ (['JSON', 'Text', 'Hex']);
-  return names.filter((name) => (name === 'JSON' ? json : name === 'Text' ? text : '') !== undefined);
+  return /** @type {Form[]} */ (['JSON', 'Text', 'Hex']).filter((_, i) => [json, text, ''][i] !== undefined);
 }
 
 /** @param {Forms} forms @param {Form} name */
@@ -64,7 +63,7 @@ function tokensOf(json) {
   /** @type {{ text: string, kind: string }[]} */
   const tokens = [];
   const newLine = () => `\n${'  '.repeat(depth)}`;
-  for (const [token, string, colon] of json.matchAll(/("(?:[^"\\]|\\.)*")(\s*:)?|[{}[\],]|[^\s{}[\],:"]+/g)) {
+  for (const [token, string, colon] of json.matchAll(/(".*?(?<!\\)(?:\\\\)*")(\s*:)?|[{}[\],]|[^\s{}[\],:"]+/gs)) {
     const isEnd = token === '}' || token === ']';
     if (isEnd) depth -= 1;
     const isInside = last === '{' || last === '[';
@@ -93,7 +92,7 @@ export function indent(json) {
 
 /** @param {string} json */
 export function compact(json) {
-  return json.replace(/("(?:[^"\\]|\\.)*")|\s+/g, '$1');
+  return json.replace(/(".*?(?<!\\)(?:\\\\)*")|\s+/gs, '$1');
 }
 
 /** 8 bytes a line: offset, bytes, text. @param {Uint8Array} bytes */

@@ -19,6 +19,16 @@ describe("the console's cells", () => {
     expect([...columnsOf(rows, new Map()).keys()]).to.deep.equal(['a.x', 'a.y', '_id', 'map']);
   });
 
+  it('are found in a value of many megabytes, whatever its texts have', () => {
+    const file = JSON.stringify(`${'QUJD'.repeat(2_500_000)}${'\n'.repeat(6_000_000)}`);
+    const odd = JSON.stringify('\\" ,\u2028}\\');
+    const text = `{"entries":[{"key":"k","value":{"file": ${file}, "": "", ${odd}: ${odd}}}]}`;
+    const fields = fieldsOf(load('api').parseEntries(text).entries[0], 'json');
+    expect([...fields.keys()]).to.deep.equal(['file', '', JSON.parse(odd)]);
+    expect([fields.get('file') === file, fields.get(JSON.parse(odd))]).to.deep.equal([true, odd]);
+    expect(load('value').indent(`[${file}]`) === `[\n  ${file}\n]`).to.equal(true);
+  });
+
   it('know a dot in a name from a path', () => {
     expect(cellsOf(row('{"a.b":1}')).get('a.b').path).to.deep.equal(['a.b']);
     expect(cellsOf(row('{"a":{"b":2},"a.b":1}')).get('a.b')).to.deep.include({ json: '2', path: ['a', 'b'] });
