@@ -38,13 +38,13 @@ export class UsedSchemas {
 
   /** Whether some bytes could not be read, because the registry has still not answered. */
   get lacksSome(): boolean {
-    return [...this.#unanswered].some((path) => fingerprintOf(this.#registry.known(path)) === undefined);
+    return [...this.#unanswered].some((path) => fingerprintOf(path, this.#registry.known(path)) === undefined);
   }
 
   /** Like `SchemaRegistry.known`, and notes the answer. */
   known(path: string): Answer {
     const answer = this.#registry.known(path);
-    if (!this.#uses.has(path)) this.#note(path, fingerprintOf(answer));
+    if (!this.#uses.has(path)) this.#note(path, fingerprintOf(path, answer));
     return answer;
   }
 
@@ -95,7 +95,7 @@ export class UsedSchemas {
     if (version !== formatVersion || apicurioId !== registry.apicurioId) return false;
     const saved = Object.entries(fingerprints);
     for (const [path] of saved) await registry.find(path);
-    if (saved.some(([path, then]) => (fingerprintOf(registry.known(path)) ?? (needsAll ? '' : then)) !== then))
+    if (saved.some(([path, then]) => (fingerprintOf(path, registry.known(path)) ?? (needsAll ? '' : then)) !== then))
       return false;
     for (const [path, then] of saved) this.#note(path, then);
     return true;
@@ -111,7 +111,7 @@ export class UsedSchemas {
 
   #compare(path: string): void {
     const use = this.#uses.get(path);
-    const fingerprint = fingerprintOf(this.#registry.known(path));
+    const fingerprint = fingerprintOf(path, this.#registry.known(path));
     if (use === undefined || fingerprint === undefined || fingerprint === use.fingerprint) return;
     use.fingerprint = fingerprint;
     this.tellChange();
@@ -125,9 +125,11 @@ interface Saved {
 }
 
 /** Equal for answers by which bytes mean the same. undefined: the registry has not answered. */
-function fingerprintOf(answer: Answer): string | undefined {
-  if ('codec' in answer) return answer.fingerprint;
-  return answer.isFinal ? none : undefined;
+function fingerprintOf(path: string, answer: Answer): string | undefined {
+  if (!('codec' in answer)) return answer.isFinal ? none : undefined;
+  // Earlier releases could not read Protobuf without framing, so the rows and indexes that they saved lack these values.
+  const isForUnframed = answer.type === 'PROTOBUF' && subjectOfLatest(path) !== undefined;
+  return isForUnframed ? `${answer.fingerprint} unframed` : answer.fingerprint;
 }
 
 /** An id gets another schema only if the registry is set up again. */

@@ -4,7 +4,7 @@ import { join } from 'node:path';
 import { expect } from 'chai';
 import { pino } from 'pino';
 import { type FormatName, tableFormat } from '../../../../src/formats/formats.ts';
-import { SchemaRegistry } from '../../../../src/formats/registry.ts';
+import { type Schema, SchemaRegistry } from '../../../../src/formats/registry.ts';
 import { systemClock } from '../../../../src/runtime/clock.ts';
 import { ask, type RequestParts } from '../../../support/http-client.ts';
 import { startReadyNode, type TestNode } from '../../../support/http-node.ts';
@@ -159,6 +159,28 @@ describe('a table with a schema registry', () => {
     expect((await get(node, 'k')).text)
       .to.include('"value":"hi"')
       .and.include('none of its fields');
+  });
+
+  it('does not use the rows and indexes of an older snapshot if they lack Protobuf without framing', async () => {
+    const [latest, byId] = ['subjects/orders-value/versions/latest', 'schemas/ids/10'];
+    const order = 'syntax = "proto3"; message Order { int32 id = 1; }';
+    server.answers[latest] = server.answers[byId] = registered(order, { id: 10, schemaType: 'PROTOBUF' });
+    const formatOf = () => tableFormat({ topic: 'orders', key: 'string', value: 'registry', registry }).value;
+    const adoptedAfter = async (bytes: string) => {
+      const [format, latin1] = [formatOf(), hex(bytes).toString('latin1')];
+      await format.prepare!(latin1);
+      expect(format.members(latin1)).to.include('{"id":1}');
+      const saved = format.schemas!.toText();
+      // Earlier releases saved the registry's fingerprints as they are.
+      const paths = Object.keys(JSON.parse(saved).fingerprints);
+      const fingerprints = Object.fromEntries(
+        paths.map((path) => [path, (registry.known(path) as Schema).fingerprint]),
+      );
+      const older = JSON.stringify({ version: 1, fingerprints });
+      return { own: await formatOf().schemas!.adopt(saved), older: await formatOf().schemas!.adopt(older) };
+    };
+    expect(await adoptedAfter('0801')).to.deep.equal({ own: true, older: false });
+    expect(await adoptedAfter('000000000a000801')).to.deep.equal({ own: true, older: true });
   });
 
   it('writes keys and values with the latest schemas, and shows them everywhere', async () => {
