@@ -172,6 +172,72 @@ describe(`a table of records, on ${kafkaName}`, function () {
     }
   });
 
+  it('names the type of each value, for filters and groups too', async () => {
+    const avro = (name: string) => ({ type: 'record', name, namespace: 'shop', fields: [{ name: 'id', type: 'int' }] });
+    const proto = 'syntax = "proto3"; package shop; message Made { int32 id = 1; } message Paid { int32 id = 1; }';
+    const registry = await scriptedRegistry({
+      'schemas/ids/1': registered(avro('Made')),
+      'schemas/ids/2': registered([avro('Made'), avro('Paid'), 'int']),
+      'schemas/ids/3': registered(proto, { schemaType: 'PROTOBUF' }),
+      'schemas/ids/4': registered({ title: 'shop.Paid' }, { schemaType: 'JSON' }),
+      'schemas/ids/5': registered({ type: 'object' }, { schemaType: 'JSON' }),
+    });
+    const cases = [
+      ['00000000010e', 'shop.Made'],
+      ['0000000002000e', 'shop.Made'],
+      ['0000000002020e', 'shop.Paid'],
+      ['0000000003000807', 'shop.Made'],
+      ['000000000302020807', 'shop.Paid'],
+      ['00000000047b7d', 'shop.Paid'],
+      // These are a number, JSON without a title, a branch that the union lacks, and JSON without a schema.
+      ['0000000002040e', undefined],
+      ['00000000057b7d', undefined],
+      ['0000000002060e', undefined],
+      ['7b7d', undefined],
+    ] as const;
+    try {
+      const records = cases.map(([hex]) => ({ partition: 0, key: 'k', value: Buffer.from(hex, 'hex') }));
+      await produceRaw(kafka, topic, records);
+      const node = await serve({}, { SCHEMA_REGISTRY_URL: registry.url });
+      expect((await allRows(node)).map(({ value }) => value.$record.type)).to.deep.equal(cases.map(([, type]) => type));
+      const paid = await allRows(node, { where: { '$record.type': 'shop.Paid' } });
+      expect(paid.map(({ key }) => key)).to.deep.equal(['0:2', '0:4', '0:5']);
+      const group = { by: ['$record.type'], values: { count: { $count: {} } } };
+      expect((await ask(node, { where: { id: 7 }, group })).groups).to.have.deep.members([
+        { '$record.type': 'shop.Made', count: 3 },
+        { '$record.type': 'shop.Paid', count: 2 },
+      ]);
+    } finally {
+      await registry.stop();
+    }
+  });
+
+  it('has all values of repeated headers, and the binary numbers of Spring', async () => {
+    const hex = (text: string) => Buffer.from(text, 'hex');
+    const [offset, time] = ['kafka_dlt-original-offset', 'retry_topic-original-timestamp'];
+    const headers = [
+      { cause: ['timeout', hex('ff'), 'gave up'], trace: 'a1' },
+      { [offset]: [hex('000000000000002a'), hex('00000000000000c8')], 'kafka_dlt-original-partition': hex('00000003') },
+      { [offset]: hex('0020000000000001'), [time]: hex('019b76daa800'), 'x-original-timestamp': hex('ff'.repeat(8)) },
+      { [offset]: '12345678', [time]: '', other: hex('0000002a') },
+    ];
+    const records = headers.map((each) => ({ partition: 0, key: 'k', value: '{}', headers: each }));
+    await produceRaw(kafka, topic, records);
+    const node = await serve();
+    const rows = (await allRows(node)).map(({ value }) => value.$record);
+    expect(rows[0].headers).to.deep.equal({ cause: 'gave up', trace: 'a1' });
+    expect(rows[1].headers[offset]).to.deep.equal({ base64: 'AAAAAAAAAMg=' });
+    expect(rows.map(({ headerValues }) => headerValues)).to.deep.equal([
+      { cause: ['timeout', { base64: '/w==' }, 'gave up'] },
+      { [offset]: [42, 200], 'kafka_dlt-original-partition': [3] },
+      { [offset]: ['9007199254740993'], [time]: [1_767_225_600_000], 'x-original-timestamp': [-1] },
+      undefined,
+    ]);
+    const keysOf = async (name: string, value: unknown) =>
+      (await allRows(node, { where: { [`$record.headerValues.${name}`]: value } })).map(({ key }) => key);
+    expect([await keysOf('cause', 'timeout'), await keysOf(offset, 42)]).to.deep.equal([['0:0'], ['0:1']]);
+  });
+
   it('begins at `since`, and lets records go as they age', async () => {
     const at = (ageMs: number, value: string) => ({ partition: 0, value, timestamp: String(Date.now() - ageMs) });
     await produceRaw(kafka, topic, [at(7_200_000, 'old'), at(0, 'new'), at(-3_600_000, 'ahead')]);
