@@ -167,8 +167,8 @@ function answerOf(head: Fields, values: Buffer, question: HolderQuestion): Holde
 }
 
 function areMatches(matches: unknown, keys: number): boolean {
-  const { places, after, count, groups1, index, examined, notJson } = (matches ?? {}) as Fields;
-  if (!isOptional(groups1, isNames)) return false;
+  const { places, after, count, groups1, passedOver, index, examined, notJson } = (matches ?? {}) as Fields;
+  if (!isOptional(groups1, isNames) || (passedOver !== undefined && !isList(passedOver, isNames))) return false;
   const hasPlaces = isList(places, isText) && places.length === keys && isOptional(after, isText);
   return hasPlaces && isOptional(count, isCount) && isOptional(index, isText) && isCount(examined) && isCount(notJson);
 }

@@ -87,6 +87,8 @@ export interface HeldMatches {
   readonly count: number | undefined;
   /** All groups, as version 1 of `Groups.stateOf` writes them. */
   readonly groups1?: readonly string[] | undefined;
+  /** See `Groups.passedOver`. Older nodes do not send it. */
+  readonly passedOver?: readonly (readonly string[])[] | undefined;
   readonly index: string | undefined;
   readonly examined: number;
   readonly notJson: number;

@@ -1,6 +1,7 @@
 import { shownJson } from '../formats/query/documents.ts';
 import { Filter } from '../formats/query/filter.ts';
 import type { Hint } from '../formats/query/hints/field-check.ts';
+import { passedOverHints } from '../formats/query/hints/passed-over.ts';
 import { hasCode } from '../runtime/errors.ts';
 import { paced } from '../runtime/turns.ts';
 import type { StoredValue } from '../store/store.ts';
@@ -26,7 +27,7 @@ export interface QueryPage extends Omit<QueryResult, 'entries' | 'after' | 'hori
   readonly entries: readonly Match[];
   /** The client sends it to get the next page. undefined: this is the last one. */
   readonly after: string | undefined;
-  /** Why nothing may have matched. */
+  /** Why the result may be empty, incomplete, or not what was meant. */
   readonly hints: readonly Hint[];
   /** Only with `include`. */
   readonly included?: IncludedTables | undefined;
@@ -37,7 +38,7 @@ export interface PageOptions {
   readonly lengthMax: number;
   /** Get the schemas of the keys, so that the format can show them. */
   readonly showsKeys: boolean;
-  /** Look for hints if nothing matches, or a field of groups has no value. */
+  /** Look for the hints that need a sample of the values. */
   readonly explains?: boolean;
   /** The client cannot ask for a next page, so slow includes must not end this one early. */
   readonly isLive?: boolean;
@@ -84,7 +85,9 @@ export function* cutPage(
   const doubted = isDoubtful
     ? [...(isEmpty ? query.filter.fields : []), ...(result.idleFields ?? []).map(needing)]
     : [];
-  const hints = doubted.length === 0 ? [] : yield* hintsFor(table, query, doubted, deadline);
+  const sampled = doubted.length === 0 ? [] : yield* hintsFor(table, query, doubted, deadline);
+  const passed = result.passedOver?.flatMap((kinds, i) => passedOverHints(query.grouping!.values[i]!, kinds)) ?? [];
+  const hints = [...sampled, ...passed];
   return {
     entries,
     after: after && query.order.format(after),

@@ -324,7 +324,7 @@ export interface Positions {
 interface Page {
   /** Pass it as `after` to get the next page. The last page has none. */
   readonly after?: string;
-  /** Why nothing may have matched. */
+  /** Why the result may be empty, incomplete, or not what was meant. */
   readonly hints?: readonly Hint[];
   readonly index: readonly string[] | null;
   readonly examined: number;

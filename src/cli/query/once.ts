@@ -15,6 +15,7 @@ export async function printOnce(flags: QueryFlags, question: Question, { output,
   const kept: string[] = [];
   const work: Pick<Answer, 'index' | 'examined'>[] = [];
   const cut = new Set<string>();
+  const hints = new Map<string, Answer['hints'][number]>();
   let found = 0;
   let hasNotJson = false;
   let page: Answer | undefined;
@@ -28,6 +29,7 @@ export async function printOnce(flags: QueryFlags, question: Question, { output,
     if (flags.include.length > 0) for (const list of cutLists(wanted)) cut.add(list);
     found += page.items.length;
     work.push({ index: page.index, examined: page.examined });
+    for (const hint of page.hints) hints.set(hint.message, hint);
     hasNotJson ||= page.hasNotJson;
     if (after !== undefined && page.after === after) throw new NodeError(`${flags.node} returned the same page twice`);
   } while (page.after !== undefined && found <= limit && !output.closed.aborted);
@@ -39,7 +41,7 @@ export async function printOnce(flags: QueryFlags, question: Question, { output,
   }
   if (found === 0 && !flags.json) note('No entry matches.');
   if (found > limit) note(`Stopped after ${limit}; more ${kind} match. Raise --limit, or write --limit all.`);
-  for (const line of [...cutNotes(cut), ...notesOn({ ...page, hasNotJson })]) note(line);
+  for (const line of [...cutNotes(cut), ...notesOn({ ...page, hasNotJson, hints: [...hints.values()] })]) note(line);
   if (!flags.json && !flags.csv) note(workNote(work));
 }
 

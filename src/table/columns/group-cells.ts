@@ -1,6 +1,6 @@
 import { groupLimits } from '../../formats/query/groups/grouping.ts';
 import type { Groups } from '../../formats/query/groups/groups.ts';
-import { operandOf, type Pairs } from '../../formats/query/groups/totals.ts';
+import type { Operand, Pairs } from '../../formats/query/groups/totals.ts';
 import { valueTextOf } from '../../formats/query/groups/value-texts.ts';
 import { withRoomFor } from '../../runtime/with-room.ts';
 import { type Cells, type Column, noCodes, pageRows } from './column.ts';
@@ -148,11 +148,11 @@ export class GroupCells {
     groups.totals[member]!.addAll(added, numbers, byOffset);
     if (byOffset === noCodes) return;
     let lastCode: number = codes.missing;
-    let operand: ReturnType<typeof operandOf>;
+    let operand: Operand | undefined;
     for (let pair = 0; pair < pairs; pair += 1) {
       const code = byOffset[pairOffsets[pair]!]!;
       if (code === codes.number) continue;
-      if (code !== lastCode) operand = operandOf(groups.grouping.values[member]!, dictionary.read(code));
+      if (code !== lastCode) operand = groups.operandOf(member, dictionary.read(code));
       lastCode = code;
       if (operand !== undefined) groups.addTo(member, pairGroups[pair]!, operand);
     }

@@ -184,9 +184,9 @@ export class SharedQuery implements Kept {
     if (this.#hasWithheld) return undefined;
     const inclusion = await includes?.begin(deadline);
     const page = await inSteps(cutPage(table, query, result, { ...options, explains: false, isLive: true }, inclusion));
-    const digest = digestOf(table, page, options.showsKeys);
+    const digest = digestOf(table, page, options);
     if (digest === this.#outcome?.digest && !renews) return this.#outcome;
-    // Hints take longer than many a query, so they are only made for a result that is sent.
+    // A sample takes longer than many a query, so its hints are only made for a result that is sent.
     const explains = options.explains && page.entries.length === 0;
     if (!explains) return { digest, page };
     return {
@@ -238,8 +238,9 @@ export class SharedQuery implements Kept {
 }
 
 /** Covers only what the client's own rows decide. Positions and the like also tell of rows outside of its prefixes. */
-function digestOf({ keys, format }: Table, { entries, groups, count, after }: QueryPage, showsKeys: boolean): string {
-  let text = `${count} ${after} ${groups?.join()}`;
+function digestOf({ keys, format }: Table, page: QueryPage, { showsKeys, explains }: PageOptions): string {
+  const { entries, groups, count, after, hints } = page;
+  let text = `${count} ${after} ${groups?.join()} ${explains && JSON.stringify(hints)}`;
   for (const { key, stored, json, included } of entries) {
     // A partition and an offset stand for one key, but a schema may show it in another way.
     const name = showsKeys && !keys.areBytes ? format.key.members(key.toString('latin1')) : key.toString('latin1');

@@ -16,6 +16,8 @@ export interface QueryResult {
   readonly groupedRows?: number | undefined;
   /** See `Groups.idleFields`. */
   readonly idleFields?: readonly string[];
+  /** See `Groups.passedOver`. */
+  readonly passedOver?: readonly ReadonlySet<string>[];
   /** Names the index that was used, if any, by its fields. Commas separate the fields, and ` or ` separates several indexes. */
   readonly index: string | undefined;
   readonly examined: number;

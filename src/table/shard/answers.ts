@@ -85,11 +85,13 @@ async function matchesOf(table: Table, question: HolderQuestion, deadline: Deadl
   const { entries, count, groups: groups1, index, examined, notJson } = result;
   const places = entries.map(([, , place]) => order.format(place));
   const after = result.after && order.format(result.after);
-  return { keys: entries.map(([key]) => key), matches: { places, after, count, groups1, index, examined, notJson } };
+  const passedOver = result.passedOver?.map((kinds) => [...kinds]);
+  const matches = { places, after, count, groups1, passedOver, index, examined, notJson };
+  return { keys: entries.map(([key]) => key), matches };
 }
 
 /** The node that asks merges the states of all groups. */
 const asStates: GroupsEnd = async (_query, groups, facts) => {
   const states = await inSlices([...groups.counts.keys()], async (group) => groups.stateOf(group));
-  return { ...facts, entries: [], after: undefined, count: undefined, groups: states };
+  return { ...facts, entries: [], after: undefined, count: undefined, groups: states, passedOver: groups.passedOver };
 };

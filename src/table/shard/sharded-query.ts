@@ -134,6 +134,8 @@ export class ShardedQuery {
         // A late node may still answer after another one has answered in its place.
         isHolding = false;
       }
+      for (const [member, kinds] of sink.groups.passedOver.entries())
+        for (const kind of shares.flatMap(({ passedOver }) => passedOver?.[member] ?? [])) kinds.add(kind);
       const pace = paced();
       for (const state of shares.flatMap(({ groups1 }) => groups1!)) {
         sink.groups.merge(state);

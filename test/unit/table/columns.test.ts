@@ -52,6 +52,7 @@ class Trial {
     const due = wanted.entries.filter(([, , { text }]) => found.after === undefined || text <= found.after.text);
     expect(placesOf(found), what).to.deep.equal(placesOf({ ...wanted, entries: due }));
     expect([found.count, found.groups], what).to.deep.equal([wanted.count, wanted.groups]);
+    expect(found.passedOver, what).to.deep.equal(wanted.passedOver);
     seen.entries += found.entries.length;
     seen.groups += found.groups?.length ?? 0;
     seen.counted += found.count ?? 0;

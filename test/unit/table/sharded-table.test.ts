@@ -1,9 +1,11 @@
 import { expect } from 'chai';
+import { parseQuery } from '../../../src/formats/query/query.ts';
 import { partitioners } from '../../../src/kafka/partitioner.ts';
 import { BitacoraError } from '../../../src/runtime/errors.ts';
 import { ArenaStore } from '../../../src/store/arena-store.ts';
 import { Shard } from '../../../src/table/shard.ts';
 import type { Consistency, KeyRange, Table } from '../../../src/table/table.ts';
+import { View } from '../../../src/table/view.ts';
 import { FakeClock } from '../../support/fake-clock.ts';
 import { MemoryLog } from '../../support/memory-log.ts';
 import { ShardNode, shardNodes } from '../../support/shard-rig.ts';
@@ -90,6 +92,17 @@ describe('a table of which each node keeps a part', () => {
     describe(`with PARTITIONER=${partitioner}`, () => {
       beforeEach(async () => {
         ({ nodes, topic } = await shardNodes(3, { partitions, partitioner }));
+      });
+
+      it('tells at every node that a sum has passed over the text of one row', async () => {
+        for (const [i, key] of keys.entries())
+          await putIn(nodes[0]!.table, key, Buffer.from(i === 7 ? '{"n":"1"}' : '{"n":1}'), applied);
+        const query = View.all.ask(parseQuery({ group: '{"values":{"s":{"$sum":"n"}}}' }));
+        for (const { table } of nodes)
+          expect(await table.query(query, linearizable)).to.deep.include({
+            groups: ['{"s":59}'],
+            passedOver: [new Set(['text'])],
+          });
       });
 
       it('is written and read at every node, which keep two thirds of it each', async () => {

@@ -1,5 +1,6 @@
 import { BitacoraError } from '../../../runtime/errors.ts';
 import type { Document } from '../../json/bytes.ts';
+import { passedKindOf } from '../hints/passed-over.ts';
 import { type Reached, shown } from '../path.ts';
 import { type Grouping, groupLimits } from './grouping.ts';
 import { type Operand, operandOf, type Totals, totalsOf } from './totals.ts';
@@ -29,6 +30,8 @@ export class Groups {
   readonly counts: number[] = [];
   /** For each member of `values`; undefined for `$count`. */
   readonly totals: readonly (Totals | undefined)[];
+  /** For each member of `values`, the kinds of values that it has passed over, as `passedKindOf` names them. */
+  readonly passedOver: readonly Set<string>[];
   readonly #levels: readonly Level[];
   readonly #groupsMax: number;
   #bytes = 0;
@@ -37,6 +40,7 @@ export class Groups {
   constructor(grouping: Grouping) {
     this.grouping = grouping;
     this.totals = grouping.values.map(totalsOf);
+    this.passedOver = grouping.values.map(() => new Set());
     this.#levels = grouping.by.map(() => ({ idOfValue: new Map(), values: [], idOfPair: new Map(), pairs: [] }));
     this.#groupsMax = Math.min(groupLimits.groups, Math.floor(groupLimits.valuesOfAllGroups / grouping.values.length));
     if (grouping.by.length === 0) this.#addGroup();
@@ -62,11 +66,21 @@ export class Groups {
   add(document: Document): void {
     const { by, values } = this.grouping;
     const groups = this.groupsOf(by.map((path, field) => this.idsOf(field, path.reach(document))));
+    if (groups.length === 0) return;
     for (const group of groups) this.counts[group]! += 1;
-    for (const [member, aggregate] of values.entries()) {
-      const operand = aggregate.path && operandOf(aggregate, aggregate.path.reach(document));
+    for (const [member, { path }] of values.entries()) {
+      const operand = path && this.operandOf(member, path.reach(document));
       if (operand !== undefined) for (const group of groups) this.addTo(member, group, operand);
     }
+  }
+
+  /** Returns what a row of some group adds to a member of `values`, or notes why it adds nothing. */
+  operandOf(member: number, reached: Reached): Operand | undefined {
+    const aggregate = this.grouping.values[member]!;
+    const operand = operandOf(aggregate, reached);
+    const kind = operand === undefined ? passedKindOf(aggregate.path!.throughItems(reached)) : undefined;
+    if (kind !== undefined) this.passedOver[member]!.add(kind);
+    return operand;
   }
 
   addTo(member: number, group: number, operand: Operand): void {

@@ -11,9 +11,9 @@ import type { FieldNames } from './field-names.ts';
 
 export const hintCodes = ['field_unknown', 'kind_differs', 'time_invalid', 'conditions_joined'] as const;
 
-/** A likely reason why a query has found nothing. */
+/** A reason why a result may be empty, incomplete, or not what was meant. */
 export interface Hint {
-  readonly code: (typeof hintCodes)[number];
+  readonly code: (typeof hintCodes)[number] | 'not_a_number';
   readonly field: string;
   /** For a person. */
   readonly message: string;

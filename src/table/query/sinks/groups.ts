@@ -76,6 +76,7 @@ async function groupPage({ order, limit, after }: Query, groups: Groups, facts: 
     entries: [],
     groups: page,
     idleFields: groups.idleFields,
+    passedOver: groups.passedOver,
     groupedRows: groups.counts.reduce((sum, count) => sum + count, 0),
     after: page.length < chosen.length ? chosen[page.length - 1]![1] : best.bound,
     count: undefined,

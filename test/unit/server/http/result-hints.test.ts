@@ -1,0 +1,97 @@
+import { expect } from 'chai';
+import type { Hint } from '../../../../src/formats/query/hints/field-check.ts';
+import { AccessFile, basic } from '../../../support/access-file.ts';
+import { runCli } from '../../../support/cli-process.ts';
+import { ask } from '../../../support/http-client.ts';
+import { HeldLog, type NodeOptions, startReadyNode, type TestNode } from '../../../support/http-node.ts';
+import { LiveStream } from '../../../support/live-stream.ts';
+import { putIn } from '../../../support/table-writes.ts';
+import { until } from '../../../support/until.ts';
+
+const J = JSON.stringify;
+type Rows = Record<string, unknown>;
+
+describe('the hints of a result that is not empty', () => {
+  const ends: (() => unknown)[] = [];
+  afterEach(async () => {
+    for (const end of ends.splice(0)) await end();
+  });
+
+  /** A text among the rows is stored as it is, and null is a tombstone. */
+  async function start(rows: Rows, options: NodeOptions = {}): Promise<TestNode> {
+    const log = new HeldLog('test');
+    await log.create({ partitions: 1, maxMessageBytes: 1_000_000 });
+    for (const [key, row] of Object.entries(rows)) {
+      const value = row === null ? null : Buffer.from(typeof row === 'string' ? row : J(row));
+      log.appendForeign(0, Buffer.from(key), value, Date.now());
+    }
+    const node = await startReadyNode({ log, ...options });
+    ends.unshift(() => node.stop());
+    await until(() => node.table.indexes!.status.every(({ state }) => state === 'ready'), { what: 'the indexes' });
+    return node;
+  }
+
+  function accessFile(rights: Record<string, string[]>): string {
+    const file = new AccessFile(rights);
+    ends.push(() => file.remove());
+    return file.path;
+  }
+
+  async function query(node: TestNode, body: object, user?: string) {
+    const answer = await ask(node, 'POST', '/rpc/query', { body: J(body), headers: user ? basic(user) : {} });
+    expect(answer.status, answer.text).to.equal(200);
+    return answer.json() as { groups?: object[]; count?: number; hints?: Hint[] };
+  }
+
+  const said = async (...parts: Parameters<typeof query>) =>
+    ((await query(...parts)).hints ?? []).map(({ code, message }) => `${code}: ${message}`).join('\n');
+  const many = (count: number, rowOf: (i: number) => unknown): Rows =>
+    Object.fromEntries(Array.from({ length: count }, (_, i) => [`k${i}`, rowOf(i)]));
+  const sum = (field: string, more: object = {}) => ({ group: { values: { s: { $sum: field } }, ...more } });
+
+  async function live(node: TestNode, q: object): Promise<LiveStream> {
+    const stream = await LiveStream.open(node.port, { q });
+    ends.unshift(() => stream.close());
+    return stream;
+  }
+
+  describe('for a sum', () => {
+    it('name what it has passed over, and keep its value', async () => {
+      const node = await start({
+        a: { fee: 10, items: [{ n: 1 }], to: { zip: 1 }, paid: true, tags: ['x'], rare: 1 },
+        b: { fee: '20', items: [{ n: 2 }], tags: [], rare: null },
+        ...{ c: { rare: '' }, d: { rare: [] } },
+      });
+      const message =
+        '$sum takes only numbers, so it has left out the rows in which "fee" leads to text. A number in quotes is text: store it as a number.';
+      const hints = [{ code: 'not_a_number', field: 'fee', message }];
+      expect(await query(node, sum('fee'))).to.deep.include({ groups: [{ s: 10 }], hints });
+      for (const [field, kind] of Object.entries({ 'items.n': 'arrays', to: 'objects', paid: 'booleans' }))
+        expect(await said(node, { group: { values: { a: { $avg: field } } } })).to.include(`leads to ${kind}.`);
+      const sound = [sum('rare'), sum('items.0.n'), sum('fee', { by: ['tags'] }), { ...sum('fee'), where: { paid: true } }];
+      for (const body of [...sound, { group: { values: { m: { $max: 'fee' } } } }])
+        expect(await said(node, body), J(body)).to.equal('');
+    });
+
+    it('find one text among many rows in columns, but only for a token that may read it', async () => {
+      const rows = { ...many(9_000, () => ({ n: 1 })), other: { n: '1' } };
+      const node = await start(rows, { accessFile: accessFile({ all: ['read'], part: ['read:test/k'] }) });
+      for (const _ of ['builds the column', 'reads it']) {
+        expect(await said(node, sum('n'), 'all')).to.include('not_a_number');
+        expect(await said(node, sum('n'), 'part')).to.equal('');
+      }
+    });
+
+    it('reach a live result whose value stays, and the command', async () => {
+      const node = await start({ a: { n: 1 } });
+      const stream = await live(node, sum('n'));
+      expect(await stream.until('q')).to.not.have.property('hints');
+      await putIn(node.table, Buffer.from('b'), Buffer.from('{"n":"2"}'), { wait: 'applied' });
+      await stream.until('q', ({ hints }) => hints?.[0]?.code === 'not_a_number');
+      const argv = ['query', '--node', `http://127.0.0.1:${node.port}`, '--sum', 'n', '--json'];
+      const { stdout, stderr } = await runCli({ brokerList: '' }, argv);
+      expect(stdout.toString()).to.equal('{"sum_n":1}\n');
+      expect(stderr).to.include('"n" leads to text');
+    });
+  });
+});
