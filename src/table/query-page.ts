@@ -1,5 +1,4 @@
 import { shownJson } from '../formats/query/documents.ts';
-import { Filter } from '../formats/query/filter.ts';
 import type { Hint } from '../formats/query/hints/field-check.ts';
 import { passedOverHints } from '../formats/query/hints/passed-over.ts';
 import { hasCode } from '../runtime/errors.ts';
@@ -7,7 +6,7 @@ import { paced } from '../runtime/turns.ts';
 import type { StoredValue } from '../store/store.ts';
 import type { Deadline } from './consistency.ts';
 import type { Included, IncludedTables, Inclusion } from './include/inclusion.ts';
-import { hintsFor } from './query/hints.ts';
+import { hintsFor, needing } from './query/hints.ts';
 import type { QueryResult } from './query/result.ts';
 import type { Steps } from './steps.ts';
 import type { Table } from './table.ts';
@@ -81,13 +80,13 @@ export function* cutPage(
   const { count, groups, groupedRows, index, examined, notJson, positions } = result;
   const isEmpty = entries.length === 0 && !count && !groupedRows && after === undefined;
   const isDoubtful = explains && query.after === undefined && (isEmpty || !!result.idleFields?.length);
-  const needing = (field: string) => Filter.parse(JSON.stringify({ [field]: { $exists: true } })).fields[0]!;
   const doubted = isDoubtful
     ? [...(isEmpty ? query.filter.fields : []), ...(result.idleFields ?? []).map(needing)]
     : [];
   const sampled = doubted.length === 0 ? [] : yield* hintsFor(table, query, doubted, deadline);
   const passed = result.passedOver?.flatMap((kinds, i) => passedOverHints(query.grouping!.values[i]!, kinds)) ?? [];
-  const hints = [...sampled, ...passed];
+  const unmatched = explains && inclusion && query.after === undefined ? yield* inclusion.hints() : [];
+  const hints = [...sampled, ...passed, ...unmatched];
   return {
     entries,
     after: after && query.order.format(after),

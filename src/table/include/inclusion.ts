@@ -3,10 +3,12 @@ import type { Document } from '../../formats/json/bytes.ts';
 import { itemsOf, JsonReader } from '../../formats/json/text.ts';
 import { awaitSchema, DocumentReader, shownJson } from '../../formats/query/documents.ts';
 import { Filter } from '../../formats/query/filter.ts';
+import type { Hint } from '../../formats/query/hints/field-check.ts';
 import type { PlannedInclude } from '../../formats/query/include-plan.ts';
 import type { Place } from '../../formats/query/order.ts';
 import { parseQuery } from '../../formats/query/query.ts';
 import { BitacoraError } from '../../runtime/errors.ts';
+import { getOrAdd } from '../../runtime/maps.ts';
 import { paced } from '../../runtime/turns.ts';
 import type { StoredValue } from '../../store/store.ts';
 import { Deadline } from '../consistency.ts';
@@ -14,7 +16,7 @@ import { awaited, type Steps } from '../steps.ts';
 import type { Table } from '../table.ts';
 import { foreignValues, keyTextOf } from './foreign-keys.ts';
 import type { Includes } from './includes.ts';
-
+import { Mismatch } from './mismatch.ts';
 import type { Source } from './source.ts';
 
 type Planned = PlannedInclude<Source>;
@@ -60,6 +62,7 @@ export class Inclusion {
   readonly #reserveMs: number;
   /** They are taken before any row is read, so that the rows have every write before them. */
   readonly #positions: readonly (readonly number[])[];
+  readonly #mismatches = new Map<Planned, Mismatch>();
   /** Of the entry at hand. */
   #rows = 0;
   #length = 0;
@@ -87,8 +90,15 @@ export class Inclusion {
     this.#rows = 0;
     this.#length = 0;
     this.#cut = [];
-    const json = yield* this.#members(plan, yield* documentOf(own, stored), '');
+    const json = yield* this.#members(plan, own, yield* documentOf(own, stored), '');
     return { json, cut: this.#cut };
+  }
+
+  /** Says which includes cannot match. Call it after all entries. */
+  *hints(): Steps<Hint[]> {
+    const hints: Hint[] = [];
+    for (const mismatch of this.#mismatches.values()) hints.push(...(yield* mismatch.hints(this.#deadline)));
+    return hints;
   }
 
   /** Call it after all entries. The entries must have every write before `ownPositions`. */
@@ -105,14 +115,17 @@ export class Inclusion {
     return { tables, staleMs };
   }
 
-  *#members(plan: readonly Planned[], parent: Document | undefined, place: string): Steps<string> {
+  *#members(plan: readonly Planned[], from: Source, parent: Document | undefined, place: string): Steps<string> {
     let json = '';
     for (const include of plan) {
       const turn = this.#pace();
       if (turn !== undefined) yield* this.#after(turn);
       const values = foreignValues(include.link, parent);
+      const mismatch = getOrAdd(this.#mismatches, include, () => new Mismatch(include, from));
+      mismatch.see(parent, values);
       const at = place + include.name;
       const rows = yield* include.link.by === 'key' ? this.#one(include, values, at) : this.#list(include, values, at);
+      mismatch.hasFound ||= rows !== 'null' && rows !== '[]';
       json += `${json === '' ? '' : ','}"${include.name}":${rows}`;
     }
     return `{${json}}`;
@@ -168,7 +181,7 @@ export class Inclusion {
     const json = this.#counted(source, stored, shownJson(source.table.format.value, stored, fields).trim());
     if (inner.length === 0 || !json.startsWith('{')) return json;
     const own = itemsOf(json).filter((member) => new JsonReader(member).name() !== nestedMember);
-    return `{${[...own, `"${nestedMember}":${yield* this.#members(inner, document, `${place}.`)}`].join()}}`;
+    return `{${[...own, `"${nestedMember}":${yield* this.#members(inner, source, document, `${place}.`)}`].join()}}`;
   }
 
   #counted(source: Source, stored: StoredValue, json: string): string {

@@ -90,10 +90,10 @@ export class SharedQuery implements Kept {
 
   /** The client gets only results with all writes before this call. `needsRun`: they must also have the present positions. `left` is called when it closes. */
   join(onNews: () => void, needsRun: boolean, isOver: () => boolean, left: () => void): Subscription {
-    const { table, concerns } = this.#parts;
+    const { table, concerns, includes } = this.#parts;
     const { page, error } = this.#outcome ?? {};
-    // Hints depend on rows that do not match.
-    const hasOldHints = page !== undefined && page.hints.length > 0 && concerns.changes !== this.#outcomeChanges;
+    // Hints depend on rows that do not match, also on those of included tables.
+    const hasOldHints = !!page?.hints.length && (includes !== undefined || concerns.changes !== this.#outcomeChanges);
     if (needsRun || table.shard !== undefined || error !== undefined || hasOldHints) this.outdate();
     this.#hasNewcomers ||= this.#outcomeVersion < this.#version;
     // Two clients may pass the same function.
@@ -187,8 +187,11 @@ export class SharedQuery implements Kept {
     const digest = digestOf(table, page, options);
     if (digest === this.#outcome?.digest && !renews) return this.#outcome;
     // A sample takes longer than many a query, so its hints are only made for a result that is sent.
-    const explains = options.explains && page.entries.length === 0;
-    if (!explains) return { digest, page };
+    if (!options.explains) return { digest, page };
+    if (page.entries.length > 0) {
+      const unmatched = inclusion && query.after === undefined ? await inSteps(inclusion.hints()) : [];
+      return { digest, page: { ...page, hints: [...page.hints, ...unmatched] } };
+    }
     return {
       digest,
       page: { ...(await inSteps(cutPage(table, query, result, { ...options, deadline }))), included: page.included },

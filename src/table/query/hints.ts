@@ -1,6 +1,6 @@
 import { DocumentReader } from '../../formats/query/documents.ts';
-import type { FieldFilter } from '../../formats/query/filter.ts';
-import { FieldCheck, type Hint } from '../../formats/query/hints/field-check.ts';
+import { type FieldFilter, Filter } from '../../formats/query/filter.ts';
+import { type CheckedField, FieldCheck, type Hint } from '../../formats/query/hints/field-check.ts';
 import { FieldNames } from '../../formats/query/hints/field-names.ts';
 import { paced } from '../../runtime/turns.ts';
 import type { Rows } from '../../store/rows.ts';
@@ -22,7 +22,7 @@ const idStep = 2_654_435_761;
 export function* hintsFor(
   table: Pick<Basics, 'store' | 'format' | 'shard' | 'clock'>,
   query: ViewedQuery,
-  fields: readonly FieldFilter[],
+  fields: readonly CheckedField[],
   deadline: Deadline | undefined,
 ): Generator<Promise<void>, Hint[]> {
   const { store, clock } = table;
@@ -77,8 +77,13 @@ export function* hintsFor(
   return [...hints.values()];
 }
 
+/** Returns a condition for which `hintsFor` checks only that values have the field. */
+export function needing(field: string): FieldFilter {
+  return Filter.parse(JSON.stringify({ [field]: { $exists: true } })).fields[0]!;
+}
+
 /** The store may change between two ids. Ids depend on all keys, so those within prefixes come in the order of their keys. */
-function* idsOf(rows: Rows, view: View): Generator<number, void> {
+export function* idsOf(rows: Rows, view: View): Generator<number, void> {
   if (view.hasAllKeys) {
     for (let i = 0, { idEnd } = rows, id = 0; i < idEnd; i += 1, id = (id + idStep) % idEnd) yield id;
     return;

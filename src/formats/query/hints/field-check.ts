@@ -13,12 +13,17 @@ export const hintCodes = ['field_unknown', 'kind_differs', 'time_invalid', 'cond
 
 /** A reason why a result may be empty, incomplete, or not what was meant. */
 export interface Hint {
-  readonly code: (typeof hintCodes)[number] | 'not_a_number';
+  readonly code: (typeof hintCodes)[number] | 'not_a_number' | 'include_unmatched';
   readonly field: string;
   /** For a person. */
   readonly message: string;
   /** Only with `field_unknown`: similar names that values do have. */
   readonly suggestions?: readonly string[];
+}
+
+export interface CheckedField extends FieldFilter {
+  /** A field that holds only null causes no hint. */
+  readonly mayBeUnset?: boolean;
 }
 
 /** The values that a hint rests on. */
@@ -60,6 +65,7 @@ export class FieldCheck {
   readonly #path: Path;
   /** The conditions fail for a value without the field. */
   readonly #needsField: boolean;
+  readonly #mayBeUnset: boolean;
   /** A text that seems to have another condition in it. */
   readonly #joined: { readonly text: string; readonly separator: string; readonly field: string } | undefined;
   /** The comparisons for which no value has been of the right kind. */
@@ -70,7 +76,8 @@ export class FieldCheck {
   /** Values of one type compare with the same constants, so only the first one is tried. */
   readonly #tried = new Set<string>();
 
-  constructor({ path, json, expr }: FieldFilter) {
+  constructor({ path, json, expr, mayBeUnset = false }: CheckedField) {
+    this.#mayBeUnset = mayBeUnset;
     this.#path = path;
     this.#needsField = !holds(expr, noFields);
     const comparisons = (operatorsIn(json) ?? [['$eq', json]])
@@ -145,6 +152,7 @@ export class FieldCheck {
     if (unmet === undefined) return undefined;
     const [json, { kind }] = unmet.constants[0]!;
     const held = heldText(this.#held);
+    if (this.#mayBeUnset && held === 'only null') return undefined;
     const holds = `${shown(field)} holds ${held}${isAll ? '' : ` in ${examined}`}`;
     const constant = json.length > 100 ? `${json.slice(0, 100)}…` : json;
     if (timeExamples.has(held)) {

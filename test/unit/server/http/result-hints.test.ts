@@ -1,4 +1,5 @@
 import { expect } from 'chai';
+import { tableFormat } from '../../../../src/formats/formats.ts';
 import type { Hint } from '../../../../src/formats/query/hints/field-check.ts';
 import { AccessFile, basic } from '../../../support/access-file.ts';
 import { runCli } from '../../../support/cli-process.ts';
@@ -92,6 +93,61 @@ describe('the hints of a result that is not empty', () => {
       const { stdout, stderr } = await runCli({ brokerList: '' }, argv);
       expect(stdout.toString()).to.equal('{"sum_n":1}\n');
       expect(stderr).to.include('"n" leads to text');
+    });
+  });
+
+  describe('for an include', () => {
+    const customer = (key: unknown, more: object = {}) => ({ table: 'customers', key, ...more });
+    const lines = (on: object) => ({ table: 'lines', on });
+    const of = (related: object, more: object = {}) => ({ include: { related }, ...more });
+
+    async function shop(options: NodeOptions = {}): Promise<TestNode> {
+      const format = tableFormat({ topic: 'test', key: 'json', value: 'json', registry: undefined });
+      const customers = await start({ '{"shop":1,"id":3}': { name: 'Ada' } }, { name: 'customers', format });
+      const children = await start(
+        { 'eu:1': { order: '7', n: 1 }, 'us:1': { order: 'x', n: 'x', secret: 1 } },
+        { name: 'lines', indexes: [['order'], ['n'], ['ordr']] },
+      );
+      const order = { id: 7, ref: '7', shop: 1, customer_id: 3, gone: 9, none: null, ids: [3], word: 'w' };
+      const rows = { a: { ...order, whole: { shop: 1, id: 9 } }, b: { ...order, rare: 1 } };
+      return start(rows, { name: 'orders', otherTables: [customers.table, children.table], ...options });
+    }
+
+    it('say why it cannot match', async () => {
+      const node = await shop();
+      for (const [include, text] of [
+        [customer('customer_id'), 'keys of table "customers" have parts, such as "shop", "id".'],
+        [customer({ shop: 'shop', id: 'customerId' }), 'In table "orders": No value has the field "customerId". Did'],
+        [customer({ shop: 'shop', id: 'ids' }), '"ids" leads to an array'],
+        [customer({ shop: 'shop', id: 'customer_id' }, { where: { nme: 'Ada' } }), 'Did you mean "name"?'],
+        [lines({ order: 'id' }), '"id" is of another kind than "order"'],
+        [lines({ ordr: 'ref' }), 'In table "lines": No value has the field "ordr".'],
+        [{ ...lines({ order: 'ref' }), include: { inner: customer('id') } }, '"inner" has found nothing. In table "lines"'],
+      ] as const)
+        expect(await said(node, of(include)), J(include)).to.match(/^include_unmatched: [^\n]*$/).and.include(text);
+      const { hints } = await (await live(node, of(customer('customer_id')))).until('q');
+      expect(hints?.[0]?.code).to.equal('include_unmatched');
+    });
+
+    it('are absent if rows are found, or are merely missing', async () => {
+      const node = await shop();
+      for (const include of [
+        ...['customer_id', 'gone', 'none', 'rare'].map((id) => customer({ shop: 'shop', id })),
+        customer({ shop: 'shop', id: 'customer_id' }, { where: { name: 'Bo' } }),
+        ...[customer('whole'), { table: 'lines', key: 'word' }, lines({ order: 'ref' }), lines({ n: 'gone' })],
+      ])
+        expect(await said(node, of(include, { limit: 1 })), J(include)).to.equal('');
+    });
+
+    it('tell a token nothing of other rows', async () => {
+      const part = ['read:orders', 'read:lines/eu:', 'read:customers/{"shop":2'];
+      const node = await shop({ accessFile: accessFile({ all: ['read'], part }) });
+      const misspelled = of({ ...lines({ order: 'ref' }), where: { secrt: 1 } });
+      expect(await said(node, misspelled, 'all')).to.include('"secret"');
+      expect(await said(node, misspelled, 'part')).to.include('"secrt"').and.not.include('"secret"');
+      expect(await said(node, of(lines({ n: 'word' })), 'all')).to.equal('');
+      expect(await said(node, of(lines({ n: 'word' })), 'part')).to.include('another kind');
+      expect(await said(node, of(customer('customer_id')), 'part')).to.equal('');
     });
   });
 });

@@ -1,0 +1,118 @@
+import { attempt } from '../../formats/codec.ts';
+import { type Document, documentOf, isValid, missing } from '../../formats/json/bytes.ts';
+import { membersOf } from '../../formats/json/text.ts';
+import { Filter } from '../../formats/query/filter.ts';
+import type { CheckedField, Hint } from '../../formats/query/hints/field-check.ts';
+import { passedKindOf } from '../../formats/query/hints/passed-over.ts';
+import type { PlannedInclude } from '../../formats/query/include-plan.ts';
+import { type Path, shown } from '../../formats/query/path.ts';
+import { parseQuery } from '../../formats/query/query.ts';
+import type { Deadline } from '../consistency.ts';
+import { hintsFor, idsOf, needing } from '../query/hints.ts';
+import { rowOf } from '../query/search.ts';
+import type { Steps } from '../steps.ts';
+import type { Source } from './source.ts';
+
+/** docs/INCLUDES.md states the number of keys. The sample also passes ids that are no rows. */
+const limits = { keys: 100, ids: 1_000, keyBytes: 4_096 } as const;
+const allRows = parseQuery({});
+
+/** Notes what one include meets in one response, and says afterwards why it cannot match. */
+export class Mismatch {
+  /** Whether the include has found a row for any parent. */
+  hasFound = false;
+  readonly #include: PlannedInclude<Source>;
+  readonly #parent: Source;
+  /** The first foreign values that a parent has had. */
+  #values: readonly string[] | undefined;
+  /** The parent's fields that any parent has had, if only as null. */
+  readonly #present = new Set<Path>();
+  #arrayField: string | undefined;
+
+  constructor(include: PlannedInclude<Source>, parent: Source) {
+    this.#include = include;
+    this.#parent = parent;
+  }
+
+  /** `values` is what `foreignValues` has returned for the parent. */
+  see(parent: Document | undefined, values: readonly string[] | undefined): void {
+    this.#values ??= values;
+    if (values !== undefined || parent === undefined) return;
+    for (const path of this.#include.link.parentFields) {
+      const reached = path.throughItems(path.reach(parent));
+      if (reached.at !== missing) this.#present.add(path);
+      if (passedKindOf(reached) === 'arrays') this.#arrayField ??= path.name;
+    }
+  }
+
+  /** A row that is merely absent causes no hint. The samples have only rows that the client may read. */
+  *hints(deadline: Deadline): Steps<Hint[]> {
+    const { name, link, source, where } = this.#include;
+    const hint = (field: string, reason: string): Hint => ({
+      code: 'include_unmatched',
+      field,
+      message: `The include ${shown(name)} ${reason}`,
+    });
+    if (this.#arrayField !== undefined) {
+      const reason = `finds nothing where ${shown(this.#arrayField)} leads to an array. A path such as "items.0.sku" names one item.`;
+      return [hint(this.#arrayField, reason)];
+    }
+    if (this.hasFound) return [];
+    function* sample({ table, view }: Source, fields: readonly CheckedField[]): Steps<Hint[]> {
+      return fields.length === 0 ? [] : yield* hintsFor(table, view.ask(allRows), fields, deadline);
+    }
+    const within = ({ name: table }: Source, found: Hint): Hint => ({
+      ...found,
+      ...hint(found.field, `has found nothing. In table "${table}": ${found.message}`),
+    });
+    const values = this.#values;
+    if (values === undefined) {
+      const absent = link.parentFields.filter((path) => !this.#present.has(path)).map((path) => needing(path.name));
+      return (yield* sample(this.#parent, absent)).map((found) => within(this.#parent, found));
+    }
+    const hints = (yield* sample(source, where?.fields ?? [])).map((found) => within(source, found));
+    if (link.by === 'key') {
+      const reason = keyMismatch(this.#include, values[0]!);
+      return reason === undefined ? hints : [hint(link.parentFields[0]!.name, reason), ...hints];
+    }
+    const equal = attempt(() => Filter.equal(link.childFields, values))?.fields ?? [];
+    // An object among the values must not pass for operators.
+    const fields = equal.map((field) => ({ ...field, json: `{"$eq":${field.json}}`, mayBeUnset: true }));
+    for (const found of yield* sample(source, fields)) {
+      const { name: field } = link.parentFields[link.names.indexOf(found.field)]!;
+      const reason = `has found nothing: ${shown(field)} is of another kind than ${shown(found.field)} in the examined rows of table "${source.name}". Store both alike, since 7 does not equal "7".`;
+      if (found.code === 'field_unknown') hints.push(within(source, found));
+      else if (found.code !== 'conditions_joined') hints.push(hint(field, reason));
+    }
+    return hints;
+  }
+}
+
+/** Says why the include names no key of a sample. The first key of a sound include mostly ends the search. */
+function keyMismatch({ link: { names }, source }: PlannedInclude<Source>, value: string): string | undefined {
+  const { table, view } = source;
+  // One field may hold a whole key, as an object or as its text.
+  if (!table.store.isOrdered || (names.length === 0 && /^"?\s*\{/.test(value))) return undefined;
+  const fits = (parts: readonly string[]): boolean =>
+    names.length === 0
+      ? parts.length === 1 && table.keys.finder !== undefined
+      : names.every((name) => parts.includes(name));
+  const [rows, nowMs] = [table.store.rows!, table.clock.nowMs()];
+  let [keys, ids] = [0, 0];
+  let example: readonly string[] | undefined;
+  for (const id of idsOf(rows, view)) {
+    if (keys === limits.keys || ids++ === limits.ids) break;
+    const key = rowOf(rows, view, id, nowMs)?.keyText;
+    if (key === undefined) continue;
+    if (key.length > limits.keyBytes) return undefined;
+    const { key: text } = JSON.parse(`{${table.format.key.members(key)}}`) as { key: string };
+    if (!text.startsWith('{') || !isValid(documentOf(text))) return undefined;
+    const parts = membersOf(text).map(([part]) => part);
+    if (fits(parts)) return undefined;
+    example ??= parts;
+    keys += 1;
+  }
+  if (example === undefined) return undefined;
+  const cure = table.keys.finder === undefined ? `Set the table's keyFormat, and name` : 'Name';
+  return `has found nothing: the examined keys of table "${table.name}" have parts, such as ${example.slice(0, 20).map(shown).join(', ')}. ${cure} each part in "key", as in {"PART_OF_KEY":"PARENT_FIELD"}.`;
+}
