@@ -107,6 +107,7 @@ function cardView(field, card, actions) {
       summary && valueList(field, summary, actions),
     ),
     h('p', { role: 'status', class: problem && !isBuilding ? 'problem' : 'hint' }, note),
+    summary?.values.note && h('p.hint', summary.values.note),
     problem && button('Try again', reload),
   );
 }

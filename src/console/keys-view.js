@@ -10,7 +10,7 @@ import { begin } from './key.js';
 import { keyDetail } from './key-view.js';
 import { follow, load } from './keys.js';
 import { entryTable, toolbar } from './list.js';
-import { buildingNote, isQuery } from './query.js';
+import { buildingNote, isQuery, undecodedNote } from './query.js';
 import { may, noRightNote } from './rights.js';
 import { rowTable } from './rows.js';
 import { numberAdvice, searchBox, searchNote } from './search.js';
@@ -130,6 +130,7 @@ function rowsView(page, table, list, all) {
     keepNote(table),
     costNote(list),
     notJson && 'Values that are not JSON are left out.',
+    undecodedNote(hints),
     isEditing && mayEdit && 'Click a cell to edit it.',
     saving.text,
   ];
@@ -139,8 +140,10 @@ function rowsView(page, table, list, all) {
     void load(page);
     host.render();
   };
-  // Hints on the fields that the search has chosen would not help the user.
-  const reasons = hints.filter(({ field }) => place.search === '' || filter.includes(field));
+  // Hints on the fields of the search would not help.
+  const reasons = hints.filter(
+    (hint) => !undecodedNote([hint]) && (place.search === '' || filter.includes(hint.field)),
+  );
   return [
     h(
       'div.result',

@@ -1,4 +1,4 @@
-// Asks the node for the entries that an address names: a page of them, their count, their groups, or all.
+// Asks the node for the entries that an address names.
 import { ApiError, keyParameter, keyText, parseEntries, request } from './api.js';
 import { jsonOf } from './conditions.js';
 import { fieldsOf, itemsOf, membersOf } from './fields.js';
@@ -9,7 +9,7 @@ import { splitConditions } from './where.js';
 /**
  * @typedef {{ table: string, prefix: string, search: string, filter: string, sort: string, after: string }} Search all percent-encoded
  * @typedef {{ rows: import('./fields.js').Row[], next: string | undefined, characters: number, count?: number, notJson?: number,
- *   hints?: { field: string, message: string }[], index?: string | null, examined?: number, completeSince?: string, sent: Sent }} Page
+ *   hints?: { code: string, field: string, message: string }[], index?: string | null, examined?: number, completeSince?: string, sent: Sent }} Page
  * @typedef {{ path: string, body?: string }} Sent a request
  * @typedef {{ fields: import('./search.js').TextFields, scope?: string | undefined }} Sample `scope` is the prefix and the filter of the rows that had the fields
  * @typedef {{ signal: AbortSignal, format: string | undefined, sample: Sample, onBuilding?: () => void }} Options `onBuilding` runs before a query is tried again
@@ -53,7 +53,7 @@ async function textFilters(search, options) {
 /** For a watch that sends every change to the result. It leaves out the search, so typing does not restart it. @param {Search} search */
 export function watchParameters(search) {
   const where = encodeURIComponent(whereOf(search));
-  // A long filter does not fit into a URL, so the watch then sends the changes of other keys too.
+  // A long filter does not fit into a URL.
   const isFiltered = search.filter !== '' && where.length <= 4_000;
   return `table=${search.table}&prefix=${search.prefix}${isFiltered ? `&where=${where}` : ''}`;
 }
@@ -78,7 +78,7 @@ export async function readCount(search, options) {
   return isQuery(search) ? count : count + notJson;
 }
 
-/** Reads pages from the first one on, until one of the limits is reached. @param {Search} search @param {{ rows: number, characters: number }} limits @param {Options} options */
+/** Reads pages up to the limits. @param {Search} search @param {{ rows: number, characters: number }} limits @param {Options} options */
 export async function readAll(search, limits, options) {
   /** @type {Page['rows']} */
   const rows = [];
@@ -96,10 +96,16 @@ export async function readAll(search, limits, options) {
 /** @param {Search} search @param {object} members @param {string | undefined} also a further filter @param {Options} options */
 export async function readGroups(search, members, also, options) {
   const response = membersOf(compact((await query(search, members, options, also)).text));
-  return { groups: itemsOf(response.get('groups') ?? '[]').map(membersOf), hasMore: response.has('after') };
+  const note = undecodedNote(JSON.parse(response.get('hints') ?? '[]'));
+  return { groups: itemsOf(response.get('groups') ?? '[]').map(membersOf), hasMore: response.has('after'), note };
 }
 
-/** Returns the text of the response, and the request. @param {Search} search @param {object} members @param {Options} options @param {string} [also] */
+/** @param {Page['hints']} hints */
+export function undecodedNote(hints) {
+  return hints?.find(({ code }) => code === 'values_undecoded')?.message;
+}
+
+/** @param {Search} search @param {object} members @param {Options} options @param {string} [also] */
 async function query(search, members, options, also) {
   const { signal, onBuilding } = options;
   const path = `/rpc/query?table=${search.table}${search.prefix && `&prefix=${search.prefix}`}`;

@@ -5,7 +5,7 @@ import { readGroups } from './query.js';
 import { rangesOf } from './ranges.js';
 
 /**
- * @typedef {{ top: { json: string, rows: number }[], isWhole: boolean, isTooMany?: boolean }} Values
+ * @typedef {{ top: { json: string, rows: number }[], isWhole: boolean, isTooMany?: boolean, note?: string | undefined }} Values
  * @typedef {{ ranges: { from: string, to: string, rows: number }[], min: string, max: string, average: number }} Histogram
  * @typedef {{ values: Values, histogram?: Histogram, hasChoice?: boolean }} Summary with a histogram, `values` has what is no number
  * @typedef {(members: object, also?: string) => ReturnType<typeof readGroups>} Ask
@@ -13,9 +13,9 @@ import { rangesOf } from './ranges.js';
 
 const valuesMax = 10;
 const otherValuesMax = 4;
-/** Browsers open only six connections to a node, and the page needs some for other requests. */
+/** Browsers open only six connections to a node. */
 const requestsMax = 3;
-/** A range matches only values of its own kind, so this one finds the finite numbers. */
+/** This range matches only the finite numbers. */
 const finite = '{"$gte":-1e308,"$lte":1e308}';
 const counted = { $count: {} };
 
@@ -32,7 +32,7 @@ export async function readSummary(search, field, { wantsRanges, shown }, options
   /** @type {Ask} */
   const ask = (members, also) => readGroups(search, members, also && `{${JSON.stringify(field)}:${also}}`, options);
   const readTop = () => readValues(ask, field, valuesMax);
-  // A few values need no histogram. To group many is slow, so the page avoids it if it can see that there are many.
+  // A few values need no histogram, and many are slow to group.
   const hasMany = new Set(shown.map((row) => cellsOf(row).get(field)?.json)).size > valuesMax + 1;
   const values = hasMany ? undefined : await readTop();
   if (values?.isWhole) return { values };
@@ -67,9 +67,9 @@ async function readValues(ask, field, limit, operators) {
   const name = field === 'rows' ? 'count' : 'rows';
   const members = { group: { by: [field], values: { [name]: counted } }, sort: [`-${name}`], limit: limit + 1 };
   try {
-    const { groups, hasMore } = await ask(members, operators);
+    const { groups, hasMore, note } = await ask(members, operators);
     const top = groups.map((group) => ({ json: group.get(field) ?? 'null', rows: Number(group.get(name)) }));
-    return { top: top.slice(0, limit), isWhole: top.length <= limit && !hasMore };
+    return { top: top.slice(0, limit), isWhole: top.length <= limit && !hasMore, note };
   } catch (error) {
     if (error instanceof ApiError && error.code === 'too_many_groups')
       return { top: [], isWhole: false, isTooMany: true };

@@ -1,6 +1,7 @@
 import { shownJson } from '../formats/query/documents.ts';
 import type { Hint } from '../formats/query/hints/field-check.ts';
 import { passedOverHints } from '../formats/query/hints/passed-over.ts';
+import { undecodedHint } from '../formats/records/undecoded.ts';
 import { hasCode } from '../runtime/errors.ts';
 import { paced } from '../runtime/turns.ts';
 import type { StoredValue } from '../store/store.ts';
@@ -87,6 +88,7 @@ export function* cutPage(
   const passed = result.passedOver?.flatMap((kinds, i) => passedOverHints(query.grouping!.values[i]!, kinds)) ?? [];
   const unmatched = explains && inclusion && query.after === undefined ? yield* inclusion.hints() : [];
   const hints = [...sampled, ...passed, ...unmatched];
+  if (result.undecodedField !== undefined) hints.push(undecodedHint(result.undecodedField));
   return {
     entries,
     after: after && query.order.format(after),

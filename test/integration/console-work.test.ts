@@ -235,6 +235,17 @@ describe('work in the console', function () {
     }
   });
 
+  it('says beside rows and in a card that records could not be decoded', async () => {
+    const format = recordsFormat({ topic: 'test', key: 'auto', value: 'json', registry: undefined });
+    const records: Recorded[] = [
+      ['a', '{"n":1}'],
+      ['b', '{"n":NaN}'],
+    ];
+    node = await nodeOver(records, 'json', { format });
+    await open('keys/test?filter=n>0&columns=n');
+    for (const place of ['#result', '#cards']) await page.locator(place).getByText('cannot be decoded').waitFor();
+  });
+
   it('shows records newest first, says from when they are complete, and offers no edits', async () => {
     const log = new HeldLog('test');
     await log.create({ partitions: 1, maxMessageBytes: 10_000 });

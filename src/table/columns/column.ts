@@ -47,8 +47,8 @@ export class Column {
     return this.#pageBytes + this.dictionary.bytes + this.texts.bytes;
   }
 
-  /** Returns false if the value does not fit. The document must be valid. */
-  put(cells: Cells, offset: number, row: Document): boolean {
+  /** Returns false if the value does not fit, or `isUnknown` says that the row may hide one. The document must be valid. */
+  put(cells: Cells, offset: number, row: Document, isUnknown = false): boolean {
     const reached = this.path.reach(row);
     const { document, at } = reached;
     const number = at !== missing && kindAt(document, at) === kinds.number ? doubleAt(document, at) : Number.NaN;
@@ -59,7 +59,7 @@ export class Column {
       cells.codes[offset] = codes.number;
       return true;
     }
-    const code = this.dictionary.codeOf(reached);
+    const code = isUnknown ? codes.unfit : this.dictionary.codeOf(reached);
     if (cells.codes === noCodes) cells.codes = this.#counted(new Uint32Array(pageRows));
     cells.codes[offset] = code;
     if (code > codes.unfit) {

@@ -1,5 +1,6 @@
-import type { Format } from '../../formats/format.ts';
+import { type Format, rowParts } from '../../formats/format.ts';
 import { DocumentReader, isJson } from '../../formats/query/documents.ts';
+import { isUndecoded, isValueField } from '../../formats/records/undecoded.ts';
 import type { Rows } from '../../store/rows.ts';
 import { documentIn } from '../index/field-indexes.ts';
 import { Cells, type Column, pageBits, pageRows } from './column.ts';
@@ -173,10 +174,14 @@ export class RowPages {
     if (documentBytes > rowBytesMax || !isJson(document)) return bytes + documentBytes;
     page.states[offset] = plain;
     if (droppableAtMs < page.expiresAtMs) page.expiresAtMs = droppableAtMs;
+    // A query on the value's fields has to examine such a record, so that its result tells of it.
+    const hidesFields =
+      (this.#reader.parts & rowParts.fields) !== 0 && isUndecoded(this.#options.format, document, entry);
     for (const column of all) {
       const cells = id >>> pageBits < column.pages.length ? column.pages[id >>> pageBits] : undefined;
       if (cells === undefined || (page.known[offset]! & column.bit) !== 0) continue;
-      if (column.put(cells, offset, document)) page.known[offset]! |= column.bit;
+      if (column.put(cells, offset, document, hidesFields && isValueField(column.path)))
+        page.known[offset]! |= column.bit;
     }
     return Math.max(bytes, documentBytes);
   }

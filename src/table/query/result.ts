@@ -23,11 +23,13 @@ export interface QueryResult {
   readonly examined: number;
   /** How many of the examined values were found not to be JSON. */
   readonly notJson: number;
+  /** In a table of records: a field that the query needs, if an examined record that may match could not be decoded. */
+  readonly undecodedField?: string | undefined;
   readonly positions: readonly number[];
 }
 
 /** Every result has these members, which describe how it was made. */
-export type QueryFacts = Pick<QueryResult, 'index' | 'examined' | 'notJson' | 'positions'>;
+export type QueryFacts = Pick<QueryResult, 'index' | 'examined' | 'notJson' | 'undecodedField' | 'positions'>;
 
 /** Keys and values of one page, unless it has only one entry. */
 export const pageBytesMax = 1024 * 1024;

@@ -3,6 +3,7 @@ import { awaitSchema, DocumentReader, type NoDocument } from '../../formats/quer
 import { holdsInSteps } from '../../formats/query/expr.ts';
 import { searchBytesPerTurn } from '../../formats/query/filter.ts';
 import { Sieve } from '../../formats/query/sieve.ts';
+import { isUndecoded, isValueField, mayBe } from '../../formats/records/undecoded.ts';
 import { BitacoraError } from '../../runtime/errors.ts';
 import { nextQueryTurn, WorkBudget } from '../../runtime/turns.ts';
 import type { EntryCursor } from '../../store/entry-layout.ts';
@@ -98,6 +99,9 @@ class Run<Result> implements Search {
   #walk: Walk | undefined;
   #keyCount: number | undefined;
   #notJson = 0;
+  /** The first field of the value that the filter or the groups read. */
+  #valueField: string | undefined;
+  #hasUndecoded = false;
   #hasLostKeys = false;
   #scan: ColumnScan | undefined;
   #hasAskedForColumns = false;
@@ -233,6 +237,9 @@ class Run<Result> implements Search {
     if (this.parts.format.documents?.comparableAt === undefined) return;
     const paths = [...this.query.filter.fields.map(({ path }) => path), ...this.#sink.paths];
     this.#reader.parts = paths.reduce((parts, { rowParts }) => parts | rowParts, 0);
+    // A sort leaves no record out.
+    const deciding = this.query.grouping ? paths : paths.slice(0, this.query.filter.fields.length);
+    this.#valueField = deciding.find(isValueField)?.name;
   }
 
   #beginSlice(): void {
@@ -249,7 +256,15 @@ class Run<Result> implements Search {
 
   #result(): Result {
     const positions = this.#positions ?? [...this.parts.positions()];
-    return this.#sink.result({ index: this.#offer!.index, examined: this.examined, notJson: this.#notJson, positions });
+    const undecodedField = this.#hasUndecoded ? this.#valueField : undefined;
+    const { examined } = this;
+    return this.#sink.result({
+      index: this.#offer!.index,
+      examined,
+      notJson: this.#notJson,
+      undecodedField,
+      positions,
+    });
   }
 
   readonly #visit = (id: number, first?: string): boolean =>
@@ -291,6 +306,8 @@ class Run<Result> implements Search {
       this.#lacking = entry.copy();
       this.#moment.putOff(id, this.#lacking);
     } else if (document === 'not JSON') this.#notJson += 1;
+    else if (this.#valueField !== undefined)
+      this.#hasUndecoded ||= isUndecoded(this.parts.format, document, entry) && mayBe(true, filter.expr, document);
     if (typeof document === 'string' || this.#sieve?.mayMatch(document) === false) return;
     const { bytes, start, end, isTyped } = document;
     if ((end - start) * filter.passes > searchBytesPerTurn && filter.passes > 1) {

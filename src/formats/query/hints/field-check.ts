@@ -13,7 +13,7 @@ export const hintCodes = ['field_unknown', 'kind_differs', 'time_invalid', 'cond
 
 /** A reason why a result may be empty, incomplete, or not what was meant. */
 export interface Hint {
-  readonly code: (typeof hintCodes)[number] | 'not_a_number' | 'include_unmatched';
+  readonly code: (typeof hintCodes)[number] | 'not_a_number' | 'include_unmatched' | 'values_undecoded';
   readonly field: string;
   /** For a person. */
   readonly message: string;

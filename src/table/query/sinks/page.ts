@@ -79,7 +79,7 @@ export class PageSink implements Sink<QueryResult> {
     this.best.remove(id);
   }
 
-  result({ index, examined, notJson, positions }: QueryFacts, bytesMax = pageBytesMax): QueryResult {
+  result({ index, examined, notJson, undecodedField, positions }: QueryFacts, bytesMax = pageBytesMax): QueryResult {
     const entries: QueryResult['entries'][number][] = [];
     const sorted = this.best.sorted();
     let after = this.best.bound;
@@ -93,7 +93,8 @@ export class PageSink implements Sink<QueryResult> {
       entries.push([entry.copyKey(), entry.copy(), place]);
       bytes += entry.bytes;
     }
-    return { entries, after, horizon: this.best.beyond, count: undefined, index, examined, notJson, positions };
+    const horizon = this.best.beyond;
+    return { entries, after, horizon, count: undefined, index, examined, notJson, undecodedField, positions };
   }
 
   #add(id: number, place: Place): true {

@@ -1,6 +1,7 @@
 import { expect } from 'chai';
 import { tableFormat } from '../../../../src/formats/formats.ts';
 import type { Hint } from '../../../../src/formats/query/hints/field-check.ts';
+import { recordsFormat } from '../../../../src/formats/records/record-format.ts';
 import { AccessFile, basic } from '../../../support/access-file.ts';
 import { runCli } from '../../../support/cli-process.ts';
 import { ask } from '../../../support/http-client.ts';
@@ -69,7 +70,12 @@ describe('the hints of a result that is not empty', () => {
       expect(await query(node, sum('fee'))).to.deep.include({ groups: [{ s: 10 }], hints });
       for (const [field, kind] of Object.entries({ 'items.n': 'arrays', to: 'objects', paid: 'booleans' }))
         expect(await said(node, { group: { values: { a: { $avg: field } } } })).to.include(`leads to ${kind}.`);
-      const sound = [sum('rare'), sum('items.0.n'), sum('fee', { by: ['tags'] }), { ...sum('fee'), where: { paid: true } }];
+      const sound = [
+        sum('rare'),
+        sum('items.0.n'),
+        sum('fee', { by: ['tags'] }),
+        { ...sum('fee'), where: { paid: true } },
+      ];
       for (const body of [...sound, { group: { values: { m: { $max: 'fee' } } } }])
         expect(await said(node, body), J(body)).to.equal('');
     });
@@ -105,8 +111,8 @@ describe('the hints of a result that is not empty', () => {
       const format = tableFormat({ topic: 'test', key: 'json', value: 'json', registry: undefined });
       const customers = await start({ '{"shop":1,"id":3}': { name: 'Ada' } }, { name: 'customers', format });
       const children = await start(
-        { 'eu:1': { order: '7', n: 1 }, 'us:1': { order: 'x', n: 'x', secret: 1 } },
-        { name: 'lines', indexes: [['order'], ['n'], ['ordr']] },
+        { 'eu:1': { order: '7', n: 1, bin: null }, 'us:1': { order: 'x', n: 'x', secret: 1 } },
+        { name: 'lines', indexes: [['order'], ['n'], ['ordr'], ['bin']] },
       );
       const order = { id: 7, ref: '7', shop: 1, customer_id: 3, gone: 9, none: null, ids: [3], word: 'w' };
       const rows = { a: { ...order, whole: { shop: 1, id: 9 } }, b: { ...order, rare: 1 } };
@@ -122,9 +128,14 @@ describe('the hints of a result that is not empty', () => {
         [customer({ shop: 'shop', id: 'customer_id' }, { where: { nme: 'Ada' } }), 'Did you mean "name"?'],
         [lines({ order: 'id' }), '"id" is of another kind than "order"'],
         [lines({ ordr: 'ref' }), 'In table "lines": No value has the field "ordr".'],
-        [{ ...lines({ order: 'ref' }), include: { inner: customer('id') } }, '"inner" has found nothing. In table "lines"'],
+        [
+          { ...lines({ order: 'ref' }), include: { inner: customer('id') } },
+          '"inner" has found nothing. In table "lines"',
+        ],
       ] as const)
-        expect(await said(node, of(include)), J(include)).to.match(/^include_unmatched: [^\n]*$/).and.include(text);
+        expect(await said(node, of(include)), J(include))
+          .to.match(/^include_unmatched: [^\n]*$/)
+          .and.include(text);
       const { hints } = await (await live(node, of(customer('customer_id')))).until('q');
       expect(hints?.[0]?.code).to.equal('include_unmatched');
     });
@@ -135,6 +146,7 @@ describe('the hints of a result that is not empty', () => {
         ...['customer_id', 'gone', 'none', 'rare'].map((id) => customer({ shop: 'shop', id })),
         customer({ shop: 'shop', id: 'customer_id' }, { where: { name: 'Bo' } }),
         ...[customer('whole'), { table: 'lines', key: 'word' }, lines({ order: 'ref' }), lines({ n: 'gone' })],
+        lines({ bin: 'id' }),
       ])
         expect(await said(node, of(include, { limit: 1 })), J(include)).to.equal('');
     });
@@ -144,10 +156,51 @@ describe('the hints of a result that is not empty', () => {
       const node = await shop({ accessFile: accessFile({ all: ['read'], part }) });
       const misspelled = of({ ...lines({ order: 'ref' }), where: { secrt: 1 } });
       expect(await said(node, misspelled, 'all')).to.include('"secret"');
-      expect(await said(node, misspelled, 'part')).to.include('"secrt"').and.not.include('"secret"');
+      expect(await said(node, misspelled, 'part'))
+        .to.include('"secrt"')
+        .and.not.include('"secret"');
       expect(await said(node, of(lines({ n: 'word' })), 'all')).to.equal('');
       expect(await said(node, of(lines({ n: 'word' })), 'part')).to.include('another kind');
       expect(await said(node, of(customer('customer_id')), 'part')).to.equal('');
+    });
+  });
+
+  describe('in a table of records', () => {
+    const formatOf = (value: 'auto' | 'json') =>
+      recordsFormat({ topic: 'test', key: 'auto', value, registry: undefined });
+    const paid = { state: 'paid', n: 1 };
+
+    for (const value of ['auto', 'json'] as const) {
+      it(`tell of a value that ${value} cannot decode, if the record may count`, async () => {
+        const rows = { ...many(5_000, () => paid), bad: '{"state":"paid","n":1,"ratio":NaN}' };
+        const access = accessFile({ all: ['read'], part: ['read:test/k'] });
+        const node = await start(rows, { format: formatOf(value), accessFile: access });
+        const where = { state: 'paid' };
+        const newest = { where, sort: ['-$record.offset'], limit: 1 };
+        // The second round reads the columns that the first one has built.
+        for (const _ of [1, 2]) {
+          for (const body of [sum('n'), { where, count: true }, newest]) {
+            expect(await said(node, body, 'all'), J(body)).to.match(/^values_undecoded: [^\n]*$/);
+            expect(await said(node, body, 'part'), J(body)).to.equal('');
+          }
+          for (const body of [
+            { count: true },
+            { sort: ['n'], limit: 1 },
+            { group: { by: ['$record.partition'] } },
+            { ...sum('n'), where: { ...where, '$record.key': { $ne: 'bad' } } },
+          ])
+            expect(await said(node, body, 'all'), J(body)).to.equal('');
+        }
+        expect((await query(node, sum('n'), 'all')).groups).to.deep.equal([{ s: 5_000 }]);
+        expect((await query(node, { where: { '$record.value': { $ne: null } }, count: true }, 'all')).count).to.equal(
+          1,
+        );
+      });
+    }
+
+    it('are absent for values that have no fields to lose', async () => {
+      const rows = { a: paid, b: null, c: {}, d: 'heartbeat', e: 7, f: [1], g: { $record: { decodeError: 'x' } } };
+      expect(await said(await start(rows, { format: formatOf('auto') }), sum('n'))).to.equal('');
     });
   });
 });

@@ -1,0 +1,54 @@
+import { type Bytes, type Format, rowParts } from '../format.ts';
+import { closeBrace, type Document } from '../json/bytes.ts';
+import { DocumentReader } from '../query/documents.ts';
+import { type Expr, holds } from '../query/expr.ts';
+import type { Hint } from '../query/hints/field-check.ts';
+import { type Path, shown } from '../query/path.ts';
+
+const withoutFields = '{"$record":';
+
+interface OwnMembers {
+  readonly value?: unknown;
+  readonly encoding?: string;
+  readonly decodeError?: string;
+}
+
+/** Whether the path leads into the record's value, and not into `$record`. */
+export function isValueField(path: Path): boolean {
+  return path.rowParts === rowParts.fields;
+}
+
+/**
+ * Whether a row is a record whose value may have fields that cannot be decoded. Tombstones, numbers and plain text have none to lose.
+ * `row` must have been read with `rowParts.fields`. Only a row without fields is read again.
+ */
+export function isUndecoded(format: Format, { bytes, start }: Document, stored: { copy(): Bytes }): boolean {
+  // Only the format of records stores more than the value.
+  if (format.rawOf === undefined) return false;
+  const isBare =
+    bytes[start + 1] === closeBrace ||
+    (bytes[start + 2] === 0x24 && bytes.toString('latin1', start, start + withoutFields.length) === withoutFields);
+  if (!isBare) return false;
+  const reader = new DocumentReader(format);
+  reader.parts = rowParts.fields | rowParts.place;
+  const row = reader.of(stored.copy());
+  if (typeof row === 'string') return false;
+  // A time of a schema begins with a control character, which JSON does not allow.
+  const json = row.bytes.toString('latin1', row.start, row.end).replace(/[^ -\xff]/g, ' ');
+  const { value, encoding, decodeError } = (JSON.parse(json) as { $record: OwnMembers }).$record;
+  // The format `auto` shows damaged JSON as text.
+  return (decodeError ?? encoding) !== undefined || (typeof value === 'string' && /^\s*\{/.test(value));
+}
+
+/** Whether the filter could have this verdict on a record, whatever the fields of its value are. */
+export function mayBe(verdict: boolean, expr: Expr, row: Document): boolean {
+  if (expr.op === 'test') return isValueField(expr.path) || holds(expr, row) === verdict;
+  if (expr.op === 'not') return mayBe(!verdict, expr.args[0]!, row);
+  const may = (each: Expr): boolean => mayBe(verdict, each, row);
+  return (expr.op === 'and') === verdict ? expr.args.every(may) : expr.args.some(may);
+}
+
+export function undecodedHint(field: string): Hint {
+  const message = `The values of some records cannot be decoded, so they count as if they lacked ${shown(field)} and all other fields. The filter {"$record.value":{"$ne":null}} finds them; check them and the table's valueFormat.`;
+  return { code: 'values_undecoded', field, message };
+}
