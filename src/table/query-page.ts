@@ -1,12 +1,13 @@
 import { shownJson } from '../formats/query/documents.ts';
-import { Filter } from '../formats/query/filter.ts';
 import type { Hint } from '../formats/query/hints/field-check.ts';
+import { passedOverHints } from '../formats/query/hints/passed-over.ts';
+import { undecodedHint } from '../formats/records/undecoded.ts';
 import { hasCode } from '../runtime/errors.ts';
 import { paced } from '../runtime/turns.ts';
 import type { StoredValue } from '../store/store.ts';
 import type { Deadline } from './consistency.ts';
 import type { Included, IncludedTables, Inclusion } from './include/inclusion.ts';
-import { hintsFor } from './query/hints.ts';
+import { hintsFor, needing } from './query/hints.ts';
 import type { QueryResult } from './query/result.ts';
 import type { Steps } from './steps.ts';
 import type { Table } from './table.ts';
@@ -26,7 +27,7 @@ export interface QueryPage extends Omit<QueryResult, 'entries' | 'after' | 'hori
   readonly entries: readonly Match[];
   /** The client sends it to get the next page. undefined: this is the last one. */
   readonly after: string | undefined;
-  /** Why nothing may have matched. */
+  /** Why the result may be empty, incomplete, or not what was meant. */
   readonly hints: readonly Hint[];
   /** Only with `include`. */
   readonly included?: IncludedTables | undefined;
@@ -37,7 +38,7 @@ export interface PageOptions {
   readonly lengthMax: number;
   /** Get the schemas of the keys, so that the format can show them. */
   readonly showsKeys: boolean;
-  /** Look for hints if nothing matches, or a field of groups has no value. */
+  /** Look for the hints that need a sample of the values. */
   readonly explains?: boolean;
   /** The client cannot ask for a next page, so slow includes must not end this one early. */
   readonly isLive?: boolean;
@@ -80,11 +81,14 @@ export function* cutPage(
   const { count, groups, groupedRows, index, examined, notJson, positions } = result;
   const isEmpty = entries.length === 0 && !count && !groupedRows && after === undefined;
   const isDoubtful = explains && query.after === undefined && (isEmpty || !!result.idleFields?.length);
-  const needing = (field: string) => Filter.parse(JSON.stringify({ [field]: { $exists: true } })).fields[0]!;
   const doubted = isDoubtful
     ? [...(isEmpty ? query.filter.fields : []), ...(result.idleFields ?? []).map(needing)]
     : [];
-  const hints = doubted.length === 0 ? [] : yield* hintsFor(table, query, doubted, deadline);
+  const sampled = doubted.length === 0 ? [] : yield* hintsFor(table, query, doubted, deadline);
+  const passed = result.passedOver?.flatMap((kinds, i) => passedOverHints(query.grouping!.values[i]!, kinds)) ?? [];
+  const unmatched = explains && inclusion && query.after === undefined ? yield* inclusion.hints() : [];
+  const hints = [...sampled, ...passed, ...unmatched];
+  if (result.undecodedField !== undefined) hints.push(undecodedHint(result.undecodedField));
   return {
     entries,
     after: after && query.order.format(after),

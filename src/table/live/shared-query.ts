@@ -90,10 +90,10 @@ export class SharedQuery implements Kept {
 
   /** The client gets only results with all writes before this call. `needsRun`: they must also have the present positions. `left` is called when it closes. */
   join(onNews: () => void, needsRun: boolean, isOver: () => boolean, left: () => void): Subscription {
-    const { table, concerns } = this.#parts;
+    const { table, concerns, includes } = this.#parts;
     const { page, error } = this.#outcome ?? {};
-    // Hints depend on rows that do not match.
-    const hasOldHints = page !== undefined && page.hints.length > 0 && concerns.changes !== this.#outcomeChanges;
+    // Hints depend on rows that do not match, also on those of included tables.
+    const hasOldHints = !!page?.hints.length && (includes !== undefined || concerns.changes !== this.#outcomeChanges);
     if (needsRun || table.shard !== undefined || error !== undefined || hasOldHints) this.outdate();
     this.#hasNewcomers ||= this.#outcomeVersion < this.#version;
     // Two clients may pass the same function.
@@ -184,11 +184,14 @@ export class SharedQuery implements Kept {
     if (this.#hasWithheld) return undefined;
     const inclusion = await includes?.begin(deadline);
     const page = await inSteps(cutPage(table, query, result, { ...options, explains: false, isLive: true }, inclusion));
-    const digest = digestOf(table, page, options.showsKeys);
+    const digest = digestOf(table, page, options);
     if (digest === this.#outcome?.digest && !renews) return this.#outcome;
-    // Hints take longer than many a query, so they are only made for a result that is sent.
-    const explains = options.explains && page.entries.length === 0;
-    if (!explains) return { digest, page };
+    // A sample takes longer than many a query, so its hints are only made for a result that is sent.
+    if (!options.explains) return { digest, page };
+    if (page.entries.length > 0) {
+      const unmatched = inclusion && query.after === undefined ? await inSteps(inclusion.hints()) : [];
+      return { digest, page: { ...page, hints: [...page.hints, ...unmatched] } };
+    }
     return {
       digest,
       page: { ...(await inSteps(cutPage(table, query, result, { ...options, deadline }))), included: page.included },
@@ -238,8 +241,9 @@ export class SharedQuery implements Kept {
 }
 
 /** Covers only what the client's own rows decide. Positions and the like also tell of rows outside of its prefixes. */
-function digestOf({ keys, format }: Table, { entries, groups, count, after }: QueryPage, showsKeys: boolean): string {
-  let text = `${count} ${after} ${groups?.join()}`;
+function digestOf({ keys, format }: Table, page: QueryPage, { showsKeys, explains }: PageOptions): string {
+  const { entries, groups, count, after, hints } = page;
+  let text = `${count} ${after} ${groups?.join()} ${explains && JSON.stringify(hints)}`;
   for (const { key, stored, json, included } of entries) {
     // A partition and an offset stand for one key, but a schema may show it in another way.
     const name = showsKeys && !keys.areBytes ? format.key.members(key.toString('latin1')) : key.toString('latin1');

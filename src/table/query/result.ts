@@ -16,16 +16,20 @@ export interface QueryResult {
   readonly groupedRows?: number | undefined;
   /** See `Groups.idleFields`. */
   readonly idleFields?: readonly string[];
+  /** See `Groups.passedOver`. */
+  readonly passedOver?: readonly ReadonlySet<string>[];
   /** Names the index that was used, if any, by its fields. Commas separate the fields, and ` or ` separates several indexes. */
   readonly index: string | undefined;
   readonly examined: number;
   /** How many of the examined values were found not to be JSON. */
   readonly notJson: number;
+  /** In a table of records: a field that the query needs, if an examined record that may match could not be decoded. */
+  readonly undecodedField?: string | undefined;
   readonly positions: readonly number[];
 }
 
 /** Every result has these members, which describe how it was made. */
-export type QueryFacts = Pick<QueryResult, 'index' | 'examined' | 'notJson' | 'positions'>;
+export type QueryFacts = Pick<QueryResult, 'index' | 'examined' | 'notJson' | 'undecodedField' | 'positions'>;
 
 /** Keys and values of one page, unless it has only one entry. */
 export const pageBytesMax = 1024 * 1024;
