@@ -1,7 +1,7 @@
 import { isUtf8 } from 'node:buffer';
 import { BitacoraError } from '../runtime/errors.ts';
 import { attempt, isJson } from './codec.ts';
-import { idTextsOf } from './connect/mongodb.ts';
+import { doubleIdOf, idTextsOf } from './connect/mongodb.ts';
 import { ExampleCache } from './example-cache.ts';
 import { compact, membersOf, nestsTooDeep, replaceTokens } from './json/text.ts';
 import { jsonSpelling } from './json-spelling.ts';
@@ -41,6 +41,9 @@ interface Reading {
 
 /** These complete the beginning of a key in JSON, wherever it was cut. */
 const jsonEndings = ['', '}', '"}', '0}', '":0}', ':0}', '"":0}'].flatMap((ending) => [ending, `${ending}}`]);
+
+/** Matches half of a surrogate pair, and an exponent of five digits. */
+const signsOfNoValue = /\\ud|\d[eE][-+]?\d{5,}[",}\]]/;
 
 /** Each look-up tries all of them. */
 const [spellingsMax, onlyFieldsMax] = [256, 8];
@@ -130,10 +133,16 @@ export class KeyValues {
     // A schema may have turned up, of which `of` tells.
     const key = latin1.charCodeAt(0) < 2 || this.#isMixed ? Buffer.from(latin1, 'latin1') : undefined;
     const spelling = key && this.#spellings.of(key);
-    if (key === undefined || !this.#isMixed) return this.#format.members(latin1);
+    if (key === undefined || !this.#isMixed) return this.#shown(latin1);
     const json = typeof spelling === 'object' ? attempt(() => spelling.read(key)) : undefined;
     const isAmbiguous = json?.startsWith('"') && isJson(JSON.parse(json) as string);
-    return isAmbiguous ? `"key":${JSON.stringify(json)}` : this.#format.members(latin1);
+    return isAmbiguous ? `"key":${JSON.stringify(json)}` : this.#shown(latin1);
+  }
+
+  /** Whether the key is JSON that has no sort text, such as `1e99999`. Only its bytes find such a key. */
+  isJsonWithoutValue(key: Buffer): boolean {
+    if (!isUtf8(key) || !isJson(key.toString())) return false;
+    return this.#spellings.of(key) === jsonSpelling && this.valueOf(key, false) === undefined;
   }
 
   /** The key as responses show it. */
@@ -235,6 +244,13 @@ export class KeyValues {
     return this.#hasStrings && this.#hasOthers && !this.#spellings.quotesStrings;
   }
 
+  /** Shows JSON without a value as it is stored, because no other spelling finds it. */
+  #shown(latin1: string): string {
+    const members = this.#format.members(latin1);
+    const key = signsOfNoValue.test(members) ? Buffer.from(latin1, 'latin1') : undefined;
+    return key && this.isJsonWithoutValue(key) ? `"key":${JSON.stringify(key.toString())}` : members;
+  }
+
   #learn(spelling: Spelling, key: Buffer, { parts, shape }: SortedValue): void {
     let seen = this.#seen.get(spelling);
     if (seen === undefined) {
@@ -311,6 +327,11 @@ export class KeyValues {
     }
     // `{"id":42}` is shorter than `{"id":"42"}`, and so comes first.
     readings.sort((a, b) => a.json.length - b.json.length || (a.json < b.json ? -1 : 1));
+    // A double comes last, so that it hides no id of another type.
+    const double = this.#mayBeMongo ? doubleIdOf(text) : undefined;
+    for (const [spelling, { example, onlyFields }] of double === undefined ? [] : this.#seen) {
+      if ((onlyFields.get('id') ?? 'others') !== 'others') add(spelling, example, recordOf('id', `"${double}"`), true);
+    }
     return exact.length === 0 ? readings : [...exact, ...readings];
   }
 

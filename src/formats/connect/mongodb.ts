@@ -1,12 +1,14 @@
 import { attempt, jsonText } from '../codec.ts';
 import { JsonReader, membersOf, replaceTokens } from '../json/text.ts';
-import { queriedFloat } from '../numbers.ts';
+import { fitsFloat, partsOf, queriedFloat } from '../numbers.ts';
 import { comparableTimeJson, parseTime, type Time } from '../times/time.ts';
 
 // MongoDB's extended JSON, in which Debezium writes documents and their ids.
 
 const objectId = /^[\da-f]{24}$/i;
 const numberNames: readonly string[] = ['$numberInt', '$numberLong', '$numberDouble', '$numberDecimal'];
+/** MongoDB's Java driver escapes these characters: marks, modifier letters, and all beyond U+FFFF, among others. */
+const escapedByDriver = /[\p{Lm}\p{M}\p{C}\p{Zl}\p{Zp}\u{10000}-\u{10ffff}]/gu;
 
 /** The document in the text of an event. Throws a `MalformedError`. */
 export function documentIn(quoted: string): string {
@@ -56,8 +58,21 @@ export function idTextsOf(text: string): string[] {
   const bare = typeof meaning === 'string' ? meaning.replaceAll('"', '') : text;
   const wrapped = (name: string, value: string): string[] => [`{"${name}": "${value}"}`, `{"${name}" : "${value}"}`];
   return [
-    ...(meaning === undefined ? [JSON.stringify(text)] : []),
+    ...(meaning === undefined ? new Set([JSON.stringify(text), driverString(text)]) : []),
     ...(objectId.test(bare) ? wrapped('$oid', bare.toLowerCase()) : []),
     ...(/^-?\d{1,19}$/.test(bare) ? [bare, ...wrapped('$numberLong', bare)] : []),
   ];
+}
+
+function driverString(text: string): string {
+  const escaped = (unit: string): string => `\\u${unit.charCodeAt(0).toString(16).padStart(4, '0')}`;
+  return JSON.stringify(text).replace(escapedByDriver, (character) => character.split('').map(escaped).join(''));
+}
+
+/** Returns the text of an id that is this number as a double, as Java writes it: `42.0` or `1.0E7`. undefined: no double is. */
+export function doubleIdOf(text: string): string | undefined {
+  if (!/^-?(0|[1-9]\d*)(\.\d*[1-9])?$/.test(text) || !fitsFloat(text, 64)) return undefined;
+  const { isNegative, digits, exponent } = partsOf(text);
+  if (exponent > -3 && exponent <= 7) return text.includes('.') ? text : `${text}.0`;
+  return `${isNegative ? '-' : ''}${digits[0]}.${digits.slice(1) || '0'}E${exponent - 1}`;
 }

@@ -301,8 +301,12 @@ export class KeyFinder implements Lookup {
       const isMistake = short.length > 0 && this.#options.format.names.key !== 'json';
       if (!isMistake) return { key: first.key, value, spellings, isAbsent: true };
     }
-    const mayBeBytes = this.values.takesText && view.has(text) && !this.values.valueOf(text, false);
-    return mayBeBytes && lookup.exactly(text)?.copy.isLive ? rowOfBytes(text) : liveAmong(short, lookup, view);
+    const { values } = this;
+    const isBytes =
+      view.has(text) &&
+      lookup.exactly(text)?.copy.isLive &&
+      (values.takesText ? !values.valueOf(text, false) : values.isJsonWithoutValue(text));
+    return isBytes ? rowOfBytes(text) : liveAmong(short, lookup, view);
   }
 
   #rowOfKey(key: Buffer, value: string | undefined, lookup: Lookup, view: View): Row {

@@ -57,6 +57,24 @@ describe('rows of other databases, and other envelopes', () => {
       });
     }
 
+    it('finds an id in any script, and one that is a double', async () => {
+      const ids = {
+        コーヒー: '"コ\\u30fcヒ\\u30fc"',
+        नमस्ते: '"नमस\\u094dत\\u0947"',
+        'hot🔥 €': '"hot\\ud83d\\udd25 €"',
+        '𠮷\n"': '"\\ud842\\udfb7\\n\\""',
+        42: '42.0',
+        10000000: '1.0E7',
+        '-12345678.5': '-1.23456785E7',
+        '0.0005': '5.0E-4',
+        7: '"7"',
+        '7.0': '7.0',
+      };
+      table = await connectNode(Object.values(ids).map((id) => [J({ id }), event(J({ id }))]));
+      for (const [text, id] of Object.entries(ids)) expect(await shown(text), text).to.deep.equal({ id });
+      expect(await shown('042')).to.equal(404);
+    });
+
     it('says why an update has no document', async () => {
       table = await connectNode([...numbered(event('{"n": 1}')), ...numbered(event(null, 'u'))]);
       expect(await shown('1')).to.include('capture.mode=change_streams_update_full');
