@@ -1,6 +1,6 @@
 import { integerJson, integerOf, isUnsafeInteger, plainText, roundingError, utf8Of, type View } from '../codec.ts';
-import { variableDecimal } from '../connect/types.ts';
-import { Decimals } from '../decimals.ts';
+import { connectType, decimalName, variableDecimal } from '../connect/types.ts';
+import { Decimals, scaledBytes } from '../decimals.ts';
 import { fitsFloat, shortFloat } from '../numbers.ts';
 import type { NumberedTime } from '../times/numbered.ts';
 import { debeziumKeyJson, timeTextJson } from '../times/time.ts';
@@ -169,6 +169,21 @@ export function decimal(decimals: Decimals, size?: number): Type {
       else draft.parts.push(bytes);
     },
     accepts: (value) => encoded(value) !== undefined,
+  };
+}
+
+/** Connect's decimal, for a precision or scale that Avro's own type does not allow. */
+export function connectDecimal(schema: Json, { reading }: Names): Type {
+  const { bytes } = primitives;
+  const scale = Number((schema['connect.parameters'] as Json | undefined)?.scale ?? schema.scale);
+  if (!Number.isInteger(scale)) return bytes;
+  const type = connectType({ name: decimalName, parameters: { scale } });
+  return {
+    label: `a decimal number as text, with the scale ${scale}`,
+    read: (walk) => type.show(bytes.read(walk), reading === 'named' ? 'shown' : reading),
+    write: (value, draft, path) =>
+      bytes.write(draft.isDefault ? value : JSON.parse(type.store(JSON.stringify(value), path)), draft, path),
+    accepts: (value) => typeof value === 'string' && scaledBytes(value, scale) !== undefined,
   };
 }
 

@@ -1,9 +1,19 @@
 import { MismatchError, utf8Of } from '../codec.ts';
-import { variableDecimalName } from '../connect/types.ts';
+import { decimalName, variableDecimalName } from '../connect/types.ts';
 import { Decimals } from '../decimals.ts';
 import { queriedFloat } from '../numbers.ts';
 import { avroTimes, connectTimes, isTimeText } from '../times/numbered.ts';
-import { asNumber, dateOrTime, decimal, decimalRecord, enumeration, fixed, primitives, timeText } from './scalars.ts';
+import {
+  asNumber,
+  connectDecimal,
+  dateOrTime,
+  decimal,
+  decimalRecord,
+  enumeration,
+  fixed,
+  primitives,
+  timeText,
+} from './scalars.ts';
 import { isObject, type Json, malformed, mismatch, type Names, pathTo, refuse, shown, type Type } from './type.ts';
 
 /** A value of a few bytes may repeat the names of its schema ten thousand times. */
@@ -47,7 +57,10 @@ export function typeOf(schema: unknown, names: Names, namespace: string): Type {
       return map(typeOf(schema.values, names, namespace));
     case 'bytes': {
       const decimals = schema.logicalType === 'decimal' ? Decimals.of(schema) : undefined;
-      return decimals === undefined ? primitives.bytes : asNumber(decimal(decimals), names);
+      if (decimals !== undefined) return asNumber(decimal(decimals), names);
+      return names.isConnect && schema['connect.name'] === decimalName
+        ? connectDecimal(schema, names)
+        : primitives.bytes;
     }
     default: {
       const ownName = names.isConnect && /^(int|long)$/.test(String(schema.type)) ? String(schema['connect.name']) : '';

@@ -354,6 +354,36 @@ describe("Debezium's logical types are shown, compared and sorted", () => {
   }
 });
 
+describe("Connect's decimals that Avro's own type does not allow", () => {
+  const codecOf = (scale: number, more: object) => {
+    const type = { type: 'bytes', 'connect.name': `${connect}Decimal`, 'connect.parameters': { scale: `${scale}` } };
+    const fields = [{ name: 'v', type: ['null', { ...type, ...more }] }];
+    return avroCodec(JSON.stringify({ type: 'record', name: 'Value', fields }), []).forConnect!();
+  };
+
+  for (const [precision, scale, text] of [
+    [3, 5, '0.00123'],
+    [400, 2, '1.23'],
+    [22, -2, '12300'],
+    [undefined, 1, '12.3'],
+  ] as const) {
+    it(`reads, compares and writes one with the precision ${precision} and the scale ${scale}`, () => {
+      const codec = codecOf(scale, precision === undefined ? {} : { logicalType: 'decimal', precision, scale });
+      const bytes = Buffer.of(2, 2, 123);
+      expect(codec.read(bytes)).to.equal(`{"v":"${text}"}`);
+      expect(codec.queried!(bytes)).to.equal(`{"v":${text}}`);
+      expect(codec.write(`{"v":"${text}"}`)).to.deep.equal(bytes);
+      expect(() => codec.write('{"v":"0.000001"}')).to.throw('"v" must be');
+    });
+  }
+
+  it('keeps the row of a decimal that is too long to become text', () => {
+    const digits = Buffer.alloc(129, 1);
+    const json = codecOf(2, {}).queried!(Buffer.concat([Buffer.of(2, 130, 2), digits]));
+    expect(JSON.parse(json)).to.deep.equal({ v: digits.toString('base64') });
+  });
+});
+
 describe('times that are written', () => {
   it('must have an hour and a zone that exist', () => {
     const codec = avroCodec('{"type":"long","logicalType":"timestamp-millis"}', []);
