@@ -15,7 +15,9 @@ export type Parse = (text: string, delimiter: string, recordsMax?: number) => Pa
 
 let library: Promise<{ readonly default: typeof import('papaparse') }> | undefined;
 
-export async function parserFor(quotes: QuoteStyle): Promise<Parse> {
+/** `isSpaced`: a space follows each delimiter, so spaces may come before an opening quote. */
+export async function parserFor(quotes: QuoteStyle, isSpaced = false): Promise<Parse> {
+  if (quotes === 'double' && isSpaced) return parseSpaced;
   if (quotes !== 'double') return quotes === 'none' ? parseUnquoted : parseBackslashes;
   // Every start of the program loads this module, and few need the library.
   library ??= import('papaparse');
@@ -42,20 +44,38 @@ function parseUnquoted(text: string, delimiter: string, recordsMax = Number.POSI
 }
 
 /** The library cannot do this: it takes the end of `"C:\\"` for an escaped quote. */
-function parseBackslashes(text: string, delimiter: string, recordsMax = Number.POSITIVE_INFINITY): Parsed {
+const parseBackslashes: Parse = (...given) => parseCells(true, ...given);
+
+/** The library cannot do this: it takes a quote after a space for an ordinary character. Such a cell keeps its spaces and quotes here. */
+const parseSpaced: Parse = (...given) => parseCells(false, ...given);
+
+const spacedQuotes = / +"[^"\n]*(?:""[^"\n]*)*" */y;
+
+function parseCells(
+  hasBackslashes: boolean,
+  text: string,
+  delimiter: string,
+  recordsMax = Number.POSITIVE_INFINITY,
+): Parsed {
+  const endsCell = (at: number): boolean => text[at] === delimiter || text[at] === '\n';
+  const escapes = hasBackslashes ? /\\["\\\n]|""/g : /""/g;
   const records: string[][] = [];
   let cells: string[] = [];
   let end = 0;
   for (let at = 0; at < text.length && records.length < recordsMax; at += 1) {
     const start = at;
     if (text[at] === '"') {
-      at = closingQuote(text, at) + 1;
+      const closing = closingQuote(text, at, hasBackslashes);
+      at = closing + 1;
+      while (!hasBackslashes && !endsCell(at) && /\s/.test(text[at] ?? '')) at += 1;
       if (at >= text.length) break;
-      if (text[at] !== delimiter && text[at] !== '\n') return { records, end, hasFault: true };
+      if (!endsCell(at)) return { records, end, hasFault: true };
       // Other backslashes stay, as in \N.
-      cells.push(text.slice(start + 1, at - 1).replace(/\\["\\\n]|""/g, (pair) => pair[1]!));
+      cells.push(text.slice(start + 1, closing).replace(escapes, (pair) => pair[1]!));
     } else {
-      while (at < text.length && text[at] !== delimiter && text[at] !== '\n') at += 1;
+      spacedQuotes.lastIndex = at;
+      if (!hasBackslashes && spacedQuotes.test(text) && endsCell(spacedQuotes.lastIndex)) at = spacedQuotes.lastIndex;
+      while (at < text.length && !endsCell(at)) at += 1;
       cells.push(text.slice(start, at));
     }
     if (text[at] !== '\n') continue;
@@ -67,10 +87,10 @@ function parseBackslashes(text: string, delimiter: string, recordsMax = Number.P
 }
 
 /** Returns a place beyond the text if the quote is not closed. */
-function closingQuote(text: string, opening: number): number {
+function closingQuote(text: string, opening: number, hasBackslashes: boolean): number {
   let at = opening + 1;
   while (at < text.length && (text[at] !== '"' || text[at + 1] === '"')) {
-    at += text[at] === '"' || text[at] === '\\' ? 2 : 1;
+    at += text[at] === '"' || (hasBackslashes && text[at] === '\\') ? 2 : 1;
   }
   return at;
 }

@@ -24,6 +24,8 @@ export interface CsvRecord {
 export interface Header {
   readonly delimiter: string;
   readonly quotes: QuoteStyle;
+  /** A space follows each delimiter, and is not part of the cell. */
+  readonly isSpaced?: boolean;
   /** Without empty ones at the end. */
   readonly cells: readonly string[];
   /** The number of cells with the empty ones at the end. */
@@ -35,6 +37,11 @@ export interface Header {
 
 export function isBlankCell(cell: string): boolean {
   return cell.trim() === '';
+}
+
+/** The parser keeps the quotes of a cell that begins with a space or a BOM. */
+export function bare(cell: string): string {
+  return /^\s+"(.*)"\s*$/s.exec(cell)?.[1]?.replaceAll('""', '"') ?? cell.trim();
 }
 
 function filledCount(cells: readonly string[]): number {
@@ -52,17 +59,20 @@ export function isKeyValueHeader(cells: readonly string[]): boolean {
 /** The header is the first line that names the key columns. That also tells the delimiter. */
 export async function findHeader(start: string, options: RowOptions): Promise<Header> {
   const { quotes = 'double' } = options;
-  const parse = await parserFor(quotes);
+  const [parse, parseSpaced] = [await parserFor(quotes), await parserFor(quotes, true)];
   const candidates =
     options.delimiter === undefined ? (options.format === 'tsv' ? ['\t'] : delimiters) : [options.delimiter];
   const lines: Header[][] = [];
   for (let offset = 0; lines.length <= titleLinesMax && offset < start.length; ) {
     const line = lines.length + 1;
     const readings = candidates.map((delimiter): Header => {
-      const [cells = []] = parse(start.slice(offset), delimiter, 1).records;
-      const width = cells.length;
-      while (cells.length > 0 && isBlankCell(cells.at(-1)!)) cells.pop();
-      return { delimiter, quotes, cells, width, offset, line };
+      const [spaced = []] = parseSpaced(start.slice(offset), delimiter, 1).records;
+      const later = withoutBlankEnd(spaced).slice(1);
+      // A row of data has to show by a quote that its spaces belong to no cell.
+      const isShown = options.columns === undefined || later.some((cell) => /^ +".*" *$/.test(cell));
+      const isSpaced = isShown && later.length > 0 && later.every((cell) => cell.startsWith(' '));
+      const [cells = []] = isSpaced ? [spaced.map(bare)] : parse(start.slice(offset), delimiter, 1).records;
+      return { delimiter, quotes, isSpaced, cells: withoutBlankEnd(cells), width: cells.length, offset, line };
     });
     lines.push(readings.sort((a, b) => filledCount(b.cells) - filledCount(a.cells)));
     offset = start.indexOf('\n', offset) + 1 || start.length;
@@ -71,7 +81,8 @@ export async function findHeader(start: string, options: RowOptions): Promise<He
   if (columns !== undefined) {
     const fitting = lines.flat().find(({ cells }) => cells.length === columns.length);
     const delimiter = fitting?.delimiter ?? candidates[0]!;
-    return { delimiter, quotes, cells: columns, width: columns.length, offset: 0, line: 1 };
+    const isSpaced = fitting?.isSpaced ?? false;
+    return { delimiter, quotes, isSpaced, cells: columns, width: columns.length, offset: 0, line: 1 };
   }
   if (options.rowNumbers) return headerByShape(lines);
   const matches = lines.flat().filter(({ cells }) => {
@@ -91,6 +102,10 @@ export async function findHeader(start: string, options: RowOptions): Promise<He
   const widest = lines.slice(0, 10).flat();
   const { cells, line } = widest.reduce((a, b) => (filledCount(b.cells) > filledCount(a.cells) ? b : a));
   throw missingKey(keys, cells, line);
+}
+
+function withoutBlankEnd(cells: readonly string[]): readonly string[] {
+  return cells.slice(0, cells.findLastIndex((cell) => !isBlankCell(cell)) + 1);
 }
 
 /** Without the name of a column to look for, the header is the first line that is about as wide as most lines. */
@@ -125,7 +140,7 @@ export function missingKey(keys: readonly string[], names: readonly string[], li
 
 /** The records from the header on, without blank ones. */
 export async function* csvRecords(text: FileText, header: Header): AsyncIterable<CsvRecord[]> {
-  const parse = await parserFor(header.quotes);
+  const parse = await parserFor(header.quotes, header.isSpaced);
   let toSkip = header.offset;
   let rest = '';
   let { line } = header;

@@ -4,6 +4,7 @@ import type { CheckedRows } from './checked-rows.ts';
 import { markersOf, noMarkers, type SurveyedColumn, type TypedColumn, typedColumns } from './csv-columns.ts';
 import type { QuoteStyle } from './csv-parsers.ts';
 import {
+  bare,
   type CsvRecord,
   csvRecords,
   findHeader,
@@ -29,8 +30,6 @@ interface Layout {
   readonly isDump: boolean;
   /** The second column has the whole value. */
   readonly isKeyValue: boolean;
-  /** A space follows each delimiter, and is not part of the cell. */
-  readonly isSpaced: boolean;
 }
 
 interface Reading {
@@ -210,13 +209,13 @@ function layoutOf(header: Header, options: RowOptions): Layout {
     headings[index] = { ...headings[index]!, type };
   }
   const isKeyValue = isPairs || (isDump && names.length === 2 && names[1] === valueColumn);
-  const isSpaced = hasHeader && cells.length > 1 && cells.slice(1).every((cell) => cell.startsWith(' '));
-  return { header, hasHeader, headings, keyIndexes, isDump, isKeyValue, isSpaced };
+  return { header, hasHeader, headings, keyIndexes, isDump, isKeyValue };
 }
 
 /** The records below the header, each with a cell for every column. */
 async function* bodyOf(text: FileText, layout: Layout): AsyncIterable<CsvRecord[]> {
-  const { header, hasHeader, isDump, isSpaced } = layout;
+  const { header, hasHeader, isDump } = layout;
+  const { isSpaced } = header;
   const width = layout.headings.length;
   // A row need not have the columns without a name at the end.
   const widthMin = header.cells.length;
@@ -224,11 +223,10 @@ async function* bodyOf(text: FileText, layout: Layout): AsyncIterable<CsvRecord[
   const isHeader = ({ line, cells }: CsvRecord): boolean =>
     line === header.line ||
     (!isDump && widthMin > 1 && header.cells.every((name, index) => bare(cells[index] ?? '') === bare(name)));
-  const second = header.cells[1];
+  const mayBeHeader = ({ line, cells: [, second] }: CsvRecord): boolean =>
+    line === header.line || (isSpaced ? bare(second ?? '') : second) === header.cells[1];
   for await (const all of csvRecords(text, header)) {
-    const records = all.filter(
-      (record) => !(hasHeader && (record.line === header.line || record.cells[1] === second) && isHeader(record)),
-    );
+    const records = all.filter((record) => !(hasHeader && mayBeHeader(record) && isHeader(record)));
     for (const { line, cells } of records) {
       if (cells.length !== width && (cells.length < widthMin || !cells.slice(width).every(isBlankCell))) {
         const advice =
@@ -243,11 +241,6 @@ async function* bodyOf(text: FileText, layout: Layout): AsyncIterable<CsvRecord[
     }
     yield records;
   }
-}
-
-/** The parser keeps the quotes of a cell that begins with a space or a BOM. */
-function bare(cell: string): string {
-  return /^\s+"(.*)"\s*$/s.exec(cell)?.[1]?.replaceAll('""', '"') ?? cell.trim();
 }
 
 /** Throws unless the cell fits the type that was declared. */

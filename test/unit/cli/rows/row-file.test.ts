@@ -78,6 +78,25 @@ describe('a file of rows', () => {
       });
     }
 
+    it('reads quoted names and cells that follow a comma and a space', async () => {
+      const header = '"score", "id", "a, b"\n';
+      expect(await read(`${header}1, "x", " y, ""z"","\n${header}2, "w" , "Heroes" live\n`)).to.deep.equal([
+        'x {"score":1,"id":"x","a, b":" y, \\"z\\","}',
+        'w {"score":2,"id":"w","a, b":"\\"Heroes\\" live"}',
+      ]);
+      const columns = ['id', 'name'];
+      expect(await read('1, "a, b"\n2, "c"\n', { columns })).to.deep.equal([
+        '1 {"id":1,"name":"a, b"}',
+        '2 {"id":2,"name":"c"}',
+      ]);
+      expect(await read('id, size\n1, "5\n2, 6"\n')).to.deep.equal([
+        '1 {"id":1,"size":"\\"5"}',
+        '2 {"id":2,"size":"6\\""}',
+      ]);
+      expect(await refusal('id, a\n1,"b"c\n')).to.include('line 2 has text after a closing quote');
+      expect(await refusal('id, a\n1,"b\n')).to.include('line 2 opens a quote');
+    });
+
     it('says what it has assumed', async () => {
       const file = await open(Buffer.from('Prices\n\nid,name\n1,L\xf3pez\n', 'latin1'));
       await file.close();
