@@ -10,6 +10,8 @@ export interface Decoding {
   readonly dependents: string;
   /** Returns the row to store in place of the value, or else what the value is. If it names a schema, `format.prepare` has to come first. */
   rowOf(value: Buffer, contentType: string | undefined): KeptRow | RecordKind;
+  /** Whether the value of a record without a key tells that the database has emptied the table. */
+  isTruncation?(value: Buffer, contentType: string | undefined): boolean;
 }
 
 /** What the records of a topic become in its table. It is chosen once, when the table opens, and so are the table's `Keys`. */
@@ -64,6 +66,8 @@ function ofChangeEvents(deletions: Deletions): TableKind {
       format: deletions.format,
       dependents: 'change events, which may delete other rows',
       rowOf: (value, contentType) => deletions.kindOf(value, contentType),
+      // Debezium gives a key to all its other records that are no rows.
+      isTruncation: (value, contentType) => deletions.kindOf(value, contentType) === 'other',
     },
   };
 }
@@ -77,6 +81,7 @@ function keepingRows(keep: Keeper, kind: TableKind): TableKind {
     kept: keep.settings,
     settings: [...kind.settings, snapshotSettings(keep)],
     decoding: {
+      ...kind.decoding,
       format: keep.source,
       dependents: 'records, which may be other rows',
       rowOf: (value, contentType) => keep.rowOf(value, contentType),

@@ -31,6 +31,8 @@ export class ApplyCounters {
   /** Not newer than what the store holds under the key: a record that was read twice. */
   superseded = 0;
   withoutKey = 0;
+  /** Debezium's events for `TRUNCATE`, which have no key. */
+  truncations = 0;
   /** Keys of more than `keyBytesMax` bytes. */
   keyTooLong = 0;
   /** Headers of more than 256 KiB. */
@@ -81,7 +83,8 @@ export function applyRecords(context: ApplyContext, slices: RecordSlices, nowMs:
     if (isKept && i % groupRecords === 0) touchGroup(store, slices, i, hashes);
     const keyLength = keyLengths[i]!;
     if (keyLength <= 0) {
-      counters.withoutKey += 1;
+      if (isTruncation(decoding, slices, i)) counters.truncations += 1;
+      else counters.withoutKey += 1;
       continue;
     }
     if (keyLength > keyBytesMax) {
@@ -146,6 +149,14 @@ export function applyRecords(context: ApplyContext, slices: RecordSlices, nowMs:
     if (awaitArrivals) store.listeners.arrived(buffer, keyStart, keyEnd);
   }
   store.listeners.endBatch();
+}
+
+/** Whether the record, which has no key, tells that the database has emptied the table. */
+function isTruncation(decoding: Decoding | undefined, slices: RecordSlices, i: number): boolean {
+  const [start, length] = [slices.valueStarts[i]!, slices.valueLengths[i]!];
+  if (decoding?.isTruncation === undefined || length < 0) return false;
+  const headers = slices.headers?.get(i);
+  return decoding.isTruncation(slices.buffer.subarray(start, start + length), headers && contentTypeOf(headers));
 }
 
 /** Makes the record one that has only its row. */

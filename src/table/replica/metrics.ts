@@ -42,7 +42,7 @@ export function registerReplicaMetrics(
     () => ({
       applied: counters.applied,
       superseded: counters.superseded,
-      without_key: counters.withoutKey,
+      without_key: counters.withoutKey + counters.truncations,
       key_too_long: counters.keyTooLong,
       headers_too_long: counters.headersTooLong,
       not_a_row: counters.notRows,

@@ -11,6 +11,12 @@ const reasons = {
       'Have the producer give each record a key. Debezium needs a primary key or message.key.columns, ' +
       'and other sources of Kafka Connect need the transform ValueToKey.',
   },
+  truncations: {
+    what: 'of a truncation',
+    advice:
+      'The node still has the rows that TRUNCATE has removed from the database. ' +
+      'To drop them, have Debezium copy the table to a new topic. From now on, empty the table with DELETE.',
+  },
   keyTooLong: {
     what: `with a key of more than ${keyBytesMax} bytes`,
     advice: 'Have the producer use shorter keys.',
