@@ -138,6 +138,11 @@ export function topicFaults(
       `min.compaction.lag.ms=${minCompactionLagMs}`,
       `Kafka keeps overwritten values for at least ${Math.round(minCompactionLagMs / dayMs)} days, and a node without a snapshot reads them all`,
       'min.compaction.lag.ms=0',
+      {
+        advice:
+          'Keep the setting if you need these values as the history of keys. ' +
+          `To let Kafka remove them for good, run ${alter(topic, 'min.compaction.lag.ms=0')}.`,
+      },
     );
   }
   if (maxCompactionLagMs < quickCompactionMs) {

@@ -87,7 +87,11 @@ describe('topic guard', () => {
       ['large batches', { maxMessageBytes: 1_000_001 }, []],
       ['short retention', { deleteRetentionMs: 3_599_999 }, [/delete\.retention\.ms=3599999/]],
       ['an hour of retention', { deleteRetentionMs: 3_600_000 }, []],
-      ['late compaction', { minCompactionLagMs: 604_800_000 }, [/for at least 7 days/]],
+      [
+        'late compaction',
+        { minCompactionLagMs: 604_800_000 },
+        [/for at least 7 days.*history.*min\.compaction\.lag\.ms=0/],
+      ],
       ['hasty compaction', { maxCompactionLagMs: 1_000 }, [/again and again/]],
       [
         'settings that it may not read',
