@@ -1,5 +1,7 @@
 import type { Deletions, Format, Keeper, KeptRow, RecordKind, TableFormat } from '../formats/format.ts';
 import { checkKeptQuery, snapshotSettings } from '../formats/kept/kept-fields.ts';
+import { isFailure } from '../formats/kept/row-note.ts';
+import { mayHavePlaceholder, unavailableColumns } from '../formats/query/placeholders.ts';
 import { BitacoraError } from '../runtime/errors.ts';
 import { View } from './view.ts';
 
@@ -12,6 +14,8 @@ export interface Decoding {
   rowOf(value: Buffer, contentType: string | undefined): KeptRow | RecordKind;
   /** Whether the value of a record without a key tells that the database has emptied the table. */
   isTruncation?(value: Buffer, contentType: string | undefined): boolean;
+  /** Returns the columns that have Debezium's placeholder. `row` is what `rowOf` has returned for the value. */
+  unavailableIn?(value: Buffer, contentType: string | undefined, row: KeptRow | 'row'): readonly string[];
 }
 
 /** What the records of a topic become in its table. It is chosen once, when the table opens, and so are the table's `Keys`. */
@@ -35,6 +39,7 @@ export interface TableKind {
   refuse?(what: 'prefix' | 'history' | 'bytes', table: string): void;
 }
 
+const payloadName = Buffer.from('},"payload":');
 const producersOnly = 'Write to its topic with a Kafka client.';
 
 /** Each key has the value of its last record. */
@@ -68,18 +73,27 @@ function ofChangeEvents(deletions: Deletions): TableKind {
       rowOf: (value, contentType) => deletions.kindOf(value, contentType),
       // Debezium gives a key to all its other records that are no rows.
       isTruncation: (value, contentType) => deletions.kindOf(value, contentType) === 'other',
+      unavailableIn(value, contentType, row) {
+        if (row !== 'row') return isFailure(row.note) ? [] : unavailableColumns(row.value.toString());
+        // The schema before the payload is most of a record in JSON.
+        const start = value.toString('latin1', 0, 10) === '{"schema":' ? Math.max(0, value.indexOf(payloadName)) : 0;
+        if (!mayHavePlaceholder(value.toString('latin1', start))) return [];
+        return unavailableColumns(deletions.format.documents?.shown(value.toString('latin1'), contentType) ?? '');
+      },
     },
   };
 }
 
 /** Keeps only the rows of what the other kind would store. */
-function keepingRows(keep: Keeper, kind: TableKind): TableKind {
+function keepingRows(keep: Keeper, kind: TableKind, valueFormat: string): TableKind {
+  // Older snapshots have Debezium's placeholders as values, and some of Connect's decimals in Avro as base64. Peers need not agree in this.
+  const hasColumns = valueFormat === 'debezium' || (valueFormat === 'connect' && keep.source.schemas !== undefined);
   return {
     whyReadOnly: `This table keeps only rows (keep: rows), and so takes no writes. ${producersOnly}`,
     ...(kind.whyReadOnly === undefined && { refusesRequests: true }),
     ...kind,
     kept: keep.settings,
-    settings: [...kind.settings, snapshotSettings(keep)],
+    settings: [...kind.settings, snapshotSettings(keep) + (hasColumns ? ' (columns 2)' : '')],
     decoding: {
       ...kind.decoding,
       format: keep.source,
@@ -90,9 +104,9 @@ function keepingRows(keep: Keeper, kind: TableKind): TableKind {
   };
 }
 
-export function kindOf({ hasRecords, deletions, keep }: TableFormat): TableKind {
+export function kindOf({ names, hasRecords, deletions, keep }: TableFormat): TableKind {
   const kind = hasRecords ? ofRecords : deletions ? ofChangeEvents(deletions) : ofValues;
-  return keep === undefined ? kind : keepingRows(keep, kind);
+  return keep === undefined ? kind : keepingRows(keep, kind, names.value);
 }
 
 /** Throws `read_only` if the kind takes no writes. */

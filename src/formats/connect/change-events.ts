@@ -1,6 +1,7 @@
 import type { View } from '../codec.ts';
 import type { RecordKind } from '../format.ts';
 import { membersOf } from '../json/text.ts';
+import { withoutPlaceholders } from '../query/placeholders.ts';
 import { documentIn, queriedDocument } from './mongodb.ts';
 
 type Members = ReadonlyMap<string, string>;
@@ -33,6 +34,11 @@ const foreignEnvelopes: Readonly<Record<string, (members: Members) => boolean>> 
 
 /** The row that a change event leaves, as JSON; `null` after a deletion. Anything else is the row itself. Throws a `NoRowError`. */
 export function rowOf(json: string, view: View = 'shown'): string {
+  const row = rowIn(json, view);
+  return view === 'queried' ? withoutPlaceholders(row) : row;
+}
+
+function rowIn(json: string, view: View): string {
   if (!json.startsWith('{')) return json;
   const members = membersIn(json);
   const isOne = isEvent(members);

@@ -4,6 +4,7 @@ import type { Deletions, Format, Keeper, KeptRow, Misfit, RecordKind, TableForma
 import { documentOf, isValid } from '../json/bytes.ts';
 import { withoutSpace } from '../json/text.ts';
 import { utf8Of } from '../query/documents.ts';
+import { mayHavePlaceholder } from '../query/placeholders.ts';
 import { ConnectRows } from './connect-rows.ts';
 import { withOpenedColumns } from './json-columns.ts';
 import { type Keep, KeptFields, keptSettings } from './kept-fields.ts';
@@ -37,7 +38,9 @@ export class RowKeeper implements Keeper {
   rowOf(bytes: Buffer, contentType: string | undefined): KeptRow | Exclude<RecordKind, 'row'> {
     // An error here would keep the node from reading any later record.
     const usual = isFramed(bytes[0], contentType) ? undefined : attempt(() => this.#usual?.read(bytes));
-    return usual ?? this.decode(bytes, contentType);
+    // Only the table's format hides Debezium's placeholders from queries.
+    const isUnusual = this.#deletions && typeof usual === 'object' && mayHavePlaceholder(usual.value.toString());
+    return usual === undefined || isUnusual ? this.decode(bytes, contentType) : usual;
   }
 
   /** Like `rowOf`, but only with the table's format, which reads every record. */

@@ -2,6 +2,7 @@ import { isUtf8 } from 'node:buffer';
 import type { TableFormat } from '../../formats/format.ts';
 import { countValues } from '../../formats/json/bytes.ts';
 import { shownType } from '../../formats/kept/row-note.ts';
+import { unavailableMember } from '../../formats/query/placeholders.ts';
 import { paced } from '../../runtime/turns.ts';
 import type { HeaderList, StoredValue } from '../../table/table.ts';
 import { headersJson } from './record-headers.ts';
@@ -53,11 +54,15 @@ export function jsonEntry(format: TableFormat, key: Buffer, stored: StoredValue,
   const { expiresAtMs, contentType } = stored;
   const type = shownType(contentType);
   const { valueJson } = options;
+  const value = keysOnly
+    ? ''
+    : valueJson === undefined
+      ? format.value.members(stored.latin1, contentType)
+      : `"value":${valueJson}`;
   return (
     `{${format.key.members(key.toString('latin1'))}` +
-    (keysOnly
-      ? ''
-      : `,${valueJson === undefined ? format.value.members(stored.latin1, contentType) : `"value":${valueJson}`}`) +
+    (keysOnly ? '' : `,${value}`) +
+    (format.deletions === undefined ? '' : unavailableMember(value)) +
     `,"partition":${partition},"offset":${offset},"timestamp":${timestamp}` +
     topicMember(options.topic) +
     (expiresAtMs === undefined ? '' : `,"expiresAt":${expiresAtMs}`) +

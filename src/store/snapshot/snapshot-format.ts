@@ -58,6 +58,8 @@ export interface SnapshotHeader {
   readonly headersKnownFrom?: readonly number[] | undefined;
   /** By reason: how many records before `positions` the node has skipped. Absent: none, or the node did not count them. */
   readonly skipped?: Readonly<Partial<Record<string, number>>> | undefined;
+  /** By column: how many records before `positions` had Debezium's placeholder. Absent: none, or the node did not count them. */
+  readonly unavailable?: Readonly<Record<string, number>> | undefined;
 }
 
 /** Written after the last entry. */
@@ -181,6 +183,7 @@ export function decodeHeader(bytes: Buffer): SnapshotHeader {
     headersKnownFrom:
       fields.headersKnownFrom === undefined ? undefined : wholeNumbers(fields, 'headersKnownFrom', 0, at),
     ...(fields.skipped !== undefined && { skipped: counts(fields, 'skipped', at) }),
+    ...(fields.unavailable !== undefined && { unavailable: counts(fields, 'unavailable', at) }),
   };
 }
 

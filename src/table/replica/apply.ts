@@ -1,4 +1,4 @@
-import type { KeptRow } from '../../formats/format.ts';
+import type { KeptRow, RecordKind } from '../../formats/format.ts';
 import { isFailure } from '../../formats/kept/row-note.ts';
 import { excessiveHeaders, type RecordHeaders, type RecordSlices } from '../../kafka/log.ts';
 import { FatalError, rootMessage } from '../../runtime/errors.ts';
@@ -13,6 +13,7 @@ import { type Authorship, contentTypeOf, hasForeignHeaders, recordAt } from '../
 import type { Changes } from '../watch/changes.ts';
 import type { FirstRecords } from './first-records.ts';
 import type { Overruns } from './overruns.ts';
+import type { UnavailableColumns } from './unavailable-columns.ts';
 
 /** A record that is dated further ahead comes from a producer with a wrong clock. */
 const aheadMsMax = 3_600_000;
@@ -59,6 +60,7 @@ export interface ApplyContext extends Authorship {
   readonly counters: ApplyCounters;
   readonly firstRecords: FirstRecords;
   readonly overruns?: Overruns | undefined;
+  readonly unavailable?: UnavailableColumns | undefined;
   readonly topicId?: string | undefined;
   /** undefined: nobody watches the table. */
   readonly changes?: Changes | undefined;
@@ -127,10 +129,7 @@ export function applyRecords(context: ApplyContext, slices: RecordSlices, nowMs:
     record.valueStart = valueStarts[i]!;
     record.valueEnd = record.valueStart + valueLengths[i]!;
     record.contentType = contentType;
-    const row =
-      valueLengths[i]! < 0
-        ? 'deletion'
-        : (decoding?.rowOf(buffer.subarray(record.valueStart, record.valueEnd), contentType) ?? 'row');
+    const row = valueLengths[i]! < 0 ? 'deletion' : decoding === undefined ? 'row' : decoded(context, decoding, record);
     if (typeof row === 'object') keepRow(record, row, counters);
     // Compaction keeps such a record in place of earlier ones, so it must replace them here too.
     const isDeletion = row === 'deletion' || row === 'other';
@@ -149,6 +148,15 @@ export function applyRecords(context: ApplyContext, slices: RecordSlices, nowMs:
     if (awaitArrivals) store.listeners.arrived(buffer, keyStart, keyEnd);
   }
   store.listeners.endBatch();
+}
+
+/** Returns what the record's value is, and counts the columns that it lacks. */
+function decoded({ unavailable }: ApplyContext, decoding: Decoding, record: RecordView): KeptRow | RecordKind {
+  const value = record.buffer.subarray(record.valueStart, record.valueEnd);
+  const row = decoding.rowOf(value, record.contentType);
+  if (decoding.unavailableIn !== undefined && row !== 'deletion' && row !== 'other')
+    unavailable?.add(decoding.unavailableIn(value, record.contentType, row));
+  return row;
 }
 
 /** Whether the record, which has no key, tells that the database has emptied the table. */

@@ -29,6 +29,7 @@ import { snapshotCoverage } from './resume.ts';
 import { type Skipped, SkippedRecords } from './skipped.ts';
 import { SnapshotKeeper, type SnapshotOptions, type StartedFrom } from './snapshot-keeper.ts';
 import { Sweeper } from './sweeper.ts';
+import { UnavailableColumns } from './unavailable-columns.ts';
 import { awaitValueSchemas } from './value-schemas.ts';
 
 export interface ReplicaOptions
@@ -113,6 +114,7 @@ export class Replica implements Service {
   readonly #snapshots: SnapshotKeeper | undefined;
   readonly #counters = new ApplyCounters();
   readonly #skipped = new SkippedRecords(this.#counters);
+  readonly unavailable = new UnavailableColumns();
   readonly #stopping = new AbortController();
   #hasFailed = false;
   #schemaDelay: string | undefined;
@@ -149,6 +151,7 @@ export class Replica implements Service {
         ...snapshots,
         source: () => this.#snapshotSource(),
         skipped: this.#skipped,
+        unavailable: this.unavailable,
         coverage: snapshotCoverage(coverage, this.kind.settings),
         schemas: decoder?.schemas,
       });
@@ -180,7 +183,7 @@ export class Replica implements Service {
         // A snapshot was written without regard to the present limit.
         this.#checkMemory(this.#follower.lineage!);
         if (homes.objection !== undefined) logger.warn(homes.objection);
-        this.#skipped.log(logger, this.#follower.lineage!.topic.topic);
+        this.#logLosses(this.#follower.lineage!);
         this.#share();
         caughtUp.resolve();
         this.sorting = this.#orderKeys();
@@ -197,6 +200,7 @@ export class Replica implements Service {
         this.overruns.clear();
         window?.clear();
         this.#skipped.restart();
+        this.unavailable.restart();
       },
     };
     const { onFatal, ...following } = options;
@@ -368,6 +372,10 @@ export class Replica implements Service {
     };
   }
 
+  #logLosses({ topic }: Lineage): void {
+    for (const each of [this.#skipped, this.unavailable]) each.log(this.#options.logger, topic.topic);
+  }
+
   #apply(records: RecordSlices, lineage: Lineage): void {
     const { store, homes, shard, share, recordsAuthors, clock } = this.#options;
     const { firstRecords, overruns } = this;
@@ -376,7 +384,7 @@ export class Replica implements Service {
     const partitions = lineage.positions.length;
     const isKept = shard?.holds(records.partition) ?? true;
     const [counters, { decoding }, { topicId }] = [this.#counters, this.kind, lineage.topic];
-    const hearers = { firstRecords, overruns, changes };
+    const hearers = { firstRecords, overruns, changes, unavailable: this.unavailable };
     const context = { store, homes, partitions, isKept, decoding, recordsAuthors, counters, topicId, ...hearers };
     // Readers in other threads see all records of a batch or none, because the batch may be atomic.
     share?.begin();
@@ -388,7 +396,7 @@ export class Replica implements Service {
     } finally {
       share?.end();
     }
-    if (lineage.hasCaughtUp) this.#skipped.log(this.#options.logger, lineage.topic.topic);
+    if (lineage.hasCaughtUp) this.#logLosses(lineage);
     if (lineage.hasCaughtUp && overruns.hasNew) overruns.review();
   }
 

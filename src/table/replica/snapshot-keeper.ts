@@ -14,6 +14,7 @@ import type { Basics } from '../parts.ts';
 import type { Overruns } from './overruns.ts';
 import { otherCoverage, otherSchemas, type Refusal, refusalOf, tooOld, unrecognized } from './resume.ts';
 import type { SkippedRecords } from './skipped.ts';
+import type { UnavailableColumns } from './unavailable-columns.ts';
 
 export interface SnapshotOptions {
   readonly file: SnapshotFile;
@@ -23,6 +24,7 @@ export interface SnapshotOptions {
 export interface SnapshotKeeperOptions extends SnapshotOptions, Pick<Basics, 'log' | 'clock' | 'logger' | 'metrics'> {
   readonly homes: Homes;
   readonly skipped: SkippedRecords;
+  readonly unavailable?: UnavailableColumns;
   readonly overruns: Overruns;
   /** What is in memory; undefined while it is not complete. */
   readonly source: () => Lineage | undefined;
@@ -198,6 +200,7 @@ export class SnapshotKeeper {
       this.startedFrom = { place: 'snapshot', keys };
       this.#saved = header;
       this.#options.skipped.restart(header.skipped);
+      this.#options.unavailable?.restart(header.unavailable);
       homes.resumed(header.partitioner, header.positions.length);
       return { header, summary };
     } catch (error) {
@@ -290,6 +293,7 @@ export class SnapshotKeeper {
       coverage,
       deleteRetentionMs,
       skipped: this.#options.skipped.counts,
+      unavailable: this.#options.unavailable?.counts,
     };
     const reach = () => ({
       knownTo: [...source.positions],

@@ -1,0 +1,53 @@
+import { membersOf, withoutSpace } from '../json/text.ts';
+
+// An update of PostgreSQL does not have the large columns that it leaves unchanged. Debezium writes a placeholder for each.
+
+export const unavailableAdvice =
+  'Debezium sends a placeholder for a large column that an update has left unchanged. ' +
+  'In PostgreSQL, run "ALTER TABLE ... REPLICA IDENTITY FULL", and then update the rows again.';
+
+const text = '__debezium_unavailable_value';
+const codes = [...Buffer.from(text)];
+/** Debezium derives this id from the text, for an array of `uuid`. */
+const uuid = 'b68a35a7-17ad-35b3-af2a-ae46edb4545a';
+/** A text or JSON column has the text. A `bytea` has its bytes, as `binary.handling.mode` says. */
+const texts = [text, Buffer.from(text).toString('base64'), Buffer.from(text).toString('hex')];
+const hstore = { [text]: text };
+
+/** The JSON of the placeholder for each type of column. An array of integers has the bytes, and Protobuf shows longs as text. */
+const placeholders: ReadonlySet<string> = new Set(
+  [...texts, ...texts.map((each) => [each]), [uuid], codes, codes.map(String), hstore, JSON.stringify(hstore)].map(
+    (each) => JSON.stringify(each),
+  ),
+);
+
+/** Matches all JSON that has a placeholder, and the bytes of all such records. The last pattern is Avro's array of integers. */
+const signs = new RegExp([...texts, uuid, '95"?, ?"?95"?, ?"?100', '\xbe\x01\xbe\x01\xc8\x01'].join('|'));
+
+/** Tells quickly of most rows and records that they have no placeholder. */
+export function mayHavePlaceholder(text: string): boolean {
+  return signs.test(text);
+}
+
+/** Returns the names of the columns that hold a placeholder. */
+export function unavailableColumns(row: string): string[] {
+  if (!mayHavePlaceholder(row) || !row.startsWith('{')) return [];
+  return membersOf(row).flatMap(([name, json]) => (isPlaceholder(json) ? name : []));
+}
+
+/** Returns the row as queries see it, with null for each placeholder. */
+export function withoutPlaceholders(row: string): string {
+  if (unavailableColumns(row).length === 0) return row;
+  return `{${membersOf(row).map(([name, json]) => `${JSON.stringify(name)}:${isPlaceholder(json) ? 'null' : json}`)}}`;
+}
+
+/** Returns the member `unavailable` with a comma before it, or nothing, for members as `Format.members` returns them. */
+export function unavailableMember(members: string): string {
+  const row = mayHavePlaceholder(members) ? new Map(membersOf(`{${members}}`)).get('value') : undefined;
+  const fields = row === undefined ? [] : unavailableColumns(row);
+  return fields.length === 0 ? '' : `,"unavailable":${JSON.stringify({ fields, advice: unavailableAdvice })}`;
+}
+
+function isPlaceholder(json: string): boolean {
+  return json.length < 1_000 && placeholders.has(withoutSpace(json));
+}

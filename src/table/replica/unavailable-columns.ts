@@ -1,0 +1,61 @@
+import { shown } from '../../formats/query/path.ts';
+import { unavailableAdvice } from '../../formats/query/placeholders.ts';
+import type { Query } from '../../formats/query/query.ts';
+import type { Logger } from '../../runtime/logger.ts';
+import { withCommas } from '../../runtime/with-commas.ts';
+
+/** The counts go into the header of each snapshot, which has to stay small. */
+const columnsMax = 32;
+const nameLengthMax = 128;
+
+/** Counts the records that had Debezium's placeholder, by column, since the beginning of the topic. */
+export class UnavailableColumns {
+  #counts = new Map<string, number>();
+  readonly #logged = new Set<string>();
+
+  /** undefined: no record had a placeholder. */
+  get counts(): Readonly<Record<string, number>> | undefined {
+    return this.#counts.size === 0 ? undefined : Object.fromEntries(this.#counts);
+  }
+
+  /** Counts on from the numbers in a snapshot, or from zero. */
+  restart(counts: Readonly<Record<string, number>> = {}): void {
+    this.#counts = new Map(Object.entries(counts));
+  }
+
+  add(columns: readonly string[]): void {
+    for (const name of columns) {
+      const count = this.#counts.get(name) ?? 0;
+      if (count > 0 || (this.#counts.size < columnsMax && name.length <= nameLengthMax))
+        this.#counts.set(name, count + 1);
+    }
+  }
+
+  /** Logs each column once. */
+  log(logger: Logger, topic: string): void {
+    for (const name of this.#counts.keys()) {
+      if (this.#logged.has(name)) continue;
+      this.#logged.add(name);
+      logger.warn(`topic "${topic}" has rows without the value of ${shown(name)}. ${unavailableAdvice}`);
+    }
+  }
+
+  /** Returns a hint for each such column by which the query filters, sorts or groups. */
+  hints({ filter, grouping, order }: Query): { code: 'value_unavailable'; field: string; message: string }[] {
+    if (this.#counts.size === 0) return [];
+    const paths = [
+      ...filter.fields.map(({ path }) => path),
+      ...(grouping?.paths ?? order.fields.map(({ path }) => path)),
+    ];
+    const used = [...this.#counts].filter(([column]) =>
+      paths.some(({ name, parts }) => name === column || parts[0] === column),
+    );
+    return used.map(([field, count]) => ({
+      code: 'value_unavailable',
+      field,
+      message:
+        `The value of ${shown(field)} was missing from ${withCommas(count)} record${count === 1 ? '' : 's'} of the topic, ` +
+        `and counts as null in the rows that still lack it. ${unavailableAdvice}`,
+    }));
+  }
+}
