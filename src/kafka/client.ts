@@ -124,6 +124,12 @@ export class KafkaClient implements Service {
     return newestRecords({ brokers: this.#brokers, topic, clock, logger, signal });
   }
 
+  /** How many offsets of a topic lie behind open transactions, where readers of committed records do not get. */
+  async hiddenOffsets(topic: string): Promise<number> {
+    const ends = await new TopicAdmin({ brokers: this.#brokers, topic, clock: this.#options.clock }).ends();
+    return ends.reduce((sum, { end, highWatermark = end }) => sum + highWatermark - end, 0);
+  }
+
   /** `before`: by partition, the offset of the first record that stays. */
   deleteRecords(topic: string, before: ReadonlyMap<number, number>): Promise<void> {
     return new TopicAdmin({ brokers: this.#brokers, topic, clock: this.#options.clock }).deleteRecords(before);

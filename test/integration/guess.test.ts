@@ -10,6 +10,7 @@ import { type Guess, guessTopic } from '../../src/server/guess/guess-topic.ts';
 import { configOf } from '../support/arguments.ts';
 import { outputOf, runCli } from '../support/cli-process.ts';
 import { InProcessNode } from '../support/in-process-node.ts';
+import { kafkajsClient } from '../support/kafka/client.ts';
 import { EmbeddedBroker } from '../support/kafka/embedded-broker.ts';
 import { type Kafka, sharedKafka } from '../support/kafka/kafka.ts';
 import { freePort } from '../support/kafka/ports.ts';
@@ -130,6 +131,21 @@ describe('the guess of formats, from records in Kafka', function () {
     const guess = await guessTopic({ kafka, topic, registry, settings: { rows: 'keys' } });
     expect(guess.valueKind).to.equal('JSON');
     expect(entriesOf(guess)).to.deep.equal([{ key: 'a', value: { n: 1 } }]);
+  });
+
+  it('does not call a topic empty whose records an open transaction hides', async () => {
+    const topic = await topicWith([]);
+    const producer = kafkajsClient(broker).producer({ transactionalId: topic, maxInFlightRequests: 1 });
+    await producer.connect();
+    const transaction = await producer.transaction();
+    try {
+      await transaction.send({ topic, messages: [{ value: '{}' }] });
+      await produceRaw(broker, topic, [{ value: '{}' }]);
+      const { notes } = await guessTopic({ kafka, topic, registry });
+      expect(notes.join()).to.include('an open transaction hid up to 2 records').and.not.to.include('has no records');
+    } finally {
+      await transaction.abort().finally(() => producer.disconnect());
+    }
   });
 
   it('says in the file which topic is empty and which is missing, and serves the rest', async () => {

@@ -1,6 +1,6 @@
 import type { Part } from '../codec.ts';
 import type { FormatName } from '../formats.ts';
-import type { Finding, Kind } from './kinds.ts';
+import type { Finding, Kind } from './findings.ts';
 
 /** The format for the keys, or the values, of a sample. */
 export interface Choice {
@@ -28,6 +28,8 @@ const formats: Readonly<Record<Kind, FormatName>> = {
 
 /** A format with fields still shows other records as text or bytes, so it wins even if only this share of them fits it. */
 const fieldsShareMin = 0.25;
+/** These formats read no text, so they win only if most of a sample fits them. */
+const binaryFormats: readonly FormatName[] = ['int', 'long'];
 const problemsMax = 3;
 
 /** `isOfDebezium`: these are the keys of change events. */
@@ -84,6 +86,8 @@ function formatFor(
       if (wanted.delete(name)) wanted.add('connect');
   }
   if (wanted.size === 1) return [...wanted][0]!;
+  const ofMost = binaryFormats.find((name) => 2 * countOf(name) > findings.length);
+  if (ofMost !== undefined) return ofMost;
   const withFields = countOf('json', 'connect', 'debezium', 'registry');
   // A key that does not fit its format is shown in base64, and `auto` shows text as it is.
   if (withFields < findings.length * (part === 'key' ? 1 : fieldsShareMin)) return 'auto';

@@ -1,4 +1,3 @@
-import { isUtf8 } from 'node:buffer';
 import { withDeadline } from '../../runtime/clock.ts';
 import { paced } from '../../runtime/turns.ts';
 import { attempt, type Part } from '../codec.ts';
@@ -12,29 +11,9 @@ import { pathOf } from '../registry/paths.ts';
 import type { SchemaRegistry } from '../registry.ts';
 import { decodedBytesMax, RegistryFormat } from '../registry-format.ts';
 import { confluentHeaderIn, framed, type SchemaName } from '../schema-id.ts';
-
-/** What a key or a value looks like. `scalar` is JSON that may be text as well, such as `42`. */
-export type Kind =
-  | 'text'
-  | 'scalar'
-  | 'JSON'
-  | 'int'
-  | 'long'
-  | 'Connect'
-  | 'Debezium'
-  | 'Avro'
-  | 'Protobuf'
-  | 'JSON Schema'
-  | 'unknown schema'
-  | 'binary';
-
-export interface Finding {
-  readonly kind: Kind;
-  /** Set if a header names the schema, and not the bytes. */
-  readonly isNamedInHeader?: boolean;
-  /** Why it cannot be decoded or may be of another kind, and what to do. */
-  readonly problem?: string | undefined;
-}
+import type { Finding, Kind } from './findings.ts';
+import { numberFinding, numberSizeOf } from './numbers.ts';
+import { isText, resemblanceOf } from './text.ts';
 
 export interface Source {
   readonly topic: string;
@@ -53,13 +32,17 @@ const schemasOfLongsMax = 2;
 const registryWithinMs = 10_000;
 const schemaKinds: Readonly<Record<string, Kind>> = { AVRO: 'Avro', PROTOBUF: 'Protobuf', JSON: 'JSON Schema' };
 const needsRegistry = 'Set SCHEMA_REGISTRY_URL (--schema-registry-url) to the schema registry of the producers.';
+const topicsOfKafka = ['__consumer_offsets', '__transaction_state', '__share_group_state'];
+const writtenByKafka =
+  'Kafka writes this topic in a format of its own. To see groups and transactions, run "bitacora groups list" and "bitacora transactions list".';
 const nullValues = 'If Debezium wrote them for deleted rows, choose "valueFormat: debezium".';
 
 /** Tells the kind of each key, or of each value. It takes all at once, because one alone may be a number by chance. */
 export async function findKinds(source: Source, all: readonly Bytes[]): Promise<Finding[]> {
-  const size = all[0]?.latin1.length;
-  const mayBeNumbers = (size === 4 || size === 8) && all.every(({ latin1 }) => latin1.length === size);
-  const named = await schemaFindings(source, all, mayBeNumbers ? schemasOfLongsMax : schemasMax);
+  if (topicsOfKafka.includes(source.topic))
+    return all.map(() => ({ kind: 'binary', problem: source.part === 'value' ? writtenByKafka : undefined }));
+  const size = numberSizeOf(all);
+  const named = await schemaFindings(source, all, size === undefined ? schemasMax : schemasOfLongsMax);
   const envelopes = new Envelopes();
   const pace = paced();
   const findings: Finding[] = [];
@@ -67,24 +50,10 @@ export async function findKinds(source: Source, all: readonly Bytes[]): Promise<
     await pace();
     findings.push(named[i] ?? plainFinding(latin1, envelopes));
   }
-  const isUnread = ({ kind, isNamedInHeader }: Finding): boolean =>
-    kind === 'binary' || (kind === 'unknown schema' && !isNamedInHeader);
-  if (!mayBeNumbers || !findings.some(isUnread)) return findings;
-  // Without the registry, nothing tells a long from a schema's id with three bytes of Avro.
-  const mayBeFramed = findings.every(({ kind }) => kind === 'unknown schema');
-  const problem = mayBeFramed ? `They may also name a schema. ${findings[0]!.problem}` : fractionProblem(all);
-  return all.map(() => ({ kind: size === 4 ? 'int' : 'long', problem }));
-}
-
-/** No format reads floats and doubles. As integers, those of an everyday size are all enormous. */
-function fractionProblem(all: readonly Bytes[]): string | undefined {
-  const isFloat = all[0]!.latin1.length === 4;
-  const sizes = all
-    .map(({ latin1 }) => Buffer.from(latin1, 'latin1'))
-    .map((bytes) => Math.abs(isFloat ? bytes.readFloatBE() : bytes.readDoubleBE()))
-    .filter((size) => size !== 0);
-  if (sizes.length === 0 || !sizes.every((size) => size > 1e-9 && size < 1e15)) return undefined;
-  return `They may be of the type ${isFloat ? 'float' : 'double'}, which no format reads. If so, the integers shown are wrong: choose "bytes".`;
+  if (size === undefined) return findings;
+  const hasSize = (_: unknown, i: number): boolean => all[i]!.latin1.length === size;
+  const number = numberFinding(all.filter(hasSize), findings.filter(hasSize));
+  return findings.map((finding, i) => (number !== undefined && hasSize(finding, i) ? number : finding));
 }
 
 /** A finding for each one that names a schema. */
@@ -108,12 +77,17 @@ async function schemaFindings(
   const findingOf = ({ latin1, contentType }: Bytes, name: Named): Finding => {
     const { isNamedInHeader } = name;
     const unknown = (problem: string): Finding => ({ kind: 'unknown schema', isNamedInHeader, problem });
-    if (registry === undefined || format === undefined) return unknown(needsRegistry);
+    // Registries count their ids from the start, so an id that needs all four bytes is rather the start of other data.
+    const unlisted = (problem: string): Finding =>
+      !isNamedInHeader && latin1[0] === '\0' && latin1[1] !== '\0'
+        ? { kind: 'binary', problem: resemblanceOf(latin1) }
+        : unknown(problem);
+    if (registry === undefined || format === undefined) return unlisted(needsRegistry);
     if (name.schema.apicurio !== undefined && registry.apicurioId === undefined)
       return unknown("Apicurio's serializers wrote them, so SCHEMA_REGISTRY_URL must end in /apis/ccompat/v7.");
     const schema = registry.known(pathOf(name.schema, subject));
     if ('problem' in schema) {
-      if (schema.isFinal) return unknown(`${schema.problem} Check that SCHEMA_REGISTRY_URL is that of the producers.`);
+      if (schema.isFinal) return unlisted(`${schema.problem} Check that SCHEMA_REGISTRY_URL is that of the producers.`);
       const what = isInTime ? schema.problem : `The schema registry did not respond in ${registryWithinMs / 1_000} s.`;
       return unknown(`${what} Check SCHEMA_REGISTRY_URL and its login, and try again when the registry responds.`);
     }
@@ -142,13 +116,10 @@ function schemaNameOf({ part, registry }: Source, { latin1, contentType }: Bytes
 }
 
 function plainFinding(latin1: string, envelopes: Envelopes): Finding {
-  const bytes = Buffer.from(latin1, 'latin1');
-  // biome-ignore lint/suspicious/noControlCharactersInRegex: text has none of them, except for white space and colours.
-  if (!isUtf8(bytes) || /[\x00-\x08\x0e-\x1a\x1c-\x1f]/.test(latin1))
-    return { kind: 'binary', problem: foreignFraming(latin1, false) };
+  if (!isText(latin1)) return { kind: 'binary', problem: foreignFraming(latin1, false) ?? resemblanceOf(latin1) };
   // The formats do not decode so much either, and the check would hold up other requests.
   if (latin1.length > decodedBytesMax) return { kind: /^\s*[[{]/.test(latin1) ? 'JSON' : 'text' };
-  const opened = attempt(() => envelopes.open(bytes));
+  const opened = attempt(() => envelopes.open(Buffer.from(latin1, 'latin1')));
   if (opened === undefined) return { kind: 'text' };
   if (isOfDebezium(opened.payload)) return { kind: 'Debezium' };
   const problem = opened.payload === 'null' ? nullValues : undefined;

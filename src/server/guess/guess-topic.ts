@@ -2,12 +2,14 @@ import type { Part } from '../../formats/codec.ts';
 import type { Bytes } from '../../formats/format.ts';
 import { envelopeRatio, type FormatName, tableFormat } from '../../formats/formats.ts';
 import { chooseFormat } from '../../formats/guess/choose.ts';
-import { type Finding, findKinds } from '../../formats/guess/kinds.ts';
+import type { Finding } from '../../formats/guess/findings.ts';
+import { findKinds } from '../../formats/guess/kinds.ts';
 import type { SchemaRegistry } from '../../formats/registry.ts';
 import type { KafkaClient } from '../../kafka/client.ts';
 import { policiesOf, retentionNotice } from '../../kafka/follow/retention.ts';
 import type { SampledRecord } from '../../kafka/read/newest-records.ts';
 import { BitacoraError } from '../../runtime/errors.ts';
+import { withCommas } from '../../runtime/with-commas.ts';
 import { isReserved } from '../../table/protocol/old-records.ts';
 import { contentTypeOf } from '../../table/protocol/records.ts';
 import { previewOf } from './preview.ts';
@@ -21,7 +23,7 @@ export interface GuessedSettings {
 }
 
 export interface GuessOptions {
-  readonly kafka: Pick<KafkaClient, 'sample'>;
+  readonly kafka: Pick<KafkaClient, 'sample' | 'hiddenOffsets'>;
   readonly topic: string;
   readonly registry: SchemaRegistry | undefined;
   /** What the user has chosen. It replaces the guess in `settings` and `preview`, and the rest is guessed to fit it. */
@@ -74,7 +76,7 @@ export async function guessTopic({
 
   const isPolicyUnknown = description.cleanupPolicy === undefined && given.rows === undefined && rows === 'records';
   const notes = [
-    records.length === 0 && 'The topic has no records, so its formats are unknown. Try again when it has some.',
+    records.length === 0 && whyNoRecords(await kafka.hiddenOffsets(topic)),
     problem !== undefined && `Not all of the newest records could be read: ${problem}.`,
     ...key.notes,
     ...value.notes,
@@ -95,6 +97,12 @@ export async function guessTopic({
     envelopeRatio: envelopeRatio(tableFormat(formats), measured),
     preview,
   };
+}
+
+function whyNoRecords(hiddenOffsets: number): string {
+  if (hiddenOffsets === 0) return 'The topic has no records, so its formats are unknown. Try again when it has some.';
+  const hidden = hiddenOffsets === 1 ? '1 record' : `up to ${withCommas(hiddenOffsets)} records`;
+  return `The formats are unknown, because an open transaction hid ${hidden} when the topic was read. Try again when it has ended. If it stays open, find it with "bitacora transactions list".`;
 }
 
 /** The keys, or the values, that are not empty. */

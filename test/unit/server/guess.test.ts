@@ -52,7 +52,8 @@ describe('the guess of formats', () => {
       headers: new Map(Object.entries(headers as Record<string, Buffer>)),
     }));
     const description = { topic: 't', cleanupPolicy: policy ?? undefined } as TopicDescription;
-    const kafka = { sample: async () => ({ description, records: records.toReversed(), problem: undefined }) };
+    const sample = async () => ({ description, records: records.toReversed(), problem: undefined });
+    const kafka = { sample, hiddenOffsets: async () => 0 };
     return guessTopic({ kafka, topic: 't', registry, settings });
   }
 
@@ -84,6 +85,48 @@ describe('the guess of formats', () => {
     expect(await notesOf([19.99, 0, -3].map(double))).to.include('may be of the type double');
     expect(await notesOf([19.99, 0, -3].map(float))).to.include('may be of the type float');
     for (const numbers of [[0], [0, 7, 1_700_000_000_000]]) expect(await notesOf(numbers.map(long))).to.equal('');
+  });
+
+  it('admits doubt about integers that are enormous, and shows little-endian ones as bytes', async () => {
+    const each = (bytesOf: (n: number) => Buffer) => values(...Array.from({ length: 50 }, (_, i) => bytesOf(i + 1)));
+    expect((await guess(each((n) => Buffer.of(8, n, 16, 1)))).notes.join()).to.match(/Protobuf.*choose "bytes"/);
+    for (const size of [4, 8]) {
+      const found = await guess(each((n) => Buffer.from(long(7 * n).subarray(-size)).reverse()));
+      expect(found.settings.valueFormat).to.equal('bytes');
+      expect(found.notes.join()).to.include('little-endian');
+    }
+  });
+
+  it('lets neither a stray text spoil longs, nor stray bytes turn texts into longs', async () => {
+    const keyed = (...keys: (string | Buffer)[]) => guess(keys.map((key) => ({ key, value: '{}' })));
+    const found = await keyed(long(1_000), long(1_001), long(1_002), 'test');
+    expect(found.settings.keyFormat).to.equal('long');
+    expect(found.notes.join()).to.include('3 long, 1 text');
+    expect((await keyed('user-001', 'user-002', 'user-003', long(1))).settings.keyFormat).to.equal('auto');
+  });
+
+  it('reads text with separators, and names what other bytes seem to be', async () => {
+    const fix = '8=FIX.4.4\x0135=D\x0158=paid\x01';
+    expect(shown(await guess(values(fix)))).to.deep.equal([fix]);
+    for (const [bytes, name] of [
+      [Buffer.from('Se envió a Málaga', 'latin1'), 'Latin-1'],
+      [Buffer.from('order paid', 'utf16le'), 'UTF-16'],
+      [Buffer.from('aced000574000161ff', 'hex'), 'ObjectOutputStream'],
+    ] as const)
+      expect((await guess(values(bytes))).notes.join()).to.include(name);
+  });
+
+  it("does not blame the registry for Kafka's own topics, or for other bytes that begin with a zero", async () => {
+    const commit = Buffer.from('0001000762696c6c696e6700066f726465727300000000', 'hex');
+    const other = await guess(values(commit));
+    expect([other.settings.valueFormat, other.notes]).to.deep.equal(['bytes', []]);
+    const value = Buffer.from('00000008636f6e73756d657200000001', 'hex');
+    const records = [{ partition: 0, offset: 0, timestampMs: 0, key: commit, value, headers: undefined }];
+    const description = { cleanupPolicy: 'compact' } as TopicDescription;
+    const kafka = { sample: async () => ({ description, records, problem: undefined }), hiddenOffsets: async () => 0 };
+    const { settings, notes } = await guessTopic({ kafka, topic: '__consumer_offsets', registry });
+    expect(settings).to.include({ keyFormat: 'bytes', valueFormat: 'bytes' });
+    expect(notes.join()).to.include('Kafka writes this topic').and.not.to.include('REGISTRY');
   });
 
   it('takes "__deleted" for a mark of Debezium only at the top of a value', async () => {

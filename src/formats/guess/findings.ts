@@ -1,0 +1,27 @@
+/** What a key or a value looks like. `scalar` is JSON that may be text as well, such as `42`. */
+export type Kind =
+  | 'text'
+  | 'scalar'
+  | 'JSON'
+  | 'int'
+  | 'long'
+  | 'Connect'
+  | 'Debezium'
+  | 'Avro'
+  | 'Protobuf'
+  | 'JSON Schema'
+  | 'unknown schema'
+  | 'binary';
+
+export interface Finding {
+  readonly kind: Kind;
+  /** Set if a header names the schema, and not the bytes. */
+  readonly isNamedInHeader?: boolean;
+  /** Why it cannot be decoded or may be of another kind, and what to do. */
+  readonly problem?: string | undefined;
+}
+
+/** Whether the bytes are neither text nor known to name a schema. */
+export function isUnread({ kind, isNamedInHeader }: Finding): boolean {
+  return kind === 'binary' || (kind === 'unknown schema' && !isNamedInHeader);
+}

@@ -1,0 +1,45 @@
+import type { Bytes } from '../format.ts';
+import { type Finding, isUnread } from './findings.ts';
+import { isText } from './text.ts';
+
+const littleEndian =
+  'It seems to be a little-endian integer, as .NET, Go and C write it. The formats "int" and "long" are big-endian, and would show a wrong number.';
+const enormous =
+  'Most of them are enormous, so they may be other bytes of this length, such as Protobuf or a hash. If so, choose "bytes".';
+
+/** The length of the numbers that the sample may consist of, beside some stray texts or numbers of the other length. */
+export function numberSizeOf(all: readonly Bytes[]): number | undefined {
+  if (!all.every(({ latin1 }) => latin1.length === 4 || latin1.length === 8 || isText(latin1))) return undefined;
+  return [4, 8].find((size) => 2 * all.filter(({ latin1 }) => latin1.length === size).length > all.length);
+}
+
+/** One finding for all bytes of a number's length, which so far have the `findings`. undefined: most of them are readable. */
+export function numberFinding(all: readonly Bytes[], findings: readonly Finding[]): Finding | undefined {
+  if (2 * findings.filter(isUnread).length < findings.length) return undefined;
+  const numbers = all.map(({ latin1 }) => Buffer.from(latin1, 'latin1'));
+  const isShort = numbers[0]!.length === 4;
+  const kind = isShort ? 'int' : 'long';
+  // Without the registry, nothing tells a long from a schema's id with three bytes of Avro.
+  if (findings.every((each) => each.kind === 'unknown schema'))
+    return { kind, problem: `They may also name a schema. ${findings[0]!.problem}` };
+  if (areFractions(numbers)) {
+    const problem = `They may be of the type ${isShort ? 'float' : 'double'}, which no format reads. If so, the integers shown are wrong: choose "bytes".`;
+    return { kind, problem };
+  }
+  if (2 * numbers.filter(isEnormous).length <= numbers.length) return { kind };
+  const areReversed = numbers.every((bytes) => !isEnormous(Buffer.from(bytes).reverse()));
+  return areReversed ? { kind: 'binary', problem: littleEndian } : { kind, problem: enormous };
+}
+
+/** Whether an integer needs its first byte. */
+function isEnormous(bytes: Buffer): boolean {
+  return bytes[0] !== 0 && bytes[0] !== 0xff;
+}
+
+/** Whether all are floats or doubles of an everyday size. As integers, those are enormous. */
+function areFractions(numbers: readonly Buffer[]): boolean {
+  const sizes = numbers
+    .map((bytes) => Math.abs(bytes.length === 4 ? bytes.readFloatBE() : bytes.readDoubleBE()))
+    .filter((size) => size !== 0);
+  return sizes.length > 0 && sizes.every((size) => size > 1e-9 && size < 1e15);
+}

@@ -1,0 +1,30 @@
+// biome-ignore-all lint/suspicious/noControlCharactersInRegex: Control characters tell text from other bytes.
+import { isUtf8 } from 'node:buffer';
+
+/** Text has no control characters, except for white space and colors. */
+const controls = /[\x00-\x08\x0e-\x1a\x1c-\x1f]/;
+/** FIX, HL7, Hive and the like put a few control characters between their fields. */
+const separated = /^[ -~][^\x00\x04-\x08\x0e-\x1a]{8,}$/;
+
+/** Bytes that no format reads, by how they begin. */
+const signatures: readonly (readonly [RegExp, string])[] = [
+  [/^\xac\xed\x00\x05/, "It seems to be an object of Java's ObjectOutputStream, which only Java can read."],
+  [/^\x28\xb5\x2f\xfd/, 'It seems to be compressed with Zstandard, which no format reads.'],
+  [/^\x04\x22\x4d\x18/, 'It seems to be compressed with LZ4, which no format reads.'],
+  [/^(\xff\xfe|\xfe\xff|\x00)?([ -~]\x00){4}/, 'It seems to be text in UTF-16, and the format "string" needs UTF-8.'],
+  [
+    /^([\t\n\r -~]|[\xa0-\xff](?![\xa0-\xff]{2})){12,}$/,
+    'It seems to be text in Latin-1 or a similar encoding, and the format "string" needs UTF-8.',
+  ],
+];
+const signatureBytesMax = 1_024;
+
+export function isText(latin1: string): boolean {
+  return (!controls.test(latin1) || separated.test(latin1)) && isUtf8(Buffer.from(latin1, 'latin1'));
+}
+
+/** What bytes that are no text in UTF-8 seem to be, as a sentence for users. undefined: nothing is known of them. */
+export function resemblanceOf(latin1: string): string | undefined {
+  const start = latin1.slice(0, signatureBytesMax);
+  return signatures.find(([signature]) => signature.test(start))?.[1];
+}
