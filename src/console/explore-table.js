@@ -19,7 +19,10 @@ import { previewTable } from './explore-preview.js';
  * @property {Error | undefined} [problem] why the last request was refused
  */
 
-const keyFormats = ['auto', 'string', 'json', 'int', 'long', 'registry', 'connect', 'bytes'];
+const keyFormats = [
+  ...['auto', 'string', 'json', 'int', 'long', 'float', 'double', 'registry', 'connect', 'msgpack', 'cbor', 'gzip'],
+  ...['padded-json', 'time-window', 'time-window-changelog', 'session-window', 'bytes'],
+];
 const valueFormats = [...keyFormats, 'debezium'];
 const rowKinds = { keys: 'Last of each key', records: 'Every record' };
 const spans = {

@@ -30,6 +30,7 @@ export {
   bytes,
   type Format,
   type FormatOf,
+  formatNamed,
   json,
   type RegistryOptions,
   registry,

@@ -2,7 +2,7 @@ import { isUtf8 } from 'node:buffer';
 import { avroCodec } from '../formats/avro/codec.ts';
 import { attempt } from '../formats/codec.ts';
 import { plain, type Format as StoredFormat, type TableFormat } from '../formats/format.ts';
-import { tableFormat } from '../formats/formats.ts';
+import { type EncodingName, encodingNames, isEncodingName, tableFormat } from '../formats/formats.ts';
 import { parseExactly } from '../formats/query/javascript.ts';
 import { faultOf, type RegistryConnection, SchemaRegistry } from '../formats/registry.ts';
 import { withoutTimeMarks } from '../formats/times/time.ts';
@@ -166,13 +166,38 @@ export function registry<T>(connection: RegistryOptions): FormatOf<T> {
         return members[part] as T;
       },
     };
-    // A decoded key is text, as over HTTP.
-    const textOf = (key: T): Buffer => asBuffer(string.encode(typeof key === 'string' ? key : jsonOf(key)) as Buffer);
     encodedByTable.add(typed);
-    byValue.set(typed, () => ({ format: table, textOf }));
+    byValue.set(typed, () => ({ format: table, textOf: keyText }));
     queried.set(typed, format);
     return typed;
   };
+}
+
+/** A format that needs no schema, by its name in docs/FORMATS.md, such as `msgpack`. Values are their JSON, and keys are text. */
+export function formatNamed<T>(name: EncodingName): FormatOf<T> {
+  if (!isEncodingName(name)) throw new TypeError(`formatNamed(): the name must be one of ${encodingNames.join(', ')}`);
+  return ({ topic, part }) => {
+    const table = tableFormat({ topic, key: 'auto', value: 'auto', [part]: name, registry: undefined });
+    const format = table[part];
+    const typed: Format<T> = {
+      encode: (value) =>
+        part === 'key' ? format.bytesOf(keyText(value), 'text') : format.bytesOf(Buffer.from(jsonOf(value)), 'json'),
+      decode: (buffer) => {
+        const members = parseExactly(`{${format.members(buffer.toString('latin1'))}}`) as Members;
+        if ('keyEncoding' in members) throw new Error(`it is not a key of the format ${name}`);
+        if (members.decodeError !== undefined) throw new Error(members.decodeError);
+        return members[part] as T;
+      },
+    };
+    byValue.set(typed, () => ({ format: table, textOf: keyText }));
+    queried.set(typed, format);
+    return typed;
+  };
+}
+
+/** A decoded key is text, as over HTTP. */
+function keyText(key: unknown): Buffer {
+  return asBuffer(string.encode(typeof key === 'string' ? key : jsonOf(key)) as Buffer);
 }
 
 /** `bytes` is the result of a format's `encode`, which the caller may have written. */

@@ -14,6 +14,8 @@ import {
 } from './codec.ts';
 import { ConnectFormat } from './connect/connect-format.ts';
 import { editWith } from './edit.ts';
+import { encodedFormat } from './encodings/encoded-format.ts';
+import { encodingNames, isEncodingName } from './encodings/encodings.ts';
 import {
   asItIs,
   asUtf8,
@@ -38,7 +40,19 @@ import type { Spelling, Spellings } from './spelling.ts';
 
 export { betterFormats, envelopeRatio } from './connect/advice.ts';
 
-export const formatNames = ['auto', 'bytes', 'string', 'json', 'int', 'long', 'registry', 'connect'] as const;
+export { type EncodingName, encodingNames, isEncodingName } from './encodings/encodings.ts';
+
+export const formatNames = [
+  'auto',
+  'bytes',
+  'string',
+  'json',
+  'int',
+  'long',
+  'registry',
+  'connect',
+  ...encodingNames,
+] as const;
 export const valueFormatNames = [...formatNames, 'debezium'] as const;
 export type FormatName = (typeof valueFormatNames)[number];
 
@@ -176,6 +190,7 @@ export function tableFormat({ topic, key, value, registry, valuesAre, keep }: Ta
     if (name === 'bytes') {
       return { members: (latin1) => base64Member(part, Buffer.from(latin1, 'latin1')), bytesOf: asItIs };
     }
+    if (isEncodingName(name)) return encodedFormat(part, name, misfit);
     const subject = `${topic}-${valuesAre ?? part}`;
     if (name === 'connect' || name === 'debezium') {
       const framed = registry && new RegistryFormat({ part, subject, registry, isAuto: true, dialect: name, misfit });

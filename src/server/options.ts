@@ -237,7 +237,7 @@ export const options = {
     env: 'VALUE_FORMAT',
     type: eachTopic(oneOf(...valueFormatNames)),
     default: 'auto',
-    help: 'How values are written, for JSON in responses and requests. auto: text or bytes, and with SCHEMA_REGISTRY_URL also what its schemas describe. int and long: as Java’s serializers write them. connect: as Kafka Connect’s converters do. debezium: the rows in its change events, read-only. See docs/FORMATS.md.',
+    help: 'How values are written, for JSON in responses and requests. auto: text or bytes, and with SCHEMA_REGISTRY_URL also what its schemas describe. int, long, float and double: as Java’s serializers write them. connect: as Kafka Connect’s converters do. debezium: the rows in its change events, read-only. See docs/FORMATS.md.',
   },
   keyFormat: {
     env: 'KEY_FORMAT',

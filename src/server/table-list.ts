@@ -87,7 +87,7 @@ function checkKeep(table: TableSettings, entry: FileTable | undefined): void {
     throw new FatalError(`table "${name}" has records as rows, and so cannot have "keep: rows": set "keep: all"`);
   }
   const refusal = `table "${name}" keeps only rows, and so`;
-  if (['bytes', 'string', 'int', 'long'].includes(valueFormat)) {
+  if (['bytes', 'string', 'int', 'long', 'float', 'double'].includes(valueFormat)) {
     throw new FatalError(`${refusal} cannot have values of the format ${valueFormat}: set "keep: all"`);
   }
   if (entry?.own.readOnly === false) throw new FatalError(`${refusal} takes no writes: remove "readOnly: false"`);

@@ -1,4 +1,5 @@
 import type { Part } from '../codec.ts';
+import { type EncodingName, encodingNames, isEncodingName } from '../encodings/encodings.ts';
 import type { FormatName } from '../formats.ts';
 import type { Finding, Kind } from './findings.ts';
 
@@ -10,7 +11,7 @@ export interface Choice {
   readonly notes: readonly string[];
 }
 
-const formats: Readonly<Record<Kind, FormatName>> = {
+const formats: Readonly<Record<Exclude<Kind, EncodingName>, FormatName>> = {
   text: 'string',
   scalar: 'json',
   JSON: 'json',
@@ -26,10 +27,13 @@ const formats: Readonly<Record<Kind, FormatName>> = {
   binary: 'bytes',
 };
 
+const formatOf = (kind: Kind): FormatName => (isEncodingName(kind) ? kind : formats[kind]);
+
 /** A format with fields still shows other records as text or bytes, so it wins even if only this share of them fits it. */
 const fieldsShareMin = 0.25;
-/** These formats read no text, so they win only if most of a sample fits them. */
-const binaryFormats: readonly FormatName[] = ['int', 'long'];
+/** One of these formats wins if it reads most of a sample. */
+const binaryFormats: readonly FormatName[] = ['int', 'long', ...encodingNames];
+const alsoRead: Partial<Record<FormatName, FormatName[]>> = { gzip: ['json', 'string'], 'padded-json': ['json'] };
 const problemsMax = 3;
 
 /** `isOfDebezium`: these are the keys of change events. */
@@ -75,9 +79,9 @@ function formatFor(
   counts: readonly (readonly [Kind, number])[],
   isOfDebezium: boolean,
 ): FormatName {
-  const wanted = new Set(counts.map(([kind]) => formats[kind]));
+  const wanted = new Set(counts.map(([kind]) => formatOf(kind)));
   const countOf = (...names: FormatName[]): number =>
-    counts.reduce((sum, [kind, count]) => sum + (names.includes(formats[kind]) ? count : 0), 0);
+    counts.reduce((sum, [kind, count]) => sum + (names.includes(formatOf(kind)) ? count : 0), 0);
   if (part === 'key') {
     // Only this format reads a key without a framing by the schema of its subject.
     if (findings.every(({ kind, isNamedInHeader }) => isNamedInHeader && kind !== 'unknown schema')) return 'registry';
@@ -86,7 +90,9 @@ function formatFor(
       if (wanted.delete(name)) wanted.add('connect');
   }
   if (wanted.size === 1) return [...wanted][0]!;
-  const ofMost = binaryFormats.find((name) => 2 * countOf(name) > findings.length);
+  const ofMost = binaryFormats.find(
+    (name) => wanted.has(name) && 2 * countOf(name, ...(alsoRead[name] ?? [])) > findings.length,
+  );
   if (ofMost !== undefined) return ofMost;
   const withFields = countOf('json', 'connect', 'debezium', 'registry');
   // A key that does not fit its format is shown in base64, and `auto` shows text as it is.
@@ -104,7 +110,7 @@ function problemNotes(part: Part, findings: readonly Finding[], format: FormatNa
     if (problem === undefined || isChance(finding, findings)) return [];
     if (kind === 'unknown schema') return `Some ${part}s name a schema, and cannot be decoded. ${problem}`;
     if (kind === 'binary') return `A ${part} cannot be decoded. ${problem}`;
-    if (kind === 'int' || kind === 'long') return `The ${part}s look like numbers. ${problem}`;
+    if (['int', 'long', 'float', 'double'].includes(kind)) return `The ${part}s look like numbers. ${problem}`;
     return part === 'value' && format !== 'debezium' ? `Some values are the JSON null. ${problem}` : [];
   });
   return [...new Set(notes)].slice(0, problemsMax);

@@ -1,3 +1,5 @@
+import type { EncodingName } from '../encodings/encodings.ts';
+
 /** What a key or a value looks like. `scalar` is JSON that may be text as well, such as `42`. */
 export type Kind =
   | 'text'
@@ -5,6 +7,7 @@ export type Kind =
   | 'JSON'
   | 'int'
   | 'long'
+  | EncodingName
   | 'Connect'
   | 'Debezium'
   | 'Avro'

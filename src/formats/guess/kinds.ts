@@ -11,6 +11,7 @@ import { pathOf } from '../registry/paths.ts';
 import type { SchemaRegistry } from '../registry.ts';
 import { decodedBytesMax, RegistryFormat } from '../registry-format.ts';
 import { confluentHeaderIn, framed, type SchemaName } from '../schema-id.ts';
+import { withEncodings } from './encoded.ts';
 import type { Finding, Kind } from './findings.ts';
 import { numberFinding, numberSizeOf } from './numbers.ts';
 import { isText, resemblanceOf } from './text.ts';
@@ -45,11 +46,12 @@ export async function findKinds(source: Source, all: readonly Bytes[]): Promise<
   const named = await schemaFindings(source, all, size === undefined ? schemasMax : schemasOfLongsMax);
   const envelopes = new Envelopes();
   const pace = paced();
-  const findings: Finding[] = [];
+  const plain: Finding[] = [];
   for (const [i, { latin1 }] of all.entries()) {
     await pace();
-    findings.push(named[i] ?? plainFinding(latin1, envelopes));
+    plain.push(named[i] ?? plainFinding(latin1, envelopes));
   }
+  const findings = await withEncodings(source.part, all, plain);
   if (size === undefined) return findings;
   const hasSize = (_: unknown, i: number): boolean => all[i]!.latin1.length === size;
   const number = numberFinding(all.filter(hasSize), findings.filter(hasSize));

@@ -22,10 +22,8 @@ export function numberFinding(all: readonly Bytes[], findings: readonly Finding[
   // Without the registry, nothing tells a long from a schema's id with three bytes of Avro.
   if (findings.every((each) => each.kind === 'unknown schema'))
     return { kind, problem: `They may also name a schema. ${findings[0]!.problem}` };
-  if (areFractions(numbers)) {
-    const problem = `They may be of the type ${isShort ? 'float' : 'double'}, which no format reads. If so, the integers shown are wrong: choose "bytes".`;
-    return { kind, problem };
-  }
+  if (areFractions(numbers))
+    return { kind: isShort ? 'float' : 'double', problem: `If they are enormous integers, choose "${kind}".` };
   if (2 * numbers.filter(isEnormous).length <= numbers.length) return { kind };
   const areReversed = numbers.every((bytes) => !isEnormous(Buffer.from(bytes).reverse()));
   return areReversed ? { kind: 'binary', problem: littleEndian } : { kind, problem: enormous };

@@ -30,6 +30,15 @@ const needingFile = ['include=true', 'swap=true', 'strain=memory', 'strain=queri
 
 export const refusedPairs = [...refusedByNodes, ...needingFile.map((choice) => `file=false ${choice}`)];
 
-export type Scenario = Combination<typeof dimensions>;
+export type Scenario = Omit<Combination<typeof dimensions>, 'values'> & {
+  readonly values: (typeof dimensions.values)[number] | 'gzip';
+};
 
-export const scenarios: readonly Scenario[] = pairwise(dimensions, refusedPairs);
+const pairs = pairwise(dimensions, refusedPairs);
+
+/** The format `gzip` stands for those without a schema. It repeats some scenarios of JSON, so that it adds few runs. */
+const gzipped = pairs
+  .filter(({ values, strain }) => values === 'json' && !strain)
+  .map((scenario) => ({ ...scenario, values: 'gzip' }) as const);
+
+export const scenarios: readonly Scenario[] = [...pairs, ...gzipped];

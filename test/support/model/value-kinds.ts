@@ -1,4 +1,5 @@
-import { type Format, type FormatOf, json, registry } from '../../../src/embed/embed.ts';
+import { gunzipSync, gzipSync } from 'node:zlib';
+import { type Format, type FormatOf, formatNamed, json, registry } from '../../../src/embed/embed.ts';
 import type { Scenario } from './scenarios.ts';
 import { enveloped, framed, type SchemaName, unenveloped, unframed } from './schemas.ts';
 
@@ -35,6 +36,13 @@ export const valueKinds: Readonly<Record<Scenario['values'], (versions: number) 
     encode: (value) => Buffer.from(JSON.stringify(hasNote(versions, value) ? { note, ...value } : value)),
     decode: (bytes) => JSON.parse(bytes.toString()),
     libraryFormat: () => json(),
+  }),
+  gzip: (versions) => ({
+    format: 'gzip',
+    encode: (value) => gzipSync(valueKinds.json(versions).encode(value)),
+    // A watch with a filter may return its values as JSON.
+    decode: (bytes) => JSON.parse(String(bytes[0] === 0x1f ? gunzipSync(bytes) : bytes)),
+    libraryFormat: () => formatNamed('gzip'),
   }),
   connect: (versions) => {
     const encode = (value: Value): Buffer =>

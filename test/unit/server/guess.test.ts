@@ -3,6 +3,7 @@ import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import type { ServerResponse } from 'node:http';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
+import { gzipSync } from 'node:zlib';
 import avsc from 'avsc';
 import { expect } from 'chai';
 import type { Message } from 'kafkajs';
@@ -16,6 +17,7 @@ import { type Guess, type GuessOptions, guessTopic } from '../../../src/server/g
 import { type SuggestedTable, suggestedYaml } from '../../../src/server/guess/suggest.ts';
 import { options } from '../../../src/server/options.ts';
 import { configOf } from '../../support/arguments.ts';
+import { sample } from '../../support/encoded-samples.ts';
 import { silentLogger } from '../../support/kafka-log.ts';
 import type { HexRecord } from '../../support/registry/apicurio/records.ts';
 import { recorded } from '../../support/schema-node.ts';
@@ -52,8 +54,10 @@ describe('the guess of formats', () => {
       headers: new Map(Object.entries(headers as Record<string, Buffer>)),
     }));
     const description = { topic: 't', cleanupPolicy: policy ?? undefined } as TopicDescription;
-    const sample = async () => ({ description, records: records.toReversed(), problem: undefined });
-    const kafka = { sample, hiddenOffsets: async () => 0 };
+    const kafka = {
+      sample: async () => ({ description, records: records.toReversed(), problem: undefined }),
+      hiddenOffsets: async () => 0,
+    };
     return guessTopic({ kafka, topic: 't', registry, settings });
   }
 
@@ -78,13 +82,40 @@ describe('the guess of formats', () => {
     expect(without.notes.join()).to.include('may also name a schema. Set SCHEMA_REGISTRY_URL');
   });
 
-  it('says that numbers are shown wrongly if they look like floats or doubles', async () => {
-    const double = (number: number): Buffer => Buffer.from(Float64Array.of(number).buffer).reverse();
-    const float = (number: number): Buffer => Buffer.from(Float32Array.of(number).buffer).reverse();
+  it('reads floats and doubles as such, and says that they may be integers', async () => {
+    for (const [format, integer] of [
+      ['float', 'int'],
+      ['double', 'long'],
+    ] as const) {
+      const found = await guess(values(...['19.99', '0', '-3'].map((name) => sample(format, `number ${name}`))));
+      expect([found.settings.valueFormat, shown(found)]).to.deep.equal([format, [19.99, 0, -3]]);
+      expect(found.notes.join()).to.include(`choose "${integer}"`);
+    }
     const notesOf = async (all: Buffer[]) => (await guess(values(...all))).notes.join();
-    expect(await notesOf([19.99, 0, -3].map(double))).to.include('may be of the type double');
-    expect(await notesOf([19.99, 0, -3].map(float))).to.include('may be of the type float');
     for (const numbers of [[0], [0, 7, 1_700_000_000_000]]) expect(await notesOf(numbers.map(long))).to.equal('');
+  });
+
+  it('finds the formats that need no schema, also beside a stray record', async () => {
+    for (const format of ['msgpack', 'cbor', 'gzip', 'padded-json'] as const) {
+      const order = sample(format, 'order');
+      const alone = await guess(values(order), 'delete');
+      expect([alone.settings.valueFormat, alone.notes]).to.deep.equal([format, []]);
+      expect(shown(alone)[0]).to.include({ state: 'paid' });
+      expect((await guess(values(order, order, 'test'))).settings.valueFormat).to.equal(format);
+    }
+    for (const [format, name] of [
+      ['gzip', 'order'],
+      ['padded-json', 'nul'],
+      ['padded-json', 'utf-16'],
+    ] as const)
+      expect((await guess(values('{}', '{}', sample(format, name)))).settings.valueFormat).to.equal(format);
+    for (const format of ['time-window', 'time-window-changelog', 'session-window'] as const) {
+      const found = await guess([{ key: sample(format, 'ana'), value: long(5) }], 'delete');
+      expect([found.settings.keyFormat, found.notes]).to.deep.equal([format, []]);
+      expect(shown(found)[0]).to.have.nested.property('$record.key.key', 'ana');
+    }
+    const large = await guess(values(gzipSync(Buffer.alloc(2 ** 21, 'a'))));
+    expect(large.notes.join()).to.include('It is gzipped, but it inflates to more than 1 MiB');
   });
 
   it('admits doubt about integers that are enormous, and shows little-endian ones as bytes', async () => {

@@ -1,0 +1,28 @@
+import { cbor } from './cbor.ts';
+import type { Encoding } from './encoding.ts';
+import { double, float } from './floats.ts';
+import { gzip } from './gzip.ts';
+import { msgpack } from './msgpack.ts';
+import { paddedJson } from './padded-json.ts';
+import { sessionWindow, timeWindow, timeWindowChangelog } from './windows.ts';
+
+/** The encodings by the names of their formats. docs/FORMATS.md describes each. */
+export const encodings = {
+  float,
+  double,
+  msgpack,
+  cbor,
+  gzip,
+  'padded-json': paddedJson,
+  'time-window': timeWindow,
+  'time-window-changelog': timeWindowChangelog,
+  'session-window': sessionWindow,
+} as const satisfies Readonly<Record<string, Encoding>>;
+
+export type EncodingName = keyof typeof encodings;
+
+export const encodingNames = Object.keys(encodings) as readonly EncodingName[];
+
+export function isEncodingName(name: string): name is EncodingName {
+  return Object.hasOwn(encodings, name);
+}

@@ -1,0 +1,79 @@
+import { MalformedError } from '../avro/bounds.ts';
+import { integerJson, roundingError, utf8Of, type View } from '../codec.ts';
+import { JsonReader } from '../json/text.ts';
+import { fitsFloat, plainNumber, queriedFloat } from '../numbers.ts';
+import { avroTimes } from '../times/numbered.ts';
+
+// The JSON of the values that several encodings have. It is the same as for Avro's types.
+
+export type Scalar = string | number | bigint | boolean | null | undefined | Uint8Array;
+
+export function scalarJson(value: Scalar, view: View): string {
+  if (typeof value === 'bigint') return view === 'shown' ? integerJson(value) : String(value);
+  if (typeof value === 'number') return floatJson(value, view);
+  if (value !== undefined && !(value instanceof Uint8Array)) return JSON.stringify(value);
+  checkNotKey(view);
+  return value === undefined ? 'null' : `"${Buffer.from(value).toString('base64')}"`;
+}
+
+export function floatJson(value: number, view: View): string {
+  const isNegativeZero = Object.is(value, -0);
+  if (Number.isFinite(value) && !isNegativeZero) return String(value);
+  checkNotKey(view);
+  if (isNegativeZero) return '-0';
+  return view === 'queried' ? queriedFloat(`"${value}"`) : `"${value}"`;
+}
+
+/** The JSON of a time in nanoseconds since 1970, with 3, 6 or 9 digits after the seconds. */
+export function timeJson(nanos: bigint, view: View): string {
+  const [unit, size] =
+    nanos % 1_000_000n === 0n ? ['millis', 1_000_000n] : nanos % 1_000n === 0n ? ['micros', 1_000n] : ['nanos', 1n];
+  const json = avroTimes[`long timestamp-${unit}`]!.jsonOf(nanos / size, view);
+  if (json === undefined) throw new MalformedError('it has a time that ISO 8601 cannot express');
+  return json;
+}
+
+/** The name of the member for a map's key, with its quotes. */
+export function nameJson(key: Scalar, view: View): string {
+  if (typeof key === 'string') return JSON.stringify(key);
+  checkNotKey(view);
+  return `"${scalarJson(key, 'shown').replaceAll('"', '')}"`;
+}
+
+export function nestedNameError(): MalformedError {
+  return new MalformedError('a key of one of its maps is not a simple value');
+}
+
+/** Call this for a value that JSON shows as another type. Two keys could get the same text that way, so such a key stays bytes. */
+export function checkNotKey(view: View): void {
+  if (view === 'comparable') throw new MalformedError('it has a value that JSON has no type for');
+}
+
+/** The value of valid JSON, for a library to encode. An integer beyond 32 bits is a `bigint`. Throws a `MismatchError`. */
+export function encodableOf(json: string): unknown {
+  const reader = new JsonReader(json);
+  const next = (): unknown => {
+    if (reader.first === '{') return Object.fromEntries(reader.map(() => [checked(reader.name()), next()]));
+    if (reader.first === '[') return reader.map(next);
+    const token = reader.value();
+    if (/^[-\d]/.test(token)) return numberOf(token);
+    return token.startsWith('"') ? checked(JSON.parse(token)) : JSON.parse(token);
+  };
+  return next();
+}
+
+function checked(text: string): string {
+  utf8Of(text);
+  return text;
+}
+
+function numberOf(token: string): number | bigint {
+  const plain = plainNumber(token);
+  const integer = /^-?\d+$/.test(plain) ? BigInt(plain) : undefined;
+  if (integer !== undefined && integer >= -(2n ** 63n) && integer < 2n ** 64n)
+    return BigInt.asIntN(32, integer) === integer || BigInt.asUintN(32, integer) === integer
+      ? Number(integer)
+      : integer;
+  if (!fitsFloat(token, 64)) throw roundingError(token, 64);
+  return Number(token);
+}
