@@ -8,6 +8,11 @@ export function costNote({ index, examined }) {
   return `Examined ${rowCount(examined)} for this page, ${index ? `with the index on ${index}` : 'without an index'}.`;
 }
 
+/** Returns undefined unless an open transaction hides records. @param {import('./api.js').Table} table */
+export function hiddenNote({ reason }) {
+  return reason?.includes('an open transaction') ? `Records are missing: ${reason}.` : undefined;
+}
+
 /** @param {string | undefined} since as a table of records reports it */
 export function completeNote(since) {
   if (since === undefined) return undefined;

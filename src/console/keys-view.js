@@ -1,5 +1,5 @@
 // Draws the page with keys: a page of keys or rows, and one of them in detail.
-import { aboutTable, completeNote, costNote, keepNote } from './about.js';
+import { aboutTable, completeNote, costNote, hiddenNote, keepNote } from './about.js';
 import { keyParameter, keyText } from './api.js';
 import { cardId, cardList, toggledColumns } from './cards.js';
 import { columnChooser } from './chooser.js';
@@ -126,7 +126,7 @@ function rowsView(page, table, list, all) {
   const problems = [all instanceof Error && all.message, live?.problem?.message, saving.problem];
   const notes = [
     isBuilding ? buildingNote : place.search !== '' && searchNote(page.sample.fields),
-    completeNote(list.completeSince ?? table.completeSince),
+    hiddenNote(table) ?? completeNote(list.completeSince ?? table.completeSince),
     keepNote(table),
     costNote(list),
     notJson && 'Values that are not JSON are left out.',
@@ -208,6 +208,8 @@ function rowsView(page, table, list, all) {
 function emptyList(page, shown) {
   const { skipped, completeSince } = shown;
   const { table, prefix } = page.place;
+  const hidden = hiddenNote(shown);
+  if (hidden) return h('p.empty', hidden);
   if (page.isRecords)
     return h('div.empty', h('p', `The table “${table}” has no records.`), h('p', completeNote(completeSince)));
   if (prefix !== '') return h('p.empty', `No key begins with “${keyText(prefix)}”.`);

@@ -89,6 +89,8 @@ export function* cutPage(
   const unmatched = explains && inclusion && query.after === undefined ? yield* inclusion.hints() : [];
   const hints = [...sampled, ...passed, ...unmatched];
   if (result.undecodedField !== undefined) hints.push(undecodedHint(result.undecodedField));
+  // The counts are those of all keys.
+  if (query.after === undefined && !query.view.isPrivate) hints.push(...table.replica.unavailable.hints(query));
   return {
     entries,
     after: after && query.order.format(after),

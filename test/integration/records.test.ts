@@ -207,6 +207,8 @@ describe(`a table of records, on ${kafkaName}`, function () {
         { '$record.type': 'shop.Made', count: 3 },
         { '$record.type': 'shop.Paid', count: 2 },
       ]);
+      const ofConnect = await serve({ valueFormat: 'connect' }, { SCHEMA_REGISTRY_URL: registry.url });
+      expect(await allRows(ofConnect, { where: { '$record.type': 'shop.Paid' } })).to.deep.equal(paid);
     } finally {
       await registry.stop();
     }

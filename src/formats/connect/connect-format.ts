@@ -79,6 +79,10 @@ export class ConnectFormat implements Format {
     return this.#options.framed?.lacksSchema(latin1, contentType) ?? false;
   }
 
+  typeOf(value: Buffer, contentType: string | undefined): string | undefined {
+    return isFramed(value[0], contentType) ? this.#options.framed?.typeOf(value, contentType) : undefined;
+  }
+
   get schemas(): UsedSchemas | undefined {
     return this.#options.framed?.schemas;
   }

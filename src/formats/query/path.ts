@@ -36,7 +36,7 @@ const knownPathsMax = 128;
 function rowPartsOf(name: string): number {
   if (!name.startsWith('$record')) return rowParts.fields;
   if (/^\$record\.(time|partition|offset)$/.test(name)) return rowParts.place;
-  return /^\$record\.(key|headers)(\.|$)/.test(name) ? rowParts.labels : rowParts.all;
+  return /^\$record\.(key|headers|headerValues)(\.|$)/.test(name) ? rowParts.labels : rowParts.all;
 }
 
 export function invalid(detail: string): BitacoraError {

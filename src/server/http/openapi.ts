@@ -249,6 +249,7 @@ const decoded = {
     'recordName?': string,
   }),
   'decodeError?': { ...string, description: 'Why the value is not in the format of the table.' },
+  'unavailable?': object({ fields: { type: 'array', items: string }, advice: string }),
 };
 const problem = { status: integer, code: choice(...Object.keys(errorTable)), detail: string };
 const position = { type: 'string', description: 'As in the header Bitacora-Position.' };
@@ -369,7 +370,7 @@ const schemas = {
     'completeSince?': completeSince,
     'hints?': {
       type: 'array',
-      description: 'Why nothing may have matched.',
+      description: 'Why the result may be empty, incomplete, or not what was meant.',
       items: object({
         code: { ...string, description: `One of ${hintCodes.join(', ')}. Later versions may have more.` },
         ...{ field: string, message: string, 'suggestions?': { type: 'array', items: string } },

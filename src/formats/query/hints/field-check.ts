@@ -9,11 +9,20 @@ import { type Path, shown, type Visitor } from '../path.ts';
 import { type Kind, kindAt, kinds, timeMarkAt } from '../value-text.ts';
 import type { FieldNames } from './field-names.ts';
 
-export const hintCodes = ['field_unknown', 'kind_differs', 'time_invalid', 'conditions_joined'] as const;
+export const hintCodes = [
+  'field_unknown',
+  'kind_differs',
+  'time_invalid',
+  'conditions_joined',
+  'not_a_number',
+  'include_unmatched',
+  'values_undecoded',
+'value_unavailable',
+] as const;
 
 /** A reason why a result may be empty, incomplete, or not what was meant. */
 export interface Hint {
-  readonly code: (typeof hintCodes)[number] | 'not_a_number' | 'include_unmatched' | 'values_undecoded';
+  readonly code: (typeof hintCodes)[number];
   readonly field: string;
   /** For a person. */
   readonly message: string;
