@@ -19,8 +19,8 @@ export interface Entry<T> extends Version {
   readonly value: T;
   readonly timestamp: number;
   readonly expiresAt?: number;
-/** Names the columns for which Debezium has sent its placeholder instead of a value. */
-readonly unavailable?: { readonly fields: readonly string[]; readonly advice: string };
+  /** Names the columns for which Debezium has sent its placeholder instead of a value. */
+  readonly unavailable?: { readonly fields: readonly string[]; readonly advice: string };
 }
 
 export interface Hint {

@@ -17,7 +17,7 @@ export const hintCodes = [
   'not_a_number',
   'include_unmatched',
   'values_undecoded',
-'value_unavailable',
+  'value_unavailable',
 ] as const;
 
 /** A reason why a result may be empty, incomplete, or not what was meant. */
