@@ -22,7 +22,7 @@ export interface Hint {
 }
 
 export interface CheckedField extends FieldFilter {
-  /** A field that holds only null causes no hint. */
+  /** A field that holds only null or empty arrays causes no hint. */
   readonly mayBeUnset?: boolean;
 }
 
@@ -152,7 +152,7 @@ export class FieldCheck {
     if (unmet === undefined) return undefined;
     const [json, { kind }] = unmet.constants[0]!;
     const held = heldText(this.#held);
-    if (this.#mayBeUnset && held === 'only null') return undefined;
+    if (this.#mayBeUnset && (held === 'only null' || held === 'only arrays')) return undefined;
     const holds = `${shown(field)} holds ${held}${isAll ? '' : ` in ${examined}`}`;
     const constant = json.length > 100 ? `${json.slice(0, 100)}…` : json;
     if (timeExamples.has(held)) {
