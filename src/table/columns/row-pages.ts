@@ -1,4 +1,4 @@
-import { type Format, rowParts } from '../../formats/format.ts';
+import type { Format } from '../../formats/format.ts';
 import { DocumentReader, isJson } from '../../formats/query/documents.ts';
 import { isUndecoded, isValueField } from '../../formats/records/undecoded.ts';
 import type { Rows } from '../../store/rows.ts';
@@ -165,7 +165,12 @@ export class RowPages {
     const { bytes, droppableAtMs } = entry;
     this.decoded += 1;
     this.#reader.parts = 0;
-    for (const { bit, path } of all) if ((page.known[offset]! & bit) === 0) this.#reader.parts |= path.rowParts;
+    let needsValueField = false;
+    for (const { bit, path } of all) {
+      if ((page.known[offset]! & bit) !== 0) continue;
+      this.#reader.parts |= path.rowParts;
+      needsValueField ||= isValueField(path);
+    }
     const document = documentIn(this.#reader, entry);
     if (document === 'lacking') page.states[offset] = stale;
     if (typeof document === 'string') return bytes;
@@ -175,8 +180,7 @@ export class RowPages {
     page.states[offset] = plain;
     if (droppableAtMs < page.expiresAtMs) page.expiresAtMs = droppableAtMs;
     // A query on the value's fields has to examine such a record, so that its result tells of it.
-    const hidesFields =
-      (this.#reader.parts & rowParts.fields) !== 0 && isUndecoded(this.#options.format, document, entry);
+    const hidesFields = needsValueField && isUndecoded(this.#options.format, document, entry);
     for (const column of all) {
       const cells = id >>> pageBits < column.pages.length ? column.pages[id >>> pageBits] : undefined;
       if (cells === undefined || (page.known[offset]! & column.bit) !== 0) continue;
