@@ -1,6 +1,7 @@
 import type { Document } from '../../formats/json/bytes.ts';
 import { DocumentReader } from '../../formats/query/documents.ts';
 import type { Place } from '../../formats/query/order.ts';
+import { isUndecoded, isValueField, mayBe } from '../../formats/records/undecoded.ts';
 import type { EntryCursor } from '../../store/entry-layout.ts';
 import { documentIn } from '../index/field-indexes.ts';
 import type { Table } from '../table.ts';
@@ -21,6 +22,8 @@ export interface Kept {
   readonly query: ViewedQuery;
   /** The last place in the order that can affect the result. It is undefined while the query runs. */
   readonly horizon: Place | undefined;
+  /** Whether the result already says that some records cannot be decoded. */
+  readonly tellsOfUndecoded: boolean;
   /** The result may have changed. This is called inside a write, so it must not read the store. */
   outdate(): void;
 }
@@ -131,8 +134,20 @@ export class Concerns {
       if (this.#found.size > 0) this.#found.clear();
       this.#try(this.#withoutConstants, entry, document);
       this.included.siftChild(document);
+      if (this.#armed.size > 0 && isUndecoded(this.#table.format.value, document, entry))
+        this.#tryUndecoded(entry, document);
     }
     this.#reader.release();
+  }
+
+  /** A record that cannot be decoded matches few filters, but a result has to say that it may have left the record out. */
+  #tryUndecoded(entry: EntryCursor, document: Document): void {
+    for (const kept of this.#armed) {
+      const { filter, view } = kept.query;
+      if (kept.tellsOfUndecoded || !view.sees(entry) || !filter.fields.some(({ path }) => isValueField(path))) continue;
+      this.#bytesLeft -= filter.passes * Math.max(passBytesMin, document.end - document.start);
+      if (this.#bytesLeft < 0 || mayBe(true, filter.expr, document)) kept.outdate();
+    }
   }
 
   #try(queries: ReadonlySet<Kept>, entry: EntryCursor, document: Document): void {

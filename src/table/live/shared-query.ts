@@ -88,6 +88,10 @@ export class SharedQuery implements Kept {
     this.outdate();
   }
 
+  get tellsOfUndecoded(): boolean {
+    return this.#outcome?.page?.hints.some(({ code }) => code === 'values_undecoded') ?? false;
+  }
+
   /** The client gets only results with all writes before this call. `needsRun`: they must also have the present positions. `left` is called when it closes. */
   join(onNews: () => void, needsRun: boolean, isOver: () => boolean, left: () => void): Subscription {
     const { table, concerns, includes } = this.#parts;
@@ -243,7 +247,9 @@ export class SharedQuery implements Kept {
 /** Covers only what the client's own rows decide. Positions and the like also tell of rows outside of its prefixes. */
 function digestOf({ keys, format }: Table, page: QueryPage, { showsKeys, explains }: PageOptions): string {
   const { entries, groups, count, after, hints } = page;
-  let text = `${count} ${after} ${groups?.join()} ${explains && JSON.stringify(hints)}`;
+  // A message may have a count that grows while the result stays the same.
+  const hinted = explains ? JSON.stringify(hints.map(({ code, field }) => [code, field])) : '';
+  let text = `${count} ${after} ${groups?.join()} ${hinted}`;
   for (const { key, stored, json, included } of entries) {
     // A partition and an offset stand for one key, but a schema may show it in another way.
     const name = showsKeys && !keys.areBytes ? format.key.members(key.toString('latin1')) : key.toString('latin1');

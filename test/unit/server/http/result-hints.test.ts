@@ -89,6 +89,18 @@ describe('the hints of a result that is not empty', () => {
       }
     });
 
+    it('do not send a live result again if only their wording changes', async () => {
+      const node = await start({ a: { n: '1' } });
+      const stream = await live(node, sum('n'));
+      await stream.until('q');
+      await putIn(node.table, Buffer.from('b'), Buffer.from('{"n":true}'), { wait: 'applied' });
+      // The first result of another client comes from a run that has seen the write.
+      expect(J((await (await live(node, sum('n'))).until('q')).hints)).to.include('booleans');
+      await putIn(node.table, Buffer.from('c'), Buffer.from('{"n":5}'), { wait: 'applied' });
+      await stream.until('q', ({ groups }) => J(groups) === '[{"s":5}]');
+      expect(stream.eventsOf('q')).to.have.length(2);
+    });
+
     it('reach a live result whose value stays, and the command', async () => {
       const node = await start({ a: { n: 1 } });
       const stream = await live(node, sum('n'));
@@ -111,8 +123,8 @@ describe('the hints of a result that is not empty', () => {
       const format = tableFormat({ topic: 'test', key: 'json', value: 'json', registry: undefined });
       const customers = await start({ '{"shop":1,"id":3}': { name: 'Ada' } }, { name: 'customers', format });
       const children = await start(
-        { 'eu:1': { order: '7', n: 1, bin: null }, 'us:1': { order: 'x', n: 'x', secret: 1 } },
-        { name: 'lines', indexes: [['order'], ['n'], ['ordr'], ['bin']] },
+        { 'eu:1': { order: '7', n: 1, bin: null, tags: [] }, 'us:1': { order: 'x', n: 'x', secret: 1 } },
+        { name: 'lines', indexes: [['order'], ['n'], ['ordr'], ['bin'], ['tags']] },
       );
       const order = { id: 7, ref: '7', shop: 1, customer_id: 3, gone: 9, none: null, ids: [3], word: 'w' };
       const rows = { a: { ...order, whole: { shop: 1, id: 9 } }, b: { ...order, rare: 1 } };
@@ -147,6 +159,7 @@ describe('the hints of a result that is not empty', () => {
         customer({ shop: 'shop', id: 'customer_id' }, { where: { name: 'Bo' } }),
         ...[customer('whole'), { table: 'lines', key: 'word' }, lines({ order: 'ref' }), lines({ n: 'gone' })],
         lines({ bin: 'id' }),
+        lines({ tags: 'word' }),
       ])
         expect(await said(node, of(include, { limit: 1 })), J(include)).to.equal('');
     });
@@ -197,6 +210,32 @@ describe('the hints of a result that is not empty', () => {
         );
       });
     }
+
+    it('reach a live result whose filter the new record does not match', async () => {
+      const node = await start({ a: paid }, { format: formatOf('json') });
+      const stream = await live(node, { where: { state: 'paid' }, count: true });
+      expect(await stream.until('q')).to.not.have.property('hints');
+      node.log.appendForeign(0, Buffer.from('bad'), Buffer.from('{"state":"paid","n":NaN}'), Date.now());
+      await stream.until('q', ({ hints }) => hints?.[0]?.code === 'values_undecoded');
+    });
+
+    it('cost a search in plain text no second decoding of each record', async () => {
+      const format = formatOf('auto');
+      const documents = format.value.documents!;
+      const { comparableAt } = documents;
+      let decodings = 0;
+      documents.comparableAt = (...parts) => {
+        decodings += 1;
+        return comparableAt!(...parts);
+      };
+      const node = await start(
+        many(5_000, (i) => `line ${i}`),
+        { format },
+      );
+      const where = { '$record.value': { $contains: 'line 4999' } };
+      expect((await query(node, { where, count: true })).count).to.equal(1);
+      expect(decodings).to.be.within(5_000, 7_500);
+    });
 
     it('are absent for values that have no fields to lose', async () => {
       const rows = { a: paid, b: null, c: {}, d: 'heartbeat', e: 7, f: [1], g: { $record: { decodeError: 'x' } } };
