@@ -26,6 +26,8 @@ export interface Header {
   readonly quotes: QuoteStyle;
   /** A space follows each delimiter, and is not part of the cell. */
   readonly isSpaced?: boolean;
+  /** A delimiter ends a cell also between quotes that follow a space, as between two ditto marks. */
+  readonly splitsSpacedQuotes?: boolean;
   /** Without empty ones at the end. */
   readonly cells: readonly string[];
   /** The number of cells with the empty ones at the end. */
@@ -62,6 +64,7 @@ export async function findHeader(start: string, options: RowOptions): Promise<He
   const [parse, parseSpaced] = [await parserFor(quotes), await parserFor(quotes, true)];
   const candidates =
     options.delimiter === undefined ? (options.format === 'tsv' ? ['\t'] : delimiters) : [options.delimiter];
+  const nameOf = (cell: string): string => (quotes === 'none' ? cell.trim() : bare(cell));
   const lines: Header[][] = [];
   for (let offset = 0; lines.length <= titleLinesMax && offset < start.length; ) {
     const line = lines.length + 1;
@@ -69,9 +72,10 @@ export async function findHeader(start: string, options: RowOptions): Promise<He
       const [spaced = []] = parseSpaced(start.slice(offset), delimiter, 1).records;
       const later = withoutBlankEnd(spaced).slice(1);
       // A row of data has to show by a quote that its spaces belong to no cell.
-      const isShown = options.columns === undefined || later.some((cell) => /^ +".*" *$/.test(cell));
+      const isShown =
+        options.columns === undefined || (quotes !== 'none' && later.some((cell) => /^ +".*" *$/.test(cell)));
       const isSpaced = isShown && later.length > 0 && later.every((cell) => cell.startsWith(' '));
-      const [cells = []] = isSpaced ? [spaced.map(bare)] : parse(start.slice(offset), delimiter, 1).records;
+      const [cells = []] = isSpaced ? [spaced.map(nameOf)] : parse(start.slice(offset), delimiter, 1).records;
       return { delimiter, quotes, isSpaced, cells: withoutBlankEnd(cells), width: cells.length, offset, line };
     });
     lines.push(readings.sort((a, b) => filledCount(b.cells) - filledCount(a.cells)));
@@ -140,7 +144,7 @@ export function missingKey(keys: readonly string[], names: readonly string[], li
 
 /** The records from the header on, without blank ones. */
 export async function* csvRecords(text: FileText, header: Header): AsyncIterable<CsvRecord[]> {
-  const parse = await parserFor(header.quotes, header.isSpaced);
+  const parse = await parserFor(header.quotes, header.isSpaced && !header.splitsSpacedQuotes);
   let toSkip = header.offset;
   let rest = '';
   let { line } = header;

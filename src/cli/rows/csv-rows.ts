@@ -41,9 +41,20 @@ interface Reading {
 /** Checks CSV or TSV, and finds the style of its quotes and the types of its columns. */
 export async function checkCsv(text: FileText, start: string, options: RowOptions): Promise<CheckedRows> {
   const layout = layoutOf(await findHeader(start, options), options);
-  if (options.quotes !== undefined || layout.isDump) return (await read(text, start, layout, options)).rows;
   const usual = await read(text, start, layout, options).catch(shapeFault);
   const isFault = usual instanceof ShapeError;
+  if (isFault && layout.header.isSpaced && layout.header.quotes === 'double') {
+    const split = { ...layout, header: { ...layout.header, splitsSpacedQuotes: true } };
+    if ((await readThrough(bodyOf(text, split)).catch(shapeFault)) === undefined) {
+      const { rows } = await read(text, start, split, options);
+      const note = `Quotes after a space do not hold a cell together, because of line ${usual.line}. If that is wrong, complete that row.`;
+      return { ...rows, notes: [note, ...rows.notes] };
+    }
+  }
+  if (options.quotes !== undefined || layout.isDump) {
+    if (isFault) throw usual;
+    return usual.rows;
+  }
   const line = isFault ? usual.line : usual.joinedLine;
   // Databases write TSV without quoting, so there a quote may join rows by chance.
   const others: QuoteStyle[] = isFault ? ['backslash'] : [];
@@ -219,12 +230,13 @@ async function* bodyOf(text: FileText, layout: Layout): AsyncIterable<CsvRecord[
   const width = layout.headings.length;
   // A row need not have the columns without a name at the end.
   const widthMin = header.cells.length;
+  const names = header.cells.map((cell) => bare(header.quotes === 'none' && isSpaced ? ` ${cell}` : cell));
   // Files that were joined repeat their header, and its BOM.
   const isHeader = ({ line, cells }: CsvRecord): boolean =>
     line === header.line ||
-    (!isDump && widthMin > 1 && header.cells.every((name, index) => bare(cells[index] ?? '') === bare(name)));
+    (!isDump && widthMin > 1 && names.every((name, index) => bare(cells[index] ?? '') === name));
   const mayBeHeader = ({ line, cells: [, second] }: CsvRecord): boolean =>
-    line === header.line || (isSpaced ? bare(second ?? '') : second) === header.cells[1];
+    line === header.line || (isSpaced ? bare(second ?? '') === names[1] : second === header.cells[1]);
   for await (const all of csvRecords(text, header)) {
     const records = all.filter((record) => !(hasHeader && mayBeHeader(record) && isHeader(record)));
     for (const { line, cells } of records) {

@@ -97,6 +97,21 @@ describe('a file of rows', () => {
       expect(await refusal('id, a\n1,"b\n')).to.include('line 2 opens a quote');
     });
 
+    it('keeps quotes after a space if they would join the cells of a row', async () => {
+      const dittoMarks = 'id, a, b\n"1", x, y\n"2", ", "\n';
+      expect(await read(dittoMarks)).to.deep.equal(['1 {"id":1,"a":"x","b":"y"}', '2 {"id":2,"a":"\\"","b":"\\""}']);
+      expect(await notesOf(dittoMarks)).to.match(/Quotes after a space.*line 3/);
+      expect(await read(dittoMarks, { quotes: 'double' })).to.deep.equal(await read(dittoMarks));
+      expect(await refusal(`${dittoMarks}3, x\n`)).to.include('has 2 cells');
+    });
+
+    it('keeps quotes after a space in names, and in a file without a header, with --quotes none', async () => {
+      expect(await read('id, "a"\n1, x\nid, "a"\n', { quotes: 'none' })).to.deep.equal(['1 {"id":1,"\\"a\\"":"x"}']);
+      expect(await read('1, "x"\n', { quotes: 'none', columns: ['id', 'a'] })).to.deep.equal([
+        '1 {"id":1,"a":" \\"x\\""}',
+      ]);
+    });
+
     it('says what it has assumed', async () => {
       const file = await open(Buffer.from('Prices\n\nid,name\n1,L\xf3pez\n', 'latin1'));
       await file.close();
