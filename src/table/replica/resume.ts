@@ -102,6 +102,12 @@ export function otherCoverage({ coverage: then = whole }: SnapshotHeader, now = 
   return { code: 'other_settings', reason: `the snapshot is of a node with ${then}, and this one has ${now}` };
 }
 
+/** Whether the snapshot is of a node with the same settings, even if its version has made rows by other rules. */
+export function hasSameSettings({ coverage: then = whole }: SnapshotHeader, now = whole): boolean {
+  const ruleVersions = / \((?:paths|columns) \d+\)/g;
+  return then.replace(ruleVersions, '') === now.replace(ruleVersions, '');
+}
+
 /** Whether tombstones that were written since the snapshot may be gone already. */
 export function tooOld(header: SnapshotHeader, deleteRetentionMs: number, nowMs: number): Refusal | undefined {
   const ageMs = nowMs - header.caughtUpAtMs;

@@ -12,7 +12,15 @@ import type { SnapshotReader } from '../../store/snapshot/snapshot-reader.ts';
 import type { Homes } from '../homes.ts';
 import type { Basics } from '../parts.ts';
 import type { Overruns } from './overruns.ts';
-import { otherCoverage, otherSchemas, type Refusal, refusalOf, tooOld, unrecognized } from './resume.ts';
+import {
+  hasSameSettings,
+  otherCoverage,
+  otherSchemas,
+  type Refusal,
+  refusalOf,
+  tooOld,
+  unrecognized,
+} from './resume.ts';
 import type { SkippedRecords } from './skipped.ts';
 import type { UnavailableColumns } from './unavailable-columns.ts';
 
@@ -147,7 +155,7 @@ export class SnapshotKeeper {
       this.#isDistrusted = false;
       await this.#look(async (snapshot) => {
         // Of partitions that this node no longer keeps, nothing can be said.
-        if (otherCoverage(snapshot.header, coverage) === undefined && (await isAhead(snapshot, opening, log))) {
+        if (hasSameSettings(snapshot.header, coverage) && (await isAhead(snapshot, opening, log))) {
           const path = await file.moveAside(snapshot);
           const advice = hasOnlyRows(coverage)
             ? 'it has only their rows, so their producer has to write them again'

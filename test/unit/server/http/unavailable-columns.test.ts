@@ -1,4 +1,4 @@
-import { mkdtemp, rm } from 'node:fs/promises';
+import { mkdtemp, readdir, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect } from 'chai';
@@ -103,6 +103,29 @@ describe("Debezium's placeholder for a column that it has not sent", () => {
         expect(own.table.replica.unavailable.counts).to.deep.equal({ title: 1 });
         await own.stop();
       }
+    } finally {
+      await rm(folder, { recursive: true });
+    }
+  });
+
+  it('does not cost an older snapshot that has rows which the topic has lost', async () => {
+    const folder = await mkdtemp(join(tmpdir(), 'bitacora-unavailable-'));
+    try {
+      const snapshots = { path: join(folder, 'snapshot'), intervalMs: 60_000 };
+      const format = formatOf({});
+      // With another name of the format, the snapshot has the settings that release 0.2.0 notes.
+      const released = { ...format, names: { ...format.names, value: 'json' as const } };
+      for (const each of [released, format]) {
+        const log = new HeldLog('test');
+        await log.create({ partitions: 1, maxMessageBytes: 1_000_000 });
+        if (each === released) log.appendForeign(0, Buffer.from('1'), Buffer.from(event({ title: 'a' })), 1);
+        const own = await startNode({ log, snapshots, format: each });
+        node = own;
+        await until(() => own.table.status().ready);
+        await own.stop();
+      }
+      expect(node!.complaints.join()).to.include('the snapshot has records that the topic does not have');
+      expect(await readdir(folder)).to.have.length(2);
     } finally {
       await rm(folder, { recursive: true });
     }
