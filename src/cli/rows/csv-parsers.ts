@@ -49,8 +49,6 @@ const parseBackslashes: Parse = (...given) => parseCells(true, ...given);
 /** The library cannot do this: it takes a quote after a space for an ordinary character. Such a cell keeps its spaces and quotes here. */
 const parseSpaced: Parse = (...given) => parseCells(false, ...given);
 
-const spacedQuotes = / +"[^"\n]*(?:""[^"\n]*)*" */y;
-
 function parseCells(
   hasBackslashes: boolean,
   text: string,
@@ -73,8 +71,8 @@ function parseCells(
       // Other backslashes stay, as in \N.
       cells.push(text.slice(start + 1, closing).replace(escapes, (pair) => pair[1]!));
     } else {
-      spacedQuotes.lastIndex = at;
-      if (!hasBackslashes && spacedQuotes.test(text) && endsCell(spacedQuotes.lastIndex)) at = spacedQuotes.lastIndex;
+      const afterQuotes = hasBackslashes ? at : passSpacedQuotes(text, at);
+      if (endsCell(afterQuotes)) at = afterQuotes;
       while (at < text.length && !endsCell(at)) at += 1;
       cells.push(text.slice(start, at));
     }
@@ -84,6 +82,17 @@ function parseCells(
     end = at + 1;
   }
   return { records, end, hasFault: false };
+}
+
+/** Passes spaces, quoted text on one line, and the spaces after it. Returns `start` if the text has something else there. */
+function passSpacedQuotes(text: string, start: number): number {
+  let opening = start;
+  while (text[opening] === ' ') opening += 1;
+  if (text[opening] !== '"') return start;
+  let at = closingQuote(text, opening, false) + 1;
+  if (text.slice(opening, at).includes('\n')) return start;
+  while (text[at] === ' ') at += 1;
+  return at;
 }
 
 /** Returns a place beyond the text if the quote is not closed. */

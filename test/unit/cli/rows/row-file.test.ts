@@ -4,6 +4,7 @@ import { join } from 'node:path';
 import { Readable } from 'node:stream';
 import { gzipSync } from 'node:zlib';
 import { expect } from 'chai';
+import { parserFor } from '../../../../src/cli/rows/csv-parsers.ts';
 import { checkRowFile, type Row, RowError, type RowFile, type RowOptions } from '../../../../src/cli/rows/row-file.ts';
 
 type Input = string | Buffer;
@@ -110,6 +111,11 @@ describe('a file of rows', () => {
       expect(await read('1, "x"\n', { quotes: 'none', columns: ['id', 'a'] })).to.deep.equal([
         '1 {"id":1,"a":" \\"x\\""}',
       ]);
+    });
+
+    it('parses a cell after a space that has millions of quotes', async () => {
+      const parse = await parserFor('double', true);
+      expect(parse(`1, "${'""'.repeat(8_000_000)},"\n`, ',').records.map(({ length }) => length)).to.deep.equal([2]);
     });
 
     it('says what it has assumed', async () => {
