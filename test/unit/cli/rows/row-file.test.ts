@@ -4,6 +4,7 @@ import { join } from 'node:path';
 import { Readable } from 'node:stream';
 import { gzipSync } from 'node:zlib';
 import { expect } from 'chai';
+import { parserFor } from '../../../../src/cli/rows/csv-parsers.ts';
 import { checkRowFile, type Row, RowError, type RowFile, type RowOptions } from '../../../../src/cli/rows/row-file.ts';
 
 type Input = string | Buffer;
@@ -95,6 +96,26 @@ describe('a file of rows', () => {
       ]);
       expect(await refusal('id, a\n1,"b"c\n')).to.include('line 2 has text after a closing quote');
       expect(await refusal('id, a\n1,"b\n')).to.include('line 2 opens a quote');
+    });
+
+    it('keeps quotes after a space if they would join the cells of a row', async () => {
+      const dittoMarks = 'id, a, b\n"1", x, y\n"2", ", "\n';
+      expect(await read(dittoMarks)).to.deep.equal(['1 {"id":1,"a":"x","b":"y"}', '2 {"id":2,"a":"\\"","b":"\\""}']);
+      expect(await notesOf(dittoMarks)).to.match(/Quotes after a space.*line 3/);
+      expect(await read(dittoMarks, { quotes: 'double' })).to.deep.equal(await read(dittoMarks));
+      expect(await refusal(`${dittoMarks}3, x\n`)).to.include('has 2 cells');
+    });
+
+    it('keeps quotes after a space in names, and in a file without a header, with --quotes none', async () => {
+      expect(await read('id, "a"\n1, x\nid, "a"\n', { quotes: 'none' })).to.deep.equal(['1 {"id":1,"\\"a\\"":"x"}']);
+      expect(await read('1, "x"\n', { quotes: 'none', columns: ['id', 'a'] })).to.deep.equal([
+        '1 {"id":1,"a":" \\"x\\""}',
+      ]);
+    });
+
+    it('parses a cell after a space that has millions of quotes', async () => {
+      const parse = await parserFor('double', true);
+      expect(parse(`1, "${'""'.repeat(8_000_000)},"\n`, ',').records.map(({ length }) => length)).to.deep.equal([2]);
     });
 
     it('says what it has assumed', async () => {
