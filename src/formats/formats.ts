@@ -166,7 +166,7 @@ function fixedFormat(part: Part, { read, write, spellings, isInteger }: Fixed, m
 
 /** The text to write for a value that responses show as this JSON. Where values may be text, a string stands for its content. */
 export function textOfJson(json: string, format: string): string {
-  const isText = json.startsWith('"') && (format === 'auto' || format === 'string' || format === 'bytes');
+  const isText = json.startsWith('"') && ['auto', 'string', 'bytes', 'gzip'].includes(format);
   return isText ? (JSON.parse(json) as string) : json;
 }
 

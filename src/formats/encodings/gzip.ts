@@ -11,7 +11,8 @@ export const gzip: Encoding = {
     const content = isGzipped(bytes) ? inflated(bytes) : bytes;
     if (!isUtf8(content)) throw new MalformedError('its content is not UTF-8');
     const text = content.toString();
-    return (/^\s*[[{]/.test(text) && attempt(() => jsonText(content).trim())) || JSON.stringify(text);
+    const json = text.startsWith('\ufeff') ? content.subarray(3) : content;
+    return (/^\s*[[{]/.test(text) && attempt(() => jsonText(json).trim())) || JSON.stringify(text);
   },
   write: (json) => {
     if (!/^["[{]/.test(json)) throw new MismatchError('it must be an object, an array or text');

@@ -8,8 +8,16 @@ import { avroTimes } from '../times/numbered.ts';
 
 export type Scalar = string | number | bigint | boolean | null | undefined | Uint8Array;
 
+const integerMin = -(2n ** 63n);
+/** ISO 8601 can express every time that is within about 1,900 years of 1970. */
+const nearNanos = 6n * 10n ** 19n;
+
 export function scalarJson(value: Scalar, view: View): string {
-  if (typeof value === 'bigint') return view === 'shown' ? integerJson(value) : String(value);
+  if (typeof value === 'bigint') {
+    // CBOR has lower integers than `encodableOf` makes, so no request could name such a key.
+    if (value < integerMin) checkNotKey(view);
+    return view === 'shown' ? integerJson(value) : String(value);
+  }
   if (typeof value === 'number') return floatJson(value, view);
   if (value !== undefined && !(value instanceof Uint8Array)) return JSON.stringify(value);
   checkNotKey(view);
@@ -28,6 +36,8 @@ export function floatJson(value: number, view: View): string {
 export function timeJson(nanos: bigint, view: View): string {
   const [unit, size] =
     nanos % 1_000_000n === 0n ? ['millis', 1_000_000n] : nanos % 1_000n === 0n ? ['micros', 1_000n] : ['nanos', 1n];
+  // Queries must not match a value that reads cannot show.
+  if (view !== 'shown' && (nanos > nearNanos || nanos < -nearNanos)) timeJson(nanos, 'shown');
   const json = avroTimes[`long timestamp-${unit}`]!.jsonOf(nanos / size, view);
   if (json === undefined) throw new MalformedError('it has a time that ISO 8601 cannot express');
   return json;
@@ -70,7 +80,7 @@ function checked(text: string): string {
 function numberOf(token: string): number | bigint {
   const plain = plainNumber(token);
   const integer = /^-?\d+$/.test(plain) ? BigInt(plain) : undefined;
-  if (integer !== undefined && integer >= -(2n ** 63n) && integer < 2n ** 64n)
+  if (integer !== undefined && integer >= integerMin && integer < 2n ** 64n)
     return BigInt.asIntN(32, integer) === integer || BigInt.asUintN(32, integer) === integer
       ? Number(integer)
       : integer;

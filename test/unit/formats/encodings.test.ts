@@ -1,7 +1,7 @@
 import { gzipSync } from 'node:zlib';
 import { expect } from 'chai';
 import { formatNamed } from '../../../src/embed/embed.ts';
-import { type EncodingName, encodingNames, tableFormat } from '../../../src/formats/formats.ts';
+import { type EncodingName, encodingNames, tableFormat, textOfJson } from '../../../src/formats/formats.ts';
 import { withoutTimeMarks } from '../../../src/formats/times/time.ts';
 import { BitacoraError } from '../../../src/runtime/errors.ts';
 import { sample, samplesOf } from '../../support/encoded-samples.ts';
@@ -161,6 +161,34 @@ describe('a format without a schema', () => {
       ['double', 'number -0'],
     ] as const)
       expect(shown(name, sample(name, title), 'key').keyEncoding).to.equal('base64');
+  });
+
+  it('loads into gzip the value that a dump shows', () => {
+    for (const value of ['ana', '"ana"', '42', order]) {
+      const text = Buffer.from(textOfJson(JSON.stringify(value), 'gzip'));
+      expect(shown('gzip', formatOf('gzip').value.bytesOf(text, 'text') as Buffer).value).to.deep.equal(value);
+    }
+  });
+
+  it('reads the fields of gzipped JSON that has a byte order mark', () => {
+    expect(shown('gzip', gzipSync('\ufeff{"id":7}')).value).to.deep.equal({ id: 7 });
+    expect(shown('gzip', gzipSync('\ufeff{ana')).value).to.equal('\ufeff{ana');
+  });
+
+  it('keeps a key as bytes if it has an integer that cannot be written', () => {
+    expect(shown('cbor', hex('3b7fffffffffffffff'), 'key')).to.deep.equal({ key: '-9223372036854775808' });
+    expect(shown('cbor', hex('3b8000000000000000'), 'key').keyEncoding).to.equal('base64');
+    expect(shown('cbor', hex('3b8000000000000000')).value).to.equal('-9223372036854775809');
+  });
+
+  it('hides a value from queries if its time cannot be shown', () => {
+    for (const [name, bytes] of [
+      ['msgpack', hex('c70cff000000007fffffffffffffff')],
+      ['cbor', hex('c1fb7fe0000000000000')],
+    ] as const) {
+      expect(shown(name, bytes).decodeError).to.include('ISO 8601');
+      expect(formatOf(name).value.documents!.comparable(bytes.toString('latin1'), undefined)).to.equal(undefined);
+    }
   });
 
   it('refuses a write that it would round, or could not read', () => {
