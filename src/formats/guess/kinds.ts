@@ -54,7 +54,7 @@ export async function findKinds(source: Source, all: readonly Bytes[]): Promise<
   const findings = await withEncodings(source.part, all, plain);
   if (size === undefined) return findings;
   const hasSize = (_: unknown, i: number): boolean => all[i]!.latin1.length === size;
-  const number = numberFinding(all.filter(hasSize), findings.filter(hasSize));
+  const number = numberFinding(source.part, all.filter(hasSize), findings.filter(hasSize));
   return findings.map((finding, i) => (number !== undefined && hasSize(finding, i) ? number : finding));
 }
 

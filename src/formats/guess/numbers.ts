@@ -1,3 +1,4 @@
+import type { Part } from '../codec.ts';
 import type { Bytes } from '../format.ts';
 import { type Finding, isUnread } from './findings.ts';
 import { isText } from './text.ts';
@@ -14,7 +15,7 @@ export function numberSizeOf(all: readonly Bytes[]): number | undefined {
 }
 
 /** One finding for all bytes of a number's length, which so far have the `findings`. undefined: most of them are readable. */
-export function numberFinding(all: readonly Bytes[], findings: readonly Finding[]): Finding | undefined {
+export function numberFinding(part: Part, all: readonly Bytes[], findings: readonly Finding[]): Finding | undefined {
   if (2 * findings.filter(isUnread).length < findings.length) return undefined;
   const numbers = all.map(({ latin1 }) => Buffer.from(latin1, 'latin1'));
   const isShort = numbers[0]!.length === 4;
@@ -22,8 +23,11 @@ export function numberFinding(all: readonly Bytes[], findings: readonly Finding[
   // Without the registry, nothing tells a long from a schema's id with three bytes of Avro.
   if (findings.every((each) => each.kind === 'unknown schema'))
     return { kind, problem: `They may also name a schema. ${findings[0]!.problem}` };
-  if (areFractions(numbers))
+  if (areFractions(numbers)) {
+    // Ids around a billion have the bytes of everyday floats, and keys are ids far more often than floats.
+    if (part === 'key' && isShort) return { kind, problem: 'If they are fractions, choose "float".' };
     return { kind: isShort ? 'float' : 'double', problem: `If they are enormous integers, choose "${kind}".` };
+  }
   if (2 * numbers.filter(isEnormous).length <= numbers.length) return { kind };
   const areReversed = numbers.every((bytes) => !isEnormous(Buffer.from(bytes).reverse()));
   return areReversed ? { kind: 'binary', problem: littleEndian } : { kind, problem: enormous };

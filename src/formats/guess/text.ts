@@ -3,8 +3,8 @@ import { isUtf8 } from 'node:buffer';
 
 /** Text has no control characters, except for white space and colors. */
 const controls = /[\x00-\x08\x0e-\x1a\x1c-\x1f]/;
-/** FIX, HL7, Hive and the like put a few control characters between their fields. */
-const separated = /^[ -~][^\x00\x04-\x08\x0e-\x1a]{8,}$/;
+/** FIX, HL7, Hive and the like put a few control characters between their fields, but none of these. */
+const nonSeparators = /[\x00\x04-\x08\x0e-\x1a]/;
 
 /** Bytes that no format reads, by how they begin. */
 const signatures: readonly (readonly [RegExp, string])[] = [
@@ -20,7 +20,8 @@ const signatures: readonly (readonly [RegExp, string])[] = [
 const signatureBytesMax = 1_024;
 
 export function isText(latin1: string): boolean {
-  return (!controls.test(latin1) || separated.test(latin1)) && isUtf8(Buffer.from(latin1, 'latin1'));
+  const isSeparated = latin1.length > 8 && /^[ -~]/.test(latin1) && !nonSeparators.test(latin1);
+  return (isSeparated || !controls.test(latin1)) && isUtf8(Buffer.from(latin1, 'latin1'));
 }
 
 /** What bytes that are no text in UTF-8 seem to be, as a sentence for users. undefined: nothing is known of them. */

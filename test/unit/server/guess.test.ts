@@ -95,6 +95,17 @@ describe('the guess of formats', () => {
     for (const numbers of [[0], [0, 7, 1_700_000_000_000]]) expect(await notesOf(numbers.map(long))).to.equal('');
   });
 
+  it('takes keys of four bytes for integers, even if they would be floats of an everyday size', async () => {
+    const found = await guess([1, 2, 3].map((n) => ({ key: long(1e9 + n).subarray(4), value: '{}' })));
+    expect(found.settings.keyFormat).to.equal('int');
+    expect(found.notes.join()).to.include('choose "float"');
+  });
+
+  it('takes 16 MB with separators for text', async () => {
+    const found = await guess(values(`8=FIX.4.4\x01${'a'.repeat(16e6)}`));
+    expect(found.settings.valueFormat).to.equal('string');
+  });
+
   it('finds the formats that need no schema, also beside a stray record', async () => {
     for (const format of ['msgpack', 'cbor', 'gzip', 'padded-json'] as const) {
       const order = sample(format, 'order');
