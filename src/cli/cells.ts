@@ -118,7 +118,7 @@ export function memberCells(json: string, names: readonly string[]): Cells {
 }
 
 /** A path that leads through an array gives an array of what its items have there. A name may have dots, as in a filter. */
-function valueAt(json: string | undefined, path: readonly string[]): string | undefined {
+function valueAt(json: string | undefined, path: readonly string[], showsEmpty = true): string | undefined {
   if (json === undefined || path.length === 0) return json;
   if (json.startsWith('{')) {
     // As in a filter, the first part counts if it leads to a value, and otherwise the longest name with dots.
@@ -127,10 +127,14 @@ function valueAt(json: string | undefined, path: readonly string[]): string | un
       json,
       ends.map((end) => path.slice(0, end).join('.')),
     );
-    const found = ends.map((end, i) => valueAt(members[i], path.slice(end)));
-    return found.find((each) => each !== undefined);
+    const found = ends.map((end, i) => valueAt(members[i], path.slice(end), false));
+    const first = Math.max(
+      0,
+      found.findIndex((each) => each !== undefined),
+    );
+    return showsEmpty ? valueAt(members[first], path.slice(ends[first])) : found[first];
   }
   if (!json.startsWith('[')) return undefined;
-  const values = itemsOf(json).flatMap((item) => valueAt(item, path) ?? []);
-  return values.length === 0 ? undefined : `[${values}]`;
+  const values = itemsOf(json).flatMap((item) => valueAt(item, path, showsEmpty) ?? []);
+  return values.length === 0 && !showsEmpty ? undefined : `[${values}]`;
 }

@@ -26,6 +26,7 @@ export interface Reached {
   depth: number;
 }
 
+const dot = 0x2e;
 const partsMax = 16;
 const lengthMax = 1_000;
 /** Queries name the same few fields again and again. */
@@ -69,8 +70,8 @@ export class Path {
   hasMetArray = false;
   /** The UTF-8 of each part. */
   readonly names: readonly Buffer[];
-  /** For each part, this maps the names that begin with it, such as `a`, `a.b` and `a.b.c`, to the depths after them. */
-  readonly #depthsOfNames: readonly ReadonlyMap<string, number>[];
+  /** The UTF-8 of the path from each part on. */
+  readonly #rests: readonly Buffer[];
   /** The UTF-8 of each part with a dot after it. */
   readonly #stems: readonly Buffer[];
   /** For each part, the item of an array that it may mean; -1: none. */
@@ -103,9 +104,7 @@ export class Path {
     this.parts = parts;
     this.names = parts.map((part) => Buffer.from(part));
     this.#stems = parts.map((part) => Buffer.from(`${part}.`));
-    const namesFrom = (first: number) =>
-      parts.slice(first).map((_, i) => [parts.slice(first, first + i + 1).join('.'), first + i + 1] as const);
-    this.#depthsOfNames = parts.map((_, first) => new Map(namesFrom(first)));
+    this.#rests = parts.map((_, first) => Buffer.from(parts.slice(first).join('.')));
     this.indexes = parts.map((part) => (/^(0|[1-9]\d*)$/.test(part) ? Number(part) : -1));
   }
 
@@ -172,6 +171,12 @@ export class Path {
     if (start === missing || first === length || bytes[start] !== openBrace) return start;
     const at = this.#inObjects(document, findMember(bytes, start, end, this.names[first]!), first + 1);
     if (first + 1 === length || (at !== missing && this.#depth === length)) return at;
+    if (at === missing) {
+      // The whole rest is the longest name, and the only one with dots if two parts are left.
+      const whole = findMember(bytes, start, end, this.#rests[first]!);
+      this.#depth = length;
+      if (whole !== missing || first + 2 === length) return whole;
+    }
     // Mostly the first item of an array has the field, which saves a pass over the object.
     const item =
       at !== missing && this.#depth + 1 === length && bytes[at] === openBracket ? firstItem(bytes, at, end) : missing;
@@ -188,14 +193,17 @@ export class Path {
   /** Returns the values of the object's members that the path may go on with, by the depth after their names. */
   #members({ bytes, end }: Document, start: number, first: number): number[] {
     const members: number[] = [];
-    const initial = this.names[first]![0];
+    const rest = this.#rests[first]!;
     for (let at = firstItem(bytes, start, end); at !== missing && bytes[at] === quote; ) {
       const nameEnd = skipString(bytes, at, end);
       const value = valueAfter(bytes, nameEnd, end);
       if (value === missing) break;
-      const mayFit = bytes[at + 1] === initial || bytes[at + 1] === backslash;
-      const depth = mayFit ? this.#depthsOfNames[first]!.get(unescaped(bytes, at, nameEnd).toString()) : undefined;
-      if (depth !== undefined) members[depth] ??= value;
+      let parts = partsIn(bytes, at + 1, nameEnd - 1, rest);
+      if (parts < 0) {
+        const name = unescaped(bytes, at, nameEnd);
+        parts = partsIn(name, 0, name.length, rest, true);
+      }
+      if (parts > 0) members[first + parts] ??= value;
       at = nextItem(bytes, value, end);
     }
     return members;
@@ -214,7 +222,8 @@ export class Path {
     if (seen.size === seen.add(at * (partsMax + 1) + depth).size) return false;
     for (let item = firstItem(bytes, at, end), i = 0; item !== missing; item = nextItem(bytes, item, end), i += 1) {
       if (bytes[item] === openBrace && this.#leads(document, item, depth, seen)) return true;
-      if (i === this.indexes[depth] && this.#leads(document, item, depth + 1, seen)) return true;
+      const isNamed = i === this.indexes[depth] && (depth + 1 === this.names.length || bytes[item] !== quote);
+      if (isNamed && this.#leads(document, item, depth + 1, seen)) return true;
     }
     return false;
   }
@@ -255,4 +264,15 @@ export class Path {
     if (first === openBrace) this.#searched ??= new Set();
     return (first === openBrace || first === openBracket) && this.#from(document, item, depth + 1, visit);
   }
+}
+
+/** Returns how many first parts of `rest` make up the name in `bytes`, which is 0 for another name. Returns -1 if an escape has to be read first. */
+function partsIn(bytes: Buffer, start: number, end: number, rest: Buffer, isUnescaped = false): number {
+  let parts = 1;
+  for (let at = start; at < end; at += 1) {
+    if (bytes[at] === backslash && !isUnescaped) return -1;
+    if (bytes[at] !== rest[at - start]) return 0;
+    if (bytes[at] === dot) parts += 1;
+  }
+  return (rest[end - start] ?? dot) === dot ? parts : 0;
 }

@@ -110,8 +110,7 @@ function inValue(document: Document, at: number, steps: Steps, texts: Texts): vo
   for (const step of steps.ended) texts[step.at] = sortTextAt(document, at);
   for (const { name, onward } of steps.branches) {
     const inner = bytes[at] === openBrace ? findMember(bytes, at, end, name) : missing;
-    follow(document, inner, onward, texts);
-    if (onward.ended.length < onward.all.length && inner !== missing) inText(document, inner, onward, texts);
+    inMember(document, inner, onward, texts);
   }
   if (bytes[at] === openBrace && steps.nested.length > 0) inDottedMembers(document, at, steps, texts);
 }
@@ -123,12 +122,13 @@ function inDottedMembers(document: Document, at: number, { nested }: Steps, text
     const member = step.field.path.dottedMember(document, at, step.depth);
     if (member !== undefined) getOrAdd(byMember, member.at, () => []).push({ ...step, depth: member.depth });
   }
-  for (const [member, steps] of byMember) follow(document, member, new Steps(steps), texts);
+  for (const [member, steps] of byMember) inMember(document, member, new Steps(steps), texts);
 }
 
-/** For the fields that lead into the JSON of a text. */
-function inText(document: Document, at: number, steps: Steps, texts: Texts): void {
-  const inner = documentInText(document, at);
+/** Fields may also lead into the JSON of a text. */
+function inMember(document: Document, at: number, steps: Steps, texts: Texts): void {
+  follow(document, at, steps, texts);
+  const inner = at !== missing && steps.ended.length < steps.all.length ? documentInText(document, at) : undefined;
   if (inner !== undefined) follow(inner, inner.start, steps.without(bitsOf(steps.ended)), texts);
 }
 

@@ -40,6 +40,10 @@ describe('a table of entries', () => {
     expect(lines[1]).to.match(/^a +7$/);
   });
 
+  it('shows an array whose items lack the field', () => {
+    expect(tableOf({ a: '{"items":[{}]}' }, { fields: ['items.price'] }).lines[1]).to.match(/^a +\[\]$/);
+  });
+
   it('tells groups apart that differ only in their kind', () => {
     const groups = ['{"a.b":null}', '{"a.b":5}', '{"a.b":"5"}', '{"a.b":"6"}', '{"a.b":"null"}'];
     expect(groupTable(groups, ['a.b'], false)).to.deep.equal(['a.b', 'null', '5', '"5"', '6', '"null"']);

@@ -41,6 +41,7 @@ describe('a field with dots in its name', () => {
 
   it('is found if its name has escapes', () => {
     expect(matches({ 'a.b': 1 }, '{"a":{},"a\\u002eb":1}')).to.equal(true);
+    expect(matches({ 'a.b.c': 1 }, '{"a.bc":{"c":9},"a\\u002eb":{"c":1}}')).to.equal(true);
   });
 
   it('gives way to the field inside an object or an array', () => {
@@ -54,6 +55,9 @@ describe('a field with dots in its name', () => {
     const holdsOne = (row: object): boolean => Filter.parse('{"a.b.c":1}').matches(documentOf(J(row), true));
     expect(holdsOne({ a: { b: '{"c":1}' }, 'a.b.c': 2 })).to.equal(true);
     expect(holdsOne({ 'a.b': '{"c":1}' })).to.equal(true);
+    const placeOf = (row: object) => new Order(['a.b.c']).placeOf(documentOf(J(row), true), '');
+    expect(placeOf({ 'a.b': '{"c":[3,1]}' })).to.deep.equal(placeOf({ a: { b: { c: 1 } } }));
+    expect(Filter.parse('{"a.0.b":2}').matches(documentOf(J({ a: ['{"b":1}'], 'a.0.b': 2 }), true))).to.equal(true);
   });
 
   it('gives two fields of a sort the values of one item', () => {

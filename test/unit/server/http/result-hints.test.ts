@@ -57,6 +57,16 @@ describe('the hints of a result that is not empty', () => {
     return stream;
   }
 
+  it("name a column with Debezium's placeholder, except to a token with prefixes", async () => {
+    const event = (after: object) => ({ before: null, after, source: { connector: 'postgresql' }, op: 'u' });
+    const rows = { k: event({ title: 'a' }), other: event({ title: '__debezium_unavailable_value' }) };
+    const format = tableFormat({ topic: 'test', key: 'string', value: 'debezium', registry: undefined });
+    const node = await start(rows, { format, accessFile: accessFile({ all: ['read'], part: ['read:test/k'] }) });
+    const count = { where: { title: 'a' }, count: true };
+    expect(await said(node, count, 'all')).to.match(/^value_unavailable: .*"title".*REPLICA IDENTITY FULL/);
+    expect(await said(node, count, 'part')).to.equal('');
+  });
+
   describe('for a sum', () => {
     it('name what it has passed over, and keep its value', async () => {
       const node = await start({
