@@ -72,7 +72,7 @@ describe('the response with the history of a key', () => {
     format.value.members = () => `"value":"${'v'.repeat(1024 * 1024)}"`;
     node = await startReadyNode({ format });
     const key = Buffer.from('7');
-    const version = { key, value: key, partition: 0, offset: 0, timestampMs: 0 } as KeyVersion;
+    const version = { key, value: key, partition: 0, offset: 0, timestampMs: 0, headers: [] } as unknown as KeyVersion;
     const versions = Array.from({ length: 10 }, () => version);
     Object.assign(ReadApi.prototype, { history: async () => ({ key, versions }) });
     const answer = await ask(node, 'GET', '/rpc/history?key=7');
