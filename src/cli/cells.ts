@@ -121,18 +121,16 @@ export function memberCells(json: string, names: readonly string[]): Cells {
 function valueAt(json: string | undefined, path: readonly string[], showsEmpty = true): string | undefined {
   if (json === undefined || path.length === 0) return json;
   if (json.startsWith('{')) {
-    // As in a filter, the first part counts if it leads to a value, and otherwise the longest name with dots.
+    // For `a.b.c`, try the members `a`, `a.b.c` and `a.b` in this order, as a filter does.
     const ends = [1, ...path.slice(1).map((_, cut) => path.length - cut)];
     const members = memberCells(
       json,
       ends.map((end) => path.slice(0, end).join('.')),
     );
-    const found = ends.map((end, i) => valueAt(members[i], path.slice(end), false));
-    const first = Math.max(
-      0,
-      found.findIndex((each) => each !== undefined),
-    );
-    return showsEmpty ? valueAt(members[first], path.slice(ends[first])) : found[first];
+    const values = (withEmpty: boolean) => ends.map((end, i) => valueAt(members[i], path.slice(end), withEmpty));
+    const found = values(false);
+    const shown = showsEmpty ? values(true) : found;
+    return shown[found.findIndex(Boolean)] ?? shown.find(Boolean);
   }
   if (!json.startsWith('[')) return undefined;
   const values = itemsOf(json).flatMap((item) => valueAt(item, path, showsEmpty) ?? []);

@@ -4,9 +4,15 @@ const textLengthMax = 1_000;
 
 /** undefined for anything that a node does not say. */
 export function parseSkipped(skipped: unknown): NodeSkipped | undefined {
-  const { summary, advice, withoutKey, keyTooLong, headersTooLong } = (skipped ?? {}) as Record<string, unknown>;
+  const { summary, advice, withoutKey, keyTooLong, headersTooLong, truncations } = (skipped ?? {}) as Record<
+    string,
+    unknown
+  >;
   if (typeof summary !== 'string' || typeof advice !== 'string') return undefined;
-  const counts = [withoutKey, keyTooLong, headersTooLong].filter(Number.isSafeInteger) as number[];
+  // `withoutKey` includes truncations, which are no lost rows.
+  const counts = [withoutKey, keyTooLong, headersTooLong, -Number(truncations)].filter(
+    Number.isSafeInteger,
+  ) as number[];
   return {
     summary: summary.slice(0, textLengthMax),
     advice: advice.slice(0, textLengthMax),

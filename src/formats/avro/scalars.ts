@@ -172,18 +172,24 @@ export function decimal(decimals: Decimals, size?: number): Type {
   };
 }
 
-/** Connect's decimal, for a precision or scale that Avro's own type does not allow. */
+/** Connect's decimal, for a precision or scale that Avro's own type does not allow. Writes also take its bytes in base64. */
 export function connectDecimal(schema: Json, { reading }: Names): Type {
   const { bytes } = primitives;
   const scale = Number((schema['connect.parameters'] as Json | undefined)?.scale ?? schema.scale);
   if (!Number.isInteger(scale)) return bytes;
   const type = connectType({ name: decimalName, parameters: { scale } });
+  const isBase64 = (value: unknown): boolean =>
+    bytesOf(value) !== undefined && !/^[-+]?\d+(e[-+]?\d+)?$/i.test(`${value}`);
   return {
     label: `a decimal number as text, with the scale ${scale}`,
     read: (walk) => type.show(bytes.read(walk), reading === 'named' ? 'shown' : reading),
     write: (value, draft, path) =>
-      bytes.write(draft.isDefault ? value : JSON.parse(type.store(JSON.stringify(value), path)), draft, path),
-    accepts: (value) => typeof value === 'string' && scaledBytes(value, scale) !== undefined,
+      bytes.write(
+        draft.isDefault || isBase64(value) ? value : JSON.parse(type.store(JSON.stringify(value), path)),
+        draft,
+        path,
+      ),
+    accepts: (value) => isBase64(value) || (typeof value === 'string' && scaledBytes(value, scale) !== undefined),
   };
 }
 

@@ -69,7 +69,7 @@ function driverString(text: string): string {
   return JSON.stringify(text).replace(escapedByDriver, (character) => character.split('').map(escaped).join(''));
 }
 
-/** Returns the text of an id that is this number as a double, as Java writes it: `42.0` or `1.0E7`. undefined: no double is. */
+/** Writes a number as Java writes a double, such as `42.0` or `1.0E7`. Returns undefined if the text is no number that a double can hold. */
 export function doubleIdOf(text: string): string | undefined {
   if (!/^-?(0|[1-9]\d*)(\.\d*[1-9])?$/.test(text) || !fitsFloat(text, 64)) return undefined;
   const { isNegative, digits, exponent } = partsOf(text);

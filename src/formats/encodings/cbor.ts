@@ -133,7 +133,7 @@ class Reader {
   }
 }
 
-/** The digits of a decimal fraction, from the JSON of its exponent and mantissa. undefined: it is none, or is too long. */
+/** Turns the JSON `[exponent,mantissa]` into a decimal number. Returns undefined if the JSON has another form, or too many digits. */
 function decimalOf(json: string): string | undefined {
   const [, exponent, mantissa] = /^\[(-?\d{1,2}),"?(-?\d{1,150})"?\]$/.exec(json) ?? [];
   if (mantissa === undefined) return undefined;

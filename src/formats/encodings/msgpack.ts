@@ -43,7 +43,7 @@ function jsonOf(value: unknown, view: View): string {
   return timeJson(BigInt(sec) * secondNanos + BigInt(nsec), view);
 }
 
-/** What follows a value's first byte: its length, in `lengthBytes` bytes, and then `length` more bytes or values than that says. */
+/** Describes one type of value. A count of `lengthBytes` bytes follows the type's byte. The content has that count plus `length` bytes, items or pairs. */
 type Head = readonly [content: 'bytes' | 'text' | 'array' | 'map', lengthBytes: number, length: number];
 
 const sized = (content: Head[0], lengthBytes: number[], length = 0): Head[] =>

@@ -1,6 +1,6 @@
 import type { EncodingName } from '../encodings/encodings.ts';
 
-/** What a key or a value looks like. `scalar` is JSON that may be text as well, such as `42`. */
+/** The guess sorts each key and value into one of these kinds. A `scalar`, such as `42`, can be read both as JSON and as text. */
 export type Kind =
   | 'text'
   | 'scalar'

@@ -14,7 +14,7 @@ export function numberSizeOf(all: readonly Bytes[]): number | undefined {
   return [4, 8].find((size) => 2 * all.filter(({ latin1 }) => latin1.length === size).length > all.length);
 }
 
-/** One finding for all bytes of a number's length, which so far have the `findings`. undefined: most of them are readable. */
+/** Guesses the type of number for samples that all have 4, or all have 8 bytes. Returns undefined if `findings` can already read most of them. */
 export function numberFinding(part: Part, all: readonly Bytes[], findings: readonly Finding[]): Finding | undefined {
   if (2 * findings.filter(isUnread).length < findings.length) return undefined;
   const numbers = all.map(({ latin1 }) => Buffer.from(latin1, 'latin1'));

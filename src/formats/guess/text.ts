@@ -24,7 +24,7 @@ export function isText(latin1: string): boolean {
   return (isSeparated || !controls.test(latin1)) && isUtf8(Buffer.from(latin1, 'latin1'));
 }
 
-/** What bytes that are no text in UTF-8 seem to be, as a sentence for users. undefined: nothing is known of them. */
+/** Returns a sentence that tells users what these binary bytes seem to be, or undefined if they match no signature. */
 export function resemblanceOf(latin1: string): string | undefined {
   const start = latin1.slice(0, signatureBytesMax);
   return signatures.find(([signature]) => signature.test(start))?.[1];

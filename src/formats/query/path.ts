@@ -151,15 +151,19 @@ export class Path {
 
   /**
    * Returns the member with the longest name of several parts that leads to a value, in the object at `start` after `first` parts. Returns
-   * undefined if there is none, or if the next part alone leads to a value.
+   * undefined if there is none, or if the next part alone leads to a value. JSON in a text gives way to a member with the whole name.
    */
   dottedMember(document: Document, start: number, first: number): Reached | undefined {
     if (findMember(document.bytes, start, document.end, this.#stems[first]!, true) === missing) return undefined;
     const members = this.#members(document, start, first);
     const leads = (depth: number): boolean =>
       members[depth] !== undefined && this.#leads(document, members[depth], depth, new Set());
-    for (let depth = members.length - 1; depth > first + 1; depth -= 1)
-      if (leads(depth)) return leads(first + 1) ? undefined : { document, at: members[depth]!, depth };
+    const isText = document.bytes[members[first + 1] ?? missing] === quote;
+    for (let depth = members.length - 1; depth > first + 1; depth -= 1) {
+      if (!leads(depth)) continue;
+      const counts = (isText && depth === this.names.length) || !leads(first + 1);
+      return counts ? { document, at: members[depth]!, depth } : undefined;
+    }
     return undefined;
   }
 

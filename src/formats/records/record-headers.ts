@@ -1,4 +1,5 @@
 import { isUtf8 } from 'node:buffer';
+import { getOrAdd } from '../../runtime/maps.ts';
 import { integerJson } from '../codec.ts';
 
 type Header = readonly [name: string, value: Buffer | null];
@@ -21,11 +22,7 @@ const numberNames: ReadonlySet<string> = new Set([
  */
 export function headerMembers(headers: Iterable<Header>): string {
   const byName = new Map<string, (Buffer | null)[]>();
-  for (const [name, value] of headers) {
-    const values = byName.get(name);
-    if (values === undefined) byName.set(name, [value]);
-    else values.push(value);
-  }
+  for (const [name, value] of headers) getOrAdd(byName, name, () => []).push(value);
   const [lasts, lists]: [string[], string[]] = [[], []];
   for (const [name, values] of byName) {
     const opening = `${JSON.stringify(name)}:`;

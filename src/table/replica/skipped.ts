@@ -79,7 +79,14 @@ export class SkippedRecords {
     const texts = found.map(
       (name) => `${withCommas(counts[name]!)} record${counts[name] === 1 ? '' : 's'} ${reasons[name].what}`,
     );
-    return { ...counts, summary: texts.join(' and '), advice: found.map((name) => reasons[name].advice).join(' ') };
+    // A truncation has no key, so clients find it in both counts.
+    const withoutKey = counts.truncations && { withoutKey: (counts.withoutKey ?? 0) + counts.truncations };
+    return {
+      ...counts,
+      ...withoutKey,
+      summary: texts.join(' and '),
+      advice: found.map((name) => reasons[name].advice).join(' '),
+    };
   }
 
   /** Logs the first record of each reason, and after that only much larger numbers. */

@@ -13,7 +13,7 @@ export class UnavailableColumns {
   #counts = new Map<string, number>();
   readonly #logged = new Set<string>();
 
-  /** undefined: no record had a placeholder. */
+  /** Returns the count of each column, or undefined if no record had a placeholder. */
   get counts(): Readonly<Record<string, number>> | undefined {
     return this.#counts.size === 0 ? undefined : Object.fromEntries(this.#counts);
   }

@@ -42,6 +42,7 @@ describe('a table of entries', () => {
 
   it('shows an array whose items lack the field', () => {
     expect(tableOf({ a: '{"items":[{}]}' }, { fields: ['items.price'] }).lines[1]).to.match(/^a +\[\]$/);
+    expect(tableOf({ a: '{"a.b":[{}]}' }, { fields: ['a.b.c'] }).lines[1]).to.match(/^a +\[\]$/);
   });
 
   it('tells groups apart that differ only in their kind', () => {

@@ -373,9 +373,14 @@ describe("Connect's decimals that Avro's own type does not allow", () => {
       expect(codec.read(bytes)).to.equal(`{"v":"${text}"}`);
       expect(codec.queried!(bytes)).to.equal(`{"v":${text}}`);
       expect(codec.write(`{"v":"${text}"}`)).to.deep.equal(bytes);
+      expect(codec.write('{"v":"ew=="}')).to.deep.equal(bytes);
       expect(() => codec.write('{"v":"0.000001"}')).to.throw('"v" must be');
     });
   }
+
+  it('does not take digits that the scale cannot hold for base64', () => {
+    expect(() => codecOf(-2, {}).write('{"v":"1234"}')).to.throw('"v" must be');
+  });
 
   it('keeps the row of a decimal that is too long to become text', () => {
     const digits = Buffer.alloc(129, 1);

@@ -60,6 +60,13 @@ describe('a field with dots in its name', () => {
     expect(Filter.parse('{"a.0.b":2}').matches(documentOf(J({ a: ['{"b":1}'], 'a.0.b': 2 }), true))).to.equal(true);
   });
 
+  it('counts before the JSON in a text beside it if it has the whole name', () => {
+    const document = documentOf(J({ a: '{"b":1}', 'a.b': 2 }), true);
+    expect([1, 2].map((n) => Filter.parse(`{"a.b":${n}}`).matches(document))).to.deep.equal([false, true]);
+    const order = new Order(['a.b', 'c']);
+    expect(order.placeOf(document, '')).to.deep.equal(order.placeOf(documentOf('{"a":{"b":2}}', true), ''));
+  });
+
   it('gives two fields of a sort the values of one item', () => {
     const items = [
       { x: 1, y: 9 },

@@ -1,5 +1,7 @@
 import { expect } from 'chai';
+import { parseSkipped } from '../../../../src/cli/status-skipped.ts';
 import { tableFormat } from '../../../../src/formats/formats.ts';
+import { ask } from '../../../support/http-client.ts';
 import { HeldLog, startNode, type TestNode } from '../../../support/http-node.ts';
 import { until } from '../../../support/until.ts';
 
@@ -23,6 +25,9 @@ describe("Debezium's truncations", () => {
       expect(line).not.to.include('primary key');
       append('c', { id: 1 });
       await until(() => node.complaints.some((each) => /1 record without a key.*primary key/.test(each)));
+      const [{ skipped }] = (await ask(node, 'GET', '/tables')).json().tables as [{ skipped: object }];
+      expect(skipped).to.include({ withoutKey: 2, truncations: 1 });
+      expect(parseSkipped(skipped)!.lost).to.equal(1);
     });
   }
 });
