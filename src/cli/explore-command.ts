@@ -8,6 +8,7 @@ import { integer } from '../runtime/options/option-types.ts';
 import { readOptions, UsageError } from '../runtime/options/read-options.ts';
 import { withCommas } from '../runtime/with-commas.ts';
 import { nodeConfig } from '../server/config.ts';
+import { schemaPathOption } from '../server/format-options.ts';
 import { options } from '../server/options.ts';
 import { registryOptions } from '../server/registry-options.ts';
 import { renewedRegistry } from '../server/registry-renewal.ts';
@@ -23,6 +24,7 @@ const defaultPort = 8092;
 const nodeOptions = {
   ...kafkaOptions,
   kafkaClientId: { ...kafkaOptions.kafkaClientId, defaultNote: 'bitacora-explore' },
+  ...schemaPathOption,
   ...registryOptions,
   memoryMax: {
     ...options.memoryMax,
@@ -53,6 +55,7 @@ export const exploreCommand = command({
   examples: [
     'bitacora explore kafka-1:9092',
     'bitacora explore client.properties --schema-registry-url http://registry:8081',
+    'bitacora explore kafka-1:9092 --schema-path ./schemas',
   ],
   async run({ flags, positionals: [kafka], sources }, context) {
     const { values, variables: environment } = readWith(kafka, sources, context);
@@ -61,6 +64,7 @@ export const exploreCommand = command({
     const all = { ...readOptions(options, [], {}).values, ...values, brokerPort, kafkaClientId, readTimeoutMs };
     // The suggested file names the client only if the user has.
     const config = { ...nodeConfig(all), kafkaClientId: values.kafkaClientId };
+    for (const problem of config.schemaFiles?.check() ?? []) context.note(`bitacora: warning: ${problem}`);
     const { isTTY: terminal } = process.stdout;
     const logger = createLogger(config.logLevel, { terminal });
     const connection = withRenewal(config.kafka, environment, logger, systemClock);

@@ -7,7 +7,8 @@ import { createLogger } from '../runtime/logger.ts';
 import { topicName } from '../runtime/options/option-types.ts';
 import { suggestion, UsageError } from '../runtime/options/read-options.ts';
 import { isInternal } from '../server/explore/hint.ts';
-import { guessTopic } from '../server/guess/guess-topic.ts';
+import { schemaFilesOf, schemaPathOption } from '../server/format-options.ts';
+import { type GuessOptions, guessTopic } from '../server/guess/guess-topic.ts';
 import { type SuggestedTable, suggestedYaml } from '../server/guess/suggest.ts';
 import { registryConnection, registryOptions } from '../server/registry-options.ts';
 import { kafkaCommand } from './command.ts';
@@ -21,7 +22,7 @@ export const suggestCommand = kafkaCommand({
   path: ['config', 'suggest'],
   summary: 'guess the formats of topics, and print a configuration file that serves them',
   takes: '[TOPIC]...',
-  flags: registryOptions,
+  flags: { ...schemaPathOption, ...registryOptions },
   notes: [
     `Reads a few of the newest records of each topic, and writes nothing to Kafka. Without TOPIC, it takes all topics but the internal ones, if there are at most ${unnamedMax}. The file has no secret: comments name the variables to set.`,
     'A topic that cannot be read is left out, with the reason. Exit code 1 means that a named topic was left out, or that none is left.',
@@ -31,6 +32,8 @@ export const suggestCommand = kafkaCommand({
     const invalid = positionals.find((topic) => topicName.parse(topic) === undefined);
     if (invalid !== undefined) throw new UsageError(`expected the ${topicName.label}, not ${JSON.stringify(invalid)}`);
     const parts = { clock: systemClock, logger: createLogger('silent', { terminal: false }) };
+    const schemaFiles = schemaFilesOf(flags);
+    for (const problem of schemaFiles?.check() ?? []) note(`bitacora: warning: ${problem}`);
     const ofRegistry = registryConnection(flags);
     const registry = ofRegistry && new SchemaRegistry(ofRegistry, parts);
     const kafka = new KafkaClient({ connection, isReadOnly: true, writeTimeoutMs: 0, ...parts });
@@ -43,7 +46,9 @@ export const suggestCommand = kafkaCommand({
       const tables: SuggestedTable[] = [];
       for (let at = 0; at < topics.length; at += guessedAtOnce) {
         const some = topics.slice(at, at + guessedAtOnce);
-        tables.push(...(await Promise.all(some.map((topic) => tableOf(kafka, registry, topic, known)))));
+        tables.push(
+          ...(await Promise.all(some.map((topic) => tableOf({ kafka, topic, registry, schemaFiles }, known)))),
+        );
       }
       const leftOut = tables.filter(({ problem }) => problem !== undefined);
       for (const { topic, problem, notes = [] } of tables)
@@ -70,14 +75,10 @@ function allOf(known: readonly string[]): string[] {
   );
 }
 
-async function tableOf(
-  kafka: KafkaClient,
-  registry: SchemaRegistry | undefined,
-  topic: string,
-  known: readonly string[],
-): Promise<SuggestedTable> {
+async function tableOf(options: GuessOptions, known: readonly string[]): Promise<SuggestedTable> {
+  const { topic } = options;
   try {
-    const { settings, ...guess } = await guessTopic({ kafka, topic, registry });
+    const { settings, ...guess } = await guessTopic(options);
     return { name: topic, topic, ...settings, ...guess };
   } catch (error) {
     if (!(error instanceof BitacoraError)) throw error;

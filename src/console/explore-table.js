@@ -6,7 +6,7 @@ import { previewTable } from './explore-preview.js';
 /**
  * @typedef {{ keyFormat?: string, valueFormat?: string, rows?: string, since?: string }} Settings
  * @typedef {{ settings: Settings, guess: { keyKind: string, valueKind: string, sampled: number, notes: string[] },
- *   preview: import('./api.js').Entry[], closed: string[] }} Opening
+ *   formats: { key: string[], value: string[] }, preview: import('./api.js').Entry[], closed: string[] }} Opening
  * @typedef {object} Visit
  * @property {string} topic as the address has it
  * @property {import('./explore.js').Host} host
@@ -19,11 +19,6 @@ import { previewTable } from './explore-preview.js';
  * @property {Error | undefined} [problem] why the last request was refused
  */
 
-const keyFormats = [
-  ...['auto', 'string', 'json', 'int', 'long', 'float', 'double', 'registry', 'connect', 'msgpack', 'cbor', 'gzip'],
-  ...['padded-json', 'time-window', 'time-window-changelog', 'session-window', 'bytes'],
-];
-const valueFormats = [...keyFormats, 'debezium'];
 const rowKinds = { keys: 'Last of each key', records: 'Every record' };
 const spans = {
   '': 'The beginning',
@@ -160,8 +155,8 @@ function settingsForm(at, opening) {
   return h(
     'div.topic-settings',
     isChosen && button('Guess again', reset, { id: 'guess' }),
-    select('Key format', 'keyFormat', named(keyFormats)),
-    select('Value format', 'valueFormat', named(valueFormats)),
+    select('Key format', 'keyFormat', named(opening.formats.key)),
+    select('Value format', 'valueFormat', named(opening.formats.value)),
     select('Rows', 'rows', rowKinds),
     settings.rows === 'records' && select('Since', 'since', spans),
   );

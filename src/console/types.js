@@ -42,7 +42,7 @@ function isQuotedNumber(json = '') {
 export async function learnTypes(about, { rows, names, quotedNumbers, signal }) {
   const { table, format, rows: kind, keep } = about;
   const mayHaveSchema = format.value === 'auto' && (kind === 'records' || keep || rows.some(({ schema }) => schema));
-  if (!mayHaveSchema && !/^(registry|connect|debezium)$/.test(format.value)) return false;
+  if (!mayHaveSchema && !/^(registry|connect|debezium|avro|protobuf|msgpack|cbor)/.test(format.value)) return false;
   let hasFound = false;
   for (const name of names) {
     const row = rows.find((each) => !isMisfit(each, about) && isQuotedNumber(cellsOf(each).get(name)?.json));

@@ -2,7 +2,16 @@ import { isUtf8 } from 'node:buffer';
 import { avroCodec } from '../formats/avro/codec.ts';
 import { attempt } from '../formats/codec.ts';
 import { plain, type Format as StoredFormat, type TableFormat } from '../formats/format.ts';
-import { type EncodingName, encodingNames, isEncodingName, tableFormat } from '../formats/formats.ts';
+import {
+  type EncodingName,
+  encodingNames,
+  type FileFormatName,
+  fileTypeOf,
+  isEncodingName,
+  isFileFormatName,
+  SchemaFiles,
+  tableFormat,
+} from '../formats/formats.ts';
 import { parseExactly } from '../formats/query/javascript.ts';
 import { faultOf, type RegistryConnection, SchemaRegistry } from '../formats/registry.ts';
 import { withoutTimeMarks } from '../formats/times/time.ts';
@@ -173,11 +182,23 @@ export function registry<T>(connection: RegistryOptions): FormatOf<T> {
   };
 }
 
-/** A format that needs no schema, by its name in docs/FORMATS.md, such as `msgpack`. Values are their JSON, and keys are text. */
-export function formatNamed<T>(name: EncodingName): FormatOf<T> {
-  if (!isEncodingName(name)) throw new TypeError(`formatNamed(): the name must be one of ${encodingNames.join(', ')}`);
+/**
+ * A format that needs no registry, by its name in docs/FORMATS.md, such as `msgpack`. Values are their JSON, and keys are text.
+ * `avro/NAME` and `protobuf/NAME` name a type in the file or folder `schemaPath`.
+ */
+export function formatNamed<T>(
+  name: EncodingName | FileFormatName,
+  options: { readonly schemaPath?: string } = {},
+): FormatOf<T> {
+  const { schemaPath } = options;
+  if (isFileFormatName(name) ? typeof schemaPath !== 'string' : !isEncodingName(name)) {
+    const names = `${encodingNames.join(', ')}, or avro/NAME or protobuf/NAME with { schemaPath }`;
+    throw new TypeError(`formatNamed(): the name must be one of ${names}`);
+  }
+  const schemaFiles = isFileFormatName(name) ? new SchemaFiles(schemaPath!) : undefined;
+  if (isFileFormatName(name)) fileTypeOf(name, schemaFiles);
   return ({ topic, part }) => {
-    const table = tableFormat({ topic, key: 'auto', value: 'auto', [part]: name, registry: undefined });
+    const table = tableFormat({ topic, key: 'auto', value: 'auto', [part]: name, registry: undefined, schemaFiles });
     const format = table[part];
     const typed: Format<T> = {
       encode: (value) =>

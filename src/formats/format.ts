@@ -30,6 +30,8 @@ export interface Format {
   jsonColumns?(value: Buffer, contentType: string | undefined): ReadonlySet<string> | undefined;
   /** The schemas by which it has read bytes. Absent: there is no registry. */
   readonly schemas?: UsedSchemas | undefined;
+  /** Identifies the schema file by which it reads bytes, so that nothing is used that was derived with another. */
+  readonly fingerprint?: string;
   /** Throws or rejects with a `BitacoraError` if there are no bytes for `text`. */
   bytesOf(text: Buffer, form: Form): Buffer | Promise<Buffer>;
   /** Encodes a value like the stored ones, which may name their schema in headers. */
@@ -142,6 +144,11 @@ export interface TableFormat {
   readonly isPlain: boolean;
   /** Each record is a row, and is stored as records/record-row.ts says. */
   readonly hasRecords?: boolean;
+}
+
+/** Returns a text that is equal for tables which make the same JSON of a value. Snapshots and peers compare it. */
+export function valueReading({ names, value: { fingerprint } }: TableFormat): string {
+  return fingerprint === undefined ? names.value : `${names.value} ${fingerprint}`;
 }
 
 const encodings = { key: 'keyEncoding', value: 'encoding', after: 'afterEncoding' } as const;

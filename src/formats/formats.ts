@@ -16,6 +16,8 @@ import { ConnectFormat } from './connect/connect-format.ts';
 import { editWith } from './edit.ts';
 import { encodedFormat } from './encodings/encoded-format.ts';
 import { encodingNames, isEncodingName } from './encodings/encodings.ts';
+import { fileFormat } from './files/file-format.ts';
+import { type FileFormatName, fileTypeOf, isFileFormatName, type SchemaFiles } from './files/schema-files.ts';
 import {
   asItIs,
   asUtf8,
@@ -42,6 +44,8 @@ export { betterFormats, envelopeRatio } from './connect/advice.ts';
 
 export { type EncodingName, encodingNames, isEncodingName } from './encodings/encodings.ts';
 
+export { type FileFormatName, fileTypeOf, isFileFormatName, SchemaFiles } from './files/schema-files.ts';
+
 export const formatNames = [
   'auto',
   'bytes',
@@ -54,7 +58,7 @@ export const formatNames = [
   ...encodingNames,
 ] as const;
 export const valueFormatNames = [...formatNames, 'debezium'] as const;
-export type FormatName = (typeof valueFormatNames)[number];
+export type FormatName = (typeof valueFormatNames)[number] | FileFormatName;
 
 /** What a fixed format makes of bytes, as JSON text, and of JSON text. Throws a `MalformedError` or a `MismatchError`. */
 interface Fixed {
@@ -175,12 +179,15 @@ export interface TableFormatOptions {
   readonly key: FormatName;
   readonly value: FormatName;
   readonly registry: SchemaRegistry | undefined;
+  readonly schemaFiles?: SchemaFiles | undefined;
   /** Set if what the format reads as values are the topic's keys, whose schemas have their own subject. */
   readonly valuesAre?: Part;
   readonly keep?: Keep | undefined;
 }
 
-export function tableFormat({ topic, key, value, registry, valuesAre, keep }: TableFormatOptions): TableFormat {
+/** Throws a `FatalError` if a format names a type that the `schemaFiles` do not have. */
+export function tableFormat(options: TableFormatOptions): TableFormat {
+  const { topic, key, value, registry, schemaFiles, valuesAre, keep } = options;
   const counts = { undecodable: 0 };
   const misfit: Misfit = (...what) => {
     counts.undecodable += 1;
@@ -191,6 +198,7 @@ export function tableFormat({ topic, key, value, registry, valuesAre, keep }: Ta
       return { members: (latin1) => base64Member(part, Buffer.from(latin1, 'latin1')), bytesOf: asItIs };
     }
     if (isEncodingName(name)) return encodedFormat(part, name, misfit);
+    if (isFileFormatName(name)) return fileFormat(part, fileTypeOf(name, schemaFiles), misfit);
     const subject = `${topic}-${valuesAre ?? part}`;
     if (name === 'connect' || name === 'debezium') {
       const framed = registry && new RegistryFormat({ part, subject, registry, isAuto: true, dialect: name, misfit });

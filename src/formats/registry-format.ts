@@ -28,8 +28,7 @@ import { UsedSchemas } from './used-schemas.ts';
 export const decodedBytesMax = 1024 * 1024;
 
 /** The JSON of a value repeats the names of its schema, so that a few bytes could become megabytes. */
-const jsonPerByteMax = 64;
-const jsonLengthMin = 64 * 1024;
+export const jsonLengthMaxOf = (bytes: Buffer): number => 64 * 1024 + 64 * bytes.length;
 
 /** A value names its schema and its type within so many bytes. */
 const typeBytesMax = 512;
@@ -348,7 +347,7 @@ export class RegistryFormat implements Format {
         // Protobuf skips unknown fields, so many other bytes would pass for an empty message.
         if (candidate !== given && given.data.length > 0 && (view === 'shown' ? json : codec.read(data)) === '{}')
           throw new Error('it has no framing, and none of its fields is in the first message');
-        const lengthMax = jsonLengthMin + jsonPerByteMax * data.length;
+        const lengthMax = jsonLengthMaxOf(data);
         // Queries see every value that reads show, however much the defaults add to it.
         if (json.length > lengthMax && (view === 'shown' || codec.read(data).length > lengthMax))
           throw new Error(`its JSON has ${json.length} bytes`);

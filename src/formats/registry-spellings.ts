@@ -93,7 +93,7 @@ function framingOf(key: Buffer, isApicurio: boolean): string {
   return key.toString('latin1', 0, length);
 }
 
-function spellingOf(codec: Codec, framingBytes: number): Spelling {
+export function spellingOf(codec: Codec, framingBytes: number): Spelling {
   return {
     read: (key) => codec.comparable?.(key.subarray(framingBytes)) ?? codec.read(key.subarray(framingBytes)),
     write: (json, like, isStrict) => {

@@ -1,4 +1,5 @@
 import { hostname } from 'node:os';
+import { fileTypeOf, isFileFormatName, type SchemaFiles } from '../formats/formats.ts';
 import type { RegistryConnection } from '../formats/registry.ts';
 import type { KafkaConnection } from '../kafka/options.ts';
 import { kafkaConnection } from '../kafka/settings/kafka-connection.ts';
@@ -10,6 +11,7 @@ import type { ValuesOf } from '../runtime/options/read-options.ts';
 import { Shard } from '../table/shard.ts';
 import type { ConfigFile } from './config-file.ts';
 import { ConfigWatch } from './config-watch.ts';
+import { schemaFilesOf } from './format-options.ts';
 import type { options } from './options.ts';
 import { registryConnection } from './registry-options.ts';
 import { tableList } from './table-list.ts';
@@ -40,6 +42,8 @@ export type Config = Omit<
   readonly kafka: KafkaConnection;
   /** undefined: no schema registry. */
   readonly schemaRegistry: RegistryConnection | undefined;
+  /** The files of BITACORA_SCHEMA_PATH as they were at the start. */
+  readonly schemaFiles?: SchemaFiles | undefined;
   /** Whether this node may start a broker: the user has not configured a Kafka. */
   readonly mayHostBroker: boolean;
   readonly avroPort: number;
@@ -104,7 +108,9 @@ export function nodeConfig(values: Values, file?: ConfigFile): Config {
       `READ_THREADS=${values.readThreads} needs Linux and Node.js 22.12 or newer, and this is ${process.version} on ${process.platform}: set READ_THREADS=1, or 0`,
     );
   }
+  const schemaFiles = schemaFilesOf(values);
   const checked = (tables: TableList): TableList => {
+    for (const table of tables) fingerprintsOf(table, schemaFiles);
     if (peers === undefined && zookeeperHost === undefined) checkTopicNames(tables, file);
     return tables;
   };
@@ -139,6 +145,7 @@ export function nodeConfig(values: Values, file?: ConfigFile): Config {
       }),
     kafka,
     schemaRegistry: registryConnection(values),
+    schemaFiles,
     // A node needs none of these for the embedded broker of its machine, so whoever sets one means another.
     mayHostBroker: (values.brokerList ?? values.kafkaConfigFile ?? kafka.tls ?? kafka.sasl) === undefined,
     tls: certFile && keyFile ? { certFile, keyFile, clientCaFile } : undefined,
@@ -181,7 +188,8 @@ function shardOf({ shard, replicas }: Values): Shard | undefined {
 
 /** Options that all nodes of a cluster need alike, by the names of their variables. `tables` are those that the node has now. */
 export function sharedSettings(config: Config, tables: TableList = config.tables): Record<string, string> {
-  const { valueBytesMax, shard } = config;
+  const { valueBytesMax, shard, schemaFiles } = config;
+  const schemas = tables.flatMap((table) => fingerprintsOf(table, schemaFiles).map((each) => `${table.name}:${each}`));
   const each = (setting: keyof TableSettings): string =>
     tables.map((table) => `${table.name}:${table[setting]}`).join();
   // Nodes of older versions report one value for all tables.
@@ -193,6 +201,7 @@ export function sharedSettings(config: Config, tables: TableList = config.tables
     VALUE_BYTES_MAX: String(valueBytesMax),
     KEY_FORMAT: each('keyFormat'),
     VALUE_FORMAT: each('valueFormat'),
+    ...(schemas.length > 0 && { BITACORA_SCHEMA_PATH: schemas.join() }),
     ORDERED_INDEX: common('orderedIndex'),
     ...(tables.some(({ rows }) => rows === 'records') && { ROWS: each('rows') }),
     ...(tables.some(({ keep }) => keep === 'rows') && { KEEP: tables.map(keptText).join() }),
@@ -200,6 +209,11 @@ export function sharedSettings(config: Config, tables: TableList = config.tables
     ...(config.recordAuthor && { RECORD_AUTHOR: 'true' }),
     ...(shard !== undefined && { REPLICAS: String(shard.replicas) }),
   };
+}
+
+/** Returns the fingerprints of the table's types in schema files. Throws a `FatalError` if the files lack one. */
+function fingerprintsOf({ keyFormat, valueFormat }: TableSettings, files: SchemaFiles | undefined): string[] {
+  return [keyFormat, valueFormat].filter(isFileFormatName).map((name) => fileTypeOf(name, files).fingerprint);
 }
 
 function keptText({ name, keep, keepFields }: TableSettings): string {

@@ -1,5 +1,4 @@
 import { embeddedBrokerOptions } from '../broker/options.ts';
-import { formatNames, valueFormatNames } from '../formats/formats.ts';
 import { kafkaOptions } from '../kafka/settings/kafka-options.ts';
 import { logLevels } from '../runtime/logger.ts';
 import {
@@ -20,6 +19,7 @@ import {
 } from '../runtime/options/option-types.ts';
 import { byteSize, milliseconds } from '../runtime/options/quantities.ts';
 import type { Options } from '../runtime/options/read-options.ts';
+import { keyFormatType, schemaPathOption, valueFormatType } from './format-options.ts';
 import { indexEntries, keptFieldEntries } from './index-settings.ts';
 import { registryOptions } from './registry-options.ts';
 
@@ -235,16 +235,17 @@ export const options = {
   },
   valueFormat: {
     env: 'VALUE_FORMAT',
-    type: eachTopic(oneOf(...valueFormatNames)),
+    type: eachTopic(valueFormatType),
     default: 'auto',
-    help: 'How values are written, for JSON in responses and requests. auto: text or bytes, and with SCHEMA_REGISTRY_URL also what its schemas describe. int, long, float and double: as Java’s serializers write them. connect: as Kafka Connect’s converters do. debezium: the rows in its change events, read-only. See docs/FORMATS.md.',
+    help: 'How values are written, for JSON in responses and requests. auto: text or bytes, and with SCHEMA_REGISTRY_URL also what its schemas describe. int, long, float and double: as Java’s serializers write them. connect: as Kafka Connect’s converters do. debezium: the rows in its change events, read-only. avro/NAME and protobuf/NAME: a type in BITACORA_SCHEMA_PATH. See docs/FORMATS.md.',
   },
   keyFormat: {
     env: 'KEY_FORMAT',
-    type: eachTopic(oneOf(...formatNames)),
+    type: eachTopic(keyFormatType),
     default: 'auto',
     help: 'How keys are written. With long, ?key=42 finds what Java wrote under the Long 42. With connect, it finds row 42 of Debezium.',
   },
+  ...schemaPathOption,
   ...registryOptions,
   orderedIndex: {
     env: 'ORDERED_INDEX',

@@ -1,11 +1,12 @@
-import { type FormatName, formatNames, valueFormatNames } from '../formats/formats.ts';
+import type { FormatName } from '../formats/formats.ts';
 import type { Clock } from '../runtime/clock.ts';
 import type { Logger } from '../runtime/logger.ts';
 import { valueIn } from '../runtime/options/file-options.ts';
-import { type OptionType, oneOf, topicName } from '../runtime/options/option-types.ts';
+import { type OptionType, topicName } from '../runtime/options/option-types.ts';
 import type { ValuesOf } from '../runtime/options/read-options.ts';
 import type { YamlValue } from '../runtime/options/yaml-file.ts';
 import type { IndexList } from '../table/table.ts';
+import { keyFormatType, valueFormatType } from './format-options.ts';
 import {
   columnListSchema,
   indexListSchema,
@@ -36,12 +37,12 @@ export interface TableOption<T = unknown> {
 export const tableOptions = {
   topic: single(topicName, (_, table) => table, 'Topic of the table. Default: the name of the table.'),
   keyFormat: single<FormatName>(
-    oneOf(...formatNames),
+    keyFormatType,
     (values, table) => formatOf(values.keyFormat, table),
     'How keys are written.',
   ),
   valueFormat: single<FormatName>(
-    oneOf(...valueFormatNames),
+    valueFormatType,
     (values, table) => formatOf(values.valueFormat, table),
     'How values are written.',
   ),

@@ -1,5 +1,5 @@
 import type { TableFormat } from '../formats/format.ts';
-import { tableFormat, textOfJson } from '../formats/formats.ts';
+import { type SchemaFiles, tableFormat, textOfJson } from '../formats/formats.ts';
 import { type RegistryConnection, SchemaRegistry } from '../formats/registry.ts';
 import { KafkaClient } from '../kafka/client.ts';
 import { unfit } from '../kafka/follow/topic-guard.ts';
@@ -27,6 +27,7 @@ export interface TopicLoadOptions
   > {
   readonly kafka: KafkaConnection;
   readonly schemaRegistry: RegistryConnection | undefined;
+  readonly schemaFiles?: SchemaFiles | undefined;
   readonly valueBytesMax: number;
   /** Whether `storedKeys` will be called. */
   readonly listsKeys: boolean;
@@ -97,7 +98,7 @@ export class TopicLoad {
   }
 
   private constructor(options: TopicLoadOptions) {
-    const { topic, keyFormat: key, valueFormat: value, schemaRegistry } = options;
+    const { topic, keyFormat: key, valueFormat: value, schemaRegistry, schemaFiles } = options;
     this.name = `topic "${topic}"`;
     this.valueBytesMax = options.valueBytesMax;
     this.#options = options;
@@ -112,7 +113,7 @@ export class TopicLoad {
     });
     const registry = schemaRegistry && new SchemaRegistry(schemaRegistry, { clock, logger });
     this.#registry = registry;
-    this.#format = tableFormat({ topic, key, value, registry });
+    this.#format = tableFormat({ topic, key, value, registry, schemaFiles });
     this.hasKeyFormat = this.#format.keyValues !== undefined;
     this.hasJsonKeys = key === 'json' || key === 'connect';
     const doubt = { hasRegistry: registry !== undefined, isDatedAhead: (bytes: Buffer) => this.#isDatedAhead(bytes) };

@@ -1,9 +1,11 @@
+import { fileTypeOf, isFileFormatName } from '../../formats/formats.ts';
 import { kafkaConnection } from '../../kafka/settings/kafka-connection.ts';
 import { kafkaOptions } from '../../kafka/settings/kafka-options.ts';
 import { withRenewal } from '../../kafka/settings/renewal.ts';
 import { FatalError } from '../../runtime/errors.ts';
 import { readOptions, suggestion, UsageError, type ValuesOf } from '../../runtime/options/read-options.ts';
 import type { ConfigFile, FileTable } from '../../server/config-file.ts';
+import { schemaFilesOf, schemaPathOption } from '../../server/format-options.ts';
 import { options } from '../../server/options.ts';
 import { registryConnection, registryOptions } from '../../server/registry-options.ts';
 import { ownSettings } from '../../server/table-list.ts';
@@ -22,6 +24,7 @@ export const topicFlags = {
   valueBytesMax: { ...options.valueBytesMax, help: 'Largest value. Set it as for the nodes.' },
   allowRetention: { ...options.allowRetention, help: 'Write to a topic from which Kafka deletes old records.' },
   ...kafkaOptions,
+  ...schemaPathOption,
   ...registryOptions,
 } as const;
 
@@ -56,8 +59,10 @@ export async function openTopic(
   if ([keyFormat, valueFormat].includes('registry') && schemaRegistry === undefined) {
     throw new FatalError('the format "registry" needs a schema registry: set SCHEMA_REGISTRY_URL');
   }
+  const schemaFiles = schemaFilesOf(flags);
+  for (const format of [keyFormat, valueFormat].filter(isFileFormatName)) fileTypeOf(format, schemaFiles);
   await checkLogin(kafka, `write to topic "${topic}"`);
-  return TopicLoad.open({ ...settings, topic, kafka, schemaRegistry, listsKeys: flags.sync });
+  return TopicLoad.open({ ...settings, topic, kafka, schemaRegistry, schemaFiles, listsKeys: flags.sync });
 }
 
 /** The table whose settings count. undefined: the file has no tables. */

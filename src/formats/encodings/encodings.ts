@@ -4,6 +4,7 @@ import { double, float } from './floats.ts';
 import { gzip } from './gzip.ts';
 import { msgpack } from './msgpack.ts';
 import { paddedJson } from './padded-json.ts';
+import { protobufFields } from './protobuf-fields.ts';
 import { sessionWindow, timeWindow, timeWindowChangelog } from './windows.ts';
 
 /** The encodings by the names of their formats. docs/FORMATS.md describes each. */
@@ -12,6 +13,7 @@ export const encodings = {
   double,
   msgpack,
   cbor,
+  protobuf: protobufFields,
   gzip,
   'padded-json': paddedJson,
   'time-window': timeWindow,

@@ -1,5 +1,6 @@
 import type { Part } from '../codec.ts';
 import { type EncodingName, encodingNames, isEncodingName } from '../encodings/encodings.ts';
+import { type FileFormatName, isFileFormatName } from '../files/schema-files.ts';
 import type { FormatName } from '../formats.ts';
 import type { Finding, Kind } from './findings.ts';
 
@@ -11,7 +12,7 @@ export interface Choice {
   readonly notes: readonly string[];
 }
 
-const formats: Readonly<Record<Exclude<Kind, EncodingName>, FormatName>> = {
+const formats: Readonly<Record<Exclude<Kind, EncodingName | FileFormatName>, FormatName>> = {
   text: 'string',
   scalar: 'json',
   JSON: 'json',
@@ -27,7 +28,7 @@ const formats: Readonly<Record<Exclude<Kind, EncodingName>, FormatName>> = {
   binary: 'bytes',
 };
 
-const formatOf = (kind: Kind): FormatName => (isEncodingName(kind) ? kind : formats[kind]);
+const formatOf = (kind: Kind): FormatName => (isEncodingName(kind) || isFileFormatName(kind) ? kind : formats[kind]);
 
 /** A format with fields still shows other records as text or bytes, so it wins even if only this share of them fits it. */
 const fieldsShareMin = 0.25;
@@ -90,7 +91,7 @@ function formatFor(
       if (wanted.delete(name)) wanted.add('connect');
   }
   if (wanted.size === 1) return [...wanted][0]!;
-  const ofMost = binaryFormats.find(
+  const ofMost = [...binaryFormats, ...[...wanted].filter(isFileFormatName)].find(
     (name) => wanted.has(name) && 2 * countOf(name, ...(alsoRead[name] ?? [])) > findings.length,
   );
   if (ofMost !== undefined) return ofMost;
@@ -110,6 +111,7 @@ function problemNotes(part: Part, findings: readonly Finding[], format: FormatNa
     if (problem === undefined || isChance(finding, findings)) return [];
     if (kind === 'unknown schema') return `Some ${part}s name a schema, and cannot be decoded. ${problem}`;
     if (kind === 'binary') return `A ${part} cannot be decoded. ${problem}`;
+    if (kind === 'protobuf' || isFileFormatName(kind)) return problem;
     if (['int', 'long', 'float', 'double'].includes(kind)) return `The ${part}s look like numbers. ${problem}`;
     return part === 'value' && format !== 'debezium' ? `Some values are the JSON null. ${problem}` : [];
   });

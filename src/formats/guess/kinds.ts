@@ -1,6 +1,6 @@
 import { withDeadline } from '../../runtime/clock.ts';
 import { paced } from '../../runtime/turns.ts';
-import { attempt, type Part } from '../codec.ts';
+import { attempt } from '../codec.ts';
 import { isChangeEvent } from '../connect/change-events.ts';
 import { Envelopes } from '../connect/envelopes.ts';
 import { foreignFraming } from '../foreign-framing.ts';
@@ -13,12 +13,11 @@ import { decodedBytesMax, RegistryFormat } from '../registry-format.ts';
 import { confluentHeaderIn, framed, type SchemaName } from '../schema-id.ts';
 import { withEncodings } from './encoded.ts';
 import type { Finding, Kind } from './findings.ts';
-import { numberFinding, numberSizeOf } from './numbers.ts';
+import { enormous, numberFinding, numberSizeOf } from './numbers.ts';
 import { isText, resemblanceOf } from './text.ts';
+import { type TypeSource, withTypes } from './types.ts';
 
-export interface Source {
-  readonly topic: string;
-  readonly part: Part;
+export interface Source extends TypeSource {
   readonly registry: SchemaRegistry | undefined;
 }
 
@@ -52,10 +51,16 @@ export async function findKinds(source: Source, all: readonly Bytes[]): Promise<
     plain.push(named[i] ?? plainFinding(latin1, envelopes));
   }
   const findings = await withEncodings(source.part, all, plain);
-  if (size === undefined) return findings;
   const hasSize = (_: unknown, i: number): boolean => all[i]!.latin1.length === size;
-  const number = numberFinding(source.part, all.filter(hasSize), findings.filter(hasSize));
-  return findings.map((finding, i) => (number !== undefined && hasSize(finding, i) ? number : finding));
+  const number = size && numberFinding(source.part, all.filter(hasSize), findings.filter(hasSize));
+  // The zero bytes of ordinary numbers would fit many schemas.
+  const typed = number && number.problem !== enormous ? findings : await withTypes(source, all, findings);
+  return typed.map((finding, i) => {
+    if (!number || !hasSize(finding, i)) return finding;
+    if (finding.kind === findings[i]!.kind) return number;
+    const doubt = `The ${source.part}s have ${size} bytes. If they are enormous integers, choose "${number.kind}".`;
+    return { ...finding, problem: finding.problem === undefined ? doubt : `${finding.problem} ${doubt}` };
+  });
 }
 
 /** A finding for each one that names a schema. */

@@ -5,8 +5,8 @@ import { isText } from './text.ts';
 
 const littleEndian =
   'It seems to be a little-endian integer, as .NET, Go and C write it. The formats "int" and "long" are big-endian, and would show a wrong number.';
-const enormous =
-  'Most of them are enormous, so they may be other bytes of this length, such as Protobuf or a hash. If so, choose "bytes".';
+export const enormous =
+  'Most of them are enormous, so they may be other bytes of this length, such as Avro or a hash. If so, choose "bytes".';
 
 /** The length of the numbers that the sample may consist of, beside some stray texts or numbers of the other length. */
 export function numberSizeOf(all: readonly Bytes[]): number | undefined {

@@ -9,6 +9,8 @@ const nonSeparators = /[\x00\x04-\x08\x0e-\x1a]/;
 /** Bytes that no format reads, by how they begin. */
 const signatures: readonly (readonly [RegExp, string])[] = [
   [/^\xac\xed\x00\x05/, "It seems to be an object of Java's ObjectOutputStream, which only Java can read."],
+  [/^Obj\x01/, 'It seems to be a whole file of Avro with its header, which no format reads.'],
+  [/^\xc3\x01/, "It seems to have Avro's single-object encoding, which no format reads."],
   [/^\x28\xb5\x2f\xfd/, 'It seems to be compressed with Zstandard, which no format reads.'],
   [/^\x04\x22\x4d\x18/, 'It seems to be compressed with LZ4, which no format reads.'],
   [/^(\xff\xfe|\xfe\xff|\x00)?([ -~]\x00){4}/, 'It seems to be text in UTF-16, and the format "string" needs UTF-8.'],

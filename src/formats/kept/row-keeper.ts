@@ -1,6 +1,15 @@
 import { attempt } from '../codec.ts';
 import { isFramed } from '../connect/connect-format.ts';
-import type { Deletions, Format, Keeper, KeptRow, Misfit, RecordKind, TableFormat } from '../format.ts';
+import {
+  type Deletions,
+  type Format,
+  type Keeper,
+  type KeptRow,
+  type Misfit,
+  type RecordKind,
+  type TableFormat,
+  valueReading,
+} from '../format.ts';
 import { documentOf, isValid } from '../json/bytes.ts';
 import { withoutSpace } from '../json/text.ts';
 import { utf8Of } from '../query/documents.ts';
@@ -25,10 +34,11 @@ export class RowKeeper implements Keeper {
   readonly #kept: KeptFields;
   readonly #usual: ConnectRows | undefined;
 
-  constructor({ names, value, deletions }: TableFormat, { fields }: Keep) {
+  constructor(format: TableFormat, { fields }: Keep) {
+    const { names, value, deletions } = format;
     this.fields = fields;
     this.source = value;
-    this.settings = keptSettings(names.value, { fields });
+    this.settings = keptSettings(valueReading(format), { fields });
     this.#deletions = deletions;
     this.#kept = new KeptFields(fields);
     const isConnect = names.value === 'connect' || names.value === 'debezium';

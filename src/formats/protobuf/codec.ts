@@ -1,6 +1,3 @@
-import protobuf from 'protobufjs';
-import descriptor from 'protobufjs/ext/descriptor.js';
-import protojson from 'protobufjs/ext/protojson.js';
 import { MalformedError, SchemaRefusedError, valuesMax, Walk } from '../avro/bounds.ts';
 import {
   attempt,
@@ -18,6 +15,7 @@ import { zonedKeyJson } from '../times/time.ts';
 import { comparableJson } from './comparable.ts';
 import { comparableConnectType, showConnectType, storeConnectType, useDeclaredNames } from './connect-types.ts';
 import { addKnownTypes } from './known-types.ts';
+import { descriptor, type Protobuf, protobuf, protojson } from './library.ts';
 import { namesOf, type Rewrite, rewritten } from './messages-in-json.ts';
 
 /** A message as both forms of a schema describe it: where it is in its file decides how values name it. */
@@ -33,6 +31,13 @@ type Fields = Record<string, unknown>;
 interface File {
   readonly package: string;
   readonly messages: readonly Message[];
+  readonly imports: readonly string[];
+}
+
+/** In `Codec`'s own members, bytes begin with the indexes that name their message, as in Confluent's framing. */
+export interface ProtobufCodec extends Codec {
+  /** Returns the codec for one of `names`, whose bytes are only the message. */
+  only(name: string): Codec;
 }
 
 /** A value of a few bytes may repeat the names of its schema a million times. */
@@ -51,8 +56,8 @@ const negativeZeroJson = JSON.stringify(negativeZero);
  * Protobuf data and its JSON mapping (ProtoJSON), by a schema: the text of a .proto file, or a FileDescriptorProto in base64, as Python's
  * serializer registers it. Throws if the schema is invalid.
  */
-export function protobufCodec(schema: string, references: readonly string[], isConnect = false): Codec {
-  const root = new protobuf.Root();
+export function protobufCodec(schema: string, references: readonly string[], isConnect = false): ProtobufCodec {
+  const root = new (protobuf().Root)();
   const file = addFile(root, schema);
   for (const reference of references) addFile(root, reference);
   const textOf = (source: string): string =>
@@ -62,7 +67,7 @@ export function protobufCodec(schema: string, references: readonly string[], isC
   checkNames(root);
   if (isConnect) useDeclaredNames(root);
 
-  const typeAt = (indexes: readonly number[]): protobuf.Type => {
+  const typeAt = (indexes: readonly number[]): Protobuf.Type => {
     const names = [file.package];
     let { messages } = file;
     for (const index of indexes) {
@@ -74,27 +79,27 @@ export function protobufCodec(schema: string, references: readonly string[], isC
     return root.lookupType(names.filter((name) => name !== '').join('.'));
   };
   const places = new Map(placesOf(file.messages, file.package, []));
-  const decoded = (bytes: Buffer, text: (type: protobuf.Type, value: unknown) => string): string => {
+  const decoded = (bytes: Buffer, text: (type: Protobuf.Type, value: unknown) => string): string => {
     const walk = new Walk(bytes, 0);
     const type = typeAt(messageIndexes(walk));
     try {
-      const value = protojson.toJson(type, type.decode(readerOf(bytes.subarray(walk.at))));
+      const value = protojson().toJson(type, type.decode(readerOf(bytes.subarray(walk.at))));
       return text(type, value).replaceAll(negativeZeroJson, '-0');
     } catch (error) {
       throw new MalformedError((error as Error).message);
     }
   };
-  const firstFields = file.messages.length === 0 ? [] : typeAt([0]).fieldsArray;
   const hasInherited = hasInheritedName(root);
   const comparable = (view: 'comparable' | 'queried'): ((bytes: Buffer) => string) => {
     const manner = { view, rewrite: isConnect ? comparableConnectType(view) : undefined };
     return (bytes) => decoded(bytes, (type, value) => comparableJson(type, value, manner));
   };
   let forConnect: Codec | undefined;
-  return {
+  const codec: ProtobufCodec = {
+    only: (name) => withoutIndexes(codec, typeAt(places.get(name)!), indexBytes(places.get(name)!)),
     forConnect: () => (forConnect ??= protobufCodec(schema, references, true)),
     names: [...places.keys()],
-    onlyField: firstFields.length === 1 ? firstFields[0]!.name : undefined,
+    onlyField: file.messages.length === 0 ? undefined : onlyFieldOf(typeAt([0])),
     nameOf: (bytes) => typeAt(messageIndexes(new Walk(bytes, 0))).fullName.slice(1),
     read: (bytes) =>
       decoded(bytes, (type, value) =>
@@ -109,19 +114,78 @@ export function protobufCodec(schema: string, references: readonly string[], isC
         throw new MismatchError('it has fields that its schema lacks, which a patch would lose');
       const value = parseJson(prepared(type, json, isConnect, key));
       try {
-        const message = protojson.fromJson(type, value);
+        const message = protojson().fromJson(type, value);
         checkNumbers(type, value, '');
         if (json.includes('-0')) keepNegativeZeros(type, value, message as unknown as Fields);
         if (hasInherited) dropPrototypes(message);
-        const writer = protobuf.Writer.create();
-        // The index of the first message has the short form 0.
-        for (const number of String(indexes) === '0' ? [0] : [indexes.length, ...indexes]) writer.sint32(number);
-        return Buffer.from(type.encode(message, writer).finish());
+        return Buffer.concat([indexBytes(indexes), type.encode(message).finish()]);
       } catch (error) {
         throw new MismatchError((error as Error).message.replace(/^\./, ''));
       }
     },
   };
+  return codec;
+}
+
+function withoutIndexes(codec: Codec, type: Protobuf.Type, indexes: Uint8Array): Codec {
+  const name = type.fullName.slice(1);
+  const indexed = (bytes: Buffer): Buffer => Buffer.concat([indexes, bytes]);
+  const defaults = attempt(() => codec.queried!(Buffer.from(indexes)));
+  const read = (bytes: Buffer): string => {
+    const json = codec.read(indexed(bytes));
+    // Protobuf skips unknown fields, so many other bytes would pass for an empty message.
+    if (json === '{}' && hasUnknownFields(type, indexed(bytes)))
+      throw new MalformedError(`its fields are not those of ${name}`);
+    return json;
+  };
+  return {
+    names: [name],
+    onlyField: onlyFieldOf(type),
+    read,
+    comparable: (bytes) => {
+      // Two keys that differ only in unknown fields would become one row.
+      if (hasUnknownFields(type, indexed(bytes))) throw new MalformedError(`it has fields that ${name} lacks`);
+      return codec.comparable!(indexed(bytes));
+    },
+    queried: (bytes) => {
+      const json = codec.queried!(indexed(bytes));
+      // Queries must not see the defaults of a value that `read` refuses.
+      if (json === defaults) read(bytes);
+      return json;
+    },
+    write: (json, { like, ...as } = {}) =>
+      codec.write(json, { ...as, name, like: like && { codec, bytes: indexed(like.bytes) } }).subarray(indexes.length),
+  };
+}
+
+function onlyFieldOf({ fieldsArray }: Protobuf.Type): string | undefined {
+  return fieldsArray.length === 1 ? fieldsArray[0]!.name : undefined;
+}
+
+function indexBytes(indexes: readonly number[]): Uint8Array {
+  const writer = protobuf().Writer.create();
+  // The index of the first message has the short form 0.
+  for (const number of String(indexes) === '0' ? [0] : [indexes.length, ...indexes]) writer.sint32(number);
+  return writer.finish();
+}
+
+/** Returns the full names of a schema's messages, and the files that it imports. Throws if the schema cannot be parsed. */
+export function outlineOf(schema: string): { readonly names: readonly string[]; readonly imports: readonly string[] } {
+  const root = new (protobuf().Root)();
+  const { package: name, messages, imports } = addFile(root, schema);
+  // A descriptor also lists the entries of each map as a message.
+  const names = placesOf(messages, name, []).flatMap(([each]) => (root.lookup(each) === null ? [] : each));
+  return { names, imports };
+}
+
+/** Returns the files of a FileDescriptorSet by their names, as schemas for `protobufCodec`. Throws if the bytes are none. */
+export function filesOfSet(bytes: Buffer): Map<string, string> {
+  const { FileDescriptorSet, FileDescriptorProto } = descriptor();
+  const { file } = FileDescriptorSet.decode(bytes) as unknown as { file: { name: string }[] };
+  if (file.length === 0 || file.some(({ name }) => !name.endsWith('.proto'))) throw new Error('it has no .proto files');
+  return new Map(
+    file.map((each) => [each.name, Buffer.from(FileDescriptorProto.encode(each).finish()).toString('base64')]),
+  );
 }
 
 /** The full name of each message, and its indexes. */
@@ -133,7 +197,7 @@ function placesOf(messages: readonly Message[], namespace: string, outer: readon
 }
 
 /** The JSON of a request, as `parseJson` and ProtoJSON need it. Throws a `MismatchError`. */
-function prepared(type: protobuf.Type, json: string, isConnect: boolean, key: KeyManner | undefined): string {
+function prepared(type: Protobuf.Type, json: string, isConnect: boolean, key: KeyManner | undefined): string {
   if (!isConnect && !(key && /\d-\d/.test(json)) && !/\d{16}|34028|3\.4028/.test(json)) return json;
   // `rewritten` needs valid JSON of a limited depth, and `parseJson` says what is wrong with any other.
   if (attempt(() => jsonText(Buffer.from(json))) === undefined) return json;
@@ -158,7 +222,7 @@ function withDoubles(json: string): string {
 }
 
 /** Sets the floats that ProtoJSON has left out of the message because it takes -0 for their default. */
-function keepNegativeZeros(type: protobuf.Type, value: unknown, message: Fields | undefined): void {
+function keepNegativeZeros(type: Protobuf.Type, value: unknown, message: Fields | undefined): void {
   if (message === undefined || value === null) return;
   const isWrapper = wrapperName.test(type.fullName);
   if (!isWrapper && type.fullName.startsWith('.google.protobuf.')) return;
@@ -168,7 +232,7 @@ function keepNegativeZeros(type: protobuf.Type, value: unknown, message: Fields 
     const given = name === undefined ? null : members[name];
     const { resolvedType: inner } = field;
     if (given === null) continue;
-    if (!(inner instanceof protobuf.Type)) {
+    if (!(inner instanceof protobuf().Type)) {
       const isFloat = !field.repeated && !field.map && (field.type === 'float' || field.type === 'double');
       if (isFloat && Object.is(Number(given), -0)) message[field.name] = -0;
     } else if (field.repeated || field.map) {
@@ -179,28 +243,28 @@ function keepNegativeZeros(type: protobuf.Type, value: unknown, message: Fields 
 }
 
 /** Throws if ProtoJSON would round a number. `value` must be valid for the type. */
-function checkNumbers(type: protobuf.Type, value: unknown, path: string): void {
+function checkNumbers(type: Protobuf.Type, value: unknown, path: string): void {
   if (wrapperName.test(type.fullName)) checkNumber(type.fields.value!.type, value, path);
   else if (typeof value !== 'object' || value === null || structName.test(type.fullName)) return;
   else if (type.fullName === '.google.protobuf.Any') checkAny(type, value as Members, path);
   else checkFields(type, value as Members, path);
 }
 
-function checkAny(any: protobuf.Type, members: Members, path: string): void {
+function checkAny(any: Protobuf.Type, members: Members, path: string): void {
   const url = members['@type'];
   if (typeof url !== 'string') return;
   const type = any.root.lookupType(url.slice(url.lastIndexOf('/') + 1));
   checkNumbers(type, type === any || wrapperName.test(type.fullName) ? members.value : members, path);
 }
 
-function checkFields(type: protobuf.Type, members: Members, path: string): void {
+function checkFields(type: Protobuf.Type, members: Members, path: string): void {
   for (const field of type.fieldsArray) {
     const name = namesOf(field).find((each) => each && Object.hasOwn(members, each));
     const given = name === undefined ? null : members[name];
     if (given === null) continue;
     const inner = path === '' ? name! : `${path}.${name}`;
     for (const item of field.repeated || field.map ? Object.values(given as object) : [given]) {
-      if (field.resolvedType instanceof protobuf.Type) checkNumbers(field.resolvedType, item, inner);
+      if (field.resolvedType instanceof protobuf().Type) checkNumbers(field.resolvedType, item, inner);
       else checkNumber(field.type, item, inner);
     }
   }
@@ -222,11 +286,11 @@ function checkNumber(type: string, value: unknown, path: string): void {
   }
 }
 
-function hasUnknownFields(type: protobuf.Type, bytes: Buffer): boolean {
+function hasUnknownFields(type: Protobuf.Type, bytes: Buffer): boolean {
   const walk = new Walk(bytes, 0);
   messageIndexes(walk);
   const lengthWith = (discardUnknown: boolean): number => {
-    const reader = Object.assign(protobuf.Reader.create(bytes.subarray(walk.at)), { discardUnknown });
+    const reader = Object.assign(protobuf().Reader.create(bytes.subarray(walk.at)), { discardUnknown });
     return type.encode(type.decode(reader)).finish().length;
   };
   return lengthWith(false) !== lengthWith(true);
@@ -240,8 +304,8 @@ function messageIndexes(walk: Walk): number[] {
 }
 
 /** Reads as many fields as Avro may have values, and floats with their sign and without the digits that they do not have. */
-function readerOf(bytes: Buffer): protobuf.Reader {
-  const reader = protobuf.Reader.create(bytes);
+function readerOf(bytes: Buffer): Protobuf.Reader {
+  const reader = protobuf().Reader.create(bytes);
   const { tag, float, floats, double, doubles } = reader;
   let fields = 0;
   reader.tag = () => {
@@ -276,33 +340,36 @@ function isBase64(schema: string): boolean {
   return /^[A-Za-z0-9+/]+=*$/.test(schema);
 }
 
-function addFile(root: protobuf.Root, schema: string): File {
+function addFile(root: Protobuf.Root, schema: string): File {
   if (isBase64(schema)) return addDescriptor(root, Buffer.from(schema, 'base64'));
-  const name = protobuf.parse(schema, root).package ?? '';
+  const parsed = protobuf().parse(schema, root);
+  const name = parsed.package ?? '';
+  const imports = [...(parsed.imports ?? []), ...(parsed.weakImports ?? [])];
   const place = name === '' ? root : root.lookup(name);
-  return { package: name, messages: messagesOf((place as protobuf.Namespace).nestedArray) };
+  return { package: name, messages: messagesOf((place as Protobuf.Namespace).nestedArray), imports };
 }
 
-function addDescriptor(root: protobuf.Root, bytes: Buffer): File {
-  const file = descriptor.FileDescriptorProto.decode(bytes);
-  const { package: name = '', syntax, messageType = [], enumType = [] } = file;
+function addDescriptor(root: Protobuf.Root, bytes: Buffer): File {
+  const file = descriptor().FileDescriptorProto.decode(bytes);
+  const { package: name = '', syntax, messageType = [], enumType = [], dependency = [] } = file;
   const place = name === '' ? root : root.define(name);
+  if (syntax === 'editions') throw new Error('descriptors of editions cannot be read, but their .proto files can');
   const edition = syntax || 'proto2';
-  for (const message of messageType) place.add(protobuf.Type.fromDescriptor(message, edition));
-  for (const each of enumType) place.add(protobuf.Enum.fromDescriptor(each, edition));
-  return { package: name, messages: messageType as readonly Message[] };
+  for (const message of messageType) place.add(protobuf().Type.fromDescriptor(message, edition));
+  for (const each of enumType) place.add(protobuf().Enum.fromDescriptor(each, edition));
+  return { package: name, messages: messageType as readonly Message[], imports: dependency };
 }
 
-function messagesOf(objects: readonly protobuf.ReflectionObject[]): Message[] {
+function messagesOf(objects: readonly Protobuf.ReflectionObject[]): Message[] {
   return objects
-    .filter((object) => object instanceof protobuf.Type)
+    .filter((object) => object instanceof protobuf().Type)
     .map(({ name, nestedArray }) => ({ name, nestedType: messagesOf(nestedArray) }));
 }
 
 /** Whether a field has a name such as `constructor`, which the library's encoder finds in every object. */
-function hasInheritedName(object: protobuf.ReflectionObject): boolean {
-  if (object instanceof protobuf.Type && object.fieldsArray.some(({ name }) => name in {})) return true;
-  return object instanceof protobuf.Namespace && object.nestedArray.some(hasInheritedName);
+function hasInheritedName(object: Protobuf.ReflectionObject): boolean {
+  if (object instanceof protobuf().Type && object.fieldsArray.some(({ name }) => name in {})) return true;
+  return object instanceof protobuf().Namespace && object.nestedArray.some(hasInheritedName);
 }
 
 function dropPrototypes(value: unknown): void {
@@ -311,13 +378,13 @@ function dropPrototypes(value: unknown): void {
   for (const each of Object.values(value)) dropPrototypes(each);
 }
 
-function checkNames(namespace: protobuf.NamespaceBase): void {
+function checkNames(namespace: Protobuf.NamespaceBase): void {
   for (const object of namespace.nestedArray) {
-    const names = object instanceof protobuf.Type ? Object.keys(object.fields) : [];
-    if (object instanceof protobuf.Enum) names.push(...Object.keys(object.values));
+    const names = object instanceof protobuf().Type ? Object.keys(object.fields) : [];
+    if (object instanceof protobuf().Enum) names.push(...Object.keys(object.values));
     if (names.some((name) => name.length > nameLengthMax)) {
       throw new SchemaRefusedError(`a name has more than ${nameLengthMax} characters`);
     }
-    if (object instanceof protobuf.Namespace) checkNames(object);
+    if (object instanceof protobuf().Namespace) checkNames(object);
   }
 }

@@ -1,7 +1,7 @@
-import protobuf from 'protobufjs';
 import type { View } from '../codec.ts';
 import { queriedFloat } from '../numbers.ts';
 import { timeTextJson } from '../times/time.ts';
+import { type Protobuf, protobuf } from './library.ts';
 import type { Rewrite } from './messages-in-json.ts';
 
 const longType = /^(\.google\.protobuf\.U?Int64Value|(u?int|sint|s?fixed)64)$/;
@@ -13,7 +13,7 @@ export interface Manner {
 }
 
 /** As `Codec.comparable` or `Codec.queried`, from what ProtoJSON has for a message. */
-export function comparableJson(type: protobuf.Type, value: unknown, manner: Manner): string {
+export function comparableJson(type: Protobuf.Type, value: unknown, manner: Manner): string {
   const own = manner.rewrite?.(type.fullName, JSON.stringify(value));
   if (own !== undefined) return own;
   if (longType.test(type.fullName)) return String(value);
@@ -33,7 +33,7 @@ export function comparableJson(type: protobuf.Type, value: unknown, manner: Mann
 }
 
 /** A field that can be absent, and is, stays out. */
-function withDefaults(type: protobuf.Type, members: Readonly<Record<string, unknown>>, manner: Manner): string {
+function withDefaults(type: Protobuf.Type, members: Readonly<Record<string, unknown>>, manner: Manner): string {
   const texts: string[] = [];
   for (const field of type.fieldsArray) {
     const name = nameOf(field);
@@ -47,14 +47,14 @@ function withDefaults(type: protobuf.Type, members: Readonly<Record<string, unkn
   return `{${texts.join()}}`;
 }
 
-function nameOf(field: protobuf.Field): string {
+function nameOf(field: Protobuf.Field): string {
   return field.jsonName ?? field.name;
 }
 
-function fieldJson(field: protobuf.Field, value: unknown, manner: Manner): string {
+function fieldJson(field: Protobuf.Field, value: unknown, manner: Manner): string {
   const { resolvedType, type } = field;
   const itemJson = (item: unknown): string => {
-    if (resolvedType instanceof protobuf.Type) return comparableJson(resolvedType, item, manner);
+    if (resolvedType instanceof protobuf().Type) return comparableJson(resolvedType, item, manner);
     if (manner.view === 'queried' && (type === 'float' || type === 'double')) return queriedFloat(JSON.stringify(item));
     return longType.test(type) ? String(item) : JSON.stringify(item);
   };
@@ -66,9 +66,9 @@ function fieldJson(field: protobuf.Field, value: unknown, manner: Manner): strin
 }
 
 /** null: the field can be absent. */
-function defaultOf({ resolvedType, type, repeated, map, hasPresence }: protobuf.Field): unknown {
+function defaultOf({ resolvedType, type, repeated, map, hasPresence }: Protobuf.Field): unknown {
   if (repeated || map) return repeated ? [] : {};
-  if (hasPresence || resolvedType instanceof protobuf.Type) return null;
-  if (resolvedType instanceof protobuf.Enum) return resolvedType.valuesById[0] ?? 0;
+  if (hasPresence || resolvedType instanceof protobuf().Type) return null;
+  if (resolvedType instanceof protobuf().Enum) return resolvedType.valuesById[0] ?? 0;
   return type === 'string' || type === 'bytes' ? '' : type === 'bool' ? false : 0;
 }

@@ -1,8 +1,8 @@
-import protobuf from 'protobufjs';
 import { MismatchError, type View } from '../codec.ts';
 import { decimalText, scaledBytes } from '../decimals.ts';
 import { avroTimes, NumberedTime } from '../times/numbered.ts';
 import { timeTextJson } from '../times/time.ts';
+import { type Protobuf, protobuf } from './library.ts';
 import type { Rewrite } from './messages-in-json.ts';
 
 // The messages in which Confluent's `ProtobufConverter` writes the logical types of Kafka Connect.
@@ -86,10 +86,10 @@ function textTypeOf(name: string): TextType | undefined {
 }
 
 /** Connect names a field as its column: `unit_price`, where ProtoJSON has `unitPrice`. Both can be written. */
-export function useDeclaredNames(object: protobuf.ReflectionObject): void {
-  if (object instanceof protobuf.Type)
+export function useDeclaredNames(object: Protobuf.ReflectionObject): void {
+  if (object instanceof protobuf().Type)
     for (const field of object.fieldsArray) Object.assign(field, { jsonName: field.protoName });
-  if (object instanceof protobuf.Namespace) object.nestedArray.forEach(useDeclaredNames);
+  if (object instanceof protobuf().Namespace) object.nestedArray.forEach(useDeclaredNames);
 }
 
 /** From ProtoJSON to text. */

@@ -1,10 +1,10 @@
 import { createRequire } from 'node:module';
-import protobuf from 'protobufjs';
+import { type Protobuf, protobuf } from './library.ts';
 
 // Confluent's serializers register no references for these files, because its registry knows them.
 
 interface GoogleFile {
-  readonly nested: { google: { nested: { protobuf: { nested: Record<string, protobuf.AnyNestedObject> } } } };
+  readonly nested: { google: { nested: { protobuf: { nested: Record<string, Protobuf.AnyNestedObject> } } } };
 }
 
 /** Symbols count from 0. */
@@ -41,20 +41,20 @@ const confluentTypes = `syntax = "proto3"; package confluent.type;
 message Decimal { bytes value = 1; uint32 precision = 2; int32 scale = 3; }`;
 
 /** Adds the types that the root lacks. `sources` are its files, as text. */
-export function addKnownTypes(root: protobuf.Root, sources: string): void {
-  const files = Object.entries(protobuf.common).flatMap(([name, file]) => (name.endsWith('.proto') ? [file] : []));
+export function addKnownTypes(root: Protobuf.Root, sources: string): void {
+  const files = Object.entries(protobuf().common).flatMap(([name, file]) => (name.endsWith('.proto') ? [file] : []));
   if (/descriptor\.proto|extend/.test(sources))
     files.push(createRequire(import.meta.url)('protobufjs/google/protobuf/descriptor.json'));
   for (const file of files) add(root, 'google.protobuf', (file as GoogleFile).nested.google.nested.protobuf.nested);
   for (const source of [googleTypes, confluentTypes]) {
-    const { root: known, package: name } = protobuf.parse(source);
+    const { root: known, package: name } = protobuf().parse(source);
     // Most schemas have no use for them.
     if (!sources.includes(name!.replace('.', '/'))) continue;
-    add(root, name!, (known.lookup(name!) as protobuf.Namespace).toJSON().nested!);
+    add(root, name!, (known.lookup(name!) as Protobuf.Namespace).toJSON().nested!);
   }
 }
 
-function add(root: protobuf.Root, namespace: string, types: Readonly<Record<string, protobuf.AnyNestedObject>>): void {
+function add(root: Protobuf.Root, namespace: string, types: Readonly<Record<string, Protobuf.AnyNestedObject>>): void {
   const place = root.define(namespace);
   for (const [name, type] of Object.entries(types)) if (place.get(name) === null) place.addJSON({ [name]: type });
 }

@@ -1,16 +1,16 @@
-import protobuf from 'protobufjs';
 import { itemsOf, membersOf } from '../json/text.ts';
+import { type Protobuf, protobuf } from './library.ts';
 
 /** The JSON to put in place of a value's, by the name of its type: `float`, `.google.type.Date`. undefined: go on with its fields. */
 export type Rewrite = (typeName: string, json: string) => string | undefined;
 
 /** The names by which ProtoJSON knows a field. */
-export function namesOf(field: protobuf.Field): (string | undefined)[] {
+export function namesOf(field: Protobuf.Field): (string | undefined)[] {
   return [field.name, field.jsonName, field.protoName];
 }
 
 /** Rewrites the values in the valid JSON of a message. It leaves what does not fit the type, for ProtoJSON to refuse. */
-export function rewritten(type: protobuf.Type, json: string, rewrite: Rewrite): string {
+export function rewritten(type: Protobuf.Type, json: string, rewrite: Rewrite): string {
   const own = rewrite(type.fullName, json);
   if (own !== undefined || !json.startsWith('{')) return own ?? json;
   return withMembers(json, (name, value) => {
@@ -18,7 +18,7 @@ export function rewritten(type: protobuf.Type, json: string, rewrite: Rewrite): 
     if (field === undefined) return value;
     const { resolvedType: inner } = field;
     const item = (each: string): string =>
-      inner instanceof protobuf.Type ? rewritten(inner, each, rewrite) : (rewrite(field.type, each) ?? each);
+      inner instanceof protobuf().Type ? rewritten(inner, each, rewrite) : (rewrite(field.type, each) ?? each);
     if (field.map) return value.startsWith('{') ? withMembers(value, (_, each) => item(each)) : value;
     if (field.repeated) return value.startsWith('[') ? `[${itemsOf(value).map(item)}]` : value;
     return item(value);

@@ -1,5 +1,6 @@
 import { avroCodec } from '../avro/codec.ts';
 import { type Codec, MismatchError } from '../codec.ts';
+import { protobufCodec } from '../protobuf/codec.ts';
 
 /** A schema with all that it refers to. */
 export interface Bundle {
@@ -48,7 +49,7 @@ async function plainCodecOf({ type, schema, references }: Bundle): Promise<Codec
     case 'JSON':
       return (await import('../json-schema.ts')).jsonSchemaCodec(schema, references);
     case 'PROTOBUF':
-      return (await import('../protobuf/codec.ts')).protobufCodec(schema, referenced);
+      return protobufCodec(schema, referenced);
     default:
       throw new Error(`its type is ${JSON.stringify(type.slice(0, 80))}`);
   }

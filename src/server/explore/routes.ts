@@ -47,7 +47,7 @@ export function exploreRoutes({ topics, open, redeem }: RouteParts): Record<stri
         async handle(call) {
           const topic = topicOf(call);
           const opening = await topics.open(topic, wishesOf(call.body));
-          send(call, json, openingJson(topic, opening, open.takeDisplaced()));
+          send(call, json, openingJson(topic, opening, topics, open.takeDisplaced()));
         },
       }),
       GET: operation({
@@ -58,7 +58,7 @@ export function exploreRoutes({ topics, open, redeem }: RouteParts): Record<stri
           const opening = open.about(topic);
           if (opening === undefined) throw new BitacoraError('table_unknown', `The topic "${topic}" is not open.`);
           open.use(topic);
-          send(call, json, openingJson(topic, opening, []));
+          send(call, json, openingJson(topic, opening, topics, []));
         },
       }),
       DELETE: operation({
@@ -118,10 +118,10 @@ function wishesOf(body: Buffer | undefined): Wishes {
   return Object.fromEntries(wishes);
 }
 
-function openingJson(table: string, opening: Opening, closed: readonly string[]): string {
+function openingJson(table: string, opening: Opening, { formats }: Topics, closed: readonly string[]): string {
   const { settings, since, preview, keyKind, valueKind, sampled, notes } = opening;
   const guess = { keyKind, valueKind, sampled, notes };
-  const head = JSON.stringify({ table, settings: { ...settings, since: since?.text }, guess, closed });
+  const head = JSON.stringify({ table, settings: { ...settings, since: since?.text }, guess, formats, closed });
   // The entries are JSON already, and parsing would round their numbers.
   return `${head.slice(0, -1)},"preview":[${preview.join(',')}]}`;
 }

@@ -1,3 +1,4 @@
+import { fileTypeOf, formatNames, isFileFormatName, valueFormatNames } from '../../formats/formats.ts';
 import type { SchemaRegistry } from '../../formats/registry.ts';
 import type { KafkaClient, ListedTopic } from '../../kafka/client.ts';
 import { BitacoraError } from '../../runtime/errors.ts';
@@ -56,6 +57,12 @@ export class Topics {
     return { kafka: config.kafka.brokers.join(','), topics };
   }
 
+  /** The formats that a user can choose for keys, and for values. */
+  get formats(): { readonly key: readonly string[]; readonly value: readonly string[] } {
+    const ofFiles = this.#options.config.schemaFiles?.names ?? [];
+    return { key: [...formatNames, ...ofFiles], value: [...valueFormatNames, ...ofFiles] };
+  }
+
   /** Resolves once the table has begun to read the topic. */
   open(topic: string, wishes: Wishes): Promise<Opening> {
     return this.#inTurn(topic, async () => {
@@ -84,7 +91,14 @@ export class Topics {
   }
 
   async #guess(topic: string, { since, ...chosen }: Wishes): Promise<Opening> {
-    const { kafka, registry } = this.#options;
+    const { config, kafka, registry } = this.#options;
+    const { schemaFiles } = config;
+    try {
+      for (const name of [chosen.keyFormat ?? '', chosen.valueFormat ?? ''].filter(isFileFormatName))
+        fileTypeOf(name, schemaFiles);
+    } catch (error) {
+      throw invalid(`A format cannot be used: ${(error as Error).message}.`);
+    }
     if (registry === undefined && [chosen.keyFormat, chosen.valueFormat].includes('registry')) {
       throw invalid(
         'The format "registry" needs a schema registry. Run "bitacora explore" with --schema-registry-url.',
@@ -93,7 +107,7 @@ export class Topics {
     const [listed] = await kafka.listTopics(topic);
     if (listed === undefined) throw new BitacoraError('table_unknown', `The topic "${topic}" does not exist.`);
     if (!listed.isReadable) throw new BitacoraError('topic_unreadable', listed.problem!);
-    const guess = await guessTopic({ kafka, topic, registry, settings: chosen });
+    const guess = await guessTopic({ kafka, topic, registry, schemaFiles, settings: chosen });
     if (since !== undefined && guess.settings.rows !== 'records') {
       throw invalid('"since" limits a table of records. Send "rows":"records" too, or leave it out.');
     }

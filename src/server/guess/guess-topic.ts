@@ -1,6 +1,12 @@
 import type { Part } from '../../formats/codec.ts';
 import type { Bytes } from '../../formats/format.ts';
-import { envelopeRatio, type FormatName, tableFormat } from '../../formats/formats.ts';
+import {
+  envelopeRatio,
+  type FormatName,
+  isFileFormatName,
+  type SchemaFiles,
+  tableFormat,
+} from '../../formats/formats.ts';
 import { chooseFormat } from '../../formats/guess/choose.ts';
 import type { Finding } from '../../formats/guess/findings.ts';
 import { findKinds } from '../../formats/guess/kinds.ts';
@@ -26,6 +32,7 @@ export interface GuessOptions {
   readonly kafka: Pick<KafkaClient, 'sample' | 'hiddenOffsets'>;
   readonly topic: string;
   readonly registry: SchemaRegistry | undefined;
+  readonly schemaFiles?: SchemaFiles | undefined;
   /** What the user has chosen. It replaces the guess in `settings` and `preview`, and the rest is guessed to fit it. */
   readonly settings?: { readonly [Name in 'keyFormat' | 'valueFormat' | 'rows']?: GuessedSettings[Name] | undefined };
   readonly signal?: AbortSignal | undefined;
@@ -53,6 +60,7 @@ export async function guessTopic({
   kafka,
   topic,
   registry,
+  schemaFiles,
   settings: given = {},
   signal,
 }: GuessOptions): Promise<Guess> {
@@ -60,7 +68,8 @@ export async function guessTopic({
   if (sample === undefined) throw new BitacoraError('table_unknown', `Topic "${topic}" does not exist.`);
   const { description, problem } = sample;
   const records = sample.records.filter(({ key }) => key === null || !isReserved(key, 0, key.length));
-  const kindsOf = (part: Part): Promise<Finding[]> => findKinds({ topic, part, registry }, bytesOf(records, part));
+  const kindsOf = (part: Part): Promise<Finding[]> =>
+    findKinds({ topic, part, registry, schemaFiles }, bytesOf(records, part));
   const [ofKeys, ofValues] = await Promise.all([kindsOf('key'), kindsOf('value')]);
   const value = chooseFormat('value', ofValues);
   const isDebezium = (given.valueFormat ?? value.format) === 'debezium';
@@ -78,14 +87,15 @@ export async function guessTopic({
   const notes = [
     records.length === 0 && whyNoRecords(await kafka.hiddenOffsets(topic)),
     problem !== undefined && `Not all of the newest records could be read: ${problem}.`,
-    ...key.notes,
-    ...value.notes,
+    // Notes on how to find a type are outdated once the user has named one.
+    ...(isFileFormatName(given.keyFormat ?? '') ? [] : key.notes),
+    ...(isFileFormatName(given.valueFormat ?? '') ? [] : value.notes),
     isPolicyUnknown &&
       hasKeys &&
       'This login may not read whether the topic is compacted (DescribeConfigs). For the last value of each key, choose "rows: keys".',
     retention,
   ];
-  const formats = { topic, key: keyFormat, value: valueFormat, registry };
+  const formats = { topic, key: keyFormat, value: valueFormat, registry, schemaFiles };
   const preview = await previewOf(records, formats, rows);
   const measured = rows === 'keys' ? bytesOf(records, 'value').slice(0, measuredValues) : [];
   return {

@@ -8,12 +8,13 @@ import { mayHaveSecret } from '../../runtime/options/as-typed.ts';
 import { fileNameOf } from '../../runtime/options/file-options.ts';
 import { type Option, topicName } from '../../runtime/options/option-types.ts';
 import type { ValuesOf } from '../../runtime/options/read-options.ts';
+import { schemaPathOption } from '../format-options.ts';
 import { options } from '../options.ts';
 import { registryOptions } from '../registry-options.ts';
 import type { Guess, GuessedSettings } from './guess-topic.ts';
 
-/** How Kafka and the registry are reached. */
-const connectionOptions = { ...kafkaOptions, ...registryOptions };
+/** These options say how Kafka and the schemas are reached. */
+const connectionOptions = { ...kafkaOptions, ...schemaPathOption, ...registryOptions };
 
 /** A node's `Config` is one. */
 export type SuggestConfig = Partial<ValuesOf<typeof connectionOptions>> & { readonly kafka: KafkaConnection };
@@ -119,7 +120,7 @@ function tableLines(table: SuggestedTable): string[] {
     ...notes.map(comment),
     `  ${nameScalar(name)}:`,
     ...Object.entries(settings).flatMap(([setting, text]) =>
-      text === undefined ? [] : `    ${setting}: ${setting === 'topic' ? nameScalar(text) : text}`,
+      text === undefined ? [] : `    ${setting}: ${setting === 'topic' ? nameScalar(text) : scalar(text)}`,
     ),
     ...(envelopeRatio === undefined
       ? []

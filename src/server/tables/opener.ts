@@ -63,7 +63,7 @@ const topicLookEveryMs = 300;
 /** Makes the tables of a node. Nothing happens before their `run`. */
 export function tableOpener(parts: OpenerParts): Opener {
   const { config, kafka, registry, cluster, memory, clock } = parts;
-  const { nodename, apiPort, snapshotIntervalMs: intervalMs } = config;
+  const { nodename, apiPort, schemaFiles, snapshotIntervalMs: intervalMs } = config;
   const mayBeSeveral = config.tables.length > 1 || config.tableSource !== undefined;
   return ({ settings, ...request }) => {
     const { name, topic, keyFormat: key, valueFormat: value } = settings;
@@ -74,7 +74,7 @@ export function tableOpener(parts: OpenerParts): Opener {
     const table = openTable({
       name,
       topic,
-      format: tableFormat({ topic, key, value, registry, keep }),
+      format: tableFormat({ topic, key, value, registry, schemaFiles, keep }),
       log,
       partitions: settings.kafkaPartitions,
       whyNotCreate: () => whyNotCreate(parts, settings),
@@ -101,7 +101,7 @@ export function tableOpener(parts: OpenerParts): Opener {
       metrics,
       share: config.readThreads > 0 ? new Share() : undefined,
       ...(settings.rows === 'records' && {
-        format: recordsFormat({ topic, key, value, registry }),
+        format: recordsFormat({ topic, key, value, registry, schemaFiles }),
         records: { sinceMs: settings.since, bytesMax: settings.memoryMax },
         retention: { isAllowed: true },
         missLookup: 'never',

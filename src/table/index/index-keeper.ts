@@ -1,4 +1,4 @@
-import type { Format, TableFormat } from '../../formats/format.ts';
+import { type Format, type TableFormat, valueReading } from '../../formats/format.ts';
 import type { DumpPart, PartKeeper, PartName } from '../../store/snapshot/snapshot-file.ts';
 import { IdSet } from '../../store/sorted-texts.ts';
 import type { FieldIndex } from './field-index.ts';
@@ -19,10 +19,11 @@ export class IndexKeeper implements PartKeeper {
   readonly #reading: string;
   readonly #schemas: Format['schemas'];
 
-  constructor(indexes: FieldIndexes, { names, value }: TableFormat) {
+  constructor(indexes: FieldIndexes, format: TableFormat) {
+    const { value } = format;
     this.#indexes = indexes;
     this.#schemas = value.prepare && value.schemas;
-    this.#reading = value.documents === undefined ? 'as stored' : `as ${names.value}`;
+    this.#reading = value.documents === undefined ? 'as stored' : `as ${valueReading(format)}`;
   }
 
   beginDump(): { readonly parts: readonly DumpPart[]; end(): void } {

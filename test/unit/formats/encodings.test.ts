@@ -4,7 +4,7 @@ import { formatNamed } from '../../../src/embed/embed.ts';
 import { type EncodingName, encodingNames, tableFormat, textOfJson } from '../../../src/formats/formats.ts';
 import { withoutTimeMarks } from '../../../src/formats/times/time.ts';
 import { BitacoraError } from '../../../src/runtime/errors.ts';
-import { sample, samplesOf } from '../../support/encoded-samples.ts';
+import { damagedSamples, sample, samplesOf } from '../../support/encoded-samples.ts';
 import { fc } from '../../support/fast-check.ts';
 import { silentLogger } from '../../support/kafka-log.ts';
 
@@ -59,6 +59,23 @@ const expected: Record<EncodingName, Record<string, unknown>> = {
       { tag: 999, value: 'x' },
     ],
   },
+  protobuf: {
+    key: { 1: 42 },
+    order: {
+      1: '9007199254740993',
+      2: 1,
+      3: 'Málaga 🌊',
+      4: { 1: 'EUR', 2: -1999 },
+      5: { 1: 1772360130, 2: 123000000 },
+      6: [
+        { 1: 'a', 2: 4 },
+        { 1: 'b', 2: 1 },
+      ],
+      7: { 1: 'gift', 2: 'yes' },
+      8: 1.5,
+      9: { base64: 'AP8=' },
+    },
+  },
   gzip: { order, text: 'ana', java: { id: 7 } },
   'padded-json': { order, nul: order, 'utf-16': order },
   'time-window': { ana: { key: 'ana', start }, long: { key: 'AAAAAAAAACo=', keyEncoding: 'base64', start } },
@@ -75,15 +92,7 @@ describe('a format without a schema', () => {
 
     it(`${name} shows damaged input as JSON or as bytes, and finds each key by the text that it shows`, () => {
       const format = formatOf(name);
-      const changes = fc.array(fc.tuple(fc.nat(), fc.nat(2), fc.uint8Array({ maxLength: 2 })), { maxLength: 3 });
-      const damaged = fc.tuple(fc.constantFrom(...samplesOf(name).values()), changes).map(([whole, all]) =>
-        all.reduce((bytes, [place, removed, added]) => {
-          const at = place % (bytes.length + 1);
-          return Buffer.concat([bytes.subarray(0, at), added, bytes.subarray(at + removed)]);
-        }, whole),
-      );
-      const random = fc.uint8Array({ maxLength: 20 }).map((bytes) => Buffer.from(bytes));
-      const property = fc.property(fc.oneof(damaged, damaged, random), (bytes) => {
+      const property = fc.property(damagedSamples(name), (bytes) => {
         const { decodeError } = shown(name, bytes);
         const queried = format.value.documents!.comparable(bytes.toString('latin1'), undefined);
         if (decodeError === undefined) JSON.parse(withoutTimeMarks(queried!));
@@ -122,6 +131,8 @@ describe('a format without a schema', () => {
     ['cbor', hex('61ff'), 'invalid UTF-8'],
     ['cbor', hex('a1810101'), 'not a simple value'],
     ['cbor', hex('0101'), 'more bytes follow'],
+    ['protobuf', hex('0801'.repeat(100_001)), 'more than 100,000 values'],
+    ['protobuf', hex('0affffffff0f'), 'not Protobuf'],
     ['gzip', gzipSync(Buffer.alloc(2 ** 20 + 1, 'a')), 'inflates to more than 1 MiB'],
     ['gzip', gzipSync('ana').subarray(0, -9), 'its gzip is damaged'],
     ['padded-json', Buffer.from('{}\0{}'), 'not JSON'],

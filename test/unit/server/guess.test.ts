@@ -24,6 +24,9 @@ import { recorded } from '../../support/schema-node.ts';
 import { registered, type ScriptedRegistry } from '../../support/scripted-registry.ts';
 import { messagesOf, twelveRegistry } from '../../support/twelve-topics.ts';
 
+const needsSchemas =
+  'A value cannot be decoded. If the values are Avro or Protobuf, name the folder of their schemas with --schema-path.';
+
 describe('the guess of formats', () => {
   let server: ScriptedRegistry;
   let registry: SchemaRegistry | undefined;
@@ -131,7 +134,8 @@ describe('the guess of formats', () => {
 
   it('admits doubt about integers that are enormous, and shows little-endian ones as bytes', async () => {
     const each = (bytesOf: (n: number) => Buffer) => values(...Array.from({ length: 50 }, (_, i) => bytesOf(i + 1)));
-    expect((await guess(each((n) => Buffer.of(8, n, 16, 1)))).notes.join()).to.match(/Protobuf.*choose "bytes"/);
+    expect((await guess(each((n) => Buffer.of(7, n, 16, 1)))).notes.join()).to.match(/enormous.*choose "bytes"/);
+    expect((await guess(each((n) => Buffer.of(8, n, 16, 1)))).notes.join()).to.match(/Protobuf.*choose "int"/);
     for (const size of [4, 8]) {
       const found = await guess(each((n) => Buffer.from(long(7 * n).subarray(-size)).reverse()));
       expect(found.settings.valueFormat).to.equal('bytes');
@@ -161,7 +165,7 @@ describe('the guess of formats', () => {
   it("does not blame the registry for Kafka's own topics, or for other bytes that begin with a zero", async () => {
     const commit = Buffer.from('0001000762696c6c696e6700066f726465727300000000', 'hex');
     const other = await guess(values(commit));
-    expect([other.settings.valueFormat, other.notes]).to.deep.equal(['bytes', []]);
+    expect([other.settings.valueFormat, other.notes]).to.deep.equal(['bytes', [needsSchemas]]);
     const value = Buffer.from('00000008636f6e73756d657200000001', 'hex');
     const records = [{ partition: 0, offset: 0, timestampMs: 0, key: commit, value, headers: undefined }];
     const description = { cleanupPolicy: 'compact' } as TopicDescription;
@@ -181,7 +185,11 @@ describe('the guess of formats', () => {
     const random = Array.from({ length: 200 }, (_, i) => createHash('sha256').update(String(i)).digest());
     expect(random.some(([first]) => first! < 2)).to.equal(true);
     const found = await guess(values(...random));
-    expect([found.valueKind, found.settings.valueFormat, found.notes]).to.deep.equal(['binary', 'bytes', []]);
+    expect([found.valueKind, found.settings.valueFormat, found.notes]).to.deep.equal([
+      'binary',
+      'bytes',
+      [needsSchemas],
+    ]);
   });
 
   it('says what to do if the registry is missing, down or another one', async () => {

@@ -100,6 +100,7 @@ const doors: Readonly<Record<string, readonly string[]>> = {
     'config-file.ts',
     'options.ts',
     'registry-renewal.ts',
+    'format-options.ts',
     'registry-options.ts',
     'topic-load.ts',
     'table-list.ts',

@@ -1,0 +1,61 @@
+import { MalformedError } from '../avro/bounds.ts';
+import { attempt, type Part } from '../codec.ts';
+import { editWith } from '../edit.ts';
+import { type Bytes, type Form, type Format, jsonMember, type Likeness, type Misfit } from '../format.ts';
+import { decodedBytesMax, jsonLengthMaxOf } from '../registry-format.ts';
+import { spellingOf } from '../registry-spellings.ts';
+import { written } from '../registry-writer.ts';
+import type { FileType } from './schema-files.ts';
+
+/** Returns the JSON of bytes of this type. Throws an error with a reason for users. */
+export function readAs({ codec }: FileType, bytes: Buffer, view: 'shown' | 'queried' = 'shown'): string {
+  if (bytes.length > decodedBytesMax) throw new MalformedError('it is larger than 1 MiB');
+  const json = view === 'shown' ? codec.read(bytes) : codec.queried!(bytes);
+  const lengthMax = jsonLengthMaxOf(bytes);
+  // Queries see every value that reads show, however much the defaults add to it.
+  if (json.length > lengthMax && (view === 'shown' || codec.read(bytes).length > lengthMax))
+    throw new MalformedError(`its JSON has ${json.length} bytes`);
+  return json;
+}
+
+/** The format for keys, or values, that are one type of a schema file, without any framing. */
+export function fileFormat(part: Part, type: FileType, misfit: Misfit): Format {
+  const { codec, fingerprint } = type;
+  const bytesIn = (latin1: string): Buffer => Buffer.from(latin1, 'latin1');
+  const likeOf = ({ latin1 }: Bytes) => ({ codec, bytes: bytesIn(latin1) });
+  const spelling = spellingOf(codec, 0);
+  return {
+    fingerprint,
+    followsStored: part === 'value' && type.name.startsWith('avro/'),
+    members: (latin1) => {
+      try {
+        // A key that has no value to compare must not be shown with the text of another key.
+        if (part === 'key') spelling.read(bytesIn(latin1));
+        return jsonMember(part, readAs(type, bytesIn(latin1)));
+      } catch (error) {
+        return misfit(part, latin1, `The value does not fit the format ${type.name}: ${(error as Error).message}.`);
+      }
+    },
+    typeOf: (bytes) => attempt(() => (codec.typeOf ? codec.typeOf(bytes) : codec.names?.[0])),
+    // Where JSON fits several types of a union, the one of the stored value stays.
+    bytesOf: (text: Buffer, form: Form, likeness?: Likeness) =>
+      written(
+        [{ codec, framing: Buffer.alloc(0), like: likeness?.stored && likeOf(likeness.stored) }],
+        text,
+        form,
+        part,
+      ) as Buffer,
+    edit: (stored, change) =>
+      editWith(
+        () => readAs(type, bytesIn(stored.latin1)),
+        change,
+        (json) => codec.write(json, { like: likeOf(stored), isEdit: true }),
+      ),
+    documents: {
+      isAsStored: () => false,
+      shown: (latin1) => attempt(() => readAs(type, bytesIn(latin1))),
+      comparable: (latin1) => attempt(() => readAs(type, bytesIn(latin1), 'queried')),
+    },
+    spellings: { of: () => spelling },
+  };
+}

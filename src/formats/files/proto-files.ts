@@ -1,0 +1,84 @@
+import { existsSync, readFileSync } from 'node:fs';
+import { dirname, join } from 'node:path';
+import { getOrAdd } from '../../runtime/maps.ts';
+import { onDemand } from '../../runtime/on-demand.ts';
+import { decodeLoosely } from '../../runtime/text-file.ts';
+import { filesOfSet, outlineOf, protobufCodec } from '../protobuf/codec.ts';
+import type { Declaration, OnBroken, SchemaFile } from './declaration.ts';
+
+/** A .proto file, as text or as a descriptor. */
+interface Source extends ReturnType<typeof outlineOf> {
+  readonly text: string;
+  /** Returns undefined if the imported file is missing. */
+  find(imported: string): Source | undefined;
+}
+
+/** The codec has these files built in. */
+const builtIn = /(^|\/)google\/protobuf\/(any|descriptor|duration|empty|field_mask|struct|timestamp|wrappers)\.proto$/;
+
+/** Returns the messages of .proto files and descriptor sets. `root` is the folder in which imports are looked for first. */
+export function protoDeclarations(root: string, files: readonly SchemaFile[], onBroken: OnBroken): Declaration[] {
+  const byPath = new Map(files.map((file) => [file.path, file]));
+  const parsed = new Map<string, Source>();
+  const sourceAt = (path: string): Source =>
+    getOrAdd(parsed, path, () => {
+      // The codec would take a file of one word for a descriptor in base64.
+      const text = `${decodeLoosely(byPath.get(path)?.bytes ?? readFileSync(path))}\n`;
+      return { text, ...outlineOf(text), find: (imported) => findImport(path, imported) };
+    });
+  /** The user does not name the folders that `protoc` would get, so each folder above the importing file may be one. */
+  const findImport = (from: string, imported: string): Source | undefined => {
+    const folders = [root];
+    for (let at = from; dirname(at) !== at; at = dirname(at)) folders.push(dirname(at));
+    const path =
+      folders.map((folder) => join(folder, imported)).find((each) => byPath.has(each) || existsSync(each)) ??
+      files.find(({ name }) => name.endsWith(`/${imported}`))?.path;
+    return path?.endsWith('.proto') ? sourceAt(path) : undefined;
+  };
+  return files.flatMap((file) => {
+    try {
+      if (builtIn.test(file.name)) return [];
+      const sources = file.name.endsWith('.proto') ? [sourceAt(file.path)] : sourcesOfSet(file.bytes);
+      return sources.flatMap((source) => declarationsOf(file.name, source));
+    } catch (error) {
+      onBroken(file, error);
+      return [];
+    }
+  });
+}
+
+function sourcesOfSet(bytes: Buffer): Source[] {
+  const sources = new Map<string, Source>();
+  for (const [name, text] of filesOfSet(bytes))
+    if (!builtIn.test(name)) sources.set(name, { text, ...outlineOf(text), find: (imported) => sources.get(imported) });
+  return [...sources.values()];
+}
+
+function declarationsOf(file: string, source: Source): Declaration[] {
+  const compiled = onDemand(() => {
+    const needed = new Set([source]);
+    const missing = new Set<string>();
+    // The set grows meanwhile.
+    for (const { imports, find } of needed) {
+      for (const imported of imports.filter((name) => !builtIn.test(name))) {
+        const found = find(imported);
+        if (found === undefined) missing.add(imported);
+        else needed.add(found);
+      }
+    }
+    const texts = [...new Set([...needed].map(({ text }) => text))];
+    try {
+      // A missing file does no harm if it has only options, such as those for validation.
+      return { codec: protobufCodec(texts[0]!, texts.slice(1)), texts };
+    } catch (error) {
+      if (missing.size === 0) throw error;
+      throw new Error(`${(error as Error).message}, and these imports are missing: ${[...missing].join(', ')}`);
+    }
+  });
+  return source.names.map((name) => ({
+    language: 'protobuf',
+    file,
+    name,
+    compile: () => ({ codec: compiled().codec.only(name), texts: compiled().texts }),
+  }));
+}

@@ -1,0 +1,164 @@
+import { createHash } from 'node:crypto';
+import { readdirSync, readFileSync, realpathSync, statSync } from 'node:fs';
+import { basename, dirname, join, resolve } from 'node:path';
+import { FatalError } from '../../runtime/errors.ts';
+import { getOrAdd } from '../../runtime/maps.ts';
+import { onDemand } from '../../runtime/on-demand.ts';
+import { editsBetween } from '../../runtime/options/read-options.ts';
+import { attempt, type Codec } from '../codec.ts';
+import { avroDeclarations } from './avro-files.ts';
+import type { Declaration, OnBroken, SchemaFile } from './declaration.ts';
+import { protoDeclarations } from './proto-files.ts';
+
+/** The name of a format whose type is in a schema file, such as `protobuf/shop.Order`. */
+export type FileFormatName = `${Declaration['language']}/${string}`;
+
+export function isFileFormatName(name: string): name is FileFormatName {
+  return /^(avro|protobuf)\/./.test(name);
+}
+
+/** A type of a schema file that is ready for use. */
+export interface FileType {
+  readonly name: FileFormatName;
+  readonly codec: Codec;
+  /** Equal for types whose files are equal. */
+  readonly fingerprint: string;
+}
+
+const schemaName = /\.(avsc|proto|desc|dsc|protoset|binpb|pb|fds)$/;
+const entriesMax = 100_000;
+const bytesMax = 64 * 1024 * 1024;
+const listedMax = 5;
+
+/** Throws a `FatalError` that says what to do if the format's type cannot be used. */
+export function fileTypeOf(name: FileFormatName, files: SchemaFiles | undefined): FileType {
+  if (files !== undefined) return files.typeOf(name);
+  throw new FatalError(
+    `the format ${name} needs its schema: name a folder or file in BITACORA_SCHEMA_PATH (--schema-path)`,
+  );
+}
+
+/** The Avro and Protobuf schemas in a folder, or in one file. It reads them at once, and parses them at their first use. */
+export class SchemaFiles {
+  readonly #path: string;
+  /** Says for each file that cannot be parsed what is wrong with it. */
+  readonly #problems: string[] = [];
+  /** Each type is there under its full name, and under names that begin with its file. */
+  readonly #byName: () => ReadonlyMap<FileFormatName, readonly Declaration[]>;
+  readonly #types = new Map<FileFormatName, FileType>();
+  #names: readonly FileFormatName[] | undefined;
+
+  /** Throws a `FatalError`. */
+  constructor(path: string) {
+    this.#path = path;
+    const { root, files } = readFiles(path);
+    this.#byName = onDemand(() => {
+      const onBroken: OnBroken = ({ name }, error) =>
+        this.#problems.push(`the schema ${name} cannot be used: ${(error as Error).message}`);
+      const isAvro = ({ name }: SchemaFile): boolean => name.endsWith('.avsc');
+      const ofProtobuf = files.filter((file) => !isAvro(file));
+      const byName = new Map<FileFormatName, Declaration[]>();
+      for (const each of [
+        ...avroDeclarations(files.filter(isAvro), onBroken),
+        ...protoDeclarations(root, ofProtobuf, onBroken),
+      ])
+        for (const name of namesOf(each)) getOrAdd(byName, name, () => []).push(each);
+      return byName;
+    });
+  }
+
+  /** One format for each type: with its full name, or also with its file if other files have another type of that name. */
+  get names(): readonly FileFormatName[] {
+    if (this.#names !== undefined) return this.#names;
+    const all = [...this.#byName()].flatMap(([name, declarations]) => {
+      if (name !== namesOf(declarations[0]!)[0]) return [];
+      const isClear = declarations.length === 1 || attempt(() => this.typeOf(name)) !== undefined;
+      return isClear ? name : declarations.map((each) => namesOf(each).at(-1)!);
+    });
+    this.#names = [...new Set(all)].sort();
+    return this.#names;
+  }
+
+  /** Returns a sentence for each file that cannot be parsed. */
+  check(): readonly string[] {
+    this.#byName();
+    return this.#problems;
+  }
+
+  /** Throws a `FatalError` that says what to do. */
+  typeOf(name: FileFormatName): FileType {
+    return getOrAdd(this.#types, name, () => {
+      const declarations = this.#byName().get(name);
+      if (declarations === undefined) throw this.#unknown(name);
+      const types = declarations.map((declaration) => compile(name, declaration));
+      if (types.every(({ fingerprint }) => fingerprint === types[0]!.fingerprint)) return types[0]!;
+      const choices = declarations.map((each) => namesOf(each).at(-1)!);
+      throw new FatalError(
+        `several schemas in ${this.#path} have the type of the format ${name}: choose one of ${listed(choices)}`,
+      );
+    });
+  }
+
+  #unknown(name: FileFormatName): FatalError {
+    const wanted = name.slice(name.indexOf('/') + 1).toLowerCase();
+    const distance = (each: string): number => (each.toLowerCase().endsWith(wanted) ? 0 : editsBetween(name, each));
+    const nearest = this.names.map((each) => [each, distance(each)] as const).sort((a, b) => a[1] - b[1]);
+    const others = nearest.length > 0 ? [`it has ${listed(nearest.map(([each]) => each))}`] : [];
+    const details = [...others, ...this.#problems.slice(0, listedMax), 'files that have changed count after a restart'];
+    return new FatalError(`${this.#path} has no type for the format ${name}: ${details.join('; ')}`);
+  }
+}
+
+/** The shortest name comes first. A type without a name of its own has only that of its file. */
+function namesOf({ language, file, name }: Declaration): FileFormatName[] {
+  return name === undefined ? [`${language}/${file}`] : [`${language}/${name}`, `${language}/${file}#${name}`];
+}
+
+function compile(name: FileFormatName, declaration: Declaration): FileType {
+  try {
+    const { codec, texts } = declaration.compile();
+    // Git may check the same file out with other line ends.
+    const content = JSON.stringify([declaration.name, texts.map((text) => text.replaceAll('\r\n', '\n'))]);
+    return { name, codec, fingerprint: createHash('sha256').update(content).digest('hex').slice(0, 16) };
+  } catch (error) {
+    throw new FatalError(`the format ${name} cannot use its schema ${declaration.file}: ${(error as Error).message}`);
+  }
+}
+
+function listed(names: readonly string[]): string {
+  const more = names.length > listedMax ? ` and ${names.length - listedMax} more` : '';
+  return names.slice(0, listedMax).join(', ') + more;
+}
+
+/** A file that the user names counts whatever its extension is. In a folder, hidden entries and node_modules are left out. */
+function readFiles(given: string): { readonly root: string; readonly files: readonly SchemaFile[] } {
+  const top = resolve(given);
+  const files: SchemaFile[] = [];
+  const folders = new Set<string>();
+  let entries = 0;
+  let bytes = 0;
+  const add = (path: string, name: string): void => {
+    entries += 1;
+    const stats = statSync(path, { throwIfNoEntry: path === top });
+    const isSchema = stats?.isFile() && (path === top || schemaName.test(name));
+    bytes += isSchema ? stats!.size : 0;
+    if (entries > entriesMax || bytes > bytesMax)
+      throw new Error('it has more than 100,000 entries or 64 MiB of schemas, so name a smaller folder');
+    if (isSchema) files.push({ path, name: name || basename(path), bytes: readFileSync(path) });
+    // A link may lead back to a folder above it.
+    if (!stats?.isDirectory() || folders.has(realpathSync(path))) return;
+    folders.add(realpathSync(path));
+    for (const entry of readdirSync(path).sort())
+      if (!/^(\.|node_modules$)/.test(entry)) add(join(path, entry), name === '' ? entry : `${name}/${entry}`);
+  };
+  try {
+    add(top, '');
+  } catch (error) {
+    throw new FatalError(`the schemas in ${given} cannot be read: ${(error as Error).message}`);
+  }
+  if (files.length === 0)
+    throw new FatalError(
+      `${given} has no schemas: name a folder with .avsc files, .proto files or descriptor sets (.desc)`,
+    );
+  return { root: folders.size > 0 ? top : dirname(top), files };
+}

@@ -1,0 +1,122 @@
+import { paced } from '../../runtime/turns.ts';
+import { attempt, type Part } from '../codec.ts';
+import { decode } from '../encodings/encoded-format.ts';
+import { encodings } from '../encodings/encodings.ts';
+import { readAs } from '../files/file-format.ts';
+import type { FileType, SchemaFiles } from '../files/schema-files.ts';
+import type { Bytes } from '../format.ts';
+import { type Finding, isUnread } from './findings.ts';
+
+export interface TypeSource {
+  readonly topic: string;
+  readonly part: Part;
+  readonly schemaFiles?: SchemaFiles | undefined;
+}
+
+/** Each type of the files is tried on this many keys or values, and only the best on all. */
+const triedMax = 12;
+const rivalsMax = 3;
+/** Most short byte strings of Avro are not Protobuf too, but many are. */
+const protobufShareMin = 0.9;
+
+/** The findings, with those replaced that are Avro or Protobuf without framing: by a type of the schema files, or else by field numbers. */
+export async function withTypes(
+  source: TypeSource,
+  all: readonly Bytes[],
+  findings: readonly Finding[],
+): Promise<Finding[]> {
+  const { part, schemaFiles } = source;
+  // Records whose fields are all texts may look like text themselves. A message then begins with a line break.
+  const isBinary = (finding: Finding, i: number): boolean =>
+    isUnread(finding) || (finding.kind === 'text' && all[i]!.latin1[0] === '\n');
+  if (!findings.some(isBinary)) return [...findings];
+  const places = findings.flatMap((finding, i) => (isUnread(finding) || finding.kind === 'text' ? i : []));
+  const samples = places.map((i) => Buffer.from(all[i]!.latin1, 'latin1'));
+  const replacing = async (
+    finding: Finding,
+    shareMin: number,
+    test: (bytes: Buffer) => boolean,
+  ): Promise<Finding[] | undefined> => {
+    const fitting = await filterPaced(samples, test);
+    if (fitting.size <= shareMin * samples.length) return undefined;
+    const replaced = new Set(places.filter((_, at) => fitting.has(samples[at]!)));
+    return findings.map((each, i) => (replaced.has(i) ? finding : each));
+  };
+  const [best, ...rivals] = schemaFiles === undefined ? [] : await bestTypes(source, schemaFiles, samples);
+  const others =
+    rivals
+      .slice(0, rivalsMax)
+      .map(({ name }) => name)
+      .join(', ') + (rivals.length > rivalsMax ? ' and others' : '');
+  const doubt =
+    rivals.length > 0 ? `The ${part}s also fit ${others}. If the fields look wrong, choose another format.` : undefined;
+  const remedy =
+    schemaFiles === undefined
+      ? 'name the folder of their schemas with --schema-path'
+      : 'add their present schema to --schema-path, where no type fits them';
+  const numbered = `The ${part}s seem to be Protobuf. Without a schema, fields have numbers and their types are guessed: ${remedy}.`;
+  // Keys are often just bytes, such as a UUID.
+  const lacksAdvice = (finding: Finding): boolean =>
+    part === 'value' && finding.kind === 'binary' && finding.problem === undefined;
+  const advice: Finding = { kind: 'binary', problem: `If the values are Avro or Protobuf, ${remedy}.` };
+  const needsAdvice = 2 * findings.filter(lacksAdvice).length > findings.length;
+  return (
+    (best && (await replacing({ kind: best.name, problem: doubt }, 0.5, (bytes) => fits(best, bytes)))) ??
+    (await replacing({ kind: 'protobuf', problem: numbered }, protobufShareMin, isProtobuf)) ??
+    findings.map((finding) => (needsAdvice && lacksAdvice(finding) ? advice : finding))
+  );
+}
+
+/** Returns the types that fit most samples. The first is the one whose name is most like the topic's, or else has the fewest unused fields. */
+async function bestTypes(
+  { topic, part }: TypeSource,
+  files: SchemaFiles,
+  samples: readonly Buffer[],
+): Promise<FileType[]> {
+  const step = Math.ceil(samples.length / triedMax);
+  const tried = samples.filter((_, i) => i % step === 0);
+  const wanted = wordsOf(`${topic} ${part}`);
+  const pace = paced();
+  const scored: { readonly type: FileType; readonly fitting: number; readonly rank: number }[] = [];
+  for (const name of files.names) {
+    await pace();
+    const type = attempt(() => files.typeOf(name));
+    const fitting = type === undefined ? [] : [...(await filterPaced(tried, (bytes) => fits(type, bytes)))];
+    if (type === undefined || fitting.length === 0) continue;
+    const words = wordsOf(name.slice(name.indexOf('/')));
+    const shared = [...words].filter((word) => wanted.has(word)).length;
+    const used = readAs(type, fitting[0]!).length / (readAs(type, fitting[0]!, 'queried').length + 1);
+    scored.push({ type, fitting: fitting.length, rank: shared + Math.min(used, 1) / 2 - words.size / 1_000 });
+  }
+  const most = Math.max(...scored.map(({ fitting }) => fitting));
+  return scored
+    .filter(({ fitting }) => fitting === most)
+    .sort((a, b) => b.rank - a.rank)
+    .map(({ type }) => type);
+}
+
+/** Returns the words of a name in lower case and without a final s, so that `order-events` meets `OrderEvent`. */
+function wordsOf(name: string): Set<string> {
+  return new Set(name.match(/[A-Z]?[a-z]+|[A-Z]+(?![a-z])|\d+/g)?.map((word) => word.toLowerCase().replace(/s$/, '')));
+}
+
+/** Protobuf skips the fields that a message lacks, but an edit refuses to lose them. So only the right types can edit the bytes. */
+function fits(type: FileType, bytes: Buffer): boolean {
+  const { codec } = type;
+  return attempt(() => codec.write(readAs(type, bytes), { like: { codec, bytes }, isEdit: true })) !== undefined;
+}
+
+/** The first field of a message nearly always has a number below 16, and so a tag of one byte. */
+function isProtobuf(bytes: Buffer): boolean {
+  return bytes[0]! < 0x80 && attempt(() => decode(encodings.protobuf, bytes, 'shown')) !== undefined;
+}
+
+async function filterPaced(samples: readonly Buffer[], test: (bytes: Buffer) => boolean): Promise<Set<Buffer>> {
+  const pace = paced();
+  const passing = new Set<Buffer>();
+  for (const bytes of samples) {
+    await pace();
+    if (test(bytes)) passing.add(bytes);
+  }
+  return passing;
+}

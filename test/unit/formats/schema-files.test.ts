@@ -1,0 +1,250 @@
+import { cpSync, mkdirSync, mkdtempSync, readFileSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { dirname, join } from 'node:path';
+import { expect } from 'chai';
+import { formatNamed } from '../../../src/embed/embed.ts';
+import { patched } from '../../../src/formats/edit.ts';
+import { valueReading } from '../../../src/formats/format.ts';
+import { type FileFormatName, SchemaFiles, tableFormat } from '../../../src/formats/formats.ts';
+import { chooseFormat } from '../../../src/formats/guess/choose.ts';
+import { findKinds } from '../../../src/formats/guess/kinds.ts';
+import { withoutTimeMarks } from '../../../src/formats/times/time.ts';
+import { damagedSamples, sample, sampleSchemas } from '../../support/encoded-samples.ts';
+import { fc } from '../../support/fast-check.ts';
+import { silentLogger } from '../../support/kafka-log.ts';
+
+const [orderType, userType] = ['protobuf/shop.Order', 'avro/people.User'] as const;
+const [orderBytes, userBytes] = [sample(orderType, 'order'), sample(userType, 'ana')];
+const order = {
+  id: '9007199254740993',
+  state: 'PAID',
+  shipTo: 'Málaga 🌊',
+  total: { currency: 'EUR', cents: '-1999' },
+  placed: '2026-03-01T10:15:30.123Z',
+  lines: [
+    { sku: 'a', count: 2 },
+    { sku: 'b', count: -1 },
+  ],
+  tags: { gift: 'yes' },
+  weight: 1.5,
+  seal: 'AP8=',
+};
+const user = { id: 7, name: 'Ana', home: { city: 'Málaga' }, joined: '2026-03-01T10:15:30.123Z', score: 2 };
+
+const samples = new SchemaFiles(sampleSchemas);
+const formatOf = (name: FileFormatName, schemaFiles = samples) =>
+  tableFormat({ topic: 't', key: name, value: name, registry: undefined, schemaFiles });
+const shown = (name: FileFormatName, bytes: Buffer, files = samples, part: 'key' | 'value' = 'value') =>
+  JSON.parse(`{${formatOf(name, files)[part].members(bytes.toString('latin1'))}}`);
+const stored = (bytes: Buffer) => ({ latin1: bytes.toString('latin1'), contentType: undefined });
+const record = (name: string, ...types: unknown[]) =>
+  JSON.stringify({ type: 'record', name, fields: types.map((type, i) => ({ name: `f${i}`, type })) });
+
+describe('schemas in files', () => {
+  let top: string;
+  beforeEach(() => {
+    top = mkdtempSync(join(tmpdir(), 'schemas-'));
+  });
+  afterEach(() => rmSync(top, { recursive: true }));
+  const folderWith = (files: Record<string, string | Buffer>): SchemaFiles => {
+    for (const [name, content] of Object.entries(files)) {
+      mkdirSync(dirname(join(top, name)), { recursive: true });
+      writeFileSync(join(top, name), content);
+    }
+    return new SchemaFiles(top);
+  };
+
+  for (const [name, bytes, value] of [
+    [orderType, orderBytes, order],
+    [userType, userBytes, user],
+  ] as const) {
+    it(`${name} reads and writes what its makers' library wrote`, () => {
+      expect(shown(name, bytes)).to.deep.equal({ value });
+      const likeness = { stored: stored(bytes), others: [] };
+      expect(formatOf(name).value.bytesOf(Buffer.from(JSON.stringify(value)), 'json', likeness)).to.deep.equal(bytes);
+      expect(patched(formatOf(name).value, stored(bytes), Buffer.from('{}'))).to.deep.equal(bytes);
+      expect(() => formatOf(name).value.bytesOf(Buffer.from('{"nonsense":1}'), 'json')).to.throw(
+        /does not fit.*nonsense/,
+      );
+    });
+
+    it(`${name} shows damaged or oversized input as JSON or as bytes, and finds each key by the text that it shows`, () => {
+      const property = fc.property(damagedSamples(name), (input) => {
+        const { value: format, keyValues } = formatOf(name);
+        const { decodeError } = shown(name, input);
+        const queried = format.documents!.comparable(input.toString('latin1'), undefined);
+        expect(queried === undefined).to.equal(decodeError !== undefined);
+        if (queried !== undefined) JSON.parse(withoutTimeMarks(queried));
+        const { key, keyEncoding } = shown(name, input, samples, 'key');
+        if (keyEncoding !== undefined) return void expect(Buffer.from(key, 'base64')).to.deep.equal(input);
+        const value = keyValues!.valueOf(input);
+        expect(keyValues!.meanings(Buffer.from(key)).exact).to.include(value);
+      });
+      fc.assert(property, { numRuns: 300 });
+      expect(shown(name, Buffer.concat([bytes, Buffer.alloc(2 ** 20)])).decodeError).to.include('larger than 1 MiB');
+    });
+  }
+
+  it('reads a descriptor set of protoc, a single file with its imports, and files from Windows', () => {
+    const fromWindows = (name: string) =>
+      `\ufeff${readFileSync(join(sampleSchemas, name), 'utf8').replaceAll('\n', '\r\n')}`;
+    const names = ['shop/order.proto', 'common/money.proto', 'avro/user.avsc', 'avro/address.avsc'];
+    folderWith({
+      'set.bin': sample('descriptor set', 'shop'),
+      ...Object.fromEntries(names.map((name) => [`win/${name}`, fromWindows(name)])),
+    });
+    for (const path of [join(top, 'set.bin'), join(sampleSchemas, 'shop/order.proto'), top])
+      expect(shown(orderType, orderBytes, new SchemaFiles(path))).to.deep.equal({ value: order });
+    expect(new SchemaFiles(join(top, 'set.bin')).names).to.deep.equal(
+      samples.names.filter((name) => name.startsWith('protobuf')),
+    );
+    for (const name of [orderType, userType])
+      expect(new SchemaFiles(top).typeOf(name).fingerprint).to.equal(samples.typeOf(name).fingerprint);
+  });
+
+  it('writes a key from its only field', () => {
+    for (const [name, text] of [
+      ['protobuf/shop.OrderKey', '42'],
+      ['avro/people.Address', 'Málaga'],
+    ] as const)
+      expect(formatOf(name).key.bytesOf(Buffer.from(text), 'text')).to.deep.equal(sample(name, 'key'));
+  });
+
+  it('does not take other messages for empty ones, nor lose unknown fields in a patch or a key', () => {
+    expect(shown('protobuf/common.Money', Buffer.from('1801', 'hex')).decodeError).to.include(
+      'not those of common.Money',
+    );
+    expect(shown('protobuf/common.Money', Buffer.alloc(0))).to.deep.equal({ value: {} });
+    const newer = Buffer.concat([orderBytes, Buffer.from('7801', 'hex')]);
+    expect(shown(orderType, newer)).to.deep.equal({ value: order });
+    expect(() => patched(formatOf(orderType).value, stored(newer), Buffer.from('{}'))).to.throw('a patch would lose');
+    expect(shown(orderType, newer, samples, 'key').keyEncoding).to.equal('base64');
+    expect(formatOf(orderType).keyValues!.valueOf(newer)).to.equal(undefined);
+  });
+
+  it('names the file too where several files have different types of one name', () => {
+    const files = folderWith({
+      'v1/a.avsc': record('A', 'B'),
+      'v1/b.avsc': record('B', 'int'),
+      'v2/a.avsc': record('A', 'B'),
+      'v2/b.avsc': record('B', 'boolean'),
+      'c.avsc': record('C', 'int'),
+      'copy/c.avsc': record('C', 'int'),
+      'key.avsc': '"string"',
+      'many.avsc': `[${record('D', 'int')},${record('E', 'D')}]`,
+    });
+    const names = ['C', 'D', 'E', 'key.avsc', 'many.avsc', 'v1/a.avsc#A', 'v1/b.avsc#B', 'v2/a.avsc#A', 'v2/b.avsc#B'];
+    expect(files.names).to.deep.equal(names.map((name) => `avro/${name}`));
+    expect(() => files.typeOf('avro/A')).to.throw('choose one of avro/v1/a.avsc#A, avro/v2/a.avsc#A');
+    expect(shown('avro/v1/a.avsc#A', Buffer.of(1), files).value).to.deep.equal({ f0: { f0: -1 } });
+    expect(shown('avro/v2/a.avsc#A', Buffer.of(1), files).value).to.deep.equal({ f0: { f0: true } });
+    expect(shown('avro/E', Buffer.of(2), files).value).to.deep.equal({ f0: { f0: 1 } });
+  });
+
+  it('says which type, import or file is wrong, and uses the other files', () => {
+    const proto = (body: string) => `syntax = "proto3"; import "validate/validate.proto"; ${body}`;
+    const files = folderWith({
+      'bad.avsc': '{',
+      'bad.proto': 'message {',
+      'data.pb': 'no descriptor',
+      'a.proto': proto('message Good { int32 n = 1 [(validate.rules).int32.gt = 0]; }'),
+      'b.proto': proto('message Lacking { validate.Rules n = 1; }'),
+    });
+    symlinkSync(top, join(top, 'circle'), 'junction');
+    expect(new SchemaFiles(top).names).to.deep.equal(['protobuf/Good', 'protobuf/Lacking']);
+    expect(files.check().map((problem) => problem.split(' ')[2])).to.deep.equal(['bad.avsc', 'bad.proto', 'data.pb']);
+    expect(shown('protobuf/Good', Buffer.of(8, 1), files).value).to.deep.equal({ n: 1 });
+    expect(() => files.typeOf('protobuf/Lacking')).to.throw(/b\.proto.*imports are missing: validate\/validate\.proto/);
+    expect(() => files.typeOf('protobuf/Bad')).to.throw(/no type for the format protobuf\/Bad.*bad\.proto/);
+    expect(() => samples.typeOf('protobuf/Order')).to.throw('it has protobuf/shop.Order,');
+    expect(() => new SchemaFiles(join(top, 'none'))).to.throw('cannot be read');
+    expect(() => tableFormat({ topic: 't', key: 'auto', value: userType, registry: undefined })).to.throw(
+      '--schema-path',
+    );
+  });
+
+  it('keeps indexes and rows apart that were made before an import changed', () => {
+    cpSync(sampleSchemas, top, { recursive: true });
+    const changed = folderWith({
+      'common/money.proto': 'syntax = "proto3"; package common; message Money { string unit = 1; }',
+    });
+    expect(valueReading(formatOf(orderType, changed))).not.to.equal(valueReading(formatOf(orderType)));
+    const keptWith = (schemaFiles: SchemaFiles) =>
+      tableFormat({ topic: 't', key: 'auto', value: orderType, registry: undefined, schemaFiles, keep: {} }).keep!
+        .settings;
+    expect(keptWith(changed)).not.to.equal(keptWith(samples));
+  });
+
+  it('is in the library', async () => {
+    const format = formatNamed(orderType, { schemaPath: sampleSchemas })({
+      topic: 't',
+      part: 'value',
+      logger: silentLogger,
+    });
+    expect(format.decode(orderBytes)).to.deep.equal(order);
+    expect(await format.encode(order)).to.deep.equal(orderBytes);
+    expect(() => formatNamed(orderType)).to.throw(TypeError, 'schemaPath');
+  });
+
+  describe('in a guess', () => {
+    const guess = async (values: Buffer[], schemaFiles?: SchemaFiles, topic = 't') =>
+      chooseFormat(
+        'value',
+        await findKinds({ topic, part: 'value', registry: undefined, schemaFiles }, values.map(stored)),
+      );
+    const many = (make: (n: number) => Buffer) => Array.from({ length: 30 }, (_, i) => make(i + 1));
+
+    it('finds the type, also beside a stray value', async () => {
+      expect(
+        await guess(
+          many(() => orderBytes),
+          samples,
+        ),
+      ).to.deep.include({ format: orderType, notes: [] });
+      expect(await guess([...many(() => userBytes), Buffer.from('test')], samples)).to.include({ format: userType });
+    });
+
+    it('prefers the name of the topic, and names the other types that fit', async () => {
+      const texts = many((n) => Buffer.from(`\n\x20${String(n).padStart(32, 'x')}`));
+      for (const [topic, format, other] of [
+        ['money', 'common.Money', 'shop.Order.Line'],
+        ['order-lines', 'shop.Order.Line', 'common.Money'],
+      ]) {
+        const choice = await guess(texts, samples, topic);
+        expect(choice.format).to.equal(`protobuf/${format}`);
+        expect(choice.notes.join()).to.include(`also fit protobuf/${other}`);
+      }
+    });
+
+    it('shows Protobuf by field numbers if no type fits, and says which setting is missing', async () => {
+      const others = folderWith({ 'a.avsc': record('A', 'boolean') });
+      for (const [bytes, format] of [
+        [orderBytes, 'protobuf'],
+        [userBytes, 'bytes'],
+      ] as const) {
+        for (const [files, advice] of [
+          [undefined, 'name the folder'],
+          [others, 'no type fits'],
+        ] as const) {
+          const choice = await guess(
+            many(() => bytes),
+            files,
+          );
+          expect(choice.format).to.equal(format);
+          expect(choice.notes.join()).to.include(advice).and.include('--schema-path');
+        }
+      }
+    });
+
+    it('leaves ordinary numbers alone, although their zeros fit a schema', async () => {
+      const files = folderWith({ 'a.avsc': record('A', 'int', 'int', 'int', 'int') });
+      expect(
+        await guess(
+          many((n) => Buffer.of(0, 0, 0, n)),
+          files,
+        ),
+      ).to.include({ format: 'int' });
+      expect(await guess(many((n) => Buffer.of(8, n, 16, 1)))).to.include({ format: 'protobuf' });
+    });
+  });
+});
