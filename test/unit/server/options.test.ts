@@ -18,6 +18,7 @@ const samples: Readonly<Record<OptionName, { text: string; value: unknown; bad: 
     value: ['kafka-1:9092', '[fd00::1]:9093'],
     bad: ['9092', 'kafka:', ':9092', 'kafka:0', 'kafka:65536', 'a:1,,b:2', 'a:1,', 'SSL://', '[kafka]:9092'],
   },
+  schemaPath: { text: 'schemas', value: 'schemas', bad: [] },
   configFile: { text: 'bitacora.yaml', value: 'bitacora.yaml', bad: [] },
   defaultTable: { text: 'prices', value: 'prices', bad: ['a,b', 'a b'] },
   clusterName: { text: 'shop', value: 'shop', bad: ['a,b', '..'] },
