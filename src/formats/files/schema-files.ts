@@ -4,6 +4,7 @@ import { basename, dirname, join, resolve } from 'node:path';
 import { FatalError } from '../../runtime/errors.ts';
 import { getOrAdd } from '../../runtime/maps.ts';
 import { onDemand } from '../../runtime/on-demand.ts';
+import { mayHaveSecret, shownValue } from '../../runtime/options/as-typed.ts';
 import { editsBetween } from '../../runtime/options/read-options.ts';
 import { attempt, type Codec } from '../codec.ts';
 import { avroDeclarations } from './avro-files.ts';
@@ -154,7 +155,10 @@ function readFiles(given: string): { readonly root: string; readonly files: read
   try {
     add(top, '');
   } catch (error) {
-    throw new FatalError(`the schemas in ${given} cannot be read: ${(error as Error).message}`);
+    const { code, message } = error as NodeJS.ErrnoException;
+    throw new FatalError(
+      `the schemas in ${shownValue(given)} cannot be read: ${mayHaveSecret(given) ? code : message}`,
+    );
   }
   if (files.length === 0)
     throw new FatalError(

@@ -169,7 +169,13 @@ describe('an option', () => {
   for (const [name, option] of table) {
     it(`${option.env} has a default that its own type takes, and a flag of the same name`, () => {
       if (option.default !== undefined) expect(option.type.parse(option.default)).not.to.equal(undefined);
-      expect(flagOf(name, option)).to.equal(`--${option.env.toLowerCase().split('_').join('-')}`);
+      expect(flagOf(name, option)).to.equal(
+        `--${option.env
+          .replace(/^BITACORA_/, '')
+          .toLowerCase()
+          .split('_')
+          .join('-')}`,
+      );
       expect(option.env).to.match(/^[A-Z]+(_[A-Z]+)*$/);
       expect(option.help, name).to.match(/\.$/);
     });
