@@ -9,8 +9,10 @@ export function costNote({ index, examined }) {
 }
 
 /** Returns undefined unless an open transaction hides records. @param {import('./api.js').Table} table */
-export function hiddenNote({ reason }) {
-  return reason?.includes('an open transaction') ? `Records are missing: ${reason}.` : undefined;
+export function hiddenNote({ hiddenOffsets }) {
+  if (hiddenOffsets === undefined) return undefined;
+  const records = hiddenOffsets === 1 ? '1 record' : `up to ${count(hiddenOffsets)} records`;
+  return `An open transaction hides ${records} until it ends. If it stays open, find it with “bitacora transactions list”.`;
 }
 
 /** @param {string | undefined} since as a table of records reports it */

@@ -10,7 +10,7 @@ import { pause } from './dom.js';
  *   progress?: { offsetsDone: number, offsetsTotal: number, percent: number, offsetsPerSecond: number, remainingMs?: number },
  *   ownership: { partitions?: number, oldRecords: number, whyOldRecords?: string },
  *   retention?: { ms?: number, bytes?: number, effect: string }, betterFormats?: string, readOnly?: boolean,
- *   rights?: { name: string } & Partial<Record<import('./rights.js').Right, string[]>>, rows?: 'records', completeSince?: string,
+ *   rights?: { name: string } & Partial<Record<import('./rights.js').Right, string[]>>, rows?: 'records', completeSince?: string, hiddenOffsets?: number,
  *   indexes?: { fields: string[], state: string, reason?: string, bytes?: number }[], columns?: { field: string, complete: boolean, bytes: number }[],
  *   keep?: 'rows', keepFields?: string[], relations?: Record<string, import('./related.js').Relation>,
  *   topic?: string, swap?: Swap, skipped?: { summary: string, advice: string } }} Table

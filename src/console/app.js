@@ -215,7 +215,7 @@ function shownSource() {
 /** What the page with keys shows of the table's status. */
 function shownFacts() {
   const table = shownTable();
-  return JSON.stringify([table?.keys, table?.indexes, table?.columns]);
+  return JSON.stringify([table?.keys, table?.indexes, table?.columns, table?.hiddenOffsets]);
 }
 
 function tableNames() {
@@ -283,7 +283,7 @@ async function poll() {
     ]);
     await enterMode(mode);
     if (session !== app.session) return;
-    const sourceBefore = shownSource();
+    const [sourceBefore, tableBefore] = [shownSource(), shownTable()];
     session.status = { tables, members };
     for (const { table } of tables) session.seen.add(table);
     if (app.explore) app.explore.observe(tables, askedAtMs);
@@ -291,6 +291,7 @@ async function poll() {
       open();
       if (session.page instanceof KeysPage) session.page.reload();
     }
+    if (tableBefore && session.page instanceof KeysPage) session.page.observe(tableBefore);
     app.problem = undefined;
     if (metrics !== undefined) addSample(app.traffic, metrics);
     if (metrics !== undefined) await refreshQueries(session.queries, metrics, options);

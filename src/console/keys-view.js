@@ -103,6 +103,7 @@ function listView(page, table) {
       isPart && pages(h('span', `${rowCount(rows.length)} on this page`)),
     ];
   return [
+    hiddenNote(table) && h('p.hint', hiddenNote(table)),
     entryTable(rows, (key) => page.address({ key }), table, place.key),
     pages(h('span', { role: 'status' }, `${count(rows.length)}${all === undefined ? '' : ` of ${count(all)}`} keys`)),
   ];

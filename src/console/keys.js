@@ -149,6 +149,14 @@ export class KeysPage {
     void load(this);
   }
 
+  /** Loads the rows that the table's status tells of, if no watch does. @param {import('./api.js').Table} before the last status */
+  observe(before) {
+    const table = this.host.table();
+    if (table === undefined || this.live !== undefined || !this.host.isLive) return;
+    const hasFirstRows = before.keys === 0 && Boolean(table.keys);
+    if (hasFirstRows || (before.hiddenOffsets && !table.hiddenOffsets)) void load(this, true);
+  }
+
   /** Shows a key that the user has written. @param {string} key */
   showWritten(key) {
     void load(this);

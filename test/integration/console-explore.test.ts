@@ -3,6 +3,7 @@ import type { Browser, BrowserContext, Page } from 'playwright-core';
 import { expectAccessible } from '../support/accessible.ts';
 import { startBrowser } from '../support/browser.ts';
 import { Explored } from '../support/explored.ts';
+import { kafkajsClient } from '../support/kafka/client.ts';
 import { kafkaName, type OwnKafka, orSkip, ownKafka } from '../support/kafka/kafka.ts';
 import { createTopic, deleteTopic, produceRaw } from '../support/kafka/topics.ts';
 
@@ -133,6 +134,26 @@ describe(`the console under bitacora explore, on ${kafkaName}`, function () {
     await other.getByRole('combobox', { name: 'Rows' }).selectOption('records');
     await page.getByRole('combobox', { name: 'Since' }).waitFor();
     await hasRows('2 rows');
+  });
+
+  it('says that an open transaction hides records, and shows them when it ends', async () => {
+    const topic = 'held';
+    await createTopic(kafka, topic, { config: { 'cleanup.policy': 'delete' } });
+    const producer = kafkajsClient(kafka).producer({ transactionalId: topic, maxInFlightRequests: 1 });
+    await producer.connect();
+    try {
+      const transaction = await producer.transaction();
+      await transaction.send({ topic, messages: [{ value: '{"n":1}' }, { value: '{"n":2}' }] });
+      await enter();
+      await link(topic).click();
+      const empty = page.locator('#list .empty');
+      expect(await empty.textContent()).to.include('An open transaction hides up to 2 records');
+      await transaction.commit();
+      await hasRows('2 rows');
+      await shows('Complete since the beginning');
+    } finally {
+      await producer.disconnect();
+    }
   });
 
   it('says that a topic was deleted, and offers the newest records of one that is too large', async () => {

@@ -47,6 +47,8 @@ export interface FollowerStatus {
   readonly progress: CatchUpProgress | undefined;
   /** When values vanish. Absent: they do not, as far as is known. */
   readonly retention?: Retention;
+  /** How many offsets open transactions hide, however short these are. It is absent if they hide none. */
+  readonly hiddenOffsets?: number;
 }
 
 const lookEveryMs = 2_000;
@@ -150,7 +152,8 @@ export class Follower implements Service {
     const known = { partitions, lagMs: lineage?.lagMs ?? 0, logAnswers: this.#finder.logAnswers, progress: undefined };
     if (this.refusal !== undefined) return { ...known, state: 'refused', reason: this.refusal };
     const retention = this.#accepted && retentionOf(this.#accepted);
-    const common = retention === undefined ? known : { ...known, retention };
+    const { hiddenOffsets } = this.#openTransactions;
+    const common = { ...known, ...(retention && { retention }), ...(hiddenOffsets > 0 && { hiddenOffsets }) };
     if (this.#isResuming) return { ...common, state: 'catching-up', reason: 'the node is reading its snapshot' };
     const lacksTopic = this.#finder.whyNoTopic;
     if (lineage === undefined) {
@@ -214,6 +217,8 @@ export class Follower implements Service {
     const faults = settings.isJournal || this.#options.narrow ? [] : topicFaults(opening.topic, settings);
     for (const { problem, advice } of faults) logger.warn(`${problem} ${advice}`);
     this.#accept(opening.topic);
+    // A table may be ready before the first regular look.
+    void this.#openTransactions.look(opening.ends);
     this.#isResuming = mayResume && memory.resume !== undefined;
     // A disk that hangs does not keep a node from stopping.
     const resumed = this.#isResuming ? await unlessAborted(memory.resume!(opening, signal), signal) : undefined;

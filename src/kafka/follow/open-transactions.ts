@@ -71,6 +71,11 @@ export class OpenTransactions {
     return blocked?.holder === undefined ? 0 : blocked.offsets;
   }
 
+  /** How many offsets of all partitions were hidden at the last look, also by transactions that have only just begun. */
+  get hiddenOffsets(): number {
+    return [...this.#blocked.values()].reduce((sum, { offsets }) => sum + offsets, 0);
+  }
+
   /** Which writes reads do not show, and why, as text for users; undefined if they show everything. */
   get reason(): string | undefined {
     for (const [partition, { holder }] of this.#blocked) if (holder !== undefined) return this.reasonFor(partition);

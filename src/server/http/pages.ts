@@ -171,8 +171,8 @@ function shardOf({ all, announced }: ApiContext['tables']) {
 async function showTables({ tables, mode }: ApiContext, response: ServerResponse, client: ClientTables): Promise<void> {
   const shown = tables.all.map(async (table) => {
     const own = client.named(table.name, 'login');
-    const { state, ready, reason, lagMs, logAnswers, splitKeys, startedFrom, progress, retention, skipped } =
-      table.status();
+    const status = table.status();
+    const { state, ready, reason, lagMs, logAnswers, splitKeys, startedFrom, progress, retention, skipped } = status;
     const memoryBytes = Object.values(table.store.memory).reduce((sum: number, bytes: number) => sum + bytes, 0);
     const columns = table.columns?.all.map(({ path, isBuilt, bytes }) => ({
       field: path.name,
@@ -192,6 +192,7 @@ async function showTables({ tables, mode }: ApiContext, response: ServerResponse
       // These tell of all rows.
       ...(!isPartial && { splitKeys, memoryBytes, skipped }),
       ...{ lagMs: Math.round(lagMs), logAnswers, progress, ownership: ownershipOf(table) },
+      hiddenOffsets: status.hiddenOffsets,
       startedFrom: isPartial ? undefined : startedFrom,
       retention: retention && { ...retention, effect: retentionEffect(retention) },
       indexes: isPartial ? indexes?.map(({ fields, state }) => ({ fields, state })) : indexes,

@@ -42,6 +42,14 @@ describe('a transaction that stays open', () => {
     expect(rig.lines.at(-1)).to.include('the open transaction has ended');
   });
 
+  it('is counted in the status from the first look until it ends', async () => {
+    await open(2_000);
+    expect(rig.replica.status()).to.include({ hiddenOffsets: 3, reason: undefined });
+    rig.log.uncommitted = 0;
+    await rig.clock.pass(2_000);
+    expect(rig.replica.status()).not.to.have.property('hiddenOffsets');
+  });
+
   it('is told from short ones, which come one after the other', async () => {
     for (let i = 0; i < 10; i += 1) {
       await open(2_000);
