@@ -35,7 +35,7 @@ const knownPathsMax = 128;
 
 /** The `rowParts` into which a path leads. */
 function rowPartsOf(name: string): number {
-  if (!name.startsWith('$record')) return rowParts.fields;
+  if (!/^\$record(\.|$)/.test(name)) return rowParts.fields;
   if (/^\$record\.(time|partition|offset)$/.test(name)) return rowParts.place;
   return /^\$record\.(key|headers|headerValues)(\.|$)/.test(name) ? rowParts.labels : rowParts.all;
 }

@@ -33,7 +33,7 @@ type View = 'shown' | 'comparable';
 /** A key or value as JSON; `lacking`: its schema is not here; undefined: it is no JSON. */
 type Decoded = Document | 'lacking' | undefined;
 
-const ownMember = '$record';
+const ownName = /^\$record(\.|$)/;
 const noFields = Buffer.from('{}');
 /** `$record.value` lies so deep in a row. */
 const levelsAbove = 2;
@@ -224,7 +224,7 @@ function hasFields({ bytes, start, end }: Document): boolean {
   for (at = at === end ? missing : firstItem(bytes, start, end); at !== missing && bytes[at] === quote; ) {
     const nameEnd = skipString(bytes, at, end);
     const mayBeOwn = bytes[at + 1] === 0x24 || bytes[at + 1] === backslash;
-    if (mayBeOwn && unescaped(bytes, at, nameEnd).toString().startsWith(ownMember)) return false;
+    if (mayBeOwn && ownName.test(unescaped(bytes, at, nameEnd).toString())) return false;
     at = nextItem(bytes, valueAfter(bytes, nameEnd, end), end);
   }
   return true;
