@@ -74,6 +74,7 @@ class Reader {
   #tagged(tag: number | bigint, level: number): string {
     const view = this.#view;
     checkNotKey(view);
+    this.#limits.countTagged();
     const token = this.#next(level);
     const { type, value } = token;
     if (tag === tags.epoch && type.terminal && Number.isFinite(value)) {

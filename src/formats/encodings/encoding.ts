@@ -22,15 +22,24 @@ export interface Encoding {
 export const encodedBytesMax = 1024 * 1024;
 const levelsMax = 64;
 const valuesMax = 100_000;
+/** A time, a decimal or the like takes several times as long to decode as a plain value. */
+const taggedMax = 10_000;
 
 /** Counts the values that a decoder meets in one key or value. */
 export class Limits {
   #values = 0;
+  #tagged = 0;
 
   /** Throws a `MalformedError`. `level` is the number of values around this one. */
   count(level: number): void {
     this.#values += 1;
     if (level > levelsMax) throw new MalformedError(`it is nested deeper than ${levelsMax} levels`);
     if (this.#values > valuesMax) throw new MalformedError('it has more than 100,000 values');
+  }
+
+  /** Counts a tag of CBOR or an extension of MessagePack. Throws a `MalformedError`. */
+  countTagged(): void {
+    this.#tagged += 1;
+    if (this.#tagged > taggedMax) throw new MalformedError('it has more than 10,000 times, tags or extensions');
   }
 }

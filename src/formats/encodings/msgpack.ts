@@ -44,17 +44,18 @@ function jsonOf(value: unknown, view: View): string {
 }
 
 /** Describes one type of value. A count of `lengthBytes` bytes follows the type's byte. The content has that count plus `length` bytes, items or pairs. */
-type Head = readonly [content: 'bytes' | 'text' | 'array' | 'map', lengthBytes: number, length: number];
+type Head = readonly [content: 'bytes' | 'extension' | 'text' | 'array' | 'map', lengthBytes: number, length: number];
 
 const sized = (content: Head[0], lengthBytes: number[], length = 0): Head[] =>
   lengthBytes.map((size) => [content, size, length]);
-const fixed = (...lengths: number[]): Head[] => lengths.map((length) => ['bytes', 0, length]);
+const fixed = (content: Head[0], lengths: number[]): Head[] => lengths.map((length) => [content, 0, length]);
 
 /** The heads from 0xc4 to 0xdf: bin, ext, float, uint, int, fixext, str, array and map. */
 const longHeads: readonly Head[] = [
   ...sized('bytes', [1, 2, 4]),
-  ...sized('bytes', [1, 2, 4], 1),
-  ...fixed(4, 8, 1, 2, 4, 8, 1, 2, 4, 8, 2, 3, 5, 9, 17),
+  ...sized('extension', [1, 2, 4], 1),
+  ...fixed('bytes', [4, 8, 1, 2, 4, 8, 1, 2, 4, 8]),
+  ...fixed('extension', [2, 3, 5, 9, 17]),
   ...sized('text', [1, 2, 4]),
   ...sized('array', [2, 4]),
   ...sized('map', [2, 4]),
@@ -82,7 +83,8 @@ function valueEnd(bytes: Buffer, start: number, level: number, limits: Limits): 
   const length = fixedLength + (lengthBytes === 0 ? 0 : bytes.readUIntBE(start + 1, lengthBytes));
   const end = within(at + length);
   if (content === 'text' && !isUtf8(bytes.subarray(at, end))) throw notMessagePack('a text is not UTF-8');
-  if (content === 'text' || content === 'bytes') return end;
+  if (content === 'extension') limits.countTagged();
+  if (content !== 'array' && content !== 'map') return end;
   for (let left = content === 'map' ? 2 * length : length; left > 0; left -= 1)
     at = valueEnd(bytes, at, level + 1, limits);
   return at;
