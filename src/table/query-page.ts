@@ -51,10 +51,11 @@ export function* cutPage(
   table: Table,
   query: ViewedQuery,
   result: QueryResult,
-  { lengthMax, showsKeys, explains, isLive, deadline }: PageOptions,
+  options: PageOptions,
   inclusion?: Inclusion,
 ): Steps<QueryPage> {
   const { format, kind } = table;
+  const { lengthMax, showsKeys, isLive } = options;
   const pace = paced(table.clock);
   const entries: Match[] = [];
   let length = 0;
@@ -79,18 +80,7 @@ export function* cutPage(
   }
   const after = entries.length < result.entries.length ? result.entries[entries.length - 1]![2] : result.after;
   const { count, groups, groupedRows, index, examined, notJson, positions } = result;
-  const isEmpty = entries.length === 0 && !count && !groupedRows && after === undefined;
-  const isDoubtful = explains && query.after === undefined && (isEmpty || !!result.idleFields?.length);
-  const doubted = isDoubtful
-    ? [...(isEmpty ? query.filter.fields : []), ...(result.idleFields ?? []).map(needing)]
-    : [];
-  const sampled = doubted.length === 0 ? [] : yield* hintsFor(table, query, doubted, deadline);
-  const passed = result.passedOver?.flatMap((kinds, i) => passedOverHints(query.grouping!.values[i]!, kinds)) ?? [];
-  const unmatched = explains && inclusion && query.after === undefined ? yield* inclusion.hints() : [];
-  const hints = [...sampled, ...passed, ...unmatched];
-  if (result.undecodedField !== undefined) hints.push(undecodedHint(result.undecodedField));
-  // The counts are those of all keys.
-  if (query.after === undefined && !query.view.isPrivate) hints.push(...table.replica.unavailable.hints(query));
+  const hints = yield* hintsOf(table, query, result, options, inclusion);
   return {
     entries,
     after: after && query.order.format(after),
@@ -104,4 +94,27 @@ export function* cutPage(
     hints,
     included: inclusion?.end(positions),
   };
+}
+
+/** Says why a result may be empty, incomplete, or not what was meant. */
+export function* hintsOf(
+  table: Table,
+  query: ViewedQuery,
+  result: QueryResult,
+  { explains, deadline }: Pick<PageOptions, 'explains' | 'deadline'>,
+  inclusion?: Inclusion,
+): Steps<Hint[]> {
+  const isEmpty = result.entries.length === 0 && !result.count && !result.groupedRows && result.after === undefined;
+  const isDoubtful = explains && query.after === undefined && (isEmpty || !!result.idleFields?.length);
+  const doubted = isDoubtful
+    ? [...(isEmpty ? query.filter.fields : []), ...(result.idleFields ?? []).map(needing)]
+    : [];
+  const sampled = doubted.length === 0 ? [] : yield* hintsFor(table, query, doubted, deadline);
+  const passed = result.passedOver?.flatMap((kinds, i) => passedOverHints(query.grouping!.values[i]!, kinds)) ?? [];
+  const unmatched = explains && inclusion && query.after === undefined ? yield* inclusion.hints() : [];
+  const hints = [...sampled, ...passed, ...unmatched];
+  if (result.undecodedField !== undefined) hints.push(undecodedHint(result.undecodedField));
+  // The counts are those of all keys.
+  if (query.after === undefined && !query.view.isPrivate) hints.push(...table.replica.unavailable.hints(query));
+  return hints;
 }

@@ -52,6 +52,7 @@ export type { CallOutcome, HolderAnswer, HolderQuestion, OwnerCall, Reading } fr
 export type { Condition, Operation, OperationKeys, OwnedWrite, Transaction, WriteGroup } from './protocol/operation.ts';
 export type { QueryResult } from './query/result.ts';
 export { type Scan, scanLimitMax } from './read/scan.ts';
+export { ValueRoom } from './read/value-room.ts';
 export { type SplitKey, splitExamplesMax } from './split-keys.ts';
 export type { Change, ChangePage, WatchedKeys } from './watch/change.ts';
 export type { KeyListener } from './watch/key-listeners.ts';
@@ -154,7 +155,7 @@ export class Table implements Service {
       keys: keys?.values.areUnique ? undefined : keys,
       allowance: parts.memory?.queries.local ?? new Allowance(),
     };
-    this.history = new History({ ...parts, reads, finder: keys });
+    this.history = new History({ ...parts, reads, finder: keys, hasGzip: format.names.value === 'gzip' });
     this.recordsAuthors = parts.recordsAuthors ?? false;
     this.queryLog = new QueryLog({ ...parts, table: this.name, indexes, rowCount: () => this.rowCount });
     replica.onComplete = () => {

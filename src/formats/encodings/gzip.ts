@@ -24,10 +24,32 @@ export function isGzipped(bytes: Buffer): boolean {
   return bytes[0] === 0x1f && bytes[1] === 0x8b;
 }
 
+/** The size of a value's content. A value that cannot be inflated may have taken as much work as the largest one. */
+export function contentBytes(bytes: Buffer): number {
+  return isGzipped(bytes) ? (attempt(() => inflated(bytes).length) ?? encodedBytesMax) : bytes.length;
+}
+
+/** Inflating so many bytes takes about a millisecond at most. */
+const muchBytes = 32 * 1024;
+let recentBytes = 0;
+
+/**
+ * Whether much was inflated since this last returned true. A loop that measures its work in stored bytes must look at the clock then,
+ * because a value may be a thousand times as large as its gzip.
+ */
+export function hasInflatedMuch(): boolean {
+  if (recentBytes < muchBytes) return false;
+  recentBytes = 0;
+  return true;
+}
+
 function inflated(bytes: Buffer): Buffer {
   try {
-    return gunzipSync(bytes, { maxOutputLength: encodedBytesMax });
+    const content = gunzipSync(bytes, { maxOutputLength: encodedBytesMax });
+    recentBytes += content.length;
+    return content;
   } catch (error) {
+    recentBytes += encodedBytesMax;
     const { code, message } = error as NodeJS.ErrnoException;
     throw new MalformedError(
       code === 'ERR_BUFFER_TOO_LARGE' ? 'it inflates to more than 1 MiB' : `its gzip is damaged: ${message}`,

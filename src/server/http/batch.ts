@@ -3,11 +3,11 @@ import { BitacoraError, errorTable } from '../../runtime/errors.ts';
 import { raisePosition } from '../../runtime/positions.ts';
 import { nextTurn } from '../../runtime/turns.ts';
 import type { EachFound, Failed, Key, TableApi, Write } from '../../table/api/table-api.ts';
-import type { Consistency, Reading, Wait, Written } from '../../table/table.ts';
+import { type Consistency, type Reading, ValueRoom, type Wait, type Written } from '../../table/table.ts';
 import { explainVersion, foreignVersion, namedTopic } from '../other-topic.ts';
 import { parseBatch } from './batch-body.ts';
 import { refuseCondition } from './conditions.ts';
-import { isJson, jsonEntry, prepareEntries } from './json.ts';
+import { inflates, isJson, jsonEntry, prepareEntries } from './json.ts';
 import { LongResponse } from './long-response.ts';
 import type { Call } from './operation.ts';
 import { consistencyOf } from './read.ts';
@@ -72,10 +72,15 @@ export async function runBatch(call: Call<BatchValues>): Promise<void> {
   const position = formatPositions(positions, topic);
   const opening = `{${written.length === 0 ? '' : `"written":[${outcomes.join()}],`}"values":[`;
   const json = new LongResponse(call, positionField(position) + ageFields(table.facts), opening);
+  const room = new ValueRoom(inflates(format) ? batchValueBytesMax : 0);
+  let noRoom: BitacoraError | undefined;
   const resultJson = ({ key, reading }: EachFound, given: Key): string => {
+    if (noRoom !== undefined) return jsonProblem(format, key, given, noRoom);
     if (reading instanceof BitacoraError) return jsonProblem(format, key, given, reading);
     if (reading.found === undefined) return jsonProblem(format, key, given, notFound);
-    return jsonEntry(format, key!, reading.found, { source: reading.source, topic });
+    const entry = jsonEntry(format, key!, reading.found, { source: reading.source, topic });
+    noRoom = room.take(entry.length);
+    return noRoom === undefined ? entry : jsonProblem(format, key, given, noRoom);
   };
   for (let from = 0; from < keys.length; from += stepKeys) {
     if (from > 0) await nextTurn();

@@ -2,6 +2,7 @@ import { isUtf8 } from 'node:buffer';
 import type { TableFormat } from '../../formats/format.ts';
 import { countValues } from '../../formats/json/bytes.ts';
 import { shownType } from '../../formats/kept/row-note.ts';
+import type { Hint } from '../../formats/query/hints/field-check.ts';
 import { unavailableMember } from '../../formats/query/placeholders.ts';
 import { paced } from '../../runtime/turns.ts';
 import type { HeaderList, StoredValue } from '../../table/table.ts';
@@ -78,6 +79,11 @@ export function topicMember(topic: string | undefined): string {
   return topic === undefined ? '' : `,"topic":"${topic}"`;
 }
 
+/** Returns the member `hints` with a comma before it, or nothing if there are none. */
+export function hintsMember(hints: readonly Hint[] = []): string {
+  return hints.length === 0 ? '' : `,"hints":${JSON.stringify(hints)}`;
+}
+
 /** Gets the schemas that `jsonEntry` needs for these entries, if the node has to ask for any. */
 export function prepareEntries(
   { key: keys, value: values }: TableFormat,
@@ -92,6 +98,11 @@ export function prepareEntries(
     if (ofValue !== undefined) pending.push(ofValue);
   }
   return pending.length === 0 ? undefined : Promise.all(pending);
+}
+
+/** Whether the limits of scans and batches count inflated JSON. Clients of other formats rely on limits that count stored bytes. */
+export function inflates({ names }: TableFormat): boolean {
+  return names.key === 'gzip' || names.value === 'gzip';
 }
 
 /** Text becomes bytes in pieces of this many characters, so that it can be freed early. */
@@ -115,10 +126,15 @@ export class LongList {
     return this.#length;
   }
 
-  /** Adds the texts of the items, and gives other requests turns. */
-  async add<Item>(items: readonly Item[], textOf: (item: Item, i: number) => string): Promise<void> {
+  /** Adds the texts of the items until `length` has reached `lengthMax`, and gives other requests turns. Returns how many it has added. */
+  async add<Item>(
+    items: readonly Item[],
+    textOf: (item: Item, i: number) => string,
+    lengthMax = Number.POSITIVE_INFINITY,
+  ): Promise<number> {
     const pace = paced();
     for (const [i, item] of items.entries()) {
+      if (this.#length >= lengthMax) return i;
       const turn = pace();
       if (turn !== undefined) await turn;
       const text = textOf(item, i);
@@ -130,6 +146,7 @@ export class LongList {
       this.#text = '';
       await this.passOn?.(this.#pieces);
     }
+    return items.length;
   }
 
   /** Is called after each new piece. The pieces that it removes are no part of what `end` returns. */

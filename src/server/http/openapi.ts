@@ -274,11 +274,19 @@ const positions = {
   additionalProperties: string,
   description: 'With `include`: the position of each table. Topics are not in step with each other.',
 };
+const hints = {
+  type: 'array',
+  description: 'Why the result may be empty, incomplete, or not what was meant.',
+  items: object({
+    code: { ...string, description: `One of ${hintCodes.join(', ')}. Later versions may have more.` },
+    ...{ field: string, message: string, 'suggestions?': { type: 'array', items: string } },
+  }),
+};
 const value = object({
   ...{ ...key, value: stored, 'encoding?': base64, ...decoded, ...version, ...origin },
   'headers?': recordHeaders,
   source: choice('log', 'peer'),
-  ...{ ...included, 'positions?': positions },
+  ...{ ...included, 'positions?': positions, 'hints?': hints },
 });
 const entry = object({
   ...key,
@@ -338,6 +346,7 @@ const schemas = {
     'afterEncoding?': base64,
     position,
     'notJson?': integer,
+    'hints?': hints,
     'completeSince?': completeSince,
   }),
   Query: object({
@@ -368,14 +377,7 @@ const schemas = {
     examined: integer,
     'notJson?': integer,
     'completeSince?': completeSince,
-    'hints?': {
-      type: 'array',
-      description: 'Why the result may be empty, incomplete, or not what was meant.',
-      items: object({
-        code: { ...string, description: `One of ${hintCodes.join(', ')}. Later versions may have more.` },
-        ...{ field: string, message: string, 'suggestions?': { type: 'array', items: string } },
-      }),
-    },
+    'hints?': hints,
   }),
   LiveQueries: object({
     queries: {

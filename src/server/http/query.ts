@@ -7,7 +7,7 @@ import { namedTopic } from '../other-topic.ts';
 import { bodyInUtf8 } from './batch-body.ts';
 import type { BodyLimit } from './body.ts';
 import { includedMembers, positionsMember } from './included.ts';
-import { jsonEntry } from './json.ts';
+import { hintsMember, jsonEntry } from './json.ts';
 import { invalid, memberTexts, text } from './json-members.ts';
 import type { Call } from './operation.ts';
 import { consistencyOf } from './read.ts';
@@ -128,7 +128,7 @@ export function responseOf(
     `,"position":"${position}","index":${JSON.stringify(index ?? null)},"examined":${examined}` +
     positionsMember(included) +
     sinceMember(table.facts) +
-    (hints.length === 0 ? '' : `,"hints":${JSON.stringify(hints)}`) +
+    hintsMember(hints) +
     (notJson === 0 ? '}\n' : `,"notJson":${notJson}}\n`);
   return {
     fields: `Content-Type: application/json; charset=utf-8\r\n${positionField(position)}${ageFields(table.facts, included?.staleMs)}`,

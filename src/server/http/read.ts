@@ -8,7 +8,7 @@ import type { FoundIncluding } from '../../table/api/table-api.ts';
 import type { Consistency, HeaderList, Reading, StoredValue } from '../../table/table.ts';
 import { namedTopic, type TableNames } from '../other-topic.ts';
 import { includedMembers, positionsMember } from './included.ts';
-import { jsonEntry, prepareEntries, versionText } from './json.ts';
+import { hintsMember, jsonEntry, prepareEntries, versionText } from './json.ts';
 import type { Call } from './operation.ts';
 import { problemOf } from './problem.ts';
 import type { FieldText } from './response-writer.ts';
@@ -77,8 +77,8 @@ function showReading(call: Call, found: FoundIncluding, headers?: HeaderList): v
   return pending === undefined ? send() : pending.then(send);
 }
 
-export function moreOf({ included, tables }: FoundIncluding): string | undefined {
-  return included && includedMembers(included) + positionsMember(tables);
+export function moreOf({ included, tables, hints }: FoundIncluding): string | undefined {
+  return included && includedMembers(included) + positionsMember(tables) + hintsMember(hints);
 }
 
 /** `GET /rpc/cluster`: what this node has, for its peers, which weigh it by the headers. Keys and values are bytes here. */

@@ -2,7 +2,7 @@ import { bytesMember } from '../../formats/format.ts';
 import { nextTurn } from '../../runtime/turns.ts';
 import type { Consistency, ScanPage } from '../../table/table.ts';
 import { namedTopic } from '../other-topic.ts';
-import { jsonEntry, prepareEntries } from './json.ts';
+import { hintsMember, inflates, jsonEntry, prepareEntries } from './json.ts';
 import { LongResponse } from './long-response.ts';
 import type { Call } from './operation.ts';
 import { consistencyOf } from './read.ts';
@@ -38,16 +38,23 @@ export async function scanKeys(call: Call<ScanValues>): Promise<void> {
   const position = formatAllPositions(scan.positions, topic);
   const json = new LongResponse(call, positionField(position) + ageFields(table.facts), '{"entries":[');
   const { keysOnly } = values;
+  const lengthMax = inflates(format) ? responseLengthMax : undefined;
   let after: Buffer | undefined;
   for (const page of pages) {
     if (page !== pages[0]) await nextTurn();
     await prepareEntries(format, page.entries);
-    await json.add(page.entries, ([key, stored]) => jsonEntry(format, key, stored, { keysOnly, topic }));
-    after = page.after;
+    const { entries } = page;
+    const added = await json.add(
+      entries,
+      ([key, stored]) => jsonEntry(format, key, stored, { keysOnly, topic }),
+      lengthMax,
+    );
+    after = added < entries.length ? entries[added - 1]![0] : page.after;
     if (json.length >= responseLengthMax) break;
   }
   // The client sends it back as it is, so it is bytes in every format.
   const next = after === undefined ? '' : `,${bytesMember('after', after.toString('latin1'))}`;
   const notJson = 'notJson' in scan && scan.notJson > 0 ? `,"notJson":${scan.notJson}` : '';
-  json.send(`]${next},"position":"${position}"${notJson}${sinceMember(table.facts)}}\n`);
+  const hints = 'hints' in scan ? hintsMember(scan.hints) : '';
+  json.send(`]${next},"position":"${position}"${notJson}${hints}${sinceMember(table.facts)}}\n`);
 }

@@ -35,7 +35,15 @@ interface WatchValues {
   readonly fields: readonly string[] | undefined;
 }
 
+/** The events of the first `count` changes of a list. */
+interface Events {
+  readonly chunk: Chunk;
+  readonly count: number;
+}
+
 const changesPerPage = 500;
+/** Decoded values may be far larger than the stored ones, so a page is sent in chunks of about this many characters. */
+const chunkLengthMax = 4 * 1024 * 1024;
 /** Proxies close connections that are silent for much longer. */
 const bookmarkEveryMs = 15_000;
 /** `EventSource` reconnects after this time, or up to twice as much. */
@@ -49,8 +57,8 @@ interface EventFormat {
   write(name: string, id: string, json: string): string;
   /** Ends a stream whose position is gone. A client that continues after `id` is told so again, and must then start over. */
   lost(id: string): string;
-  /** Pages written so far: watchers of the same keys get the same page. */
-  readonly written: WeakMap<ChangePage, Promise<Chunk>>;
+  /** The first chunk of each page written so far: watchers of the same keys get the same page. */
+  readonly written: WeakMap<ChangePage, Promise<Events>>;
 }
 
 const lines: EventFormat = {
@@ -135,6 +143,7 @@ async function sendChanges(
   signal: AbortSignal,
 ): Promise<void> {
   const output = response.socket ?? response;
+  const drained = () => once(output, 'drain', { signal }).catch(() => {});
   let isSynced = false;
   // The client does not hear of changes to other keys.
   const { shard } = table.facts;
@@ -143,13 +152,16 @@ async function sendChanges(
     JSON.stringify({ shard: shard?.toString(), replicas: shard?.replicas, completeSince: table.facts.completeSince });
   for (let page = first; !signal.aborted; page = await next(page.position, isSynced ? bookmarkEveryMs : 0)) {
     const { changes, position, isCurrent } = page;
-    if (changes.length > 0) {
-      const events = format.written.get(page) ?? eventsOf(page, format, table, fields);
+    for (let sent = 0; sent < changes.length; ) {
+      if (sent > 0 && output.writableNeedDrain) await drained();
       // The pages of a live query are its own.
-      if (changes[0]!.match === undefined) format.written.set(page, events);
-      const chunk = await events;
+      const isShared = sent === 0 && changes[0]!.match === undefined;
+      const events = (isShared && format.written.get(page)) || eventsOf(changes.slice(sent), format, table, fields);
+      if (isShared) format.written.set(page, events);
+      const { chunk, count } = await events;
       if (signal.aborted) return;
       send(response, chunk);
+      sent += count;
     }
     if (isCurrent && (!isSynced || changes.length === 0)) {
       const [name, json] = isSynced ? ['bookmark', '{}'] : ['synced', coverage()];
@@ -157,7 +169,7 @@ async function sendChanges(
       isSynced = true;
     }
     api.watchers.events += changes.length;
-    if (output.writableNeedDrain) await once(output, 'drain', { signal }).catch(() => {});
+    if (output.writableNeedDrain) await drained();
   }
 }
 
@@ -166,20 +178,21 @@ function storedEntry({ key, record, gone }: Change) {
 }
 
 async function eventsOf(
-  { changes }: ChangePage,
+  changes: readonly Change[],
   format: EventFormat,
   table: TableApi,
   fields: Projection | undefined,
-): Promise<Chunk> {
+): Promise<Events> {
   await prepareEntries(table.format, changes.map(storedEntry));
   const events = new LongList('', '');
-  await events.add(changes, (change) => {
+  const eventOf = (change: Change): string => {
     const name = change.gone === undefined ? 'put' : 'delete';
     // Stored JSON may have line breaks between its parts.
     const json = jsonChange(change, table, fields).replace(/[\r\n]+/g, ' ');
     return format.write(name, formatWatchPosition(change.position), json);
-  });
-  return chunkOf(events.end(''));
+  };
+  const count = await events.add(changes, eventOf, chunkLengthMax);
+  return { chunk: chunkOf(events.end('')), count };
 }
 
 function jsonChange(

@@ -8,7 +8,7 @@ import type { LiveResults } from '../live/live-results.ts';
 import type { LiveRequest, Subscription } from '../live/shared-query.ts';
 import type { SlowQuery } from '../query/query-log.ts';
 import type { QueryResult } from '../query/result.ts';
-import { cutPage, type PageOptions, type QueryPage } from '../query-page.ts';
+import { cutPage, hintsOf, type PageOptions, type QueryPage } from '../query-page.ts';
 import { atOnce, inSteps } from '../steps.ts';
 import type { ViewedQuery } from '../view.ts';
 import { ApiGroup } from './api-group.ts';
@@ -22,6 +22,14 @@ export class QueryApi extends ApiGroup {
   async result(query: Query, consistency: Consistency): Promise<QueryResult> {
     const within = this.#readable(query);
     return this.table.queryLog.measure(within, false, () => this.table.query(within, consistency));
+  }
+
+  /** The matches with their stored bytes, and the hints that a page would have. */
+  async explained(query: Query, asked: Consistency): Promise<QueryResult & Pick<QueryPage, 'hints'>> {
+    const consistency = timed(asked, this.table);
+    const result = await this.result(query, consistency);
+    const options = { explains: true, deadline: consistency.deadline };
+    return { ...result, hints: await inSteps(hintsOf(this.table, this.#readable(query), result, options)) };
   }
 
   /** The matches with their values as JSON, and what they include. */

@@ -1,3 +1,4 @@
+import type { Hint } from '../../formats/query/hints/field-check.ts';
 import type { HeaderList } from '../../kafka/log.ts';
 import { BitacoraError } from '../../runtime/errors.ts';
 import type { ValueView } from '../../store/store.ts';
@@ -20,10 +21,11 @@ export interface Found {
   readonly reading: Reading;
 }
 
-/** Adds what the value includes. Both members are undefined if the key has no value. */
+/** Adds what the value includes. The members are undefined if the key has no value. */
 export interface FoundIncluding extends Found {
   readonly included?: Included | undefined;
   readonly tables?: IncludedTables | undefined;
+  readonly hints?: readonly Hint[] | undefined;
 }
 
 /** One of many keys. Without `key`, the client may not know the bytes. */
@@ -172,5 +174,5 @@ function withoutValue<T extends Reading | BitacoraError>(reading: T): T {
 function* including({ key, reading }: Found, inclusion: Inclusion, positions: number[]): Steps<FoundIncluding> {
   if (reading.found === undefined) return { key, reading };
   const included = yield* inclusion.of(reading.found);
-  return { key, reading, included, tables: inclusion.end(positions) };
+  return { key, reading, included, hints: yield* inclusion.hints(), tables: inclusion.end(positions) };
 }

@@ -2,7 +2,7 @@ import { parseQuery } from '../../formats/query/query.ts';
 import { BitacoraError } from '../../runtime/errors.ts';
 import type { KeyRange, ScanPage } from '../../store/store.ts';
 import { type Consistency, type Deadline, local, timed } from '../consistency.ts';
-import type { QueryResult } from '../query/result.ts';
+import type { QueryPage } from '../query-page.ts';
 import { checkLimit, type Scan, scanLimitMax } from '../read/scan.ts';
 import { errorAsAnswer } from '../slices.ts';
 import type { Table } from '../table.ts';
@@ -41,7 +41,7 @@ function rangeScan(scan: Scan, range: KeyRange, deadline?: Deadline) {
 }
 
 /** One response of a scan with a filter. */
-export interface MatchScan extends Pick<QueryResult, 'positions' | 'notJson'> {
+export interface MatchScan extends Pick<QueryPage, 'positions' | 'notJson' | 'hints'> {
   pages(): Iterable<ScanPage>;
 }
 
@@ -79,12 +79,12 @@ export class ScanApi extends ApiGroup {
       ...parseQuery({ where, prefix, limit }),
       after: after && { text: after.toString('latin1'), first: '' },
     };
-    const result = await new QueryApi(this.rights).result(query, consistency);
+    const result = await new QueryApi(this.rights).explained(query, consistency);
     const page: ScanPage = {
       entries: result.entries.map(([key, stored]) => [key, stored]),
       after: result.after && Buffer.from(result.after.text, 'latin1'),
     };
-    return { positions: result.positions, notJson: result.notJson, pages: () => [page] };
+    return { positions: result.positions, notJson: result.notJson, hints: result.hints, pages: () => [page] };
   }
 
   /** The table with its counts. undefined: they would tell of keys that the client may not read. */

@@ -1,3 +1,4 @@
+import { hasInflatedMuch } from '../../formats/encodings/gzip.ts';
 import type { Format } from '../../formats/format.ts';
 import { DocumentReader, isJson } from '../../formats/query/documents.ts';
 import { isUndecoded, isValueField } from '../../formats/records/undecoded.ts';
@@ -112,7 +113,7 @@ export class RowPages {
         if (!isHopeless) bytes += this.#decode(page, base + offset, all, nowMs);
         if (states[offset] === plain && (known[offset]! & needed) === needed) offsets[count++] = offset;
         else if (states[offset] !== noRow) others.push(base + offset);
-        if (bytes > decodedBytesMax) end = offset + 1;
+        if (bytes > decodedBytesMax || hasInflatedMuch()) end = offset + 1;
       }
     }
     if (!isKnown && isWhole && offset === pageRows && others.length === 0) {

@@ -1,3 +1,4 @@
+import { contentBytes } from '../../formats/encodings/gzip.ts';
 import type { PartitionEnds } from '../../kafka/log.ts';
 import { workMs } from '../../runtime/clock.ts';
 import { BitacoraError, orThrow } from '../../runtime/errors.ts';
@@ -17,7 +18,8 @@ import { badCursor, type Cursor, formatCursor, parseCursor, searchName } from '.
 import { type FoundRecord, matchesOf, PartitionSearch } from './partition-search.ts';
 import { type Contest, type Verdict, verdictOn } from './verdicts.ts';
 
-export type HistoryParts = Omit<ReadParts, 'format'> & Authorship & { readonly finder: KeyFinder | undefined };
+export type HistoryParts = Omit<ReadParts, 'format'> &
+  Authorship & { readonly finder: KeyFinder | undefined; readonly hasGzip: boolean };
 
 export interface HistoryRequest {
   /** The key as the client has named it. */
@@ -117,7 +119,7 @@ export class History {
     limit: number,
     favoured?: PartitionSearch,
   ): Promise<FoundRecord[]> {
-    const { clock } = this.#parts;
+    const { clock, hasGzip } = this.#parts;
     const startedMs = workMs(clock);
     const records: FoundRecord[] = [];
     let open = searches
@@ -129,7 +131,8 @@ export class History {
       const record = search.take();
       if (record !== undefined) {
         records.push(record);
-        pageBytes += record.key.length + (record.value?.length ?? 0) + (record.contentType?.length ?? 0);
+        const valueBytes = hasGzip && record.value ? contentBytes(record.value) : (record.value?.length ?? 0);
+        pageBytes += record.key.length + valueBytes + (record.contentType?.length ?? 0);
         pageBytes += bytesOfHeaders(record.headers) + headerJsonBytes * record.headers.length;
       } else {
         const isLate = workMs(clock) - startedMs >= (records.length > 0 ? patienceMs : searchMsMax);

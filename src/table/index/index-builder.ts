@@ -1,3 +1,4 @@
+import { hasInflatedMuch } from '../../formats/encodings/gzip.ts';
 import type { Format } from '../../formats/format.ts';
 import type { Document } from '../../formats/json/bytes.ts';
 import type { NoDocument } from '../../formats/query/documents.ts';
@@ -122,7 +123,7 @@ export class IndexBuilder {
   }
 
   #goesOn(): boolean {
-    return this.#schema === undefined && (this.#bytes < bytesPerLook || this.#hasTime());
+    return this.#schema === undefined && ((this.#bytes < bytesPerLook && !hasInflatedMuch()) || this.#hasTime());
   }
 
   #hasTime(): boolean {

@@ -1,3 +1,4 @@
+import { hasInflatedMuch } from '../../formats/encodings/gzip.ts';
 import type { Document } from '../../formats/json/bytes.ts';
 import { awaitSchema, DocumentReader, type NoDocument } from '../../formats/query/documents.ts';
 import { holdsInSteps } from '../../formats/query/expr.ts';
@@ -212,7 +213,7 @@ class Run<Result> implements Search {
   goesOn(bytes: number): boolean {
     if (this.#lacking !== undefined || this.#large !== undefined || this.hasLostPlan) return false;
     this.#bytes += bytes * this.#passes;
-    if (this.#bytes < bytesPerLook) return true;
+    if (this.#bytes < bytesPerLook && !hasInflatedMuch()) return true;
     const goesOn = this.#budget.spend(this.#bytes);
     this.#bytes = 0;
     return goesOn;

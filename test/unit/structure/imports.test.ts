@@ -24,6 +24,7 @@ const doors: Readonly<Record<string, readonly string[]>> = {
   runtime: [''],
   formats: [
     'formats.ts',
+    'encodings/gzip.ts',
     'kept/kept-fields.ts',
     'kept/row-note.ts',
     'format.ts',

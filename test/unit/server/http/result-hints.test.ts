@@ -65,6 +65,21 @@ describe('the hints of a result that is not empty', () => {
     const count = { where: { title: 'a' }, count: true };
     expect(await said(node, count, 'all')).to.match(/^value_unavailable: .*"title".*REPLICA IDENTITY FULL/);
     expect(await said(node, count, 'part')).to.equal('');
+    for (const title of [null, { $ne: 'a' }, { $exists: false }]) {
+      expect(await said(node, { where: { $or: [{ title }] } }, 'all')).to.include('value_unavailable');
+      const scan = await ask(node, 'GET', `/rpc/scan?where=${encodeURIComponent(J({ title }))}`, {
+        headers: basic('all'),
+      });
+      expect(J(scan.json().hints)).to.include('value_unavailable');
+    }
+  });
+
+  it('come with a scan whose filter matches nothing', async () => {
+    const node = await start({ a: { name: 'Ada' } });
+    const scan = async (where: object) =>
+      (await ask(node, 'GET', `/rpc/scan?where=${encodeURIComponent(J(where))}`)).json();
+    expect(await scan({ nme: 'Ada' })).to.have.nested.property('hints[0].code', 'field_unknown');
+    expect(await scan({ name: 'Ada' })).not.to.have.property('hints');
   });
 
   describe('for a sum', () => {
@@ -162,6 +177,17 @@ describe('the hints of a result that is not empty', () => {
       expect(hints?.[0]?.code).to.equal('include_unmatched');
     });
 
+    it('come with a look-up', async () => {
+      const node = await shop();
+      const read = async (key: unknown) =>
+        (await ask(node, 'GET', `/rpc?key=a&include=${encodeURIComponent(J({ related: customer(key) }))}`)).json();
+      expect(await read('customer_id')).to.have.nested.property('hints[0].code', 'include_unmatched');
+      expect(await read({ shop: 'shop', id: 'gone' }))
+        .to.have.property('included')
+        .that.deep.equals({ related: null });
+      expect(await read({ shop: 'shop', id: 'gone' })).not.to.have.property('hints');
+    });
+
     it('are absent if rows are found, or are merely missing', async () => {
       const node = await shop();
       for (const include of [
@@ -245,6 +271,14 @@ describe('the hints of a result that is not empty', () => {
       const where = { '$record.value': { $contains: 'line 4999' } };
       expect((await query(node, { where, count: true })).count).to.equal(1);
       expect(decodings).to.be.within(5_000, 7_500);
+    });
+
+    it('are absent for a field whose name only begins with $record, which hides no other field', async () => {
+      const rows = { a: { $recordType: 'x', n: 1 }, b: { $recordType: 'x', '$record.key': 'a', n: 2 } };
+      const node = await start(rows, { format: formatOf('json') });
+      const page = await query(node, { ...sum('n'), where: { $recordType: 'x' } });
+      expect(page.groups).to.deep.equal([{ s: 1 }]);
+      expect(page).not.to.have.property('hints');
     });
 
     it('are absent for values that have no fields to lose', async () => {
