@@ -6,7 +6,7 @@ import { previewTable } from './explore-preview.js';
 /**
  * @typedef {{ keyFormat?: string, valueFormat?: string, rows?: string, since?: string }} Settings
  * @typedef {{ settings: Settings, guess: { keyKind: string, valueKind: string, sampled: number, notes: string[] },
- *   formats: { key: string[], value: string[] }, preview: import('./api.js').Entry[], closed: string[] }} Opening
+ *   formats: { key: string[], valueJson: string }, preview: import('./api.js').Entry[], closed: string[] }} Opening
  * @typedef {object} Visit
  * @property {string} topic as the address has it
  * @property {import('./explore.js').Host} host
@@ -156,7 +156,8 @@ function settingsForm(at, opening) {
     'div.topic-settings',
     isChosen && button('Guess again', reset, { id: 'guess' }),
     select('Key format', 'keyFormat', named(opening.formats.key)),
-    select('Value format', 'valueFormat', named(opening.formats.value)),
+    // `readEntries` leaves every member named "value" as text.
+    select('Value format', 'valueFormat', named(JSON.parse(opening.formats.valueJson))),
     select('Rows', 'rows', rowKinds),
     settings.rows === 'records' && select('Since', 'since', spans),
   );
