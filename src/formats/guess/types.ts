@@ -43,18 +43,12 @@ export async function withTypes(
     return findings.map((each, i) => (replaced.has(i) ? finding : each));
   };
   const [best, ...rivals] = schemaFiles === undefined ? [] : await bestTypes(source, schemaFiles, samples);
-  const others =
-    rivals
-      .slice(0, rivalsMax)
-      .map(({ name }) => name)
-      .join(', ') + (rivals.length > rivalsMax ? ' and others' : '');
-  const doubt =
-    rivals.length > 0 ? `The ${part}s also fit ${others}. If the fields look wrong, choose another format.` : undefined;
+  const doubt = best && doubtOf(source, best, rivals);
   const remedy =
     schemaFiles === undefined
       ? 'name the folder of their schemas with --schema-path'
-      : 'add their present schema to --schema-path, where no type fits them';
-  const numbered = `The ${part}s seem to be Protobuf. Without a schema, fields have numbers and their types are guessed: ${remedy}.`;
+      : 'add the schema that wrote them to --schema-path and run the command again: no type there fits them';
+  const numbered = `The ${part}s seem to be Protobuf, so their fields are shown by number, with guessed types. To see the names, ${remedy}.`;
   // Keys are often just bytes, such as a UUID.
   const lacksAdvice = (finding: Finding): boolean =>
     part === 'value' && finding.kind === 'binary' && finding.problem === undefined;
@@ -65,6 +59,17 @@ export async function withTypes(
     (await replacing({ kind: 'protobuf', problem: numbered }, protobufShareMin, isProtobuf)) ??
     findings.map((finding) => (needsAdvice && lacksAdvice(finding) ? advice : finding))
   );
+}
+
+/** Bytes do not name their type, and a small type fits many. Returns undefined if only `best` fits, and it is named like the topic. */
+function doubtOf({ topic, part }: TypeSource, best: FileType, rivals: readonly FileType[]): string | undefined {
+  const names = rivals.slice(0, rivalsMax).map(({ name }) => name);
+  const others = `${names.join(', ')}${rivals.length > rivalsMax ? ' and others' : ''}`;
+  const alsoFit = rivals.length > 0 ? `The ${part}s also fit ${others}. ` : '';
+  const ofTopic = wordsOf(topic);
+  if ([...wordsOfType(best.name)].some((word) => ofTopic.has(word)))
+    return rivals.length > 0 ? `${alsoFit}If the fields look wrong, choose another format.` : undefined;
+  return `The ${part}s fit ${best.name}, perhaps by chance: it is not named like the topic. ${alsoFit}If the fields look wrong, choose another format, or add the right schema to --schema-path.`;
 }
 
 /** Returns the types that fit most samples. The first is the one whose name is most like the topic's, or else has the fewest unused fields. */
@@ -83,7 +88,7 @@ async function bestTypes(
     const type = attempt(() => files.typeOf(name));
     const fitting = type === undefined ? [] : [...(await filterPaced(tried, (bytes) => fits(type, bytes)))];
     if (type === undefined || fitting.length === 0) continue;
-    const words = wordsOf(name.slice(name.indexOf('/')));
+    const words = wordsOfType(name);
     const shared = [...words].filter((word) => wanted.has(word)).length;
     const used = readAs(type, fitting[0]!).length / (readAs(type, fitting[0]!, 'queried').length + 1);
     scored.push({ type, fitting: fitting.length, rank: shared + Math.min(used, 1) / 2 - words.size / 1_000 });
@@ -98,6 +103,10 @@ async function bestTypes(
 /** Returns the words of a name in lower case and without a final s, so that `order-events` meets `OrderEvent`. */
 function wordsOf(name: string): Set<string> {
   return new Set(name.match(/[A-Z]?[a-z]+|[A-Z]+(?![a-z])|\d+/g)?.map((word) => word.toLowerCase().replace(/s$/, '')));
+}
+
+function wordsOfType(format: string): Set<string> {
+  return wordsOf(format.slice(format.indexOf('/')));
 }
 
 /** Protobuf skips the fields that a message lacks, but an edit refuses to lose them. So only the right types can edit the bytes. */

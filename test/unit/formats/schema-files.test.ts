@@ -199,9 +199,21 @@ describe('schemas in files', () => {
         await guess(
           many(() => orderBytes),
           samples,
+          'orders',
         ),
       ).to.deep.include({ format: orderType, notes: [] });
       expect(await guess([...many(() => userBytes), Buffer.from('test')], samples)).to.include({ format: userType });
+    });
+
+    it('doubts the only type that fits if it is not named like the topic', async () => {
+      const files = folderWith({
+        'a.proto': 'syntax = "proto3"; message Place { string island = 1; int32 year = 2; }',
+      });
+      const weights = many((n) => Buffer.from([0x0a, 6, ...Buffer.from('Adelie'), 0x10, n]));
+      const choice = await guess(weights, files, 'weights');
+      expect(choice.format).to.equal('protobuf/Place');
+      expect(choice.notes.join()).to.include('fit protobuf/Place, perhaps by chance').and.include('--schema-path');
+      expect((await guess(weights, files, 'places')).notes).to.deep.equal([]);
     });
 
     it('prefers the name of the topic, and names the other types that fit', async () => {
@@ -224,7 +236,7 @@ describe('schemas in files', () => {
       ] as const) {
         for (const [files, advice] of [
           [undefined, 'name the folder'],
-          [others, 'no type fits'],
+          [others, 'no type there fits'],
         ] as const) {
           const choice = await guess(
             many(() => bytes),
