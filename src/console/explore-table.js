@@ -2,6 +2,7 @@
 import { ApiError, keyText, readEntries } from './api.js';
 import { button, count, duration, h } from './dom.js';
 import { previewTable } from './explore-preview.js';
+import { fieldsOf, membersOf } from './fields.js';
 
 /**
  * @typedef {{ keyFormat?: string, valueFormat?: string, rows?: string, since?: string }} Settings
@@ -115,11 +116,25 @@ export function topicPage(visit, ordinary = []) {
     h('div.about', h(phase === 'ready' ? 'h2' : 'h1', keyText(visit.topic)), opening && guessLine(opening)),
     opening && settingsForm(visit, opening),
     notes.map((note) => h('p.note', note)),
+    opening && misfitNote(opening, choicesOf(visit.topic)),
     closed.length > 0 && h('p.note', `Closed to make room: ${closed.join(', ')}.`),
     opening && problem && h('p.problem', { role: 'alert' }, `The table was not changed. ${problem.message}`),
   );
   if (phase === 'ready') return [head, ...ordinary];
   return [head, phase === 'asking' || phase === 'reading' ? loadingView(visit) : obstacleView(visit)];
+}
+
+/** Says if the format that the user has chosen does not read the newest values. @param {Opening} opening @param {Settings} choices */
+function misfitNote({ preview, settings }, { valueFormat }) {
+  if (valueFormat === undefined) return undefined;
+  const reasons = preview.flatMap((entry) => {
+    if (settings.rows !== 'records') return entry.decodeError ?? [];
+    const json = membersOf(fieldsOf(entry, valueFormat)?.get('$record') ?? '{}').get('decodeError');
+    return json === undefined ? [] : JSON.parse(json);
+  });
+  if (reasons.length === 0) return undefined;
+  const share = `${count(reasons.length)} of the newest ${count(preview.length)} values`;
+  return h('p.note', `${valueFormat} cannot decode ${share}. Choose another format, or guess again. ${reasons[0]}`);
 }
 
 /** @param {Opening} opening */

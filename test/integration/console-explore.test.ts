@@ -119,6 +119,22 @@ describe(`the console under bitacora explore, on ${kafkaName}`, function () {
     expect(yaml).to.match(/valueFormat: json\n +rows: records\n +since: 7d/);
   });
 
+  it('says if the chosen format does not fit the values', async () => {
+    await createTopic(kafka, 'misread', compacted);
+    await produceRaw(kafka, 'misread', [{ key: 'a', value: '{"n":1}' }]);
+    await enter();
+    await link('misread').click();
+    await hasRows('1 row');
+    const note = page.getByText('double cannot decode 1 of the newest 1 values.');
+    await page.getByRole('combobox', { name: 'Value format' }).selectOption('double');
+    await note.waitFor();
+    await page.getByRole('combobox', { name: 'Rows' }).selectOption('records');
+    await hasRows('1 row');
+    expect(await note.count()).to.equal(1);
+    await page.getByRole('button', { name: 'Guess again' }).click();
+    await note.waitFor({ state: 'detached' });
+  });
+
   it('follows the settings that another tab has chosen', async () => {
     await createTopic(kafka, 'shared', compacted);
     await produceRaw(
