@@ -81,6 +81,11 @@ export class KeyValues {
     return this.#spellings.areUnique ?? false;
   }
 
+  /** See `Spellings`. */
+  get shapes(): Spellings['shapes'] {
+    return this.#spellings.shapes;
+  }
+
   /** Whether any key has had a value. */
   get hasAny(): boolean {
     return this.#seen.size > 0;

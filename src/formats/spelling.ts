@@ -8,6 +8,8 @@ export interface Spellings {
   onChange?: (() => void) | undefined;
   /** Each value has one spelling. */
   readonly areUnique?: boolean;
+  /** Set if keys with one spelling have parts. It lists the sets of names that they can have, and is empty if they can have any. */
+  readonly shapes?: readonly (readonly string[])[] | undefined;
   /** A key that is a string is shown with its quotes. */
   readonly quotesStrings?: boolean;
   /** Keys may also be plain text. Once any key has a schema, such a key spells the value that its text names. */

@@ -71,7 +71,7 @@ function spellingsOf(encoding: Encoding, write: (json: string) => Buffer): Spell
   const read = (key: Buffer): string => decode(encoding, key, 'comparable');
   if (encoding.isUnique) {
     const spelling: Spelling = { read, write: (json) => write(json.trim()) };
-    return { of: () => spelling, areUnique: true };
+    return { of: () => spelling, areUnique: true, shapes: encoding.shapes };
   }
   const spelling: Spelling = {
     takesAnything: true,

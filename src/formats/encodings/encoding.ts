@@ -14,6 +14,8 @@ export interface Encoding {
   readonly writesOnlyKeys?: boolean;
   /** Each key has one spelling. */
   readonly isUnique?: boolean;
+  /** Set if keys with one spelling have parts. It lists the sets of names that they can have, and is empty if they can have any. */
+  readonly shapes?: readonly (readonly string[])[];
   /** The text of a request is a string, even if it looks like JSON. */
   readonly takesText?: boolean;
 }

@@ -16,6 +16,7 @@ const nestingMax = 30;
 export const protobufFields: Encoding = {
   writesOnlyKeys: true,
   isUnique: true,
+  shapes: [],
   read: (bytes, view) => {
     const json = messageJson(bytes, 0, new Limits(), view);
     if (json === undefined) throw new MalformedError('it is not Protobuf');

@@ -21,9 +21,11 @@ export const sessionWindow = windowed(16, { start: 8, end: 0 });
 /** `places` has the offset of each field within the last `suffixBytes` of a key. */
 function windowed(suffixBytes: number, places: Partial<Record<Field, number>>): Encoding {
   const fields = Object.entries(places);
-  const names = ['key', ...Object.keys(places)].map((name) => `"${name}"`).join(', ');
+  const parts = ['key', ...Object.keys(places)];
+  const names = parts.map((name) => `"${name}"`).join(', ');
   return {
     isUnique: true,
+    shapes: [parts, [...parts, 'keyEncoding']],
     read: (bytes, view) => {
       if (bytes.length < suffixBytes) throw new MalformedError(`it has fewer than ${suffixBytes} bytes`);
       const suffix = bytes.subarray(-suffixBytes);

@@ -88,12 +88,13 @@ function checkKeyParts({ name, link: { by, names }, source, include }: PlannedIn
   const { table, view } = source;
   const { finder } = table.keys;
   const refusal = `The include ${shown(name)} names the parts of a key, but the keys of table "${table.name}"`;
-  if (finder === undefined || finder.values.areUnique)
+  if (finder === undefined || (finder.values.areUnique && finder.values.shapes === undefined))
     throw invalid(`${refusal} have none. Name one field in "key", or set the table's keyFormat.`);
   // The keys of others must not change what a client with prefixes gets.
-  const shapes = finder.isWhole && !view.isPrivate ? [...finder.values.orders.shapes] : [];
+  const stored = finder.isWhole && !view.isPrivate ? [...finder.values.orders.shapes] : [];
+  const shapes = finder.values.shapes ?? stored.map((shape) => shape.names);
   const fits = (parts: readonly string[]): boolean =>
     parts.length === names.length && names.every((part) => parts.includes(part));
-  if (shapes.length === 0 || shapes.some((shape) => fits(shape.names))) return;
-  throw invalid(`${refusal} have ${shapes[0]!.names.slice(0, 20).map(shown).join(', ')}.`);
+  if (shapes.length === 0 || shapes.some(fits)) return;
+  throw invalid(`${refusal} have ${shapes[0]!.slice(0, 20).map(shown).join(', ')}.`);
 }

@@ -92,6 +92,27 @@ describe('a table whose formats need no schema', () => {
     expect(keysOf(await send('GET', '/rpc/scan?from=-5'))).to.deep.equal(['-3', '0', '19.99']);
   });
 
+  for (const [key, parts] of [
+    ['time-window', { key: 'ana', start: '2026-03-01T10:00:00Z' }],
+    ['protobuf', { 1: 'ana', 2: 7 }],
+  ] as const) {
+    it(`includes a row by the parts of its ${key} key`, async () => {
+      await start([], 'json', { key });
+      const value = Object.fromEntries(Object.entries(parts).map(([name, part]) => [`of${name}`, part]));
+      await send('PUT', at(JSON.stringify(parts)), JSON.stringify(value));
+      const self = { table: 'test', key: Object.fromEntries(Object.keys(parts).map((name) => [name, `of${name}`])) };
+      const { entries } = await send('POST', '/rpc/query', JSON.stringify({ include: { self } }));
+      expect(entries?.[0].included).to.deep.equal({ self: value });
+    });
+  }
+
+  it('refuses an include that lacks a part of a window', async () => {
+    await start([], 'json', { key: 'session-window' });
+    const include = { self: { table: 'test', key: { key: 'name', start: 'at' } } };
+    const { detail } = await send('POST', '/rpc/query', JSON.stringify({ include }));
+    expect(detail).to.include('have "key", "start", "end"');
+  });
+
   it('finds a window by its time in any form, and the windows of a key by a range', async () => {
     await start([[sample('time-window', 'ana'), '1']], 'string', { key: 'time-window' });
     for (const start of ['2026-03-01T11:00:00+01:00', 1_772_359_200_000])
