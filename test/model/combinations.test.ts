@@ -2,7 +2,7 @@ import { expect } from 'chai';
 import { complaintOf } from '../support/arguments.ts';
 import { pairsIn } from '../support/model/covering.ts';
 import { runScenario } from '../support/model/run.ts';
-import { dimensions, refusedPairs, scenarios } from '../support/model/scenarios.ts';
+import { dimensions, refusedPairs, scenarios, suitsShortForm } from '../support/model/scenarios.ts';
 import { forEachSeed } from '../support/model/seeds.ts';
 
 // A map is the model. Seeded writes go through every door and a foreign producer, and every way of reading must agree with the map.
@@ -21,10 +21,5 @@ describe('the scenarios of the model test', () => {
 });
 
 describe('every reader agrees with the acknowledged writes', () => {
-  forEachSeed({
-    scenarios,
-    // With SHARD, the other strains lack their table of records and their relations.
-    suitsShortForm: ({ shard, strain }) => !shard || !strain || strain === 'queries',
-    run: runScenario,
-  });
+  forEachSeed({ scenarios, suitsShortForm, run: runScenario });
 });

@@ -8,5 +8,5 @@ import { forEachSeed } from '../support/model/seeds.ts';
 // conditions, and the order in which a scan by key compares fields. A new request joins test/support/model/rights-probes.ts.
 
 describe("two tables that differ only outside a token's prefixes give that token the same responses", () => {
-  forEachSeed({ scenarios: rightsCases, run: runRightsCase });
+  forEachSeed({ scenarios: rightsCases, suitsShortForm: ({ values }) => values === undefined, run: runRightsCase });
 });

@@ -16,7 +16,7 @@ export type Query = Readonly<Record<string, string | number | boolean | Buffer |
 
 export interface Request {
   readonly query?: Query;
-  /** An object is sent as JSON. */
+  /** A `Buffer` is sent as bytes, and another object as JSON. */
   readonly body?: object;
   readonly headers?: Readonly<Record<string, string>>;
 }
@@ -49,11 +49,12 @@ export class Doors {
   /** Repeats a request that gets 503, which means that nothing has happened. */
   http(method: string, path: string, { query, body, headers }: Request = {}): Promise<Answer> {
     const target = targetOf(path, query);
-    const type = body === undefined ? {} : { 'Content-Type': 'application/json' };
+    const isRaw = Buffer.isBuffer(body);
+    const type = body && { 'Content-Type': isRaw ? 'application/octet-stream' : 'application/json' };
     const parts = {
       agent: this.#agent,
       headers: { ...this.#login, ...type, ...headers },
-      ...(body && { body: JSON.stringify(body) }),
+      ...(body && { body: isRaw ? body : JSON.stringify(body) }),
     };
     let last: Answer;
     return until(

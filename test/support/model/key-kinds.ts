@@ -1,4 +1,5 @@
 import { type Format, type FormatOf, json, registry, string } from '../../../src/embed/embed.ts';
+import { inLibrary, type PackingName, packings } from './packings.ts';
 import type { Scenario } from './scenarios.ts';
 import { enveloped, framed, type SchemaName, unenveloped, unframed } from './schemas.ts';
 
@@ -149,10 +150,101 @@ function autoKeys(versions: number): KeyKind {
   };
 }
 
+/** Returns keys that have the texts of `jsonRows`, and the bytes of another format. Each order of the fields has its own spellings. */
+function packedKeys(format: PackingName, jsonRows = jsonKeys().rows): KeyKind {
+  const { spell, decode } = packings[format];
+  const spellingsOf = ({ texts }: Row): Buffer[] => texts.slice(0, 2).flatMap((text) => spell(JSON.parse(text)));
+  const rows = jsonRows.map((row) => ({ ...row, spellings: spellingsOf(row) }));
+  const [one, other] = [rows[0]!.spellings[0]!, rows[1]!.spellings[0]!];
+  return {
+    format,
+    rows,
+    prefix: one.subarray(
+      0,
+      one.findIndex((byte, i) => byte !== other[i]),
+    ),
+    nameOfBytes: (key) => nameOf(decode(key)),
+    nameOfText: nameOfJson,
+    library: { format: () => inLibrary(format), keyOf: same },
+  };
+}
+
+/** Returns the rows of `jsonKeys` that have a shop and an item, with these names for the two fields. */
+function shopRows(shop = 'shop', item = 'item'): Row[] {
+  return jsonKeys()
+    .rows.slice(0, -1)
+    .map((row) => {
+      const texts = row.texts.map((text) => text.replace('shop', shop).replace('item', item));
+      return { ...row, name: nameOfJson(texts[0]!), texts };
+    });
+}
+
+function realKeys(format: 'float' | 'double'): KeyKind {
+  const rowOf = (number: number): Row => {
+    const bytes = Buffer.from((format === 'float' ? Float32Array : Float64Array).of(number).buffer).reverse();
+    return {
+      name: String(number),
+      texts: [String(number), number.toFixed(3), number.toExponential()],
+      spellings: [bytes],
+    };
+  };
+  return {
+    format,
+    rows: [1.5, 0.7, 1, 0, -3, 19.99].map(rowOf),
+    prefix: Buffer.from([0x3f]),
+    nameOfBytes: (key) => String(format === 'float' ? Number(key.readFloatBE().toPrecision(6)) : key.readDoubleBE()),
+    nameOfText: (text) => String(Number(text)),
+    library: { format: () => inLibrary(format), keyOf: same },
+  };
+}
+
+/** `fields` are those that follow the key, in the order of their bytes. */
+function windowKeys(format: Extract<Scenario['keys'], `${string}-window${string}`>, fields: string[]): KeyKind {
+  const rowOf = (word: string): Row => {
+    const [key, item] = [word.slice(0, -2), Number(word.at(-1))];
+    // Two windows of each key differ only in their end or their sequence, if the format has one.
+    const start = Date.UTC(2026, 2, 1, fields.length > 1 ? item % 2 : item);
+    const numbers: Record<string, number> = { start, end: start + item, sequence: item };
+    const textWith = (time: (ms: number) => unknown): string => {
+      const members = fields.map((name) => [name, name === 'sequence' ? item : time(numbers[name]!)]);
+      return nameOf({ key, ...Object.fromEntries(members) });
+    };
+    const inMadrid = (ms: number): string => new Date(ms + 3_600_000).toISOString().replace('Z', '+01:00');
+    const texts = [(ms: number) => new Date(ms), inMadrid, Number].map(textWith);
+    const suffix = fields.map((name) => numbers[name]!.toString(16).padStart(name === 'sequence' ? 8 : 16, '0'));
+    return {
+      name: texts[0]!,
+      texts,
+      spellings: [Buffer.concat([Buffer.from(key), Buffer.from(suffix.join(''), 'hex')])],
+    };
+  };
+  const rows = words.map(rowOf);
+  return {
+    format,
+    rows,
+    prefix: Buffer.from('north'),
+    nameOfBytes: (key) => rows.find(({ spellings }) => spellings[0]!.equals(key))?.name ?? key.toString('hex'),
+    nameOfText: nameOfJson,
+    library: { format: () => inLibrary(format), keyOf: same },
+  };
+}
+
 export const keyKinds: Readonly<Record<Scenario['keys'], (versions: number) => KeyKind>> = {
   plain: plainKeys,
   json: jsonKeys,
   connect: connectKeys,
   registry: registryKeys,
   auto: autoKeys,
+  msgpack: () => packedKeys('msgpack'),
+  cbor: () => packedKeys('cbor'),
+  'padded-json': () => packedKeys('padded-json'),
+  gzip: () => packedKeys('gzip'),
+  'avro/model.Key': () => packedKeys('avro/model.Key', shopRows()),
+  'protobuf/model.Key': () => packedKeys('protobuf/model.Key', shopRows()),
+  protobuf: () => packedKeys('protobuf', shopRows('1', '2')),
+  float: () => realKeys('float'),
+  double: () => realKeys('double'),
+  'time-window': () => windowKeys('time-window', ['start']),
+  'time-window-changelog': () => windowKeys('time-window-changelog', ['start', 'sequence']),
+  'session-window': () => windowKeys('session-window', ['end', 'start']),
 };

@@ -32,6 +32,10 @@ export async function load(world: World, row: Row, { toTopic, sync, lacksKeyForm
     note: (line) => notes.push(line),
     interrupted: () => new AbortController().signal,
   });
+  if (world.values.isReadOnly) {
+    if (exitCode !== 0 && notes.join().includes('only reads values')) return world.keys.rows;
+    throw new Error(`load ${flags.join(' ')} was not refused for its format: ${notes.join(' ')}`);
+  }
   if (exitCode !== 0 && lacksKeyFormat) return world.keys.rows;
   if (exitCode !== 0) throw new Error(`load ${flags.join(' ')} ended with ${exitCode}: ${notes.join(' ')}`);
   const isStale = (each: Row): boolean =>

@@ -2,11 +2,11 @@ import type { Row } from './key-kinds.ts';
 import { shuffled } from './seeds.ts';
 import { acknowledged, newDelete, newPut, raced, type Step } from './step.ts';
 import { longTtlMs, shortTtlMs, shownKey, type World } from './world.ts';
-import { batchWrite, redisCommand, sendBatch, type Write, type Writer, writers } from './writers.ts';
+import { batchWrite, bodyOf, redisCommand, sendBatch, type Write, type Writer, writers } from './writers.ts';
 
-function canUse(world: World, writer: Writer, row: Row): boolean {
+function canUse(world: World, writer: Writer, row: Row, verb = 'put'): boolean {
   // A write that bypasses the nodes would race with the tombstone of an expired value.
-  return (writer.appliesTo?.(world) ?? true) && !(writer.bypassesNodes && world.isExpiring(row));
+  return (writer.appliesTo?.(world, verb) ?? true) && !(writer.bypassesNodes && world.isExpiring(row));
 }
 
 function anyWrite(world: World, row: Row): Write {
@@ -28,7 +28,7 @@ const singleWrites = writers.flatMap((writer) =>
     (verb): Step => ({
       name: `${writer.name} ${verb}`,
       usesLibrary: writer.bypassesNodes ?? false,
-      appliesTo: (world, row) => canUse(world, writer, row),
+      appliesTo: (world, row) => canUse(world, writer, row, verb),
       async run(world, row) {
         const write = verb === 'put' ? newPut(world, row) : newDelete(row);
         await acknowledged(world, `${writer.name} ${await writer.send(world, write)}`, write);
@@ -63,7 +63,11 @@ const batches = [false, true].map(
       const fitsOnePartition = (write: Write) => !atomic || world.scenario.partitions === 1 || write.row === row;
       const writes = oneRowTwice(world, row).filter(fitsOnePartition);
       const keys = writes.map((write) => world.random.pick(write.row.texts));
-      const isMade = await sendBatch(world, { writes: writes.map((write, i) => batchWrite(keys[i]!, write)) }, atomic);
+      const isMade = await sendBatch(
+        world,
+        { writes: writes.map((write, i) => batchWrite(world, keys[i]!, write)) },
+        atomic,
+      );
       if (isMade) await acknowledged(world, `${this.name} ${keys.join(' ')}`, ...writes);
       return writes.map((write) => write.row);
     },
@@ -146,7 +150,7 @@ const conditions = ['If-None-Match: *', 'If-Match: *', 'If-Match: its version', 
       const holds = name === 'If-None-Match' ? !hasValue : hasValue && wanted !== 'another version';
       const write = name === 'If-Match' ? anyWrite(world, row) : newPut(world, row);
       const { value, ttlMs } = write;
-      const request = { query: { key, ttlMs }, headers: { [name]: tag }, ...(value && { body: value }) };
+      const request = { query: { key, ttlMs }, headers: { [name]: tag }, ...(value && { body: bodyOf(world, value) }) };
       const answer = await world.anyNode().http(value ? 'PUT' : 'DELETE', '/rpc', request);
       if (answer.status === 200) await acknowledged(world, `HTTP ${key} ${condition}`, write);
       expectStatus(`${key} ${condition}`, answer, holds ? 200 : 412);
@@ -156,6 +160,7 @@ const conditions = ['If-None-Match: *', 'If-Match: *', 'If-Match: its version', 
 
 const mergePatch: Step = {
   name: 'merge patch',
+  appliesTo: ({ values }) => !values.isReadOnly,
   async run(world, row) {
     const { value: old, expires } = world.model.get(row);
     const [key, { n }] = [world.random.pick(row.texts), world.newValue()];
@@ -164,6 +169,24 @@ const mergePatch: Step = {
     expectStatus(`PATCH ${key}`, answer, old ? 200 : 404);
     if (old)
       await acknowledged(world, `PATCH ${key}`, { row, value: { ...old, n }, ttlMs: expires ? longTtlMs : undefined });
+  },
+};
+
+/** The reads after this step check that it has written nothing. */
+const refusedWrites: Step = {
+  name: 'writes that a read-only format refuses',
+  appliesTo: ({ values, model }, row) => values.isReadOnly === true && model.get(row).value !== undefined,
+  async run(world, row) {
+    const [key, value, doors] = [world.random.pick(row.texts), world.newValue(), world.anyNode()];
+    const headers = { 'Content-Type': 'application/merge-patch+json' };
+    const answers = [
+      await doors.http('PUT', '/rpc', { query: { key }, body: value }),
+      await doors.http('PATCH', '/rpc', { query: { key }, headers, body: value }),
+      await doors.http('POST', '/rpc/batch', { body: { writes: [{ key, value }] } }),
+    ];
+    for (const { text } of answers) if (!text.includes('"read_only"')) throw new Error(`a write got ${text}`);
+    const code = await world.library!.put(world.keys.library!.keyOf(key), value).catch((error) => error.code);
+    if (code !== 'read_only') throw new Error(`the library's put got ${JSON.stringify(code)}`);
   },
 };
 
@@ -195,5 +218,5 @@ export const plainSteps: readonly Step[] = singleWrites;
 
 export const nodeSteps: readonly Step[] = [
   ...[...singleWrites, race, race, ...batches, avroBatch, ...redisBatches, redisSets],
-  ...[...conditions, mergePatch, newExpiry, expiringPut],
+  ...[...conditions, mergePatch, refusedWrites, newExpiry, expiringPut],
 ];

@@ -1,3 +1,4 @@
+import { type PackingName, packings } from './packings.ts';
 import { enveloped, framed, type SchemaName } from './schemas.ts';
 
 /** A key as a client names it, and as the topic has it. */
@@ -68,10 +69,15 @@ export const keySpaces = {
     ]),
     subject: 'shopAndItem',
   },
+  msgpack: records('msgpack', packings.msgpack.spell(north(0))[0]!.subarray(0, -1), (key) =>
+    [key, reversed(key)].map((each) => packings.msgpack.spell(each)[0]!),
+  ),
 } as const satisfies Readonly<Record<string, KeySpace>>;
 
 export interface RightsCase {
   readonly keys: keyof typeof keySpaces;
+  /** The VALUE_FORMAT. By default, it is `auto`, and the values are JSON. */
+  readonly values?: PackingName;
   readonly shard: boolean;
   /** Further foreign keys. A scan passes over at most 64,000 keys for one page. */
   readonly crowd: number;
@@ -86,4 +92,6 @@ export const rightsCases: readonly RightsCase[] = [
   { keys: 'json', shard: false, crowd: 64_100 },
   { keys: 'connect', shard: false, crowd: 0, keep: true },
   { keys: 'json', shard: true, crowd: 0, keep: true },
+  { keys: 'msgpack', values: 'gzip', shard: false, crowd: 0 },
+  { keys: 'msgpack', values: 'cbor', shard: true, crowd: 0, keep: true },
 ];

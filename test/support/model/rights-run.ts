@@ -225,8 +225,8 @@ class RightsRun {
     const tombstone = { key: bytes, value: null, partition };
     const secret = JSON.stringify({ email: 'late@secret.com', city: cities[0] });
     const foreign = [keys.foreign(1)[0]!, ...keys.collisions].map((key) => ({ key: key.bytes, value: secret }));
-    await few.topic.produce([tombstone]);
-    await many.topic.produce([...foreign, respelled ? { key: respelled, value: secret, partition } : tombstone]);
+    await few.produce([tombstone]);
+    await many.produce([...foreign, respelled ? { key: respelled, value: secret, partition } : tombstone]);
     await many.links.produce([
       { key: 'a/0', value: null },
       { key: 'a/late', value: secret },

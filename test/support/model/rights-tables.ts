@@ -3,6 +3,7 @@ import { encodeBytes } from '../http-client.ts';
 import type { Random } from '../protocol/mutations.ts';
 import { until } from '../until.ts';
 import { Cluster } from './cluster.ts';
+import { type PackingName, packings } from './packings.ts';
 import { hasIndexes } from './readers.ts';
 import type { KeySpace, RightsCase } from './rights-cases.ts';
 import { shuffled } from './seeds.ts';
@@ -112,15 +113,22 @@ export class Twin {
   readonly topic: Topic;
   readonly links: Topic;
   readonly cluster: Cluster;
+  readonly #values: PackingName | undefined;
 
-  private constructor(topic: Topic, links: Topic, cluster: Cluster) {
+  private constructor(topic: Topic, links: Topic, cluster: Cluster, values: PackingName | undefined) {
+    this.#values = values;
     this.topic = topic;
     this.links = links;
     this.cluster = cluster;
   }
 
   /** The token `part` has the prefixes, `links` may read only some links, and `none` has no rights. */
-  static async create(stage: Stage, name: string, keys: KeySpace, { shard, crowd, keep }: RightsCase): Promise<Twin> {
+  static async create(
+    stage: Stage,
+    name: string,
+    keys: KeySpace,
+    { values, shard, crowd, keep }: RightsCase,
+  ): Promise<Twin> {
     stage.register(`${name}-key`, keys.subject);
     const part = keys.prefixes.flatMap((prefix) =>
       ['read', 'write', 'history'].map((may) => `${may}:*/${encodeBytes(prefix)}`),
@@ -138,17 +146,30 @@ export class Twin {
     const people = {
       topic: name,
       keyFormat: keys.format,
+      valueFormat: values,
       ...(crowd === 0 && { indexes: ['email', 'city', ['city', 'age']] }),
       ...(keep && { keep: 'rows', keepFields: keptFields }),
     };
     const tables = { people, links: { topic: links.name, indexes: ['city'] } };
     cluster.set({ CONFIG_FILE: cluster.write('config.json', JSON.stringify({ tables })) });
-    return new Twin(topic, links, cluster);
+    return new Twin(topic, links, cluster, values);
+  }
+
+  /** Writes records to the table. With a format, JSON gets that format, and other text gets a byte that makes it undecodable. */
+  produce(records: readonly Message[]): Promise<void> {
+    const format = this.#values;
+    const packed = ({ value }: Message): Message['value'] => {
+      if (format === undefined || typeof value !== 'string') return value;
+      return value.startsWith('{')
+        ? packings[format].spell(JSON.parse(value))[0]!
+        : Buffer.from(`\xff${value}`, 'latin1');
+    };
+    return this.topic.produce(records.map((record) => ({ ...record, value: packed(record) })));
   }
 
   async start(records: readonly Message[], links: Message[], shard: boolean): Promise<void> {
-    const { topic, cluster } = this;
-    for (let i = 0; i < records.length; i += crowdPerBatch) await topic.produce(records.slice(i, i + crowdPerBatch));
+    const { cluster } = this;
+    for (let i = 0; i < records.length; i += crowdPerBatch) await this.produce(records.slice(i, i + crowdPerBatch));
     await this.links.produce(links);
     await cluster.start(shard ? [0, 1] : [0]);
     for (const number of cluster.numbers) {

@@ -30,15 +30,41 @@ const needingFile = ['include=true', 'swap=true', 'strain=memory', 'strain=queri
 
 export const refusedPairs = [...refusedByNodes, ...needingFile.map((choice) => `file=false ${choice}`)];
 
-export type Scenario = Omit<Combination<typeof dimensions>, 'values'> & {
-  readonly values: (typeof dimensions.values)[number] | 'gzip';
+/** In `dimensions`, these formats would multiply the runs. So each of their runs has two of them, a token for a prefix, and few features. */
+const moreFormats = [
+  { keys: 'msgpack', values: 'cbor' },
+  { keys: 'cbor', values: 'msgpack', partitions: 3, shard: true, indexes: true },
+  { keys: 'padded-json', values: 'padded-json', threads: 1, expiry: true },
+  { keys: 'gzip', values: 'cbor', retention: true },
+  { keys: 'float', values: 'msgpack', keep: true },
+  { keys: 'double', values: 'padded-json', include: true, file: true },
+  { keys: 'time-window', values: 'avro/model.Value', partitions: 3, shard: true },
+  { keys: 'time-window-changelog', values: 'protobuf/model.Value', keep: true },
+  { keys: 'session-window', values: 'gzip', include: true, file: true },
+  { keys: 'avro/model.Key', values: 'protobuf/model.Value', threads: 1, indexes: true },
+  { keys: 'protobuf/model.Key', values: 'avro/model.Value', partitions: 3, swap: true, file: true },
+  { keys: 'protobuf', values: 'cbor', versions: 2, include: true, file: true },
+] as const;
+
+export type Scenario = Omit<Combination<typeof dimensions>, 'keys' | 'values'> & {
+  readonly keys: (typeof dimensions.keys)[number] | (typeof moreFormats)[number]['keys'];
+  readonly values: (typeof dimensions.values)[number] | (typeof moreFormats)[number]['values'];
 };
 
 const pairs = pairwise(dimensions, refusedPairs);
 
-/** The format `gzip` stands for those without a schema. It repeats some scenarios of JSON, so that it adds few runs. */
+/** The format `gzip` repeats some scenarios of JSON, so that it adds few runs. */
 const gzipped = pairs
   .filter(({ values, strain }) => values === 'json' && !strain)
   .map((scenario) => ({ ...scenario, values: 'gzip' }) as const);
 
-export const scenarios: readonly Scenario[] = [...pairs, ...gzipped];
+const withMoreFormats = moreFormats.map((choices): Scenario => ({ ...pairs[0]!, tokens: true, ...choices }));
+
+export const scenarios: readonly Scenario[] = [...pairs, ...gzipped, ...withMoreFormats];
+
+/** Of the runs with more formats, the short form has only the first. */
+export function suitsShortForm(scenario: Scenario): boolean {
+  const { shard, strain } = scenario;
+  // With SHARD, the other strains lack their table of records and their relations.
+  return withMoreFormats.indexOf(scenario) < 1 && (!shard || !strain || strain === 'queries');
+}

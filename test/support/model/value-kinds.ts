@@ -1,5 +1,5 @@
-import { gunzipSync, gzipSync } from 'node:zlib';
-import { type Format, type FormatOf, formatNamed, json, registry } from '../../../src/embed/embed.ts';
+import { type Format, type FormatOf, json, registry } from '../../../src/embed/embed.ts';
+import { inLibrary, type PackingName, packings } from './packings.ts';
 import type { Scenario } from './scenarios.ts';
 import { enveloped, framed, type SchemaName, unenveloped, unframed } from './schemas.ts';
 
@@ -14,6 +14,8 @@ export interface ValueKind {
   readonly format: string;
   /** The latest schema of the subject `TOPIC-value`. */
   readonly subject?: SchemaName;
+  /** Whether nodes refuse to encode and patch values, and take only their bytes. */
+  readonly isReadOnly?: boolean;
   encode(value: Value): Buffer;
   decode(bytes: Buffer): Value;
   libraryFormat(registryUrl: string): Format<Value> | FormatOf<Value>;
@@ -30,6 +32,17 @@ function hasNote(versions: number, { n }: Value): boolean {
   return versions > 1 && n % 2 === 0;
 }
 
+function packedValues(format: PackingName, { isReadOnly = false } = {}): (versions: number) => ValueKind {
+  const { spell, decode } = packings[format];
+  return (versions) => ({
+    format,
+    isReadOnly,
+    encode: (value) => spell(hasNote(versions, value) ? { note, ...value } : value).at(value.n % 3 === 0 ? -1 : 0)!,
+    decode: (bytes) => decode(bytes) as Value,
+    libraryFormat: () => inLibrary(format),
+  });
+}
+
 export const valueKinds: Readonly<Record<Scenario['values'], (versions: number) => ValueKind>> = {
   json: (versions) => ({
     format: 'json',
@@ -37,13 +50,12 @@ export const valueKinds: Readonly<Record<Scenario['values'], (versions: number) 
     decode: (bytes) => JSON.parse(bytes.toString()),
     libraryFormat: () => json(),
   }),
-  gzip: (versions) => ({
-    format: 'gzip',
-    encode: (value) => gzipSync(valueKinds.json(versions).encode(value)),
-    // A watch with a filter may return its values as JSON.
-    decode: (bytes) => JSON.parse(String(bytes[0] === 0x1f ? gunzipSync(bytes) : bytes)),
-    libraryFormat: () => formatNamed('gzip'),
-  }),
+  gzip: packedValues('gzip'),
+  msgpack: packedValues('msgpack', { isReadOnly: true }),
+  cbor: packedValues('cbor', { isReadOnly: true }),
+  'padded-json': packedValues('padded-json', { isReadOnly: true }),
+  'avro/model.Value': packedValues('avro/model.Value'),
+  'protobuf/model.Value': packedValues('protobuf/model.Value'),
   connect: (versions) => {
     const encode = (value: Value): Buffer =>
       Buffer.from(enveloped('Value', hasNote(versions, value) ? { ...value, note } : value));

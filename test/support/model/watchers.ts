@@ -82,7 +82,7 @@ async function avroWatcher(world: World, number: number, selection: Selection): 
   // A watch with a filter may return its values as JSON.
   const decode = (value: Buffer | Value): Value => {
     if (!Buffer.isBuffer(value)) return value;
-    return value.subarray(0, 2).toString() === '{"' && world.values.subject
+    return /^\{".*\}$/.test(`${value}`) && world.values.format !== 'connect'
       ? JSON.parse(`${value}`)
       : world.decodeAt(number, value);
   };

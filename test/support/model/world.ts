@@ -8,6 +8,7 @@ import type { Doors } from './doors.ts';
 import { type KeyKind, keyKinds, type Row } from './key-kinds.ts';
 import { linkTable, recordsOfLinks, relations } from './links.ts';
 import { Model } from './model.ts';
+import { schemaPath } from './packings.ts';
 import type { Scenario } from './scenarios.ts';
 import type { Stage } from './stage.ts';
 import { Topic } from './topic.ts';
@@ -86,6 +87,7 @@ export class World {
       BROKER_LIST: stage.broker.brokerList,
       KEY_FORMAT: this.keys.format,
       VALUE_FORMAT: this.values.format,
+      ...(`${scenario.keys}${scenario.values}`.includes('/') && { BITACORA_SCHEMA_PATH: schemaPath }),
       ALLOW_RETENTION: String(scenario.retention),
       ...((this.keys.subject ?? this.values.subject) && { SCHEMA_REGISTRY_URL: stage.registry.url }),
     };

@@ -14,14 +14,25 @@ export interface Writer {
   readonly name: string;
   /** Whether it writes to Kafka by itself, so that the partition's owner cannot order its writes. */
   readonly bypassesNodes?: boolean;
-  appliesTo?(world: World): boolean;
+  appliesTo?(world: World, verb: string): boolean;
   /** Resolves when the write is acknowledged, with the key as it was sent. */
   send(world: World, write: Write): Promise<string>;
 }
 
+/** The body of a `PUT`. */
+export function bodyOf({ values }: World, value: Value): object {
+  return values.isReadOnly ? values.encode(value) : value;
+}
+
 /** The members of a write in `/rpc/batch`. */
-export function batchWrite(key: string, { value, ttlMs }: Write): object {
-  return value === undefined ? { key, delete: true } : { key, value, ttlMs };
+export function batchWrite({ values }: World, key: string, { value, ttlMs }: Write): object {
+  if (value === undefined) return { key, delete: true };
+  return {
+    key,
+    value,
+    ttlMs,
+    ...(values.isReadOnly && { value: values.encode(value).toString('base64'), encoding: 'base64' }),
+  };
 }
 
 /** Sends a batch, and throws unless each write has succeeded. Returns false if the keys of an atomic one are in several partitions. */
@@ -61,11 +72,13 @@ function byBytes(name: string, send: (world: World, key: Buffer, write: Write) =
 
 export const writers: readonly Writer[] = [
   byText('HTTP', (world, key, { value, ttlMs }) =>
-    world.anyNode().ok(value ? 'PUT' : 'DELETE', '/rpc', { query: { key, ttlMs }, ...(value && { body: value }) }),
+    world
+      .anyNode()
+      .ok(value ? 'PUT' : 'DELETE', '/rpc', { query: { key, ttlMs }, ...(value && { body: bodyOf(world, value) }) }),
   ),
-  byText('batch', (world, key, write) => sendBatch(world, { writes: [batchWrite(key, write)] }, false)),
+  byText('batch', (world, key, write) => sendBatch(world, { writes: [batchWrite(world, key, write)] }, false)),
   byBytes('batch in base64', (world, key, write) =>
-    sendBatch(world, { keyEncoding: 'base64', writes: [batchWrite(key.toString('base64'), write)] }, false),
+    sendBatch(world, { keyEncoding: 'base64', writes: [batchWrite(world, key.toString('base64'), write)] }, false),
   ),
   byBytes('Avro', async (world, key, { value, ttlMs }) => {
     const client = await world.anyNode().avro();
@@ -81,6 +94,6 @@ export const writers: readonly Writer[] = [
       return value ? library!.put(key, value, ttlMs ? { ttlMs } : {}) : library!.delete(key);
     }),
     bypassesNodes: true,
-    appliesTo: ({ library }) => library !== undefined,
+    appliesTo: ({ library, values }, verb) => library !== undefined && !(values.isReadOnly && verb === 'put'),
   },
 ];
