@@ -9,7 +9,7 @@ import type { Declaration, OnBroken, SchemaFile } from './declaration.ts';
 /** A .proto file, as text or as a descriptor. */
 interface Source extends ReturnType<typeof outlineOf> {
   readonly text: string;
-  /** Returns undefined if the imported file is missing. */
+  /** Returns undefined if the imported file is missing or ambiguous. */
   find(imported: string): Source | undefined;
 }
 
@@ -30,10 +30,17 @@ export function protoDeclarations(root: string, files: readonly SchemaFile[], on
   const findImport = (from: string, imported: string): Source | undefined => {
     const folders = [root];
     for (let at = from; dirname(at) !== at; at = dirname(at)) folders.push(dirname(at));
-    const path =
-      folders.map((folder) => join(folder, imported)).find((each) => byPath.has(each) || existsSync(each)) ??
-      files.find(({ name }) => name.endsWith(`/${imported}`))?.path;
-    return path?.endsWith('.proto') ? sourceAt(path) : undefined;
+    const above = folders.map((folder) => join(folder, imported)).find((each) => byPath.has(each) || existsSync(each));
+    const paths = above ? [above] : files.flatMap(({ name, path }) => (name.endsWith(`/${imported}`) ? path : []));
+    let sources: Source[];
+    try {
+      sources = imported.endsWith('.proto') ? paths.map(sourceAt) : [];
+    } catch (error) {
+      throw new Error(`the import ${imported} cannot be parsed: ${(error as Error).message}`);
+    }
+    // Nothing tells which of several different files the producer has used.
+    if (sources.some(({ text }) => text !== sources[0]!.text)) return undefined;
+    return sources[0];
   };
   return files.flatMap((file) => {
     try {
@@ -72,7 +79,9 @@ function declarationsOf(file: string, source: Source): Declaration[] {
       return { codec: protobufCodec(texts[0]!, texts.slice(1)), texts };
     } catch (error) {
       if (missing.size === 0) throw error;
-      throw new Error(`${(error as Error).message}, and these imports are missing: ${[...missing].join(', ')}`);
+      throw new Error(
+        `${(error as Error).message}, and these imports are missing or ambiguous: ${[...missing].join(', ')}`,
+      );
     }
   });
   return source.names.map((name) => ({

@@ -17,6 +17,7 @@ import { comparableConnectType, showConnectType, storeConnectType, useDeclaredNa
 import { addKnownTypes } from './known-types.ts';
 import { descriptor, type Protobuf, protobuf, protojson } from './library.ts';
 import { namesOf, type Rewrite, rewritten } from './messages-in-json.ts';
+import { qualifyTypes } from './scopes.ts';
 
 /** A message as both forms of a schema describe it: where it is in its file decides how values name it. */
 interface Message {
@@ -63,6 +64,7 @@ export function protobufCodec(schema: string, references: readonly string[], isC
   const textOf = (source: string): string =>
     isBase64(source) ? Buffer.from(source, 'base64').toString('latin1') : source;
   addKnownTypes(root, [schema, ...references].map(textOf).join());
+  qualifyTypes(root);
   root.resolveAll();
   checkNames(root);
   if (isConnect) useDeclaredNames(root);
@@ -351,12 +353,15 @@ function addFile(root: Protobuf.Root, schema: string): File {
 
 function addDescriptor(root: Protobuf.Root, bytes: Buffer): File {
   const file = descriptor().FileDescriptorProto.decode(bytes);
-  const { package: name = '', syntax, messageType = [], enumType = [], dependency = [] } = file;
+  const { package: name = '', syntax, messageType = [], enumType = [], extension = [], dependency = [] } = file;
   const place = name === '' ? root : root.define(name);
   if (syntax === 'editions') throw new Error('descriptors of editions cannot be read, but their .proto files can');
   const edition = syntax || 'proto2';
   for (const message of messageType) place.add(protobuf().Type.fromDescriptor(message, edition));
   for (const each of enumType) place.add(protobuf().Enum.fromDescriptor(each, edition));
+  // Extensions of Google's messages are options, which no value has.
+  for (const each of extension)
+    if (!each.extendee.startsWith('.google.protobuf.')) place.add(protobuf().Field.fromDescriptor(each, edition));
   return { package: name, messages: messageType as readonly Message[], imports: dependency };
 }
 

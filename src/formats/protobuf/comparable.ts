@@ -29,7 +29,7 @@ export function comparableJson(type: Protobuf.Type, value: unknown, manner: Mann
     const given = Object.hasOwn(members, nameOf(field)) ? members[nameOf(field)] : defaultOf(field);
     return `${JSON.stringify(nameOf(field))}:${fieldJson(field, given, manner)}`;
   });
-  return `{${texts.join()}}`;
+  return `{${[...texts, ...extensionsOf(members)]}}`;
 }
 
 /** A field that can be absent, and is, stays out. */
@@ -41,10 +41,13 @@ function withDefaults(type: Protobuf.Type, members: Readonly<Record<string, unkn
     const given = isThere ? members[name] : defaultOf(field);
     if (isThere || given !== null) texts.push(`${JSON.stringify(name)}:${fieldJson(field, given, manner)}`);
   }
-  // ProtoJSON has the names of extensions in brackets.
-  for (const [name, given] of Object.entries(members))
-    if (name.startsWith('[')) texts.push(`${JSON.stringify(name)}:${JSON.stringify(given)}`);
-  return `{${texts.join()}}`;
+  return `{${[...texts, ...extensionsOf(members)]}}`;
+}
+
+/** Returns the members that are extensions, as JSON. ProtoJSON has their names in brackets. */
+function extensionsOf(members: Readonly<Record<string, unknown>>): string[] {
+  const names = Object.keys(members).filter((name) => name.startsWith('['));
+  return names.map((name) => `${JSON.stringify(name)}:${JSON.stringify(members[name])}`);
 }
 
 function nameOf(field: Protobuf.Field): string {

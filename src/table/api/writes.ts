@@ -1,4 +1,5 @@
 import { patchText } from '../../formats/edit.ts';
+import { valueReading } from '../../formats/format.ts';
 import { BitacoraError, orError } from '../../runtime/errors.ts';
 import type { FoundRows, RowChange, RowRequest } from '../keys/keys.ts';
 import type { Key, Row } from '../keys/row.ts';
@@ -130,7 +131,7 @@ export class WriteApi extends ApiGroup {
       const args = { key: plan!.key, expiresAtMs, onlyIf: plan!.onlyIf, beatsMs: plan!.beatsMs };
       const executed = await (patch === undefined
         ? writes.execute(expireOperation, args, wait, author)
-        : writes.execute(patchOperation(format), { ...args, patch, format: format.names.value }, wait, author));
+        : writes.execute(patchOperation(format), { ...args, patch, format: valueReading(format) }, wait, author));
       return writtenOf(executed.records[0]!, executed);
     };
     // The error for a value that does not fit its schema may show a part of it. A new expiry shows nothing.

@@ -1,5 +1,5 @@
 import { patched } from '../../formats/edit.ts';
-import type { TableFormat } from '../../formats/format.ts';
+import { type TableFormat, valueReading } from '../../formats/format.ts';
 import { BitacoraError } from '../../runtime/errors.ts';
 import type { Operation } from '../protocol/operation.ts';
 import { expireOperation, type NewExpiry, presentValue } from './operations.ts';
@@ -8,15 +8,18 @@ import { checkHash } from './write-checks.ts';
 export interface Patch extends NewExpiry {
   /** A JSON merge patch (RFC 7396). */
   readonly patch: Buffer;
-  /** The VALUE_FORMAT of the node that took the request. */
+  /** The `valueReading` of the node that took the request. */
   readonly format: string;
   /** undefined: the value keeps its expiry. */
   readonly expiresAtMs: number | undefined;
 }
 
 /** Changes some fields of a value. */
-export function patchOperation({ value: format, names }: TableFormat): Operation<Patch, undefined> {
-  const formatsDiffer = `The node that writes to this partition has VALUE_FORMAT=${names.value}, and this one has another. Nothing was written. Give all nodes the same format, or use PUT.`;
+export function patchOperation(table: TableFormat): Operation<Patch, undefined> {
+  const { value: format, names } = table;
+  const reading = valueReading(table);
+  const orSchema = format.fingerprint === undefined ? '' : ' or other schema files';
+  const formatsDiffer = `The node that writes to this partition has VALUE_FORMAT=${names.value}, and this one has another${orSchema}. Nothing was written. Give all nodes the same format, or use PUT.`;
   return {
     name: 'patch',
     // The error for a value that does not fit its schema may show a part of it.
@@ -29,7 +32,7 @@ export function patchOperation({ value: format, names }: TableFormat): Operation
     ...(format.prepare && { prepare: ({ latin1, contentType }) => format.prepare!(latin1, contentType) }),
     run(transaction, { key, patch, format: expected, expiresAtMs, onlyIf }) {
       // The patch would change other fields than those that the client has seen.
-      if (expected !== names.value) throw new BitacoraError('value_mismatch', formatsDiffer);
+      if (expected !== reading) throw new BitacoraError('value_mismatch', formatsDiffer);
       const found = presentValue(transaction, key, onlyIf);
       const { contentType } = found;
       const write = { key, value: patched(format, found, patch), contentType, keepsHeaders: true };

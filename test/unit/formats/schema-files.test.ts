@@ -9,6 +9,7 @@ import { type FileFormatName, SchemaFiles, tableFormat } from '../../../src/form
 import { chooseFormat } from '../../../src/formats/guess/choose.ts';
 import { findKinds } from '../../../src/formats/guess/kinds.ts';
 import { withoutTimeMarks } from '../../../src/formats/times/time.ts';
+import { patchOperation } from '../../../src/table/write/patch.ts';
 import { damagedSamples, sample, sampleSchemas } from '../../support/encoded-samples.ts';
 import { fc } from '../../support/fast-check.ts';
 import { silentLogger } from '../../support/kafka-log.ts';
@@ -154,13 +155,69 @@ describe('schemas in files', () => {
     expect(new SchemaFiles(top).names).to.deep.equal(['protobuf/Good', 'protobuf/Lacking']);
     expect(files.check().map((problem) => problem.split(' ')[2])).to.deep.equal(['bad.avsc', 'bad.proto', 'data.pb']);
     expect(shown('protobuf/Good', Buffer.of(8, 1), files).value).to.deep.equal({ n: 1 });
-    expect(() => files.typeOf('protobuf/Lacking')).to.throw(/b\.proto.*imports are missing: validate\/validate\.proto/);
+    expect(() => files.typeOf('protobuf/Lacking')).to.throw(
+      /b\.proto.*imports are missing or ambiguous: validate\/validate\.proto/,
+    );
     expect(() => files.typeOf('protobuf/Bad')).to.throw(/no type for the format protobuf\/Bad.*bad\.proto/);
     expect(() => samples.typeOf('protobuf/Order')).to.throw('it has protobuf/shop.Order,');
     expect(() => new SchemaFiles(join(top, 'none'))).to.throw('cannot be read');
     expect(() => tableFormat({ topic: 't', key: 'auto', value: userType, registry: undefined })).to.throw(
       '--schema-path',
     );
+  });
+
+  it('finds the type of a field in the scopes around it, and not in those within', () => {
+    const files = folderWith({
+      'a.proto': `syntax = "proto3"; package a; enum Status { NONE = 0; PAID = 1; } message Item { string sku = 1; }
+        message Order {
+          message Line { enum Status { OPEN = 0; PACKED = 1; } message Item { int32 n = 2; } Status status = 1; }
+          Status status = 1; Item item = 2; Line line = 3;
+        }`,
+    });
+    expect(shown('protobuf/a.Order', Buffer.from('080112030a01611a020801', 'hex'), files)).to.deep.equal({
+      value: { status: 'PAID', item: { sku: 'a' }, line: { status: 'PACKED' } },
+    });
+  });
+
+  it('shows extensions, and keeps keys apart that differ only in them', () => {
+    const files = folderWith({
+      'k.proto':
+        'syntax = "proto2"; package a; message K { optional int32 id = 1; extensions 9 to 15; } extend K { optional int32 n = 9; }',
+      // protoc wrote this set from k.proto.
+      'k.desc': Buffer.from(
+        'CjsKB2sucHJvdG8SAWEiGQoBSxIOCgJpZBgBIAEoBVICaWQqBAgJEBA6EgoBbhIELmEuSxgJIAEoBVIBbg==',
+        'base64',
+      ),
+    });
+    const keys = [Buffer.of(8, 1), Buffer.of(8, 1, 72, 5), Buffer.of(8, 1, 72, 6)];
+    for (const name of ['protobuf/k.proto#a.K', 'protobuf/k.desc#a.K'] as const) {
+      expect(shown(name, keys[1]!, files).value).to.deep.equal({ id: 1, '[a.n]': 5 });
+      const { keyValues } = formatOf(name, files);
+      const values = keys.map((key) => keyValues!.valueOf(key));
+      expect(new Set(values).size).to.equal(3);
+      expect(keys.map((key) => keyValues!.meanings(Buffer.from(keyValues!.textOf(key))).exact[0])).to.deep.equal(
+        values,
+      );
+    }
+  });
+
+  it('names an import that is broken, and does not choose among different files for one', () => {
+    const files = folderWith({
+      'a.proto': 'syntax = "proto3"; import "money.proto"; message A { Money m = 1; }',
+      'v1/money.proto': 'syntax = "proto3"; message Money { int32 euros = 1; }',
+      'v2/money.proto': 'syntax = "proto3"; message Money { int32 cents = 1; }',
+      'b.proto': 'syntax = "proto3"; import "bad.proto"; message B {}',
+      'bad.proto': 'message {',
+    });
+    expect(() => files.typeOf('protobuf/A')).to.throw('ambiguous: money.proto');
+    expect(() => files.typeOf('protobuf/B')).to.throw('the import bad.proto cannot be parsed');
+  });
+
+  it('refuses a patch from a node that has other schema files', () => {
+    const format = valueReading(formatOf('avro/A', folderWith({ 'a.avsc': record('A', 'int') })));
+    const { run } = patchOperation(formatOf('avro/A', folderWith({ 'a.avsc': record('A', 'boolean') })));
+    const patch = { key: Buffer.from('k'), patch: Buffer.from('{}'), format, expiresAtMs: undefined };
+    expect(() => run(undefined as never, patch as never)).to.throw('other schema files');
   });
 
   it('keeps indexes and rows apart that were made before an import changed', () => {
