@@ -7,7 +7,7 @@ import { fieldsOf, membersOf } from './fields.js';
 /**
  * @typedef {{ keyFormat?: string, valueFormat?: string, rows?: string, since?: string }} Settings
  * @typedef {{ settings: Settings, guess: { keyKind: string, valueKind: string, sampled: number, notes: string[] },
- *   formats: { key: string[], valueJson: string }, preview: import('./api.js').Entry[], closed: string[] }} Opening
+ *   formats: { keys: string[], values: string[] }, preview: import('./api.js').Entry[], closed: string[] }} Opening
  * @typedef {object} Visit
  * @property {string} topic as the address has it
  * @property {import('./explore.js').Host} host
@@ -15,6 +15,7 @@ import { fieldsOf, membersOf } from './fields.js';
  * @property {number} sinceMs a status that was asked for earlier may be that of the table before
  * @property {AbortController} leave
  * @property {Opening} [opening]
+ * @property {boolean} [hasGuessedAgain]
  * @property {Settings | undefined} [pending] what the user has chosen and the node has not confirmed
  * @property {import('./api.js').Table | undefined} [table]
  * @property {Error | undefined} [problem] why the last request was refused
@@ -94,6 +95,11 @@ export function observeTopic(at, tables, askedAtMs) {
   const sourceOf = (/** @type {import('./api.js').Table} */ { rows, format }) => JSON.stringify([rows, format]);
   // Another tab has opened the table anew, so the settings and the rows on this page are outdated.
   if (table && (before === 'closed' || sourceOf(table) !== sourceOf(at.table ?? table))) return reopen(at);
+  // The guess had no sample, because the topic was empty or an open transaction hid its records.
+  if (at.opening.guess.sampled === 0 && table?.keys && !at.hasGuessedAgain) {
+    at.hasGuessedAgain = true;
+    return reopen(at, choicesOf(at.topic));
+  }
   at.table = table;
   if (table === undefined) at.phase = 'closed';
   else if (table.state === 'refused') at.phase = 'refused';
@@ -170,9 +176,8 @@ function settingsForm(at, opening) {
   return h(
     'div.topic-settings',
     isChosen && button('Guess again', reset, { id: 'guess' }),
-    select('Key format', 'keyFormat', named(opening.formats.key)),
-    // `readEntries` leaves every member named "value" as text.
-    select('Value format', 'valueFormat', named(JSON.parse(opening.formats.valueJson))),
+    select('Key format', 'keyFormat', named(opening.formats.keys)),
+    select('Value format', 'valueFormat', named(opening.formats.values)),
     select('Rows', 'rows', rowKinds),
     settings.rows === 'records' && select('Since', 'since', spans),
   );

@@ -165,6 +165,7 @@ describe(`the console under bitacora explore, on ${kafkaName}`, function () {
       const empty = page.locator('#list .empty');
       expect(await empty.textContent()).to.include('An open transaction hides up to 2 records');
       await transaction.commit();
+      await shows('guessed from 2 records');
       await hasRows('2 rows');
       await shows('Complete since the beginning');
     } finally {

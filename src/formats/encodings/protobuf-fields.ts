@@ -68,7 +68,8 @@ function messageJson(bytes: Buffer, level: number, limits: Limits, view: View): 
 function delimitedJson(bytes: Buffer, level: number, limits: Limits, view: View): string {
   const isText =
     bytes.every((byte) => byte >= 0x20 || byte === 0x09 || byte === 0x0a || byte === 0x0d) && isUtf8(bytes);
-  const mayBeMessage = level < nestingMax && (!isText || bytes[0] === 0x0a);
+  // A first tag of several bytes is more likely a number of a packed array.
+  const mayBeMessage = level < nestingMax && bytes[0]! < 0x80 && (!isText || bytes[0] === 0x0a);
   const message = mayBeMessage ? messageJson(bytes, level + 1, limits, view) : undefined;
   return message ?? (isText ? JSON.stringify(bytes.toString()) : `{"base64":"${bytes.toString('base64')}"}`);
 }

@@ -110,7 +110,7 @@ function problemNotes(part: Part, findings: readonly Finding[], format: FormatNa
     const { kind, problem } = finding;
     if (problem === undefined || isChance(finding, findings)) return [];
     if (kind === 'unknown schema') return `Some ${part}s name a schema, and cannot be decoded. ${problem}`;
-    if (kind === 'binary') return `A ${part} cannot be decoded. ${problem}`;
+    if (kind === 'binary') return `${format === 'bytes' ? `The ${part}s` : `A ${part}`} cannot be decoded. ${problem}`;
     if (kind === 'protobuf' || isFileFormatName(kind)) return problem;
     if (['int', 'long', 'float', 'double'].includes(kind)) return `The ${part}s look like numbers. ${problem}`;
     return part === 'value' && format !== 'debezium' ? `Some values are the JSON null. ${problem}` : [];

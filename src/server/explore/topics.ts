@@ -58,9 +58,9 @@ export class Topics {
   }
 
   /** The formats that a user can choose for keys, and for values. */
-  get formats(): { readonly key: readonly string[]; readonly value: readonly string[] } {
+  get formats(): { readonly keys: readonly string[]; readonly values: readonly string[] } {
     const ofFiles = this.#options.config.schemaFiles?.names ?? [];
-    return { key: [...formatNames, ...ofFiles], value: [...valueFormatNames, ...ofFiles] };
+    return { keys: [...formatNames, ...ofFiles], values: [...valueFormatNames, ...ofFiles] };
   }
 
   /** Resolves once the table has begun to read the topic. */

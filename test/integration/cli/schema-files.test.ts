@@ -40,7 +40,7 @@ describe('a topic with Protobuf whose schemas are in a folder', function () {
     ends.push(() => explored.process.child.kill('SIGKILL'));
     const opening = (await explored.open('orders')).json();
     expect(opening.settings).to.include(formats);
-    expect(opening).to.nested.include({ 'preview[0].value.shipTo': 'Málaga 🌊', 'formats.value[0]': 'auto' });
+    expect(opening).to.nested.include({ 'preview[0].value.shipTo': 'Málaga 🌊', 'formats.values[0]': 'auto' });
     await explored.read('orders', { rows: 'records' });
     const query = { where: { 'total.cents': { $lt: 0 }, '$record.key.id': 42, '$record.type': 'shop.Order' } };
     expect((await explored.ask('POST', '/rpc/query?table=orders', query)).text).to.include('Málaga');

@@ -145,6 +145,10 @@ describe('a format without a schema', () => {
     });
   }
 
+  it('does not take a packed array of Protobuf for a message', () => {
+    expect(shown('protobuf', hex('2204c81ad90f')).value).to.deep.equal({ 4: { base64: 'yBrZDw==' } });
+  });
+
   it('reads the chunked strings of RFC 8949', () => {
     expect(shown('cbor', hex('7f657374726561646d696e67ff')).value).to.equal('streaming');
     expect(shown('cbor', hex('5f42010243030405ff')).value).to.equal('AQIDBAU=');

@@ -25,7 +25,7 @@ import { registered, type ScriptedRegistry } from '../../support/scripted-regist
 import { messagesOf, twelveRegistry } from '../../support/twelve-topics.ts';
 
 const needsSchemas =
-  'A value cannot be decoded. If the values are Avro or Protobuf, name the folder of their schemas with --schema-path.';
+  'The values cannot be decoded. If the values are Avro or Protobuf, name the folder of their schemas with --schema-path.';
 
 describe('the guess of formats', () => {
   let server: ScriptedRegistry;
