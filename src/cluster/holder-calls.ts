@@ -116,6 +116,11 @@ export function parseHeld(raw: RawAnswer, question: HolderQuestion): HolderAnswe
   const end = body.indexOf(lineEnd);
   try {
     const head = (JSON.parse(body.toString('utf8', 0, end < 0 ? undefined : end)) ?? {}) as Fields;
+    // This node has accepted the query, so the other one does not know a part of it.
+    if (question.query !== undefined && status === 400 && head.code === 'parameter_invalid') {
+      const detail = `A node with a part of the table is too old for this query. Upgrade it. It says: ${head.detail}`;
+      return new BitacoraError('partition_unavailable', detail.slice(0, 1_000));
+    }
     return status === 200 ? answerOf(head, body.subarray(end + 1), question) : errorOf(head, raw);
   } catch {
     return undefined;

@@ -47,10 +47,20 @@ export interface Format {
   readonly followsStored?: boolean;
   /** Absent: queries take every value for JSON as it is stored. */
   readonly documents?: Documents | undefined;
+  /** Returns the parts of a stored value that `$search` reads. Without it, a search reads the row's key and its whole value. */
+  searchedParts?(bytes: Buffer, start: number, end: number, contentType: string | undefined): ShownPart[];
   /** The bytes of the record's value. Absent: they are the stored ones. */
   rawOf?(stored: Buffer): Buffer;
   /** Absent: keys in this format are their bytes. */
   readonly spellings?: Spellings | undefined;
+}
+
+/** A key, a value or the headers of a row, stored in `bytes[start, end)`. */
+export interface ShownPart extends Omit<Document, 'isTyped'> {
+  /** Whether all that reads show of it is in these bytes, as text or as JSON. */
+  readonly isVerbatim: boolean;
+  /** Returns the JSON that reads show, or undefined if the bytes cannot be decoded. */
+  read(): Document | undefined;
 }
 
 /** Bits for the parts of a record's row: the fields of its value; time, partition and offset; key and headers. */
@@ -60,6 +70,8 @@ export const rowParts = { fields: 1, place: 2, labels: 4, all: 7 } as const;
 export interface Documents {
   /** Whether the stored bytes are that JSON after all. `firstByte` of an empty value is -1 or NaN. */
   isAsStored(firstByte: number, contentType: string | undefined): boolean;
+  /** Whether reads show the stored bytes, even if queries compare other JSON. Without it, `isAsStored` tells. */
+  showsStored?(firstByte: number, contentType: string | undefined): boolean;
   /** The JSON that a read shows. undefined: the value cannot be decoded, or not yet. */
   shown(latin1: string, contentType: string | undefined): string | undefined;
   /** The same, but every integer and decimal is a number, and a time is as in `Codec.queried`. */

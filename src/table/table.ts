@@ -151,6 +151,7 @@ export class Table implements Service {
     this.columns?.set(parts.columns ?? []);
     this.#queryParts = {
       ...{ ...rowParts, indexes: indexes!, columns: this.columns, clock, positions: () => replica.positions },
+      keyFormat: format,
       paging: indexes && new PagingIndex({ ...parts, ...rowParts, indexes }),
       keys: keys?.values.areUnique ? undefined : keys,
       allowance: parts.memory?.queries.local ?? new Allowance(),

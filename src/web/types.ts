@@ -117,6 +117,8 @@ export type Where<T> =
     : { readonly [F in Field<T>]?: Constant<At<T, F>> | Operators<At<T, F>> } & {
         readonly $and?: readonly Where<T>[];
         readonly $or?: readonly Where<T>[];
+        /** Finds this text in any value of the row, in its key, or in a header. */
+        readonly $search?: string;
       };
 
 type IsSummable<V> = unknown extends V ? true : V extends Numeric ? true : IsDecimal<V>;

@@ -317,7 +317,7 @@ class Watcher {
       const { table } = this.#random.pick(stage.nodes);
       stage.tally.resumes += 1;
       const connection = new AbortController();
-      const query = this.#where && new WatchFilter(Filter.parse(this.#where[0]), table.format.value, connection.signal);
+      const query = this.#where && new WatchFilter(Filter.parse(this.#where[0]), table.format, connection.signal);
       try {
         // Until it is killed.
         while (!stage.isOver && (await this.#readPage(table, query)));

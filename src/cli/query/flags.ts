@@ -1,4 +1,4 @@
-import { integer, type OptionType } from '../../runtime/options/option-types.ts';
+import { integer, type OptionType, text } from '../../runtime/options/option-types.ts';
 import type { ValuesOf } from '../../runtime/options/read-options.ts';
 import { includeFlag } from '../includes.ts';
 import { nodeFlags } from '../node-request.ts';
@@ -24,6 +24,11 @@ const rowCount: OptionType<number> = {
 
 export const queryFlags = {
   where: whereFlag,
+  search: {
+    type: text(/^.+$/s, 'a word or a phrase', 'WORD'),
+    many: true,
+    help: 'Only rows with this in any value, in the key or in a header, whatever the letter case and accents. All must be found.',
+  },
   sort: {
     type: fieldList,
     many: true,

@@ -102,6 +102,7 @@ function storedRows({ schemas }: Format, misfit: Misfit): Format {
     bytesOf: (text) => text,
     documents: {
       isAsStored: (_, note) => note === undefined,
+      showsStored: (_, note) => !isFailure(note),
       shown: (latin1, note) => (isFailure(note) ? undefined : utf8Of(latin1)),
       comparable: (latin1, note) => comparable(utf8Of(latin1), note),
       comparableAt: (bytes, start, end, note) => {

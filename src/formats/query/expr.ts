@@ -1,8 +1,16 @@
 import type { Document } from '../json/bytes.ts';
 import type { Path, Visitor } from './path.ts';
+import type { ShownRow } from './shown-row.ts';
+import type { Sought } from './sought.ts';
 
 /** A filter as a tree. */
-export type Expr = Test | { readonly op: 'and' | 'or' | 'not'; readonly args: readonly Expr[] };
+export type Expr = Test | RowSearch | { readonly op: 'and' | 'or' | 'not'; readonly args: readonly Expr[] };
+
+/** `$search`, which reads the whole row. It is never inside a `not`. */
+export interface RowSearch {
+  readonly op: 'search';
+  readonly sought: Sought;
+}
 
 /** One operator on one field. It holds if `visit` returns true for a value of the path. */
 export interface Test {
@@ -13,6 +21,8 @@ export interface Test {
   readonly numbers: readonly number[];
   /** Set if a text passes exactly if its folded text has this in it. */
   readonly sought?: string;
+  /** Set if the test goes by the text that reads show of a time. It then also holds if `compared` finds a time, and `shown` passes in the shown row. */
+  readonly onTimes?: { readonly compared: Visitor; readonly shown: Visitor };
   /** Set if an index can serve the test. */
   readonly condition?: Condition | undefined;
   /** Whether a document with no array on the path passes if it meets `condition`. */
@@ -39,8 +49,24 @@ export interface Clause {
   readonly alternatives: readonly (readonly Clause[])[];
 }
 
+/** Searches come last, because they take the longest. */
 export function joined(op: 'and' | 'or', args: readonly Expr[]): Expr {
-  return args.length === 1 ? args[0]! : { op, args };
+  if (args.length === 1) return args[0]!;
+  return { op, args: args.some(hasSearch) ? args.toSorted((a, b) => +hasSearch(a) - +hasSearch(b)) : args };
+}
+
+export function hasSearch(expr: Expr): boolean {
+  return expr.op === 'search' || (expr.op !== 'test' && expr.args.some(hasSearch));
+}
+
+/** Whether `holds` may need the row as reads show it. */
+export function needsShownRow(expr: Expr): boolean {
+  return expr.op === 'search' || (expr.op === 'test' ? expr.onTimes !== undefined : expr.args.some(needsShownRow));
+}
+
+/** Returns the texts that every match has. */
+export function soughtByAll(expr: Expr): Sought[] {
+  return expr.op === 'search' ? [expr.sought] : expr.op === 'and' ? expr.args.flatMap(soughtByAll) : [];
 }
 
 export function not(expr: Expr): Expr {
@@ -60,18 +86,31 @@ export function clauseOf(expr: Expr): Clause {
   };
 }
 
-/** The document need not be valid JSON, but then the result means nothing. */
-export function holds(expr: Expr, document: Document): boolean {
-  if (expr.op === 'test') return expr.path.some(document, expr.visit);
+/** The document need not be valid JSON, but then the result means nothing. See `needsShownRow` for `row`. */
+export function holds(expr: Expr, document: Document, row?: ShownRow): boolean {
+  if (expr.op === 'search') return row!.has(expr.sought);
+  if (expr.op === 'test') {
+    const { path, visit, onTimes } = expr;
+    if (path.some(document, visit)) return true;
+    if (onTimes === undefined || row === undefined || !document.isTyped) return false;
+    return path.some(document, onTimes.compared) && path.some(row.document, onTimes.shown);
+  }
   const deciding = expr.op !== 'and';
-  for (const each of expr.args) if (holds(each, document) === deciding) return expr.op === 'or';
+  for (const each of expr.args) if (holds(each, document, row) === deciding) return expr.op === 'or';
   return expr.op !== 'or';
 }
 
-/** Works like `holds`, but awaits `pause` before each test. The document must not change meanwhile. */
-export async function holdsInSteps(expr: Expr, document: Document, pause: () => Promise<void>): Promise<boolean> {
-  if (expr.op === 'test') return pause().then(() => holds(expr, document));
+/** Works like `holds`, but awaits `pause` with the bytes of each piece of work. The document must not change meanwhile. */
+export async function holdsInSteps(
+  expr: Expr,
+  document: Document,
+  pause: (bytes: number) => Promise<void>,
+  row?: ShownRow,
+): Promise<boolean> {
+  if (expr.op === 'search') return row!.hasInSteps(expr.sought, pause);
+  if (expr.op === 'test') return pause(document.end - document.start).then(() => holds(expr, document, row));
   const deciding = expr.op !== 'and';
-  for (const each of expr.args) if ((await holdsInSteps(each, document, pause)) === deciding) return expr.op === 'or';
+  for (const each of expr.args)
+    if ((await holdsInSteps(each, document, pause, row)) === deciding) return expr.op === 'or';
   return expr.op !== 'or';
 }

@@ -1,13 +1,25 @@
 import { nextTurn } from '../../runtime/turns.ts';
 import { extendedValue } from '../connect/mongodb.ts';
+import type { Bytes } from '../format.ts';
 import { type Document, isValid, missing, passingDocumentOf } from '../json/bytes.ts';
 import { itemsOf, membersOf } from '../json/text.ts';
 import { Constant } from './constant.ts';
-import { type Clause, clauseOf, type Expr, holds, holdsInSteps, joined, not } from './expr.ts';
-import { folded } from './fold.ts';
+import {
+  type Clause,
+  clauseOf,
+  type Expr,
+  hasSearch,
+  holds,
+  holdsInSteps,
+  joined,
+  needsShownRow,
+  not,
+} from './expr.ts';
+import { folded, soughtLengthMax } from './fold.ts';
 import { compared, containing, equalTo, oneOf, prefixed } from './operators.ts';
 import { invalid, Path, shown } from './path.ts';
-import { kinds } from './value-text.ts';
+import { type RowFormat, ShownRow } from './shown-row.ts';
+import { Sought } from './sought.ts';
 
 /** A member of a filter that names a field, with the JSON of its value or operators. */
 export interface FieldFilter {
@@ -22,7 +34,7 @@ export const filterLimits = { bytes: 65_536, depth: 16, operators: 200, inValues
 export const searchBytesPerTurn = 512 * 1024;
 
 const known =
-  '$eq, $ne, $gt, $gte, $lt, $lte, $in, $nin, $exists, $prefix, $contains and $not for a field, and $and and $or';
+  '$eq, $ne, $gt, $gte, $lt, $lte, $in, $nin, $exists, $prefix, $contains and $not for a field, and $and, $or and $search';
 
 /** Matches our operators, and MongoDB's operators for a whole filter. */
 const operatorName =
@@ -36,6 +48,8 @@ export class Filter implements Clause {
   readonly conditions: Clause['conditions'];
   readonly isExact: boolean;
   readonly alternatives: Clause['alternatives'];
+  readonly hasSearch: boolean;
+  readonly needsShownRow: boolean;
   /** In the order of the text, from all levels of `$and` and `$or`. */
   readonly fields: FieldFilter[] = [];
   #operators = 0;
@@ -74,11 +88,13 @@ export class Filter implements Clause {
   private constructor(json: string, parse: (filter: Filter) => Expr) {
     this.json = json;
     this.expr = parse(this);
+    this.hasSearch = hasSearch(this.expr);
+    this.needsShownRow = needsShownRow(this.expr);
     ({ conditions: this.conditions, isExact: this.isExact, alternatives: this.alternatives } = clauseOf(this.expr));
   }
 
-  matches(document: Document): boolean {
-    return holds(this.expr, document);
+  matches(document: Document, row?: ShownRow): boolean {
+    return holds(this.expr, document, row);
   }
 
   /** How often `matches` may search a document. */
@@ -86,17 +102,24 @@ export class Filter implements Clause {
     return Math.max(1, this.#operators + 3 * this.#searches);
   }
 
+  /** Returns what `matches` needs beside the document, which for most filters is nothing. */
+  rowOf(format: RowFormat, key: Buffer, value: Bytes): ShownRow | undefined {
+    return this.needsShownRow ? ShownRow.of(format, key.toString('latin1'), value) : undefined;
+  }
+
   /** Like `matches`, for a loop over documents that do not change. After much work, it gives other requests turns. */
-  matchesInTurns(document: Document): boolean | Promise<boolean> {
-    const bytes = document.end - document.start;
-    this.#searchedBytes += this.passes * bytes;
-    if (this.#searchedBytes <= searchBytesPerTurn) return this.matches(document);
+  matchesInTurns(document: Document, row?: ShownRow): boolean | Promise<boolean> {
+    this.#searchedBytes += this.passes * (document.end - document.start);
+    if (this.#searchedBytes <= searchBytesPerTurn) return this.matches(document, row);
     this.#searchedBytes = 0;
-    const conditionsPerTurn = Math.max(1, Math.floor(searchBytesPerTurn / bytes));
-    let conditions = 0;
-    return holdsInSteps(this.expr, document, async () => {
-      if (conditions++ % conditionsPerTurn === 0) await nextTurn();
-    });
+    let turnBytes = Number.POSITIVE_INFINITY;
+    const pause = async (bytes: number): Promise<void> => {
+      turnBytes += bytes;
+      if (turnBytes <= searchBytesPerTurn) return;
+      turnBytes = bytes;
+      await nextTurn();
+    };
+    return holdsInSteps(this.expr, document, pause, row);
   }
 
   #filter(json: string, depth: number): Expr {
@@ -107,6 +130,7 @@ export class Filter implements Clause {
         const path = Path.of(name);
         return this.#noted(path, value, this.#field(path, value, depth));
       }
+      if (name === '$search') return this.#search(value);
       if (name !== '$and' && name !== '$or') throw unknown(name);
       this.#count();
       const items = value.startsWith('[') ? itemsOf(value) : [];
@@ -115,6 +139,25 @@ export class Filter implements Clause {
       return joined(name === '$and' ? 'and' : 'or', filters);
     });
     return joined('and', members);
+  }
+
+  #search(json: string): Expr {
+    this.#count();
+    const text = this.#sought('$search', json);
+    if (text.includes('\0')) throw invalid('$search takes text without the character NUL.');
+    return { op: 'search', sought: new Sought(text) };
+  }
+
+  /** Returns the folded text that an operator looks for. */
+  #sought(operator: string, json: string): string {
+    if (!json.startsWith('"')) throw invalid(`${operator} takes text.`);
+    // This refuses half of a surrogate pair.
+    constantOf(json);
+    // Folding takes longer than a comparison.
+    this.#searches += 1;
+    const text = folded(JSON.parse(json) as string);
+    if (text.length > soughtLengthMax) throw invalid(`${operator} takes up to ${soughtLengthMax} characters.`);
+    return text;
   }
 
   #noted(path: Path, json: string, expr: Expr): Expr {
@@ -152,10 +195,7 @@ export class Filter implements Clause {
       case '$prefix':
         return prefixed(path, constantOf(json));
       case '$contains':
-        if (constantOf(json).kind !== kinds.string) throw invalid('$contains takes text.');
-        // Folding takes longer than a comparison.
-        this.#searches += 1;
-        return containing(path, folded(JSON.parse(json) as string));
+        return containing(path, this.#sought(name, json));
       case '$not':
         checkDepth(depth + 1);
         if (operatorsIn(json) === undefined) throw invalid('$not takes operators, such as {"$not":{"$gt":5}}.');

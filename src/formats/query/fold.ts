@@ -1,15 +1,44 @@
 import { backslash, type Document, skipString, unescaped } from '../json/bytes.ts';
-import { timeMarkAt } from './value-text.ts';
 
-// Search compares *folded* texts: in small letters, and without accents.
+// Search compares *folded* texts: in small letters, without accents, and with one spelling of what keyboards type in several ways.
 
-/** Also the optional vowel marks of Hebrew and Arabic, and the selectors of an emoji's style. The vowel signs of Indic scripts are letters. */
-const accents = /[\u0300-\u036f]|[\u1ab0-\u1aff]|[\u1dc0-\u1dff]|[\u0591-\u05bd]|[\u064b-\u065f]|[\ufe00-\ufe0f]/g;
-/** Unicode does not take these apart. */
-const plainLetters: Readonly<Record<string, string>> = {
-  ...{ æ: 'ae', œ: 'oe', ß: 'ss', ø: 'o', ł: 'l', đ: 'd', ð: 'd', ħ: 'h', ŧ: 't', þ: 'th', ς: 'σ' },
-  ...{ '‘': "'", '’': "'" },
+/** With a longer text, V8's search may take as many steps as the product of both lengths. */
+export const soughtLengthMax = 250;
+
+/** Folding drops these characters. The vowel signs of Indic scripts and the voiced marks of Japanese stay, since they make another letter. */
+const optional = new RegExp(
+  [
+    // Accents.
+    String.raw`[\u0300-\u036f\u0483-\u0489\u1ab0-\u1aff\u1dc0-\u1dff\u20d0-\u20ff\ufe20-\ufe2f]`,
+    // The vowel marks of Hebrew and Arabic, and the tatweel, which only stretches a word.
+    String.raw`(?=\p{M})[\u0591-\u06ff]|\u0640`,
+    // The nukta of Indic scripts.
+    String.raw`[\u093c\u09bc\u0a3c\u0abc\u0b3c\u0c3c\u0cbc]`,
+    // Soft hyphens, joiners, marks of direction, and the selectors of an emoji's style.
+    String.raw`\p{Default_Ignorable_Code_Point}`,
+  ].join('|'),
+  'gu',
+);
+/** Unicode takes these apart, but Cyrillic й, ї and ў are letters of their own, and a single Korean letter is no part of the syllable before it. */
+const whole = /[йїў\u3131-\u318e\uffa1-\uffdc]/i;
+/** Unicode does not relate these characters to the plain ones. Each entry has a plain spelling, and the characters that fold to it. */
+const spellings: Readonly<Record<string, string>> = {
+  ...{ ae: 'æ', oe: 'œ', ss: 'ß', o: 'ø', l: 'ł', d: 'đð', h: 'ħ', t: 'ŧ', th: 'þ', σ: 'ς' },
+  ...{ "'": '‘’\u02bb\u02bc\u05f3', '"': '“”„\u05f4', '-': '\u2010\u2012\u2013\u2014\u2015\u2212\u05be' },
+  // Arabic alef, kaf, yeh and heh, as Persian and Urdu keyboards and the ends of words have them.
+  ...{ '\u0627': '\u0671', '\u0643': '\u06a9', '\u064a': '\u06cc\u0649', '\u0647': '\u0629\u06c1\u06d5' },
+  // The final letters of Hebrew.
+  ...{ '\u05db': '\u05da', '\u05de': '\u05dd', '\u05e0': '\u05df', '\u05e4': '\u05e3', '\u05e6': '\u05e5' },
+  // The digits of Arabic and Persian.
+  ...Object.fromEntries([...'0123456789'].map((digit, i) => [digit, String.fromCharCode(0x660 + i, 0x6f0 + i)])),
 };
+const plainSpellings: ReadonlyMap<string, string> = new Map(
+  Object.entries(spellings).flatMap(([plain, others]) => [...others].map((other) => [other, plain] as const)),
+);
+/** Matches a character beyond ASCII. A letter of `whole` may be written as two. */
+const foldable = /[иИуУ]\u0306|[іІ]\u0308|[^\0-\x7f]/gu;
+/** Matches a mark, or a vowel or last consonant of a Korean syllable. These belong to the character before them. */
+const continuation = /\p{M}|[\u1160-\u11ff]/uy;
 /** One Arabic ligature stands for 18 characters. */
 const expansionMax = 4;
 const knownMax = 65_536;
@@ -17,17 +46,39 @@ const known = new Map<string, string>();
 
 /** Each character is folded by itself, so a part of a text folds to a part of the folded text. */
 export function folded(text: string): string {
-  return text.replace(/[^\0-\x7f]/gu, foldedCharacter).toLowerCase();
+  return text.replace(foldable, foldedCharacter).toLowerCase();
 }
 
-function foldedCharacter(character: string): string {
-  let result = known.get(character);
+function foldedCharacter(given: string): string {
+  let result = known.get(given);
   if (result !== undefined) return result;
-  const parts = character.normalize('NFKD');
-  const small = (parts.length > expansionMax ? character : parts).replace(accents, '').toUpperCase().toLowerCase();
-  result = small.replace(/./gsu, (each) => plainLetters[each] ?? each);
-  if (known.size < knownMax) known.set(character, result);
+  const character = given.normalize('NFC');
+  const parts = whole.test(character) ? character : character.normalize('NFKD');
+  const small = (parts.length > expansionMax ? character : parts).replace(optional, '').toUpperCase().toLowerCase();
+  result = small.replace(/./gsu, (each) => plainSpellings.get(each) ?? each);
+  if (known.size < knownMax) known.set(given, result);
   return result;
+}
+
+/** Whether a match in a folded text may end before this place, which is not so inside a character. */
+export function isBoundary(text: string, at: number): boolean {
+  continuation.lastIndex = at;
+  return !continuation.test(text);
+}
+
+/** Whether one folded text has the other in it. */
+export function hasPart(text: string, sought: string): boolean {
+  if (sought === '') return true;
+  for (let at = text.indexOf(sought); at >= 0; at = text.indexOf(sought, at + 1))
+    if (isBoundary(text, at + sought.length)) return true;
+  return false;
+}
+
+/** Returns the text at `at`, without its quotes and escapes. */
+export function stringAt({ bytes, end }: Document, at: number): string {
+  const after = skipString(bytes, at, end);
+  for (let i = at + 1; i < after; i += 1) if (bytes[i] === backslash) return unescaped(bytes, at, after).toString();
+  return bytes.toString('utf8', at + 1, after - 1);
 }
 
 /** The value at `at` must be text. */
@@ -35,6 +86,6 @@ export function foldedAt(document: Document, at: number): string {
   const { bytes } = document;
   const end = skipString(bytes, at, document.end);
   for (let i = at + 1; i < end; i += 1)
-    if (bytes[i]! > 0x7f || bytes[i] === backslash) return folded(unescaped(bytes, at, end).toString());
-  return bytes.toString('latin1', timeMarkAt(document, at) > 0 ? at + 2 : at + 1, end - 1).toLowerCase();
+    if (bytes[i]! > 0x7f || bytes[i] === backslash) return folded(stringAt(document, at));
+  return bytes.toString('latin1', at + 1, end - 1).toLowerCase();
 }

@@ -1,11 +1,12 @@
+import { type Document, skipValue } from '../json/bytes.ts';
 import { type Constant, shortNumberAt } from './constant.ts';
 import type { Condition, Test, TextRange } from './expr.ts';
-import { foldedAt } from './fold.ts';
+import { foldedAt, hasPart } from './fold.ts';
 import { invalid, type Path, type Visitor } from './path.ts';
 import { type Kind, kindAt, kinds, successor, textAt, timeMarkAt } from './value-text.ts';
 
-/** With a longer text, V8's search may take as many steps as the product of both lengths. */
-const soughtLengthMax = 250;
+/** A folded text with any other character is in no time, however that is spelled. */
+const timeCharacters = /^[-+:., \dbcefgimntuyz]*$/;
 
 export function equalTo(path: Path, constant: Constant): Test {
   const { meanings, kind, isPlain } = constant;
@@ -75,14 +76,46 @@ export function prefixed(path: Path, { kind, text }: Constant): Test {
   if (kind !== kinds.string) throw invalid('$prefix takes text.');
   // Without the two characters that end a string.
   const start = text.slice(0, -2);
-  const begins: Visitor = (document, at) => kindAt(document, at) === kind && textAt(document, at).startsWith(start);
-  const condition: Condition = { path, ranges: [[start, successor(start)]] };
-  return { op: 'test', path, visit: begins, numbers: [], condition, isExact: true };
+  const begins: Visitor = (document, at) => isText(document, at) && textAt(document, at).startsWith(start);
+  const starts = daysAround(start.slice(1))?.map((day) => start[0] + day) ?? [start];
+  const condition: Condition = { path, ranges: starts.map((each) => [each, successor(each)]) };
+  const test: Test = { op: 'test', path, visit: begins, numbers: [], condition, isExact: true };
+  if (!/^.([-:\d]|$)/.test(start)) return test;
+  // An index has times in UTC. Only those within its ranges count, so that it changes no result.
+  const compared: Visitor = (document, at) =>
+    isTime(document, at) && starts.some((each) => textAt(document, at).startsWith(each));
+  return { ...test, isExact: false, onTimes: { compared, shown: begins } };
+}
+
+/** If a date may begin with the prefix, returns its year, month or day between the two days next to that. Otherwise returns undefined. */
+function daysAround(prefix: string): string[] | undefined {
+  const [, year, month, day] = /^(\d{4})(?:-(\d\d)(?:-(\d\d)(?:[T ].*)?|-\d?)?|-\d?)?$/.exec(prefix) ?? [];
+  const first = new Date(`${year}-${month ?? '01'}-${day ?? '01'}T00:00Z`);
+  if (year === undefined || Number.isNaN(first.getTime())) return undefined;
+  const [before, after] = [new Date(first), new Date(first)];
+  before.setUTCDate(first.getUTCDate() - 1);
+  if (day === undefined) after.setUTCMonth(first.getUTCMonth() + (month === undefined ? 12 : 1));
+  else after.setUTCDate(first.getUTCDate() + 1);
+  const period = [year, month, day].filter(Boolean).join('-');
+  return [before.toISOString().slice(0, 10), period, after.toISOString().slice(0, 10)].sort();
 }
 
 export function containing(path: Path, sought: string): Test {
-  if (sought.length > soughtLengthMax) throw invalid(`$contains takes up to ${soughtLengthMax} characters.`);
-  const visit: Visitor = (document, at) =>
-    kindAt(document, at) === kinds.string && foldedAt(document, at).includes(sought);
-  return { op: 'test', path, visit, numbers: [], sought };
+  const visit: Visitor = (document, at) => isText(document, at) && hasPart(foldedAt(document, at), sought);
+  const test: Test = { op: 'test', path, visit, numbers: [], sought };
+  // A time may be shown as a number.
+  const shown: Visitor = (document, at, isSpread) =>
+    kindAt(document, at) === kinds.number
+      ? document.bytes.toString('latin1', at, skipValue(document.bytes, at, document.end)).includes(sought)
+      : visit(document, at, isSpread);
+  return timeCharacters.test(sought) ? { ...test, onTimes: { compared: isTime, shown } } : test;
+}
+
+function isTime(document: Document, at: number): boolean {
+  return timeMarkAt(document, at) > 0;
+}
+
+/** The text that queries have of a time is not the one that users see. */
+function isText(document: Document, at: number): boolean {
+  return kindAt(document, at) === kinds.string && !isTime(document, at);
 }

@@ -6,6 +6,7 @@ import {
   type Documents,
   type Format,
   rowParts,
+  type ShownPart,
   type TableFormat,
 } from '../format.ts';
 import { type TableFormatOptions, tableFormat } from '../formats.ts';
@@ -25,6 +26,7 @@ import {
   unescaped,
   valueAfter,
 } from '../json/bytes.ts';
+import { showsStored } from '../query/shown-row.ts';
 import { comparableTimeJson } from '../times/time.ts';
 import { noRowKey, offsetAt, partitionAt, partsAt, type RecordParts, rowKeyBytes, rowKeyIn } from './record-row.ts';
 
@@ -108,6 +110,19 @@ class RecordFormat implements Format {
 
   rawOf(stored: Buffer): Buffer {
     return stored.subarray(partsAt(stored, 0).valueStart);
+  }
+
+  /** The place, the time and the type are left out: a search for `12` would find nearly every record by them. */
+  searchedParts(bytes: Buffer, start: number, end: number, contentType: string | undefined): ShownPart[] {
+    const { hasKey, keyStart, headersStart, valueStart, isTombstone } = partsAt(bytes, start);
+    const parts: ShownPart[] = [];
+    if (hasKey) parts.push(shownPart(this.#keys, bytes, keyStart, headersStart, undefined, true));
+    if (headersStart < valueStart) {
+      const headers = { bytes, start: headersStart, end: valueStart, isTyped: false };
+      parts.push({ bytes, start: headersStart, end: valueStart, isVerbatim: true, read: () => headers });
+    }
+    if (!isTombstone) parts.push(shownPart(this.#values, bytes, valueStart, end, contentType, false));
+    return parts;
   }
 
   #text(latin1: string, contentType: string | undefined, view: View): string | undefined {
@@ -203,6 +218,27 @@ function decode(
   const document = { bytes, start: skipSpace(bytes, start, end), end, isTyped: true };
   const mayBeJson = document.start < end && (names.value === 'json' || (bytes[document.start]! | 0x20) === openBrace);
   return mayBeJson && isValid(document, levelsAbove) && isText(bytes, start, end) ? document : undefined;
+}
+
+/** A key in base64 is searched as it is shown. A value in base64 is not, since any short word would be in it by chance. */
+function shownPart(
+  format: TableFormat,
+  bytes: Buffer,
+  start: number,
+  end: number,
+  contentType: string | undefined,
+  isKey: boolean,
+): ShownPart {
+  const isBytes = format.names.value === 'bytes';
+  const read = (): Document | undefined => {
+    const decoded = decode(format, bytes, start, end, contentType, 'shown', isKey);
+    if (decoded !== undefined) return decoded === 'lacking' ? undefined : decoded;
+    const stored = bytes.subarray(start, end);
+    if (!isBytes && isUtf8(stored)) return documentOf(JSON.stringify(stored.toString()));
+    return isKey ? documentOf(`"${stored.toString('base64')}"`) : undefined;
+  };
+  const isVerbatim = !isBytes && showsStored(format.value, start < end ? bytes[start]! : -1, contentType);
+  return { bytes, start, end, isVerbatim, read };
 }
 
 function jsonOf({ bytes, start, end }: Document): string {

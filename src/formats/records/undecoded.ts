@@ -4,6 +4,7 @@ import { DocumentReader } from '../query/documents.ts';
 import { type Expr, holds } from '../query/expr.ts';
 import type { Hint } from '../query/hints/field-check.ts';
 import { type Path, shown } from '../query/path.ts';
+import type { ShownRow } from '../query/shown-row.ts';
 
 const withoutFields = '{"$record":';
 
@@ -41,14 +42,19 @@ export function isUndecoded(format: Format, { bytes, start }: Document, stored: 
 }
 
 /** Whether the filter could have this verdict on a record, whatever the fields of its value are. */
-export function mayBe(verdict: boolean, expr: Expr, row: Document): boolean {
-  if (expr.op === 'test') return isValueField(expr.path) || holds(expr, row) === verdict;
-  if (expr.op === 'not') return mayBe(!verdict, expr.args[0]!, row);
-  const may = (each: Expr): boolean => mayBe(verdict, each, row);
+export function mayBe(verdict: boolean, expr: Expr, row: Document, shownRow?: ShownRow): boolean {
+  if (expr.op === 'search') return true;
+  if (expr.op === 'test') return isValueField(expr.path) || holds(expr, row, shownRow) === verdict;
+  if (expr.op === 'not') return mayBe(!verdict, expr.args[0]!, row, shownRow);
+  const may = (each: Expr): boolean => mayBe(verdict, each, row, shownRow);
   return (expr.op === 'and') === verdict ? expr.args.every(may) : expr.args.some(may);
 }
 
 export function undecodedHint(field: string): Hint {
-  const message = `The values of some records cannot be decoded, so they count as if they lacked ${shown(field)} and all other fields. The filter {"$record.value":{"$ne":null}} finds them; check them and the table's valueFormat.`;
+  const effect =
+    field === '$search'
+      ? 'the search has left them out'
+      : `they count as if they lacked ${shown(field)} and all other fields`;
+  const message = `The values of some records cannot be decoded, so ${effect}. The filter {"$record.value":{"$ne":null}} finds them; check them and the table's valueFormat.`;
   return { code: 'values_undecoded', field, message };
 }

@@ -1,4 +1,4 @@
-import type { Expr } from '../../formats/query/expr.ts';
+import { type Expr, hasSearch } from '../../formats/query/expr.ts';
 import type { Path } from '../../formats/query/path.ts';
 import type { Walk } from '../index/walk.ts';
 import type { View } from '../view.ts';
@@ -45,6 +45,8 @@ export class ColumnScan {
   readonly #columns: ColumnCache;
   readonly #rowPages: RowPages;
   readonly #selector: Selector;
+  /** Whether the selector only narrows the rows, which then have to be examined. */
+  readonly #isPartial: boolean;
   readonly #tests: ColumnTest[] = [];
   /** A column is here as often as a block may read it. */
   readonly #read: readonly Column[];
@@ -54,6 +56,7 @@ export class ColumnScan {
     this.used = used;
     this.#columns = columns;
     this.#rowPages = rowPages;
+    this.#isPartial = hasSearch(where);
     this.#selector = selectorFor(where, (test) => {
       this.#tests.push(new ColumnTest(test, this.columnOf(test.path)));
       return this.#tests.at(-1)!;
@@ -63,8 +66,15 @@ export class ColumnScan {
 
   get isUsable(): boolean {
     return (
-      this.storedRowsLeft > 0 && this.#columns.has(this.#rowPages) && !this.used.some(({ isDropped }) => isDropped)
+      this.storedRowsLeft > 0 &&
+      this.#columns.has(this.#rowPages) &&
+      !this.#needsRows() &&
+      !this.used.some(({ isDropped }) => isDropped)
     );
+  }
+
+  #needsRows(): boolean {
+    return this.#tests.some(({ needsRows }) => needsRows);
   }
 
   columnOf({ name }: Path): Column {
@@ -75,7 +85,7 @@ export class ColumnScan {
   one(id: number): Block | undefined {
     if (!this.#fill(id, id + 1, Number.NEGATIVE_INFINITY) || block.count === 0) return undefined;
     block.count = this.#selector.select(block.page, block.offsets, 1);
-    return block;
+    return this.#isPartial && block.count > 0 ? undefined : block;
   }
 
   /**
@@ -127,7 +137,7 @@ export class ColumnScan {
     return true;
   }
 
-  /** Returns false if the columns are gone. */
+  /** Returns false if the columns are gone, or cannot judge the filter. */
   #fill(from: number, to: number, nowMs: number, flags?: Buffer): boolean {
     if (!this.isUsable) return false;
     const rowPages = this.#rowPages;
@@ -135,7 +145,7 @@ export class ColumnScan {
     rowPages.fill(block, from, to, this.used, this.#columns.all, nowMs, flags);
     this.storedRowsLeft -= rowPages.decodedAsStored - decodedAsStored;
     if (to - from > 1 || rowPages.decoded !== decoded || rowPages.bytes !== bytes) this.#columns.grown(this.used);
-    return true;
+    return !this.#needsRows();
   }
 
   #rowsPerBlock(page: number): number {
@@ -151,7 +161,7 @@ export class ColumnScan {
     const { page, offsets, count, others } = block;
     // Without a row, a column may not know yet whether its numbers have a schema.
     if (count > 0) block.count = this.#selector.select(page, offsets, count);
-    const leftCount = block.count === 0 ? 0 : taker.take(block);
+    const leftCount = block.count === 0 || this.#isPartial ? block.count : taker.take(block);
     taker.passed(count - leftCount);
     const left: number[] = [];
     for (let i = 0, random = 1; i < leftCount; i += 1) {

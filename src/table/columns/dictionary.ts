@@ -1,6 +1,7 @@
 import { randomInt } from 'node:crypto';
 import { type Document, documentOf, missing, skipValue } from '../../formats/json/bytes.ts';
 import type { Reached } from '../../formats/query/path.ts';
+import { timeForms } from '../../formats/times/time.ts';
 import { PagedUint32 } from '../../store/paged-uint32.ts';
 
 /** The codes that are no entries. */
@@ -35,6 +36,8 @@ export class Dictionary {
   readonly chunks: Chunk[] = [];
   /** How often a value was not found. */
   misses = 0;
+  /** Whether an entry is a time, or has one in it. */
+  hasTimes = false;
   /** By code, less `firstCode`: the number of the chunk and the position in it. */
   readonly #places = new PagedUint32();
   /** Pairs of a hash and a code. */
@@ -116,7 +119,10 @@ export class Dictionary {
     own[at++] = length & 0xff;
     own[at++] = length >>> 8;
     own[at++] = head;
-    for (let i = start; i < end; i += 1) own[at++] = bytes[i]!;
+    for (let i = start; i < end; i += 1) {
+      own[at++] = bytes[i]!;
+      if (bytes[i]! <= timeForms.length) this.hasTimes = true;
+    }
     this.#used = at;
     return this.end - 1;
   }

@@ -1,5 +1,5 @@
-import { foldedAt } from '../../formats/query/fold.ts';
-import { kindAt, kinds } from '../../formats/query/value-text.ts';
+import { foldedAt, isBoundary } from '../../formats/query/fold.ts';
+import { kindAt, kinds, timeMarkAt } from '../../formats/query/value-text.ts';
 import type { Dictionary } from './dictionary.ts';
 
 /** What is known of a code in one test. */
@@ -37,9 +37,12 @@ export class FoldedTexts {
     // A search in a string costs less for each match than one in a buffer.
     const [texts, needle] = [bytes.toString('latin1'), utf8Of(sought)];
     let entry = 0;
-    for (let at = texts.indexOf(needle); at >= 0 && at < texts.length; at = texts.indexOf(needle, ends[entry])) {
+    for (let at = texts.indexOf(needle); at >= 0 && at < texts.length; ) {
       while (ends[entry]! <= at) entry += 1;
-      if (unfound[entry] === verdicts.fails) byCode[firstCode + entry] = verdicts.passes;
+      const end = at + needle.length;
+      const isMatch = bytes[end]! < 0x80 || bytes[end] === 0xff || isBoundary(bytes.toString('utf8', end, end + 4), 0);
+      if (isMatch && unfound[entry] === verdicts.fails) byCode[firstCode + entry] = verdicts.passes;
+      at = texts.indexOf(needle, isMatch ? ends[entry] : at + 1);
     }
   }
 
@@ -51,7 +54,7 @@ export class FoldedTexts {
     let texts = '';
     for (let entry = 0; entry < count; entry += 1) {
       const { document, at } = dictionary.read(firstCode + entry);
-      if (kindAt(document, at) === kinds.string) {
+      if (kindAt(document, at) === kinds.string && timeMarkAt(document, at) === 0) {
         texts += utf8Of(foldedAt(document, at));
         unfound[entry] = verdicts.fails;
       }

@@ -14,9 +14,10 @@ export interface Selector {
 /** After a row without a verdict, more of those are likely. */
 const rowsOneByOne = 32;
 
-/** `selectorOf` makes the selector of each test. */
+/** `selectorOf` makes the selector of each test. No column can judge a `$search`, so it lets every row pass. */
 export function selectorFor(expr: Expr, selectorOf: (test: Test) => Selector): Selector {
   if (expr.op === 'test') return selectorOf(expr);
+  if (expr.op === 'search') return allOf([]);
   const parts = expr.args.map((each) => selectorFor(each, selectorOf));
   if (expr.op === 'and') return allOf(parts);
   return oppositeOf(expr.op === 'not' ? parts[0]! : allOf(parts.map(oppositeOf)));
@@ -79,6 +80,11 @@ export class ColumnTest implements Selector {
     this.#test = test;
     this.#points = test.numbers.length > 1 ? new Map(test.numbers.map((number) => [number, -1])) : undefined;
     this.#fullChunks = test.sought === undefined ? 0 : Math.max(0, column.dictionary.chunks.length - 1);
+  }
+
+  /** Whether only rows can tell the verdicts, because the test goes by how reads show the column's times. */
+  get needsRows(): boolean {
+    return this.#test.onTimes !== undefined && this.column.dictionary.hasTimes;
   }
 
   get hasSearch(): boolean {

@@ -137,11 +137,12 @@ export class Inclusion {
     const text = values && keyTextOf(link, values, format.names.key === 'json');
     if (text === undefined) return 'null';
     this.#onRead?.key(source, text);
-    const stored = yield* source.valueOf(text, this.#deadline);
-    if (stored === undefined) return 'null';
+    const entry = yield* source.entryOf(text, this.#deadline);
+    if (entry === undefined) return 'null';
+    const [key, stored] = entry;
     const document = yield* documentOf(source, stored);
     if (document === undefined) return this.#counted(source, stored, withoutJson(include, stored));
-    const matches = where?.matchesInTurns(document) ?? true;
+    const matches = where?.matchesInTurns(document, where.rowOf(format, key, stored)) ?? true;
     if (!(matches instanceof Promise ? yield* awaited(() => matches) : matches)) return 'null';
     return yield* this.#row(include, stored, document, place);
   }

@@ -55,13 +55,14 @@ export class Source implements Includable {
     await this.table.keys.whole(consistency.deadline);
   }
 
-  /** The value that `?key=` finds with this text. */
-  *valueOf(text: Buffer, deadline: Deadline): Steps<StoredValue | undefined> {
+  /** The key and the value that `?key=` finds with this text. */
+  *entryOf(text: Buffer, deadline: Deadline): Steps<[key: Buffer, value: StoredValue] | undefined> {
     const { table, view } = this;
     this.checkWhole();
     const key = table.keys.recall(text, view) ?? (yield* awaited(() => this.#keyOf(text, deadline)));
     this.checkWhole();
-    return key !== undefined && view.has(key) ? table.view(key)?.copy() : undefined;
+    const value = key !== undefined && view.has(key) ? table.view(key)?.copy() : undefined;
+    return value && [key!, value];
   }
 
   /** Runs a query with the index that it names. */

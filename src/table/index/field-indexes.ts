@@ -1,5 +1,6 @@
 import type { Document } from '../../formats/json/bytes.ts';
 import { DocumentReader, type NoDocument } from '../../formats/query/documents.ts';
+import { type RowFormat, ShownRow } from '../../formats/query/shown-row.ts';
 import { rootMessage } from '../../runtime/errors.ts';
 import { collectGarbageSoon } from '../../runtime/garbage.ts';
 import { nextTurn, stepUnits, WorkBudget } from '../../runtime/turns.ts';
@@ -320,6 +321,11 @@ function isOpen({ isBuilt, failure }: FieldIndex): boolean {
 
 export function documentIn(reader: DocumentReader, entry: EntryCursor): Document | NoDocument {
   return reader.read(entry.chunk.bytes, entry.valueStart, entry.valueEnd, typeFor(reader, entry));
+}
+
+/** The result is valid until the store changes. */
+export function shownRowIn(format: RowFormat, reader: DocumentReader, entry: EntryCursor): ShownRow {
+  return new ShownRow(format, entry, typeFor(reader, entry));
 }
 
 function typeFor({ decodes }: DocumentReader, entry: EntryCursor): string | undefined {

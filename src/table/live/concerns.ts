@@ -1,9 +1,10 @@
 import type { Document } from '../../formats/json/bytes.ts';
 import { DocumentReader } from '../../formats/query/documents.ts';
 import type { Place } from '../../formats/query/order.ts';
+import type { ShownRow } from '../../formats/query/shown-row.ts';
 import { isUndecoded, isValueField, mayBe } from '../../formats/records/undecoded.ts';
 import type { EntryCursor } from '../../store/entry-layout.ts';
-import { documentIn } from '../index/field-indexes.ts';
+import { documentIn, shownRowIn } from '../index/field-indexes.ts';
 import type { Table } from '../table.ts';
 import type { ViewedQuery } from '../view.ts';
 import { ConstantIndex, type Entered } from '../watch/constant-index.ts';
@@ -48,6 +49,8 @@ export class Concerns {
   /** For `included`. A set, because most changes are heard twice. */
   readonly #changedKeys = new Set<string>();
   #bytesLeft = 0;
+  /** The row that is being sifted, once a query has needed it. */
+  #row: ShownRow | undefined;
   readonly stop: () => void;
 
   constructor(table: Table, scheduler: Scheduler, withdrawn: () => void) {
@@ -137,6 +140,7 @@ export class Concerns {
       if (this.#armed.size > 0 && isUndecoded(this.#table.format.value, document, entry))
         this.#tryUndecoded(entry, document);
     }
+    this.#row = undefined;
     this.#reader.release();
   }
 
@@ -144,10 +148,20 @@ export class Concerns {
   #tryUndecoded(entry: EntryCursor, document: Document): void {
     for (const kept of this.#armed) {
       const { filter, view } = kept.query;
-      if (kept.tellsOfUndecoded || !view.sees(entry) || !filter.fields.some(({ path }) => isValueField(path))) continue;
+      if (
+        kept.tellsOfUndecoded ||
+        !view.sees(entry) ||
+        !(filter.hasSearch || filter.fields.some(({ path }) => isValueField(path)))
+      )
+        continue;
       this.#bytesLeft -= filter.passes * Math.max(passBytesMin, document.end - document.start);
-      if (this.#bytesLeft < 0 || mayBe(true, filter.expr, document)) kept.outdate();
+      if (this.#bytesLeft < 0 || mayBe(true, filter.expr, document, this.#rowFor(kept, entry))) kept.outdate();
     }
+  }
+
+  #rowFor({ query }: Kept, entry: EntryCursor): ShownRow | undefined {
+    if (query.filter.needsShownRow) this.#row ??= shownRowIn(this.#table.format, this.#reader, entry);
+    return this.#row;
   }
 
   #try(queries: ReadonlySet<Kept>, entry: EntryCursor, document: Document): void {
@@ -159,7 +173,7 @@ export class Concerns {
         (filter.passes + sortPasses * order.fields.length) * Math.max(passBytesMin, document.end - document.start);
       const isInSight = (): boolean =>
         horizon === undefined || order.placeOf(document, entry.keyText).text <= horizon.text;
-      if (this.#bytesLeft < 0 || (filter.matches(document) && isInSight())) kept.outdate();
+      if (this.#bytesLeft < 0 || (filter.matches(document, this.#rowFor(kept, entry)) && isInSight())) kept.outdate();
     }
   }
 }

@@ -16,7 +16,7 @@ export interface Moment {
   /** The row is about to change, or is new. */
   changing(id: number, isNew: boolean): void;
   /** The schema of the row is missing, and will be here in the next slice. */
-  putOff(id: number, value: StoredValue): void;
+  putOff(id: number, key: string, value: StoredValue): void;
   /** Works on what `changing` and `putOff` have left. Returns false if the slice has ended. */
   catchUp(isWalkDone: boolean): boolean;
 }
@@ -63,12 +63,15 @@ const savedBytesMax = 64 * 1024 * 1024;
 export class Beginning implements Moment {
   /** Rows that must not be added (again). One that has not matched may be missing. */
   readonly #done = new IdSet();
-  readonly #saved: StoredValue[] = [];
+  readonly #saved: [key: string, value: StoredValue][] = [];
   readonly #rowOf: (id: number) => EntryCursor | undefined;
-  readonly #examineSaved: (value: StoredValue) => boolean;
+  readonly #examineSaved: (key: string, value: StoredValue) => boolean;
   #savedBytes = 0;
 
-  constructor(rowOf: (id: number) => EntryCursor | undefined, examineSaved: (value: StoredValue) => boolean) {
+  constructor(
+    rowOf: (id: number) => EntryCursor | undefined,
+    examineSaved: (key: string, value: StoredValue) => boolean,
+  ) {
     this.#rowOf = rowOf;
     this.#examineSaved = examineSaved;
   }
@@ -99,12 +102,12 @@ export class Beginning implements Moment {
 
   changing(id: number, isNew: boolean): void {
     const entry = this.enters(id) && !isNew ? this.#rowOf(id) : undefined;
-    if (entry !== undefined) this.putOff(id, entry.copy());
+    if (entry !== undefined) this.putOff(id, entry.keyText, entry.copy());
   }
 
-  putOff(_id: number, value: StoredValue): void {
-    this.#savedBytes += value.latin1.length;
-    if (this.#savedBytes <= savedBytesMax) this.#saved.push(value);
+  putOff(_id: number, key: string, value: StoredValue): void {
+    this.#savedBytes += key.length + value.latin1.length;
+    if (this.#savedBytes <= savedBytesMax) this.#saved.push([key, value]);
   }
 
   /** Saved values go before the walk, so that they do not pile up. */
@@ -115,9 +118,9 @@ export class Beginning implements Moment {
         'Rows change faster than the query can add them to its groups. Try again later.',
       );
     while (this.#saved.length > 0) {
-      const value = this.#saved.pop()!;
-      this.#savedBytes -= value.latin1.length;
-      if (!this.#examineSaved(value)) return false;
+      const [key, value] = this.#saved.pop()!;
+      this.#savedBytes -= key.length + value.latin1.length;
+      if (!this.#examineSaved(key, value)) return false;
     }
     return true;
   }

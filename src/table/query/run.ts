@@ -1,9 +1,12 @@
 import { hasInflatedMuch } from '../../formats/encodings/gzip.ts';
+import { plain } from '../../formats/format.ts';
 import type { Document } from '../../formats/json/bytes.ts';
 import { awaitSchema, DocumentReader, type NoDocument } from '../../formats/query/documents.ts';
-import { holdsInSteps } from '../../formats/query/expr.ts';
+import { holdsInSteps, soughtByAll } from '../../formats/query/expr.ts';
 import { searchBytesPerTurn } from '../../formats/query/filter.ts';
+import { type RowFormat, ShownRow } from '../../formats/query/shown-row.ts';
 import { Sieve } from '../../formats/query/sieve.ts';
+import type { Sought } from '../../formats/query/sought.ts';
 import { isUndecoded, isValueField, mayBe } from '../../formats/records/undecoded.ts';
 import { BitacoraError } from '../../runtime/errors.ts';
 import { nextQueryTurn, WorkBudget } from '../../runtime/turns.ts';
@@ -11,7 +14,7 @@ import type { EntryCursor } from '../../store/entry-layout.ts';
 import type { StoredValue } from '../../store/store.ts';
 import type { ColumnScan } from '../columns/column-scan.ts';
 import type { Deadline } from '../consistency.ts';
-import { documentIn } from '../index/field-indexes.ts';
+import { documentIn, shownRowIn } from '../index/field-indexes.ts';
 import type { Walk } from '../index/walk.ts';
 import type { Fits } from '../memory/allowance.ts';
 import { notCaughtUp } from '../read/lookup.ts';
@@ -93,6 +96,8 @@ class Run<Result> implements Search {
   readonly #sink: Sink<Result>;
   readonly #moment: Moment;
   readonly #reader: DocumentReader;
+  readonly #rowFormat: RowFormat;
+  readonly #sought: readonly Sought[];
   /** How often a row may be searched. */
   readonly #passes: number;
   #offer: Offer | undefined;
@@ -103,6 +108,7 @@ class Run<Result> implements Search {
   /** The first field of the value that the filter or the groups read. */
   #valueField: string | undefined;
   #hasUndecoded = false;
+  #hasUnsearched = false;
   #hasLostKeys = false;
   #scan: ColumnScan | undefined;
   #hasAskedForColumns = false;
@@ -110,7 +116,9 @@ class Run<Result> implements Search {
   #sieve: Sieve | undefined;
   #lacking: StoredValue | undefined;
   /** A copy of a value on which the filter would take longer than a slice. */
-  #large: { readonly id: number; readonly key: string; readonly document: Document } | undefined;
+  #large:
+    | { readonly id: number; readonly key: string; readonly document: Document; readonly copy?: StoredValue }
+    | undefined;
   /** Values count that had not expired when the run began. */
   #nowMs = 0;
   /** Set if the result is that of the beginning. */
@@ -126,12 +134,15 @@ class Run<Result> implements Search {
     this.best = sink.best;
     this.#sink = sink;
     this.#reader = new DocumentReader(parts.format);
+    const { names, key } = parts.keyFormat ?? plain;
+    this.#rowFormat = { names, key, value: parts.format };
+    this.#sought = soughtByAll(query.filter.expr);
     this.#passes = query.filter.passes + (query.grouping === undefined ? 0 : groupPasses);
     this.#moment =
       sink.remove === undefined
         ? new Beginning(
             (id) => rowOf(parts.rows, query.view, id, this.#nowMs),
-            (value) => this.#examineSaved(value),
+            (key, value) => this.#examineSaved(key, value),
           )
         : new End((id) => {
             sink.remove!(id);
@@ -193,7 +204,9 @@ class Run<Result> implements Search {
     this.#hasAskedForColumns = true;
     const { filter, grouping } = this.query;
     const tested = filter.fields.map(({ path }) => path);
-    this.#scan = this.parts.columns?.scan(filter.expr, tested, this.#sink.paths);
+    // A search reads its matches from rows, so columns only serve the other conditions.
+    if (filter.hasSearch && tested.length === 0) return undefined;
+    this.#scan = this.parts.columns?.scan(filter.expr, tested, filter.hasSearch ? [] : this.#sink.paths);
     // A count of all rows has no column that could be built later.
     if (this.#scan?.used.length && grouping === undefined) this.#scan.storedRowsLeft = storedRowsMax;
     return this.#scan;
@@ -257,7 +270,7 @@ class Run<Result> implements Search {
 
   #result(): Result {
     const positions = this.#positions ?? [...this.parts.positions()];
-    const undecodedField = this.#hasUndecoded ? this.#valueField : undefined;
+    const undecodedField = this.#hasUndecoded ? this.#valueField : this.#hasUnsearched ? '$search' : undefined;
     const { examined } = this;
     return this.#sink.result({
       index: this.#offer!.index,
@@ -282,9 +295,10 @@ class Run<Result> implements Search {
     return this.goesOn(bytes);
   }
 
-  #examineSaved(value: StoredValue): boolean {
+  #examineSaved(keyText: string, value: StoredValue): boolean {
     const bytes = value.value;
-    this.#judge(-1, this.#reader.read(bytes, 0, bytes.length, value.contentType), { keyText: '', copy: () => value });
+    const row = this.query.filter.needsShownRow ? ShownRow.of(this.#rowFormat, keyText, value) : undefined;
+    this.#judge(-1, this.#reader.read(bytes, 0, bytes.length, value.contentType), { keyText, copy: () => value }, row);
     return this.goesOn(bytes.length + 1);
   }
 
@@ -297,39 +311,56 @@ class Run<Result> implements Search {
     if (block !== undefined && (block.count === 0 || sink.addCells(scan!, block, entry) === 0)) return;
     const isIndexed = first !== undefined && !indexes.backlog.has(id);
     if (isIndexed && sink.addIndexed?.(id, entry, first, indexes)) return;
-    this.#judge(id, documentIn(this.#reader, entry), entry);
+    const row = this.query.filter.needsShownRow ? shownRowIn(this.#rowFormat, this.#reader, entry) : undefined;
+    if (!this.#isRuledOut(row)) this.#judge(id, documentIn(this.#reader, entry), entry, row);
+  }
+
+  /** Whether a search fails on the row, which then need not be decoded for the other conditions and the sink. */
+  #isRuledOut(row: ShownRow | undefined): boolean {
+    // A table of records has no value that is not JSON. Other tables have to count those.
+    if (this.#sought.length === 0 || this.parts.format.searchedParts === undefined) return false;
+    if (row!.bytes * this.#passes > searchBytesPerTurn) return false;
+    return this.#sought.some((sought) => !row!.has(sought)) && !row!.hasUnread;
   }
 
   /** Applies the filter, and keeps a match. */
-  #judge(id: number, document: Document | NoDocument, entry: Pick<EntryCursor, 'keyText' | 'copy'>): void {
+  #judge(id: number, read: Document | NoDocument, entry: Pick<EntryCursor, 'keyText' | 'copy'>, row?: ShownRow): void {
     const { filter } = this.query;
+    const { format } = this.parts;
+    const searchedBytes = filter.hasSearch && typeof read === 'object' ? row!.bytes : 0;
+    // A document may lack parts of a record that a search reads.
+    const unread = row?.hasUnread ? entry.copy() : undefined;
+    const document = unread && format.lacksSchema?.(unread.latin1, unread.contentType) ? 'lacking' : read;
     if (document === 'lacking') {
       this.#lacking = entry.copy();
-      this.#moment.putOff(id, this.#lacking);
+      this.#moment.putOff(id, entry.keyText, this.#lacking);
     } else if (document === 'not JSON') this.#notJson += 1;
     else if (this.#valueField !== undefined)
-      this.#hasUndecoded ||= isUndecoded(this.parts.format, document, entry) && mayBe(true, filter.expr, document);
+      this.#hasUndecoded ||= isUndecoded(format, document, entry) && mayBe(true, filter.expr, document, row);
     if (typeof document === 'string' || this.#sieve?.mayMatch(document) === false) return;
     const { bytes, start, end, isTyped } = document;
-    if ((end - start) * filter.passes > searchBytesPerTurn && filter.passes > 1) {
+    if (Math.max(end - start, searchedBytes) * filter.passes > searchBytesPerTurn && filter.passes > 1) {
       const copy = { bytes: Buffer.from(bytes.subarray(start, end)), start: 0, end: end - start, isTyped };
-      this.#large = { id, key: entry.keyText, document: copy };
-    } else if (filter.matches(document) && !this.#sink.add(id, document, entry)) this.#notJson += 1;
+      this.#large = { id, key: entry.keyText, document: copy, ...(row && { copy: entry.copy() }) };
+    } else if (!filter.matches(document, row)) this.#hasUnsearched ||= row?.hasUnread ?? false;
+    else if (!this.#sink.add(id, document, entry)) this.#notJson += 1;
   }
 
   /** If the value changes meanwhile, that is a change like any other. */
   async #considerLarge(pause: () => Promise<void>): Promise<void> {
-    const { id, key, document } = this.#large!;
+    const { id, key, document, copy } = this.#large!;
     this.#large = undefined;
+    const row = copy && ShownRow.of(this.#rowFormat, key, copy);
     // On a busy node each turn is a wait, so a query that took one for each condition would time out.
-    const step = async (): Promise<void> => {
-      this.#largeBytes += document.end;
-      if (!this.#budget.spend(document.end) || this.#largeBytes > searchBytesPerTurn) await pause();
+    const step = async (bytes: number): Promise<void> => {
+      this.#largeBytes += bytes;
+      if (!this.#budget.spend(bytes) || this.#largeBytes > searchBytesPerTurn) await pause();
     };
-    const matches = await holdsInSteps(this.query.filter.expr, document, step);
-    if (matches && !this.#sink.add(id, document, { keyText: key })) this.#notJson += 1;
+    const matches = await holdsInSteps(this.query.filter.expr, document, step, row);
+    if (!matches) this.#hasUnsearched ||= row?.hasUnread ?? false;
+    else if (!this.#sink.add(id, document, { keyText: key })) this.#notJson += 1;
     // The filter may have needed no condition.
-    await step();
+    await step(document.end);
   }
 
   #listen(): () => void {

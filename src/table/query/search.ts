@@ -1,4 +1,4 @@
-import type { Format } from '../../formats/format.ts';
+import type { Format, TableFormat } from '../../formats/format.ts';
 import type { Clock } from '../../runtime/clock.ts';
 import type { EntryCursor } from '../../store/entry-layout.ts';
 import type { Rows } from '../../store/rows.ts';
@@ -19,6 +19,8 @@ export interface QueryParts {
   readonly columns?: Columns | undefined;
   readonly paging?: PagingIndex | undefined;
   readonly format: Format;
+  /** How reads show keys. By default, a key is its bytes. */
+  readonly keyFormat?: Pick<TableFormat, 'names' | 'key'>;
   /** Absent if a key has only one spelling. */
   readonly keys?: Pick<KeyFinder, 'haveSpellings' | 'isWhole' | 'ready'> | undefined;
   readonly allowance: Allowance;

@@ -1,8 +1,8 @@
-import type { Format } from '../../formats/format.ts';
 import type { Document } from '../../formats/json/bytes.ts';
 import { awaitSchema, DocumentReader } from '../../formats/query/documents.ts';
 import { Order, type Place } from '../../formats/query/order.ts';
 import { queryLimitMax } from '../../formats/query/query.ts';
+import type { RowFormat } from '../../formats/query/shown-row.ts';
 import { BitacoraError, hasCode } from '../../runtime/errors.ts';
 import { paced } from '../../runtime/turns.ts';
 import type { StoredValue } from '../../store/store.ts';
@@ -30,7 +30,7 @@ const byKey = new Order([]);
 
 /** Answers a query with the help of nodes that together keep all partitions. */
 export class ShardedQuery {
-  readonly #format: Format;
+  readonly #format: RowFormat;
   /** undefined: a key has one spelling. */
   readonly #finder: KeyFinder | undefined;
   readonly #query: ViewedQuery;
@@ -44,7 +44,7 @@ export class ShardedQuery {
   #examined = 0;
   #notJson = 0;
 
-  constructor(parts: ShardParts, format: Format, finder: KeyFinder | undefined, query: ViewedQuery, first: Timed) {
+  constructor(parts: ShardParts, format: RowFormat, finder: KeyFinder | undefined, query: ViewedQuery, first: Timed) {
     this.#format = format;
     this.#finder = finder;
     this.#query = query;
@@ -169,15 +169,17 @@ export class ShardedQuery {
 
   /** The candidates whose value, as it counts in all partitions, matches. */
   async *#matching(candidates: readonly Candidate[]): AsyncGenerator<[Candidate, StoredValue, Document], void> {
-    const format = this.#format;
+    const { filter } = this.#query;
+    const { key: keyFormat, value: format } = this.#format;
     const reader = new DocumentReader(format);
     const pace = paced();
     for (const [candidate, value] of await this.#values(candidates, Number.POSITIVE_INFINITY)) {
       await pace();
       let document = reader.of(value);
       for (; document === 'lacking'; document = reader.of(value)) await awaitSchema(format, value);
-      if (document !== 'not JSON' && (await this.#query.filter.matchesInTurns(document)))
-        yield [candidate, value, document];
+      if (filter.hasSearch) await keyFormat.prepare?.(candidate.key.toString('latin1'));
+      const row = filter.rowOf(this.#format, candidate.key, value);
+      if (document !== 'not JSON' && (await filter.matchesInTurns(document, row))) yield [candidate, value, document];
     }
   }
 

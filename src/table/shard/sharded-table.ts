@@ -93,7 +93,7 @@ export class ShardedTable extends Table {
     const { keys, format } = this;
     const finder = keys.finder?.haveSpellings ? keys.finder : undefined;
     const first = timed(consistency, this);
-    const attempt = () => new ShardedQuery(this.#own, format.value, finder, query, first);
+    const attempt = () => new ShardedQuery(this.#own, format, finder, query, first);
     if (query.grouping !== undefined) return this.#allowance.run(first.deadline, (fits) => attempt().groups(fits));
     return query.isCount ? attempt().count() : attempt().page();
   }

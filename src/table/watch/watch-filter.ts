@@ -1,6 +1,7 @@
 import type { Format } from '../../formats/format.ts';
 import { awaitSchema, DocumentReader } from '../../formats/query/documents.ts';
 import type { Filter } from '../../formats/query/filter.ts';
+import type { RowFormat } from '../../formats/query/shown-row.ts';
 import type { Clock } from '../../runtime/clock.ts';
 import { nextTurn, paced } from '../../runtime/turns.ts';
 import type { Change, ChangePage, WatchedKeys } from './change.ts';
@@ -29,16 +30,18 @@ const largeValueBytes = 64 * 1024;
 /** The filter of one watcher, for all of its requests. */
 export class WatchFilter {
   readonly filter: Filter;
+  readonly rowFormat: RowFormat;
+  /** The format of the table's values. */
   readonly format: Format;
   readonly reader: DocumentReader;
   /** Must abort when the watcher leaves. Until then, the node keeps former values and notes which changes concern the filter. */
   readonly signal: AbortSignal;
 
-  /** `format` is that of the table's values. */
-  constructor(filter: Filter, format: Format, signal: AbortSignal) {
+  constructor(filter: Filter, format: RowFormat, signal: AbortSignal) {
     this.filter = filter;
-    this.format = format;
-    this.reader = new DocumentReader(format);
+    this.rowFormat = format;
+    this.format = format.value;
+    this.reader = new DocumentReader(format.value);
     this.signal = signal;
   }
 }
@@ -73,12 +76,13 @@ export async function changesOfMatches(query: WatchFilter, all: readonly Change[
     const turn = bytes >= largeValueBytes ? nextTurn() : pace();
     if (turn !== undefined) await turn;
     const value = gone === undefined ? (transition?.value ?? new Decoded(record)) : undefined;
-    const isMatch = value !== undefined && matches(query, value);
+    const isMatch = value !== undefined && matches(query, key, value);
     if (isMatch === true || (isMatch !== false && (await isMatch))) {
       changes.push({ key, record, gone, position, match: value });
       continue;
     }
-    const wasMatch = transition === undefined || (transition.former !== undefined && matches(query, transition.former));
+    const wasMatch =
+      transition === undefined || (transition.former !== undefined && matches(query, key, transition.former));
     if (wasMatch === true || (wasMatch !== false && (await wasMatch)))
       changes.push({ key, record, gone: gone ?? 'deleted', position, isUnmatched: gone === undefined });
   }
@@ -86,8 +90,9 @@ export async function changesOfMatches(query: WatchFilter, all: readonly Change[
 }
 
 /** Most values need no promise. */
-function matches(query: WatchFilter, value: Decoded): boolean | Promise<boolean> {
+function matches(query: WatchFilter, key: Buffer, value: Decoded): boolean | Promise<boolean> {
   const document = value.document(query.reader);
-  if (document === 'lacking') return awaitSchema(query.format, value.stored).then(() => matches(query, value));
-  return document !== 'not JSON' && query.filter.matchesInTurns(document);
+  if (document === 'lacking') return awaitSchema(query.format, value.stored).then(() => matches(query, key, value));
+  const { filter, rowFormat } = query;
+  return document !== 'not JSON' && filter.matchesInTurns(document, filter.rowOf(rowFormat, key, value.stored));
 }

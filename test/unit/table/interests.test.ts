@@ -23,7 +23,7 @@ describe('the interests of live queries', () => {
         searches += 1;
         return Path.prototype.some.apply(path, args);
       };
-      return interests.of(new WatchFilter(filter, plain.value, new AbortController().signal), 0)!;
+      return interests.of(new WatchFilter(filter, plain, new AbortController().signal), 0)!;
     };
     const rare = Array.from({ length: 20 }, (_, i) => enter({ [`f${i}`]: 1 }));
     const common = [1, 2].map((n) => enter({ n }));

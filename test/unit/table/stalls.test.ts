@@ -68,7 +68,7 @@ describe('a node with unusual records', () => {
 
   it('serves others between the conditions of a live query on a large value', async () => {
     const stop = new AbortController();
-    const query = new WatchFilter(Filter.parse(where), node.table.format.value, stop.signal);
+    const query = new WatchFilter(Filter.parse(where), node.table.format, stop.signal);
     const request = { keys: { prefix: Buffer.alloc(0) }, query, limit: 10, waitMs: 0 };
     let page = await node.table.watch({ ...request, after: 'now' });
     for (const f0 of [2, 1]) produce(String(f0), JSON.stringify({ padding, f0 }));

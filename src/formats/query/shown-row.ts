@@ -1,0 +1,168 @@
+import { type Bytes, type Format, plain, type ShownPart, type TableFormat } from '../format.ts';
+import { type Document, documentOf, isValid, quote, skipSpace, skipString, skipValue } from '../json/bytes.ts';
+import { folded, hasPart, soughtLengthMax, stringAt } from './fold.ts';
+import type { Sought } from './sought.ts';
+
+/** The formats by which a row is shown. */
+export type RowFormat = Pick<TableFormat, 'names' | 'key' | 'value'>;
+
+/** Where the key and the value of a row are in one buffer. */
+export interface RowBytes {
+  readonly chunk: { readonly bytes: Buffer };
+  readonly keyStart: number;
+  readonly keyEnd: number;
+  readonly valueStart: number;
+  readonly valueEnd: number;
+}
+
+/** A search folds this many characters in one step. */
+const pieceLength = 32 * 1024;
+/** No match ends before this mark, and no folded text has it. */
+const unfinished = '\u0300';
+const noFields = documentOf('{}');
+
+/** A row as reads show it, for the conditions that go by what users see. It decodes only what a condition asks for. */
+export class ShownRow {
+  /** Whether a search has passed over a part that cannot be decoded, or not yet. */
+  hasUnread = false;
+  readonly #format: RowFormat;
+  readonly #at: RowBytes;
+  readonly #contentType: string | undefined;
+  #parts: readonly ShownPart[] | undefined;
+  #documents: (Document | undefined)[] | undefined;
+  #document: Document | undefined;
+
+  /** Makes a row that stays valid. `key` has one character for each byte. */
+  static of(format: RowFormat, key: string, { latin1, contentType }: Bytes): ShownRow {
+    const bytes = Buffer.from(key + latin1, 'latin1');
+    const at = { chunk: { bytes }, keyStart: 0, keyEnd: key.length, valueStart: key.length, valueEnd: bytes.length };
+    return new ShownRow(format, at, contentType);
+  }
+
+  /** The row is valid until its bytes change. */
+  constructor(format: RowFormat, { chunk, keyStart, keyEnd, valueStart, valueEnd }: RowBytes, contentType?: string) {
+    this.#format = format;
+    // A cursor of the store moves on.
+    this.#at = { chunk, keyStart, keyEnd, valueStart, valueEnd };
+    this.#contentType = contentType;
+  }
+
+  /** The value of the row. */
+  get document(): Document {
+    const { chunk, valueStart, valueEnd } = this.#at;
+    this.#document ??= shownValue(this.#format.value, chunk.bytes, valueStart, valueEnd, this.#contentType).read();
+    return this.#document ?? noFields;
+  }
+
+  /** How many bytes a search reads. */
+  get bytes(): number {
+    const parts = this.#allParts();
+    let bytes = 0;
+    for (let i = 0; i < parts.length; i += 1)
+      bytes += parts[i]!.isVerbatim ? parts[i]!.end - parts[i]!.start : (this.#read(i)?.end ?? 0);
+    return bytes;
+  }
+
+  has(sought: Sought): boolean {
+    const parts = this.#allParts();
+    for (let i = 0; i < parts.length; i += 1) {
+      const part = parts[i]!;
+      if (part.isVerbatim && !sought.mayBeIn(part)) continue;
+      const document = this.#read(i);
+      if (document === undefined || (!part.isVerbatim && !sought.mayBeIn(document))) continue;
+      for (const piece of foldedPieces(document)) if (hasPart(piece, sought.text)) return true;
+    }
+    return sought.text === '';
+  }
+
+  /** Works like `has`, but awaits `pause` after each piece of work, with its size. */
+  async hasInSteps({ text }: Sought, pause: (bytes: number) => Promise<void>): Promise<boolean> {
+    for (const i of this.#allParts().keys()) {
+      for (const piece of foldedPieces(this.#read(i) ?? noFields)) {
+        if (hasPart(piece, text)) return true;
+        // Folding takes longer than a comparison.
+        await pause(4 * piece.length);
+      }
+    }
+    return false;
+  }
+
+  #allParts(): readonly ShownPart[] {
+    const { value } = this.#format;
+    const { chunk, keyStart, keyEnd, valueStart, valueEnd } = this.#at;
+    this.#parts ??= value.searchedParts?.(chunk.bytes, valueStart, valueEnd, this.#contentType) ?? [
+      shownKey(this.#format, chunk.bytes, keyStart, keyEnd),
+      shownValue(value, chunk.bytes, valueStart, valueEnd, this.#contentType),
+    ];
+    return this.#parts;
+  }
+
+  #read(part: number): Document | undefined {
+    this.#documents ??= [];
+    if (!(part in this.#documents)) this.#documents[part] = this.#allParts()[part]!.read();
+    this.hasUnread ||= this.#documents[part] === undefined;
+    return this.#documents[part];
+  }
+}
+
+function shownKey({ names, key: format }: RowFormat, bytes: Buffer, start: number, end: number): ShownPart {
+  const read = (): Document => {
+    const { key } = JSON.parse(`{${format.members(bytes.toString('latin1', start, end))}}`) as { key: string };
+    // A key with fields is shown as a text that holds JSON.
+    const inner = format !== plain.key && names.key !== 'string' && /^\s*["[{]/.test(key) ? documentOf(key) : undefined;
+    return inner !== undefined && isValid(inner) ? inner : documentOf(JSON.stringify(key));
+  };
+  return {
+    bytes,
+    start,
+    end,
+    isVerbatim: format === plain.key || names.key === 'string' || names.key === 'json',
+    read,
+  };
+}
+
+function shownValue(format: Format, bytes: Buffer, start: number, end: number, type: string | undefined): ShownPart {
+  const { documents } = format;
+  const isVerbatim = showsStored(format, start < end ? bytes[start]! : -1, type);
+  const read = (): Document | undefined => {
+    if (isVerbatim) return { bytes, start: skipSpace(bytes, start, end), end, isTyped: false };
+    const json = documents!.shown(bytes.toString('latin1', start, end), type);
+    return json === undefined ? undefined : documentOf(json, true);
+  };
+  return { bytes, start, end, isVerbatim, read };
+}
+
+/** Whether reads show a value that begins with this byte as it is stored. */
+export function showsStored({ documents }: Format, firstByte: number, contentType: string | undefined): boolean {
+  return documents === undefined || (documents.showsStored ?? documents.isAsStored)(firstByte, contentType);
+}
+
+/** Yields the folded texts, numbers and booleans of a document, each ended by NUL. A piece begins with the end of the one before it. */
+function* foldedPieces(document: Document): Generator<string, void> {
+  const { bytes, end } = document;
+  let [texts, overlap] = ['', ''];
+  for (let at = document.start; at < end; ) {
+    const first = bytes[at]!;
+    const after = Math.max(
+      at + 1,
+      first === quote ? skipString(bytes, at, end) : isWord(first) ? skipValue(bytes, at, end) : 0,
+    );
+    const isName = first === quote && after < end && bytes[skipSpace(bytes, after, end)] === 0x3a;
+    if (first === quote) texts += isName ? '\0' : `${stringAt(document, at)}\0`;
+    else if (isWord(first)) texts += first === 0x6e ? '\0' : `${bytes.toString('latin1', at, after)}\0`;
+    at = after;
+    while (texts.length > pieceLength) {
+      // Folding needs both halves of a surrogate pair, and both parts of й.
+      const cut = pieceLength + Number(/[\udc00-\udfff]|\u0306|\u0308/.test(texts[pieceLength]!));
+      const piece = overlap + folded(texts.slice(0, cut));
+      yield piece + unfinished;
+      [texts, overlap] = [texts.slice(cut), piece.slice(-soughtLengthMax)];
+    }
+  }
+  yield overlap + folded(texts);
+}
+
+/** Whether a number, `true`, `false` or `null` begins with this byte. */
+function isWord(byte: number): boolean {
+  return byte === 0x2d || (byte >= 0x30 && byte <= 0x39) || byte === 0x74 || byte === 0x66 || byte === 0x6e;
+}
