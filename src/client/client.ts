@@ -67,7 +67,7 @@ import type {
   WrittenData,
 } from './wire/database-data.ts';
 
-export type { Aggregate, Aggregates, Group, Where } from '../formats/query/javascript.ts';
+export type { Aggregate, Aggregates, Every, Group, Where } from '../formats/query/javascript.ts';
 export type { Include } from '../web/types.ts';
 export type { Bytes, OnlyIf } from './arguments.ts';
 export type { TlsOptions } from './connection.ts';

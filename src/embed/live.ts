@@ -33,7 +33,7 @@ export type LiveGroupOptions<By extends string = string, Values extends Aggregat
   Values
 > &
   Pick<LiveFindOptions, 'limit' | 'signal'> &
-  ({ readonly by: readonly By[] } | { readonly values: Values });
+  (Required<Pick<GroupOptions<By>, 'by'>> | { readonly values: Values });
 
 export type LiveOptions = LiveFindOptions | LiveCountOptions | LiveGroupOptions;
 

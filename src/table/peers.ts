@@ -76,6 +76,10 @@ export interface HolderQuery extends Pick<QueryTexts, 'sort' | 'limit' | 'after'
   readonly where: string;
   /** Sent together with `count`, which is all that a node without groups then returns. */
   readonly group?: string | undefined;
+  /** Replaces `group` if that has `every`. An older node then returns no groups, which tells that it is too old. */
+  readonly rangeGroup?: string | undefined;
+  /** The time from which the relative constants of `where` count, if it has any. */
+  readonly nowMs?: number | undefined;
   readonly prefixes: readonly Buffer[];
 }
 
@@ -89,6 +93,8 @@ export interface HeldMatches {
   readonly groups1?: readonly string[] | undefined;
   /** See `Groups.passedOver`. Older nodes do not send it. */
   readonly passedOver?: readonly (readonly string[])[] | undefined;
+  /** Repeats that of the question. Older nodes take a relative constant for an object, and do not send it. */
+  readonly nowMs?: number | undefined;
   readonly index: string | undefined;
   readonly examined: number;
   readonly notJson: number;

@@ -110,7 +110,7 @@ export function* hintsOf(
     ? [...(isEmpty ? query.filter.fields : []), ...(result.idleFields ?? []).map(needing)]
     : [];
   const sampled = doubted.length === 0 ? [] : yield* hintsFor(table, query, doubted, deadline);
-  const passed = result.passedOver?.flatMap((kinds, i) => passedOverHints(query.grouping!.values[i]!, kinds)) ?? [];
+  const passed = result.passedOver === undefined ? [] : passedOverHints(query.grouping!, result.passedOver);
   const unmatched = explains && inclusion && query.after === undefined ? yield* inclusion.hints() : [];
   const hints = [...sampled, ...passed, ...unmatched];
   if (result.undecodedField !== undefined) hints.push(undecodedHint(result.undecodedField));

@@ -95,13 +95,18 @@ type NumbersFor<V> = V extends unknown ? (IsDecimal<V> extends true ? Numeric : 
 
 type Text<V> = unknown extends V ? string : [Extract<Item<V>, string>] extends [never] ? never : string;
 
+type Span = `${number}${'s' | 'm' | 'h' | 'd' | 'w' | 'mo' | 'y'}`;
+
+/** The bound of a range. It may be relative, such as `{ $now: '-1h' }`. */
+type Bound<V> = Constant<V> | { readonly $now: Span | (string & {}) };
+
 interface Operators<V> {
   readonly $eq?: unknown extends V ? unknown : Constant<V>;
   readonly $ne?: unknown extends V ? unknown : Constant<V>;
-  readonly $gt?: Constant<V>;
-  readonly $gte?: Constant<V>;
-  readonly $lt?: Constant<V>;
-  readonly $lte?: Constant<V>;
+  readonly $gt?: Bound<V>;
+  readonly $gte?: Bound<V>;
+  readonly $lt?: Bound<V>;
+  readonly $lte?: Bound<V>;
   readonly $in?: readonly (unknown extends V ? unknown : Constant<V>)[];
   readonly $nin?: readonly (unknown extends V ? unknown : Constant<V>)[];
   readonly $exists?: boolean;
@@ -131,8 +136,15 @@ type Aggregate<T> =
   | { readonly $min: Field<T> }
   | { readonly $max: Field<T> };
 
+/** Groups by ranges: a length of time such as `1h`, with the zone in which days begin, or a width for numbers. */
+interface Every<T> {
+  readonly field: Field<T>;
+  readonly every: Span | (string & {}) | number;
+  readonly zone?: string | undefined;
+}
+
 interface Grouping<T> {
-  readonly by?: readonly Field<T>[];
+  readonly by?: readonly (Field<T> | Every<T>)[];
   readonly values?: { readonly [name: string]: Aggregate<T> };
 }
 
@@ -231,7 +243,9 @@ export type Strict<Given, Allowed> = unknown extends Allowed
             : Strict<Given[K], Member<Objects<Allowed>, K>>;
         };
 
-type By<G> = G extends { readonly by: readonly (infer F extends string)[] } ? F : never;
+type ByItem<G> = G extends { readonly by: readonly (infer I)[] } ? I : never;
+type NameOf<I> = I extends { readonly field: infer F extends string } ? F : Extract<I, string>;
+type By<G> = NameOf<ByItem<G>>;
 type Values<G> = G extends { readonly values: infer V } ? V : Record<never, never>;
 
 /** The rules that depend on the query itself. */
@@ -278,8 +292,12 @@ type Aggregated<T, A> = A extends { readonly $count: unknown }
 type Group<T, G> = {
   -readonly [K in By<G> | keyof Values<G>]: K extends keyof Values<G>
     ? Aggregated<T, Values<G>[K]>
-    : Grouped<Item<At<T, K>>>;
+    : K extends ByItem<G>
+      ? Grouped<Item<At<T, K>>>
+      : RangeStart<Extract<ByItem<G>, { readonly field: K }>> | null;
 } & {};
+
+type RangeStart<I> = I extends { readonly every: string } ? string : number | ExactNumber;
 
 /** A row with the `fields` that `Q` asks for. */
 type Selected<T, Q> = Q extends { readonly fields: readonly (infer F)[] } ? Picked<T, F> : T;

@@ -1,3 +1,4 @@
+import { isSameNumber } from '../../formats/numbers.ts';
 import { integer, type OptionType, text } from '../../runtime/options/option-types.ts';
 import type { ValuesOf } from '../../runtime/options/read-options.ts';
 import { includeFlag } from '../includes.ts';
@@ -22,6 +23,18 @@ const rowCount: OptionType<number> = {
   parse: (value) => (value === 'all' ? Number.POSITIVE_INFINITY : integer(1, Number.MAX_SAFE_INTEGER).parse(value)),
 };
 
+const fieldRanges: OptionType<{ readonly field: string; readonly every: string | number }> = {
+  label: 'a field with a length of time or a width, such as ts=1h or price=10',
+  placeholder: 'FIELD=LENGTH',
+  parse: (value) => {
+    const [, name = '', length] = /^(.+)=([^=]+)$/s.exec(value) ?? [];
+    const [field, other] = splitFields(name);
+    if (!field || other !== undefined || length === undefined) return undefined;
+    const isWidth = /^[\d.]+(e[+-]?\d+)?$/.test(length) && isSameNumber(length, String(Number(length)));
+    return { field, every: isWidth ? Number(length) : length };
+  },
+};
+
 export const queryFlags = {
   where: whereFlag,
   search: {
@@ -39,6 +52,15 @@ export const queryFlags = {
   include: includeFlag,
   limit: { type: rowCount, help: `The most entries or groups to print. Default: ${defaultLimit}.` },
   group: { type: fieldList, many: true, help: 'Print a line for each different value of these fields.' },
+  every: {
+    type: fieldRanges,
+    many: true,
+    help: 'Print a line for each range of a field: ts=1h with the units s, m, h, d, w, mo and y, or price=10.',
+  },
+  zone: {
+    type: text(/^.+$/, 'the name of a time zone', 'ZONE'),
+    help: 'The time zone in which the days of --every begin, such as Europe/Madrid. Default: UTC.',
+  },
   count: { help: 'Print how many entries match, in all or in each group.' },
   sum: { type: fieldList, many: true, help: 'Print the exact sum of the numbers in each of these fields.' },
   avg: { type: fieldList, many: true, help: 'Print their average.' },

@@ -60,7 +60,9 @@ export function questionOf(flags: QueryFlags): Question {
 function shapeOf(flags: QueryFlags): Pick<Question, 'kind' | 'columns'> & { readonly members: object } {
   const [sort, fields] = [flags.sort.flat(), flags.fields.flat()];
   const order = sort.length > 0 ? { sort } : {};
-  if (flags.group.length > 0 || operators.some((operator) => flags[operator].length > 0)) {
+  if (flags.zone !== undefined && flags.every.every(({ every }) => typeof every === 'number'))
+    throw new UsageError('--zone goes with a length of time in --every, such as --every ts=1d');
+  if (flags.group.length > 0 || flags.every.length > 0 || operators.some((operator) => flags[operator].length > 0)) {
     if (fields.length > 0) {
       throw new UsageError(
         'groups have no --fields: choose their columns with --group, --count, --sum, --avg, --min and --max',
@@ -81,12 +83,15 @@ function shapeOf(flags: QueryFlags): Pick<Question, 'kind' | 'columns'> & { read
 
 /** Values get names such as `sum_price`, which need no quotes in a shell. */
 function groupOf(flags: QueryFlags): { readonly columns: readonly string[]; readonly group: object } {
-  const by = [...new Set(flags.group.flat())];
+  const ranges = flags.every.map((item) => (typeof item.every === 'number' ? item : { ...item, zone: flags.zone }));
+  const ranged = ranges.map(({ field }) => field);
+  const plain = [...new Set(flags.group.flat())].filter((field) => !ranged.includes(field));
+  const by = [...ranges, ...plain];
   const computed = operators.flatMap((operator) =>
     [...new Set(flags[operator].flat())].map((field) => [`${operator}_${field}`, { [`$${operator}`]: field }] as const),
   );
   const counted = flags.count || computed.length === 0 ? [['count', { $count: {} }] as const] : [];
-  const columns = [...by];
+  const columns = [...ranged, ...plain];
   const values: Record<string, object> = {};
   for (const [wanted, value] of [...counted, ...computed]) {
     let name: string = wanted;

@@ -3,6 +3,7 @@ import { backslash, type Document, passingDocumentOf, quote, skipValue } from '.
 import { isSameNumber, queriedFloat } from '../numbers.ts';
 import { tags } from '../sort-text.ts';
 import { comparableText, isClock, parseTime, type Time, timeForms } from '../times/time.ts';
+import { momentOf } from './time-value.ts';
 import { type Kind, kindAt, kinds, textAt, timeMarkAt } from './value-text.ts';
 
 const likeNumber = /^"-?(0|[1-9]\d*)(\.\d+)?"$/;
@@ -24,6 +25,8 @@ export class Constant {
   readonly typed: Constant | undefined;
   /** What it means for a time, by `timeMarkAt`. */
   readonly times: readonly (Meaning | undefined)[];
+  /** What it means for a time with a date, as `momentOf` gives it. It is NaN unless the constant is the text of such a time. */
+  readonly moment: number;
   /** The nearest double to a number. */
   readonly nearest: number;
   readonly #isShort: boolean;
@@ -48,6 +51,7 @@ export class Constant {
     this.typed = typeof typed === 'string' ? new Constant(typed, false) : undefined;
     const time = hasTyped && text !== undefined ? timeOf(text, isBound) : extended;
     this.times = typeof time === 'object' ? inEachForm(time) : noTimes;
+    this.moment = typeof time === 'object' && !isClock(time.form) ? momentOf(time) : Number.NaN;
   }
 
   /** Whether a value equals it exactly if their sort texts are equal. */

@@ -23,10 +23,26 @@ export interface Test {
   readonly sought?: string;
   /** Set if the test goes by the text that reads show of a time. It then also holds if `compared` finds a time, and `shown` passes in the shown row. */
   readonly onTimes?: { readonly compared: Visitor; readonly shown: Visitor };
+  /** Set if a time passes exactly if its moment is in this range. Plain text counts as a time only with `readsText`. */
+  readonly times?: (Moments & { readonly readsText?: boolean }) | undefined;
   /** Set if an index can serve the test. */
   readonly condition?: Condition | undefined;
   /** Whether a document with no array on the path passes if it meets `condition`. */
   readonly isExact?: boolean;
+}
+
+/** The moments from `low` to `high`, as `momentAt` gives them. */
+export interface Moments {
+  readonly low: number;
+  readonly high: number;
+}
+
+/** Returns the moments above or below a whole ms. */
+export function timesBeyond(boundMs: number, isAbove: boolean, includes: boolean): Moments {
+  const gap = includes ? 0 : 0.5;
+  return isAbove
+    ? { low: boundMs + gap, high: Number.POSITIVE_INFINITY }
+    : { low: Number.NEGATIVE_INFINITY, high: boundMs - gap };
 }
 
 /** Sort texts from `from` on, and before `to`. */

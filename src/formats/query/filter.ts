@@ -18,6 +18,7 @@ import {
 import { folded, soughtLengthMax } from './fold.ts';
 import { compared, containing, equalTo, oneOf, prefixed } from './operators.ts';
 import { invalid, Path, shown } from './path.ts';
+import { comparedWithTime, isRelative, relativeExample, relativeMs } from './relative.ts';
 import { type RowFormat, ShownRow } from './shown-row.ts';
 import { Sought } from './sought.ts';
 
@@ -52,17 +53,21 @@ export class Filter implements Clause {
   readonly needsShownRow: boolean;
   /** In the order of the text, from all levels of `$and` and `$or`. */
   readonly fields: FieldFilter[] = [];
+  /** The time from which relative constants count. */
+  readonly nowMs: number;
+  /** Whether it has a relative constant. Such a filter means nothing until `at` has told it the time. */
+  isRelative = false;
   #operators = 0;
   #searches = 0;
   #searchedBytes = 0;
 
   /** Throws `parameter_invalid`. */
-  static parse(json: string): Filter {
+  static parse(json: string, nowMs = 0): Filter {
     const document = passingDocumentOf(json);
     if (document.end > filterLimits.bytes) throw invalid(`A filter may have up to ${filterLimits.bytes} bytes.`);
     if (!isValid(document))
       throw invalid('The filter is not JSON, or is nested too deeply. Write one like {"price":{"$lt":5}}.');
-    return new Filter(json, (filter) => filter.#filter(json.trim(), 1));
+    return new Filter(json, (filter) => filter.#filter(json.trim(), 1), nowMs);
   }
 
   /** Each field equals its value, which is valid JSON. Throws `parameter_invalid`. */
@@ -85,12 +90,24 @@ export class Filter implements Clause {
     });
   }
 
-  private constructor(json: string, parse: (filter: Filter) => Expr) {
+  private constructor(json: string, parse: (filter: Filter) => Expr, nowMs = 0) {
     this.json = json;
+    this.nowMs = nowMs;
     this.expr = parse(this);
     this.hasSearch = hasSearch(this.expr);
     this.needsShownRow = needsShownRow(this.expr);
     ({ conditions: this.conditions, isExact: this.isExact, alternatives: this.alternatives } = clauseOf(this.expr));
+  }
+
+  /** Returns the filter as it is meant at this time. */
+  at(nowMs: number): Filter {
+    return this.isRelative ? Filter.parse(this.json, Math.floor(nowMs)) : this;
+  }
+
+  /** Returns the filter for a user that cannot follow the clock, such as "A watch". Throws `parameter_invalid` if it is relative. */
+  fixedFor(user: string): Filter {
+    if (!this.isRelative) return this;
+    throw invalid(`${user} cannot follow the clock, so its filter cannot have $now. Write a fixed time.`);
   }
 
   matches(document: Document, row?: ShownRow): boolean {
@@ -167,7 +184,11 @@ export class Filter implements Clause {
 
   #field(path: Path, json: string, depth: number): Expr {
     const operators = operatorsIn(json) ?? [['$eq', json]];
-    const tests = operators.map(([name, value]) => this.#operator(path, name, value, depth));
+    const tests = operators.map(([name, value]) =>
+      name === '$now' || isRelative(value)
+        ? this.#relative(path, name, value)
+        : this.#operator(path, name, value, depth),
+    );
     return joined('and', tests);
   }
 
@@ -205,6 +226,14 @@ export class Filter implements Clause {
           ? unknown(name)
           : invalid(`${shown(name)} stands among operators. Write "${path.name}.NAME" for a field inside.`);
     }
+  }
+
+  #relative(path: Path, name: string, json: string): Expr {
+    this.#count();
+    if (!/^\$[gl]te?$/.test(name))
+      throw invalid(`$now stands only as the bound of $gt, $gte, $lt or $lte, as in ${relativeExample}.`);
+    this.isRelative = true;
+    return comparedWithTime(path, relativeMs(json, this.nowMs), name.startsWith('$g'), name.endsWith('e'));
   }
 
   #count(): void {

@@ -84,7 +84,7 @@ function includeOf(name: string, json: string, depth: number): Include {
   return {
     name,
     link: linkOf(texts, place),
-    where: read('where', Filter.parse),
+    where: read('where', (text) => Filter.parse(text).fixedFor(place)),
     fields: read('fields', (text) => new Projection(namesIn(text, `${place}: "fields"`))),
     order: read('sort', (text) => new Order(namesIn(text, `${place}: "sort"`))),
     limit: read('limit', (text) => {

@@ -56,10 +56,19 @@ export type Aggregate =
 
 export type Aggregates = Readonly<Record<string, Aggregate>>;
 
+/** An item of `by` that groups by ranges. Its member in each group is the start of the range. */
+export interface Every<Field extends string = string> {
+  readonly field: Field;
+  /** A length of time such as `15m`, `1d` or `3mo`, or a width for numbers. */
+  readonly every: string | number;
+  /** The time zone whose clocks and calendar count, such as `Europe/Madrid`. UTC by default. */
+  readonly zone?: string | undefined;
+}
+
 /** The `group` of docs/QUERIES.md. */
 export interface GroupBy<By extends string = string, Values extends Aggregates = Aggregates> {
   /** Rows with equal values in these fields form a group. By default, all rows form one. */
-  readonly by?: readonly By[];
+  readonly by?: readonly (By | Every<By>)[];
   /** What to compute, by the name that it gets in each group, such as `{ worth: { $sum: 'price' } }`. */
   readonly values?: Values;
 }
@@ -87,7 +96,12 @@ export function groupJson({ by, values }: GroupBy): string {
     if (isPlainObject(value) && Object.values(value).every(isOperand)) continue;
     throw new TypeError(`values.${name} must have an operator and its field. Write values ${example}`);
   }
-  return JSON.stringify({ by: by === undefined ? undefined : fieldNames('by', by), values });
+  const isItem = (item: unknown): boolean => typeof item === 'string' || isPlainObject(item);
+  if (by !== undefined && !(Array.isArray(by) && Array.from(by).every(isItem)))
+    throw new TypeError(
+      "by must be an array of names, such as ['price'], or of ranges, such as { field: 'ts', every: '1h' }",
+    );
+  return JSON.stringify({ by, values });
 }
 
 /** Stricter than `parseExactly`: the digits of a sum are exact, so a double that only prints like them is not enough. */

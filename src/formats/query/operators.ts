@@ -1,6 +1,6 @@
 import { type Document, skipValue } from '../json/bytes.ts';
 import { type Constant, shortNumberAt } from './constant.ts';
-import type { Condition, Test, TextRange } from './expr.ts';
+import { type Condition, type Test, type TextRange, timesBeyond } from './expr.ts';
 import { foldedAt, hasPart } from './fold.ts';
 import { invalid, type Path, type Visitor } from './path.ts';
 import { type Kind, kindAt, kinds, successor, textAt, timeMarkAt } from './value-text.ts';
@@ -69,7 +69,8 @@ export function compared(path: Path, constant: Constant, isAbove: boolean, inclu
   const condition = constant.kind === kinds.array ? undefined : { path, ranges };
   // A range of texts also has the entries of times, which compare only with times.
   const isExact = constant.kind === kinds.number;
-  return { op: 'test', path, visit: holds, numbers: numbersIn(constant.meanings), condition, isExact };
+  const times = Number.isInteger(constant.moment) ? timesBeyond(constant.moment, isAbove, includes) : undefined;
+  return { op: 'test', path, visit: holds, numbers: numbersIn(constant.meanings), times, condition, isExact };
 }
 
 export function prefixed(path: Path, { kind, text }: Constant): Test {

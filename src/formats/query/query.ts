@@ -62,6 +62,11 @@ export function parseQuery(texts: QueryTexts): Query {
   };
 }
 
+/** Returns the query as it is meant at this time. */
+export function queryAt<T extends Query>(query: T, nowMs: number): T {
+  return query.filter.isRelative ? { ...query, filter: query.filter.at(nowMs) } : query;
+}
+
 function checkGrouped({ names }: Grouping, order: Order, { fields, include }: QueryTexts): void {
   if (include !== undefined) throw invalid('Groups have no entries to include rows in, so leave "include" out.');
   if (fields !== undefined) throw invalid('Groups have the members that "group" names, so leave "fields" out.');

@@ -12,7 +12,10 @@ const hidden = '"?"';
 export function shapeOf({ filter, grouping, texts, isCount }: Query): string {
   const where = filterShape(filter.json.trim());
   const values = grouping?.values.map(({ name, operator, path }) => [name, { [operator]: path?.name ?? {} }]);
-  const group = grouping && { by: grouping.by.map(({ name }) => name), values: Object.fromEntries(values!) };
+  const by = grouping?.by.map(({ name }, i) =>
+    grouping.ranges[i] ? { field: name, ...grouping.ranges[i].members } : name,
+  );
+  const group = grouping && { by, values: Object.fromEntries(values!) };
   const others = JSON.stringify({
     group,
     sort: texts.sort?.length ? texts.sort : undefined,

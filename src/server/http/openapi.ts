@@ -355,7 +355,7 @@ const schemas = {
       type: 'object',
       additionalProperties: true,
       description:
-        'Return groups in place of entries: `by` has fields, and `values` has `$count`, `$sum`, `$avg`, `$min` or `$max` for each name.',
+        'Return groups in place of entries: `by` has fields, or ranges such as `{"field":"ts","every":"1h","zone":"Europe/Madrid"}` and `{"field":"price","every":10}`. `values` has `$count`, `$sum`, `$avg`, `$min` or `$max` for each name.',
     },
     'sort?': { type: 'array', items: string },
     'fields?': { type: 'array', items: string },

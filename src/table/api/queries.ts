@@ -1,5 +1,5 @@
 import { membersOf } from '../../formats/json/text.ts';
-import type { Query } from '../../formats/query/query.ts';
+import { type Query, queryAt } from '../../formats/query/query.ts';
 import { BitacoraError, orError } from '../../runtime/errors.ts';
 import { type Consistency, timed } from '../consistency.ts';
 import { Includes } from '../include/includes.ts';
@@ -52,7 +52,7 @@ export class QueryApi extends ApiGroup {
     const { table } = this;
     table.kind.checkQuery?.(query);
     const startMs = table.clock.monotonicMs();
-    const within = this.rights.view('read').ask(query);
+    const within = this.#viewed(query);
     const result = within.view.isEmpty || table.kind.hasRecords ? undefined : table.queryAtOnce(within);
     let bytes = 0;
     for (const [, { latin1 }] of result?.entries ?? []) bytes += latin1.length;
@@ -93,9 +93,14 @@ export class QueryApi extends ApiGroup {
     const { kind, name } = this.table;
     kind.checkQuery?.(query);
     if (query.texts.prefix?.length) kind.refuse?.('prefix', name);
-    const within = this.rights.view('read').ask(query);
+    const within = this.#viewed(query);
     if (within.view.isEmpty) throw this.rights.refusal('read');
     return within;
+  }
+
+  /** Puts the query into the client's view, and counts its relative constants from now. */
+  #viewed(query: Query): ViewedQuery {
+    return this.rights.view('read').ask(queryAt(query, this.table.clock.nowMs()));
   }
 
   #includes(text: string | undefined, isQuiet = false): Includes | undefined {

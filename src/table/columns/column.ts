@@ -1,7 +1,8 @@
 import { type Document, missing } from '../../formats/json/bytes.ts';
 import { doubleAt } from '../../formats/query/constant.ts';
 import { Path } from '../../formats/query/path.ts';
-import { kindAt, kinds } from '../../formats/query/value-text.ts';
+import { isDateAt, momentAt } from '../../formats/query/time-value.ts';
+import { kindAt, kinds, timeMarkAt } from '../../formats/query/value-text.ts';
 import { codes, Dictionary } from './dictionary.ts';
 import { FoldedTexts } from './folded-texts.ts';
 
@@ -17,6 +18,10 @@ export const noCodes = new Uint32Array(pageRows);
 export class Cells {
   numbers = noNumbers;
   codes = noCodes;
+  /** The moment of each cell that is a time, beside its code. It is NaN for a date, whose code many rows share, and for any other value. */
+  moments: Float64Array | undefined;
+  /** Whether no cell has ever lacked a moment. */
+  hasOnlyMoments = true;
   /** The bytes of the longest value. */
   longest = 8;
 }
@@ -31,6 +36,8 @@ export class Column {
   readonly texts = new FoldedTexts(this.dictionary);
   /** As in `Document`, for all its doubles. */
   areNumbersTyped: boolean | undefined;
+  /** Whether a moment has come from plain text, which most filters compare as text. */
+  hasTimeTexts = false;
   /** Whether a scan has passed over all rows. */
   isBuilt = false;
   isDropped = false;
@@ -51,6 +58,7 @@ export class Column {
   put(cells: Cells, offset: number, row: Document, isUnknown = false): boolean {
     const reached = this.path.reach(row);
     const { document, at } = reached;
+    this.#putMoment(cells, offset, document, at);
     const number = at !== missing && kindAt(document, at) === kinds.number ? doubleAt(document, at) : Number.NaN;
     if (!Number.isNaN(number)) this.areNumbersTyped ??= document.isTyped;
     if (!Number.isNaN(number) && this.areNumbersTyped === document.isTyped) {
@@ -67,6 +75,18 @@ export class Column {
       cells.longest = Math.max(cells.longest, entry.end - entry.start);
     }
     return code !== codes.unfit;
+  }
+
+  #putMoment(cells: Cells, offset: number, document: Document, at: number): void {
+    const moment = momentAt(document, at);
+    if (Number.isNaN(moment) || isDateAt(document, at)) {
+      cells.hasOnlyMoments = false;
+      if (cells.moments !== undefined) cells.moments[offset] = Number.NaN;
+      return;
+    }
+    cells.moments ??= this.#counted(new Float64Array(pageRows).fill(Number.NaN));
+    cells.moments[offset] = moment;
+    this.hasTimeTexts ||= timeMarkAt(document, at) === 0;
   }
 
   #counted<T extends Float64Array | Uint32Array>(array: T): T {

@@ -1,5 +1,6 @@
-import { groupLimits } from '../../formats/query/groups/grouping.ts';
 import type { Groups } from '../../formats/query/groups/groups.ts';
+import { groupLimits } from '../../formats/query/groups/limits.ts';
+import type { RangeIds } from '../../formats/query/groups/range-ids.ts';
 import type { Operand, Pairs } from '../../formats/query/groups/totals.ts';
 import { valueTextOf } from '../../formats/query/groups/value-texts.ts';
 import { withRoomFor } from '../../runtime/with-room.ts';
@@ -25,8 +26,12 @@ const listedMax = 1 << 19;
 class FieldCells {
   /** Set if `idOf` has returned `several`. */
   ids: readonly number[] = [];
-  cells!: Cells;
-  readonly column: Column;
+  #cells!: Cells;
+  /** The points of the page, if the field has `every` and the page has nothing but NaN beside them. */
+  #points: Float64Array | undefined;
+  readonly #column: Column;
+  readonly #rangeIds: RangeIds | undefined;
+  readonly #areTimes: boolean;
   readonly #groups: Groups;
   readonly #field: number;
   readonly #idOfNumber = new Map<number, number>();
@@ -36,28 +41,53 @@ class FieldCells {
   #listed = 0;
 
   constructor(groups: Groups, field: number, column: Column) {
-    this.column = column;
+    this.#column = column;
     this.#groups = groups;
     this.#field = field;
+    this.#rangeIds = groups.rangeIds[field];
+    this.#areTimes = groups.grouping.ranges[field]?.areTimes ?? false;
+  }
+
+  turnTo(page: number): void {
+    const cells = this.#column.pages[page]!;
+    this.#cells = cells;
+    if (this.#areTimes) this.#points = cells.moments;
+    else this.#points = this.#rangeIds !== undefined && cells.codes === noCodes ? cells.numbers : undefined;
   }
 
   /** For the only field: makes a pair of each row from `first` on, at the same place, while its code has one known value. Returns where that ends. */
   pairKnown(offsets: Uint16Array, first: number, count: number): number {
-    const end = lookUp(this.cells.codes, this.#known, offsets, first, count, pairGroups);
+    const end =
+      this.#points === undefined
+        ? lookUp(this.#cells.codes, this.#known, offsets, first, count, pairGroups)
+        : this.#lookUpPoints(this.#points, offsets, first, count);
     if (end > first) pairOffsets.set(offsets.subarray(first, end), first);
     return end;
   }
 
+  #lookUpPoints(points: Float64Array, offsets: Uint16Array, first: number, count: number): number {
+    for (let row = first; ; row += 1) {
+      row = this.#rangeIds!.lookUp(points, offsets, row, count, pairGroups);
+      const id = row === count ? several : this.idOf(offsets[row]!);
+      if (id === several) return row;
+      pairGroups[row] = id;
+    }
+  }
+
   idOf(offset: number): number {
-    const code = this.cells.codes[offset]!;
+    const point = this.#points === undefined ? Number.NaN : this.#points[offset]!;
+    if (!Number.isNaN(point)) return this.#rangeIds!.idOf(point);
+    const code = this.#cells.codes[offset]!;
     const known = code < this.#known.length ? this.#known[code]! : 0;
     if (known > 0) return known - 1;
-    if (code === codes.number) return this.#idOfDouble(this.cells.numbers[offset]!);
+    if (code === codes.number) return this.#idOfDouble(this.#cells.numbers[offset]!);
     this.ids = known < 0 ? this.#lists[-known - 1]! : this.#read(code);
     return this.ids.length === 1 ? this.ids[0]! : several;
   }
 
   #idOfDouble(number: number): number {
+    if (this.#areTimes) return this.#groups.idOfUnranged(this.#field, 'numbers');
+    if (this.#rangeIds !== undefined) return this.#rangeIds.idOf(number);
     let id = this.#idOfNumber.get(number);
     if (id === undefined) {
       id = this.#groups.idOf(this.#field, valueTextOf(number));
@@ -67,7 +97,7 @@ class FieldCells {
   }
 
   #read(code: number): readonly number[] {
-    const ids = this.#groups.idsOf(this.#field, this.column.dictionary.read(code));
+    const ids = this.#groups.idsOf(this.#field, this.#column.dictionary.read(code));
     if (code >= sharedCodesMax || (ids.length !== 1 && this.#listed > listedMax)) return ids;
     this.#known = withRoomFor(code, this.#known);
     this.#known[code] = ids.length === 1 ? ids[0]! + 1 : -this.#lists.push(ids);
@@ -95,7 +125,7 @@ export class GroupCells {
   /** Adds the first rows of the block, at least one, and returns how many. */
   add({ page, offsets, count }: Block): number {
     const [groups, fields] = [this.#groups, this.#fields];
-    for (const field of fields) field.cells = field.column.pages[page]!;
+    for (const field of fields) field.turnTo(page);
     let [row, pairs] = [0, 0];
     for (; row < count && pairs < this.#pairsMax; row += 1) {
       if (fields.length === 1 && row === pairs) {

@@ -1,7 +1,7 @@
 import { documentOf } from '../../formats/json/bytes.ts';
 import type { Expr, Test } from '../../formats/query/expr.ts';
 import { withRoomFor } from '../../runtime/with-room.ts';
-import { type Column, noCodes, pageRows } from './column.ts';
+import { type Cells, type Column, noCodes, pageRows } from './column.ts';
 import { codes, sharedCodesMax } from './dictionary.ts';
 import { verdicts } from './folded-texts.ts';
 import { between, passing } from './loops.ts';
@@ -116,6 +116,8 @@ export class ColumnTest implements Selector {
     const numbersOnly = this.selectWith(this, page, offsets, count);
     if (numbersOnly !== undefined) return numbersOnly;
     const { numbers, codes: byOffset } = this.column.pages[page]!;
+    const moments = this.#momentsOf(this.column.pages[page]!);
+    if (moments !== undefined) return this.#selectTimes(moments, page, offsets, count);
     const progress = { next: 0, kept: 0 };
     while (progress.next < count) {
       passing(byOffset, this.#verdicts, offsets, count, progress);
@@ -132,12 +134,38 @@ export class ColumnTest implements Selector {
     return progress.kept;
   }
 
-  /** Like `select` for both tests. undefined: they are not two ranges on one page of doubles. */
+  /** Like `select` for both tests. Returns undefined unless they are two ranges on one page of only doubles or only times. */
   selectWith(other: ColumnTest, page: number, offsets: Uint16Array, count: number): number | undefined {
     const cells = this.column.pages[page]!;
-    if (other.column !== this.column || cells.codes !== noCodes || this.#points || other.#points) return undefined;
-    const [own, others] = [this.#range ?? this.#findRange(), other.#range ?? other.#findRange()];
-    return between(cells.numbers, Math.max(own.low, others.low), Math.min(own.high, others.high), offsets, count);
+    if (other.column !== this.column) return undefined;
+    const moments = cells.hasOnlyMoments && other.#momentsOf(cells) ? this.#momentsOf(cells) : undefined;
+    if (moments === undefined && (cells.codes !== noCodes || this.#points || other.#points)) return undefined;
+    const own = moments ? this.#test.times! : (this.#range ?? this.#findRange());
+    const others = moments ? other.#test.times! : (other.#range ?? other.#findRange());
+    const [low, high] = [Math.max(own.low, others.low), Math.min(own.high, others.high)];
+    return between(moments ?? cells.numbers, low, high, offsets, count);
+  }
+
+  /** Returns the moments of a page, if they decide this test. */
+  #momentsOf({ moments }: Cells): Float64Array | undefined {
+    const { times } = this.#test;
+    return times !== undefined && (times.readsText || !this.column.hasTimeTexts) ? moments : undefined;
+  }
+
+  /** Selects from a page that has times among other values. */
+  #selectTimes(moments: Float64Array, page: number, offsets: Uint16Array, count: number): number {
+    const { numbers, codes: byOffset } = this.column.pages[page]!;
+    const { low, high } = this.#test.times!;
+    let kept = 0;
+    for (let i = 0; i < count; i += 1) {
+      const offset = offsets[i]!;
+      const moment = moments[offset]!;
+      offsets[kept] = offset;
+      if (!Number.isNaN(moment)) kept += +(moment >= low) & +(moment <= high);
+      else if (byOffset[offset] === codes.number) kept += this.#passes(numbers[offset]!);
+      else kept += this.#verdictOn(byOffset[offset]!) - verdicts.fails;
+    }
+    return kept;
   }
 
   #passes(number: number): number {

@@ -1,5 +1,6 @@
 import { createHash } from 'node:crypto';
 import type { Place } from '../../formats/query/order.ts';
+import { queryAt } from '../../formats/query/query.ts';
 import { Backoff } from '../../runtime/clock.ts';
 import { BitacoraError } from '../../runtime/errors.ts';
 import type { Logger } from '../../runtime/logger.ts';
@@ -48,8 +49,8 @@ export interface SharedQueryParts extends Omit<LiveRequest, 'onNews'> {
   resize(moreBytes: number): void;
 }
 
-/** With SHARD, a query runs again after this time. */
-const shardIntervalMs = 1_000;
+/** With SHARD or a relative constant, a query runs again after this time. */
+const intervalMs = 1_000;
 const retryMsMin = 100;
 const retryMsMax = 5_000;
 /** Timers cannot wait for as long as values may live. */
@@ -59,7 +60,8 @@ const itemBytes = 300;
 
 /** One query with its latest result, for all clients that have asked the same with the same rights. */
 export class SharedQuery implements Kept {
-  readonly query: ViewedQuery;
+  /** Its relative constants count from the beginning of the latest run. */
+  query: ViewedQuery;
   horizon: Place | undefined;
   /** Each is called after a run whose outcome may be new to it. */
   readonly listeners = new Set<() => void>();
@@ -98,7 +100,8 @@ export class SharedQuery implements Kept {
     const { page, error } = this.#outcome ?? {};
     // Hints depend on rows that do not match, also on those of included tables.
     const hasOldHints = !!page?.hints.length && (includes !== undefined || concerns.changes !== this.#outcomeChanges);
-    if (needsRun || table.shard !== undefined || error !== undefined || hasOldHints) this.outdate();
+    const isAging = table.shard !== undefined || this.query.filter.isRelative;
+    if (needsRun || isAging || error !== undefined || hasOldHints) this.outdate();
     this.#hasNewcomers ||= this.#outcomeVersion < this.#version;
     // Two clients may pass the same function.
     const listener = (): void => onNews();
@@ -143,6 +146,7 @@ export class SharedQuery implements Kept {
     const [version, hasNewcomers, before] = [this.#version, this.#hasNewcomers, this.#outcome];
     this.#isOutdated = false;
     this.#hasNewcomers = false;
+    this.query = queryAt(this.query, table.clock.nowMs());
     // A change that comes during the run causes another one.
     this.horizon = undefined;
     concerns.arm(this);
@@ -177,7 +181,7 @@ export class SharedQuery implements Kept {
 
   /** Returns the present outcome if nothing differs, unless `renews`. undefined: the run has to be repeated. */
   async #compute(renews: boolean): Promise<LiveOutcome | undefined> {
-    const { table, query, options, includes } = this.#parts;
+    const [{ table, options, includes }, { query }] = [this.#parts, this];
     const consistency = timed(this.#parts.consistency, table);
     const { deadline } = consistency;
     const result = await table.queryLog.measure(query, true, () => table.query(query, consistency));
@@ -229,12 +233,12 @@ export class SharedQuery implements Kept {
     const { clock, shard } = table;
     if (page !== undefined) this.#backoff.reset();
     if (this.#isOutdated) return;
-    let waitMs = shardIntervalMs;
+    let waitMs = intervalMs;
     if (page === undefined) {
       // Otherwise each record of a table that is being read would cause an attempt.
       concerns.disarm(this);
       waitMs = this.#backoff.nextMs();
-    } else if (shard === undefined) {
+    } else if (shard === undefined && !this.query.filter.isRelative) {
       let firstMs = includes?.expiresAtMs ?? Number.POSITIVE_INFINITY;
       for (const { stored } of page.entries) firstMs = Math.min(firstMs, stored.expiresAtMs ?? firstMs);
       if (firstMs === Number.POSITIVE_INFINITY) return;

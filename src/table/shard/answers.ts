@@ -1,4 +1,4 @@
-import { parseQuery } from '../../formats/query/query.ts';
+import { parseQuery, queryAt } from '../../formats/query/query.ts';
 import { BitacoraError } from '../../runtime/errors.ts';
 import { bestOf } from '../../store/copies.ts';
 import type { KeyCopy } from '../../store/store.ts';
@@ -74,19 +74,20 @@ export async function answerFromMemory(table: Table, question: HolderQuestion): 
 }
 
 async function matchesOf(table: Table, question: HolderQuestion, deadline: Deadline): Promise<Partial<HolderAnswer>> {
-  const [{ prefixes, ...texts }, { partitions }] = [question.query!, question];
+  const [{ prefixes, nowMs, rangeGroup, group = rangeGroup, ...texts }, { partitions }] = [question.query!, question];
   const all = firstPartitions(table.replica.partitions!);
   const isAll = all.every((each) => !table.shard!.holds(each) || partitions.includes(each));
   // The sender may ask for a client with prefixes.
   const view = isAll ? View.ofKeys(prefixes) : View.ofKeys(prefixes).inPartitions(partitions);
-  const query = view.ask(parseQuery({ ...texts, count: texts.count && texts.group === undefined }));
+  const parsed = parseQuery({ ...texts, group, count: texts.count && group === undefined });
+  const query = view.ask(queryAt(parsed, nowMs ?? table.clock.nowMs()));
   const { order } = query;
   const result = await table.queryHere(query, { level: 'local', deadline }, asStates);
   const { entries, count, groups: groups1, index, examined, notJson } = result;
   const places = entries.map(([, , place]) => order.format(place));
   const after = result.after && order.format(result.after);
   const passedOver = result.passedOver?.map((kinds) => [...kinds]);
-  const matches = { places, after, count, groups1, passedOver, index, examined, notJson };
+  const matches = { places, after, count, groups1, passedOver, index, examined, notJson, nowMs };
   return { keys: entries.map(([key]) => key), matches };
 }
 

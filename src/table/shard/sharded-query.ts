@@ -128,7 +128,8 @@ export class ShardedQuery {
       };
       let shares: readonly HeldMatches[];
       try {
-        shares = await this.#ask({ count: true, group: sink.groups.grouping.json }, holds);
+        const { json, hasRanges } = sink.groups.grouping;
+        shares = await this.#ask({ count: true, [hasRanges ? 'rangeGroup' : 'group']: json }, holds);
         if (!isHolding) return undefined;
       } finally {
         // A late node may still answer after another one has answered in its place.
@@ -197,7 +198,8 @@ export class ShardedQuery {
   /** Returns what each node has found. `holds` sees each answer as it arrives, and returns false to drop its groups. */
   async #ask(question: Question, holds?: (matches: HeldMatches) => boolean) {
     const { filter, view } = this.#query;
-    const query = { ...question, where: filter.json, prefixes: view.prefixes };
+    const nowMs = filter.isRelative ? filter.nowMs : undefined;
+    const query = { ...question, where: filter.json, nowMs, prefixes: view.prefixes };
     const how = { consistency: this.#consistency, timeoutMs: Math.max(1, this.#deadline.leftMs) };
     const shares = await this.#session.ask(how, async (send) => {
       const answer = await send({ query });
@@ -206,7 +208,8 @@ export class ShardedQuery {
     });
     this.#consistency = this.#session.consistency;
     return shares.map(({ partitions, answer: { keys, matches } }) => {
-      if (matches === undefined || (question.group !== undefined && matches.groups1 === undefined)) {
+      const lacksGroups = (question.group ?? question.rangeGroup) !== undefined && matches?.groups1 === undefined;
+      if (matches === undefined || lacksGroups || matches.nowMs !== nowMs) {
         const detail = `The node with partition ${partitions[0]} is too old for this query. Upgrade it.`;
         throw new BitacoraError('partition_unavailable', detail);
       }

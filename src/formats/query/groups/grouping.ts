@@ -1,19 +1,9 @@
 import { documentOf, isValid } from '../../json/bytes.ts';
-import { membersOf } from '../../json/text.ts';
+import { itemsOf, membersOf } from '../../json/text.ts';
 import { uniqueMembers } from '../include.ts';
 import { invalid, Path, shown } from '../path.ts';
-
-/** docs/QUERIES.md states these. */
-export const groupLimits = {
-  bytes: 65_536,
-  fields: 8,
-  values: 16,
-  groups: 100_000,
-  valuesOfAllGroups: 400_000,
-  groupsOfRow: 10_000,
-  valueBytes: 65_536,
-  allBytes: 16 * 1024 * 1024,
-} as const;
+import { groupLimits } from './limits.ts';
+import { type Ranges, rangesOf } from './ranges.ts';
 
 const operators = ['$count', '$sum', '$avg', '$min', '$max'] as const;
 const example = '{"by":["category"],"values":{"products":{"$count":{}},"worth":{"$sum":"price"}}}';
@@ -31,6 +21,8 @@ export class Grouping {
   /** As the client has written it. */
   readonly json: string;
   readonly by: readonly Path[];
+  /** For each field of `by`, its `every`, if it has one. */
+  readonly ranges: readonly (Ranges | undefined)[];
   readonly values: readonly Aggregate[];
   /** Of the members of each group: those of `by`, then those of `values`. */
   readonly names: readonly string[];
@@ -43,7 +35,9 @@ export class Grouping {
       throw invalid(`"group" must be an object such as ${example}.`);
     this.json = json;
     const { by = '[]', values = '{}' } = Object.fromEntries(uniqueMembers(json.trim(), '"group"', ['by', 'values']));
-    this.by = fieldsIn(by);
+    const fields = fieldsIn(by);
+    this.by = fields.map(([path]) => path);
+    this.ranges = fields.map(([, ranges]) => ranges);
     this.values = aggregatesIn(values);
     this.names = [...this.by, ...this.values].map(({ name }) => name);
     if (this.names.length === 0)
@@ -52,17 +46,28 @@ export class Grouping {
     if (repeated !== undefined) throw invalid(`"group" has the name ${shown(repeated)} twice. Rename or remove one.`);
   }
 
+  get hasRanges(): boolean {
+    return this.ranges.some((ranges) => ranges !== undefined);
+  }
+
   /** All fields that it reads. */
   get paths(): Path[] {
     return [...this.by, ...this.values.flatMap(({ path }) => path ?? [])];
   }
 }
 
-function fieldsIn(json: string): Path[] {
-  const names: unknown = JSON.parse(json);
-  if (!Array.isArray(names) || names.length > groupLimits.fields || names.some((name) => typeof name !== 'string'))
+function fieldsIn(json: string): [Path, Ranges?][] {
+  const items = json.startsWith('[') ? itemsOf(json) : undefined;
+  if (items === undefined || items.length > groupLimits.fields || items.some((item) => !/^["{]/.test(item)))
     throw invalid(`"by" must be an array of up to ${groupLimits.fields} fields, such as ["category"].`);
-  return names.map((name) => Path.of(name));
+  return items.map((item) => {
+    if (item.startsWith('"')) return [Path.of(JSON.parse(item) as string)];
+    const members = uniqueMembers(item, 'An object in "by"', ['field', 'every', 'zone']);
+    const field = members.get('field');
+    if (!field?.startsWith('"'))
+      throw invalid('An object in "by" needs "field" and "every", such as {"field":"ts","every":"1h"}.');
+    return [Path.of(JSON.parse(field) as string), rangesOf(members.get('every'), members.get('zone'))];
+  });
 }
 
 function aggregatesIn(json: string): Aggregate[] {

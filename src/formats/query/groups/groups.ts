@@ -1,8 +1,10 @@
 import { BitacoraError } from '../../../runtime/errors.ts';
 import type { Document } from '../../json/bytes.ts';
-import { passedKindOf } from '../hints/passed-over.ts';
+import { passedKindOf, unrangedKindOf } from '../hints/passed-over.ts';
 import { type Reached, shown } from '../path.ts';
-import { type Grouping, groupLimits } from './grouping.ts';
+import type { Grouping } from './grouping.ts';
+import { groupLimits } from './limits.ts';
+import { RangeIds } from './range-ids.ts';
 import { type Operand, operandOf, type Totals, totalsOf } from './totals.ts';
 import { jsonOfValue, nullValue, valueTextAt, valueTextOf } from './value-texts.ts';
 
@@ -30,8 +32,10 @@ export class Groups {
   readonly counts: number[] = [];
   /** For each member of `values`; undefined for `$count`. */
   readonly totals: readonly (Totals | undefined)[];
-  /** For each member of `values`, the kinds of values that it has passed over, as `passedKindOf` names them. */
+  /** For each member of `values` and then each field of `by`, the kinds of values that it has passed over. `passedOverHints` explains them. */
   readonly passedOver: readonly Set<string>[];
+  /** For each field of `by` that has `every`. */
+  readonly rangeIds: readonly (RangeIds | undefined)[];
   readonly #levels: readonly Level[];
   readonly #groupsMax: number;
   #bytes = 0;
@@ -40,7 +44,10 @@ export class Groups {
   constructor(grouping: Grouping) {
     this.grouping = grouping;
     this.totals = grouping.values.map(totalsOf);
-    this.passedOver = grouping.values.map(() => new Set());
+    this.passedOver = grouping.names.map(() => new Set());
+    this.rangeIds = grouping.ranges.map(
+      (ranges, field) => ranges && new RangeIds(ranges, (text) => this.idOf(field, text)),
+    );
     this.#levels = grouping.by.map(() => ({ idOfValue: new Map(), values: [], idOfPair: new Map(), pairs: [] }));
     this.#groupsMax = Math.min(groupLimits.groups, Math.floor(groupLimits.valuesOfAllGroups / grouping.values.length));
     if (grouping.by.length === 0) this.#addGroup();
@@ -48,7 +55,8 @@ export class Groups {
 
   /** Estimates the memory that the groups take. */
   get bytes(): number {
-    return 2 * this.#bytes + this.counts.length * (160 * this.#levels.length + 48 * this.totals.length);
+    const cached = this.rangeIds.reduce((sum, ids) => sum + (ids?.bytes ?? 0), 0);
+    return cached + 2 * this.#bytes + this.counts.length * (160 * this.#levels.length + 48 * this.totals.length);
   }
 
   /** The fields of which no row has given a value. They may be misspelled. */
@@ -91,11 +99,26 @@ export class Groups {
   idsOf(field: number, reached: Reached): number[] {
     const ids = new Set<number>();
     this.grouping.by[field]!.someFrom(reached, (document, at, isSpread) => {
-      if (!isSpread) ids.add(this.idOf(field, valueTextAt(document, at)));
+      if (!isSpread) ids.add(this.#idAt(field, document, at));
       if (ids.size > groupLimits.groupsOfRow) throw refusal(inTooManyGroups);
       return false;
     });
     return [...ids];
+  }
+
+  #idAt(field: number, document: Document, at: number): number {
+    const ranges = this.grouping.ranges[field];
+    if (ranges === undefined) return this.idOf(field, valueTextAt(document, at));
+    const point = ranges.pointAt(document, at);
+    if (!Number.isNaN(point)) return this.rangeIds[field]!.idOf(point);
+    const text = ranges.textAt(document, at);
+    return text === undefined ? this.idOfUnranged(field, unrangedKindOf(document, at)) : this.idOf(field, text);
+  }
+
+  /** Returns the number of `null`, and notes the kind of a value that is in no range of the field's `every`. */
+  idOfUnranged(field: number, kind: string | undefined): number {
+    if (kind !== undefined) this.passedOver[this.totals.length + field]!.add(kind);
+    return this.idOf(field, nullValue);
   }
 
   /** The number of a value text in a field of `by`. With one field, that is also the number of the group. */
@@ -188,9 +211,8 @@ export class Groups {
   #checkRoom(count: number): void {
     if (count < this.#groupsMax) return;
     const reason = this.#groupsMax < groupLimits.groups ? ' with so many values' : '';
-    throw refusal(
-      `A query${reason} may have up to ${this.#groupsMax} groups. Narrow the filter, or group by a field with fewer different values.`,
-    );
+    const cure = this.grouping.hasRanges ? 'make "every" larger' : 'group by a field with fewer different values';
+    throw refusal(`A query${reason} may have up to ${this.#groupsMax} groups. Narrow the filter, or ${cure}.`);
   }
 
   #checkSize(text: string, member: number): void {

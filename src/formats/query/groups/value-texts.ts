@@ -1,15 +1,16 @@
 import { type Document, firstItem, missing, nextItem, openBrace } from '../../json/bytes.ts';
 import { plainNumber } from '../../numbers.ts';
 import { numberText, tags } from '../../sort-text.ts';
-import { readableText, timeForms } from '../../times/time.ts';
+import { comparableText, readableText, timeForms } from '../../times/time.ts';
 import type { Path, Reached } from '../path.ts';
 import { nullText, textAt, timeMarkAt } from '../value-text.ts';
-import { groupLimits } from './grouping.ts';
+import { groupLimits } from './limits.ts';
 
 // Groups keep values as *value texts*: a sort text, and a last character that marks a time. Their JSON is made from that, so it does not
 // depend on which row came first, or how that row spells the value.
 
 const noMark = '\x00';
+const zonedMark = String.fromCharCode(timeForms.indexOf('zoned') + 1);
 export const nullValue = nullText + noMark;
 /** `numberText` gives numbers beyond its range this exponent. */
 const infiniteExponent = 32_001;
@@ -21,6 +22,10 @@ export function valueTextAt(document: Document, at: number): string {
 
 export function valueTextOf(number: string | number): string {
   return number === 'NaN' ? `${tags.string}NaN\x00\x01${noMark}` : numberText(String(number), true) + noMark;
+}
+
+export function valueTextOfTime(nanos: bigint): string {
+  return `${tags.string}${comparableText({ form: 'zoned', nanos })}\x00\x01${zonedMark}`;
 }
 
 /** The one value of a path, as in MongoDB's `$group`: through an array, it leads to an array. undefined: it is missing. */

@@ -6,6 +6,8 @@ import { Constant } from '../constant.ts';
 import { holds } from '../expr.ts';
 import { type FieldFilter, operatorsIn } from '../filter.ts';
 import { type Path, shown, type Visitor } from '../path.ts';
+import { isRelative } from '../relative.ts';
+import { momentAt } from '../time-value.ts';
 import { type Kind, kindAt, kinds, timeMarkAt } from '../value-text.ts';
 import type { FieldNames } from './field-names.ts';
 
@@ -15,6 +17,7 @@ export const hintCodes = [
   'time_invalid',
   'conditions_joined',
   'not_a_number',
+  'not_a_time',
   'include_unmatched',
   'values_undecoded',
   'value_unavailable',
@@ -46,6 +49,8 @@ export interface Evidence {
 /** An operator that holds only for a value that compares with one of its constants. */
 interface Comparison {
   readonly needsText: boolean;
+  /** The constant is relative. */
+  readonly needsTime: boolean;
   readonly constants: readonly (readonly [json: string, constant: Constant])[];
 }
 
@@ -96,6 +101,7 @@ export class FieldCheck {
         const checked = items.length > listItemsMax ? [] : items;
         return {
           needsText: name === '$prefix' || name === '$contains',
+          needsTime: isRelative(value),
           constants: checked.map((item) => [item, new Constant(item, true, /^\$[gl]t/.test(name))]),
         };
       });
@@ -131,13 +137,14 @@ export class FieldCheck {
     const kind = kindAt(document, at);
     const mark = timeMarkAt(document, at);
     const held = mark === 0 ? words.get(kind)![0] : isClock(timeForms[mark - 1]!) ? 'times of day' : 'times';
-    const type = document.isTyped ? `typed ${held}` : held;
+    const isTime = !Number.isNaN(momentAt(document, at));
+    const type = `${document.isTyped} ${isTime} ${held}`;
     if (this.#tried.has(type)) return false;
     this.#tried.add(type);
     this.#held.add(held);
     const compares = ({ needsText, constants }: Comparison): boolean =>
       needsText ? kind === kinds.string : constants.some(([, each]) => !Number.isNaN(each.compare(document, at)));
-    this.#unmet = this.#unmet.filter((comparison) => !compares(comparison));
+    this.#unmet = this.#unmet.filter((comparison) => !(comparison.needsTime ? isTime : compares(comparison)));
     return this.#unmet.length === 0;
   };
 
@@ -164,6 +171,10 @@ export class FieldCheck {
     if (this.#mayBeUnset && (held === 'only null' || held === 'only arrays')) return undefined;
     const holds = `${shown(field)} holds ${held}${isAll ? '' : ` in ${examined}`}`;
     const constant = json.length > 100 ? `${json.slice(0, 100)}…` : json;
+    if (unmet.needsTime) {
+      const message = `${holds}, but $now compares only with times, such as "2026-03-01T10:00:00Z". For seconds or ms since 1970, give the field the type epoch_s or epoch_ms in the setting "types".`;
+      return { code: 'kind_differs', field, message };
+    }
     if (timeExamples.has(held)) {
       const message = `${holds}, and ${constant} is no such time. Write one like ${timeExamples.get(held)}.`;
       return { code: 'time_invalid', field, message };

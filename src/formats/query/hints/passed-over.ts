@@ -1,6 +1,7 @@
-import { firstItem, missing, quote } from '../../json/bytes.ts';
-import type { Aggregate } from '../groups/grouping.ts';
-import { type Reached, shown } from '../path.ts';
+import { type Document, firstItem, missing, quote } from '../../json/bytes.ts';
+import { isClock, timeForms } from '../../times/time.ts';
+import type { Grouping } from '../groups/grouping.ts';
+import { type Path, type Reached, shown } from '../path.ts';
 import { kindAt, kinds, timeMarkAt } from '../value-text.ts';
 import type { Hint } from './field-check.ts';
 
@@ -12,6 +13,33 @@ const adviceByKind = {
   times: '',
   booleans: '',
 } as const;
+
+/** The kinds of values that a length of time in `every` cannot place, with advice. */
+const timeAdviceByKind = {
+  numbers: ' If they count seconds or ms since 1970, say so in the setting "types", as epoch_s or epoch_ms.',
+  text: ' Text must be a time like "2026-03-01T10:00:00Z". Digits in quotes need the setting "types".',
+  'times of day': ' A time of day has no date.',
+  arrays: '',
+  objects: adviceByKind.objects,
+  booleans: '',
+} as const;
+
+/** The kinds of values that a width in `every` cannot place, with advice. */
+const widthAdviceByKind = {
+  text: ' A number in quotes is text, unless the setting "types" calls the field a number.',
+  times: ' For times, write a length such as "1h".',
+  'times of day': '',
+  arrays: '',
+  objects: adviceByKind.objects,
+  booleans: '',
+} as const;
+
+/** Names the kind of a value that is in no range of an `every`. Returns undefined if the value is missing, null, "" or []. */
+export function unrangedKindOf(document: Document, at: number): string | undefined {
+  if (kindAt(document, at) === kinds.number) return 'numbers';
+  const form = timeForms[timeMarkAt(document, at) - 1];
+  return form !== undefined && isClock(form) ? 'times of day' : passedKindOf({ document, at, depth: 0 });
+}
 
 /** Names the kind of a value that is no number. Returns undefined if a sum loses nothing: the value is missing, null, "" or []. */
 export function passedKindOf({ document, at }: Reached): keyof typeof adviceByKind | undefined {
@@ -31,11 +59,30 @@ export function passedKindOf({ document, at }: Reached): keyof typeof adviceByKi
   }
 }
 
-/** Returns no hint if the member of `values` has passed over nothing. */
-export function passedOverHints({ operator, path }: Aggregate, passed: ReadonlySet<string>): Hint[] {
-  const met = Object.entries(adviceByKind).filter(([kind]) => passed.has(kind));
+/** Explains `Groups.passedOver`. */
+export function passedOverHints({ by, ranges, values }: Grouping, passed: readonly ReadonlySet<string>[]): Hint[] {
+  const ofValues = values.flatMap(({ operator, path }, member) =>
+    hintsOn('not_a_number', `${operator} takes only numbers, so it has left out`, path, adviceByKind, passed[member]!),
+  );
+  const ofRanges = by.flatMap((path, field) => {
+    const [code, taken, advice] = ranges[field]?.areTimes
+      ? (['not_a_time', 'a length of time takes only times', timeAdviceByKind] as const)
+      : (['not_a_number', 'a width takes only numbers', widthAdviceByKind] as const);
+    return hintsOn(code, `"every" with ${taken}, so the group null has`, path, advice, passed[values.length + field]!);
+  });
+  return [...ofRanges, ...ofValues];
+}
+
+function hintsOn(
+  code: Hint['code'],
+  effect: string,
+  path: Path | undefined,
+  advices: Readonly<Record<string, string>>,
+  passed: ReadonlySet<string>,
+): Hint[] {
+  const met = Object.entries(advices).filter(([kind]) => passed.has(kind));
   if (path === undefined || met.length === 0) return [];
   const [names, advice] = [met.map(([kind]) => kind).join(' and '), met.map(([, each]) => each).join('')];
-  const message = `${operator} takes only numbers, so it has left out the rows in which ${shown(path.name)} leads to ${names}.${advice}`;
-  return [{ code: 'not_a_number', field: path.name, message }];
+  const message = `${effect} the rows in which ${shown(path.name)} leads to ${names}.${advice}`;
+  return [{ code, field: path.name, message }];
 }

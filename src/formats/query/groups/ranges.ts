@@ -1,0 +1,141 @@
+import { type Document, skipValue } from '../../json/bytes.ts';
+import { isSameNumber, partsOf } from '../../numbers.ts';
+import { Span, spanUnits, spanYearsMax } from '../../times/span.ts';
+import { remainder } from '../../times/time.ts';
+import { Zone } from '../../times/zone.ts';
+import { doubleAt } from '../constant.ts';
+import { invalid, shown } from '../path.ts';
+import { isDateAt, momentAt, nanosOf } from '../time-value.ts';
+import { kindAt, kinds } from '../value-text.ts';
+import { valueTextOf, valueTextOfTime } from './value-texts.ts';
+
+/** The range of one group. */
+export interface Range {
+  /** The value text of its start. */
+  readonly text: string;
+  /** The points from `start` on and before `end` are in the range. Both are NaN if doubles cannot tell that exactly. */
+  readonly start: number;
+  readonly end: number;
+}
+
+/** The `every` of an item in `by`. It divides *points* into ranges: the moments of times, or numbers as doubles. */
+export interface Ranges {
+  /** The members of the item other than `field`. */
+  readonly members: { readonly every: string | number; readonly zone?: string | undefined };
+  readonly areTimes: boolean;
+  /** The usual distance from a start to the next. */
+  readonly width: number;
+  /** Returns NaN if the value is no point. */
+  pointAt(document: Document, at: number): number;
+  around(point: number): Range;
+  /** Returns the value text of the range of a value that is no point, or undefined if it is in none. */
+  textAt(document: Document, at: number): string | undefined;
+}
+
+/** docs/QUERIES.md states these. */
+const limits = { clockDays: 31, digits: 15, widthMin: 1e-30, widthMax: 1e30, places: 400 } as const;
+
+/** Takes the JSON of `every` and `zone`. Throws `parameter_invalid`. */
+export function rangesOf(everyJson: string | undefined, zoneJson: string | undefined): Ranges {
+  const every: unknown = JSON.parse(everyJson ?? 'null');
+  if (typeof every === 'number') {
+    if (zoneJson !== undefined) throw invalid('"zone" goes only with a length of time, such as "every":"1d".');
+    return new NumberRanges(everyJson!);
+  }
+  const span = typeof every === 'string' ? Span.parse(every) : undefined;
+  if (span === undefined || span.ms === 0)
+    throw invalid(
+      `"every" must be a width such as 10, or a length of time such as "15m": a whole count from 1 on with one of the units ${spanUnits}, up to ${spanYearsMax} years.`,
+    );
+  if (span.isOfClock && span.ms > limits.clockDays * 86_400_000)
+    throw invalid(`In seconds, minutes or hours, "every" may be up to ${limits.clockDays} days. Use d, w, mo or y.`);
+  const name: unknown = JSON.parse(zoneJson ?? '"UTC"');
+  const zone = typeof name === 'string' ? Zone.named(name) : undefined;
+  if (zone === undefined)
+    throw invalid(
+      `There is no time zone ${shown(typeof name === 'string' ? name : zoneJson!)}. Write a name of the IANA database, such as "Europe/Madrid" or "UTC".`,
+    );
+  return new TimeRanges({ every: every as string, zone: zoneJson && (name as string) }, span, zone);
+}
+
+class TimeRanges implements Ranges {
+  readonly members: Ranges['members'];
+  readonly areTimes = true;
+  readonly width: number;
+  readonly #span: Span;
+  readonly #zone: Zone;
+
+  constructor(members: Ranges['members'], span: Span, zone: Zone) {
+    this.members = members;
+    this.width = span.ms;
+    this.#span = span;
+    this.#zone = zone;
+  }
+
+  /** A date is no point, because no zone may move it to another day. */
+  pointAt(document: Document, at: number): number {
+    const moment = momentAt(document, at);
+    return Number.isNaN(moment) || isDateAt(document, at) ? Number.NaN : moment;
+  }
+
+  around(moment: number, zone = this.#zone): Range {
+    if (!Number.isFinite(moment)) return { text: valueTextOfTime(nanosOf(moment)), start: Number.NaN, end: Number.NaN };
+    const [start, end] = this.#span.rangeAt(Math.floor(moment), zone);
+    return { text: valueTextOfTime(nanosOf(start)), start, end };
+  }
+
+  textAt(document: Document, at: number): string | undefined {
+    const moment = momentAt(document, at);
+    return Number.isNaN(moment) ? undefined : this.around(moment, Zone.utc).text;
+  }
+}
+
+/** Divides decimals exactly. The width is `#units` divided by ten to the `#scale`. */
+class NumberRanges implements Ranges {
+  readonly members: Ranges['members'];
+  readonly areTimes = false;
+  readonly width: number;
+  readonly #units: bigint;
+  readonly #scale: number;
+
+  constructor(json: string) {
+    const { digits, exponent } = partsOf(json);
+    this.width = Number(json);
+    if (digits.length > limits.digits || !(this.width >= limits.widthMin && this.width <= limits.widthMax))
+      throw invalid(
+        `A width in "every" must be from ${limits.widthMin} to ${limits.widthMax}, with up to ${limits.digits} digits.`,
+      );
+    this.members = { every: this.width };
+    this.#units = BigInt(digits);
+    this.#scale = digits.length - exponent;
+  }
+
+  pointAt(document: Document, at: number): number {
+    return kindAt(document, at) === kinds.number ? doubleAt(document, at) : Number.NaN;
+  }
+
+  around(number: number): Range {
+    const units = this.#startOf(String(number));
+    const [start, end] = [`${units}e${-this.#scale}`, `${units + this.#units}e${-this.#scale}`];
+    const areDoubles = [start, end].every((text) => isSameNumber(text, String(Number(text))));
+    const text = valueTextOf(start);
+    return areDoubles ? { text, start: Number(start), end: Number(end) } : { text, start: Number.NaN, end: Number.NaN };
+  }
+
+  textAt(document: Document, at: number): string | undefined {
+    if (kindAt(document, at) !== kinds.number) return undefined;
+    const text = document.bytes.toString('latin1', at, skipValue(document.bytes, at, document.end));
+    const { isNegative, exponent } = partsOf(text);
+    if (exponent > limits.places) return valueTextOf(isNegative ? '-1e99999' : '1e99999');
+    return valueTextOf(`${this.#startOf(text)}e${-this.#scale}`);
+  }
+
+  /** Returns the start of a number's range, times ten to the `#scale`. */
+  #startOf(text: string): bigint {
+    const { isNegative, digits, exponent } = partsOf(text);
+    const length = Math.max(0, exponent + this.#scale);
+    const size = BigInt(digits.slice(0, length).padEnd(length, '0'));
+    const units = isNegative ? -size - BigInt(digits.length > length) : size;
+    return units - remainder(units, this.#units);
+  }
+}

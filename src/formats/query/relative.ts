@@ -1,0 +1,41 @@
+import { membersOf } from '../json/text.ts';
+import { tags } from '../sort-text.ts';
+import { Span, spanUnits, spanYearsMax } from '../times/span.ts';
+import { type Test, type TextRange, timesBeyond } from './expr.ts';
+import { invalid, type Path } from './path.ts';
+import { momentAt } from './time-value.ts';
+import { kinds } from './value-text.ts';
+
+const dayMs = 86_400_000;
+export const relativeExample = '{"$gte":{"$now":"-1h"}}';
+
+/** Whether a constant of a filter is relative, such as `{"$now":"-1h"}`. */
+export function isRelative(json: string): boolean {
+  return json.startsWith('{') && membersOf(json).some(([name]) => name === '$now');
+}
+
+/** Returns the time that a relative constant means at `nowMs`. Throws `parameter_invalid`. */
+export function relativeMs(json: string, nowMs: number): number {
+  const members = membersOf(json);
+  const text: unknown = members.length === 1 ? JSON.parse(members[0]![1]) : undefined;
+  const span = typeof text === 'string' ? Span.parse(text.replace(/^[+-]/, '')) : undefined;
+  // "1h" could be meant as either direction.
+  if (span !== undefined && (span.ms === 0 || /^[+-]/.test(text as string)))
+    return span.from(Math.floor(nowMs), (text as string).startsWith('-') ? -1 : 1);
+  throw invalid(
+    `$now takes a sign, a whole count and one of the units ${spanUnits}, up to ${spanYearsMax} years. Write {"$now":"-1h"} for an hour ago, or {"$now":"0s"} for now.`,
+  );
+}
+
+/** The bound says that the field is a time, so this test also reads plain text as one. */
+export function comparedWithTime(path: Path, boundMs: number, isAbove: boolean, includes: boolean): Test {
+  const times = { ...timesBeyond(boundMs, isAbove, includes), readsText: true };
+  const visit: Test['visit'] = (document, at) => {
+    const moment = momentAt(document, at);
+    return moment >= times.low && moment <= times.high;
+  };
+  // The date that a text begins with may differ from that in UTC by a day, and by another one with the time 24:00.
+  const date = tags.string + new Date(boundMs + (isAbove ? -2 : 2) * dayMs).toISOString().slice(0, 10);
+  const range: TextRange = isAbove ? [date, kinds.string.to] : [kinds.string.from, date];
+  return { op: 'test', path, visit, numbers: [], times, condition: { path, ranges: [range] } };
+}

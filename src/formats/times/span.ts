@@ -1,0 +1,95 @@
+import type { Zone } from './zone.ts';
+
+const dayMs = 86_400_000;
+/** A month and a year count with their average lengths. */
+const unitsMs = { s: 1_000, m: 60_000, h: 3_600_000, d: dayMs, w: 7 * dayMs, mo: 2_629_746_000, y: 31_556_952_000 };
+/** The 5th of January 1970 was a Monday. */
+const firstMondayMs = 4 * dayMs;
+
+export const spanUnits = 's, m, h, d, w, mo or y';
+export const spanYearsMax = 1_000;
+
+/** A length of time such as `15m` or `3mo`. All times are in ms since 1970. */
+export class Span {
+  /** The length, which is an average for months and years. */
+  readonly ms: number;
+  /** Whether the unit is shorter than a day. */
+  readonly isOfClock: boolean;
+  /** It is 0 unless the unit is a month or a year. */
+  readonly #months: number;
+  readonly #originMs: number;
+
+  /** Returns undefined unless the text is a whole count with a unit, and at most `spanYearsMax` long. */
+  static parse(text: string): Span | undefined {
+    const [, count, unit] = /^(\d{1,11})(s|m|h|d|w|mo|y)$/.exec(text) ?? [];
+    const span = unit === undefined ? undefined : new Span(Number(count), unit as keyof typeof unitsMs);
+    return span !== undefined && span.ms <= spanYearsMax * unitsMs.y ? span : undefined;
+  }
+
+  private constructor(count: number, unit: keyof typeof unitsMs) {
+    this.ms = count * unitsMs[unit];
+    this.isOfClock = unitsMs[unit] < dayMs;
+    this.#months = unit === 'y' ? 12 * count : unit === 'mo' ? count : 0;
+    this.#originMs = unit === 'w' ? firstMondayMs : 0;
+  }
+
+  /** Adds or subtracts the span in UTC. A day that the resulting month lacks becomes its last one. */
+  from(ms: number, sign: 1 | -1): number {
+    if (this.#months === 0) return ms + sign * this.ms;
+    const month = monthOf(ms);
+    const [startMs, endMs] = [0, 1].map((more) => monthStartMs(month + sign * this.#months + more)) as [number, number];
+    const withinMs = ms - monthStartMs(month);
+    return Math.min(startMs + withinMs, endMs - dayMs + (withinMs % dayMs));
+  }
+
+  /** Returns the range of this length that has the moment, by the clocks and the calendar of a zone. Ranges have no gaps and never overlap. */
+  rangeAt(ms: number, zone: Zone): [startMs: number, endMs: number] {
+    if (this.isOfClock) return [this.#clockStart(ms, zone), this.#clockEnd(ms, zone)];
+    // Clocks that are set back after midnight show the day before once more.
+    for (let number = this.#numberOf(ms + zone.offsetAt(ms)); ; number -= 1) {
+      const startMs = zone.momentOf(this.#localStartOf(number));
+      if (startMs <= ms) return [startMs, zone.momentOf(this.#localStartOf(number + 1))];
+    }
+  }
+
+  #numberOf(localMs: number): number {
+    return Math.floor(this.#months === 0 ? (localMs - this.#originMs) / this.ms : monthOf(localMs) / this.#months);
+  }
+
+  #localStartOf(number: number): number {
+    return this.#months === 0 ? this.#originMs + number * this.ms : monthStartMs(number * this.#months);
+  }
+
+  #clockStart(ms: number, zone: Zone): number {
+    const offset = zone.offsetAt(ms);
+    const startMs = this.#localStartOf(this.#numberOf(ms + offset)) - offset;
+    const changeMs = zone.changesIn(startMs, ms).at(-1);
+    if (changeMs === undefined) return startMs;
+    return this.#beginsRange(changeMs, zone) ? changeMs : this.#clockStart(changeMs - 1, zone);
+  }
+
+  #clockEnd(ms: number, zone: Zone): number {
+    const offset = zone.offsetAt(ms);
+    const endMs = this.#localStartOf(this.#numberOf(ms + offset) + 1) - offset;
+    const [changeMs] = zone.changesIn(ms, endMs);
+    if (changeMs === undefined) return endMs;
+    return this.#beginsRange(changeMs, zone) ? changeMs : this.#clockEnd(changeMs, zone);
+  }
+
+  /** Whether a change of the clocks sets them to the start of a range, or into another range. */
+  #beginsRange(changeMs: number, zone: Zone): boolean {
+    const localMs = changeMs + zone.offsetAt(changeMs);
+    const before = this.#numberOf(changeMs - 1 + zone.offsetAt(changeMs - 1));
+    return localMs % this.ms === 0 || this.#numberOf(localMs) !== before;
+  }
+}
+
+/** Counts the months since January of the year 0. */
+function monthOf(ms: number): number {
+  const date = new Date(Math.floor(ms));
+  return 12 * date.getUTCFullYear() + date.getUTCMonth();
+}
+
+function monthStartMs(month: number): number {
+  return Date.UTC(1970, month - 12 * 1970);
+}
