@@ -46,14 +46,25 @@ export function parseQuestion(body: Fields): HolderQuestion | undefined {
   const first = keys.slice(0, answeredKeysMax);
   const question = { topic, partitions, consistency, keys: first.map(bytesOf), withValues, timeoutMs };
   if (query !== undefined) {
-    const { where, group, rangeGroup, nowMs, sort, limit, after, count, prefixes } = (query ?? {}) as Fields;
+    const { where, group, rangeGroup, nowMs, sort, limit, after, count, prefixes, types } = (query ?? {}) as Fields;
     if (!isText(where) || !isList(prefixes, isText) || !isOptional(sort, isNames)) return undefined;
+    if (!isOptional(types, isText)) return undefined;
     if (!isOptional(limit, isCount) || !isOptional(after, isText) || !isOptional(group, isText)) return undefined;
     if (!isOptional(rangeGroup, isText) || !isOptional(nowMs, isCount)) return undefined;
     const ofTime = { ...(rangeGroup !== undefined && { rangeGroup }), ...(nowMs !== undefined && { nowMs }) };
     return {
       ...question,
-      query: { ...ofTime, where, group, sort, limit, after, count: count === true, prefixes: prefixes.map(bytesOf) },
+      query: {
+        ...ofTime,
+        where,
+        group,
+        sort,
+        limit,
+        after,
+        types,
+        count: count === true,
+        prefixes: prefixes.map(bytesOf),
+      },
     };
   }
   if (meant !== undefined) {

@@ -11,6 +11,7 @@ import {
   whereJson,
 } from '../formats/query/javascript.ts';
 import type { QueryTexts } from '../formats/query/query.ts';
+import { type TypeList, typesProblem } from '../formats/query/types/types.ts';
 import { BitacoraError } from '../runtime/errors.ts';
 import type { IndexList } from '../table/table.ts';
 
@@ -100,6 +101,17 @@ export function columnListOf(columns: readonly string[]): readonly string[] {
     const problem = columnsProblem(list);
     if (problem !== undefined) throw new TypeError(`columns: ${problem.replace(/\.$/, '')}`);
     return list;
+  });
+}
+
+/** Throws `parameter_invalid`. */
+export function checkedTypes(types: TypeList): TypeList {
+  return checked(() => {
+    if (typeof types !== 'object' || Symbol.iterator in types)
+      throw new TypeError("types must be an object, such as { ts: 'time', price: 'number' }");
+    const problem = typesProblem(types);
+    if (problem !== undefined) throw new TypeError(`types: ${problem}`);
+    return types;
   });
 }
 

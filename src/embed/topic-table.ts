@@ -2,6 +2,7 @@ import { setMaxListeners } from 'node:events';
 import { plain } from '../formats/format.ts';
 import { type Aggregates, type Group, parseGroup, type Where } from '../formats/query/javascript.ts';
 import { parseQuery, type Query, queryLimitMax } from '../formats/query/query.ts';
+import { type TypeList, withTypes } from '../formats/query/types/types.ts';
 import type { Log, RecordSlices } from '../kafka/log.ts';
 import { Backoff, pause, systemClock } from '../runtime/clock.ts';
 import { BitacoraError, type FatalError } from '../runtime/errors.ts';
@@ -30,6 +31,7 @@ import {
   type ChangesOptions,
   type CountOptions,
   changesTexts,
+  checkedTypes,
   columnListOf,
   countTexts,
   type FindOptions,
@@ -77,6 +79,8 @@ interface TableOptions<V, K> {
   readonly createWithPartitions?: number;
   /** Open the topic although Kafka deletes its old records. A value vanishes when Kafka deletes its record. */
   readonly allowRetention?: boolean;
+  /** Makes queries compare fields as times or numbers, such as `{ ts: 'time', created: 'epoch_ms', price: 'number' }`. Values stay as they are. */
+  readonly types?: TypeList;
   /** Fields by which `find` and `count` are fast, such as `['ean', ['category', 'price']]`. They never change results. */
   readonly indexes?: Indexes;
   /** Fields whose columns are built before the table opens. Others are built by the first query that scans them. */
@@ -164,6 +168,7 @@ export class TopicTable<V, K = string> extends Openable {
     this.#options = options;
     warnOfNodeSettings(options);
     const indexes = indexListOf(options.indexes ?? []);
+    const types = checkedTypes(options.types ?? {});
     const columns = columnListOf(options.columns ?? []);
     this.#kafka = 'kafka' in options ? options.kafka : new Kafka(options);
     const { client, logger, writeTimeoutMs } = this.#kafka;
@@ -181,7 +186,7 @@ export class TopicTable<V, K = string> extends Openable {
     this.#table = makeTable({
       topic,
       log: this.#log,
-      format: { ...(this.#byValue?.format ?? plain), value: queried },
+      format: { ...(this.#byValue?.format ?? plain), value: withTypes(queried, types) },
       indexes,
       columns,
       partitions: createWithPartitions ?? 1,

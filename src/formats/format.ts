@@ -5,6 +5,7 @@ import { type Part, plainText } from './codec.ts';
 import type { IdHeaders } from './id-headers.ts';
 import type { Document } from './json/bytes.ts';
 import type { KeyValues } from './key-values.ts';
+import type { FieldType } from './query/types/field-type.ts';
 import type { Spellings } from './spelling.ts';
 import type { UsedSchemas } from './used-schemas.ts';
 
@@ -49,6 +50,8 @@ export interface Format {
   readonly documents?: Documents | undefined;
   /** Returns the parts of a stored value that `$search` reads. Without it, a search reads the row's key and its whole value. */
   searchedParts?(bytes: Buffer, start: number, end: number, contentType: string | undefined): ShownPart[];
+  /** The table's setting `types`. It is absent if that is empty. */
+  readonly types?: ReadonlyMap<string, FieldType> | undefined;
   /** The bytes of the record's value. Absent: they are the stored ones. */
   rawOf?(stored: Buffer): Buffer;
   /** Absent: keys in this format are their bytes. */

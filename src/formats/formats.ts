@@ -35,6 +35,7 @@ import { jsonSpelling } from './json-spelling.ts';
 import type { Keep } from './kept/kept-fields.ts';
 import { keepingRows } from './kept/row-keeper.ts';
 import { KeyValues } from './key-values.ts';
+import { type TypeList, withTypes } from './query/types/types.ts';
 import type { SchemaRegistry } from './registry.ts';
 import { RegistryFormat } from './registry-format.ts';
 import { FieldOrders, keySortText, sortedValue } from './sort-text.ts';
@@ -183,6 +184,7 @@ export interface TableFormatOptions {
   /** Set if what the format reads as values are the topic's keys, whose schemas have their own subject. */
   readonly valuesAre?: Part;
   readonly keep?: Keep | undefined;
+  readonly types?: TypeList | undefined;
 }
 
 /** Throws a `FatalError` if a format names a type that the `schemaFiles` do not have. */
@@ -225,7 +227,8 @@ export function tableFormat(options: TableFormatOptions): TableFormat {
     value: valueFormat,
     isPlain: keyFormat === plain.key && valueFormat === plain.value,
   };
-  return keep === undefined ? format : keepingRows(format, keep, misfit);
+  const stored = keep === undefined ? format : keepingRows(format, keep, misfit);
+  return { ...stored, value: withTypes(stored.value, options.types) };
 }
 
 function shownBy(values: KeyValues, format: Format): Format {

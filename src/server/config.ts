@@ -190,6 +190,9 @@ function shardOf({ shard, replicas }: Values): Shard | undefined {
 export function sharedSettings(config: Config, tables: TableList = config.tables): Record<string, string> {
   const { valueBytesMax, shard, schemaFiles } = config;
   const schemas = tables.flatMap((table) => fingerprintsOf(table, schemaFiles).map((each) => `${table.name}:${each}`));
+  const types = tables.flatMap(({ name, types: own }) =>
+    Object.entries(own).map((pair) => `${name}:${pair.join('=')}`),
+  );
   const each = (setting: keyof TableSettings): string =>
     tables.map((table) => `${table.name}:${table[setting]}`).join();
   // Nodes of older versions report one value for all tables.
@@ -202,6 +205,7 @@ export function sharedSettings(config: Config, tables: TableList = config.tables
     KEY_FORMAT: each('keyFormat'),
     VALUE_FORMAT: each('valueFormat'),
     ...(schemas.length > 0 && { BITACORA_SCHEMA_PATH: schemas.join() }),
+    ...(types.length > 0 && { BITACORA_TYPES: types.sort().join() }),
     ORDERED_INDEX: common('orderedIndex'),
     ...(tables.some(({ rows }) => rows === 'records') && { ROWS: each('rows') }),
     ...(tables.some(({ keep }) => keep === 'rows') && { KEEP: tables.map(keptText).join() }),

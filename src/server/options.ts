@@ -22,6 +22,7 @@ import type { Options } from '../runtime/options/read-options.ts';
 import { keyFormatType, schemaPathOption, valueFormatType } from './format-options.ts';
 import { indexEntries, keptFieldEntries } from './index-settings.ts';
 import { registryOptions } from './registry-options.ts';
+import { typeEntries } from './type-settings.ts';
 
 /** Created wherever it is missing. */
 export const defaultTopic = 'bitacora';
@@ -258,6 +259,11 @@ export const options = {
     hasCommonName: true,
     type: indexEntries,
     help: 'Fields of values to keep an index on, such as ean,category+price. Indexes make queries faster, and never change their results. See docs/QUERIES.md.',
+  },
+  types: {
+    env: 'BITACORA_TYPES',
+    type: typeEntries,
+    help: 'Types for fields that have no schema, such as ts=time,created=epoch_ms,price=number. Queries then compare them as times or numbers. See docs/QUERIES.md.',
   },
   snapshotIntervalMs: {
     env: 'SNAPSHOT_INTERVAL_MS',

@@ -1,5 +1,6 @@
 import { unkeptField } from '../formats/kept/kept-fields.ts';
 import { indexesProblem } from '../formats/query/index-list.ts';
+import { typesProblem } from '../formats/query/types/types.ts';
 import { FatalError } from '../runtime/errors.ts';
 import { nameSuggestion } from '../runtime/options/file-options.ts';
 import type { ValuesOf } from '../runtime/options/read-options.ts';
@@ -40,6 +41,16 @@ export function tableList(values: Values, file: ConfigFile | undefined, listed =
   const stranger = values.indexes?.find(({ table }) => table !== undefined && !names.includes(table))?.table;
   if (stranger !== undefined) {
     throw new FatalError(`INDEXES has an index for "${stranger}", which ${list} does not name: correct one of them`);
+  }
+  const untyped = values.types?.find(({ table }) => table !== undefined && !names.includes(table))?.table;
+  if (untyped !== undefined) {
+    throw new FatalError(
+      `BITACORA_TYPES has a type for "${untyped}", which ${list} does not name: correct one of them`,
+    );
+  }
+  for (const { name, types } of tables) {
+    const problem = typesProblem(types);
+    if (problem !== undefined) throw new FatalError(`table "${name}" cannot have its types: ${problem}`);
   }
   if (values.since !== undefined && tables.every(({ rows }) => rows === 'keys')) {
     throw new FatalError('SINCE is only for tables of records: set ROWS=records too, or unset it');
@@ -94,6 +105,7 @@ function checkKeep(table: TableSettings, entry: FileTable | undefined): void {
   for (const [what, fields] of [
     ['an index', indexes.flat()],
     ['a column', columns],
+    ['a type', Object.keys(entry?.own.types ?? {})],
   ] as const) {
     const field = unkeptField(keepFields, fields);
     if (field === undefined) continue;

@@ -17,6 +17,7 @@ import {
 } from './index-settings.ts';
 import { options } from './options.ts';
 import { readRelations, relationsSchema } from './relation-settings.ts';
+import { readTypeList, typeListSchema, typesFor } from './type-settings.ts';
 
 type Values = ValuesOf<typeof options>;
 
@@ -67,6 +68,13 @@ export const tableOptions = {
   kafkaPartitions: likeNode('kafkaPartitions', 'Number of partitions if this node creates the topic.'),
   partitioner: likeNode('partitioner', 'How this node chooses the partition to write a key to.'),
   orderedIndex: likeNode('orderedIndex', 'Keep keys in order, which scans need.'),
+  types: {
+    type: { label: 'types by their fields', placeholder: 'FIELD', parse: (text) => text },
+    schema: typeListSchema,
+    help: 'Types for fields that have no schema, such as { ts: time, created: epoch_ms, price: number }. They replace those of BITACORA_TYPES.',
+    read: readTypeList,
+    fallback: ({ types = [] }, name) => typesFor(types, name),
+  },
   indexes: {
     type: { label: 'a list of fields, or of lists of fields', placeholder: 'FIELD', parse: (text) => text },
     schema: indexListSchema,

@@ -81,6 +81,8 @@ export interface HolderQuery extends Pick<QueryTexts, 'sort' | 'limit' | 'after'
   /** The time from which the relative constants of `where` count, if it has any. */
   readonly nowMs?: number | undefined;
   readonly prefixes: readonly Buffer[];
+  /** The `typesText` of the fields that the query names. */
+  readonly types?: string | undefined;
 }
 
 /** What a node says of a query, besides the keys. */
@@ -95,6 +97,8 @@ export interface HeldMatches {
   readonly passedOver?: readonly (readonly string[])[] | undefined;
   /** Repeats that of the question. Older nodes take a relative constant for an object, and do not send it. */
   readonly nowMs?: number | undefined;
+  /** Repeats `HolderQuery.types`. Older nodes know no types, and do not send it. */
+  readonly types?: string | undefined;
   readonly index: string | undefined;
   readonly examined: number;
   readonly notJson: number;

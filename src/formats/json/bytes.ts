@@ -18,6 +18,13 @@ export interface Document {
   end: number;
   /** A schema has made it, so its numbers and times may be shown as text. */
   isTyped: boolean;
+  /** The table's setting `types`. A `Path` applies them to the values that it reaches. */
+  types?: ReadonlyMap<string, ValueType> | undefined;
+}
+
+export interface ValueType {
+  /** Returns the value as queries see it, at position 0 and valid until the next call. Returns undefined if the value stays as it is. */
+  convert(document: Document, at: number): Document | undefined;
 }
 
 /** In place of a position. */
@@ -34,7 +41,7 @@ const colon = 0x3a;
 
 export function documentOf(json: string | Buffer, isTyped = false): Document {
   const bytes = typeof json === 'string' ? Buffer.from(json) : json;
-  return { bytes, start: skipSpace(bytes, 0, bytes.length), end: bytes.length, isTyped };
+  return { bytes, start: skipSpace(bytes, 0, bytes.length), end: bytes.length, isTyped, types: undefined };
 }
 
 const passing = Buffer.alloc(256);
@@ -49,7 +56,7 @@ export function passingDocumentOf(json: string): Document {
   }
   // Some readers look one byte beyond the end.
   passing[end] = 0;
-  return { bytes: passing, start: skipSpace(passing, 0, end), end, isTyped: false };
+  return { bytes: passing, start: skipSpace(passing, 0, end), end, isTyped: false, types: undefined };
 }
 
 export function skipSpace(bytes: Buffer, start: number, end: number): number {
@@ -153,11 +160,12 @@ export function unescaped(bytes: Buffer, start: number, end: number): Buffer {
 }
 
 /** The object or array that the text at `at` holds in a typed document, as a JSON column does. undefined: it holds none. */
-export function documentInText({ bytes, end, isTyped }: Document, at: number): Document | undefined {
+export function documentInText({ bytes, end, isTyped, types }: Document, at: number): Document | undefined {
   const first = bytes[at + 1]!;
   if (!isTyped || bytes[at] !== quote || ((first | 0x20) !== openBrace && first !== 0x20 && first !== backslash))
     return undefined;
   const inner = documentOf(unescaped(bytes, at, skipString(bytes, at, end)));
+  inner.types = types;
   return isNested(inner, inner.start) && isValid(inner) ? inner : undefined;
 }
 

@@ -106,7 +106,7 @@ function storedRows({ schemas }: Format, misfit: Misfit): Format {
       shown: (latin1, note) => (isFailure(note) ? undefined : utf8Of(latin1)),
       comparable: (latin1, note) => comparable(utf8Of(latin1), note),
       comparableAt: (bytes, start, end, note) => {
-        if (note === noteMark) return { bytes, start, end, isTyped: true };
+        if (note === noteMark) return { bytes, start, end, isTyped: true, types: undefined };
         const json = comparable(bytes.toString('utf8', start, end), note);
         return json === undefined ? undefined : documentOf(json, true);
       },

@@ -13,10 +13,11 @@ export class DocumentReader {
   /** The `rowParts` that the caller is going to look at. */
   parts: number = rowParts.all;
   readonly #format: Format;
-  readonly #document: Document = { bytes: noBytes, start: 0, end: 0, isTyped: false };
+  readonly #document: Document;
 
   constructor(format: Format) {
     this.#format = format;
+    this.#document = { bytes: noBytes, start: 0, end: 0, isTyped: false, types: format.types };
   }
 
   /** Whether values may need a schema, and so their content type. */
@@ -29,10 +30,10 @@ export class DocumentReader {
     const { documents } = this.#format;
     if (documents !== undefined && !documents.isAsStored(start < end ? bytes[start]! : -1, contentType)) {
       const ready = documents.comparableAt?.(bytes, start, end, contentType, this.parts);
-      if (ready !== undefined) return ready;
+      if (ready !== undefined) return this.#withTypes(ready);
       const latin1 = bytes.toString('latin1', start, end);
       const json = documents.comparable(latin1, contentType);
-      if (json !== undefined) return documentOf(json, true);
+      if (json !== undefined) return this.#withTypes(documentOf(json, true));
       return this.#format.lacksSchema?.(latin1, contentType) ? 'lacking' : 'not JSON';
     }
     const document = this.#document;
@@ -56,13 +57,17 @@ export class DocumentReader {
     const { latin1, contentType } = value;
     const isWhole = this.parts === rowParts.all && isDecoded(this.#format, value);
     const json = isWhole ? this.#format.documents!.comparable(latin1, contentType) : undefined;
-    if (json !== undefined) return documentOf(json, true);
+    if (json !== undefined) return this.#withTypes(documentOf(json, true));
     const bytes = Buffer.from(latin1, 'latin1');
     const document = this.read(bytes, 0, bytes.length, contentType);
     if (typeof document === 'string') return document;
-    return isJson(document)
-      ? { bytes: document.bytes, start: document.start, end: document.end, isTyped: document.isTyped }
-      : 'not JSON';
+    const { start, end, isTyped, types } = document;
+    return isJson(document) ? { bytes: document.bytes, start, end, isTyped, types } : 'not JSON';
+  }
+
+  #withTypes(document: Document): Document {
+    document.types = this.#document.types;
+    return document;
   }
 
   /** Lets go of the last bytes, which may be a large part of a store. */

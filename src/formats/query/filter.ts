@@ -16,17 +16,20 @@ import {
   not,
 } from './expr.ts';
 import { folded, soughtLengthMax } from './fold.ts';
-import { compared, containing, equalTo, oneOf, prefixed } from './operators.ts';
+import { compared, comparedAsTime, containing, equalTo, oneOf, prefixed } from './operators.ts';
 import { invalid, Path, shown } from './path.ts';
 import { comparedWithTime, isRelative, relativeExample, relativeMs } from './relative.ts';
 import { type RowFormat, ShownRow } from './shown-row.ts';
 import { Sought } from './sought.ts';
+import type { FieldType } from './types/field-type.ts';
+import type { FieldTypes } from './types/types.ts';
 
 /** A member of a filter that names a field, with the JSON of its value or operators. */
 export interface FieldFilter {
   readonly path: Path;
   readonly json: string;
   readonly expr: Expr;
+  readonly type?: FieldType | undefined;
 }
 
 export const filterLimits = { bytes: 65_536, depth: 16, operators: 200, inValues: 1_000 } as const;
@@ -57,6 +60,8 @@ export class Filter implements Clause {
   readonly nowMs: number;
   /** Whether it has a relative constant. Such a filter means nothing until `at` has told it the time. */
   isRelative = false;
+  readonly #parse: (filter: Filter) => Expr;
+  readonly #types: FieldTypes | undefined;
   #operators = 0;
   #searches = 0;
   #searchedBytes = 0;
@@ -83,16 +88,22 @@ export class Filter implements Clause {
 
   static both(first: Filter, second: Filter): Filter {
     return new Filter(`{"$and":[${first.json},${second.json}]}`, (filter) => {
-      filter.fields.push(...first.fields, ...second.fields);
+      const parts = [first.typed(filter.#types), second.typed(filter.#types)];
+      filter.fields.push(...parts.flatMap(({ fields }) => fields));
       filter.#operators = first.#operators + second.#operators;
       filter.#searches = first.#searches + second.#searches;
-      return joined('and', [first.expr, second.expr]);
+      return joined(
+        'and',
+        parts.map(({ expr }) => expr),
+      );
     });
   }
 
-  private constructor(json: string, parse: (filter: Filter) => Expr, nowMs = 0) {
+  private constructor(json: string, parse: (filter: Filter) => Expr, nowMs = 0, types?: FieldTypes) {
     this.json = json;
     this.nowMs = nowMs;
+    this.#parse = parse;
+    this.#types = types;
     this.expr = parse(this);
     this.hasSearch = hasSearch(this.expr);
     this.needsShownRow = needsShownRow(this.expr);
@@ -101,13 +112,20 @@ export class Filter implements Clause {
 
   /** Returns the filter as it is meant at this time. */
   at(nowMs: number): Filter {
-    return this.isRelative ? Filter.parse(this.json, Math.floor(nowMs)) : this;
+    return this.isRelative ? new Filter(this.json, this.#parse, Math.floor(nowMs), this.#types) : this;
   }
 
   /** Returns the filter for a user that cannot follow the clock, such as "A watch". Throws `parameter_invalid` if it is relative. */
   fixedFor(user: string): Filter {
     if (!this.isRelative) return this;
     throw invalid(`${user} cannot follow the clock, so its filter cannot have $now. Write a fixed time.`);
+  }
+
+  /** Returns the filter for a table with these types, which decide what its constants mean. */
+  typed(types: FieldTypes | undefined): Filter {
+    if (types === undefined || types === this.#types || !this.fields.some(({ path }) => path.typeIn(types)))
+      return this;
+    return new Filter(this.json, this.#parse, this.nowMs, types);
   }
 
   matches(document: Document, row?: ShownRow): boolean {
@@ -178,7 +196,7 @@ export class Filter implements Clause {
   }
 
   #noted(path: Path, json: string, expr: Expr): Expr {
-    this.fields.push({ path, json, expr });
+    this.fields.push({ path, json, expr, type: path.typeIn(this.#types) });
     return expr;
   }
 
@@ -194,20 +212,26 @@ export class Filter implements Clause {
 
   #operator(path: Path, name: string, json: string, depth: number): Expr {
     this.#count();
+    const type = path.typeIn(this.#types);
     switch (name) {
       case '$eq':
-        return equalTo(path, constantOf(json));
+        return equalTo(path, constantOf(json, false, type));
       case '$ne':
-        return not(equalTo(path, constantOf(json)));
+        return not(equalTo(path, constantOf(json, false, type)));
       case '$in':
-        return oneOf(path, constantsOf(name, json));
+        return oneOf(path, constantsOf(name, json, type));
       case '$nin':
-        return not(oneOf(path, constantsOf(name, json)));
+        return not(oneOf(path, constantsOf(name, json, type)));
       case '$gt':
       case '$gte':
       case '$lt':
       case '$lte':
-        return compared(path, constantOf(json, true), name.startsWith('$g'), name.endsWith('e'));
+        return (type?.isTime ? comparedAsTime : compared)(
+          path,
+          constantOf(json, true, type),
+          name.startsWith('$g'),
+          name.endsWith('e'),
+        );
       case '$exists': {
         if (!['true', 'false', '1', '0'].includes(json)) throw invalid('$exists takes true or false.');
         const exists: Expr = { op: 'test', path, visit: (_, at) => at !== missing, numbers: [] };
@@ -264,18 +288,18 @@ export function operatorsIn(json: string): [name: string, json: string][] | unde
   return members.some(([name]) => name.startsWith('$')) && extendedValue(json) === undefined ? members : undefined;
 }
 
-function constantOf(json: string, isBound = false): Constant {
+function constantOf(json: string, isBound = false, type?: FieldType): Constant {
   if (/^[-\d.]+e[+-]?0*[1-9]\d{4}/i.test(json))
     throw invalid('A number in a filter may have an exponent of up to four digits.');
   const mayHaveHalf = json.startsWith('"') && /\\ud[89a-f]|[\ud800-\udfff]/i.test(json);
   if (mayHaveHalf && /\p{Surrogate}/u.test(JSON.parse(json) as string))
     throw invalid('A text in the filter has half of a surrogate pair.');
-  return new Constant(json, true, isBound);
+  return new Constant(type?.constant(json, isBound) ?? json, true, isBound);
 }
 
-function constantsOf(operator: string, json: string): Constant[] {
+function constantsOf(operator: string, json: string, type: FieldType | undefined): Constant[] {
   const items = json.startsWith('[') ? itemsOf(json) : undefined;
   if (items === undefined || items.length > filterLimits.inValues || items.some(operatorsIn))
     throw invalid(`${operator} takes an array of up to ${filterLimits.inValues} values, without operators.`);
-  return items.map((item) => constantOf(item));
+  return items.map((item) => constantOf(item, false, type));
 }

@@ -4,6 +4,7 @@ import { Filter } from './filter.ts';
 import { type Include, includeLimits, type Link, parseIncludes, tooDeep, tooMany } from './include.ts';
 import type { Order } from './order.ts';
 import { invalid, shown } from './path.ts';
+import type { FieldTypes } from './types/types.ts';
 
 /** The setting `relations` of a table. */
 export class Relations {
@@ -25,6 +26,7 @@ export interface Includable {
   readonly name: string;
   readonly relations: Relations;
   readonly keep: Keep | undefined;
+  readonly types?: FieldTypes | undefined;
   readonly hasRecords: boolean;
   readonly isSharded: boolean;
   /** The open table, which knows how far its indexes are built. Settings have none. */
@@ -61,7 +63,17 @@ export function planIncludes<T extends Includable>(
     checkKeptQuery(source.keep, { filter: where, order, fields });
     const index = link!.by === 'on' ? indexFor(name, link!, source, order) : undefined;
     const inner = include.map((each) => plan(each, source, depth + 1));
-    return { name, link: link!, source, index, where, fields, order, limit, include: inner };
+    return {
+      name,
+      link: link!,
+      source,
+      index,
+      where: where?.typed(source.types),
+      fields,
+      order,
+      limit,
+      include: inner,
+    };
   };
   return includes.map((include) => plan(include, parent, 1));
 }

@@ -73,6 +73,13 @@ export function compared(path: Path, constant: Constant, isAbove: boolean, inclu
   return { op: 'test', path, visit: holds, numbers: numbersIn(constant.meanings), times, condition, isExact };
 }
 
+/** Like `compared`, for a field whose type is a time. A text that does not fit the type, such as "n/a", is neither before nor after a time. */
+export function comparedAsTime(path: Path, constant: Constant, isAbove: boolean, includes: boolean): Test {
+  const test = compared(path, constant, isAbove, includes);
+  if (constant.times.length === 0) return test;
+  return { ...test, visit: (document, at) => timeMarkAt(document, at) > 0 && test.visit(document, at, false) };
+}
+
 export function prefixed(path: Path, { kind, text }: Constant): Test {
   if (kind !== kinds.string) throw invalid('$prefix takes text.');
   // Without the two characters that end a string.

@@ -13,6 +13,7 @@ import {
   quote,
   skipString,
   unescaped,
+  type ValueType,
   valueAfter,
 } from '../json/bytes.ts';
 
@@ -80,6 +81,9 @@ export class Path {
   #searched: Set<number> | undefined;
   /** How many parts `#inObjects` has followed last. */
   #depth = 0;
+  /** The types that `typeIn` has searched last, and what it has found. */
+  #types: Document['types'];
+  #type: ValueType | undefined;
 
   /** Throws `parameter_invalid`. Callers share paths, so a visitor must not start another search. */
   static of(name: string): Path {
@@ -106,6 +110,22 @@ export class Path {
     this.#stems = parts.map((part) => Buffer.from(`${part}.`));
     this.#rests = parts.map((_, first) => Buffer.from(parts.slice(first).join('.')));
     this.indexes = parts.map((part) => (/^(0|[1-9]\d*)$/.test(part) ? Number(part) : -1));
+  }
+
+  /** Returns the type of the field. That of `items.at` is also that of `items.0.at`. */
+  typeIn<Type extends ValueType>(types: ReadonlyMap<string, Type> | undefined): Type | undefined {
+    if (types === undefined) return undefined;
+    if (types !== this.#types) {
+      this.#types = types;
+      this.#type =
+        types.get(this.name) ?? types.get(this.parts.filter((_, i) => i === 0 || this.indexes[i]! < 0).join('.'));
+    }
+    return this.#type as Type | undefined;
+  }
+
+  /** Returns the value at the end of the path as its type makes it, or undefined if it stays as it is. See `ValueType`. */
+  converted(document: Document, at: number): Document | undefined {
+    return this.typeIn(document.types)?.convert(document, at);
   }
 
   /** Whether the visitor returns true for one of the values. A document that is no object has no fields. */
@@ -143,6 +163,8 @@ export class Path {
   reachFrom(document: Document, start: number, first: number): Reached {
     const at = this.#inObjects(document, start, first);
     const depth = this.#depth;
+    const converted = depth === this.names.length ? this.converted(document, at) : undefined;
+    if (converted !== undefined) return { document: converted, at: 0, depth };
     if (at === missing || depth === this.names.length || document.bytes[at] === openBracket)
       return { document, at, depth };
     const inner = documentInText(document, at);
@@ -239,14 +261,19 @@ export class Path {
     const depth = this.#depth;
     const isLast = depth === this.names.length;
     if (bytes[at] !== openBracket)
-      return isLast ? visit(document, at, false) : this.#inText(document, at, depth, visit);
+      return isLast ? this.#visitEnd(document, at, visit) : this.#inText(document, at, depth, visit);
     this.hasMetArray = true;
     const place = at * (partsMax + 1) + depth;
     if (this.#searched?.has(place)) return false;
     this.#searched?.add(place);
     for (let item = firstItem(bytes, at, end), i = 0; item !== missing; item = nextItem(bytes, item, end), i += 1)
-      if (isLast ? visit(document, item, false) : this.#inItem(document, item, i, depth, visit)) return true;
+      if (isLast ? this.#visitEnd(document, item, visit) : this.#inItem(document, item, i, depth, visit)) return true;
     return isLast && visit(document, at, true);
+  }
+
+  #visitEnd(document: Document, at: number, visit: Visitor): boolean {
+    const converted = this.converted(document, at);
+    return converted === undefined ? visit(document, at, false) : visit(converted, 0, false);
   }
 
   #inText(document: Document, at: number, depth: number, visit: Visitor): boolean {
@@ -264,7 +291,7 @@ export class Path {
     const first = document.bytes[item];
     if (first === openBrace && this.#from(document, item, depth, visit)) return true;
     if (index !== this.indexes[depth]) return false;
-    if (depth + 1 === this.names.length) return visit(document, item, false);
+    if (depth + 1 === this.names.length) return this.#visitEnd(document, item, visit);
     if (first === openBrace) this.#searched ??= new Set();
     return (first === openBrace || first === openBracket) && this.#from(document, item, depth + 1, visit);
   }

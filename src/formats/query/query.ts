@@ -3,6 +3,7 @@ import { Grouping } from './groups/grouping.ts';
 import { Order, type Place } from './order.ts';
 import { invalid, shown } from './path.ts';
 import { Projection } from './projection.ts';
+import type { FieldTypes } from './types/types.ts';
 
 /** A query as a client gives it. */
 export interface QueryTexts {
@@ -65,6 +66,12 @@ export function parseQuery(texts: QueryTexts): Query {
 /** Returns the query as it is meant at this time. */
 export function queryAt<T extends Query>(query: T, nowMs: number): T {
   return query.filter.isRelative ? { ...query, filter: query.filter.at(nowMs) } : query;
+}
+
+/** Returns the query for a table with these types. */
+export function typedQuery(query: Query, types: FieldTypes | undefined): Query {
+  const filter = query.filter.typed(types);
+  return filter === query.filter ? query : { ...query, filter };
 }
 
 function checkGrouped({ names }: Grouping, order: Order, { fields, include }: QueryTexts): void {

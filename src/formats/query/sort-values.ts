@@ -107,7 +107,10 @@ function follow(document: Document, at: number, steps: Steps, texts: Texts): voi
 /** Takes an array as a whole. */
 function inValue(document: Document, at: number, steps: Steps, texts: Texts): void {
   const { bytes, end } = document;
-  for (const step of steps.ended) texts[step.at] = sortTextAt(document, at);
+  for (const step of steps.ended) {
+    const converted = step.field.path.converted(document, at);
+    texts[step.at] = converted === undefined ? sortTextAt(document, at) : sortTextAt(converted, 0);
+  }
   for (const { name, onward } of steps.branches) {
     const inner = bytes[at] === openBrace ? findMember(bytes, at, end, name) : missing;
     inMember(document, inner, onward, texts);

@@ -27,6 +27,7 @@ import {
   valueAfter,
 } from '../json/bytes.ts';
 import { showsStored } from '../query/shown-row.ts';
+import { withTypes } from '../query/types/types.ts';
 import { comparableTimeJson } from '../times/time.ts';
 import { noRowKey, offsetAt, partitionAt, partsAt, type RecordParts, rowKeyBytes, rowKeyIn } from './record-row.ts';
 
@@ -45,7 +46,7 @@ const yearTenThousandMs = 253_402_300_800_000;
 export function recordsFormat(options: TableFormatOptions): TableFormat {
   // Keys are read like values, so that a query reaches into their fields.
   const [keys, values] = (['key', 'value'] as const).map((part) =>
-    tableFormat({ ...options, key: 'bytes', value: options[part], valuesAre: part }),
+    tableFormat({ ...options, key: 'bytes', value: options[part], valuesAre: part, types: undefined }),
   ) as [TableFormat, TableFormat];
   const key: Format = {
     members: (latin1) => {
@@ -64,7 +65,7 @@ export function recordsFormat(options: TableFormatOptions): TableFormat {
   return {
     names: { key: options.key, value: options.value },
     key,
-    value: new RecordFormat(keys, values),
+    value: withTypes(new RecordFormat(keys, values), options.types),
     ...(values.counts && { counts: values.counts }),
     isPlain: false,
     hasRecords: true,
@@ -215,7 +216,7 @@ function decode(
   }
   // Text stays text. In `auto`, that is every key, and each value but an object or an array.
   if (names.value === 'bytes' || names.value === 'string' || (isKey && names.value !== 'json')) return undefined;
-  const document = { bytes, start: skipSpace(bytes, start, end), end, isTyped: true };
+  const document = { bytes, start: skipSpace(bytes, start, end), end, isTyped: true, types: undefined };
   const mayBeJson = document.start < end && (names.value === 'json' || (bytes[document.start]! | 0x20) === openBrace);
   return mayBeJson && isValid(document, levelsAbove) && isText(bytes, start, end) ? document : undefined;
 }

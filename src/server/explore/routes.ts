@@ -1,3 +1,4 @@
+import { type TypeList, typesProblem } from '../../formats/query/types/types.ts';
 import { BitacoraError } from '../../runtime/errors.ts';
 import { invalid, memberTexts } from '../http/json-members.ts';
 import type { Call } from '../http/operation.ts';
@@ -17,7 +18,7 @@ export interface RouteParts {
 
 export const enterPath = '/explore/enter';
 
-const wishNames = ['keyFormat', 'valueFormat', 'rows', 'since'] as const;
+const wishNames = ['keyFormat', 'valueFormat', 'rows', 'since', 'types'] as const;
 const json = 'application/json; charset=utf-8';
 
 const text: Parameter<string | undefined> = {
@@ -109,13 +110,22 @@ function wishesOf(body: Buffer | undefined): Wishes {
   const wishes = [...members]
     .filter(([, member]) => member !== 'null')
     .map(([name, member]) => {
-      const { type } = tableOptions[name as (typeof wishNames)[number]];
       const given: unknown = JSON.parse(member);
+      if (name === 'types') return [name, typesIn(given)];
+      const { type } = tableOptions[name as (typeof wishNames)[number]];
       const value = typeof given === 'string' ? type.parse(given) : undefined;
       if (value === undefined) throw invalid(`"${name}" must be a string: ${type.label}.`);
       return [name, name === 'since' ? { text: given, ms: value } : value];
     });
   return Object.fromEntries(wishes);
+}
+
+function typesIn(given: unknown): TypeList {
+  if (typeof given !== 'object' || Array.isArray(given))
+    throw invalid('"types" must be an object such as {"ts":"time"}.');
+  const problem = typesProblem(given as TypeList);
+  if (problem !== undefined) throw invalid(`"types" cannot be used: ${problem}.`);
+  return given as TypeList;
 }
 
 function openingJson(table: string, opening: Opening, { formats }: Topics, closed: readonly string[]): string {

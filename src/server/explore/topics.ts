@@ -11,7 +11,7 @@ import { isInternal } from './hint.ts';
 import type { OpenTables } from './open-tables.ts';
 
 /** The settings that a user has chosen. The others are guessed. */
-export interface Wishes extends Partial<Pick<TableSettings, 'keyFormat' | 'valueFormat' | 'rows'>> {
+export interface Wishes extends Partial<Pick<TableSettings, 'keyFormat' | 'valueFormat' | 'rows' | 'types'>> {
   readonly since?: { readonly text: string; readonly ms: number };
 }
 
@@ -68,9 +68,9 @@ export class Topics {
     return this.#inTurn(topic, async () => {
       const { config, open, recordsBytesMax } = this.#options;
       const opening = await this.#guess(topic, wishes);
-      const { keyFormat, valueFormat, rows } = opening.settings;
+      const { keyFormat, valueFormat, rows, types = {} } = opening.settings;
       const limits = rows === 'records' && { since: opening.since?.ms, memoryMax: recordsBytesMax };
-      const own = { name: topic, topic, keyFormat, valueFormat, rows, allowRetention: true };
+      const own = { name: topic, topic, keyFormat, valueFormat, rows, types, allowRetention: true };
       open.open({ ...config.tables[0], ...own, ...limits }, opening);
       return opening;
     });

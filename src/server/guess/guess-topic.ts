@@ -1,5 +1,5 @@
 import type { Part } from '../../formats/codec.ts';
-import type { Bytes } from '../../formats/format.ts';
+import type { Bytes, Format } from '../../formats/format.ts';
 import {
   envelopeRatio,
   type FormatName,
@@ -8,13 +8,17 @@ import {
   tableFormat,
 } from '../../formats/formats.ts';
 import { chooseFormat } from '../../formats/guess/choose.ts';
+import { type GuessedTypes, TypeGuess } from '../../formats/guess/field-types.ts';
 import type { Finding } from '../../formats/guess/findings.ts';
 import { findKinds } from '../../formats/guess/kinds.ts';
+import { DocumentReader } from '../../formats/query/documents.ts';
+import type { TypeList } from '../../formats/query/types/types.ts';
 import type { SchemaRegistry } from '../../formats/registry.ts';
 import type { KafkaClient } from '../../kafka/client.ts';
 import { policiesOf, retentionNotice } from '../../kafka/follow/retention.ts';
 import type { SampledRecord } from '../../kafka/read/newest-records.ts';
 import { BitacoraError } from '../../runtime/errors.ts';
+import { paced } from '../../runtime/turns.ts';
 import { withCommas } from '../../runtime/with-commas.ts';
 import { isReserved } from '../../table/protocol/old-records.ts';
 import { contentTypeOf } from '../../table/protocol/records.ts';
@@ -26,6 +30,8 @@ export interface GuessedSettings {
   readonly rows: 'keys' | 'records';
   /** Set for a table of keys from whose topic Kafka deletes old records. */
   readonly allowRetention?: true;
+  /** It is absent if the guess has found none. */
+  readonly types?: TypeList;
 }
 
 export interface GuessOptions {
@@ -34,7 +40,9 @@ export interface GuessOptions {
   readonly registry: SchemaRegistry | undefined;
   readonly schemaFiles?: SchemaFiles | undefined;
   /** What the user has chosen. It replaces the guess in `settings` and `preview`, and the rest is guessed to fit it. */
-  readonly settings?: { readonly [Name in 'keyFormat' | 'valueFormat' | 'rows']?: GuessedSettings[Name] | undefined };
+  readonly settings?: {
+    readonly [Name in 'keyFormat' | 'valueFormat' | 'rows' | 'types']?: GuessedSettings[Name] | undefined;
+  };
   readonly signal?: AbortSignal | undefined;
 }
 
@@ -98,15 +106,34 @@ export async function guessTopic({
   const formats = { topic, key: keyFormat, value: valueFormat, registry, schemaFiles };
   const preview = await previewOf(records, formats, rows);
   const measured = rows === 'keys' ? bytesOf(records, 'value').slice(0, measuredValues) : [];
+  const guessed = given.types === undefined ? await guessTypes(tableFormat(formats).value, records) : undefined;
+  const types = given.types ?? (Object.keys(guessed!.types).length > 0 ? guessed!.types : undefined);
   return {
-    settings: { keyFormat, valueFormat, rows, ...(retention !== undefined && { allowRetention: true }) },
+    settings: {
+      keyFormat,
+      valueFormat,
+      rows,
+      ...(retention !== undefined && { allowRetention: true }),
+      ...(types && { types }),
+    },
     keyKind: key.kind,
     valueKind: value.kind,
     sampled: records.length,
-    notes: notes.filter((note) => typeof note === 'string'),
+    notes: [...notes, ...(guessed?.notes ?? [])].filter((note) => typeof note === 'string'),
     envelopeRatio: envelopeRatio(tableFormat(formats), measured),
     preview,
   };
+}
+
+/** The preview has already fetched the schemas that the newest records name. */
+async function guessTypes(format: Format, records: readonly SampledRecord[]): Promise<GuessedTypes> {
+  const [guess, reader, pace] = [new TypeGuess(), new DocumentReader(format), paced()];
+  for (const value of bytesOf(records, 'value')) {
+    await pace();
+    const document = reader.of(value);
+    if (typeof document !== 'string') guess.add(document);
+  }
+  return guess.result;
 }
 
 function whyNoRecords(hiddenOffsets: number): string {

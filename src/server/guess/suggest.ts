@@ -107,6 +107,7 @@ function tableLines(table: SuggestedTable): string[] {
     problem,
   } = table;
   if (problem !== undefined) return [comment(`${topic} is left out. ${problem}`)];
+  const types = Object.entries(table.types ?? {});
   const settings = {
     topic: topic === name ? undefined : topic,
     keyFormat,
@@ -122,6 +123,9 @@ function tableLines(table: SuggestedTable): string[] {
     ...Object.entries(settings).flatMap(([setting, text]) =>
       text === undefined ? [] : `    ${setting}: ${setting === 'topic' ? nameScalar(text) : scalar(text)}`,
     ),
+    ...(types.length === 0
+      ? []
+      : ['    types:', ...types.map(([field, type]) => `      ${nameScalar(field)}: ${type}`)]),
     ...(envelopeRatio === undefined
       ? []
       : [

@@ -1,6 +1,7 @@
 import type { ServerResponse } from 'node:http';
 import { writeProtocol } from '../../cluster/owner-calls.ts';
 import { envelopeRatio } from '../../formats/formats.ts';
+import { typeListOf } from '../../formats/query/types/types.ts';
 import { retentionEffect } from '../../kafka/follow/retention.ts';
 import { unlessAborted } from '../../runtime/clock.ts';
 import type { Ownership, Table } from '../../table/table.ts';
@@ -187,6 +188,8 @@ async function showTables({ tables, mode }: ApiContext, response: ServerResponse
       format: table.format.names,
       ...(table.format.hasRecords && { rows: 'records', completeSince: table.completeSince }),
       ...(table.format.keep && { keep: 'rows', keepFields: table.format.keep.fields }),
+      types: typeListOf(table.format.value.types),
+      timeFields: own.queries.timeFields,
       readOnly: table.writes.isReadOnly || undefined,
       ...{ state, ready, reason, keys: await own.scans.rowCount() },
       // These tell of all rows.

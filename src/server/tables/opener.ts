@@ -66,7 +66,7 @@ export function tableOpener(parts: OpenerParts): Opener {
   const { nodename, apiPort, schemaFiles, snapshotIntervalMs: intervalMs } = config;
   const mayBeSeveral = config.tables.length > 1 || config.tableSource !== undefined;
   return ({ settings, ...request }) => {
-    const { name, topic, keyFormat: key, valueFormat: value } = settings;
+    const { name, topic, keyFormat: key, valueFormat: value, types } = settings;
     const keep = settings.keep === 'rows' ? { fields: settings.keepFields } : undefined;
     const metrics = parts.metrics.labelled({ table: name });
     const log = kafka.topic(topic, { metrics });
@@ -74,7 +74,7 @@ export function tableOpener(parts: OpenerParts): Opener {
     const table = openTable({
       name,
       topic,
-      format: tableFormat({ topic, key, value, registry, schemaFiles, keep }),
+      format: tableFormat({ topic, key, value, registry, schemaFiles, keep, types }),
       log,
       partitions: settings.kafkaPartitions,
       whyNotCreate: () => whyNotCreate(parts, settings),
@@ -101,7 +101,7 @@ export function tableOpener(parts: OpenerParts): Opener {
       metrics,
       share: config.readThreads > 0 ? new Share() : undefined,
       ...(settings.rows === 'records' && {
-        format: recordsFormat({ topic, key, value, registry, schemaFiles }),
+        format: recordsFormat({ topic, key, value, registry, schemaFiles, types }),
         records: { sinceMs: settings.since, bytesMax: settings.memoryMax },
         retention: { isAllowed: true },
         missLookup: 'never',

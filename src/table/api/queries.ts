@@ -1,5 +1,5 @@
 import { membersOf } from '../../formats/json/text.ts';
-import { type Query, queryAt } from '../../formats/query/query.ts';
+import { type Query, queryAt, typedQuery } from '../../formats/query/query.ts';
 import { BitacoraError, orError } from '../../runtime/errors.ts';
 import { type Consistency, timed } from '../consistency.ts';
 import { Includes } from '../include/includes.ts';
@@ -8,6 +8,7 @@ import type { LiveResults } from '../live/live-results.ts';
 import type { LiveRequest, Subscription } from '../live/shared-query.ts';
 import type { SlowQuery } from '../query/query-log.ts';
 import type { QueryResult } from '../query/result.ts';
+import { timeFieldsOf } from '../query/typed-fields.ts';
 import { cutPage, hintsOf, type PageOptions, type QueryPage } from '../query-page.ts';
 import { atOnce, inSteps } from '../steps.ts';
 import type { ViewedQuery } from '../view.ts';
@@ -75,6 +76,11 @@ export class QueryApi extends ApiGroup {
     return this.rights.allow('admin') ? this.table.queryLog.slowest : undefined;
   }
 
+  /** The fields that queries compare as points in time, as far as a few rows that the client may read show. It logs no refusal. */
+  get timeFields(): readonly string[] {
+    return timeFieldsOf(this.table, this.rights.view('read'));
+  }
+
   /** The JSON of the relations of whose tables the client may read something. undefined: there is none. It logs no refusal. */
   get relations(): string | undefined {
     const { json } = this.table.relations;
@@ -100,7 +106,9 @@ export class QueryApi extends ApiGroup {
 
   /** Puts the query into the client's view, and counts its relative constants from now. */
   #viewed(query: Query): ViewedQuery {
-    return this.rights.view('read').ask(queryAt(query, this.table.clock.nowMs()));
+    return this.rights
+      .view('read')
+      .ask(queryAt(typedQuery(query, this.table.format.value.types), this.table.clock.nowMs()));
   }
 
   #includes(text: string | undefined, isQuiet = false): Includes | undefined {

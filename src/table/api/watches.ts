@@ -20,7 +20,7 @@ export class WatchApi extends ApiGroup {
   filter(filter: Filter, signal: AbortSignal): WatchFilter {
     const { kind, format } = this.table;
     kind.checkQuery?.({ filter });
-    return new WatchFilter(filter.fixedFor('A watch'), format, signal);
+    return new WatchFilter(filter.fixedFor('A watch').typed(format.value.types), format, signal);
   }
 
   /** Watches the keys that the store has. */

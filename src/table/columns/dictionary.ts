@@ -61,6 +61,8 @@ export class Dictionary {
     const { bytes } = document;
     const end = skipValue(bytes, at, Math.min(document.end, at + valueBytesMax + 1));
     if (end - at > valueBytesMax) return codes.unfit;
+    // The items of an array get their type when they are read.
+    this.#reached.document.types ??= document.types;
     const head = document.isTyped ? depth | typedBit : depth;
     let hash = this.#seed ^ head;
     for (let i = at; i < end; i += 1) hash = Math.imul(hash ^ bytes[i]!, 0x01000193);

@@ -2,16 +2,23 @@ import { type Document, missing, openBracket, skipValue } from '../../formats/js
 import { plainNumber } from '../../formats/numbers.ts';
 import type { Link } from '../../formats/query/include.ts';
 import type { Path } from '../../formats/query/path.ts';
+import type { FieldTypes } from '../../formats/query/types/types.ts';
 import { kindAt, kinds, timeMarkAt } from '../../formats/query/value-text.ts';
 import { readableText, timeForms, withoutTimeMarks } from '../../formats/times/time.ts';
 import { keyBytesMax } from '../key-limits.ts';
 
 /** The JSON of each field that leads to other rows. undefined: one is missing, null, a list or too long, and so matches nothing. */
-export function foreignValues({ parentFields }: Link, parent: Document | undefined): string[] | undefined {
+export function foreignValues(
+  { parentFields, childFields }: Link,
+  parent: Document | undefined,
+  childTypes: FieldTypes | undefined,
+): string[] | undefined {
   if (parent === undefined) return undefined;
   const values: string[] = [];
-  for (const path of parentFields) {
-    const value = jsonIn(path, parent);
+  for (const [i, path] of parentFields.entries()) {
+    // A key, or a field without a type, is spelled like the stored value.
+    const isStored = path.typeIn(parent.types) !== undefined && childFields[i]?.typeIn(childTypes) === undefined;
+    const value = jsonIn(path, isStored ? { ...parent, types: undefined } : parent);
     if (value === undefined) return undefined;
     values.push(value);
   }

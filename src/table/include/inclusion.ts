@@ -120,7 +120,7 @@ export class Inclusion {
     for (const include of plan) {
       const turn = this.#pace();
       if (turn !== undefined) yield* this.#after(turn);
-      const values = foreignValues(include.link, parent);
+      const values = foreignValues(include.link, parent, include.source.types);
       const mismatch = getOrAdd(this.#mismatches, include, () => new Mismatch(include, from));
       mismatch.see(parent, values);
       const at = place + include.name;
@@ -150,7 +150,7 @@ export class Inclusion {
   *#list(include: Planned, values: readonly string[] | undefined, place: string): Steps<string> {
     const { source, where, index, order = plainQuery.order, limit = defaultLimit } = include;
     // A value that no filter can have equals nothing.
-    const equal = values && attempt(() => Filter.equal(include.link.childFields, values));
+    const equal = values && attempt(() => Filter.equal(include.link.childFields, values).typed(source.types));
     if (equal === undefined) return '[]';
     const filter = where === undefined ? equal : Filter.both(equal, where);
     this.#onRead?.children(source, equal);

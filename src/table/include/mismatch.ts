@@ -75,7 +75,7 @@ export class Mismatch {
       const reason = keyMismatch(this.#include, values[0]!);
       return reason === undefined ? hints : [hint(link.parentFields[0]!.name, reason), ...hints];
     }
-    const equal = attempt(() => Filter.equal(link.childFields, values))?.fields ?? [];
+    const equal = attempt(() => Filter.equal(link.childFields, values).typed(source.types))?.fields ?? [];
     // An object among the values must not pass for operators.
     const fields = equal.map((field) => ({ ...field, json: `{"$eq":${field.json}}`, mayBeUnset: true }));
     for (const found of yield* sample(source, fields)) {

@@ -38,6 +38,10 @@ export class Source implements Includable {
     this.isSharded = table.shard !== undefined;
   }
 
+  get types(): Includable['types'] {
+    return this.table.format.value.types;
+  }
+
   indexes(): readonly (readonly string[])[] {
     return this.table.indexes?.all.map(({ fields }) => fields) ?? [];
   }

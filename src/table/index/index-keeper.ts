@@ -1,4 +1,5 @@
 import { type Format, type TableFormat, valueReading } from '../../formats/format.ts';
+import { typesText } from '../../formats/query/types/types.ts';
 import type { DumpPart, PartKeeper, PartName } from '../../store/snapshot/snapshot-file.ts';
 import { IdSet } from '../../store/sorted-texts.ts';
 import type { FieldIndex } from './field-index.ts';
@@ -18,10 +19,12 @@ export class IndexKeeper implements PartKeeper {
   /** How values become documents. An index that was made in another way is not used. */
   readonly #reading: string;
   readonly #schemas: Format['schemas'];
+  readonly #types: Format['types'];
 
   constructor(indexes: FieldIndexes, format: TableFormat) {
     const { value } = format;
     this.#indexes = indexes;
+    this.#types = value.types;
     this.#schemas = value.prepare && value.schemas;
     this.#reading = value.documents === undefined ? 'as stored' : `as ${valueReading(format)}`;
   }
@@ -50,8 +53,9 @@ export class IndexKeeper implements PartKeeper {
     index.restore(saved, new IdSet(pieces.at(-2)!));
   }
 
-  #nameOf({ fields }: FieldIndex): PartName {
-    return { name: `index ${JSON.stringify(fields)} ${this.#reading}`, version };
+  #nameOf({ fields, paths }: FieldIndex): PartName {
+    const types = typesText(this.#types, paths);
+    return { name: `index ${JSON.stringify(fields)} ${this.#reading}${types ? ` with ${types}` : ''}`, version };
   }
 
   *#piecesOf(index: FieldIndex, changed: IdSet, clearings: number): Generator<Buffer, void> {

@@ -338,9 +338,9 @@ class Run<Result> implements Search {
     else if (this.#valueField !== undefined)
       this.#hasUndecoded ||= isUndecoded(format, document, entry) && mayBe(true, filter.expr, document, row);
     if (typeof document === 'string' || this.#sieve?.mayMatch(document) === false) return;
-    const { bytes, start, end, isTyped } = document;
+    const { bytes, start, end, isTyped, types } = document;
     if (Math.max(end - start, searchedBytes) * filter.passes > searchBytesPerTurn && filter.passes > 1) {
-      const copy = { bytes: Buffer.from(bytes.subarray(start, end)), start: 0, end: end - start, isTyped };
+      const copy = { bytes: Buffer.from(bytes.subarray(start, end)), start: 0, end: end - start, isTyped, types };
       this.#large = { id, key: entry.keyText, document: copy, ...(row && { copy: entry.copy() }) };
     } else if (!filter.matches(document, row)) this.#hasUnsearched ||= row?.hasUnread ?? false;
     else if (!this.#sink.add(id, document, entry)) this.#notJson += 1;

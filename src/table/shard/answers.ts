@@ -1,4 +1,5 @@
-import { parseQuery, queryAt } from '../../formats/query/query.ts';
+import { parseQuery, queryAt, typedQuery } from '../../formats/query/query.ts';
+import { typesText } from '../../formats/query/types/types.ts';
 import { BitacoraError } from '../../runtime/errors.ts';
 import { bestOf } from '../../store/copies.ts';
 import type { KeyCopy } from '../../store/store.ts';
@@ -74,20 +75,29 @@ export async function answerFromMemory(table: Table, question: HolderQuestion): 
 }
 
 async function matchesOf(table: Table, question: HolderQuestion, deadline: Deadline): Promise<Partial<HolderAnswer>> {
-  const [{ prefixes, nowMs, rangeGroup, group = rangeGroup, ...texts }, { partitions }] = [question.query!, question];
+  const [{ prefixes, types, nowMs, rangeGroup, group = rangeGroup, ...texts }, { partitions }] = [
+    question.query!,
+    question,
+  ];
   const all = firstPartitions(table.replica.partitions!);
   const isAll = all.every((each) => !table.shard!.holds(each) || partitions.includes(each));
   // The sender may ask for a client with prefixes.
   const view = isAll ? View.ofKeys(prefixes) : View.ofKeys(prefixes).inPartitions(partitions);
-  const parsed = parseQuery({ ...texts, group, count: texts.count && group === undefined });
-  const query = view.ask(queryAt(parsed, nowMs ?? table.clock.nowMs()));
-  const { order } = query;
+  const asked = parseQuery({ ...texts, group, count: texts.count && group === undefined });
+  const query = view.ask(queryAt(typedQuery(asked, table.format.value.types), nowMs ?? table.clock.nowMs()));
+  const { filter, order, grouping } = query;
+  const paths = [...[...filter.fields, ...order.fields].map(({ path }) => path), ...(grouping?.paths ?? [])];
+  const own = typesText(table.format.value.types, paths);
+  if (own !== types) {
+    const detail = `The nodes of this table differ in "types": one has ${own ?? 'none'} for the fields of this query, and another ${types ?? 'none'}. Give all nodes the same.`;
+    throw new BitacoraError('topic_unusable', detail);
+  }
   const result = await table.queryHere(query, { level: 'local', deadline }, asStates);
   const { entries, count, groups: groups1, index, examined, notJson } = result;
   const places = entries.map(([, , place]) => order.format(place));
   const after = result.after && order.format(result.after);
   const passedOver = result.passedOver?.map((kinds) => [...kinds]);
-  const matches = { places, after, count, groups1, passedOver, index, examined, notJson, nowMs };
+  const matches = { places, after, count, groups1, passedOver, index, examined, notJson, nowMs, types };
   return { keys: entries.map(([key]) => key), matches };
 }
 

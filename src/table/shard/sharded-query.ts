@@ -3,6 +3,7 @@ import { awaitSchema, DocumentReader } from '../../formats/query/documents.ts';
 import { Order, type Place } from '../../formats/query/order.ts';
 import { queryLimitMax } from '../../formats/query/query.ts';
 import type { RowFormat } from '../../formats/query/shown-row.ts';
+import { typesText } from '../../formats/query/types/types.ts';
 import { BitacoraError, hasCode } from '../../runtime/errors.ts';
 import { paced } from '../../runtime/turns.ts';
 import type { StoredValue } from '../../store/store.ts';
@@ -197,9 +198,14 @@ export class ShardedQuery {
 
   /** Returns what each node has found. `holds` sees each answer as it arrives, and returns false to drop its groups. */
   async #ask(question: Question, holds?: (matches: HeldMatches) => boolean) {
-    const { filter, view } = this.#query;
+    const { filter, order, grouping, view } = this.#query;
+    const compared = [...filter.fields, ...(question.sort === undefined ? [] : order.fields)].map(({ path }) => path);
+    const types = typesText(this.#format.value.types, [
+      ...compared,
+      ...((question.group ?? question.rangeGroup) === undefined ? [] : grouping!.paths),
+    ]);
     const nowMs = filter.isRelative ? filter.nowMs : undefined;
-    const query = { ...question, where: filter.json, nowMs, prefixes: view.prefixes };
+    const query = { ...question, types, where: filter.json, nowMs, prefixes: view.prefixes };
     const how = { consistency: this.#consistency, timeoutMs: Math.max(1, this.#deadline.leftMs) };
     const shares = await this.#session.ask(how, async (send) => {
       const answer = await send({ query });
@@ -209,7 +215,7 @@ export class ShardedQuery {
     this.#consistency = this.#session.consistency;
     return shares.map(({ partitions, answer: { keys, matches } }) => {
       const lacksGroups = (question.group ?? question.rangeGroup) !== undefined && matches?.groups1 === undefined;
-      if (matches === undefined || lacksGroups || matches.nowMs !== nowMs) {
+      if (matches === undefined || lacksGroups || matches.nowMs !== nowMs || matches.types !== types) {
         const detail = `The node with partition ${partitions[0]} is too old for this query. Upgrade it.`;
         throw new BitacoraError('partition_unavailable', detail);
       }

@@ -139,6 +139,14 @@ const samples: Readonly<Record<OptionName, { text: string; value: unknown; bad: 
   keep: { text: 'rows', value: 'rows', bad: ['row', 'none'] },
   keepFields: { text: 'id, address.city', value: ['id', 'address.city'], bad: ['id,id', 'id,,name', 'items.0'] },
   orderedIndex: { text: 'off', value: 'off', bad: ['auto', 'of'] },
+  types: {
+    text: 'ts=time, logs:a.b = epoch_ms',
+    value: [
+      { table: undefined, field: 'ts', type: 'time' },
+      { table: 'logs', field: 'a.b', type: 'epoch_ms' },
+    ],
+    bad: ['ts', 'ts=date', '=time', 'ts=time,ts=number'],
+  },
   indexes: {
     text: 'ean, products:category+price',
     value: [

@@ -21,6 +21,7 @@ export const hintCodes = [
   'include_unmatched',
   'values_undecoded',
   'value_unavailable',
+  'type_unfit',
 ] as const;
 
 /** A reason why a result may be empty, incomplete, or not what was meant. */
@@ -90,7 +91,7 @@ export class FieldCheck {
   /** Values of one type compare with the same constants, so only the first one is tried. */
   readonly #tried = new Set<string>();
 
-  constructor({ path, json, expr, mayBeUnset = false }: CheckedField) {
+  constructor({ path, json, expr, type, mayBeUnset = false }: CheckedField) {
     this.#mayBeUnset = mayBeUnset;
     this.#path = path;
     this.#needsField = !holds(expr, noFields);
@@ -99,10 +100,11 @@ export class FieldCheck {
       .map(([name, value]): Comparison => {
         const items = name === '$in' ? itemsOf(value) : [value];
         const checked = items.length > listItemsMax ? [] : items;
+        const isBound = /^\$[gl]t/.test(name);
         return {
           needsText: name === '$prefix' || name === '$contains',
           needsTime: isRelative(value),
-          constants: checked.map((item) => [item, new Constant(item, true, /^\$[gl]t/.test(name))]),
+          constants: checked.map((item) => [item, new Constant(type?.constant(item, isBound) ?? item, true, isBound)]),
         };
       });
     // `null` also matches where the field is missing.
@@ -195,7 +197,9 @@ function adviceOn(held: string, kind: Kind, constant: string, needsText: boolean
   if (held === 'objects') return ' Name a field inside, after a dot.';
   if (needsText) return ' $prefix and $contains find only text.';
   if (held === 'text' && kind === kinds.number)
-    return ` Write "${constant}" to compare texts, among which "10" comes before "9", or store the field as a number.`;
+    return ` Write "${constant}" to compare texts, among which "10" comes before "9", or give the field the type number in the table's setting "types".`;
+  if (held === 'numbers' && /^"\d{4}-\d\d/.test(constant))
+    return ' If the numbers are times, give the field a type such as epoch_ms in the table\'s setting "types".';
   const isQuoted =
     (held === 'numbers' && /^"-?\d+(\.\d+)?"$/.test(constant)) ||
     (held === 'true or false' && /^"(true|false)"$/.test(constant));

@@ -7,7 +7,7 @@ import type { Hint } from './field-check.ts';
 
 /** The kinds of values that a sum passes over, with advice. Nodes send each other these names. */
 const adviceByKind = {
-  text: ' A number in quotes is text: store it as a number.',
+  text: ' A number in quotes is text, unless the field has the type number in the table\'s setting "types".',
   arrays: ' The items of an array are not added up, but a path such as "items.0.price" names one.',
   objects: ' Name a field inside, after a dot.',
   times: '',

@@ -90,7 +90,7 @@ describe('the hints of a result that is not empty', () => {
         ...{ c: { rare: '' }, d: { rare: [] } },
       });
       const message =
-        '$sum takes only numbers, so it has left out the rows in which "fee" leads to text. A number in quotes is text: store it as a number.';
+        '$sum takes only numbers, so it has left out the rows in which "fee" leads to text. A number in quotes is text, unless the field has the type number in the table\'s setting "types".';
       const hints = [{ code: 'not_a_number', field: 'fee', message }];
       expect(await query(node, sum('fee'))).to.deep.include({ groups: [{ s: 10 }], hints });
       for (const [field, kind] of Object.entries({ 'items.n': 'arrays', to: 'objects', paid: 'booleans' }))

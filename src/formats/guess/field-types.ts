@@ -1,0 +1,123 @@
+import { getOrAdd } from '../../runtime/maps.ts';
+import { type Document, skipValue } from '../json/bytes.ts';
+import { shown } from '../query/path.ts';
+import { epochDigits, type TypeName } from '../query/types/field-type.ts';
+import { visitLeaves } from '../query/types/leaves.ts';
+import { type TypeList, typesProblem } from '../query/types/types.ts';
+import { timeMarkAt } from '../query/value-text.ts';
+import { parseTime } from '../times/time.ts';
+
+export interface GuessedTypes {
+  readonly types: TypeList;
+  readonly notes: readonly string[];
+}
+
+/** A type, a note, or both. */
+interface Verdict {
+  readonly type?: TypeName;
+  readonly note?: string;
+}
+
+const fieldsMax = 1_000;
+const guessedMax = 32;
+const valueBytesMax = 80;
+/** A type needs this share of a field's values. */
+const fittingShare = 0.9;
+/** A rarer field is likely a key of a map. */
+const presentShare = 0.02;
+/** The years 2000 to 2099. The ranges of different units do not overlap. */
+const plausibleSeconds = { from: 946_684_800, to: 4_102_444_800 } as const;
+
+// These patterns match the words of a field's name.
+const timeWords =
+  /\b(ts|\w*timestamp|(date|event|start|end|[acm])?time|date|epoch|created|updated|modified|deleted|expires|expiry|since|until|exp|iat|nbf)\b| (at|on)$/;
+const durationWords = /\b(duration|elapsed|latency|response|cpu|total|spent|taken|bytes|size)\b/;
+const amountWords =
+  /\b(price|amount|(sub)?total|cost|balance|fee|tax|discount|salary|revenue|quantity|qty|weight|temperature|lat|latitude|lon|lng|longitude)$/;
+const labelWords = /\b(\w*id|ids|key|code|zip|postal|phone|number|no|by|version|release|sku|ref|account|section)$/;
+
+/** Guesses the setting `types` from valid documents. Times that a schema has marked need none. */
+export class TypeGuess {
+  /** The JSON of the values of each field, but for null and empty texts. */
+  readonly #values = new Map<string, string[]>();
+  readonly #marked = new Set<string>();
+  #rows = 0;
+
+  add(row: Document): void {
+    this.#rows += 1;
+    visitLeaves(row, (field, document, at) => {
+      if (this.#values.size === fieldsMax && !this.#values.has(field)) return;
+      const end = skipValue(document.bytes, at, Math.min(document.end, at + valueBytesMax));
+      const json = document.bytes.toString('latin1', at, end);
+      const values = getOrAdd(this.#values, field, () => []);
+      if (timeMarkAt(document, at) > 0) this.#marked.add(field);
+      else if (json !== 'null' && json !== '""') values.push(json);
+    });
+  }
+
+  get result(): GuessedTypes {
+    const verdicts = [...this.#values]
+      .filter(([field, { length }]) => length >= this.#rows * presentShare && !this.#marked.has(field))
+      .filter(([field]) => typesProblem({ [field]: 'time' }) === undefined)
+      .flatMap(([field, values]) => {
+        const verdict = asTime(field, values) ?? asEpoch(field, values) ?? asNumber(field, values);
+        return verdict === undefined ? [] : { field, ...verdict };
+      })
+      .slice(0, guessedMax);
+    return {
+      types: Object.fromEntries(verdicts.flatMap(({ field, type }) => (type === undefined ? [] : [[field, type]]))),
+      notes: verdicts.flatMap(({ note }) => note ?? []),
+    };
+  }
+}
+
+function asTime(field: string, values: readonly string[]): Verdict | undefined {
+  const times = values.filter((json) => /^"\d{4}-\d\d-\d\d/.test(json) && parseTime(json.slice(1, -1)) !== undefined);
+  if (times.length === 0) return undefined;
+  if (times.length >= values.length * fittingShare) return typed(field, 'time', values.length - times.length);
+  if (!values.some((json) => unitOf(json) !== undefined)) return undefined;
+  return { note: `${shown(field)} has times both as text and as numbers, so it gets no type.` };
+}
+
+function asEpoch(field: string, values: readonly string[]): Verdict | undefined {
+  const words = wordsOf(field);
+  if (!timeWords.test(words) || durationWords.test(words) || labelWords.test(words)) return undefined;
+  // Programs write 0 or -1 for a time that is not set.
+  const units = values.filter((json) => !/^"?(0|-1)"?$/.test(json)).map(unitOf);
+  const plausible = units.filter((unit) => unit !== undefined);
+  if (plausible.length === 0 || plausible.length < units.length * fittingShare) return undefined;
+  const found = [...new Set(plausible)].sort();
+  if (found.length === 1) return typed(field, found[0]!, units.length - plausible.length);
+  return { note: `${shown(field)} has times in several units (${found.join(', ')}), so it gets no type.` };
+}
+
+/** Only a name or a fixed number of decimals tells an amount from a code, whose digits must stay text. */
+function asNumber(field: string, values: readonly string[]): Verdict | undefined {
+  const words = wordsOf(field);
+  const areNumbers = values.every((json) => /^("?)-?(0|[1-9]\d*)(\.\d+)?\1$/.test(json));
+  const quoted = values.filter((json) => json.startsWith('"'));
+  if (!areNumbers || quoted.length === 0) return undefined;
+  const decimals = new Set(quoted.map((json) => /\.(\d{2,})"/.exec(json)?.[1]?.length));
+  const isFixed = decimals.size === 1 && !decimals.has(undefined) && !labelWords.test(words);
+  return isFixed || amountWords.test(words) ? { type: 'number' } : undefined;
+}
+
+function typed(field: string, type: TypeName, others: number): Verdict {
+  if (others === 0) return { type };
+  return { type, note: `${shown(field)} gets the type ${type}, but ${others} of its sampled values look different.` };
+}
+
+function unitOf(json: string): TypeName | undefined {
+  const number = /^("?)[1-9][\d.]*(e\+?\d+)?\1$/i.test(json) ? Number(json.replaceAll('"', '')) : 0;
+  const { from, to } = plausibleSeconds;
+  return [...epochDigits].find(([, digits]) => number >= from * 10 ** digits && number < to * 10 ** digits)?.[0];
+}
+
+/** Returns `created at` for `order.createdAt`. */
+function wordsOf(field: string): string {
+  const name = field.slice(field.lastIndexOf('.') + 1).replace(/([a-z\d])([A-Z])/g, '$1 $2');
+  return name
+    .replace(/[^a-z\d]+/gi, ' ')
+    .trim()
+    .toLowerCase();
+}

@@ -1,0 +1,110 @@
+import { type Document, documentOf, missing, quote, skipValue, type ValueType } from '../../json/bytes.ts';
+import { partsOf } from '../../numbers.ts';
+import { comparableTimeJson, dayNanos, readableText, timeTextJson } from '../../times/time.ts';
+import { writeEpochTime, writeIsoTime } from './time-bytes.ts';
+
+export const typeNames = ['time', 'epoch_s', 'epoch_ms', 'epoch_us', 'epoch_ns', 'number'] as const;
+export type TypeName = (typeof typeNames)[number];
+
+/** For each epoch type, the number of its digits that are parts of a second. */
+export const epochDigits: ReadonlyMap<TypeName, number> = new Map([
+  ['epoch_s', 0],
+  ['epoch_ms', 3],
+  ['epoch_us', 6],
+  ['epoch_ns', 9],
+]);
+
+/** A longer value fits no type. */
+const valueBytesMax = 256;
+const numberText = /^(?:\+|(-))?0*(\d+(?:\.\d+)?(?:e[+-]?\d{1,4})?)$/i;
+const yearZeroSeconds = 62_167_219_200;
+const yearZero = -719_528n * dayNanos;
+const yearTenThousand = 2_932_897n * dayNanos;
+
+/** Turns the values of one field into what a schema would make of them for queries. See docs/adr/0044-types.md. */
+export class FieldType implements ValueType {
+  readonly name: TypeName;
+  readonly isTime: boolean;
+  readonly #unitDigits: number | undefined;
+  readonly #converted: Document = documentOf(Buffer.alloc(valueBytesMax + 1));
+
+  constructor(name: TypeName) {
+    this.name = name;
+    this.isTime = name !== 'number';
+    this.#unitDigits = epochDigits.get(name);
+  }
+
+  convert(document: Document, at: number): Document | undefined {
+    if (at === missing) return undefined;
+    const { bytes } = document;
+    const isText = bytes[at] === quote;
+    // A time of a schema begins with a control byte.
+    if (isText ? bytes[at + 1]! < 0x20 : bytes[at]! > 0x39 || this.#unitDigits === undefined) return undefined;
+    const end = skipValue(bytes, at, Math.min(document.end, at + valueBytesMax + 1));
+    if (end - at > valueBytesMax) return undefined;
+    const converted = this.#converted;
+    const to = converted.bytes;
+    converted.end = isText ? this.#writeUsual(bytes, at + 1, end - 1, to) : this.#writeUsual(bytes, at, end, to);
+    if (converted.end === 0) converted.end = to.write(this.#unusual(bytes.toString('latin1', at, end)) ?? '', 'latin1');
+    // Some readers look one byte beyond the end.
+    to[converted.end] = 0;
+    converted.isTyped = this.isTime || document.isTyped;
+    return converted.end === 0 ? undefined : converted;
+  }
+
+  /** Returns the JSON of the constant that a filter means with `json`, so that a value can be named as reads show it. */
+  constant(json: string, isBound: boolean): string {
+    // As the bound of a range, four digits in quotes are a year.
+    if (this.name === 'time' || (this.isTime && isBound && /^"\d{4}"$/.test(json))) return json;
+    const converted = this.convert(documentOf(json), 0);
+    const text = converted?.bytes.toString('latin1', 0, converted.end);
+    if (text !== undefined) return this.isTime ? `"${readableText(text.slice(2, -1), 'zoned')}"` : text;
+    // Programs write the largest integer for a range without an end.
+    const isEndless = this.isTime && isBound && Math.abs(Number(json)) >= yearZeroSeconds * 10 ** this.#unitDigits!;
+    return isEndless ? `"${json.startsWith('-') ? '-' : ''}infinity"` : json;
+  }
+
+  #writeUsual(bytes: Buffer, start: number, end: number, to: Buffer): number {
+    if (this.#unitDigits !== undefined) return writeEpochTime(bytes, start, end, this.#unitDigits, to);
+    return this.isTime ? writeIsoTime(bytes, start, end, to) : writeDecimal(bytes, start, end, to);
+  }
+
+  /** Returns the JSON for queries, or undefined if the value does not fit. The value may be damaged JSON. */
+  #unusual(json: string): string | undefined {
+    // Nothing that fits has a quote, so the patterns refuse whatever other escapes are left.
+    const text = json
+      .replace(/^"(.*)"$/, '$1')
+      .replace(/\\u00([2-7][\dA-Fa-f])/g, (_, code: string) => String.fromCharCode(Number.parseInt(code, 16)));
+    if (this.name === 'time') {
+      const time = text.includes('\\') ? undefined : timeTextJson(`"${text}"`, 'queried');
+      return time === `"${text}"` ? undefined : time;
+    }
+    const [, sign = '', size] = numberText.exec(text) ?? [];
+    if (size === undefined) return undefined;
+    return this.#unitDigits === undefined ? sign + size : epochJson(sign + size, this.#unitDigits);
+  }
+}
+
+/** Returns undefined if the time has parts of a nanosecond, or its year has more than four digits. */
+function epochJson(number: string, unitDigits: number): string | undefined {
+  const { isNegative, digits, exponent } = partsOf(number);
+  const length = exponent + 9 - unitDigits;
+  if (length < digits.length || length > 21) return undefined;
+  const nanos = BigInt(digits.padEnd(length, '0')) * (isNegative ? -1n : 1n);
+  return nanos >= yearZero && nanos < yearTenThousand
+    ? comparableTimeJson({ form: 'zoned', nanos }, 'queried')
+    : undefined;
+}
+
+/** Copies a number such as `-12.50`, and returns its length. Returns 0 for any other text. */
+function writeDecimal(bytes: Buffer, start: number, end: number, to: Buffer): number {
+  const first = bytes[start] === 0x2d ? start + 1 : start;
+  if (first >= end || (bytes[first] === 0x30 && first + 1 < end && bytes[first + 1] !== 0x2e)) return 0;
+  for (let at = start, points = 0; at < end; at += 1) {
+    const byte = bytes[at]!;
+    const isPoint = byte === 0x2e && at > first && at + 1 < end && points++ === 0;
+    if (at >= first && !isPoint && (byte < 0x30 || byte > 0x39)) return 0;
+    to[at - start] = byte;
+  }
+  return end - start;
+}

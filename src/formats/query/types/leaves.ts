@@ -1,0 +1,48 @@
+import {
+  type Document,
+  documentInText,
+  firstItem,
+  isNested,
+  missing,
+  nextItem,
+  openBrace,
+  skipString,
+  unescaped,
+  valueAfter,
+} from '../../json/bytes.ts';
+
+const depthMax = 6;
+const itemsMax = 4;
+const valuesMax = 1_000;
+const nameLengthMax = 200;
+
+/** Visits the values of a valid document that are no objects or arrays, in their order and with their paths. It leaves some out of a large one. */
+export function visitLeaves(row: Document, visit: (field: string, document: Document, at: number) => void): void {
+  let left = valuesMax;
+  const enter = (field: string, document: Document, at: number, depth: number): void => {
+    const { bytes, end } = document;
+    left -= 1;
+    if (!isNested(document, at)) {
+      const inner = documentInText(document, at);
+      if (inner !== undefined) enter(field, inner, inner.start, depth);
+      else if (field !== '') visit(field, document, at);
+      return;
+    }
+    const isObject = bytes[at] === openBrace;
+    if (depth === depthMax || (!isObject && field === '')) return;
+    let item = firstItem(bytes, at, end);
+    for (let i = 0; item !== missing && left > 0 && (isObject || i < itemsMax); i += 1) {
+      let name = field;
+      if (isObject) {
+        const nameEnd = skipString(bytes, item, end);
+        const own = unescaped(bytes, item, nameEnd).toString();
+        name = own === '' ? '' : field === '' ? own : `${field}.${own}`;
+        item = valueAfter(bytes, nameEnd, end);
+      }
+      if (name !== '' && name.length <= nameLengthMax) enter(name, document, item, depth + 1);
+      else left -= 1;
+      item = nextItem(bytes, item, end);
+    }
+  };
+  enter('', row, row.start, 0);
+}

@@ -1,0 +1,52 @@
+import { BitacoraError, orError } from '../../../runtime/errors.ts';
+import type { Format } from '../../format.ts';
+import { Path, shown } from '../path.ts';
+import { FieldType, type TypeName, typeNames } from './field-type.ts';
+
+/** The setting `types` of a table. */
+export type TypeList = Readonly<Record<string, TypeName>>;
+
+/** The types of a table's fields, by their paths. */
+export type FieldTypes = ReadonlyMap<string, FieldType>;
+
+export const typesMax = 200;
+
+/** Returns why a table cannot have these types, or undefined if it can. */
+export function typesProblem(list: Readonly<Record<string, unknown>>): string | undefined {
+  const entries = Object.entries(list);
+  if (entries.length > typesMax) return `a table may have up to ${typesMax} types`;
+  for (const [field, type] of entries) {
+    const path = orError(() => Path.of(field));
+    if (path instanceof BitacoraError) return path.detail.replace(/^The (.*)\.$/s, 'the $1');
+    if (/\p{Cc}/u.test(field)) return `the field ${shown(field)} has a control character`;
+    if (!typeNames.includes(type as TypeName))
+      return `the type of ${shown(field)} must be one of ${typeNames.join(', ')}`;
+  }
+  return undefined;
+}
+
+/** Returns a format whose documents have these types. It leaves `format` as it is, because tables may share one. */
+export function withTypes(format: Format, list: TypeList = {}): Format {
+  const types: FieldTypes = new Map(Object.entries(list).map(([field, name]) => [field, new FieldType(name)]));
+  if (types.size === 0) return format;
+  // A spread leaves the methods of a class out.
+  const prototype = Object.getPrototypeOf(format) as object;
+  const methods = (prototype === Object.prototype ? [] : Object.getOwnPropertyNames(prototype)).map((name) => {
+    const member: unknown = Reflect.get(format, name);
+    return [name, typeof member === 'function' ? member.bind(format) : member];
+  });
+  return { ...Object.fromEntries(methods), ...format, types };
+}
+
+export function typeListOf(types: FieldTypes | undefined): TypeList | undefined {
+  return types && Object.fromEntries([...types].map(([field, { name }]) => [field, name]));
+}
+
+/** Returns a text that is equal where these paths have equal types, or undefined if none has a type. Snapshots and peers compare it. */
+export function typesText(types: FieldTypes | undefined, paths: readonly Path[]): string | undefined {
+  const typed = paths.flatMap((path) => {
+    const type = path.typeIn(types);
+    return type === undefined ? [] : `${JSON.stringify(path.name)}: ${type.name}`;
+  });
+  return typed.length === 0 ? undefined : [...new Set(typed)].join(', ');
+}
