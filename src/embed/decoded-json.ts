@@ -5,13 +5,14 @@ import { timeTextJson } from '../formats/times/time.ts';
 /**
  * What a user's format has decoded, as the JSON that queries compare. It is that of `JSON.stringify`, but a `bigint` is a number, a `Date` is
  * a time, a `Set` is an array and a `Map` an object. undefined: there is none. Throws if the value is nested too deep.
+ * In the view `shown`, a `Date` is its ISO text.
  */
-export function comparableJson(value: unknown, depth = 0): string | undefined {
+export function decodedJson(value: unknown, view: 'shown' | 'queried', depth = 0): string | undefined {
   if (depth > depthMax) throw new RangeError(`the value is nested deeper than ${depthMax} levels`);
   if (typeof value === 'bigint') return String(value);
   if (typeof value !== 'object' || value === null) return JSON.stringify(value);
-  if (isDate(value)) return timeTextJson(JSON.stringify(value), 'queried');
-  const inner = (part: unknown): string | undefined => comparableJson(part, depth + 1);
+  if (isDate(value)) return timeTextJson(JSON.stringify(value), view);
+  const inner = (part: unknown): string | undefined => decodedJson(part, view, depth + 1);
   if ('toJSON' in value && typeof value.toJSON === 'function') return inner(value.toJSON());
   if (Array.isArray(value) || value instanceof Set) return `[${Array.from(value, (item) => inner(item) ?? 'null')}]`;
   const members = (value instanceof Map ? [...value] : Object.entries(value)).flatMap(([name, member]) => {

@@ -53,6 +53,7 @@ import {
   type KeysByValue,
   keysByValue,
   queriedAs,
+  searchedAs,
   string,
 } from './value-formats.ts';
 
@@ -186,7 +187,7 @@ export class TopicTable<V, K = string> extends Openable {
     this.#table = makeTable({
       topic,
       log: this.#log,
-      format: { ...(this.#byValue?.format ?? plain), value: withTypes(queried, types) },
+      format: { ...(this.#byValue?.format ?? { ...plain, key: searchedAs(this.#key) }), value: withTypes(queried, types) },
       indexes,
       columns,
       partitions: createWithPartitions ?? 1,

@@ -1,7 +1,7 @@
 import { isUtf8 } from 'node:buffer';
 import { avroCodec } from '../formats/avro/codec.ts';
 import { attempt } from '../formats/codec.ts';
-import { plain, type Format as StoredFormat, type TableFormat } from '../formats/format.ts';
+import { jsonMember, plain, type Format as StoredFormat, type TableFormat } from '../formats/format.ts';
 import {
   type EncodingName,
   encodingNames,
@@ -14,12 +14,11 @@ import {
 } from '../formats/formats.ts';
 import { parseExactly } from '../formats/query/javascript.ts';
 import { faultOf, type RegistryConnection, SchemaRegistry } from '../formats/registry.ts';
-import { withoutTimeMarks } from '../formats/times/time.ts';
 import { systemClock } from '../runtime/clock.ts';
 import { BitacoraError } from '../runtime/errors.ts';
 import type { Logger } from '../runtime/logger.ts';
 import type { Write } from '../table/api/table-api.ts';
-import { comparableJson } from './decoded-json.ts';
+import { decodedJson } from './decoded-json.ts';
 
 /** How values, or keys, of the type `T` are written as bytes. */
 export interface Format<T> {
@@ -66,18 +65,29 @@ export function queriedAs<T>(format: Format<T>, buildsAtStart: boolean): StoredF
       'A format of your own that has `prepare` cannot have indexes or columns. Leave them out: queries work without them.',
     );
   }
-  return decodedBy((buffer, contentType) => comparableJson(format.decode(buffer, contentType)));
+  return decodedBy((buffer, view, contentType) => decodedJson(format.decode(buffer, contentType), view));
 }
 
-/** `comparable` returns JSON as `Documents.comparable` does, or throws. */
-function decodedBy(comparable: (buffer: Buffer, contentType: string | undefined) => string | undefined): StoredFormat {
-  const read = (latin1: string, contentType: string | undefined): string | undefined =>
-    attempt(() => comparable(Buffer.from(latin1, 'latin1'), contentType));
-  const shown = (latin1: string, contentType: string | undefined): string | undefined => {
-    const json = read(latin1, contentType);
-    return json && withoutTimeMarks(json);
+/** `read` returns the JSON of a view, as a `Codec` does, or throws. */
+function decodedBy(
+  read: (buffer: Buffer, view: 'shown' | 'queried', contentType: string | undefined) => string | undefined,
+): StoredFormat {
+  const reader = (view: 'shown' | 'queried') => (latin1: string, contentType: string | undefined) =>
+    attempt(() => read(Buffer.from(latin1, 'latin1'), view, contentType));
+  return {
+    ...plain.value,
+    documents: { isAsStored: () => false, shown: reader('shown'), comparable: reader('queried') },
   };
-  return { ...plain.value, documents: { isAsStored: () => false, shown, comparable: read } };
+}
+
+/** How `$search` sees keys that the table finds by their bytes: as the format decodes them. */
+export function searchedAs<T>(format: Format<T>): StoredFormat {
+  if (format === bytes || format === string) return plain.key;
+  const members = (latin1: string): string => {
+    const json = attempt(() => decodedJson(format.decode(Buffer.from(latin1, 'latin1')), 'shown'));
+    return json === undefined ? plain.key.members(latin1) : jsonMember('key', json);
+  };
+  return { ...plain.key, members };
 }
 
 /** A format that depends on the topic. */
@@ -144,7 +154,7 @@ export function avro<T>(schema: object | string): Format<T> {
   };
   queried.set(
     format,
-    decodedBy((buffer) => codec.queried!(buffer)),
+    decodedBy((buffer, view) => (view === 'shown' ? codec.read(buffer) : codec.queried!(buffer))),
   );
   return format;
 }

@@ -12,15 +12,25 @@ import { putIn } from '../support/table-writes.ts';
 const firstSeed = seedOf('QUERY_SEED');
 const runs = Number(process.env.QUERY_RUNS ?? testCount(3));
 const collator = new Intl.Collator('en', { sensitivity: 'base' });
+const characters = new Intl.Segmenter('en');
 
 /** Each list has spellings of one letter. They only make matches likely: the judge does not know them. */
 const letters = [
   ...['a A á À ä Å ạ a\u0301 A\u0308', 'e E é È ệ e\u0323\u0302', 'i I í Ï İ', 'n N ñ Ň', 'c C ç Č', 'o O ö Ő'],
-  ...['σ ς Σ', 'α Α ά Ά', 'е Е ё Ё', 'ж Ж', '𐐨 𐐀', '東', '🙂', '1', '.', '*', '%', '\\', '"'],
+  ...[
+    '가 \u1100\u1161',
+    '강',
+    'क \u0958 क\u093c',
+    'कि',
+    '\u05e9 \u05e9\u05b8\u05c1',
+    '\u05de \u05dd',
+    '\u0663 \u06f3 3',
+  ],
+  ...['σ ς Σ', 'α Α ά Ά', 'е Е ё Ё', 'ж Ж', 'и И', 'й Й и\u0306', '𐐨 𐐀', '東', '🙂', '1', '.', '*', '%', '\\', '"'],
 ].map((list) => list.split(' '));
 
 function contains(text: string, wanted: string): boolean {
-  const all = [...text];
+  const all = [...characters.segment(text)].map(({ segment }) => segment);
   return all.some((_, from) =>
     all.some((_, last) => last >= from && collator.compare(all.slice(from, last + 1).join(''), wanted) === 0),
   );
@@ -41,8 +51,9 @@ describe('$contains, compared with ICU', function () {
     putIn(node.table, Buffer.from(key), Buffer.from(json), { wait: 'applied' });
 
   /** A sort by a missing field keeps the order of the keys, but makes even a small table use columns. */
-  async function keysWith(text: string, sort: readonly string[] = []): Promise<string[]> {
-    const body = JSON.stringify({ where: { title: { $contains: text } }, sort, limit: 1_000 });
+  async function keysWith(text: string, sort: readonly string[] = [], isSearch = false): Promise<string[]> {
+    const where = isSearch ? { $search: text } : { title: { $contains: text } };
+    const body = JSON.stringify({ where, sort, limit: 1_000 });
     const answer = await ask(node, 'POST', '/rpc/query', { body, agent });
     expect(answer.status, answer.text).to.equal(200);
     return (answer.json().entries as { key: string }[]).map(({ key }) => key);
@@ -79,6 +90,32 @@ describe('$contains, compared with ICU', function () {
       expect(matches).to.be.above(20);
     });
   }
+
+  // ICU has no verdict on these for all languages: its default order ignores voiced marks, and keeps the letters of keyboards apart.
+  it('ends no match inside a character, and finds other spellings, also with $search', async () => {
+    const apart = ['カード カート', 'ｶｰﾄﾞ ｶｰﾄ', 'かぎ かき', '강남 가', 'мой мои', 'Київ Киі', 'किताब क', 'கொ கெ'];
+    const alike = [
+      ...[
+        'ｶｰﾄﾞ カード',
+        'カ\u3099 ガ',
+        '좋아ㅠㅠ 좋아',
+        'Киі\u0308в КИЇВ',
+        'м\u02bcясо м’ясо',
+        'Donau\u00addampfer udam',
+        'a\u2011b a-b',
+      ],
+      ...['\u0643\u064a \u06a9\u06cc', '\u0645\u0640\u062d \u0645\u062d', '\u06cc\u200c\u062e \u06cc\u062e'],
+    ];
+    const pairs = [...apart, ...alike].map((pair) => pair.split(' ') as [string, string]);
+    // A column searches its texts in another way once it has many bytes.
+    for (const [i, [title]] of pairs.entries())
+      await put(`k${i}`, JSON.stringify({ title: title + '#'.repeat(3_500) }));
+    for (let i = 0; i < 20; i += 1) await put(`z${i}`, JSON.stringify({ title: i + '#'.repeat(3_500) }));
+    for (const [i, [title, wanted]] of pairs.entries()) {
+      const results = [await keysWith(wanted), await keysWith(wanted, ['missing']), await keysWith(wanted, [], true)];
+      for (const keys of results) expect(keys.includes(`k${i}`), `${wanted} in ${title}`).to.equal(i >= apart.length);
+    }
+  });
 
   it('finds each letter of Latin-1 and Latin Extended-A by the plain letter that ICU takes it for', async () => {
     const all = Array.from({ length: 0x180 - 0xc0 }, (_, i) => String.fromCharCode(0xc0 + i))

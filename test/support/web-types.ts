@@ -44,6 +44,7 @@ export async function valid(movie: Movie, where: Where<Movie>, query: Query<Movi
   await movies.query({ where: { tags: 'a', note: null, price: { $lt: 20 }, rating: { $in: ['G'] } } });
   await movies.query({ where: { $or: [{ tags: ['a'] }, { title: { $not: { $contains: 'x' } } }] } });
   await movies.query({ where: { $and: [where, { studio: { name: 'A' } }] }, sort: [isNewFirst ? '-year' : 'title'] });
+  await movies.query({ where: { $and: [{ $search: 'dark' }, { $search: '2008', tags: 'a' }] } });
   await movies.query({ where: isNewFirst ? { year: 1 } : {}, after: undefined });
   await movies.query(query);
   isOfType<Movie>()((await movies.query({})).entries[0]!.value);

@@ -17,6 +17,13 @@ export const searches = [
   { text: 'E', part: 'e' },
 ] as const;
 
+/** Texts for `$search`, which no key and no other field has. */
+export const rowSearches = [
+  { text: 'RÉD', part: 'red' },
+  { text: 'Blü', part: 'blu' },
+  { text: 'grèe', part: 'gree' },
+] as const;
+
 /** The result of `colorGroups` for these values. */
 export function groupsOf(values: readonly Value[]): object[] {
   const groups = [...new Set(values.map(({ color }) => color))].sort().map((color) => {

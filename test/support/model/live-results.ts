@@ -66,6 +66,7 @@ const queries = {
   top: { where, sort: ['-n'], limit: 2 },
   count: { where, count: true },
   others: { where: { color: { $ne: 'red' } }, count: true },
+  search: { where: { $search: 'GRÉEN' }, count: true },
   groups: { group },
 };
 

@@ -1,7 +1,7 @@
 import type { Where } from '../../../src/client/client.ts';
 import { Comparison, type Selection } from './comparison.ts';
 import type { Doors, Query } from './doors.ts';
-import { colorGroups, searches } from './groups.ts';
+import { colorGroups, rowSearches, searches } from './groups.ts';
 import { compareHistories } from './histories.ts';
 import { includeReaders } from './includes.ts';
 import type { Row } from './key-kinds.ts';
@@ -151,8 +151,9 @@ async function queryInEachWay(compare: Comparison, doors: Doors, asked: Asked, i
 const groupOptions = (where: Where) => ({ ...colorGroups.group, sort: colorGroups.sort, where });
 
 function anySearch({ random }: World): { readonly part: string; readonly filter: Where } {
-  const { text, part } = random.pick(searches);
-  return { part, filter: { color: { $contains: text } } };
+  const isOfRow = random.below(2) === 0;
+  const { text, part } = random.pick<{ text: string; part: string }>(isOfRow ? rowSearches : searches);
+  return { part, filter: isOfRow ? { $search: text } : { color: { $contains: text } } };
 }
 
 const anyColor = ({ random }: World) => ({ color: random.pick(colors) });

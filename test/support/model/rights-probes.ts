@@ -194,6 +194,8 @@ export function groupings(random: Random, people?: number): Probe[] {
     ...['SECRET', 'a@'].flatMap((text) => [
       paged('/rpc/query', { where: search(text), limit: 2 }),
       paged('/rpc/query', { where: search(text), count: true }),
+      paged('/rpc/query', { where: JSON.stringify({ $search: text }), limit: 2 }),
+      grouped(['city'], { where: JSON.stringify({ $search: text, age: { $gte: 1 } }) }),
     ]),
     hinted({ age: { $contains: 'secret' } }, false),
   ];

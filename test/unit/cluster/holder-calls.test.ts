@@ -115,6 +115,14 @@ describe('what nodes ask each other about keys', () => {
     }
   });
 
+  it('says that a node is too old if it refuses a filter', () => {
+    const body = Buffer.from('{"code":"parameter_invalid","detail":"There is no operator \\"$search\\"."}');
+    const query = { where: '{"$search":"a"}', prefixes: [] };
+    const error = parseHeld({ status: 400, headers, body }, { ...question, query }) as BitacoraError;
+    expect(error.code).to.equal('partition_unavailable');
+    expect(error.detail).to.match(/too old.*Upgrade it.*\$search/);
+  });
+
   it('may be answered by an error that is about the keys, and by no other', () => {
     const parse = (status: number, code: string, more = {}) =>
       parseHeld(

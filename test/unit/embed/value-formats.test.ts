@@ -1,6 +1,18 @@
 import { expect } from 'chai';
 import { bytesOf } from '../../../src/client/arguments.ts';
-import { asBuffer, avro, bytes, type Format, json, string } from '../../../src/embed/value-formats.ts';
+import {
+  asBuffer,
+  avro,
+  bytes,
+  type Format,
+  json,
+  queriedAs,
+  searchedAs,
+  string,
+} from '../../../src/embed/value-formats.ts';
+import { plain } from '../../../src/formats/format.ts';
+import { documentOf } from '../../../src/formats/json/bytes.ts';
+import { Filter } from '../../../src/formats/query/filter.ts';
 
 describe("the library's formats", () => {
   const cases: readonly (readonly [Format<unknown>, unknown, string])[] = [
@@ -17,6 +29,18 @@ describe("the library's formats", () => {
       expect(() => format.encode(value)).to.throw(TypeError, message);
     });
   }
+
+  it('let $search find keys and times as they are decoded', () => {
+    const key = avro<number>('"long"');
+    const value: Format<object> = { encode: () => Buffer.of(), decode: () => ({ at: new Date(1_500) }) };
+    const format = { ...plain, key: searchedAs(key), value: queriedAs(value, false) };
+    const finds = ($search: string): boolean => {
+      const filter = Filter.parse(JSON.stringify({ $search }));
+      const row = filter.rowOf(format, key.encode(10_643) as Buffer, { latin1: '', contentType: undefined });
+      return filter.matches(documentOf('{}'), row);
+    };
+    expect(['10643', '01.500Z', '5000'].map(finds)).to.deep.equal([true, true, false]);
+  });
 
   it('say what a format of the caller must return', () => {
     expect(() => asBuffer('text' as never)).to.throw(TypeError, 'must return a Buffer or Uint8Array, not a string');

@@ -185,7 +185,7 @@ describe('rows of other databases, and other envelopes', () => {
         [{ where: { at: { $lte: '2026-03-01T12:00+0200' } }, sort: ['at'] }, '5,1,6,2'],
         [{ where: { at: { $gte: '2026-03-01T10', $lt: '2026-03-01T11' } } }, '2'],
         [{ where: { at: { $lt: 'yesterday' } } }, '6'],
-        [{ where: { at: { $prefix: '2026-03-01T' } } }, '2'],
+        [{ where: { at: { $prefix: '2026-03-01T' } } }, '2,3'],
       ],
     );
   });
