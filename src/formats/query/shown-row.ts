@@ -63,16 +63,25 @@ export class ShownRow {
     return bytes;
   }
 
+  /** Whether the stored bytes prove that a search fails. This takes less time than `has`, and decodes nothing. */
+  surelyLacks(sought: Sought): boolean {
+    const { chunk, keyStart, keyEnd, valueStart, valueEnd } = this.#at;
+    return (
+      hasVerbatimKeys(this.#format) &&
+      showsStored(this.#format.value, valueStart < valueEnd ? chunk.bytes[valueStart]! : -1, this.#contentType) &&
+      !sought.mayBeIn(chunk.bytes, keyStart, keyEnd) &&
+      !sought.mayBeIn(chunk.bytes, valueStart, valueEnd)
+    );
+  }
+
   has(sought: Sought): boolean {
     const parts = this.#allParts();
     for (let i = 0; i < parts.length; i += 1) {
-      const part = parts[i]!;
-      if (part.isVerbatim && !sought.mayBeIn(part)) continue;
-      const document = this.#read(i);
-      if (document === undefined || (!part.isVerbatim && !sought.mayBeIn(document))) continue;
-      for (const piece of foldedPieces(document)) if (hasPart(piece, sought.text)) return true;
+      const { bytes, start, end, isVerbatim } = parts[i]!;
+      const document = isVerbatim && !sought.mayBeIn(bytes, start, end) ? undefined : this.#read(i);
+      if (document !== undefined && hasValueWith(document, sought)) return true;
     }
-    return sought.text === '';
+    return false;
   }
 
   /** Works like `has`, but awaits `pause` after each piece of work, with its size. */
@@ -105,20 +114,18 @@ export class ShownRow {
   }
 }
 
-function shownKey({ names, key: format }: RowFormat, bytes: Buffer, start: number, end: number): ShownPart {
+function hasVerbatimKeys({ names, key }: RowFormat): boolean {
+  return key === plain.key || names.key === 'string' || names.key === 'json';
+}
+
+function shownKey(format: RowFormat, bytes: Buffer, start: number, end: number): ShownPart {
   const read = (): Document => {
-    const { key } = JSON.parse(`{${format.members(bytes.toString('latin1', start, end))}}`) as { key: string };
+    const { key } = JSON.parse(`{${format.key.members(bytes.toString('latin1', start, end))}}`) as { key: string };
     // A key with fields is shown as a text that holds JSON.
-    const inner = format !== plain.key && names.key !== 'string' && /^\s*["[{]/.test(key) ? documentOf(key) : undefined;
-    return inner !== undefined && isValid(inner) ? inner : documentOf(JSON.stringify(key));
+    const mayBeJson = format.key !== plain.key && format.names.key !== 'string' && /^\s*["[{]/.test(key);
+    return documentOf(mayBeJson && isValid(documentOf(key)) ? key : JSON.stringify(key));
   };
-  return {
-    bytes,
-    start,
-    end,
-    isVerbatim: format === plain.key || names.key === 'string' || names.key === 'json',
-    read,
-  };
+  return { bytes, start, end, isVerbatim: hasVerbatimKeys(format), read };
 }
 
 function shownValue(format: Format, bytes: Buffer, start: number, end: number, type: string | undefined): ShownPart {
@@ -137,20 +144,23 @@ export function showsStored({ documents }: Format, firstByte: number, contentTyp
   return documents === undefined || (documents.showsStored ?? documents.isAsStored)(firstByte, contentType);
 }
 
-/** Yields the folded texts, numbers and booleans of a document, each ended by NUL. A piece begins with the end of the one before it. */
-function* foldedPieces(document: Document): Generator<string, void> {
+function hasValueWith(document: Document, sought: Sought): boolean {
   const { bytes, end } = document;
+  for (let at = nextValue(document, document.start); at < end; ) {
+    const after = skipValue(bytes, at, end);
+    if (sought.mayBeIn(bytes, at, after) && hasPart(folded(shownAt(document, at, after)), sought.text)) return true;
+    at = nextValue(document, after);
+  }
+  return false;
+}
+
+/** Yields the folded values of a document, each ended by NUL. A piece begins with the end of the one before it. */
+function* foldedPieces(document: Document): Generator<string, void> {
   let [texts, overlap] = ['', ''];
-  for (let at = document.start; at < end; ) {
-    const first = bytes[at]!;
-    const after = Math.max(
-      at + 1,
-      first === quote ? skipString(bytes, at, end) : isWord(first) ? skipValue(bytes, at, end) : 0,
-    );
-    const isName = first === quote && after < end && bytes[skipSpace(bytes, after, end)] === 0x3a;
-    if (first === quote) texts += isName ? '\0' : `${stringAt(document, at)}\0`;
-    else if (isWord(first)) texts += first === 0x6e ? '\0' : `${bytes.toString('latin1', at, after)}\0`;
-    at = after;
+  for (let at = nextValue(document, document.start); at < document.end; ) {
+    const after = skipValue(document.bytes, at, document.end);
+    texts += `${shownAt(document, at, after)}\0`;
+    at = nextValue(document, after);
     while (texts.length > pieceLength) {
       // Folding needs both halves of a surrogate pair, and both parts of й.
       const cut = pieceLength + Number(/[\udc00-\udfff]|\u0306|\u0308/.test(texts[pieceLength]!));
@@ -162,7 +172,19 @@ function* foldedPieces(document: Document): Generator<string, void> {
   yield overlap + folded(texts);
 }
 
-/** Whether a number, `true`, `false` or `null` begins with this byte. */
-function isWord(byte: number): boolean {
-  return byte === 0x2d || (byte >= 0x30 && byte <= 0x39) || byte === 0x74 || byte === 0x66 || byte === 0x6e;
+/** Returns where the next text, number or boolean begins, at any depth, or the end of the document. It passes over names and `null`. */
+function nextValue({ bytes, end }: Document, from: number): number {
+  for (let at = from; at < end; at += 1) {
+    const byte = bytes[at]!;
+    if (byte === quote) {
+      const after = skipSpace(bytes, skipString(bytes, at, end), end);
+      if (after === end || bytes[after] !== 0x3a) return at;
+      at = after;
+    } else if (byte === 0x2d || (byte >= 0x30 && byte <= 0x39) || byte === 0x74 || byte === 0x66) return at;
+  }
+  return end;
+}
+
+function shownAt(document: Document, at: number, after: number): string {
+  return document.bytes[at] === quote ? stringAt(document, at) : document.bytes.toString('latin1', at, after);
 }

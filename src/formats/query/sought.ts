@@ -1,5 +1,3 @@
-import type { Document } from '../json/bytes.ts';
-
 /** The state of a search has a bit for each of so many characters. */
 const bitsMax = 30;
 
@@ -22,7 +20,7 @@ export class Sought {
   }
 
   /** Rules out most JSON and text in one pass, without parsing it. Bytes with an escape or a character beyond ASCII may have any text. */
-  mayBeIn({ bytes, start, end }: Omit<Document, 'isTyped'>): boolean {
+  mayBeIn(bytes: Buffer, start: number, end: number): boolean {
     const places = this.#places;
     const lastPlace = this.#lastPlace;
     for (let at = start, matched = 0; at < end; at += 1) {
@@ -31,6 +29,6 @@ export class Sought {
       matched = ((matched << 1) | 1) & places[byte]!;
       if ((matched & lastPlace) !== 0) return true;
     }
-    return false;
+    return this.text === '';
   }
 }

@@ -312,15 +312,18 @@ class Run<Result> implements Search {
     const isIndexed = first !== undefined && !indexes.backlog.has(id);
     if (isIndexed && sink.addIndexed?.(id, entry, first, indexes)) return;
     const row = this.query.filter.needsShownRow ? shownRowIn(this.#rowFormat, this.#reader, entry) : undefined;
-    if (!this.#isRuledOut(row)) this.#judge(id, documentIn(this.#reader, entry), entry, row);
+    if (this.#sought.length === 0 || !this.#isRuledOut(row!, entry))
+      this.#judge(id, documentIn(this.#reader, entry), entry, row);
   }
 
   /** Whether a search fails on the row, which then need not be decoded for the other conditions and the sink. */
-  #isRuledOut(row: ShownRow | undefined): boolean {
+  #isRuledOut(row: ShownRow, entry: EntryCursor): boolean {
+    if (entry.bytes * this.#passes > searchBytesPerTurn) return false;
     // A table of records has no value that is not JSON. Other tables have to count those.
-    if (this.#sought.length === 0 || this.parts.format.searchedParts === undefined) return false;
-    if (row!.bytes * this.#passes > searchBytesPerTurn) return false;
-    return this.#sought.some((sought) => !row!.has(sought)) && !row!.hasUnread;
+    if (this.parts.format.searchedParts === undefined)
+      return this.#sought.some((sought) => row.surelyLacks(sought)) && documentIn(this.#reader, entry) !== 'not JSON';
+    const isSmall = row.bytes * this.#passes <= searchBytesPerTurn;
+    return isSmall && this.#sought.some((sought) => !row.has(sought)) && !row.hasUnread;
   }
 
   /** Applies the filter, and keeps a match. */
