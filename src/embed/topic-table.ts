@@ -187,7 +187,10 @@ export class TopicTable<V, K = string> extends Openable {
     this.#table = makeTable({
       topic,
       log: this.#log,
-      format: { ...(this.#byValue?.format ?? { ...plain, key: searchedAs(this.#key) }), value: withTypes(queried, types) },
+      format: {
+        ...(this.#byValue?.format ?? { ...plain, key: searchedAs(this.#key) }),
+        value: withTypes(queried, types),
+      },
       indexes,
       columns,
       partitions: createWithPartitions ?? 1,

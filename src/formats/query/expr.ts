@@ -25,6 +25,8 @@ export interface Test {
   readonly onTimes?: { readonly compared: Visitor; readonly shown: Visitor };
   /** Set if a time passes exactly if its moment is in this range. Plain text counts as a time only with `readsText`. */
   readonly times?: (Moments & { readonly readsText?: boolean }) | undefined;
+  /** Set if only the shown row can be judged, because the field's type makes queries see every value in another way. */
+  readonly isOfShownRow?: true;
   /** Set if an index can serve the test. */
   readonly condition?: Condition | undefined;
   /** Whether a document with no array on the path passes if it meets `condition`. */
@@ -77,7 +79,10 @@ export function hasSearch(expr: Expr): boolean {
 
 /** Whether `holds` may need the row as reads show it. */
 export function needsShownRow(expr: Expr): boolean {
-  return expr.op === 'search' || (expr.op === 'test' ? expr.onTimes !== undefined : expr.args.some(needsShownRow));
+  return (
+    expr.op === 'search' ||
+    (expr.op === 'test' ? (expr.isOfShownRow ?? expr.onTimes !== undefined) : expr.args.some(needsShownRow))
+  );
 }
 
 /** Returns the texts that every match has. */
@@ -107,8 +112,9 @@ export function holds(expr: Expr, document: Document, row?: ShownRow): boolean {
   if (expr.op === 'search') return row!.has(expr.sought);
   if (expr.op === 'test') {
     const { path, visit, onTimes } = expr;
+    if (expr.isOfShownRow) return row !== undefined && path.some(row.document, visit);
     if (path.some(document, visit)) return true;
-    if (onTimes === undefined || row === undefined || !document.isTyped) return false;
+    if (onTimes === undefined || row === undefined || !(document.isTyped || document.types)) return false;
     return path.some(document, onTimes.compared) && path.some(row.document, onTimes.shown);
   }
   const deciding = expr.op !== 'and';

@@ -238,9 +238,9 @@ export class Filter implements Clause {
         return json === 'true' || json === '1' ? exists : not(exists);
       }
       case '$prefix':
-        return prefixed(path, constantOf(json));
+        return prefixed(path, constantOf(json), type);
       case '$contains':
-        return containing(path, this.#sought(name, json));
+        return containing(path, this.#sought(name, json), type);
       case '$not':
         checkDepth(depth + 1);
         if (operatorsIn(json) === undefined) throw invalid('$not takes operators, such as {"$not":{"$gt":5}}.');

@@ -3,6 +3,7 @@ import { type Constant, shortNumberAt } from './constant.ts';
 import { type Condition, type Test, type TextRange, timesBeyond } from './expr.ts';
 import { foldedAt, hasPart } from './fold.ts';
 import { invalid, type Path, type Visitor } from './path.ts';
+import type { FieldType } from './types/field-type.ts';
 import { type Kind, kindAt, kinds, successor, textAt, timeMarkAt } from './value-text.ts';
 
 /** A folded text with any other character is in no time, however that is spelled. */
@@ -80,11 +81,16 @@ export function comparedAsTime(path: Path, constant: Constant, isAbove: boolean,
   return { ...test, visit: (document, at) => timeMarkAt(document, at) > 0 && test.visit(document, at, false) };
 }
 
-export function prefixed(path: Path, { kind, text }: Constant): Test {
+export function prefixed(path: Path, { kind, text }: Constant, type?: FieldType): Test {
   if (kind !== kinds.string) throw invalid('$prefix takes text.');
   // Without the two characters that end a string.
   const start = text.slice(0, -2);
   const begins: Visitor = (document, at) => isText(document, at) && textAt(document, at).startsWith(start);
+  if (isNumeric(type)) {
+    const visit: Visitor = (document, at) =>
+      digitsAt(document, at)?.startsWith(start.slice(1)) ?? begins(document, at, false);
+    return { op: 'test', path, visit, numbers: [], isOfShownRow: true };
+  }
   const starts = daysAround(start.slice(1))?.map((day) => start[0] + day) ?? [start];
   const condition: Condition = { path, ranges: starts.map((each) => [each, successor(each)]) };
   const test: Test = { op: 'test', path, visit: begins, numbers: [], condition, isExact: true };
@@ -108,15 +114,23 @@ function daysAround(prefix: string): string[] | undefined {
   return [before.toISOString().slice(0, 10), period, after.toISOString().slice(0, 10)].sort();
 }
 
-export function containing(path: Path, sought: string): Test {
+export function containing(path: Path, sought: string, type?: FieldType): Test {
   const visit: Visitor = (document, at) => isText(document, at) && hasPart(foldedAt(document, at), sought);
+  const shown: Visitor = (document, at) => digitsAt(document, at)?.includes(sought) ?? visit(document, at, false);
+  if (isNumeric(type)) return { op: 'test', path, visit: shown, numbers: [], isOfShownRow: true };
   const test: Test = { op: 'test', path, visit, numbers: [], sought };
-  // A time may be shown as a number.
-  const shown: Visitor = (document, at, isSpread) =>
-    kindAt(document, at) === kinds.number
-      ? document.bytes.toString('latin1', at, skipValue(document.bytes, at, document.end)).includes(sought)
-      : visit(document, at, isSpread);
   return timeCharacters.test(sought) ? { ...test, onTimes: { compared: isTime, shown } } : test;
+}
+
+/** Whether reads show the values of the type as digits, with or without quotes. */
+function isNumeric(type: FieldType | undefined): boolean {
+  return type !== undefined && type.name !== 'time';
+}
+
+/** Returns a number as it is written, or undefined for any other value. */
+function digitsAt(document: Document, at: number): string | undefined {
+  const { bytes, end } = document;
+  return kindAt(document, at) === kinds.number ? bytes.toString('latin1', at, skipValue(bytes, at, end)) : undefined;
 }
 
 function isTime(document: Document, at: number): boolean {

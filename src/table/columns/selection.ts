@@ -82,9 +82,9 @@ export class ColumnTest implements Selector {
     this.#fullChunks = test.sought === undefined ? 0 : Math.max(0, column.dictionary.chunks.length - 1);
   }
 
-  /** Whether only rows can tell the verdicts, because the test goes by how reads show the column's times. */
+  /** Whether only rows can tell the verdicts, because the test goes by how reads show the column's values. */
   get needsRows(): boolean {
-    return this.#test.onTimes !== undefined && this.column.dictionary.hasTimes;
+    return this.#test.isOfShownRow ?? (this.#test.onTimes !== undefined && this.column.dictionary.hasTimes);
   }
 
   get hasSearch(): boolean {

@@ -166,6 +166,37 @@ describe('$search', () => {
     }
   });
 
+  for (const [kind, formatOf] of [
+    ['keys', tableFormat],
+    ['records', recordsFormat],
+  ] as const) {
+    it(`goes by the stored text and digits of fields with types, in a table of ${kind}`, async () => {
+      const types = { ts: 'time', ms: 'epoch_ms', price: 'number' } as const;
+      await start(formatOf(options({ types })), [
+        ['k', '{"ts":"2026-03-01 00:30:12.5+02","ms":1772359200123,"price":"019.90"}'],
+      ]);
+      const found = [
+        ...[{ $search: '01 00:30' }, { $search: '9200123' }, { $search: '019.90' }],
+        ...[{ ts: { $contains: '12.5+02' } }, { ms: { $contains: '9200123' } }, { price: { $contains: '.90' } }],
+        ...[{ ts: { $prefix: '2026-03-01 0' } }, { ms: { $prefix: '1772' } }, { price: { $prefix: '019' } }],
+      ];
+      const missed = [
+        { $search: '5000' },
+        { $search: '10:00' },
+        { ts: { $contains: '22:30' } },
+        { ms: { $prefix: '2026' } },
+      ];
+      for (const indexes of [[], [['ts'], ['ms'], ['price']]]) {
+        node.table.indexes!.set(indexes);
+        await until(() => node.table.indexes!.all.every(({ isBuilt }) => isBuilt));
+        for (const where of [...found, ...missed]) {
+          const counts = [(await query({ where })).entries.length, (await query({ where, count: true })).count];
+          expect(counts, J([where, indexes])).to.deep.equal(Array(2).fill(Number(found.includes(where as never))));
+        }
+      }
+    });
+  }
+
   it('leaves the other conditions to their columns, and sees the key of a row that changes during a query', async () => {
     const bench = await new QueryBench().fill(3_000, (i) => ({ odd: i % 2, ...(i === 2_001 && { rare: 'needle' }) }));
     const group = '{"values":{"rows":{"$count":{}}}}';
