@@ -95,10 +95,8 @@ type NumbersFor<V> = V extends unknown ? (IsDecimal<V> extends true ? Numeric : 
 
 type Text<V> = unknown extends V ? string : [Extract<Item<V>, string>] extends [never] ? never : string;
 
-type Span = `${number}${'s' | 'm' | 'h' | 'd' | 'w' | 'mo' | 'y'}`;
-
 /** The bound of a range. It may be relative, such as `{ $now: '-1h' }`. */
-type Bound<V> = Constant<V> | { readonly $now: Span | (string & {}) };
+type Bound<V> = Constant<V> | { readonly $now: string };
 
 interface Operators<V> {
   readonly $eq?: unknown extends V ? unknown : Constant<V>;
@@ -139,7 +137,7 @@ type Aggregate<T> =
 /** Groups by ranges: a length of time such as `1h`, with the zone in which days begin, or a width for numbers. */
 interface Every<T> {
   readonly field: Field<T>;
-  readonly every: Span | (string & {}) | number;
+  readonly every: string | number;
   readonly zone?: string | undefined;
 }
 

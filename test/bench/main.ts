@@ -31,6 +31,7 @@ import { stall } from './stall.ts';
 import { store } from './store.ts';
 import { comparisons, writeSummary } from './summary.ts';
 import { threads } from './threads.ts';
+import { times } from './times.ts';
 import { watch } from './watch.ts';
 import { write } from './write.ts';
 
@@ -39,6 +40,7 @@ const benches: readonly Bench[] = [
   store,
   stall,
   apply,
+  times,
   http,
   redis,
   threads,

@@ -126,6 +126,18 @@ describe(`queries by the command and the client, on ${kafkaName}`, function () {
       ]);
     });
 
+    it('prints groups by time and by range', async () => {
+      const argv = ['--every', 'since=1d', '--every', 'price=250', '--zone', 'Asia/Tokyo', '--group', 'category'];
+      expect((await query(...argv, '--csv')).lines).to.deep.equal([
+        'since,price,category,count',
+        ',250,bikes,2',
+        ',750,bikes,1',
+        '2030-01-30T15:00:00.000Z,0,bells,1',
+      ]);
+      expect((await query('--every', 'price=1h')).stderr).to.include('leads to numbers');
+      expect((await query('--every', 'since=1d', '--zone', 'Mars')).stderr).to.include('no time zone "Mars"');
+    });
+
     it('follows the pages of groups up to the limit', async () => {
       const argv = ['--table', many, '--group', 'n', '--sort', '-n', '--csv'];
       const { lines, stderr } = await query(...argv, '--limit', String(manyCount - 1));
@@ -150,6 +162,8 @@ describe(`queries by the command and the client, on ${kafkaName}`, function () {
         '--csv --live': 'without --csv',
         '--live --limit all': 'up to 10000',
         '--sum price --fields price': 'no --fields',
+        '--every since': 'such as ts=1h',
+        '--every price=5 --zone UTC': '--zone goes with a length of time',
         '--group category --sum price --sort -price': '--sort takes category, sum_price',
       })) {
         const { code, lines, stderr } = await query(...argv.split(' '));

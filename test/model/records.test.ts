@@ -96,6 +96,13 @@ async function run(
           newest,
         );
         same(`${at}, groups`, (await ask(door, byKey)).groups, groupsOf(own));
+        const seconds = own.map(({ value }) => `${value.$record.time.slice(0, 19)}.000Z`).sort();
+        const bySecond = { by: [{ field: '$record.time', every: '1s' }], values: byKey.group.values };
+        same(
+          `${at}, groups by time`,
+          (await ask(door, { where: { '$record.time': { $gt: { $now: '-1d' } } }, group: bySecond })).groups,
+          [...new Set(seconds)].map((time) => ({ '$record.time': time, count: seconds.filter((each) => each === time).length })),
+        );
         const { count, examined, hints } = await ask(door, { where: { secret: 1 }, count: true });
         same(`${at}, count`, [count, examined], [own.filter(({ value }) => value.secret).length, own.length]);
         same(`${at}, hints`, hints !== undefined, name === 'part');

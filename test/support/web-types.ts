@@ -69,6 +69,12 @@ export async function valid(movie: Movie, where: Where<Movie>, query: Query<Movi
     mean: number | null;
     first: string | null;
   }>()(groups[0]!);
+  const ranged = await movies.query({
+    where: { note: { $gte: { $now: '-1h' } } },
+    group: { by: [{ field: 'note', every: '1d', zone: 'Asia/Tokyo' }, { field: 'year', every: 10 }, 'rating'] },
+    sort: ['-note'],
+  });
+  isOfType<{ note: string | null; year: number | ExactNumber | null; rating: 'G' | 'R' }>()(ranged.groups[0]!);
   movies.live({ where, group: { by: ['rating'] } }, (result) => isOfType<{ rating: 'G' | 'R' }[]>()(result.groups));
 
   await db.table<Folder>().query({ where: { 'parent.children.name': 'a' }, sort: ['parent.name'] });
@@ -116,6 +122,12 @@ export async function mistakes(movie: Movie) {
   (await movies.query({ fields: ['title'] })).entries[0]?.value.year;
   // @ts-expect-error
   await movies.query({ group: { by: ['yaer'] } });
+  // @ts-expect-error
+  await movies.query({ group: { by: [{ field: 'yaer', every: 10 }] } });
+  // @ts-expect-error
+  await movies.query({ group: { by: [{ field: 'note', every: '1d', zon: 'UTC' }] } });
+  // @ts-expect-error
+  await movies.query({ where: { note: { $eq: { $now: '0s' } } } });
   // @ts-expect-error
   await movies.query({ group: { by: ['year'], value: {} } });
   // @ts-expect-error

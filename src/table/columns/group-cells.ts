@@ -7,7 +7,7 @@ import { withRoomFor } from '../../runtime/with-room.ts';
 import { type Cells, type Column, noCodes, pageRows } from './column.ts';
 import type { ColumnScan } from './column-scan.ts';
 import { codes, sharedCodesMax } from './dictionary.ts';
-import { countAll, lookUp } from './loops.ts';
+import { countAll, lookUp, lookUpSlots } from './loops.ts';
 import type { Block } from './row-pages.ts';
 
 /** A row counts in each of its groups. Once a block has so many pairs of a row and a group, its other rows are left. */
@@ -67,7 +67,7 @@ class FieldCells {
 
   #lookUpPoints(points: Float64Array, offsets: Uint16Array, first: number, count: number): number {
     for (let row = first; ; row += 1) {
-      row = this.#rangeIds!.lookUp(points, offsets, row, count, pairGroups);
+      row = lookUpSlots(points, this.#rangeIds!, offsets, row, count, pairGroups);
       const id = row === count ? several : this.idOf(offsets[row]!);
       if (id === several) return row;
       pairGroups[row] = id;

@@ -1,3 +1,5 @@
+import type { RangeIds } from '../../formats/query/groups/range-ids.ts';
+
 // The loops in which a scan spends its time. Each reads four rows before it writes, which takes half as long as row after row.
 // Those that select move the rows that pass to the front of `offsets`, without a branch that depends on a verdict.
 
@@ -81,6 +83,35 @@ export function lookUp(
     const ofB = known[b]! - 1;
     const ofC = known[c]! - 1;
     const ofD = known[d]! - 1;
+    if ((ofA | ofB | ofC | ofD) < 0) break;
+    found[i] = ofA;
+    found[i + 1] = ofB;
+    found[i + 2] = ofC;
+    found[i + 3] = ofD;
+  }
+  return i;
+}
+
+/** Works like `lookUp`, for the slot of each row's point. It also ends before a point that is outside of the slots, or NaN. */
+export function lookUpSlots(
+  points: Float64Array,
+  { slots, base, slotsPerPoint }: Pick<RangeIds, 'slots' | 'base' | 'slotsPerPoint'>,
+  offsets: Uint16Array,
+  first: number,
+  count: number,
+  found: Int32Array,
+): number {
+  let i = first;
+  for (const { length } = slots; i + 3 < count; i += 4) {
+    const a = (points[offsets[i]!]! - base) * slotsPerPoint;
+    const b = (points[offsets[i + 1]!]! - base) * slotsPerPoint;
+    const c = (points[offsets[i + 2]!]! - base) * slotsPerPoint;
+    const d = (points[offsets[i + 3]!]! - base) * slotsPerPoint;
+    if (!(a >= 0 && a < length && b >= 0 && b < length && c >= 0 && c < length && d >= 0 && d < length)) break;
+    const ofA = slots[a | 0]! - 1;
+    const ofB = slots[b | 0]! - 1;
+    const ofC = slots[c | 0]! - 1;
+    const ofD = slots[d | 0]! - 1;
     if ((ofA | ofB | ofC | ofD) < 0) break;
     found[i] = ofA;
     found[i + 1] = ofB;

@@ -1,5 +1,5 @@
 import { isDeepStrictEqual } from 'node:util';
-import { groupsOf } from './groups.ts';
+import { groupsOf, rangeGroupsOf } from './groups.ts';
 import type { Row } from './key-kinds.ts';
 import { shown, type Value } from './value-kinds.ts';
 import { shownKey, type World } from './world.ts';
@@ -104,6 +104,11 @@ export class Comparison {
   /** Compares groups by color, which must be in the order of `colorGroups`. */
   groups(groups: readonly object[], selection: Selection = {}): void {
     this.equal('the groups', groups, groupsOf(this.valuesOf(selection)));
+  }
+
+  /** Compares the result of `rangeGroups`. */
+  rangeGroups(groups: readonly object[], selection: Selection = {}): void {
+    this.equal('the groups by ranges', groups, rangeGroupsOf(this.valuesOf(selection)));
   }
 
   /** The model's values of the selected rows. */

@@ -33,3 +33,23 @@ export function groupsOf(values: readonly Value[]): object[] {
   });
   return groups.sort((a, b) => b.rows - a.rows);
 }
+
+/** Groups the rows whose color is a time by its day, and by ranges of `n`. */
+export const rangeGroups = {
+  where: { color: { $lt: { $now: '-1d' }, $gte: { $now: '-500y' } } },
+  by: [
+    { field: 'color', every: '1d', zone: 'Europe/Madrid' },
+    { field: 'n', every: 7.5 },
+  ],
+  values: { rows: { $count: {} }, sum: { $sum: 'n' } },
+} as const;
+
+/** The result of `rangeGroups` for these values. */
+export function rangeGroupsOf(values: readonly Value[]): object[] {
+  const numbers = values.filter(({ color }) => color.startsWith('2001')).map(({ n }) => n);
+  const startOf = (n: number): number => n - (n % 7.5);
+  return [...new Set(numbers.sort((a, b) => a - b).map(startOf))].map((n) => {
+    const own = numbers.filter((each) => startOf(each) === n);
+    return { color: '2001-10-27T22:00:00.000Z', n, rows: own.length, sum: own.reduce((sum, each) => sum + each) };
+  });
+}

@@ -1,3 +1,4 @@
+import { rangeGroups } from './groups.ts';
 import { isDeepStrictEqual } from 'node:util';
 import { contentOf, type LiveResult, LiveStream } from '../live-stream.ts';
 import { ignoreTimeout, until } from '../until.ts';
@@ -68,6 +69,7 @@ const queries = {
   others: { where: { color: { $ne: 'red' } }, count: true },
   search: { where: { $search: 'GRÉEN' }, count: true },
   groups: { group },
+  ranges: { where: rangeGroups.where, group: { by: rangeGroups.by, values: rangeGroups.values } },
 };
 
 export function liveAtNode({ cluster, scenario, keys }: World, number: number): Promise<LiveClient[]> {

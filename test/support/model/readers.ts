@@ -1,7 +1,7 @@
 import type { Where } from '../../../src/client/client.ts';
 import { Comparison, type Selection } from './comparison.ts';
 import type { Doors, Query } from './doors.ts';
-import { colorGroups, rowSearches, searches } from './groups.ts';
+import { colorGroups, rangeGroups, rowSearches, searches } from './groups.ts';
 import { compareHistories } from './histories.ts';
 import { includeReaders } from './includes.ts';
 import type { Row } from './key-kinds.ts';
@@ -148,6 +148,12 @@ async function queryInEachWay(compare: Comparison, doors: Doors, asked: Asked, i
   compare.groups(await groupsAt(doors, { ...query, limit: 2 }), selection);
 }
 
+async function rangeGroupsAt(doors: Doors): Promise<object[]> {
+  const { where, ...group } = rangeGroups;
+  const query = { where: JSON.stringify(where), group: JSON.stringify(group) };
+  return (await doors.ok<{ groups: object[] }>('GET', '/rpc/query', { query })).groups;
+}
+
 const groupOptions = (where: Where) => ({ ...colorGroups.group, sort: colorGroups.sort, where });
 
 function anySearch({ random }: World): { readonly part: string; readonly filter: Where } {
@@ -169,6 +175,7 @@ const nodeReaders: Readonly<Record<string, NodeReader>> = {
   query: ({ compare, doors }) => queryInEachWay(compare, doors, {}),
   'query with where': ({ world, compare, doors }) => queryInEachWay(compare, doors, { where: anyColor(world) }),
   search: ({ world, compare, doors }) => queryInEachWay(compare, doors, anySearch(world)),
+  'groups by ranges': async ({ compare, doors }) => compare.rangeGroups(await rangeGroupsAt(doors)),
   'query with prefix': ({ world, compare, doors }) => queryInEachWay(compare, doors, { prefix: world.keys.prefix }),
   '/tables': async ({ compare, doors, number }) => compare.count((await tableAt(doors)).keys, { keptBy: number }),
   'token for a prefix': async ({ world, compare, number }) => {
@@ -177,6 +184,7 @@ const nodeReaders: Readonly<Record<string, NodeReader>> = {
     compare.rows(await listed(doors, '/rpc/scan', { prefix }), { prefix });
     await queryInEachWay(compare, doors, { where: anyColor(world) }, { prefix });
     await queryInEachWay(compare, doors, anySearch(world), { prefix });
+    compare.rangeGroups(await rangeGroupsAt(doors), { prefix });
   },
   'Avro get': byBytes(async (doors, keys) => {
     const client = await doors.avro();
@@ -195,6 +203,7 @@ const nodeReaders: Readonly<Record<string, NodeReader>> = {
   'Avro groups': async ({ world, compare, doors }) => {
     const { filter, part } = anySearch(world);
     compare.groups(await collected((await doors.avro()).groups(groupOptions(filter))), { part });
+    compare.rangeGroups(await collected((await doors.avro()).groups(rangeGroups)));
   },
   'Redis GET': byBytes((doors, keys) => Promise.all(keys.map((key) => doors.redis.getBuffer(key)))),
   'Redis MGET': byBytes((doors, keys) => doors.redis.mgetBuffer(keys)),
@@ -228,6 +237,7 @@ const libraryReaders: Readonly<Record<string, LibraryReader>> = {
   groups: async ({ world, compare, library }) => {
     const { filter, part } = anySearch(world);
     compare.groups(await collected(library.groups(groupOptions(filter))), { part });
+    compare.rangeGroups(await collected(library.groups(rangeGroups)));
   },
   size: async ({ compare, library }) => compare.count(library.size),
 };

@@ -10,6 +10,7 @@ const queries = {
   count: { count: true },
   city: { where: { city: cities[0] } },
   groups: { group: { by: ['city'], values: { rows: { $count: {} }, last: { $max: 'email' } } } },
+  days: { where: { seen: { $lt: { $now: '0s' } } }, group: { by: [{ field: 'seen', every: '1d' }] } },
   // Only foreign rows have a salary.
   hinted: { where: { salary: { $gt: 0 } } },
 };

@@ -26,7 +26,7 @@ export const cities = ['Cadiz', 'Jerez', 'Sevilla'];
 
 /** Each value has this text in a field that `keepFields` drops, or in place of JSON. */
 export const unkept = 'unkept';
-const keptFields = ['email', 'city', 'age', 'salary', 'bonus', 'tags'];
+const keptFields = ['email', 'city', 'age', 'seen', 'salary', 'bonus', 'tags'];
 
 /** The token's prefix in the table `links`. */
 const ownLinks = 'own/';
@@ -34,15 +34,16 @@ const ownLinks = 'own/';
 const crowdedLinks = 10_100;
 const crowdPerBatch = 2_000;
 
-export function person(random: Random, domain: string): { email: string; city: string; age: number; pin: string } {
+export function person(random: Random, domain: string): { email: string; city: string; age: number; seen: string; pin: string } {
   const email = `${random.pick([...'abcd'])}@${domain}`;
-  return { email, city: random.pick(cities), age: random.below(5), pin: unkept };
+  const [city, age] = [random.pick(cities), random.below(5)];
+  return { email, city, age, seen: `2001-10-2${age}T23:30:00Z`, pin: unkept };
 }
 
 /** It has a field and a kind of value that the token's rows lack, so a hint that rests on it would differ. */
 function foreignPerson(random: Random): object {
   const own = person(random, 'secret.com');
-  return { ...own, salary: own.age, ...(own.age < 2 && { age: 'secret' }) };
+  return { ...own, salary: own.age, ...(own.age < 2 && { age: 'secret', seen: 1 }) };
 }
 
 /** A row that is in more groups by `tags` than a query allows. */

@@ -16,7 +16,8 @@ import { keptFields, shown, type Value, type ValueKind, valueKinds } from './val
 
 export type Library = TopicTable<Value, unknown>;
 
-export const colors = ['red', 'green', 'blue'];
+/** Two colors are times, so that groups by time and relative constants have something to find. They are of one day only in Madrid. */
+export const colors = ['red', 'green', 'blue', '2001-10-27T22:30:00Z', '2001-10-28 23:30:00+01:00'];
 /** A value with this time to live has expired before the next step. */
 export const shortTtlMs = 20;
 /** A value with this time to live outlasts the run. */

@@ -1,88 +1,90 @@
-import type { Range, Ranges } from './ranges.ts';
+import type { Ranges } from './ranges.ts';
 
-/** A slot has its number, the point at which it is split, and for each side 1 more than the number of the range, or 0 if that is not known. */
-const slotCells = 4;
-const slotsMin = 256;
-const slotsMax = 1 << 17;
-/** A slot is this much narrower than a usual range, so that February and a day of 23 hours do not split one twice. */
-const slotsPerRange = 1.1;
+const slotsMax = 1 << 20;
+/** The window may be this many times as wide as all ranges that have rows. */
+const sparsenessMax = 64;
+/** A range takes about this much in the lists and the map. */
+const rangeBytes = 64;
 
 /**
- * Caches the numbers that the ranges of one field have in a query, so that a row needs neither a calendar nor a text. It cuts the line of points into
- * equal slots, each of which meets at most two usual ranges.
+ * Caches the numbers that the ranges of one field have in a query, so that a row needs neither a calendar nor a text. It cuts a window of the
+ * line of points into equal slots, and a slot that lies wholly in a range has that range's number.
  */
 export class RangeIds {
+  /** For each slot, 1 more than the number of its range, or 0. */
+  slots = new Int32Array(0);
+  /** The point at which the window begins. */
+  base = 0;
+  readonly slotsPerPoint: number;
   readonly #ranges: Ranges;
   readonly #idOfText: (text: string) => number;
-  readonly #slotsPerPoint: number;
-  #cells = new Float64Array(slotCells * slotsMin).fill(Number.NaN);
-  #idEnd = 0;
+  readonly #idOfStart = new Map<number, number>();
+  /** These two have the bounds of each range by its number. */
+  readonly #starts: number[] = [];
+  readonly #ends: number[] = [];
+  /** How many points were outside of the window since it has moved. */
+  #strays = 0;
 
   constructor(ranges: Ranges, idOfText: (text: string) => number) {
     this.#ranges = ranges;
     this.#idOfText = idOfText;
-    this.#slotsPerPoint = slotsPerRange / ranges.width;
+    this.slotsPerPoint = ranges.slotsPerRange / ranges.width;
   }
 
   get bytes(): number {
-    return this.#cells.byteLength;
+    return this.slots.byteLength + rangeBytes * this.#idOfStart.size;
   }
 
   /** Returns the number of the range that has the point. */
   idOf(point: number): number {
-    const cells = this.#cells;
-    const slot = Math.floor(point * this.#slotsPerPoint);
-    const at = (slot * slotCells) & (cells.length - 1);
-    const known = cells[at] === slot ? cells[at + 2 + +(point >= cells[at + 1]!)]! : 0;
-    if (known > 0) return known - 1;
-    const range = this.#ranges.around(point);
-    const id = this.#idOfText(range.text);
-    this.#remember(range, id);
+    const { slots } = this;
+    const slot = this.#slotOf(point);
+    const isInside = slot > 0 && slot < slots.length - 1;
+    // A slot in which two ranges meet is empty, but its neighbors have them.
+    for (let near = slot - 1; isInside && near <= slot + 1; near += 1) {
+      const id = slots[near]! - 1;
+      if (id >= 0 && point >= this.#starts[id]! && point < this.#ends[id]!) return id;
+    }
+    const { start, end, text } = this.#ranges.around(point);
+    if (Number.isNaN(start)) return this.#idOfText(text());
+    const id = this.#idOfStart.get(start) ?? this.#add(this.#idOfText(text()), start, end);
+    // The points that have missed the window pay for a new one.
+    if (!isInside && ++this.#strays > slots.length / 256 + this.#starts.length / 8) this.#moveTo(start);
     return id;
   }
 
-  /** Writes the number of each row's range into `found`, at the row's place. Returns the place of the first row whose range is not known. */
-  lookUp(points: Float64Array, offsets: Uint16Array, first: number, count: number, found: Int32Array): number {
-    const [cells, slotsPerPoint] = [this.#cells, this.#slotsPerPoint];
-    const mask = cells.length - 1;
-    let i = first;
-    for (; i < count; i += 1) {
-      const point = points[offsets[i]!]!;
-      const slot = Math.floor(point * slotsPerPoint);
-      const at = (slot * slotCells) & mask;
-      const known = cells[at + 2 + +(point >= cells[at + 1]!)]!;
-      if (cells[at] !== slot || known === 0) break;
-      found[i] = known - 1;
-    }
-    return i;
+  #slotOf(point: number): number {
+    return Math.floor((point - this.base) * this.slotsPerPoint);
   }
 
-  #remember({ start, end }: Range, id: number): void {
-    this.#idEnd = Math.max(this.#idEnd, id + 1);
-    const slots = this.#cells.length / slotCells;
-    if (2 * this.#idEnd > slots && slots < slotsMax) this.#grow();
-    const [first, last] = [Math.floor(start * this.#slotsPerPoint), Math.floor(end * this.#slotsPerPoint)];
-    if (!(first < last && Number.isSafeInteger(first) && Number.isSafeInteger(last))) return;
-    this.#set(first, start, 1, id);
-    for (let slot = first + 1; slot < last; slot += 1) this.#set(slot, start, 1, id);
-    this.#set(last, end, 0, id);
+  #add(id: number, start: number, end: number): number {
+    // Other numbers are those of null and of dates.
+    while (this.#starts.length <= id) for (const bounds of [this.#starts, this.#ends]) bounds.push(Number.NaN);
+    this.#starts[id] = start;
+    this.#ends[id] = end;
+    this.#idOfStart.set(start, id);
+    this.#fill(id);
+    return id;
   }
 
-  #set(slot: number, split: number, side: number, id: number): void {
-    const cells = this.#cells;
-    const at = (slot * slotCells) & (cells.length - 1);
-    if (cells[at] !== slot || cells[at + 1] !== split) cells.set([slot, split, 0, 0], at);
-    cells[at + 2 + side] = id + 1;
+  /** A higher point never has a lower slot, so rounding cannot put a point of another range into these slots. */
+  #fill(id: number): void {
+    const first = Math.max(0, this.#slotOf(this.#starts[id]! - this.#ranges.grain) + 1);
+    const end = this.#slotOf(this.#ends[id]!);
+    if (end > first) this.slots.fill(id + 1, first, end);
   }
 
-  #grow(): void {
-    const old = this.#cells;
-    const cells = new Float64Array(2 * old.length).fill(Number.NaN);
-    for (let from = 0; from < old.length; from += slotCells) {
-      if (Number.isNaN(old[from])) continue;
-      const to = (old[from]! * slotCells) & (cells.length - 1);
-      for (let cell = 0; cell < slotCells; cell += 1) cells[to + cell] = old[from + cell]!;
-    }
-    this.#cells = cells;
+  /** Makes a window around the start of a range. It reaches twice as far as the known ranges do, if it may. */
+  #moveTo(start: number): void {
+    const { slotsPerRange, grain } = this.#ranges;
+    const reachMax = Math.min(slotsMax / 2, sparsenessMax * slotsPerRange * this.#idOfStart.size);
+    let reach = slotsPerRange;
+    for (const other of this.#idOfStart.keys()) reach = Math.max(reach, Math.abs(other - start) * this.slotsPerPoint);
+    reach = Math.min(reachMax, Math.ceil(2 * reach));
+    this.slots = new Int32Array(2 * reach);
+    // Most ranges then begin where a slot does.
+    this.base = start - reach / this.slotsPerPoint - grain / 2;
+    this.#strays = 0;
+    for (const id of this.#idOfStart.values()) this.#fill(id);
   }
 }

@@ -11,8 +11,8 @@ import { valueTextOf, valueTextOfTime } from './value-texts.ts';
 
 /** The range of one group. */
 export interface Range {
-  /** The value text of its start. */
-  readonly text: string;
+  /** Makes the value text of its start. */
+  readonly text: () => string;
   /** The points from `start` on and before `end` are in the range. Both are NaN if doubles cannot tell that exactly. */
   readonly start: number;
   readonly end: number;
@@ -25,6 +25,10 @@ export interface Ranges {
   readonly areTimes: boolean;
   /** The usual distance from a start to the next. */
   readonly width: number;
+  /** `RangeIds` cuts a usual range into this many slots. */
+  readonly slotsPerRange: number;
+  /** No two points are nearer to each other than this. */
+  readonly grain: number;
   /** Returns NaN if the value is no point. */
   pointAt(document: Document, at: number): number;
   around(point: number): Range;
@@ -62,12 +66,16 @@ class TimeRanges implements Ranges {
   readonly members: Ranges['members'];
   readonly areTimes = true;
   readonly width: number;
+  readonly slotsPerRange: number;
+  readonly grain = 0.5;
   readonly #span: Span;
   readonly #zone: Zone;
 
   constructor(members: Ranges['members'], span: Span, zone: Zone) {
     this.members = members;
     this.width = span.ms;
+    // Clocks mostly change by half hours, so the hours and days after a change still begin where slots do.
+    this.slotsPerRange = span.ms > 3_600_000 ? 48 : 4;
     this.#span = span;
     this.#zone = zone;
   }
@@ -79,14 +87,14 @@ class TimeRanges implements Ranges {
   }
 
   around(moment: number, zone = this.#zone): Range {
-    if (!Number.isFinite(moment)) return { text: valueTextOfTime(nanosOf(moment)), start: Number.NaN, end: Number.NaN };
+    if (!Number.isFinite(moment)) return { text: () => valueTextOfTime(nanosOf(moment)), start: Number.NaN, end: Number.NaN };
     const [start, end] = this.#span.rangeAt(Math.floor(moment), zone);
-    return { text: valueTextOfTime(nanosOf(start)), start, end };
+    return { text: () => valueTextOfTime(nanosOf(start)), start, end };
   }
 
   textAt(document: Document, at: number): string | undefined {
     const moment = momentAt(document, at);
-    return Number.isNaN(moment) ? undefined : this.around(moment, Zone.utc).text;
+    return Number.isNaN(moment) ? undefined : this.around(moment, Zone.utc).text();
   }
 }
 
@@ -95,6 +103,8 @@ class NumberRanges implements Ranges {
   readonly members: Ranges['members'];
   readonly areTimes = false;
   readonly width: number;
+  readonly slotsPerRange = 48;
+  readonly grain = 0;
   readonly #units: bigint;
   readonly #scale: number;
 
@@ -118,7 +128,7 @@ class NumberRanges implements Ranges {
     const units = this.#startOf(String(number));
     const [start, end] = [`${units}e${-this.#scale}`, `${units + this.#units}e${-this.#scale}`];
     const areDoubles = [start, end].every((text) => isSameNumber(text, String(Number(text))));
-    const text = valueTextOf(start);
+    const text = (): string => valueTextOf(start);
     return areDoubles ? { text, start: Number(start), end: Number(end) } : { text, start: Number.NaN, end: Number.NaN };
   }
 

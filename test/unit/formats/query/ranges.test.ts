@@ -1,6 +1,8 @@
 import { expect } from 'chai';
 import { documentOf } from '../../../../src/formats/json/bytes.ts';
 import { Filter } from '../../../../src/formats/query/filter.ts';
+import { RangeIds } from '../../../../src/formats/query/groups/range-ids.ts';
+import { rangesOf } from '../../../../src/formats/query/groups/ranges.ts';
 import { passedOverHints } from '../../../../src/formats/query/hints/passed-over.ts';
 import { parseQuery, queryAt } from '../../../../src/formats/query/query.ts';
 import { relativeMs } from '../../../../src/formats/query/relative.ts';
@@ -178,6 +180,22 @@ describe('groups by time and by range', () => {
           const { groups } = await bench.run(query, {});
           expect(groups, where + group).to.deep.equal((await bench.askRows(query)).groups).and.not.be.empty;
         }
+      }
+    }
+  });
+
+  it(`finds the range of each point, however far the points are apart, seed ${seed}`, () => {
+    const random = new Random(seed);
+    for (const every of ['"1h"', '"1d"', '"1mo"', '0.3', '1e9']) {
+      const ranges = rangesOf(every, every.startsWith('"') ? '"Australia/Lord_Howe"' : undefined);
+      const texts: string[] = [];
+      const ids = new RangeIds(ranges, (text) => (texts.includes(text) ? texts.indexOf(text) : texts.push(text) - 1));
+      for (let i = 0; i < testCount(10_000); i += 1) {
+        const { start } = ranges.around(random.pick([0, 0, -1e12, 1.76e12]) + random.below(40) * ranges.width);
+        const point = start + random.pick([0, -0.5, 0.5, random.below(1_000) * Math.ceil(ranges.width / 1_000)]);
+        const id = ids.idOf(point);
+        const inSlot = ids.slots[Math.floor((point - ids.base) * ids.slotsPerPoint)] || id + 1;
+        expect([texts[id], inSlot], `${every} ${point}`).to.deep.equal([ranges.around(point).text(), id + 1]);
       }
     }
   });
