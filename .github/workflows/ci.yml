@@ -32,7 +32,7 @@ jobs:
           java-version: 17
           cache: maven
           cache-dependency-path: test/support/**/pom.xml
-      - run: sudo apt-get update && sudo apt-get install --yes kcat redis-tools chromium-browser
+      - run: sudo apt-get update && sudo apt-get install --yes kcat redis-tools chromium-browser postgresql
       - uses: mamba-org/setup-micromamba@v2
       - run: .ci/run
 

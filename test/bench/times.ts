@@ -56,13 +56,17 @@ async function processorMs(ask: () => Promise<unknown>): Promise<number> {
 /** Each row has two times that no other row has, and the hour and the day of each as texts. Returns a function that counts the rows of each group. */
 async function tableOf(count: number): Promise<Ask> {
   const { plain } = await built<typeof import('../../src/formats/format.ts')>('formats/format.js');
-  const { parseQuery, queryAt } = await built<typeof import('../../src/formats/query/query.ts')>('formats/query/query.js');
+  const { parseQuery, queryAt } =
+    await built<typeof import('../../src/formats/query/query.ts')>('formats/query/query.js');
   const { systemClock: clock } = await built<typeof import('../../src/runtime/clock.ts')>('runtime/clock.js');
   const { ArenaStore } = await built<typeof import('../../src/store/arena-store.ts')>('store/arena-store.js');
   const { Columns } = await built<typeof import('../../src/table/columns/columns.ts')>('table/columns/columns.js');
   const { Deadline } = await built<typeof import('../../src/table/consistency.ts')>('table/consistency.js');
-  const { FieldIndexes } = await built<typeof import('../../src/table/index/field-indexes.ts')>('table/index/field-indexes.js');
-  const { MemoryBudget } = await built<typeof import('../../src/table/memory/memory-budget.ts')>('table/memory/memory-budget.js');
+  const { FieldIndexes } =
+    await built<typeof import('../../src/table/index/field-indexes.ts')>('table/index/field-indexes.js');
+  const { MemoryBudget } = await built<typeof import('../../src/table/memory/memory-budget.ts')>(
+    'table/memory/memory-budget.js',
+  );
   const { runQuery } = await built<typeof import('../../src/table/query/run.ts')>('table/query/run.js');
   const { View } = await built<typeof import('../../src/table/view.ts')>('table/view.js');
   const { keyHash } = await built<typeof import('../../src/store/key-hash.ts')>('store/key-hash.js');
@@ -76,20 +80,39 @@ async function tableOf(count: number): Promise<Ask> {
   };
   for (let row = 0; row < count; row += 1) {
     const value = `{${fieldsOf('rising', row)},${fieldsOf('mixed', (row * (rowStep % count)) % count)}}`;
-    writer.put(Buffer.from(String(row).padStart(9, '0')), Buffer.from(value), { partition: 0, offset: row, timestampMs: 0 });
+    writer.put(Buffer.from(String(row).padStart(9, '0')), Buffer.from(value), {
+      partition: 0,
+      offset: row,
+      timestampMs: 0,
+    });
   }
   while (!store.buildIndex());
   const shared = { rows: store.rows!, format: plain.value, clock, logger: silentLogger };
   const [memory, indexes] = [new MemoryBudget(2 ** 32), new FieldIndexes(shared)];
   const columns = new Columns({ ...shared, indexes, memory, isOrdered: () => true });
   indexes.begin();
-  const parts = { ...shared, indexes, columns, keys: undefined, paging: undefined, allowance: memory.queries.local, positions: () => [] };
+  const parts = {
+    ...shared,
+    indexes,
+    columns,
+    keys: undefined,
+    paging: undefined,
+    allowance: memory.queries.local,
+    positions: () => [],
+  };
   const ask = async (by: unknown[], where: object = {}): Promise<readonly string[]> => {
-    const texts = { where: JSON.stringify(where), group: JSON.stringify({ by, values: { n: { $count: {} } } }), limit: 1_000 };
+    const texts = {
+      where: JSON.stringify(where),
+      group: JSON.stringify({ by, values: { n: { $count: {} } } }),
+      limit: 1_000,
+    };
     const query = View.all.ask(queryAt(parseQuery(texts), startMs + spanMs));
     return (await runQuery(parts, query, new Deadline(clock, 600_000))).groups!;
   };
   // One pass over the rows builds all columns.
-  await ask(['rising', 'mixed'].flatMap((order) => [`${order}_hour`, `${order}_day`, { field: `${order}_time`, every: '1y' }]), { rising_day: 'd100' });
+  await ask(
+    ['rising', 'mixed'].flatMap((order) => [`${order}_hour`, `${order}_day`, { field: `${order}_time`, every: '1y' }]),
+    { rising_day: 'd100' },
+  );
   return async (by, where) => (await ask([by], where)).map((json) => (JSON.parse(json) as { n: number }).n);
 }

@@ -101,7 +101,10 @@ async function run(
         same(
           `${at}, groups by time`,
           (await ask(door, { where: { '$record.time': { $gt: { $now: '-1d' } } }, group: bySecond })).groups,
-          [...new Set(seconds)].map((time) => ({ '$record.time': time, count: seconds.filter((each) => each === time).length })),
+          [...new Set(seconds)].map((time) => ({
+            '$record.time': time,
+            count: seconds.filter((each) => each === time).length,
+          })),
         );
         const { count, examined, hints } = await ask(door, { where: { secret: 1 }, count: true });
         same(`${at}, count`, [count, examined], [own.filter(({ value }) => value.secret).length, own.length]);

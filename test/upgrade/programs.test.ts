@@ -197,8 +197,11 @@ for (const commit of releases) {
         if (!isSharded) return;
         // The old node cannot judge a relative constant, nor add up its rows by ranges.
         const asked = nodes[first === 'new' ? 0 : 1]!;
-        const ask = async (query: object) => (await asked.fetch('/rpc/query', { method: 'POST', body: JSON.stringify(query) })).json();
-        expect(await ask({ where: { ts: { $lt: { $now: '0s' } } } })).to.have.property('detail').that.includes('too old');
+        const ask = async (query: object) =>
+          (await asked.fetch('/rpc/query', { method: 'POST', body: JSON.stringify(query) })).json();
+        expect(await ask({ where: { ts: { $lt: { $now: '0s' } } } }))
+          .to.have.property('detail')
+          .that.includes('too old');
       });
     }
   });

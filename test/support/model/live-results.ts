@@ -1,8 +1,8 @@
-import { rangeGroups } from './groups.ts';
 import { isDeepStrictEqual } from 'node:util';
 import { contentOf, type LiveResult, LiveStream } from '../live-stream.ts';
 import { ignoreTimeout, until } from '../until.ts';
 import type { Doors } from './doors.ts';
+import { rangeGroups } from './groups.ts';
 import { includingQueries } from './links.ts';
 import { collected } from './readers.ts';
 import type { Library, World } from './world.ts';

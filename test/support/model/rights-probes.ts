@@ -60,7 +60,14 @@ function anyFilter(random: Random): object {
 }
 
 /** Filters that match nothing. Only foreign rows have the field `salary`, or text in `age`. */
-const mistakes = [{ salry: 1 }, { salary: { $lt: { $now: '0s' } } }, { salary: -1 }, { age: 'none' }, { emial: 'a' }, { city: 'Cadiz,salary>1' }];
+const mistakes = [
+  { salry: 1 },
+  { salary: { $lt: { $now: '0s' } } },
+  { salary: -1 },
+  { age: 'none' },
+  { emial: 'a' },
+  { city: 'Cadiz,salary>1' },
+];
 
 function hinted(where: object, isExpected: boolean): Probe {
   const probe = http('GET', '/rpc/query', { query: { where: JSON.stringify(where) } });
@@ -181,7 +188,13 @@ export function groupings(random: Random, people?: number): Probe[] {
     grouped(['email', 'age'], { limit: 2 }),
     grouped(['salary'], { where: search('@NÓRTH') }),
     // Only foreign rows would cause a hint on these ranges.
-    grouped([{ field: 'seen', every: '1d', zone: 'Asia/Tokyo' }, { field: 'age', every: 2 }], { limit: 2 }),
+    grouped(
+      [
+        { field: 'seen', every: '1d', zone: 'Asia/Tokyo' },
+        { field: 'age', every: 2 },
+      ],
+      { limit: 2 },
+    ),
     grouped([{ field: 'salary', every: 2 }], { where: JSON.stringify({ seen: { $lt: { $now: '-1h' } } }) }),
   ];
   return [

@@ -34,7 +34,10 @@ const ownLinks = 'own/';
 const crowdedLinks = 10_100;
 const crowdPerBatch = 2_000;
 
-export function person(random: Random, domain: string): { email: string; city: string; age: number; seen: string; pin: string } {
+export function person(
+  random: Random,
+  domain: string,
+): { email: string; city: string; age: number; seen: string; pin: string } {
   const email = `${random.pick([...'abcd'])}@${domain}`;
   const [city, age] = [random.pick(cities), random.below(5)];
   return { email, city, age, seen: `2001-10-2${age}T23:30:00Z`, pin: unkept };

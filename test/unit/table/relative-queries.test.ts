@@ -85,7 +85,9 @@ describe('groups by time and relative constants with SHARD', () => {
     const clock = new FakeClock(Date.parse('2026-03-01T10:20:00Z'));
     const rig = await shardNodes(2, { partitions: 2, replicas: 1, partitioner, clock });
     ({ nodes } = rig);
-    Object.assign(nodes[1]!.table, { clock: Object.assign(new FakeClock(0), { nowMs: () => clock.nowMs() + 86_400_000 }) });
+    Object.assign(nodes[1]!.table, {
+      clock: Object.assign(new FakeClock(0), { nowMs: () => clock.nowMs() + 86_400_000 }),
+    });
     for (let id = 0; id < 12; id += 1) {
       const [key, ts] = [Buffer.from(`k${id}`), id === 11 ? 5 : new Date(clock.nowMs() - id * 8 * 60_000)];
       rig.topic.appendForeign(partitioners.murmur2(key, 2), key, Buffer.from(JSON.stringify({ ts })), 1);
@@ -110,7 +112,8 @@ describe('groups by time and relative constants with SHARD', () => {
     const table = await start('murmur2');
     const old = nodes[1]!.table;
     const hold = old.hold.bind(old);
-    old.hold = (question) => hold({ ...question, query: { ...question.query!, nowMs: undefined, rangeGroup: undefined } });
+    old.hold = (question) =>
+      hold({ ...question, query: { ...question.query!, nowMs: undefined, rangeGroup: undefined } });
     for (const texts of [{ where: lastHour }, { where: lastHour, count: true }, { group: byHour }])
       expect(String(await page(table, texts).catch((error: unknown) => error))).to.include('too old for this query');
   });

@@ -87,7 +87,8 @@ class TimeRanges implements Ranges {
   }
 
   around(moment: number, zone = this.#zone): Range {
-    if (!Number.isFinite(moment)) return { text: () => valueTextOfTime(nanosOf(moment)), start: Number.NaN, end: Number.NaN };
+    if (!Number.isFinite(moment))
+      return { text: () => valueTextOfTime(nanosOf(moment)), start: Number.NaN, end: Number.NaN };
     const [start, end] = this.#span.rangeAt(Math.floor(moment), zone);
     return { text: () => valueTextOfTime(nanosOf(start)), start, end };
   }
