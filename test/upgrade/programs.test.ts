@@ -195,7 +195,7 @@ for (const commit of releases) {
           expect(node.output).not.to.contain('cannot be reached');
         }
         if (!isSharded) return;
-        // The old node cannot judge a relative constant, nor add up its rows by ranges.
+        // The old node would take a relative constant for an object, and find nothing.
         const asked = nodes[first === 'new' ? 0 : 1]!;
         const ask = async (query: object) =>
           (await asked.fetch('/rpc/query', { method: 'POST', body: JSON.stringify(query) })).json();
