@@ -12,7 +12,9 @@ import { forEachSeed } from '../support/model/seeds.ts';
 
 describe('the scenarios of the model test', () => {
   it('have each pair of features, except those that a node cannot have', () => {
-    const choices = Object.entries(dimensions).flatMap(([name, values]) => values.map((value) => ({ [name]: value })));
+    const choices = Object.entries({ ...dimensions, types: [false, true] }).flatMap(([name, values]) =>
+      values.map((value) => ({ [name]: value })),
+    );
     const all = new Set(choices.flatMap((one) => choices.flatMap((other) => pairsIn({ ...one, ...other }))));
     const covered = new Set(scenarios.flatMap(pairsIn));
     expect([...all].filter((pair) => !covered.has(pair))).to.have.members(refusedPairs);

@@ -189,9 +189,9 @@ async function showTables({ tables, mode }: ApiContext, response: ServerResponse
       ...(table.format.hasRecords && { rows: 'records', completeSince: table.completeSince }),
       ...(table.format.keep && { keep: 'rows', keepFields: table.format.keep.fields }),
       types: typeListOf(table.format.value.types),
-      timeFields: own.queries.timeFields,
       readOnly: table.writes.isReadOnly || undefined,
       ...{ state, ready, reason, keys: await own.scans.rowCount() },
+      timeFields: own.queries.timeFields,
       // These tell of all rows.
       ...(!isPartial && { splitKeys, memoryBytes, skipped }),
       ...{ lagMs: Math.round(lagMs), logAnswers, progress, ownership: ownershipOf(table) },

@@ -6,12 +6,12 @@ import type { FieldType } from '../../formats/query/types/field-type.ts';
 import { visitLeaves } from '../../formats/query/types/leaves.ts';
 import { kindAt, kinds, timeMarkAt } from '../../formats/query/value-text.ts';
 import { isClock, timeForms } from '../../formats/times/time.ts';
-import type { Basics } from '../parts.ts';
+import type { ReplicaParts } from '../replica/replica.ts';
 import type { View, ViewedQuery } from '../view.ts';
 import { idsOf } from './hints.ts';
 import { rowOf } from './search.ts';
 
-type Sampled = Pick<Basics, 'store' | 'format' | 'clock'>;
+type Sampled = Pick<ReplicaParts, 'store' | 'format' | 'clock' | 'replica'>;
 
 /** docs/API.md and docs/QUERIES.md state the numbers of rows. */
 const limits = {
@@ -73,8 +73,10 @@ function isUnfit({ isTime }: FieldType, document: Document, at: number): boolean
 }
 
 /** Yields valid documents of the view. It does so little work that it needs no turns. */
-function* sampleOf({ store, format, clock }: Sampled, view: View, rowsMax: number): Generator<Document, void> {
-  if (!store.isOrdered || view.isEmpty) return;
+function* sampleOf({ store, format, clock, replica }: Sampled, view: View, rowsMax: number): Generator<Document, void> {
+  // A table is ready before its keys are sorted. Only a walk within prefixes needs their order.
+  const hasIds = store.isOrdered || (store.rows !== undefined && view.hasAllKeys && replica.hasCaughtUp);
+  if (!hasIds || view.isEmpty) return;
   const reader = new DocumentReader(format.value);
   const nowMs = clock.nowMs();
   let [rows, ids, bytes] = [0, 0, 0];

@@ -103,7 +103,10 @@ export class Comparison {
 
   /** Compares groups by color, which must be in the order of `colorGroups`. */
   groups(groups: readonly object[], selection: Selection = {}): void {
-    this.equal('the groups', groups, groupsOf(this.valuesOf(selection)));
+    const { types } = this.#world.scenario;
+    const typed = (color: string): string => (types && /^\d/.test(color) ? new Date(color).toISOString() : color);
+    const values = this.valuesOf(selection).map((value) => ({ ...value, color: typed(value.color) }));
+    this.equal('the groups', groups, groupsOf(values));
   }
 
   /** Compares the result of `rangeGroups`. */

@@ -151,6 +151,8 @@ export class Twin {
       topic: name,
       keyFormat: keys.format,
       valueFormat: values,
+      // Only foreign rows have a salary or an age that does not fit, so `timeFields` and hints must not rest on them.
+      types: { age: 'number', salary: 'epoch_s' },
       ...(crowd === 0 && { indexes: ['email', 'city', ['city', 'age']] }),
       ...(keep && { keep: 'rows', keepFields: keptFields }),
     };

@@ -47,11 +47,14 @@ const moreFormats = [
 ] as const;
 
 export type Scenario = Omit<Combination<typeof dimensions>, 'keys' | 'values'> & {
+  /** Whether the field `color` has the type `time`, which only some colors fit. */
+  readonly types: boolean;
   readonly keys: (typeof dimensions.keys)[number] | (typeof moreFormats)[number]['keys'];
   readonly values: (typeof dimensions.values)[number] | (typeof moreFormats)[number]['values'];
 };
 
-const pairs = pairwise(dimensions, refusedPairs);
+// In `dimensions`, `types` would double the time that the search for pairs takes.
+const pairs = pairwise(dimensions, refusedPairs).map((each, i) => ({ ...each, types: i % 2 === 0 }));
 
 /** The format `gzip` repeats some scenarios of JSON, so that it adds few runs. */
 const gzipped = pairs

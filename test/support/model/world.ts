@@ -90,6 +90,7 @@ export class World {
       VALUE_FORMAT: this.values.format,
       ...(`${scenario.keys}${scenario.values}`.includes('/') && { BITACORA_SCHEMA_PATH: schemaPath }),
       ALLOW_RETENTION: String(scenario.retention),
+      ...(scenario.types && { BITACORA_TYPES: `${scenario.file ? 'rows:' : ''}color=time` }),
       ...((this.keys.subject ?? this.values.subject) && { SCHEMA_REGISTRY_URL: stage.registry.url }),
     };
     // An include with `on` needs an index.
@@ -179,6 +180,7 @@ export class World {
         key: keys.library.format(stage.registry.url),
         value: values.libraryFormat(stage.registry.url),
         indexes: scenario.indexes ? ['color', 'n'] : [],
+        types: scenario.types ? { color: 'time' } : {},
         allowRetention: scenario.retention,
       }));
   }

@@ -55,6 +55,16 @@ describe('CONFIG_FILE', () => {
   const namesOf = (tables: TableList): string[] => tables.map(({ name }) => name);
   const example = /```yaml\n(.*?)```/s.exec(configurationPage())![1]!;
 
+  it('gives each table its types, which nodes compare', () => {
+    const config = configOf('tables: { a: {}, b: { types: { n: number } }, c: { types: {} } }', {
+      BITACORA_TYPES: 'a:ts=epoch_s,ts=time,at=time',
+    });
+    expect(config.tables.map(({ types }) => types)).to.deep.equal([{ ts: 'epoch_s', at: 'time' }, { n: 'number' }, {}]);
+    expect(sharedSettings(config).BITACORA_TYPES).to.equal('a:at=time,a:ts=epoch_s,b:n=number');
+    expect(() => configOf('tables: { t: { types: { ts: date } } }')).to.throw(FatalError, 'must be one of time');
+    expect(() => configOf('tables: { t: {} }', { BITACORA_TYPES: 'u:ts=time' })).to.throw(FatalError, 'type for "u"');
+  });
+
   it('gives the same tables in YAML, in JSON and as Windows saves it', () => {
     const { tables, kafka, topics, hasTablesFromFile } = configOf(example);
     expect(kafka.brokers).to.deep.equal(['kafka-1:9092', 'kafka-2:9092']);

@@ -68,6 +68,14 @@ describe('the guess of formats', () => {
   const shown = ({ preview }: Guess): unknown[] => preview.map((json) => JSON.parse(json).value).reverse();
   const long = (number: number): Buffer => Buffer.from(number.toString(16).padStart(16, '0'), 'hex');
 
+  it('has the types of fields, unless the user has chosen some', async () => {
+    const rows = values('{"ts":"2026-03-01T10:00:00Z","sent_at":1772359200}', '{"sent_at":1772359200000}');
+    const { settings, notes } = await guess(rows, 'delete');
+    expect(settings.types).to.deep.equal({ ts: 'time' });
+    expect(notes.join()).to.include('"sent_at" has times in several units');
+    expect((await guess(rows, 'delete', { types: {} })).settings.types).to.deep.equal({});
+  });
+
   it('tells numbers from text of their length, and from the ids of schemas', async () => {
     connect();
     const times = Array.from({ length: 50 }, (_, i) => 1_700_000_000_000 + i * 2 ** 24);
@@ -228,7 +236,9 @@ describe('the guess of formats', () => {
   it('makes rows of keys for a compacted topic, and for change events with keys', async () => {
     const events = messagesOf('debezium-plain');
     const settingsOf = async (...args: Parameters<typeof guess>) =>
-      Object.values((await guess(...args)).settings).join(' ');
+      Object.values({ ...(await guess(...args)).settings, types: '' })
+        .join(' ')
+        .trim();
     expect(await settingsOf(values('a'), 'compact')).to.equal('string string keys');
     expect(await settingsOf(values('a'), 'compact,delete')).to.equal('string string keys true');
     expect(await settingsOf(values('a'), 'delete')).to.equal('string string records');
@@ -405,10 +415,15 @@ describe('the suggested configuration file', () => {
 
   it('has the settings of each table, and leaves out those that a node would refuse', () => {
     const settings = { keyFormat: 'long', valueFormat: 'json', rows: 'records', since: 5_400_000 } as const;
-    const yaml = suggestedYaml(configOf({}), [table('a', settings), table('a-members'), table('b'.repeat(249))]);
+    const types = { ts: 'time', '@a.b c': 'epoch_ms' } as const;
+    const yaml = suggestedYaml(configOf({}), [
+      table('a', { ...settings, types }),
+      table('a-members'),
+      table('b'.repeat(249)),
+    ]);
     const { tables } = started(yaml);
     expect(tables).to.have.length(1);
-    expect(tables[0]).to.include(settings);
+    expect(tables[0]).to.deep.include({ ...settings, types });
     expect(yaml.match(/is left out/g)).to.have.length(2);
   });
 });

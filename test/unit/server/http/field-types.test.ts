@@ -10,6 +10,7 @@ import { recordsFormat } from '../../../../src/formats/records/record-format.ts'
 import type { BitacoraError } from '../../../../src/runtime/errors.ts';
 import { View } from '../../../../src/table/view.ts';
 import { AccessFile, basic } from '../../../support/access-file.ts';
+import { EventStream } from '../../../support/event-stream.ts';
 import { ask } from '../../../support/http-client.ts';
 import { HeldLog, type NodeOptions, startReadyNode, type TestNode } from '../../../support/http-node.ts';
 import { LiveStream } from '../../../support/live-stream.ts';
@@ -116,10 +117,11 @@ describe('the setting types', () => {
 
   it('holds in scans, watches and live results', async () => {
     const node = await start();
-    for (const path of ['/rpc/scan?', '/rpc/watch?prefix=&']) {
-      const { text } = await ask(node, 'GET', `${path}where=${encodeURIComponent(J({ at: ten + 1 }))}`);
-      expect(text.match(/"key":"."/g), text).to.deep.equal(['"key":"b"']);
-    }
+    const where = `where=${encodeURIComponent(J({ at: ten + 1 }))}`;
+    expect((await ask(node, 'GET', `/rpc/scan?${where}`)).text.match(/"key":"."/g)).to.deep.equal(['"key":"b"']);
+    const watch = await EventStream.open(node, `${where}&initial=true`);
+    ends.unshift(() => watch.close());
+    expect(await watch.next()).to.include({ key: 'b' });
     const stream = await LiveStream.open(node.port, { q: { where: { at: ten }, count: true } });
     ends.unshift(() => stream.close());
     await stream.until('q', ({ count }) => count === 1);
