@@ -4,6 +4,7 @@ import { expect } from 'chai';
 import type { Message } from 'kafkajs';
 import { json, openTable, registry } from '../../src/embed/embed.ts';
 import { hashType } from '../../src/table/write/write-checks.ts';
+import { connect } from '../../src/web/web.ts';
 import { runCli } from '../support/cli-process.ts';
 import { ask } from '../support/http-client.ts';
 import { addPartitions, createTopic, freshTopicName, produceRaw, rawRecords } from '../support/kafka/topics.ts';
@@ -11,6 +12,7 @@ import { Cluster, type ClusterOptions, type Environment } from '../support/model
 import { Stage } from '../support/model/stage.ts';
 import type { HexRecord } from '../support/registry/apicurio/records.ts';
 import { registered } from '../support/scripted-registry.ts';
+import { until } from '../support/until.ts';
 
 const keySchema = { type: 'struct', fields: [{ type: 'int32', optional: false, field: 'id' }], name: 'Key' };
 const connectKey = (id: number) => JSON.stringify({ schema: keySchema, payload: { id } });
@@ -202,6 +204,28 @@ describe('a rule holds at every door', () => {
     expect(await tableFor('eu'))
       .to.include({ keys: 1 })
       .and.not.have.any.keys('startedFrom', 'memoryBytes');
+  });
+
+  it('lets indexes and live results follow a change of types in CONFIG_FILE', async () => {
+    await produceRaw(stage.broker, topic, [{ key: 'a', value: '{"price":"10"}' }]);
+    cluster = new Cluster({ size: 1, shard: false, environment: { BROKER_LIST: stage.broker.brokerList } });
+    const configure = (types: object): string =>
+      cluster!.write('config.json', JSON.stringify({ tables: { [topic]: { indexes: ['price'], types } } }));
+    cluster.set({ CONFIG_FILE: configure({}) });
+    await cluster.start([0]);
+    const counts: unknown[] = [];
+    const table = connect({ url: `http://127.0.0.1:${cluster.httpPort(0)}` }).table();
+    const query = { where: { price: { $gt: 9 } }, count: true } as const;
+    const stop = table.live(
+      query,
+      ({ count }) => counts.push(count),
+      () => {},
+    );
+    closers.push(async () => stop());
+    await until(() => counts.length > 0, { what: 'the first count' });
+    configure({ price: 'number' });
+    await until(() => counts.length > 1, { what: 'the count with the type' });
+    expect(counts).to.deep.equal([0, 1]);
   });
 
   it('lets only a client that may run scripts load or drop them', async () => {

@@ -193,6 +193,7 @@ describe(`bitacora explore, on ${kafkaName}`, function () {
       ['products', { valueFormat: 'xml' }, 'parameter_invalid', 'json'],
       ['products', { valueFormat: 'registry' }, 'parameter_invalid', '--schema-registry-url'],
       ['products', { since: '1h' }, 'parameter_invalid', 'records'],
+      ['products', { types: { price: 'money' } }, 'parameter_invalid', 'epoch_ms'],
       ['products', [], 'request_malformed', 'JSON object'],
     ] as const) {
       const problem = (await explored.open(topic, settings)).json();
