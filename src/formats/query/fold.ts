@@ -37,8 +37,9 @@ const plainSpellings: ReadonlyMap<string, string> = new Map(
 );
 /** Matches a character beyond ASCII. A letter of `whole` may be written as two. */
 const foldable = /[иИуУ]\u0306|[іІ]\u0308|[^\0-\x7f]/gu;
-/** Matches a mark, or a vowel or last consonant of a Korean syllable. These belong to the character before them. */
-const continuation = /\p{M}|[\u1160-\u11ff]/uy;
+/** Matches an accent, a voiced mark of Japanese, or a vowel or last consonant of a Korean syllable. These belong to the character before them. */
+const continuation = /[\u0300\u3099\u309a\u1160-\u11ff]/y;
+const mark = /\p{M}/uy;
 /** One Arabic ligature stands for 18 characters. */
 const expansionMax = 4;
 const knownMax = 65_536;
@@ -63,7 +64,10 @@ function foldedCharacter(given: string): string {
 /** Whether a match in a folded text may end before this place, which is not so inside a character. */
 export function isBoundary(text: string, at: number): boolean {
   continuation.lastIndex = at;
-  return !continuation.test(text);
+  if (continuation.test(text)) return false;
+  // An Indic vowel sign is a letter, with which the ending of a word may begin. But folding takes some signs apart.
+  mark.lastIndex = at;
+  return !mark.test(text) || text.slice(at - 1, at + 1).normalize('NFC').length !== 1;
 }
 
 /** Whether one folded text has the other in it. */

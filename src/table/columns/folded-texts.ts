@@ -40,7 +40,10 @@ export class FoldedTexts {
     for (let at = texts.indexOf(needle); at >= 0 && at < texts.length; ) {
       while (ends[entry]! <= at) entry += 1;
       const end = at + needle.length;
-      const isMatch = bytes[end]! < 0x80 || bytes[end] === 0xff || isBoundary(bytes.toString('utf8', end, end + 4), 0);
+      const isMatch =
+        bytes[end]! < 0x80 ||
+        bytes[end] === 0xff ||
+        isBoundary(sought + bytes.toString('utf8', end, end + 4), sought.length);
       if (isMatch && unfound[entry] === verdicts.fails) byCode[firstCode + entry] = verdicts.passes;
       at = texts.indexOf(needle, isMatch ? ends[entry] : at + 1);
     }
