@@ -75,6 +75,8 @@ export async function changesOfMatches(query: WatchFilter, all: readonly Change[
     const bytes = record.latin1.length + (transition?.former?.stored.latin1.length ?? 0);
     const turn = bytes >= largeValueBytes ? nextTurn() : pace();
     if (turn !== undefined) await turn;
+    // A search reads the key as it is shown, which may need a schema.
+    if (query.filter.hasSearch) await query.rowFormat.key.prepare?.(key.toString('latin1'));
     const value = gone === undefined ? (transition?.value ?? new Decoded(record)) : undefined;
     const isMatch = value !== undefined && matches(query, key, value);
     if (isMatch === true || (isMatch !== false && (await isMatch))) {

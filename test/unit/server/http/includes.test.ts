@@ -89,6 +89,18 @@ describe('includes over HTTP', () => {
     return (await stream.until('q')) as unknown as Page;
   }
 
+  it('lets $search in a where find the key of an included row', async () => {
+    await start();
+    const included = async ($search: string) => {
+      const where = { $search };
+      const body = J({ limit: 1, include: { customer: { ...customer, where }, lines: { ...lines, where } } });
+      const { entries } = (await ask(orders, 'POST', '/rpc/query', { body })).json() as unknown as Page;
+      return entries[0]!.included;
+    };
+    expect(await included('C')).to.deep.equal({ ...first, lines: [] });
+    expect(await included('L')).to.deep.equal({ ...first, customer: null });
+  });
+
   it('waits for an index that is being built', async () => {
     await start();
     expect((await pausing(get, () => {})).included).to.deep.equal(first);
