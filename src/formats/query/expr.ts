@@ -21,8 +21,8 @@ export interface Test {
   readonly numbers: readonly number[];
   /** Set if a text passes exactly if its folded text has this in it. */
   readonly sought?: string;
-  /** Set if the test goes by the text that reads show of a time. It then also holds if `compared` finds a time, and `shown` passes in the shown row. */
-  readonly onTimes?: { readonly compared: Visitor; readonly shown: Visitor };
+  /** Set if the test goes by the text that reads show of a time. It then also holds if this returns true. */
+  readonly onTimes?: (document: Document, row: ShownRow) => boolean;
   /** Set if a time passes exactly if its moment is in this range. Plain text counts as a time only with `readsText`. */
   readonly times?: (Moments & { readonly readsText?: boolean }) | undefined;
   /** Set if only the shown row can be judged, because the field's type makes queries see every value in another way. */
@@ -54,6 +54,8 @@ export type TextRange = readonly [from: string, to: string];
 export interface Condition {
   readonly path: Path;
   readonly ranges: readonly TextRange[];
+  /** Set if these narrower ranges are enough for a field that has no times. */
+  readonly rangesWithoutTimes?: readonly TextRange[];
   /** Set if each range is one value. */
   readonly points?: readonly string[] | undefined;
 }
@@ -115,7 +117,7 @@ export function holds(expr: Expr, document: Document, row?: ShownRow): boolean {
     if (expr.isOfShownRow) return row !== undefined && path.some(row.document, visit);
     if (path.some(document, visit)) return true;
     if (onTimes === undefined || row === undefined || !(document.isTyped || document.types)) return false;
-    return path.some(document, onTimes.compared) && path.some(row.document, onTimes.shown);
+    return onTimes(document, row);
   }
   const deciding = expr.op !== 'and';
   for (const each of expr.args) if (holds(each, document, row) === deciding) return expr.op === 'or';

@@ -1,7 +1,8 @@
-import { type Document, skipValue } from '../json/bytes.ts';
+import { type Document, documentOf, skipValue } from '../json/bytes.ts';
+import { readableText, timeForms } from '../times/time.ts';
 import { type Constant, shortNumberAt } from './constant.ts';
 import { type Condition, type Test, type TextRange, timesBeyond } from './expr.ts';
-import { foldedAt, hasPart } from './fold.ts';
+import { foldedAt, hasPart, stringAt } from './fold.ts';
 import { invalid, type Path, type Visitor } from './path.ts';
 import type { FieldType } from './types/field-type.ts';
 import { type Kind, kindAt, kinds, successor, textAt, timeMarkAt } from './value-text.ts';
@@ -92,13 +93,14 @@ export function prefixed(path: Path, { kind, text }: Constant, type?: FieldType)
     return { op: 'test', path, visit, numbers: [], isOfShownRow: true };
   }
   const starts = daysAround(start.slice(1))?.map((day) => start[0] + day) ?? [start];
-  const condition: Condition = { path, ranges: starts.map((each) => [each, successor(each)]) };
+  const ranges = starts.map((each): TextRange => [each, successor(each)]);
+  const condition: Condition = { path, ranges, rangesWithoutTimes: [[start, successor(start)]] };
   const test: Test = { op: 'test', path, visit: begins, numbers: [], condition, isExact: true };
   if (!/^.([-:\d]|$)/.test(start)) return test;
   // An index has times in UTC. Only those within its ranges count, so that it changes no result.
   const compared: Visitor = (document, at) =>
     isTime(document, at) && starts.some((each) => textAt(document, at).startsWith(each));
-  return { ...test, isExact: false, onTimes: { compared, shown: begins } };
+  return { ...test, isExact: false, onTimes: onTimes(path, compared, begins) };
 }
 
 /** If a date may begin with the prefix, returns its year, month or day between the two days next to that. Otherwise returns undefined. */
@@ -119,7 +121,21 @@ export function containing(path: Path, sought: string, type?: FieldType): Test {
   const shown: Visitor = (document, at) => digitsAt(document, at)?.includes(sought) ?? visit(document, at, false);
   if (isNumeric(type)) return { op: 'test', path, visit: shown, numbers: [], isOfShownRow: true };
   const test: Test = { op: 'test', path, visit, numbers: [], sought };
-  return timeCharacters.test(sought) ? { ...test, onTimes: { compared: isTime, shown } } : test;
+  return timeCharacters.test(sought) ? { ...test, onTimes: onTimes(path, isTime, shown) } : test;
+}
+
+/** Makes a test that holds if `compared` finds a time, and `shown` passes on the text that reads show of it. */
+function onTimes(path: Path, compared: Visitor, shown: Visitor): NonNullable<Test['onTimes']> {
+  // MongoDB's dates are shown as objects, such as {"$date":0}. Their text is that of ISO 8601 in UTC.
+  const isObject: Visitor = (document, at) => kindAt(document, at) === kinds.object;
+  const inUtc: Visitor = (document, at) => {
+    if (!compared(document, at, false)) return false;
+    const text = readableText(stringAt(document, at).slice(1), timeForms[timeMarkAt(document, at) - 1]!);
+    return shown(documentOf(`"${text}"`), 0, false);
+  };
+  return (document, row) =>
+    path.some(document, compared) &&
+    (path.some(row.document, shown) || (path.some(row.document, isObject) && path.some(document, inUtc)));
 }
 
 /** Whether reads show the values of the type as digits, with or without quotes. */

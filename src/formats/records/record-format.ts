@@ -26,6 +26,7 @@ import {
   unescaped,
   valueAfter,
 } from '../json/bytes.ts';
+import type { Path } from '../query/path.ts';
 import { showsStored } from '../query/shown-row.ts';
 import { withTypes } from '../query/types/types.ts';
 import { comparableTimeJson } from '../times/time.ts';
@@ -107,6 +108,10 @@ class RecordFormat implements Format {
   lacksSchema(latin1: string, contentType?: string): boolean {
     const [key, value] = textsOf(latin1);
     return Boolean(this.#keys.value.lacksSchema?.(key) || this.#values.value.lacksSchema?.(value, contentType));
+  }
+
+  mayHaveTimes(path: Path): boolean {
+    return path.rowParts !== rowParts.fields || this.#values.value.documents !== undefined;
   }
 
   rawOf(stored: Buffer): Buffer {

@@ -1,4 +1,5 @@
 import { expect } from 'chai';
+import { plain } from '../../../src/formats/format.ts';
 import { parseQuery } from '../../../src/formats/query/query.ts';
 import { FieldIndex } from '../../../src/table/index/field-index.ts';
 import { stretchesOf } from '../../../src/table/query/paths/stretches.ts';
@@ -9,6 +10,6 @@ describe('the plan of a query', () => {
     index.builtTo = Number.POSITIVE_INFINITY;
     const list = { $in: Array.from({ length: 60 }, (_, i) => i) };
     const where = JSON.stringify({ $or: Array.from({ length: 90 }, () => ({ a: list, b: list })) });
-    expect(stretchesOf(parseQuery({ where }), [index])!.length).to.be.within(90 * 60, 20_000);
+    expect(stretchesOf(parseQuery({ where }), plain.value, [index])!.length).to.be.within(90 * 60, 20_000);
   });
 });

@@ -12,9 +12,10 @@ import { entriesOf, indexesOf, isSorted, type Stretch, type Stretches, stretches
 /** Goes through the table's indexes. The size of a stretch tells of other rows, so a private view goes by a sample of its own. */
 export const throughIndexes: AccessPath = (search) => {
   const { query } = search;
-  const { all } = search.parts.indexes;
+  const { format, indexes } = search.parts;
+  const { all } = indexes;
   const usable = query.index === undefined ? all : all.filter(({ name }) => name === query.index);
-  const stretches = stretchesOf(query, usable, query.view.isPrivate ? ownCostsOf(search) : undefined);
+  const stretches = stretchesOf(query, format, usable, query.view.isPrivate ? ownCostsOf(search) : undefined);
   const names = stretches && indexesOf(stretches).map(({ name }) => name);
   return stretches && new IndexOffer(stretches, search, names!.join(' or '));
 };
@@ -22,14 +23,15 @@ export const throughIndexes: AccessPath = (search) => {
 /** Without an index in the order of the sort, each further page would pass over all matches again. Clients need not know of this index. */
 export const throughPagingIndex: AccessPath = (search, costToBeat) => {
   const { query, best } = search;
-  const { rows, paging } = search.parts;
+  const { rows, paging, format } = search.parts;
   const [field] = query.order.fields;
   if (field === undefined || query.after === undefined || best === undefined || query.index !== undefined)
     return undefined;
   if (query.view.isPrivate || !query.view.hasAllKeys) return undefined;
   if (rows.idEnd <= costs.fewRows || costToBeat <= costs.fewRows * costs.jump) return undefined;
   const index = paging?.forPage(field.path.name);
-  const stretches = index && stretchesOf(query, [index])?.map((stretch) => ({ ...stretch, hasOnlyMatches: false }));
+  const stretches =
+    index && stretchesOf(query, format, [index])?.map((stretch) => ({ ...stretch, hasOnlyMatches: false }));
   return stretches && new IndexOffer(stretches, search, undefined);
 };
 

@@ -1,3 +1,4 @@
+import type { Format } from '../../../formats/format.ts';
 import type { Clause, Condition, TextRange } from '../../../formats/query/expr.ts';
 import type { Query } from '../../../formats/query/query.ts';
 import { successor } from '../../../formats/query/value-text.ts';
@@ -27,6 +28,7 @@ const unindexedEnd = successor(sections.unindexed);
 /** The cheapest way through indexes. `costsOf` compares several; by default, by the sizes of their stretches. undefined: none helps. */
 export function stretchesOf(
   { filter, grouping, order, limit, isCount }: Query,
+  format: Format,
   indexes: readonly FieldIndex[],
   costsOf = (choices: readonly Stretches[]): readonly number[] => costsBySize(choices, isCount || grouping ? 0 : limit),
 ): Stretches | undefined {
@@ -34,10 +36,11 @@ export function stretchesOf(
   const cheapest = (clause: Clause, sortedBy: string | undefined, combinationsMax: number): Stretches | undefined => {
     const choices: Stretches[] = [];
     const isExact = clause === filter && filter.isExact;
+    const conditions = clause.conditions.map((each) => narrowed(each, format));
     for (const index of built) {
       const { name } = index.paths[0]!;
       if (name !== sortedBy && !clause.conditions.some(({ path }) => path.name === name)) continue;
-      const stretches = stretchesIn(index, clause.conditions, isExact, sortedBy, combinationsMax);
+      const stretches = stretchesIn(index, conditions, isExact, sortedBy, combinationsMax);
       if (stretches !== undefined) choices.push(stretches);
     }
     for (const clauses of clause.alternatives) {
@@ -51,6 +54,13 @@ export function stretchesOf(
   };
   const sortedBy = grouping ? undefined : order.fields[0]?.path.name;
   return built.length === 0 ? undefined : cheapest(filter, sortedBy, beginningsMax);
+}
+
+/** A `$prefix` finds a time in any zone among the entries of three days. Plain text needs only the entries that begin with the prefix. */
+function narrowed(condition: Condition, format: Format): Condition {
+  const { path, rangesWithoutTimes: ranges } = condition;
+  if (ranges === undefined || (format.types !== undefined && path.typeIn(format.types))) return condition;
+  return (format.mayHaveTimes?.(path) ?? format.documents !== undefined) ? condition : { path, ranges };
 }
 
 export function isSorted(stretches: Stretches): boolean {

@@ -11,6 +11,8 @@ import { ask } from '../../../support/http-client.ts';
 import { HeldLog, startReadyNode, type TestNode } from '../../../support/http-node.ts';
 import { LiveStream } from '../../../support/live-stream.ts';
 import { QueryBench } from '../../../support/query-bench.ts';
+import { nodeOver } from '../../../support/schema-node.ts';
+import { registered, scriptedRegistry } from '../../../support/scripted-registry.ts';
 import { until } from '../../../support/until.ts';
 
 const J = JSON.stringify;
@@ -137,6 +139,26 @@ describe('$search', () => {
     expect(page.changes.map(({ key }) => String(key))).to.deep.equal(['b', 'order-1']);
   });
 
+  it('finds a key by its schema in the registry, also in a watch that meets the schema first', async () => {
+    const schema = (name: string) => registered({ type: 'record', name, fields: [{ name: 'id', type: 'long' }] });
+    const server = await scriptedRegistry({ 'schemas/ids/1': schema('Old'), 'schemas/ids/2': schema('New') });
+    ends.push(() => server.stop());
+    // The ids are 10643 and 10644.
+    const [first, second] = [Buffer.from('0000000001a6a601', 'hex'), Buffer.from('0000000002a8a601', 'hex')];
+    const started = await nodeOver([[first, '{}']], 'auto', { key: 'auto', server });
+    node = started;
+    ends.unshift(() => started.stop());
+    await expectFound({ '10643': '{"id":10643}', id: '' });
+    const stop = new AbortController();
+    ends.unshift(() => stop.abort());
+    const query = new WatchFilter(Filter.parse(J({ $search: '10644' })), node.table.format, stop.signal);
+    const request = { keys: { prefix: Buffer.alloc(0) }, query, limit: 9 };
+    const { position } = await node.table.watch({ ...request, waitMs: 0, after: 'now' });
+    const watching = node.table.watch({ ...request, waitMs: 5_000, after: position });
+    write(node.log, [second, '{}']);
+    expect((await watching).changes.map(({ key, gone }) => [key, gone])).to.deep.equal([[second, undefined]]);
+  });
+
   it('goes by the shown text of a time, as $contains and $prefix do, with columns and indexes too', async () => {
     const fields = [{ field: 'at', type: 'string', name: 'io.debezium.time.ZonedTimestamp' }];
     const times = ['2026-03-01T00:30:12.5+02:00', '2026-02-28T23:00:00Z'];
@@ -170,6 +192,17 @@ describe('$search', () => {
     ['keys', tableFormat],
     ['records', recordsFormat],
   ] as const) {
+    it(`lets an index examine only the matches of a date's $prefix in plain text, in a table of ${kind}`, async () => {
+      const rows = ['02-28T10', '03-01T09', '03-01T10', '03-02T10'].map(
+        (at): Written => [at, J({ at: `2026-${at}:00Z` })],
+      );
+      await start(formatOf(options({})), rows);
+      node.table.indexes!.set([['at']]);
+      await until(() => node.table.indexes!.all.every(({ isBuilt }) => isBuilt));
+      const where = { at: { $prefix: '2026-03-01T10' } };
+      expect(await query({ where, count: true })).to.include({ count: 1, examined: 1, index: 'at' });
+    });
+
     it(`goes by the stored text and digits of fields with types, in a table of ${kind}`, async () => {
       const types = { ts: 'time', ms: 'epoch_ms', price: 'number' } as const;
       await start(formatOf(options({ types })), [
