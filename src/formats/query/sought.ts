@@ -1,11 +1,19 @@
+import { backslash } from '../json/bytes.ts';
+import { folded } from './fold.ts';
+
 /** The state of a search has a bit for each of so many characters. */
 const bitsMax = 30;
+const escapes: ReadonlyMap<number, number> = new Map(
+  [...'"\\/bfnrt'].map((letter) => [letter.charCodeAt(0), (JSON.parse(`"\\${letter}"`) as string).charCodeAt(0)]),
+);
+/** Caches the folded text of each character below U+10000. */
+let foldedByCode: (string | undefined)[] | undefined;
 
 /** The folded text of a `$search`. */
 export class Sought {
   readonly text: string;
-  /** For each byte of ASCII, the places in the end of the text that it fits, as bits. */
-  readonly #places = new Int32Array(128);
+  /** For each `slotOf` a character, the places in the end of the text that it fits, as bits. */
+  readonly #places = new Int32Array(256);
   readonly #lastPlace: number;
 
   constructor(text: string) {
@@ -13,22 +21,74 @@ export class Sought {
     const end = text.slice(-bitsMax);
     this.#lastPlace = 1 << (end.length - 1);
     for (let place = 0; place < end.length; place += 1) {
-      if (end.charCodeAt(place) > 0x7f) continue;
-      for (const spelling of [end[place]!, end[place]!.toUpperCase()])
-        this.#places[spelling.charCodeAt(0)]! |= 1 << place;
+      const code = end.charCodeAt(place);
+      this.#places[slotOf(code)]! |= 1 << place;
+      if (code < 0x80) this.#places[end[place]!.toUpperCase().charCodeAt(0)]! |= 1 << place;
     }
   }
 
-  /** Rules out most JSON and text in one pass, without parsing it. Bytes with an escape or a character beyond ASCII may have any text. */
+  /** Rules out most JSON and text in one pass, without parsing it. It never rules out bytes that are not UTF-8. */
   mayBeIn(bytes: Buffer, start: number, end: number): boolean {
+    if (this.text === '') return true;
     const places = this.#places;
     const lastPlace = this.#lastPlace;
     for (let at = start, matched = 0; at < end; at += 1) {
       const byte = bytes[at]!;
-      if (byte > 0x7f || byte === 0x5c) return true;
+      if (byte > 0x7f || byte === backslash) return this.#mayBeInRest(bytes, at, end, matched);
       matched = ((matched << 1) | 1) & places[byte]!;
       if ((matched & lastPlace) !== 0) return true;
     }
-    return this.text === '';
+    return false;
   }
+
+  /** A backslash begins an escape in JSON, but is a character in plain text. So the bytes are read in both ways at once. */
+  #mayBeInRest(bytes: Buffer, start: number, end: number, matched: number): boolean {
+    let asText = matched;
+    let asJson = matched;
+    for (let at = start, escapeEnd = 0; at < end; ) {
+      const code = codeAt(bytes, at, end);
+      asText = this.#after(asText, code);
+      if (at >= escapeEnd && code === backslash) {
+        const isLong = bytes[at + 1] === 0x75;
+        escapeEnd = at + (isLong ? 6 : 2);
+        const meant = isLong ? Number(`0x${bytes.toString('latin1', at + 2, escapeEnd)}`) : escapes.get(bytes[at + 1]!);
+        asJson = this.#after(asJson, meant ?? Number.NaN);
+      } else if (at >= escapeEnd) asJson = this.#after(asJson, code);
+      if (((asText | asJson) & this.#lastPlace) !== 0) return true;
+      at += code < 0x80 ? 1 : code < 0x800 ? 2 : 3;
+    }
+    return false;
+  }
+
+  /** Returns the state after one more character. A character that is unknown, or cannot be folded by itself, counts as a match. */
+  #after(matched: number, code: number): number {
+    if (code < 0x80) return ((matched << 1) | 1) & this.#places[code]!;
+    if (Number.isNaN(code) || code === 0x306 || code === 0x308 || (code & 0xf800) === 0xd800) return this.#lastPlace;
+    foldedByCode ??= new Array(0x10000);
+    foldedByCode[code] ??= folded(String.fromCharCode(code));
+    const text = foldedByCode[code];
+    let state = matched;
+    for (let i = 0; i < text.length && (state & this.#lastPlace) === 0; i += 1)
+      state = ((state << 1) | 1) & this.#places[slotOf(text.charCodeAt(i))]!;
+    return state;
+  }
+}
+
+/** Characters beyond ASCII share slots, which at worst lets other bytes pass. */
+function slotOf(code: number): number {
+  return code < 0x80 ? code : 0x80 | (code & 0x7f);
+}
+
+/** Returns the character that begins at `at`, or NaN unless that is UTF-8 of up to three bytes. */
+function codeAt(bytes: Buffer, at: number, end: number): number {
+  const first = bytes[at]!;
+  if (first < 0x80) return first;
+  const size = first < 0xe0 ? 2 : 3;
+  if (first < 0xc2 || first > 0xef || at + size > end) return Number.NaN;
+  let code = first & (size === 2 ? 0x1f : 0x0f);
+  for (let i = at + 1; i < at + size; i += 1) {
+    if ((bytes[i]! & 0xc0) !== 0x80) return Number.NaN;
+    code = (code << 6) | (bytes[i]! & 0x3f);
+  }
+  return size === 3 && code < 0x800 ? Number.NaN : code;
 }
