@@ -15,12 +15,13 @@ export function hiddenNote({ hiddenOffsets }) {
   return `An open transaction hides ${records} until it ends. If it stays open, find it with “bitacora transactions list”.`;
 }
 
-/** @param {string | undefined} since as a table of records reports it */
-export function completeNote(since) {
+/** @param {string | undefined} since as a table of records reports it @param {import('./time.js').Zone} zone */
+export function completeNote(since, zone) {
   if (since === undefined) return undefined;
+  const time = zone.read(since);
   return since === 'beginning'
     ? 'Complete since the beginning of the topic.'
-    : `Complete since ${since}. Older records are left out.`;
+    : `Complete since ${time ? zone.text(time.ms, time.fraction) : since}. Older records are left out.`;
 }
 
 /** @param {import('./api.js').Table | undefined} table */

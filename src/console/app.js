@@ -1,5 +1,6 @@
 // Chooses the page that the address names, and asks the node every two seconds how it is.
-import { ApiError, json, login, request, setLogin } from './api.js';
+import { addressOf, changedAddress, readAddress } from './address.js';
+import { ApiError, json, keyText, login, request, setLogin } from './api.js';
 import { ChangesPage, changesView } from './changes.js';
 import { addSample, Traffic } from './charts.js';
 import { button, h, part, show } from './dom.js';
@@ -8,7 +9,9 @@ import { keysView } from './keys-view.js';
 import { lacksKafka, overview, stateOf } from './overview.js';
 import { newestFirst } from './query.js';
 import { may, readablePrefix } from './rights.js';
+import { viewButtons, zoneStorageName } from './share.js';
 import { Queries, refreshQueries } from './slow-queries.js';
+import { utc, Zone } from './time.js';
 
 const pollEveryMs = 2_000;
 const progressEveryMs = 250;
@@ -39,6 +42,8 @@ export class Session {
 /** The pages with keys and changes get this from the app. It has the choices that last until the login changes. */
 export class Host {
   isLive = true;
+  /** The zone of all times. It stays when the user follows a link that names none. */
+  zone = Zone.named(localStorage.getItem(zoneStorageName) ?? 'UTC') ?? utc;
   /** The text in the chooser of columns. */
   soughtField = '';
   /** The token that the user has asked to see. Others may look at the screen, so it is hidden at first. @type {string | undefined} */
@@ -49,6 +54,9 @@ export class Host {
   table = shownTable;
   /** @returns {import('./api.js').Table[]} */
   tables = () => app.session.status?.tables ?? [];
+  context = () => ({ table: this.table(), zone: this.zone });
+  /** The options of a query. @param {AbortSignal} signal */
+  options = (signal) => ({ ...this.context(), signal });
 }
 
 /** All state of the console is reached from here. */
@@ -64,50 +72,55 @@ const app = {
   pollSoon: () => {},
 };
 
-/** `#/keys/TABLE?prefix=P&search=T&filter=F&sort=S&columns=C&fields=F&key=K`. Keys may have any bytes, so they stay percent-encoded. */
+/** Returns the page and the place that the address names, with what it leaves to defaults. */
 function route() {
   const { status, seen } = app.session;
-  const [path = '', query = ''] = location.hash.slice(1).split('?');
-  const [, name = '', table = ''] = path.split('/');
-  const values = new Map(query.split('&').map((each) => /** @type {[string, string]} */ (each.split(/=(.*)/s))));
-  const value = (/** @type {string} */ key) => canonical(values.get(key) ?? '');
+  const { page: name, place } = readAddress(location.hash);
+  const { table } = place;
   const first = status?.tables.find((each) => may(each, 'read')) ?? status?.tables[0];
-  const known = app.explore ? canonical(table) : seen.has(table) ? table : (first?.table ?? '');
+  const known = app.explore || seen.has(table) ? table : (first?.table ?? '');
   const isList = app.explore && (table === '' || !['keys', 'changes'].includes(name));
   const about = status?.tables.find((each) => each.table === known);
-  const prefix = readablePrefix(about, { prefix: value('prefix'), key: value('key') });
-  const sort = value('sort') || (about?.rows === 'records' ? newestFirst : '');
-  const rows = { prefix, search: value('search'), filter: value('filter'), sort, fields: value('fields') };
+  const sort = place.sort || (about?.rows === 'records' ? newestFirst : '');
+  const zone = encodeURIComponent(app.host.zone.name);
   return {
     name: isList ? 'topics' : name,
-    place: { table: known, ...rows, columns: value('columns'), after: value('after'), key: value('key') },
+    place: { ...place, table: known, prefix: readablePrefix(about, place), sort, zone },
   };
 }
 
+/** Takes the zone from the address, or puts it there. */
+function followZone() {
+  const { host } = app;
+  const { page, place } = readAddress(location.hash);
+  const name = keyText(place.zone);
+  if (name !== '' && name !== host.zone.name) host.zone = Zone.named(name) ?? utc;
+  if (name === '' && host.zone.name !== 'UTC' && (page === 'keys' || page === 'changes'))
+    history.replaceState(null, '', changedAddress({ zone: encodeURIComponent(host.zone.name) }));
+}
+
+/** Returns undefined unless the address names a zone that does not exist. */
+function zoneNotice() {
+  const name = keyText(readAddress(location.hash).place.zone);
+  if (name === '' || Zone.named(name)) return undefined;
+  return `The address names the time zone “${name}”, which does not exist. Times are in UTC.`;
+}
+
 /** The address of a link at the top. @param {string} name */
-function addressOf(name) {
+function linkOf(name) {
   const { last, lastKeys, name: page } = app.session;
   const { table, prefix } = last;
   if ((name !== 'keys' && name !== 'changes') || table === '') return `#/${name}`;
   if (name === 'keys' && page !== 'keys' && lastKeys.table === table && lastKeys.prefix === prefix)
     return lastKeys.hash;
-  return `#/${name}/${table}${prefix && `?prefix=${prefix}`}`;
-}
-
-/** As links have it, however somebody has typed it. @param {string} parameter */
-function canonical(parameter) {
-  try {
-    return encodeURIComponent(decodeURIComponent(parameter));
-  } catch {
-    return parameter;
-  }
+  return addressOf(name, { table, prefix });
 }
 
 /** The link of `bitacora explore` has a token, which must not stay in the address. Returns it as a login. */
 function takeToken() {
-  const token = /^#token=([\w.~-]+)$/.exec(location.hash)?.[1];
+  const [, token, view = '/'] = /^#token=([\w.~-]+)(?:&open=(\/.*))?$/.exec(location.hash) ?? [];
   if (token === undefined) return undefined;
-  history.replaceState(null, '', '#/');
+  history.replaceState(null, '', `#${view}`);
   return { name: 'explore', token };
 }
 
@@ -115,7 +128,7 @@ function takeToken() {
 async function enterMode(mode) {
   if (mode !== 'explore' || app.explore !== undefined) return;
   const { Explore } = await import('./explore.js');
-  const pages = new Explore({ render: () => render(), open, begin, pollSoon: () => app.pollSoon() });
+  const pages = new Explore({ render: () => render(), zone: () => app.host.zone, open, begin, pollSoon: () => app.pollSoon() });
   await pages.start();
   app.explore = pages;
 }
@@ -125,6 +138,10 @@ function open() {
   if (user !== undefined) begin(user);
   const { session } = app;
   if (session.status === undefined) return;
+  followZone();
+  const named = route();
+  // This may add the settings of a topic to the address.
+  const hasTable = app.explore?.visit(named.name, named.place.table) !== false;
   const { name, place } = route();
   if (name !== session.name) scrollTo(0, 0);
   // A prefix that the user has just typed would lead back.
@@ -133,7 +150,6 @@ function open() {
   session.shown = name === 'keys' || name === 'changes' ? place.table : '';
   if (session.shown !== '') session.last = place;
   if (name === 'keys') session.lastKeys = { ...place, hash: location.hash };
-  const hasTable = app.explore?.visit(name, place.table) !== false;
   const before = session.page instanceof KeysPage ? session.page.place : undefined;
   if (!hasTable || name !== 'keys' || before?.table !== place.table) {
     session.page?.close();
@@ -153,7 +169,9 @@ function needsLogin() {
 function render(withMain = true) {
   const { status, name: page, queries } = app.session;
   const { explore, problem } = app;
-  if (explore) return explore.render(app.session, { problem, needsLogin: needsLogin(), withMain, pageView });
+  show(part('view'), status && app.session.shown !== '' && viewButtons(app.host, explore));
+  const message = problem?.message ?? zoneNotice();
+  if (explore) return explore.render(app.session, { message, needsLogin: needsLogin(), withMain, pageView });
   const titles = /** @type {const} */ ([
     ['', 'Overview'],
     ['keys', 'Keys'],
@@ -167,7 +185,7 @@ function render(withMain = true) {
     status !== undefined &&
       !needsLogin() &&
       titles.map(([name, text]) =>
-        h('a', { href: addressOf(name), 'aria-current': name === page ? 'page' : undefined }, text),
+        h('a', { href: linkOf(name), 'aria-current': name === page ? 'page' : undefined }, text),
       ),
   );
   const user = login();
@@ -176,7 +194,7 @@ function render(withMain = true) {
     self !== undefined && !needsLogin() && [h('span.id', self.id), problem === undefined && stateOf(self)],
     user !== undefined && !needsLogin() && button(`Log out ${user.name}`, () => begin()),
   );
-  const notice = problem?.message ?? (self !== undefined && lacksKafka(self) ? withoutKafka : tableNotice());
+  const notice = message ?? (self !== undefined && lacksKafka(self) ? withoutKafka : tableNotice());
   show(part('notice'), notice !== undefined && !needsLogin() && h('p.problem', notice));
   if (!withMain) return;
   if (needsLogin()) show(part('main'), loginForm());
@@ -209,13 +227,15 @@ function shownTable() {
 /** When this changes, the keys on the screen are outdated. */
 function shownSource() {
   const table = shownTable();
-  return table && JSON.stringify([table.topic, table.rows, table.format, table.keep, table.keepFields, table.rights]);
+  if (table === undefined) return undefined;
+  const { topic, rows, format, keep, keepFields, rights, types } = table;
+  return JSON.stringify([topic, rows, format, keep, keepFields, rights, types]);
 }
 
 /** What the page with keys shows of the table's status. */
 function shownFacts() {
   const table = shownTable();
-  return JSON.stringify([table?.keys, table?.indexes, table?.columns, table?.hiddenOffsets]);
+  return JSON.stringify([table?.keys, table?.indexes, table?.columns, table?.hiddenOffsets, table?.timeFields]);
 }
 
 function tableNames() {

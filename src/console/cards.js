@@ -5,7 +5,7 @@ import { button, count, factList, h, rowCount, svg } from './dom.js';
 import { buildingNote } from './query.js';
 import { readSummary } from './summary.js';
 import { fieldView } from './value.js';
-import { splitConditions, splitFields } from './where.js';
+import { splitFields, termsOf } from './where.js';
 
 /**
  * @typedef {import('./keys.js').Place} Place
@@ -125,18 +125,14 @@ function noteOn({ values: { top, isWhole, isTooMany }, histogram }) {
 /** @param {string} field @param {import('./summary.js').Summary} summary @param {Actions} actions */
 function valueList(field, { values: { top, isWhole }, histogram }, { filter, apply }) {
   const most = Math.max(...top.map(({ rows }) => rows));
-  const present = splitConditions(filter);
+  const present = termsOf(filter);
   const bars = top.map(({ json, rows }) => {
     const spellings = [false, true].map((mayHaveTwin) => valueCondition(field, json, mayHaveTwin));
     const isChosen = spellings.some((each) => present.includes(each));
     const condition = valueCondition(field, json, !isWhole || top.some((other) => other.json === `"${json}"`));
     const onclick = () =>
       apply(isChosen ? widened(filter, (each) => spellings.includes(each)) : narrowed(filter, [condition]));
-    // Quotes tell a text from the number or the word that it looks like.
-    const isMixed = histogram !== undefined || top.some((other) => /^[-\dtf]/.test(other.json));
-    const needsQuotes =
-      json === '"null"' || /^"\s+"$/.test(json) || (isMixed && /^"(-?\d[\d.e+-]*|true|false)"$/i.test(json));
-    const label = json === 'null' ? h('i', 'null or missing') : needsQuotes ? json : fieldView(json);
+    const label = valueLabel(json, histogram !== undefined || top.some((other) => /^[-\dtf]/.test(other.json)));
     return h(
       'li',
       { id: `${cardId(field)}=${encodeURIComponent(json)}` },
@@ -153,8 +149,15 @@ function valueList(field, { values: { top, isWhole }, histogram }, { filter, app
   return bars.length > 0 && h('div', histogram && h('h3', 'Other values'), h('ul.bars', bars));
 }
 
+/** Quotes tell a text from the number or the word that it looks like. @param {string} json @param {boolean} isMixed other values are numbers or booleans */
+export function valueLabel(json, isMixed) {
+  const needsQuotes =
+    json === '"null"' || /^"\s+"$/.test(json) || (isMixed && /^"(-?\d[\d.e+-]*|true|false)"$/i.test(json));
+  return json === 'null' ? h('i', 'null or missing') : needsQuotes ? json : fieldView(json);
+}
+
 /** @param {string} field @param {import('./summary.js').Histogram} histogram @param {Actions} actions */
-function histogramView(field, { ranges, min, max, average }, { filter, apply }) {
+function histogramView(field, { ranges, min, max, average = Number.NaN }, { filter, apply }) {
   const most = Math.max(1, ...ranges.map(({ rows }) => rows));
   const bars = ranges.map((range) => {
     const text = `${range.from} to under ${range.to}: ${rowCount(range.rows)}`;

@@ -1,4 +1,5 @@
 // Changes as they happen.
+import { unfiltered } from './address.js';
 import { eventsMax, watch } from './api.js';
 import { cellsOf, recordKey, recordTime } from './cells.js';
 import { button, h } from './dom.js';
@@ -86,8 +87,8 @@ function follow(page) {
 
 /** @param {ChangesPage} page */
 async function readKnown(page) {
-  const search = { ...page.place, search: '', filter: '', sort: '', after: '' };
-  const options = { signal: page.leave.signal, format: page.host.table()?.format.value, sample: { fields: new Map() } };
+  const search = { ...page.place, ...unfiltered };
+  const options = page.host.options(page.leave.signal);
   if (!(await readPage(search, 100, options)).rows.some(({ fields }) => fields)) return;
   for (const row of (await readAll(search, knownMax, options)).rows) remember(page, row);
 }
@@ -147,15 +148,15 @@ export function changesView(page) {
     problem !== undefined && h('p.problem', { id: 'watch-problem', role: 'alert' }, problem.message),
     wasReset &&
       h('p.hint', { role: 'status' }, 'The list began again: the table was replaced, or changes were missed.'),
-    changes.length > 0 && (isRecords ? recordTable(changes, address) : entryTable(changes, address, table)),
+    changes.length > 0 && (isRecords ? recordTable : entryTable)(changes, address, host.context()),
     changes.length === 0 &&
       problem === undefined &&
       h('p.empty', noRightNote(table) ?? (isPaused ? 'Paused.' : waiting)),
   ];
 }
 
-/** @param {import('./fields.js').Row[]} records @param {(key: string) => string} address */
-function recordTable(records, address) {
+/** @param {import('./fields.js').Row[]} records @param {(key: string) => string} address @param {import('./time.js').Context} context */
+function recordTable(records, address, context) {
   const titles = [recordTime, recordKey, 'Value', 'Record'].map((title) => h('th', { scope: 'col' }, title));
   const rows = records.map((record) => {
     const cells = cellsOf(record);
@@ -164,7 +165,7 @@ function recordTable(records, address) {
     return h(
       'tr',
       { id: `record-${record.key}` },
-      h('td', h('a', { href: address(encodeURIComponent(record.key)) }, timeLabel(record))),
+      h('td', h('a', { href: address(encodeURIComponent(record.key)) }, timeLabel(record, context))),
       h('td', recordKeyView(cells.get(recordKey)?.json)),
       h('td', fieldView(cells.get('$record.value')?.json ?? object)),
       h('td', record.key),

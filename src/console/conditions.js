@@ -1,6 +1,6 @@
-// Writes the conditions that a click on a bar adds to the filter bar.
+// Writes the conditions that a click on a value or a bar adds to the filter bar.
 import { isAtMost } from './ranges.js';
-import { filterOf, splitConditions } from './where.js';
+import { expressionOf, termsOf } from './where.js';
 
 /** A field's name as the short syntax and lists of fields take it. @param {string} field */
 export function quotedName(field) {
@@ -11,11 +11,12 @@ export function quotedName(field) {
  * @param {string} field
  * @param {string} json
  * @param {boolean} mayHaveTwin the field may also hold the same value as text, which `=500` and `=true` would match too
+ * @param {string} [sign]
  */
-export function valueCondition(field, json, mayHaveTwin) {
+export function valueCondition(field, json, mayHaveTwin, sign = '=') {
   const word = /^"(?!(?:true|false|null)")(\p{L}[\p{L}\d_-]*)"$/u.exec(json)?.[1];
   const needsList = /^[[{]/.test(json) || (mayHaveTwin && /^[^"n]/.test(json));
-  return `${quotedName(field)}=${word ?? (needsList ? `[${json}]` : json)}`;
+  return `${quotedName(field)}${sign}${word ?? (needsList ? `[${json}]` : json)}`;
 }
 
 /** @param {string} field @param {{ from: string, to: string }} range */
@@ -23,15 +24,14 @@ export function rangeConditions(field, { from, to }) {
   return [`${quotedName(field)}>=${from}`, `${quotedName(field)}<${to}`];
 }
 
-/** The conditions as one filter in JSON. Throws if their syntax is wrong. @param {string[]} conditions */
-export function jsonOf(conditions) {
-  return filterOf(conditions, (text, why) => new Error(`“${text}” is not a condition. ${why}`));
+/** The filter as JSON. Throws if its syntax is wrong. @param {string} filter @param {(field: string, json: string) => string} [adjust] */
+export function jsonOf(filter, adjust) {
+  return expressionOf(filter, (text, why) => new Error(`“${text}” is not a condition. ${why}`), adjust);
 }
 
 /** The filter with more conditions. It loses the bounds that they make needless. @param {string} filter @param {string[]} added */
 export function narrowed(filter, added) {
-  if (filter.trimStart().startsWith('{')) return jsonOf([filter, ...added]);
-  const kept = splitConditions(filter).filter((old) => !added.some((each) => implies(each, old)));
+  const kept = termsOf(filter).filter((old) => !added.some((each) => implies(each, old)));
   return [...kept, ...added].join(' ');
 }
 
@@ -45,7 +45,7 @@ function implies(condition, other) {
 
 /** The filter without some conditions. @param {string} filter @param {(condition: string) => boolean} isRemoved */
 export function widened(filter, isRemoved) {
-  const conditions = splitConditions(filter);
+  const conditions = termsOf(filter);
   return conditions.some(isRemoved) ? conditions.filter((each) => !isRemoved(each)).join(' ') : filter;
 }
 

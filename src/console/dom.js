@@ -33,12 +33,18 @@ export function svg(tag, props, ...children) {
 function fill(element, props, children) {
   for (const [name, value] of Object.entries(props)) {
     if (typeof value === 'function') /** @type {any} */ (element)[name] = value;
-    else if (value !== undefined && value !== false) element.setAttribute(name, value === true ? '' : String(value));
+    else if (value !== undefined && value !== false) setAttribute(element, name, value === true ? '' : String(value));
   }
   for (const child of children.flat()) {
     if (child !== undefined && child !== null && child !== false) element.append(/** @type {Node | string} */ (child));
   }
   return element;
+}
+
+/** The content security policy refuses the attribute `style`, but not the property. @param {Element} element @param {string} name @param {string} value */
+function setAttribute(element, name, value) {
+  if (name === 'style') /** @type {HTMLElement} */ (element).style.cssText = value;
+  else element.setAttribute(name, value);
 }
 
 /**
@@ -56,9 +62,10 @@ export function show(parent, ...children) {
     (focused?.isConnected ? focused : keeper).focus({ preventScroll: true });
 }
 
-const handlers = 'onclick oninput onchange onsubmit onkeydown onpointermove onpointerleave onblur onmousedown'.split(
-  ' ',
-);
+const handlers = [
+  ...['onclick', 'oninput', 'onchange', 'onsubmit', 'onkeydown', 'onblur', 'onmousedown'],
+  ...['onpointerdown', 'onpointermove', 'onpointerup', 'onpointercancel', 'onpointerleave'],
+];
 
 /** @param {Element} parent @param {ChildNode[]} wanted */
 function morph(parent, wanted) {
@@ -89,7 +96,7 @@ function update(old, next) {
   // What the user types is no attribute. It gives way only when the page itself wants another text.
   const isOther = old instanceof HTMLInputElement && old.getAttribute('value') !== next.getAttribute('value');
   for (const { name } of [...old.attributes]) if (!next.hasAttribute(name)) old.removeAttribute(name);
-  for (const { name, value } of next.attributes) if (old.getAttribute(name) !== value) old.setAttribute(name, value);
+  for (const { name, value } of next.attributes) if (old.getAttribute(name) !== value) setAttribute(old, name, value);
   for (const name of handlers) /** @type {any} */ (old)[name] = /** @type {any} */ (next)[name];
   morph(old, [...next.childNodes]);
   if (isOther && old !== document.activeElement) old.value = next.getAttribute('value') ?? '';
@@ -114,8 +121,34 @@ export function factList(facts) {
 /** Makes a whole row a link. A click that ends a selection of text opens nothing. @param {string} href */
 export function opening(href) {
   return (/** @type {MouseEvent & { target: Element }} */ { target }) => {
-    if (!target.closest('a, button') && getSelection()?.isCollapsed) location.assign(href);
+    if (!target.closest('a, button, .pick') && getSelection()?.isCollapsed) location.assign(href);
   };
+}
+
+/** Opens a dialog in place of any other. It leaves the page when it closes. @param {string} title @param {...(Child | Child[])} content */
+export function openDialog(title, ...content) {
+  const props = { id: 'dialog', 'aria-label': title, onclose: () => dialog.remove() };
+  const dialog = /** @type {HTMLDialogElement} */ (h('dialog.panel', props, h('h2', title), ...content));
+  document.getElementById('dialog')?.remove();
+  document.body.append(dialog);
+  dialog.showModal();
+  return dialog;
+}
+
+/** A button that copies the text of the element before its own parent. @param {string} title */
+export function copyButton(title) {
+  const onclick = async (/** @type {{ target: HTMLElement }} */ { target }) => {
+    const source = /** @type {Element} */ (target.parentElement?.previousElementSibling);
+    try {
+      await navigator.clipboard.writeText(source.textContent ?? '');
+      target.textContent = 'Copied';
+    } catch {
+      // Browsers do not let a page without TLS copy.
+      getSelection()?.selectAllChildren(source);
+      target.textContent = 'Selected for you to copy';
+    }
+  };
+  return h('button.primary', { type: 'button', 'aria-live': 'polite', onclick }, title);
 }
 
 /** A part of index.html. @param {string} id */
@@ -173,16 +206,4 @@ export function duration(ms) {
   if (ms < 3_600_000) return `${Math.floor(ms / 60_000)} min`;
   if (ms < 172_800_000) return `${Math.floor(ms / 3_600_000)} h`;
   return `${count(Math.floor(ms / 86_400_000))} d`;
-}
-
-/** 2026-12-24 13:01:42 @param {number} ms since the epoch */
-export function dateTime(ms) {
-  const local = new Date(ms - new Date(ms).getTimezoneOffset() * 60_000);
-  return Number.isNaN(local.getTime()) ? String(ms) : local.toISOString().slice(0, 19).replace('T', ' ');
-}
-
-/** Today the time, else the date. @param {number} ms since the epoch */
-export function shortTime(ms) {
-  const [date, time] = dateTime(ms).split(' ');
-  return h('time', { title: dateTime(ms) }, dateTime(Date.now()).startsWith(`${date} `) ? time : date);
 }

@@ -14,7 +14,7 @@ const columnsMax = 200;
 /** @param {import('./keys.js').KeysPage} page @param {import('./api.js').Table} table */
 export async function download(page, table) {
   if (page.download.stop) return;
-  const { place, sample, host } = page;
+  const { place, host } = page;
   // Without a choice of fields, the file has all.
   const chosen = place.fields === '' ? undefined : [...(page.isRecords ? [recordTime] : []), ...page.shownNames];
   const stop = new AbortController();
@@ -22,7 +22,7 @@ export async function download(page, table) {
   page.download = { stop, text: 'Reading the rows …' };
   host.render();
   try {
-    const { rows, isWhole } = await readAll(place, limits, { signal, sample, format: table.format.value });
+    const { rows, isWhole } = await readAll(place, limits, host.options(signal));
     // Other pages may have fields that this one lacks.
     const names = chosen ?? (table.rows === 'records' ? recordColumns(rows) : undefined);
     saveFile(`${place.table}.csv`, csvOf(rows, names), 'text/csv');

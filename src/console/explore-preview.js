@@ -2,12 +2,13 @@
 import { keyParameter, keyText } from './api.js';
 import { h } from './dom.js';
 import { fieldsOf, membersOf, namesOf } from './fields.js';
-import { fieldView, preview } from './value.js';
+import { cellView } from './time.js';
+import { preview } from './value.js';
 
 const columnsMax = 40;
 
-/** @param {import('./api.js').Entry[]} entries @param {string | undefined} format of the values */
-export function previewTable(entries, format) {
+/** @param {import('./api.js').Entry[]} entries @param {string | undefined} format of the values @param {import('./time.js').Context} context */
+export function previewTable(entries, format, context) {
   const rows = entries.map((entry) => ({ ...entry, fields: withRecord(fieldsOf(entry, format)) }));
   const names = namesOf(rows).slice(0, columnsMax);
   const titles = ['Key', ...(names.length > 0 ? names : ['Value'])].map((name) =>
@@ -18,7 +19,7 @@ export function previewTable(entries, format) {
       'tr',
       h('th', { scope: 'row' }, keyText(keyParameter(row.key, row.keyEncoding)) || '""'),
       row.fields
-        ? names.map((name) => h('td', fieldView(row.fields?.get(name))))
+        ? names.map((name) => h('td', cellView(row.fields?.get(name), name, context)))
         : h('td.whole', { colspan: Math.max(1, names.length) }, preview(row)),
     ),
   );

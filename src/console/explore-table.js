@@ -1,11 +1,14 @@
 // One topic under `bitacora explore`: opens it as a table, and shows how it is read until its rows are there.
+import { changedAddress, readAddress, settingNames } from './address.js';
 import { ApiError, keyText, readEntries } from './api.js';
 import { button, count, duration, h } from './dom.js';
 import { previewTable } from './explore-preview.js';
+import { typesButton } from './explore-types.js';
 import { fieldsOf, membersOf } from './fields.js';
+import { parses } from './where.js';
 
 /**
- * @typedef {{ keyFormat?: string, valueFormat?: string, rows?: string, since?: string }} Settings
+ * @typedef {{ keyFormat?: string, valueFormat?: string, rows?: string, since?: string, types?: Record<string, string> }} Settings
  * @typedef {{ settings: Settings, guess: { keyKind: string, valueKind: string, sampled: number, notes: string[] },
  *   formats: { keys: string[], values: string[] }, preview: import('./api.js').Entry[], closed: string[] }} Opening
  * @typedef {object} Visit
@@ -14,6 +17,8 @@ import { fieldsOf, membersOf } from './fields.js';
  * @property {'asking' | 'reading' | 'ready' | 'refused' | 'closed'} phase
  * @property {number} sinceMs a status that was asked for earlier may be that of the table before
  * @property {AbortController} leave
+ * @property {string} addressed the settings that the address had last, as JSON
+ * @property {boolean} [showsSettings] on a narrow screen
  * @property {Opening} [opening]
  * @property {boolean} [hasGuessedAgain]
  * @property {Settings | undefined} [pending] what the user has chosen and the node has not confirmed
@@ -37,15 +42,55 @@ function choicesOf(topic) {
   return JSON.parse(sessionStorage.getItem(`bitacora-choices:${topic}`) ?? '{}');
 }
 
+/** Returns the settings that the address names. The node checks them. @returns {Settings} */
+function addressedSettings() {
+  const { place } = readAddress(location.hash);
+  const given = settingNames.filter((name) => place[name] !== '').map((name) => [name, keyText(place[name])]);
+  return Object.fromEntries(
+    given.map(([name, text = '']) => [name, name === 'types' && parses(text) ? JSON.parse(text) : text]),
+  );
+}
+
+/** Whether the table is read as the address says. An address with settings and without `since` means all records. @param {Settings} wanted @param {Opening} opening */
+function fits(wanted, { settings }) {
+  const own = { types: {}, ...settings };
+  const isSame = (/** @type {keyof Settings} */ name) => JSON.stringify(wanted[name]) === JSON.stringify(own[name]);
+  const names = settingNames.filter((name) => name in wanted);
+  return names.length === 0 || (names.every(isSame) && isSame('since'));
+}
+
+/** Puts the settings into the address, also the guessed ones, because a guess on another day may differ. @param {Visit} at */
+function writeAddress(at) {
+  if (at.opening === undefined) return;
+  const settings = at.opening.guess.sampled === 0 ? choicesOf(at.topic) : { types: {}, ...at.opening.settings };
+  const texts = settingNames.map((name) => {
+    const value = settings[name] ?? '';
+    return [name, encodeURIComponent(typeof value === 'string' ? value : JSON.stringify(value))];
+  });
+  history.replaceState(null, '', changedAddress(Object.fromEntries(texts)));
+  at.addressed = JSON.stringify(addressedSettings());
+}
+
+/** Reads the topic anew if the address has changed to other settings, as after the browser's Back button. @param {Visit} at */
+export function followAddress(at) {
+  const wanted = addressedSettings();
+  const isNew = at.addressed !== JSON.stringify(wanted) && Object.keys(wanted).length > 0;
+  at.addressed = JSON.stringify(wanted);
+  if (isNew && (at.phase === 'asking' || !at.opening || !fits(wanted, at.opening))) void ask(at, wanted);
+  else if (at.phase !== 'asking') writeAddress(at);
+}
+
 /** @param {string} topic @param {boolean} isOpen @param {import('./explore.js').Host} host */
 export function openTopic(topic, isOpen, host) {
+  const wanted = addressedSettings();
+  const addressed = JSON.stringify(wanted);
   /** @type {Visit} */
-  const visit = { topic, host, phase: 'asking', sinceMs: 0, leave: new AbortController() };
-  void ask(visit, isOpen ? undefined : choicesOf(topic));
+  const visit = { topic, host, phase: 'asking', sinceMs: 0, leave: new AbortController(), addressed };
+  void ask(visit, isOpen ? undefined : addressed === '{}' ? choicesOf(topic) : wanted);
   return visit;
 }
 
-/** Opens the table with these choices. Without any, it asks how the table was opened. @param {Visit} at @param {Settings} [choices] */
+/** Opens the table with these choices. Without any, it asks how the table was opened. @param {Visit} at @param {Settings} [choices] @returns {Promise<void>} */
 async function ask(at, choices) {
   at.leave.abort();
   at.leave = new AbortController();
@@ -57,17 +102,22 @@ async function ask(at, choices) {
     body: JSON.stringify(choices),
   };
   try {
-    at.opening = await readEntries(`/explore/table?topic=${encodeURIComponent(at.topic)}`, { ...put, signal });
+    const isFirst = at.opening === undefined;
+    /** @type {Opening} */
+    const opening = await readEntries(`/explore/table?topic=${encodeURIComponent(at.topic)}`, { ...put, signal });
+    at.opening = opening;
+    if (isFirst && !choices && !fits(addressedSettings(), opening)) return ask(at, addressedSettings());
     if (choices) sessionStorage.setItem(`bitacora-choices:${at.topic}`, JSON.stringify(choices));
   } catch (error) {
     if (signal.aborted) return;
     const isUnknown = error instanceof ApiError && error.code === 'table_unknown';
     // It was closed a moment ago.
-    if (isUnknown && choices === undefined) return ask(at, choicesOf(at.topic));
+    if (isUnknown && choices === undefined) return ask(at, { ...choicesOf(at.topic), ...addressedSettings() });
     at.problem = /** @type {Error} */ (error);
   }
   // A refused change leaves the table as it was.
   [at.phase, at.sinceMs, at.pending] = [at.opening ? 'reading' : 'refused', performance.now(), undefined];
+  writeAddress(at);
   at.host.pollSoon();
   at.host.render();
 }
@@ -83,7 +133,11 @@ function choose(at, change) {
   const choices = { ...(at.pending ?? choicesOf(at.topic)), ...change };
   if (choices.rows === 'keys' || !choices.since) delete choices.since;
   // Keys and fields mean something else with other formats or rows.
-  if (!('since' in change)) history.replaceState(null, '', location.hash.split('?')[0]);
+  if (!('since' in change || change.types)) history.replaceState(null, '', location.hash.split('?')[0]);
+  // A range of time needs a field that stays a time.
+  const field = keyText(readAddress(location.hash).place.time);
+  if (change.types && change.types[field] !== at.opening?.settings.types?.[field])
+    history.replaceState(null, '', changedAddress({ time: '', from: '', to: '', after: '' }));
   reopen(at, choices);
 }
 
@@ -92,7 +146,7 @@ export function observeTopic(at, tables, askedAtMs) {
   if (at?.opening === undefined || at.phase === 'asking' || askedAtMs < at.sinceMs) return;
   const before = at.phase;
   const table = tables.find((each) => each.table === at.topic);
-  const sourceOf = (/** @type {import('./api.js').Table} */ { rows, format }) => JSON.stringify([rows, format]);
+  const sourceOf = (/** @type {import('./api.js').Table} */ { rows, format, types }) => JSON.stringify([rows, format, types]);
   // Another tab has opened the table anew, so the settings and the rows on this page are outdated.
   if (table && (before === 'closed' || sourceOf(table) !== sourceOf(at.table ?? table))) return reopen(at);
   // The guess had no sample, because the topic was empty or an open transaction hid its records.
@@ -116,10 +170,16 @@ export function topicPage(visit, ordinary = []) {
   const { phase, opening, problem } = visit;
   const notes = opening?.guess.notes ?? [];
   const closed = opening?.closed ?? [];
+  const toggle = () => {
+    visit.showsSettings = !visit.showsSettings;
+    visit.host.render();
+  };
+  const isFolded = phase === 'ready' && !visit.showsSettings;
   const head = h(
     'section',
-    { id: 'topic', 'aria-label': 'How the topic is read' },
+    { id: 'topic', class: isFolded && 'folded', 'aria-label': 'How the topic is read' },
     h('div.about', h(phase === 'ready' ? 'h2' : 'h1', keyText(visit.topic)), opening && guessLine(opening)),
+    phase === 'ready' && button('Settings', toggle, { id: 'unfold', 'aria-expanded': String(!isFolded) }),
     opening && settingsForm(visit, opening),
     notes.map((note) => h('p.note', note)),
     opening && misfitNote(opening, choicesOf(visit.topic)),
@@ -159,7 +219,7 @@ function settingsForm(at, opening) {
   const settings = { ...opening.settings, ...at.pending };
   const select = (
     /** @type {string} */ title,
-    /** @type {keyof Settings} */ name,
+    /** @type {Exclude<keyof Settings, 'types'>} */ name,
     /** @type {Record<string, string>} */ known,
   ) => {
     const current = settings[name] ?? '';
@@ -171,7 +231,7 @@ function settingsForm(at, opening) {
     return h('label', { id: `choice-${name}` }, title, h('select', { 'aria-label': title, onchange }, options));
   };
   const named = (/** @type {string[]} */ names) => Object.fromEntries(names.map((name) => [name, name]));
-  const reset = () => choose(at, Object.fromEntries(['keyFormat', 'valueFormat', 'rows'].map((name) => [name])));
+  const reset = () => choose(at, Object.fromEntries(['keyFormat', 'valueFormat', 'rows', 'types'].map((name) => [name])));
   const isChosen = Object.keys(choicesOf(at.topic)).some((name) => name !== 'since');
   return h(
     'div.topic-settings',
@@ -180,11 +240,12 @@ function settingsForm(at, opening) {
     select('Value format', 'valueFormat', named(opening.formats.values)),
     select('Rows', 'rows', rowKinds),
     settings.rows === 'records' && select('Since', 'since', spans),
+    typesButton(opening, (types) => choose(at, { types })),
   );
 }
 
 /** @param {Visit} at */
-function loadingView({ phase, opening, table }) {
+function loadingView({ phase, opening, table, host }) {
   const progress = table?.progress;
   const left = progress?.remainingMs === undefined ? '' : `, ${duration(progress.remainingMs)} left`;
   const detail = progress
@@ -204,7 +265,7 @@ function loadingView({ phase, opening, table }) {
       entries.length > 0 && h('span.muted', 'The newest rows. Search and filters follow when all are read.'),
     ),
     h('progress', { max: 100, value: progress?.percent, 'aria-label': 'Reading the topic' }),
-    entries.length > 0 && previewTable(entries, opening?.settings.valueFormat),
+    entries.length > 0 && previewTable(entries, opening?.settings.valueFormat, { table, zone: host.zone() }),
   );
 }
 

@@ -1,15 +1,17 @@
 // The console under `bitacora explore`. Only that mode loads this file and those that it imports.
-import { login } from './api.js';
-import { button, h, part, show } from './dom.js';
-import { observeTopic, openTopic, topicPage } from './explore-table.js';
+import { json, login } from './api.js';
+import { button, copyButton, h, part, show } from './dom.js';
+import { followAddress, observeTopic, openTopic, topicPage } from './explore-table.js';
 import { loadTopics, TopicList, topicsPage } from './explore-topics.js';
 import { showYaml } from './explore-yaml.js';
 import { lacksKafka } from './overview.js';
+import { quoted } from './terminal.js';
 
 /**
  * @typedef {object} Host what these pages ask of app.js
  * @property {() => void} render
  * @property {() => void} open shows what the address names
+ * @property {() => import('./time.js').Zone} zone
  * @property {() => void} pollSoon
  * @property {(user: { name: string, token: string }) => void} begin
  */
@@ -73,6 +75,7 @@ export class Explore {
     this.topic = table;
     const isOpen = this.tables.some((each) => each.table === table);
     this.opened ??= openTopic(table, isOpen, this.host);
+    followAddress(this.opened);
     return this.opened.phase === 'ready';
   }
 
@@ -80,6 +83,23 @@ export class Explore {
   observe(all, askedAtMs) {
     this.tables = all;
     observeTopic(this.opened, all, askedAtMs);
+  }
+
+  /** Returns a function that draws the command which opens an address on another machine. */
+  async commandView() {
+    /** @type {{ words: string[], needsLogin: boolean } | undefined} */
+    const command = await json('/explore/command').catch(() => undefined);
+    return (/** @type {string} */ address) => {
+      if (command === undefined) return [h('p.problem', '“bitacora explore” does not respond, so its command is missing.')];
+      const words = [...command.words, '--open', address].map((word) => (/^[\w./:-]+$/.test(word) ? word : quoted(word)));
+      const note = command.needsLogin ? 'It has no secrets, so your colleague adds their own login.' : 'It has no secrets.';
+      return [
+        h('h3', 'On another machine'),
+        h('pre.value', { tabindex: 0, role: 'region', 'aria-label': 'Command' }, words.join(' ')),
+        h('div.actions', copyButton('Copy the command'), h('span.hint', note)),
+        /[?&]since=/.test(address) && h('p.hint', '“Since” counts from when the command runs, so it may leave out rows that you see.'),
+      ];
+    };
   }
 
   /** Whether each poll may change the page. */
@@ -93,14 +113,14 @@ export class Explore {
 
   /**
    * @param {import('./app.js').Session} session
-   * @param {{ problem: Error | undefined, needsLogin: boolean, withMain: boolean, pageView: () => import('./dom.js').Child[] | undefined }} app
+   * @param {{ message: string | undefined, needsLogin: boolean, withMain: boolean, pageView: () => import('./dom.js').Child[] | undefined }} app
    */
-  render({ status, lastKeys }, { problem, needsLogin, withMain, pageView }) {
+  render({ status, lastKeys }, { message, needsLogin, withMain, pageView }) {
     const isList = this.page === 'topics';
     document.title = status ? `${isList ? 'Topics' : this.topic} · bitacora` : 'bitacora';
     show(part('nav'), status && this.navigation(lastKeys));
     show(part('node'), status && corner(this.list.listed?.kafka));
-    const notice = problem?.message ?? (this.tables.some(lacksKafka) ? withoutKafka : undefined);
+    const notice = message ?? (this.tables.some(lacksKafka) ? withoutKafka : undefined);
     show(part('notice'), notice !== undefined && !needsLogin && h('p.problem', notice));
     if (!withMain) return;
     if (!status) show(part('main'), needsLogin ? withoutToken() : h('p.hint', 'Loading …'));

@@ -24,6 +24,9 @@ export function filterBar(completion, filter, apply) {
   };
   const examples = Object.entries({
     'category=bikes price<500': 'Both hold. There are also != <= > >=',
+    'app=shop (level=error or ms>900)': 'One of two holds. Parentheses group',
+    'ts>now-15m': 'A time before now, in s m h d w mo y',
+    'ts>=2026-03-01 14:30': 'A time in the zone of the page. A date alone is in UTC',
     'name^="Mountain b"': 'Text that begins with this',
     'name~=bike': 'Text with this in it, whatever its case and accents',
     'size=["S","M"]': 'One of these; with != none of them',
@@ -68,7 +71,7 @@ export function learnNames({ known }, rows) {
 export function typedName(text) {
   if (text.trimStart().startsWith('{')) return undefined;
   // No name is completed in or right after a text or a list, whatever spaces it has.
-  const bare = text.replace(/"(?:[^"\\]|\\.)*"|\[[^\]]*\]?/g, '=');
+  const bare = text.replace(/"(?:[^"\\]|\\.)*"|\[[^\]]*\]?/g, '=').replace(/(?<=^|\s)\(+/g, ' ');
   const [, before = '', typed = ''] = /^(.*?)("[^"]*|[^\s"]*)$/s.exec(bare) ?? [];
   const isValue = /\S$|\s[!^~]?[=<>]+\s+$/.test(before) || (!typed.startsWith('"') && /[=<>!^~]/.test(typed));
   return isValue ? undefined : typed;
@@ -81,9 +84,9 @@ function offer(state, input, isAsked) {
   const sought = (typed ?? '').replace(/^"/, '').toLowerCase();
   const place = (/** @type {string} */ name) => Math.min(1, name.toLowerCase().indexOf(sought));
   const names =
-    typed === undefined || (typed === '' && !isAsked) ? [] : [...state.known].filter((name) => place(name) >= 0);
+    typed === undefined || (/^(or|and|)$/i.test(typed) && !isAsked) ? [] : [...state.known].filter((name) => place(name) >= 0);
   state.offers = names.sort((a, b) => place(a) - place(b)).slice(0, offersMax);
-  const rest = /^[^\s=<>!^~]*/.exec(input.value.slice(caret))?.[0] ?? '';
+  const rest = /^[^\s=<>!^~)]*/.exec(input.value.slice(caret))?.[0] ?? '';
   state.word = { start: caret - (typed ?? '').length, end: caret + rest.length };
   state.active = -1;
 }

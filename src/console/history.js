@@ -1,7 +1,7 @@
 // The tab "History" of a key: its versions in Kafka, what each has changed, and how to restore one.
 import { oldRecordsWarning } from './about.js';
 import { ApiError, fromBase64, readEntries, request, versionOf } from './api.js';
-import { button, count, dateTime, h } from './dom.js';
+import { button, count, h } from './dom.js';
 import { changedNames, fieldsOf } from './fields.js';
 import { preview } from './value.js';
 
@@ -97,7 +97,7 @@ export function historyView(own) {
     h(
       'ol.versions',
       versions.map((version, i) =>
-        h('li', heading(version), changes(version, versions[i + 1], format), actions(own, version, format)),
+        h('li', heading(version, panel.host.zone), changes(version, versions[i + 1], format), actions(own, version, format)),
       ),
     ),
     isLoading && h('p.hint', { role: 'status' }, 'Searching the topic…'),
@@ -113,16 +113,16 @@ export function historyView(own) {
   ];
 }
 
-/** @param {Version} version */
-function heading(version) {
+/** @param {Version} version @param {import('./time.js').Zone} zone */
+function heading(version, zone) {
   const { timestamp, author, current, lost, spelling, expiresAt, headers } = version;
   return [
     h(
       'div.version',
-      h('strong', dateTime(timestamp)),
+      h('strong', zone.text(timestamp)),
       author !== undefined && h('span', `by ${author}`),
       h('span.muted', `version ${versionOf(version)}`, spelling && ', another spelling'),
-      expiresAt !== undefined && h('span.muted', `expiry ${dateTime(expiresAt)}`),
+      expiresAt !== undefined && h('span.muted', `expiry ${zone.text(expiresAt)}`),
       current && h('span.tag', 'current'),
       lost && h('span.tag', { class: 'tag lost' }, 'lost'),
     ),

@@ -1,9 +1,9 @@
 // Draws one key: its value, its editor, and a conflict with somebody else's write.
 import { keepNote, oldRecordsWarning } from './about.js';
 import { fromBase64, hex, keyText, versionOf } from './api.js';
-import { button, bytes, dateTime, duration, factList, h, verbatim } from './dom.js';
-import { historyView, openHistory } from './history.js';
-import { begin, cancel, load, write } from './key.js';
+import { button, bytes, duration, factList, h, verbatim } from './dom.js';
+import { historyView } from './history.js';
+import { begin, cancel, hasHistory, load, write } from './key.js';
 import { misfitRequest, misfitView } from './misfit-key.js';
 import { relatedView } from './related.js';
 import { may } from './rights.js';
@@ -16,7 +16,6 @@ import { parses } from './where.js';
 /** Returns undefined if there is nothing to show. @param {KeyPanel} panel */
 export function keyDetail(panel) {
   const { page, host, key, task } = panel;
-  const table = host.table();
   if (task?.conflict) return conflictView(panel, task, task.conflict);
   if (task !== undefined && task.kind !== 'delete') return editor(panel, task);
   if (key === '') return undefined;
@@ -26,21 +25,22 @@ export function keyDetail(panel) {
   return [
     ...head,
     h('p.message', { role: 'status' }, page.done.key === key && page.done.text),
-    task === undefined && !page.isRecords && may(table, 'history', key) && tabs(panel),
+    task === undefined && hasHistory(panel) && tabs(panel),
     ...(panel.history ? historyView(panel.history) : valueTab(panel)),
   ];
 }
 
+/** @param {KeyPanel} panel @param {string} tab `history`, or a form of the value */
+function chooseTab({ page }, tab) {
+  location.replace(page.address({ tab }));
+}
+
 /** @param {KeyPanel} panel */
 function tabs(panel) {
-  const showValue = () => {
-    panel.history = undefined;
-    panel.host.render();
-  };
   return h(
     'div.tabs',
-    button('Current', showValue, { 'aria-pressed': String(!panel.history) }),
-    button('History', () => openHistory(panel), { 'aria-pressed': String(panel.history !== undefined) }),
+    button('Current', () => chooseTab(panel, ''), { 'aria-pressed': String(!panel.history) }),
+    button('History', () => chooseTab(panel, 'history'), { 'aria-pressed': String(panel.history !== undefined) }),
   );
 }
 
@@ -60,20 +60,16 @@ function valueDetail(panel, { entry, forms, headers }) {
   const table = host.table();
   const { partition, offset, timestamp, expiresAt, contentType, schema, decodeError } = entry;
   const names = formNames(forms);
-  const chosen = names.find((name) => name === panel.form) ?? names[0] ?? 'Hex';
+  const chosen = names.find((name) => name.toLowerCase() === panel.page.place.tab) ?? names[0] ?? 'Hex';
   const left = expiresAt !== undefined && duration(Math.max(0, expiresAt - Date.now()));
   const facts = Object.entries({
     Version: [`${partition}-${offset}`, h('span.muted', ` partition ${partition}, offset ${offset}`)],
-    Written: dateTime(timestamp),
-    Expires: expiresAt === undefined ? 'never' : `${dateTime(expiresAt)} (in ${left})`,
+    Written: host.zone.text(timestamp),
+    Expires: expiresAt === undefined ? 'never' : `${host.zone.text(expiresAt)} (in ${left})`,
     'Content type': contentType ?? 'not given',
     Size: bytes(forms.bytes.length),
     Schema: schema ? `${schema.type} ${schema.id ?? ''}` : 'none',
   });
-  const choose = (/** @type {typeof chosen} */ name) => {
-    panel.form = name;
-    panel.host.render();
-  };
   // With `auto`, the node would store JSON in place of a value whose schema is not of the topic's subject.
   const canEdit = (forms.json ?? forms.text) !== undefined && !(schema && table?.format.value === 'auto');
   return [
@@ -92,10 +88,10 @@ function valueDetail(panel, { entry, forms, headers }) {
     h(
       'div.forms',
       { role: 'group', 'aria-label': 'Show the value as' },
-      names.map((name) => button(name, () => choose(name), { 'aria-pressed': String(name === chosen) })),
+      names.map((name) => button(name, () => chooseTab(panel, name.toLowerCase()), { 'aria-pressed': String(name === chosen) })),
     ),
     h('div', valueView(forms, chosen)),
-    relatedView(panel.related, host.tables()),
+    relatedView(panel.related, host.tables(), host.zone),
     headersView(headers),
     h('h3', 'In a terminal'),
     curlView(host, { path: panel.path() }),

@@ -1,9 +1,10 @@
 // One key: its state, and how to read, change and delete it. key-view.js draws it.
 import { ApiError, encode, json, parseEntries, request, watch } from './api.js';
 import { focus } from './dom.js';
-import { refreshHistory } from './history.js';
+import { openHistory, refreshHistory } from './history.js';
 import { misfitRequest, readMisfit } from './misfit-key.js';
 import { followRelated } from './related.js';
+import { may } from './rights.js';
 import { formsOf } from './value.js';
 
 /**
@@ -23,9 +24,6 @@ import { formsOf } from './value.js';
 
 /** The state of the open key. It follows every later version of the key. */
 export class KeyPanel {
-  // The user's choices, besides the key.
-  /** @type {import('./value.js').Form | undefined} */
-  form;
   /** The tab "History", if it is open. @type {import('./history.js').View | undefined} */
   history;
 
@@ -71,6 +69,18 @@ export class KeyPanel {
     this.extras.abort();
     this.history = undefined;
   }
+}
+
+/** Opens or closes the history, as the address says. @param {KeyPanel} panel */
+export function showTab(panel) {
+  if (panel.page.place.tab !== 'history' || !hasHistory(panel)) panel.history = undefined;
+  else if (panel.history === undefined) void openHistory(panel);
+}
+
+/** @param {KeyPanel} panel */
+export function hasHistory(panel) {
+  const { page, host, key } = panel;
+  return key !== '' && !page.isRecords && !misfitRequest(panel) && may(host.table(), 'history', key);
 }
 
 /** @param {KeyPanel} panel @param {import('./api.js').Entry | undefined} last the latest change */

@@ -1,5 +1,6 @@
 // Draws the page with keys: a page of keys or rows, and one of them in detail.
 import { aboutTable, completeNote, costNote, hiddenNote, keepNote } from './about.js';
+import { unfiltered } from './address.js';
 import { keyParameter, keyText } from './api.js';
 import { cardId, cardList, toggledColumns } from './cards.js';
 import { columnChooser } from './chooser.js';
@@ -13,8 +14,9 @@ import { entryTable, toolbar } from './list.js';
 import { buildingNote, isQuery, undecodedNote } from './query.js';
 import { may, noRightNote } from './rights.js';
 import { rowTable } from './rows.js';
-import { numberAdvice, searchBox, searchNote } from './search.js';
+import { searchBox } from './search.js';
 import { curlView } from './terminal.js';
+import { timelineView } from './timeline-view.js';
 
 /** @typedef {import('./keys.js').KeysPage} KeysPage @typedef {import('./api.js').Table} Table */
 
@@ -82,7 +84,7 @@ function listView(page, table) {
   if (problem !== undefined) {
     const all =
       isQuery(place) &&
-      h('a', { href: page.address({ search: '', filter: '', sort: '', after: '' }) }, 'Show all rows');
+      h('a', { href: page.address(unfiltered) }, 'Show all rows');
     return [h('p.problem', { role: 'alert' }, problem.message), all];
   }
   if (list === undefined) return h('p.hint', 'Loading …');
@@ -104,7 +106,7 @@ function listView(page, table) {
     ];
   return [
     hiddenNote(table) && h('p.hint', hiddenNote(table)),
-    entryTable(rows, (key) => page.address({ key }), table, place.key),
+    entryTable(rows, (key) => page.address({ key }), page.host.context(), place.key),
     pages(h('span', { role: 'status' }, `${count(rows.length)}${all === undefined ? '' : ` of ${count(all)}`} keys`)),
   ];
 }
@@ -126,8 +128,8 @@ function rowsView(page, table, list, all) {
   const counted = typeof all === 'number' ? rowCount(all) : all === undefined ? 'Counting …' : 'Not counted';
   const problems = [all instanceof Error && all.message, live?.problem?.message, saving.problem];
   const notes = [
-    isBuilding ? buildingNote : place.search !== '' && searchNote(page.sample.fields),
-    hiddenNote(table) ?? completeNote(list.completeSince ?? table.completeSince),
+    isBuilding && buildingNote,
+    hiddenNote(table) ?? completeNote(list.completeSince ?? table.completeSince, host.zone),
     keepNote(table),
     costNote(list),
     notJson && 'Values that are not JSON are left out.',
@@ -141,11 +143,9 @@ function rowsView(page, table, list, all) {
     void load(page);
     host.render();
   };
-  // Hints on the fields of the search would not help.
-  const reasons = hints.filter(
-    (hint) => !undecodedNote([hint]) && (place.search === '' || filter.includes(hint.field)),
-  );
+  const reasons = hints.filter((hint) => !undecodedNote([hint]));
   return [
+    timelineView(page),
     h(
       'div.result',
       { id: 'result' },
@@ -153,7 +153,7 @@ function rowsView(page, table, list, all) {
         'p',
         { role: 'status' },
         h('strong', counted),
-        notes.map((note) => Boolean(note) && h('span.muted', note, ' ')),
+        notes.map((note) => Boolean(note) && h('span', { class: note === costNote(list) ? 'muted cost' : 'muted' }, note, ' ')),
       ),
       h(
         'div.tools',
@@ -199,7 +199,8 @@ function rowsView(page, table, list, all) {
             { role: 'status' },
             h('p', next ? 'No row on this page matches.' : 'No row matches.'),
             reasons.map(({ message }) => h('p.why', message)),
-            /\d/.test(keyText(place.search)) && h('p.why', `The search finds only text. ${numberAdvice}`),
+            place.from + place.to !== '' &&
+              h('a', { href: page.address({ from: '', to: '', after: '' }) }, 'Look at all times'),
           ),
     ),
   ];
@@ -212,7 +213,7 @@ function emptyList(page, shown) {
   const hidden = hiddenNote(shown);
   if (hidden) return h('p.empty', hidden);
   if (page.isRecords)
-    return h('div.empty', h('p', `The table “${table}” has no records.`), h('p', completeNote(completeSince)));
+    return h('div.empty', h('p', `The table “${table}” has no records.`), h('p', completeNote(completeSince, page.host.zone)));
   if (prefix !== '') return h('p.empty', `No key begins with “${keyText(prefix)}”.`);
   if (skipped) {
     const why = `The node has skipped ${skipped.summary}. ${skipped.advice}`;

@@ -1,20 +1,27 @@
 // The page with keys: its state, which follows the address and the node's changes. keys-view.js draws it.
+import { addressOf, unfiltered } from './address.js';
 import { ApiError, keyText, watch } from './api.js';
 import { loadCards } from './cards.js';
 import { closeCellEditor } from './cell-editor.js';
 import { changedCells, columnsOf } from './cells.js';
 import { shownColumns } from './chooser.js';
+import { pause } from './dom.js';
 import { Completion, learnNames } from './filter.js';
-import { KeyPanel } from './key.js';
-import { isQuery, readCount, readPage, watchParameters } from './query.js';
+import { KeyPanel, showTab } from './key.js';
+import { isNarrowed, isQuery, readCount, readPage, watchParameters } from './query.js';
 import { noRightNote, prefixesOf } from './rights.js';
-import { learnFields, showSearch } from './search.js';
+import { showSearch } from './search.js';
+import { isTimeField } from './time.js';
+import { loadTimeline, Timeline } from './timeline.js';
 import { learnTypes, typeOf } from './types.js';
+import { closeValueMenu } from './value-menu.js';
 
-/** @typedef {import('./query.js').Search & { columns: string, fields: string, key: string }} Place percent-encoded. `columns` have cards, `fields` are shown */
+/** @typedef {import('./address.js').Place} Place */
 /** @typedef {{ query: string, stop: AbortController, problem?: Error | undefined }} Live */
 
 const pageKeys = 100;
+/** Rows enter and leave a relative range without any change to the table. */
+const clockEveryMs = 5_000;
 
 /** The state of the page for one table. */
 export class KeysPage {
@@ -39,8 +46,7 @@ export class KeysPage {
   cards = new Map();
   /** @type {import('./types.js').QuotedNumbers} */
   quotedNumbers = new Map();
-  /** @type {import('./query.js').Sample} */
-  sample = { fields: new Map() };
+  timeline = new Timeline();
 
   // Transient: requests that are under way, and what the user is typing.
   /** The cells that the last update has changed, by key. @type {Map<string, string[]>} */
@@ -88,19 +94,18 @@ export class KeysPage {
   get isWholeTable() {
     const { place } = this;
     if (!this.isRecords) return place.prefix === '' && !isQuery(place);
-    return place.search === '' && place.filter === '' && prefixesOf(this.host.table(), 'read').includes('');
+    return !isNarrowed(place) && prefixesOf(this.host.table(), 'read').includes('');
   }
 
   /** @param {string} name of a column */
   typeOf(name) {
-    return typeOf(this.list?.rows ?? [], name, this.quotedNumbers);
+    return isTimeField(this.host.table(), name) ? 'time' : typeOf(this.list?.rows ?? [], name, this.quotedNumbers);
   }
 
   /** @param {Partial<Place>} change */
   address(change) {
-    const { table, ...query } = { ...this.place, ...change };
-    const parts = Object.entries(query).filter(([, value]) => value !== '');
-    return `#/keys/${table}?${parts.map((part) => part.join('=')).join('&')}`;
+    const isOtherKey = change.key !== undefined && change.key !== this.place.key;
+    return addressOf('keys', { ...this.place, ...(isOtherKey && { tab: '' }), ...change });
   }
 
   /** Loads what the address names. @param {Place} next */
@@ -108,16 +113,18 @@ export class KeysPage {
     const { place } = this;
     const keeps = (/** @type {(keyof Place)[]} */ ...names) =>
       next.table === place.table && names.every((name) => next[name] === place[name]);
-    const isSameList = keeps('prefix', 'search', 'filter', 'sort');
+    const isSameRows = keeps('prefix', 'search', 'filter', 'time', 'from', 'to', 'zone');
+    const isSameList = isSameRows && keeps('sort');
     const isSamePage = isSameList && keeps('after');
-    const left = this.address({});
+    const left = this.address({ tab: '' });
+    closeValueMenu();
     if (!keeps('search')) showSearch(this.searchBox, next.search);
     // The browser's Back button changes the filter while its field may have the focus.
     const input = /** @type {HTMLInputElement | null} */ (document.querySelector('#filter input'));
     if (input !== null && next.filter !== place.filter) input.value = keyText(next.filter);
     this.place = next;
-    if (!keeps('prefix')) [this.columns, this.sample] = [new Map(), { fields: new Map() }];
-    if (!keeps('prefix', 'search', 'filter')) {
+    if (!keeps('prefix')) this.columns = new Map();
+    if (!isSameRows) {
       this.total = undefined;
       // The bars are dimmed until they fit the new address.
       for (const card of this.cards.values()) card.isBusy = true;
@@ -131,7 +138,8 @@ export class KeysPage {
     if (!isSamePage) document.getElementById('rows')?.scrollTo({ top: 0 });
     if (!isSamePage || !keeps('columns') || (next.key === '' && keeps('fields'))) void load(this);
     else if (!keeps('fields')) void loadTypes(this);
-    if (keeps('key')) return;
+    if (isSamePage && !keeps('split')) void loadTimeline(this);
+    if (keeps('key')) return showTab(this.panel);
     // On a phone, the list and the key take turns, and the focus must not be on what is hidden or gone.
     queueMicrotask(() => {
       const { activeElement, body } = document;
@@ -141,17 +149,21 @@ export class KeysPage {
     });
     this.panel.close();
     this.panel = new KeyPanel(this, next.key);
+    showTab(this.panel);
   }
 
   /** The table was closed, opened, or switched to another topic. The open key has a watch of its own. */
   reload() {
     this.quotedNumbers.clear();
+    this.timeline.question = '';
     void load(this);
   }
 
   /** Loads the rows that the table's status tells of, if no watch does. @param {import('./api.js').Table} before the last status */
   observe(before) {
     const table = this.host.table();
+    // The node finds the fields with times in a sample of the rows, so an empty table has none yet.
+    if (table && String(table.timeFields) !== String(before.timeFields)) return void load(this, true);
     if (table === undefined || this.live !== undefined || !this.host.isLive) return;
     const hasFirstRows = before.keys === 0 && Boolean(table.keys);
     if (hasFirstRows || (before.hiddenOffsets && !table.hiddenOffsets)) void load(this, true);
@@ -168,7 +180,9 @@ export class KeysPage {
     this.loading.abort();
     this.download.stop?.abort();
     clearTimeout(this.searchBox.timer);
+    this.timeline.loading.abort();
     closeCellEditor();
+    closeValueMenu();
     this.panel.close();
     follow(this);
   }
@@ -186,7 +200,7 @@ export async function load(page, isUpdate = false) {
   page.loading.abort();
   page.loading = new AbortController();
   const { signal } = page.loading;
-  const { host, place, sample, completion } = page;
+  const { host, place, completion } = page;
   if (noRightNote(host.table()) !== undefined) {
     page.list = undefined;
     return follow(page);
@@ -199,10 +213,9 @@ export async function load(page, isUpdate = false) {
     [startMs, page.isBuilding] = [performance.now(), isForRows];
     host.render();
   };
-  const options = { signal, sample, format: host.table()?.format.value, onBuilding: () => waitForColumns(true) };
+  const options = { ...host.options(signal), onBuilding: () => waitForColumns(true) };
   try {
     const found = await readPage(place, pageKeys, options);
-    if (place.search === '') learnFields(sample.fields, found.rows);
     learnNames(completion, found.rows);
     const before = new Map(isUpdate ? page.list?.rows.map((row) => [row.key, row]) : []);
     page.changed = new Map(found.rows.map((row) => [row.key, changedCells(before.get(row.key), row)]));
@@ -214,9 +227,10 @@ export async function load(page, isUpdate = false) {
       page.hasObjects = found.rows.filter(({ fields }) => fields).length > found.rows.length / 2;
     page.problem = undefined;
     void loadTypes(page);
+    void loadTimeline(page);
     // The user is about to correct a filter that finds nothing.
     if (found.rows.length === 0 && place.filter !== '' && completion.known.size === 0) {
-      const all = { ...place, search: '', filter: '', sort: '', after: '' };
+      const all = { ...place, ...unfiltered };
       readPage(all, pageKeys, options).then(
         ({ rows }) => learnNames(completion, rows),
         () => {},
@@ -250,6 +264,8 @@ export async function load(page, isUpdate = false) {
     page.isResting = false;
     if (page.isStale && page.live !== undefined) void load(page, true);
   }, restMs);
+  if ([place.from, place.to, place.filter].some((text) => text.includes('now')))
+    void pause(Math.max(restMs, clockEveryMs), signal).then(() => !signal.aborted && page.live && load(page, true));
   follow(page);
   host.render();
 }
@@ -260,7 +276,7 @@ export function follow(page) {
   // The node would refuse the same request again.
   const isRefused = problem !== undefined && !(problem instanceof TypeError);
   const isWanted = !page.isClosed && host.isLive && page.showsRows && noRightNote(host.table()) === undefined;
-  const query = isWanted && !isRefused ? watchParameters(page.place) : undefined;
+  const query = isWanted && !isRefused ? watchParameters(page.place, host.context()) : undefined;
   if (query === page.live?.query) return;
   page.live?.stop.abort();
   page.live = undefined;

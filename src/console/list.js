@@ -1,23 +1,23 @@
 // What the pages with keys and with changes have in common.
+import { addressOf } from './address.js';
 import { keyText } from './api.js';
-import { h, shortTime, verbatim } from './dom.js';
+import { h, verbatim } from './dom.js';
 import { keyFields, keyLabel } from './key-label.js';
 import { linkedKey } from './misfit-key.js';
 import { beginsWith, prefixesOf } from './rights.js';
+import { shortTime } from './time.js';
 import { preview } from './value.js';
 
 /**
  * The choice of a table and a prefix.
  * @param {string} page
  * @param {import('./app.js').Host} host
- * @param {{ table: string, prefix: string, search?: string, filter?: string, sort?: string, columns?: string, fields?: string }} chosen
+ * @param {import('./address.js').Place} place
  * @param {...import('./dom.js').Child} more
  */
-export function toolbar(page, host, { table, prefix, search, filter, sort, columns, fields }, ...more) {
-  const kept = Object.entries({ search, filter, sort, columns, fields }).map(([name, value]) =>
-    value ? `&${name}=${value}` : '',
-  );
-  const within = (/** @type {string} */ keys) => `#/${page}/${table}?prefix=${keys}${kept.join('')}`;
+export function toolbar(page, host, place, ...more) {
+  const { table, prefix } = place;
+  const within = (/** @type {string} */ keys) => addressOf(page, { ...place, prefix: keys, after: '', key: '', tab: '' });
   const narrow = (/** @type {string} */ text) => location.replace(within(encodeURIComponent(text)));
   const [tables, shown] = [host.tables(), host.table()];
   const isRecords = shown?.rows === 'records';
@@ -54,10 +54,10 @@ export function toolbar(page, host, { table, prefix, search, filter, sort, colum
  * Keys with the beginning of their values. Arrow keys go from key to key.
  * @param {(import('./api.js').Entry & { event?: string, reason?: string, difference?: () => Node[] })[]} entries
  * @param {(key: string) => string} address
- * @param {import('./api.js').Table | undefined} table
+ * @param {import('./time.js').Context} context
  * @param {string} [current]
  */
-export function entryTable(entries, address, table, current) {
+export function entryTable(entries, address, { table, zone }, current) {
   const names = keyFields(entries.map(({ key }) => key));
   const titles = ['Key', 'Value', 'Version', 'Written', 'Expires'].map((title, at) =>
     h('th', { scope: 'col', 'data-type': at === 0 && names !== '' && names }, title),
@@ -81,8 +81,8 @@ export function entryTable(entries, address, table, current) {
         ? h('td.difference', difference())
         : h('td', event === 'delete' ? h('span.muted', reason) : preview(entry)),
       h('td', `${partition}-${offset}`),
-      h('td', shortTime(timestamp)),
-      h('td', expiresAt !== undefined && shortTime(expiresAt)),
+      h('td', shortTime(timestamp, zone)),
+      h('td', expiresAt !== undefined && shortTime(expiresAt, zone)),
     );
   });
   return h('table.keys', { onkeydown: moveFocus }, h('thead', h('tr', titles)), h('tbody', rows));

@@ -2,17 +2,17 @@
 import { ApiError, keyParameter, keyText, parseEntries, request } from './api.js';
 import { jsonOf } from './conditions.js';
 import { fieldsOf, itemsOf, membersOf } from './fields.js';
-import { learnFields, numberAdvice, searchedFields, searchFilters } from './search.js';
+import { searchFilters } from './search.js';
+import { isTimeField } from './time.js';
 import { compact } from './value.js';
-import { splitConditions } from './where.js';
+import { relativeTime } from './where.js';
 
 /**
- * @typedef {{ table: string, prefix: string, search: string, filter: string, sort: string, after: string }} Search all percent-encoded
+ * @typedef {import('./address.js').Place} Search
  * @typedef {{ rows: import('./fields.js').Row[], next: string | undefined, characters: number, count?: number, notJson?: number,
  *   hints?: { code: string, field: string, message: string }[], index?: string | null, examined?: number, completeSince?: string, sent: Sent }} Page
  * @typedef {{ path: string, body?: string }} Sent a request
- * @typedef {{ fields: import('./search.js').TextFields, scope?: string | undefined }} Sample `scope` is the prefix and the filter of the rows that had the fields
- * @typedef {{ signal: AbortSignal, format: string | undefined, sample: Sample, onBuilding?: () => void }} Options `onBuilding` runs before a query is tried again
+ * @typedef {import('./time.js').Context & { signal: AbortSignal, onBuilding?: () => void }} Options `onBuilding` runs before a query is tried again
  */
 
 export const buildingNote =
@@ -20,47 +20,59 @@ export const buildingNote =
 /** Producers give many records the same millisecond. */
 export const newestFirst = encodeURIComponent('-$record.time,-$record.offset');
 const attemptsMax = 30;
-const sampleRows = 1_000;
+export const timeAdvice = 'Write a time such as 2026-03-01 14:30, now or now-2h.';
 
 /** Without a search, a filter and an order, a scan also shows the values that are not JSON. @param {Search} search */
-export function isQuery({ search, filter, sort }) {
-  return search !== '' || filter !== '' || sort !== '';
+export function isQuery(search) {
+  return isNarrowed(search) || search.sort !== '';
 }
 
-/** The filter as JSON. Throws if its syntax is wrong. @param {Search} search */
-function whereOf({ filter }) {
-  return jsonOf(splitConditions(keyText(filter)));
+/** @param {Search} search */
+export function isNarrowed({ search, filter, from, to }) {
+  return search + filter + from + to !== '';
 }
 
-/** The filters for the text in the search box. @param {Search} search @param {Options} options @returns {Promise<string[]>} */
-async function textFilters(search, options) {
-  if (search.search === '') return [];
-  const { sample } = options;
-  const scope = `${search.prefix}&${search.filter}`;
-  if (sample.scope !== scope) {
-    const { rows } = pageOf(await query({ ...search, search: '' }, { limit: sampleRows }, options), 'json');
-    // The filter alone matches nothing.
-    if (rows.length === 0) return [];
-    learnFields(sample.fields, rows);
-    sample.scope = scope;
-  }
-  const fields = searchedFields(sample.fields);
-  if (fields.length > 0) return searchFilters(keyText(search.search), fields);
-  sample.scope = undefined;
-  throw new Error(`These rows have no field with text to search. ${numberAdvice}`);
+/** The field of the histogram and the range. The node lists a row's own times before `$record.time`. @param {Search} search @param {Options['table']} table */
+export function timeFieldOf({ time }, table) {
+  return keyText(time) || table?.timeFields?.[0];
 }
 
-/** For a watch that sends every change to the result. It leaves out the search, so typing does not restart it. @param {Search} search */
-export function watchParameters(search) {
-  const where = encodeURIComponent(whereOf(search));
-  // A long filter does not fit into a URL.
-  const isFiltered = search.filter !== '' && where.length <= 4_000;
+/** The filter bar as JSON, in which times without an offset get that of the zone. Throws if its syntax is wrong. @param {Search} search @param {import('./time.js').Context} context */
+function whereOf({ filter }, { table, zone }) {
+  const inZone = (/** @type {string} */ json) => {
+    const time = zone.read(json.slice(1, -1));
+    return time ? `"${zone.text(time.ms, time.fraction)}"` : json;
+  };
+  return jsonOf(keyText(filter), (field, json) =>
+    zone.name !== 'UTC' && isTimeField(table, field) ? json.replace(/"\d{4}-\d\d-\d\d[T ][\d:.]+"/g, inZone) : json,
+  );
+}
+
+/** The filters for the range of time. Throws if it is wrong. @param {Search} search @param {Options} options */
+function rangeFilters(search, { table, zone }) {
+  const field = timeFieldOf(search, table);
+  return Object.entries({ $gte: keyText(search.from), $lt: keyText(search.to) }).flatMap(([name, text]) => {
+    if (text === '') return [];
+    if (field === undefined) throw new Error('The address has a range of time, but this table has no field with times.');
+    const time = zone.read(text);
+    if (!time && !relativeTime.test(text)) throw new Error(`“${text}” is not a time. ${timeAdvice}`);
+    const bound = time ? zone.text(time.ms, time.fraction) : { $now: text.slice(3) || '0s' };
+    return JSON.stringify({ [field]: { [name]: bound } });
+  });
+}
+
+/** The parameters of a watch that sends every change to the result. It leaves out the search and the range, so they do not restart it. @param {Search} search @param {import('./time.js').Context} context */
+export function watchParameters(search, context) {
+  const json = whereOf(search, context);
+  const where = encodeURIComponent(json);
+  // A long filter does not fit into a URL, and a watch refuses relative times.
+  const isFiltered = search.filter !== '' && where.length <= 4_000 && !json.includes('"$now"');
   return `table=${search.table}&prefix=${search.prefix}${isFiltered ? `&where=${where}` : ''}`;
 }
 
 /** @param {Search} search @param {number} limit @param {Options} options */
 export async function readPage(search, limit, options) {
-  const { signal, format } = options;
+  const { signal } = options;
   const { table, prefix, sort, after } = search;
   if (isQuery(search)) {
     const order = sort === '' ? undefined : keyText(sort).split(',');
@@ -69,7 +81,7 @@ export async function readPage(search, limit, options) {
   // A prefix goes by bytes, and so its keys are found fastest in their order.
   const range = `${prefix ? `&prefix=${prefix}` : '&order=key'}${after && `&after=${after}`}`;
   const path = `/rpc/scan?table=${table}&limit=${limit}${range}`;
-  return pageOf({ text: await (await request(path, { signal })).text(), sent: { path } }, format);
+  return pageOf({ text: await (await request(path, { signal })).text(), sent: { path } }, options.table?.format.value);
 }
 
 /** @param {Search} search @param {Options} options */
@@ -109,9 +121,11 @@ export function undecodedNote(hints) {
 async function query(search, members, options, also) {
   const { signal, onBuilding } = options;
   const path = `/rpc/query?table=${search.table}${search.prefix && `&prefix=${search.prefix}`}`;
-  const filters = [whereOf(search), also ?? '{}', ...(await textFilters(search, options))];
+  const own = [whereOf(search, options), ...rangeFilters(search, options), ...searchFilters(keyText(search.search))];
+  const filters = [...own, also ?? '{}'].filter((each) => each !== '{}');
+  const where = filters.length > 1 ? `{"$and":[${filters}]}` : (filters[0] ?? '{}');
   // The filter stays text, so that its numbers keep their digits.
-  const body = `{"where":${jsonOf(filters.filter((each) => each !== '{}'))},${JSON.stringify(members).slice(1)}`;
+  const body = `{"where":${where},${JSON.stringify(members).slice(1)}`;
   const headers = { 'Content-Type': 'application/json' };
   for (let attempt = 1; ; attempt += 1) {
     try {

@@ -2,6 +2,7 @@
 import { parseEntries, request } from './api.js';
 import { count, h, pause, rowCount } from './dom.js';
 import { fieldsOf, itemsOf, membersOf } from './fields.js';
+import { cellView } from './time.js';
 import { compact, fieldView } from './value.js';
 
 /**
@@ -94,20 +95,20 @@ function searchOf({ relation: { table, key, on, sort }, values = [], where }, ta
   });
   if (key) return `key=${encodeURIComponent(`{${members}}`)}`;
   const filter = where ? `{"$and":[{${members}},${where}]}` : `{${members}}`;
-  return `filter=${encodeURIComponent(filter)}${sort ? `&sort=${encodeURIComponent(sort.join())}` : ''}`;
+  return `q=${encodeURIComponent(filter)}${sort ? `&sort=${encodeURIComponent(sort.join())}` : ''}`;
 }
 
-/** @param {Related[]} all @param {import('./api.js').Table[]} tables */
-export function relatedView(all, tables) {
+/** @param {Related[]} all @param {import('./api.js').Table[]} tables @param {import('./time.js').Zone} zone */
+export function relatedView(all, tables, zone) {
   return h(
     'div',
     { id: 'related' },
-    all.map((related) => relationView(related, tables)),
+    all.map((related) => relationView(related, tables, zone)),
   );
 }
 
-/** @param {Related} related @param {import('./api.js').Table[]} tables */
-function relationView(related, tables) {
+/** @param {Related} related @param {import('./api.js').Table[]} tables @param {import('./time.js').Zone} zone */
+function relationView(related, tables, zone) {
   const { name, relation, rows, isCut, values, problem } = related;
   const { table, on } = relation;
   const total = `${isCut ? 'More than ' : ''}${rowCount(rows.length)}`;
@@ -125,7 +126,7 @@ function relationView(related, tables) {
       rows.length > 0 && h('a', { href: `#/keys/${table}?${searchOf(related, tables)}` }, `Open in ${table} →`),
     ),
     problem === undefined ? rows.length === 0 && h('p.hint', none) : h('p.problem', problem),
-    rows.length > 0 && gridOf(shown, name),
+    rows.length > 0 && gridOf(shown, name, { table: tables.find((each) => each.table === table), zone }),
     (isCut || shown.length < rows.length) &&
       h(
         'p.hint',
@@ -135,8 +136,8 @@ function relationView(related, tables) {
   );
 }
 
-/** @param {string[]} rows @param {string} label */
-function gridOf(rows, label) {
+/** @param {string[]} rows @param {string} label @param {import('./time.js').Context} context */
+function gridOf(rows, label, context) {
   const fields = rows.map((row) => (row.startsWith('{"') ? membersOf(row) : new Map()));
   const names = [...new Set(fields.flatMap((each) => [...each.keys()]))].filter(
     (name) => !/^\$(included|decodeError)$/.test(name),
@@ -152,7 +153,7 @@ function gridOf(rows, label) {
             row.size > 0 && h('span.bad', 'not decoded '),
             fieldView(row.get('$decodeError') ?? rows[i]),
           )
-        : shown.map((name) => h('td', fieldView(row.get(name)))),
+        : shown.map((name) => h('td', cellView(row.get(name), name, context))),
     ),
   );
   const head = shown.map((name) => h('th', { scope: 'col' }, name));

@@ -8,7 +8,9 @@ import { keyFields, keyLabel } from './key-label.js';
 import { load } from './keys.js';
 import { isMisfit, linkedKey } from './misfit-key.js';
 import { may } from './rights.js';
+import { cellView } from './time.js';
 import { fieldView, preview } from './value.js';
+import { offerValue } from './value-menu.js';
 
 /**
  * @typedef {import('./fields.js').Row} Row
@@ -16,9 +18,13 @@ import { fieldView, preview } from './value.js';
  * @typedef {{ table: import('./api.js').Table, toggle: (field: string) => void }} View `toggle` opens or closes a card
  */
 
+/** A longer value would not fit into an address. */
+const filteredLengthMax = 4_000;
+
 /** In a table of records, the time heads each row, and not the key. @param {Row[]} rows @param {KeysPage} page @param {View} view */
 export function rowTable(rows, page, view) {
   const { shownNames: names, isRecords, changed, isBusy } = page;
+  const context = page.host.context();
   const types = names.map((name) => page.typeOf(name));
   const ownKeys = rows.map((row) => (isRecords ? cellsOf(row).get(recordKey)?.json : keyOf(row)) ?? 'null');
   const fieldsOfKeys = keyFields(ownKeys.filter((key) => key !== 'null' || !isRecords));
@@ -29,7 +35,7 @@ export function rowTable(rows, page, view) {
     const cells = names.map((name, at) => {
       const json = cellsOf(row).get(name)?.json;
       const edit = editorOf(page, view.table, row, name);
-      const shown = isKey(name) ? recordKeyView(json, fieldsOfKeys !== '') : fieldView(json);
+      const shown = isKey(name) ? recordKeyView(json, fieldsOfKeys !== '') : cellView(json, name, context);
       const classes = [
         types[at] === 'number' && 'number',
         isKey(name) && 'own-key',
@@ -37,13 +43,17 @@ export function rowTable(rows, page, view) {
       ];
       const onclick = (/** @type {{ currentTarget: Element }} */ { currentTarget }) => edit?.(currentTarget);
       const label = `Edit ${name} of ${keyText(key)}`;
+      const offer = (/** @type {{ currentTarget: HTMLElement }} */ { currentTarget: opener }) =>
+        json && getSelection()?.isCollapsed && offerValue(page, { field: name, json, opener, href });
+      const canFilter = name !== '' && json !== undefined && json.length <= filteredLengthMax;
+      const value = canFilter ? h('span.pick', { tabindex: -1, onclick: offer }, shown) : shown;
       return h(
         'td',
         { class: classes.filter(Boolean).join(' '), title: json?.slice(0, 1_000) },
-        edit ? h('button.cell', { type: 'button', tabindex: -1, 'aria-label': label, onclick }, shown) : shown,
+        edit ? h('button.cell', { type: 'button', tabindex: -1, 'aria-label': label, onclick }, shown) : value,
       );
     });
-    const label = isRecords ? timeLabel(row) : keyLabel(keyText(key), fieldsOfKeys !== '');
+    const label = isRecords ? timeLabel(row, context) : keyLabel(keyText(key), fieldsOfKeys !== '');
     return h(
       'tr',
       { id: `row-${key}-${row.partition}`, onclick: opening(href) },
@@ -90,10 +100,10 @@ export function recordKeyView(json = 'null', isNamed = false) {
   return json.startsWith('"') ? keyLabel(JSON.parse(json), false) : keyLabel(json, isNamed);
 }
 
-/** A narrow screen breaks it after the date. @param {Row} row */
-export function timeLabel(row) {
-  const time = JSON.parse(cellsOf(row).get(recordTime)?.json ?? 'null');
-  return time === null ? row.key : [h('span.part', time.slice(0, 11)), h('span.part', time.slice(11))];
+/** @param {Row} row @param {import('./time.js').Context} context */
+export function timeLabel(row, context) {
+  const json = cellsOf(row).get(recordTime)?.json ?? 'null';
+  return json === 'null' ? row.key : cellView(json, recordTime, context);
 }
 
 /** The head of a column. @param {string} name @param {string} type @param {KeysPage} page @param {View} view */
@@ -128,8 +138,12 @@ function title(name, type, page, { toggle }) {
   );
 }
 
-/** Arrow keys go from key to key, and to the cells that can be edited. @param {KeyboardEvent & { target: Element }} event */
+/** Arrow keys go from key to key, and to the values, on which Enter is a click. @param {KeyboardEvent & { target: HTMLElement }} event */
 function moveFocus(event) {
+  if (event.key === 'Enter' && event.target.matches('.pick')) {
+    event.preventDefault();
+    event.target.click();
+  }
   const step = { ArrowDown: 1, ArrowUp: -1, ArrowRight: 1, ArrowLeft: -1 }[event.key];
   const cell = /** @type {HTMLTableCellElement | null} */ (event.target.closest('td, th'));
   const row = cell?.closest('tr');
@@ -138,7 +152,7 @@ function moveFocus(event) {
   const line = isVertical
     ? [...(row.parentElement?.children ?? [])].map((each) => each.children[cell.cellIndex])
     : [...row.cells];
-  const stops = line.flatMap((each) => each?.querySelector('a, button') ?? []);
+  const stops = line.flatMap((each) => each?.querySelector('a, button, .pick') ?? []);
   const next = /** @type {HTMLElement | undefined} */ (stops[stops.indexOf(event.target) + step]);
   if (next !== undefined || isVertical) event.preventDefault();
   next?.focus();

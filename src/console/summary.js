@@ -1,12 +1,14 @@
-// Asks the node what a column holds: its most frequent values, or how many numbers lie in each range.
+// Asks the node what a column holds: its most frequent values, or how many numbers or times lie in each range.
 import { ApiError } from './api.js';
 import { cellsOf } from './cells.js';
 import { readGroups } from './query.js';
 import { rangesOf } from './ranges.js';
+import { isTimeField } from './time.js';
+import { readBars, readExtent } from './time-counts.js';
 
 /**
  * @typedef {{ top: { json: string, rows: number }[], isWhole: boolean, isTooMany?: boolean, note?: string | undefined }} Values
- * @typedef {{ ranges: { from: string, to: string, rows: number }[], min: string, max: string, average: number }} Histogram
+ * @typedef {{ ranges: { from: string, to: string, rows: number }[], min?: string, max?: string, average?: number }} Histogram
  * @typedef {{ values: Values, histogram?: Histogram, hasChoice?: boolean }} Summary with a histogram, `values` has what is no number
  * @typedef {(members: object, also?: string) => ReturnType<typeof readGroups>} Ask
  */
@@ -29,6 +31,7 @@ const counted = { $count: {} };
  * @returns {Promise<Summary>}
  */
 export async function readSummary(search, field, { wantsRanges, shown }, options) {
+  if (isTimeField(options.table, field)) return readTimes(search, field, options);
   /** @type {Ask} */
   const ask = (members, also) => readGroups(search, members, also && `{${JSON.stringify(field)}:${also}}`, options);
   const readTop = () => readValues(ask, field, valuesMax);
@@ -56,6 +59,18 @@ export async function readSummary(search, field, { wantsRanges, shown }, options
   };
 }
 
+/** @param {import('./query.js').Search} search @param {string} field @param {import('./query.js').Options} options @returns {Promise<Summary>} */
+async function readTimes(search, field, options) {
+  const { span, timeless, distant } = await readExtent(search, field, options);
+  const missing = timeless + distant > 0 && `Not drawn: ${timeless} without a time, ${distant} far from the others.`;
+  const values = { top: [], isWhole: true, note: missing || undefined };
+  if (span === undefined) return { values };
+  const { bars } = await readBars(search, { field, span, barsMax: 32 }, options);
+  const { zone } = options;
+  const ranges = bars.map(({ from, to, rows }) => ({ from: zone.text(from), to: zone.text(to), rows }));
+  return { values, histogram: { ranges } };
+}
+
 /** @param {Ask} ask @param {string} operators */
 async function readRows(ask, operators) {
   const { groups } = await ask({ group: { values: { rows: counted } } }, operators);
@@ -63,7 +78,7 @@ async function readRows(ask, operators) {
 }
 
 /** @param {Ask} ask @param {string} field @param {number} limit @param {string} [operators] @returns {Promise<Values>} */
-async function readValues(ask, field, limit, operators) {
+export async function readValues(ask, field, limit, operators) {
   const name = field === 'rows' ? 'count' : 'rows';
   const members = { group: { by: [field], values: { [name]: counted } }, sort: [`-${name}`], limit: limit + 1 };
   try {

@@ -3,7 +3,7 @@ import { login } from './api.js';
 import { button, h } from './dom.js';
 
 /** @param {string} text */
-function quoted(text) {
+export function quoted(text) {
   return `'${text.replaceAll("'", String.raw`'\''`)}'`;
 }
 

@@ -7,7 +7,6 @@ import { isMisfit } from './misfit-key.js';
 /** @typedef {Map<string, boolean>} QuotedNumbers whether a field's texts are numbers by their schema, as decimals and longs are */
 
 export const numberPattern = /^-?(0|[1-9]\d*)(\.\d+)?(e[-+]?\d+)?$/i;
-const timePattern = /^"\d{4}-\d\d-\d\d([T ]\d\d:\d\d[\d:.]*(Z|[-+][\d:]+)?)?"$/;
 /** @type {Record<string, string>} */
 const typesByStart = { '"': 'text', '[': 'list', '{': 'object', t: 'boolean', f: 'boolean' };
 
@@ -16,10 +15,9 @@ export function typeOf(rows, name, quotedNumbers) {
   const types = new Set(
     valuesOf(rows, name).map((json) => {
       if (quotedNumbers.get(name) && isQuotedNumber(json)) return 'number';
-      return timePattern.test(json) ? 'time' : (typesByStart[json.charAt(0)] ?? 'number');
+      return typesByStart[json.charAt(0)] ?? 'number';
     }),
   );
-  if (types.has('text')) types.delete('time');
   return types.size > 1 ? 'mixed' : ([...types][0] ?? '');
 }
 
@@ -42,6 +40,7 @@ function isQuotedNumber(json = '') {
 export async function learnTypes(about, { rows, names, quotedNumbers, signal }) {
   const { table, format, rows: kind, keep } = about;
   const mayHaveSchema = format.value === 'auto' && (kind === 'records' || keep || rows.some(({ schema }) => schema));
+  for (const [name, type] of Object.entries(about.types ?? {})) if (type === 'number') quotedNumbers.set(name, true);
   if (!mayHaveSchema && !/^(registry|connect|debezium|avro|protobuf|msgpack|cbor)/.test(format.value)) return false;
   let hasFound = false;
   for (const name of names) {

@@ -19,8 +19,23 @@ const word = new RegExp(
   'g',
 );
 const listed = new RegExp(String.raw`(?:^|,)\s*(?:(-?)(${quoted})\s*(?=,|$)|([^,]*))`, 'g');
+/** A time such as `now` or `now-1h`. */
+export const relativeTime = /^now(?:([-+]\d+)(s|mo|m|h|d|w|y))?$/;
+/** Each level may take two of the 16 that a node allows. */
+const depthMax = 6;
+const pastedTime = String.raw`\d{4}-\d\d-\d\d \d\d:\d\d[\d:.]*(?:Z|[-+][\d:]+)?`;
+const tokenValue = String.raw`${quoted}|\[(?:${quoted}|[^"])*?\]|${pastedTime}|(?:[^\s()]|\([^\s()]*\))*`;
+const token = new RegExp(
+  String.raw`^(?:[()]|(?:${quoted}|[^\s=<>()]+?)(?:\s+(?:${operator})\s*|${operator})(?:${tokenValue})(?=[\s)]|$)|(?:or|and)(?=[\s({]|$)|[^\s)]+)`,
+  'i',
+);
 
-/** The conditions in the filter bar, where spaces or `and` separate them. @param {string} text */
+/**
+ * @typedef {(condition: string, why: string) => Error} Refusal makes the error to throw
+ * @typedef {(field: string, json: string) => string} Adjust may change the constant of a comparison
+ */
+
+/** The conditions in the filter of an earlier release's link, where spaces or `and` separate them. @param {string} text */
 export function splitConditions(text) {
   if (text.trimStart().startsWith('{')) return [text];
   return (text.match(word) ?? []).filter((each) => each.toLowerCase() !== 'and');
@@ -39,15 +54,137 @@ export function splitFields(text) {
  */
 export function filterOf(conditions, refusal) {
   const filters = conditions.map((each) => conditionOf(each.trim(), (why) => refusal(each.trim().slice(0, 80), why)));
-  return filters.length > 1 ? `{"$and":[${filters.join()}]}` : (filters[0] ?? '{}');
+  return joined('$and', filters);
 }
 
-/** @param {string} condition @param {(why: string) => Error} refusal */
-function conditionOf(condition, refusal) {
+/** @param {string} name @param {string[]} filters */
+function joined(name, filters) {
+  return filters.length > 1 ? `{"${name}":[${filters.join()}]}` : (filters[0] ?? '{}');
+}
+
+/** Splits an expression into conditions, filters in JSON, parentheses, `and` and `or`. @param {string} text */
+function tokensOf(text) {
+  const tokens = [];
+  for (let rest = text.trim(); rest !== ''; rest = rest.slice(tokens.at(-1)?.length).trimStart())
+    tokens.push(rest.startsWith('{') ? leadingObject(rest) : (token.exec(rest)?.[0] ?? rest));
+  return tokens;
+}
+
+/** @param {string} text */
+function leadingObject(text) {
+  let depth = 0;
+  for (const { 0: found, index } of text.matchAll(new RegExp(`${quoted}|[{}]`, 'gs'))) {
+    depth += found === '{' ? 1 : found === '}' ? -1 : 0;
+    if (depth === 0) return text.slice(0, index + 1);
+  }
+  return text;
+}
+
+/**
+ * The filter as JSON for an expression of the filter bar or of `--filter`. `and`, or a space, binds more tightly than `or`.
+ * @param {string} text
+ * @param {Refusal} refusal
+ * @param {Adjust} [adjust]
+ */
+export function expressionOf(text, refusal, adjust = (_, json) => json) {
+  const tokens = tokensOf(text);
+  const refused = (/** @type {string} */ why) => refusal(text.trim().slice(0, 80), why);
+  const quoteAdvice = 'Put a value that has parentheses in double quotes.';
+  let at = 0;
+  /** @param {number} depth @returns {string} */
+  const group = (depth) => {
+    if (depth > depthMax) throw refused(`Parentheses may be nested up to ${depthMax} levels deep.`);
+    /** @type {string[][]} */
+    const branches = [[]];
+    for (let next = tokens[at++]; next !== undefined || depth > 0; next = tokens[at++]) {
+      if (next === undefined) throw refused('A ( is not closed.');
+      if (next === ')' && depth === 0) throw refused(`A ) closes nothing. ${quoteAdvice}`);
+      if (next === ')') break;
+      const own = (/** @type {string} */ why) => refusal(String(next).slice(0, 80), why);
+      if (/^or$/i.test(next)) branches.push([]);
+      else if (next === '(') branches.at(-1)?.push(group(depth + 1));
+      else if (/^[^"[{]*\([^)]*$/.test(next)) throw own(`Parentheses go around whole conditions. ${quoteAdvice}`);
+      else if (!/^and$/i.test(next)) branches.at(-1)?.push(conditionOf(next, own, adjust));
+    }
+    if ((depth > 0 || branches.length > 1) && branches.some((each) => each.length === 0))
+      throw refused('Write a condition on both sides of "or", and between parentheses.');
+    return joined(
+      '$or',
+      branches.map((each) => joined('$and', each)),
+    );
+  };
+  return group(0);
+}
+
+/** The parts of an expression that must all hold. With an `or` outside of parentheses, it has one part. @param {string} text */
+export function termsOf(text) {
+  /** @type {string[]} */
+  const terms = [];
+  let [depth, start, end] = [0, 0, 0];
+  for (const each of tokensOf(text)) {
+    const at = text.indexOf(each, end);
+    if (depth === 0) start = at;
+    if (depth === 0 && /^or$/i.test(each)) return [`(${text.trim()})`];
+    end = at + each.length;
+    depth += each === '(' ? 1 : each === ')' ? -1 : 0;
+    if (depth === 0 && !/^and$/i.test(each)) terms.push(text.slice(start, end));
+  }
+  return depth === 0 ? terms : [text];
+}
+
+/** Replaces the relative times of an expression. @param {string} text @param {(relative: string) => string} fix returns the time for `now-1h` */
+export function withFixedTimes(text, fix) {
+  let [fixed, end] = ['', 0];
+  for (const each of tokensOf(text)) {
+    const at = text.indexOf(each, end);
+    fixed += text.slice(end, at);
+    end = at + each.length;
+    const [, , sign = '', value = ''] = parts.exec(each) ?? [];
+    if (each.startsWith('{'))
+      fixed += each.replace(/\{\s*"\$now"\s*:\s*"(-?)\+?(\w+)"\s*\}/g, (_, minus, by) => `"${fix(`now${minus || '+'}${by}`)}"`);
+    else fixed += /^[<>]/.test(sign) && relativeTime.test(value.trim()) ? each.replace(/now[-+\w]*$/, fix) : each;
+  }
+  return fixed;
+}
+
+/** Returns an expression that means what this filter meant in a link of an earlier release. @param {string} old */
+export function translated(old) {
+  const conditions = splitConditions(old);
+  const attempt = (/** @type {(refusal: Refusal) => string} */ parse) => {
+    try {
+      return parse(() => new Error());
+    } catch {
+      return undefined;
+    }
+  };
+  const meant = attempt((refusal) => filterOf(conditions, refusal));
+  if (meant === undefined || meant === attempt((refusal) => expressionOf(old, refusal))) return old;
+  const spelled = conditions.map((each) => {
+    if (each.startsWith('{')) return each;
+    const { field, sign, json } = comparisonOf(each.trim(), (why) => new Error(why));
+    return JSON.stringify(field) + sign + json;
+  });
+  return spelled.join(' ');
+}
+
+/** Only an expression has `adjust`, and only there is `now` a time. @param {string} condition @param {(why: string) => Error} refusal @param {Adjust} [adjust] */
+function conditionOf(condition, refusal, adjust) {
   if (condition.startsWith('{')) {
     if (parses(condition)) return condition;
     throw refusal('A filter that begins with { must be JSON, with names in double quotes.');
   }
+  const { field, sign, name, given, json } = comparisonOf(condition, refusal);
+  let constant = adjust && !(sign in textOperators) ? adjust(field, json) : json;
+  if (adjust && /^[<>]/.test(sign) && /^now($|[-+])/.test(given)) {
+    if (!relativeTime.test(given))
+      throw refusal('Write a time such as now-15m, with one of the units s m h d w mo y. Put a text in double quotes.');
+    constant = `{"$now":"${given.slice(3) || '0s'}"}`;
+  }
+  return `{${JSON.stringify(field)}:{"${name}":${constant}}}`;
+}
+
+/** @param {string} condition @param {(why: string) => Error} refusal */
+function comparisonOf(condition, refusal) {
   const [, field = '', sign = '', rest = ''] = parts.exec(condition) ?? [];
   if (field === '') {
     throw refusal('Write a field, one of = != < <= > >= ^= ~=, and a value. Put what has spaces in double quotes.');
@@ -65,7 +202,7 @@ function conditionOf(condition, refusal) {
   if (name === undefined) throw refusal('A list goes only with = or !=.');
   const isLiteral = !(sign in textOperators) && literal.test(value);
   const isAsTyped = isList || isLiteral || (value.startsWith('"') && parses(value));
-  return `{${JSON.stringify(nameOf(field.trimEnd()))}:{"${name}":${isAsTyped ? value : JSON.stringify(value)}}}`;
+  return { field: nameOf(field.trimEnd()), sign, name, given, json: isAsTyped ? value : JSON.stringify(value) };
 }
 
 /** @param {string} text @returns {string} */

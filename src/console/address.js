@@ -1,0 +1,50 @@
+// The address of a page. It has everything that decides what the page shows. Keys may have any bytes, so its values stay percent-encoded.
+import { keyText } from './api.js';
+import { translated } from './where.js';
+
+/** These parameters say how `bitacora explore` reads a topic. */
+export const settingNames = /** @type {const} */ (['keyFormat', 'valueFormat', 'rows', 'since', 'types']);
+const names = /** @type {const} */ ([
+  ...['prefix', 'search', 'filter', 'time', 'from', 'to', 'split', 'sort', 'columns', 'fields'],
+  ...['after', 'key', 'tab', 'zone'],
+  ...settingNames,
+]);
+
+/** @typedef {Record<'table' | typeof names[number], string>} Place `columns` have cards, `fields` are shown, and `time` is the field of the histogram */
+
+/** This change of a place shows all rows. */
+export const unfiltered = { search: '', filter: '', from: '', to: '', sort: '', after: '' };
+
+/** Reads `#/PAGE/TABLE?PARAMETERS`. The filter is in `q`. Links of earlier releases have it in `filter`, in a syntax with times in UTC. @param {string} hash */
+export function readAddress(hash) {
+  const [path = '', query = ''] = hash.slice(1).split('?');
+  const [, page = '', table = ''] = path.split('/');
+  const values = new Map(query.split('&').map((each) => /** @type {[string, string]} */ (each.split(/=(.*)/s))));
+  const value = (/** @type {string} */ name) => canonical(values.get(name) ?? '');
+  const place = /** @type {Place} */ (Object.fromEntries(names.map((name) => [name, value(name)])));
+  place.table = canonical(table);
+  if (place.filter !== '') place.zone ||= 'UTC';
+  place.filter = value('q') || encodeURIComponent(translated(keyText(place.filter)));
+  return { page, place };
+}
+
+/** @param {string} page @param {Partial<Place>} place */
+export function addressOf(page, place) {
+  const parts = names.flatMap((name) => (place[name] ? `${name === 'filter' ? 'q' : name}=${place[name]}` : []));
+  return `#/${page}/${place.table}${parts.length > 0 ? '?' : ''}${parts.join('&')}`;
+}
+
+/** Returns the present address with a change. @param {Partial<Place>} change */
+export function changedAddress(change) {
+  const { page, place } = readAddress(location.hash);
+  return addressOf(page, { ...place, ...change });
+}
+
+/** Returns the parameter as links have it, however somebody has typed it. @param {string} parameter */
+function canonical(parameter) {
+  try {
+    return encodeURIComponent(decodeURIComponent(parameter));
+  } catch {
+    return parameter;
+  }
+}

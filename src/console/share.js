@@ -1,0 +1,101 @@
+// The buttons at the top of a table's pages: the zone of all times, and the link to the view.
+import { addressOf, changedAddress, readAddress } from './address.js';
+import { keyText } from './api.js';
+import { button, copyButton, h, openDialog, show, verbatim } from './dom.js';
+import { Zone } from './time.js';
+import { isoText } from './time-picker.js';
+import { withFixedTimes } from './where.js';
+
+/** The browser keeps the last choice for addresses that name no zone. */
+export const zoneStorageName = 'bitacora-zone';
+
+/** @param {import('./app.js').Host} host @param {import('./explore.js').Explore | undefined} explore */
+export function viewButtons({ zone }, explore) {
+  const label = `Time zone: ${zone.name}`;
+  return [
+    button(zone.name, () => chooseZone(zone), { id: 'zone', title: label, 'aria-label': label }),
+    button('Share', () => share(zone, explore)),
+  ];
+}
+
+/** @param {Zone} zone */
+function chooseZone(zone) {
+  const own = Intl.DateTimeFormat().resolvedOptions().timeZone;
+  const all = Intl.supportedValuesOf('timeZone');
+  const input = /** @type {HTMLInputElement} */ (h('input', { ...verbatim, list: 'zones', placeholder: 'Asia/Tokyo' }));
+  const choose = (/** @type {string} */ name) => {
+    localStorage.setItem(zoneStorageName, name);
+    dialog.close();
+    location.assign(changedAddress({ zone: encodeURIComponent(name) }));
+  };
+  const onsubmit = (/** @type {SubmitEvent} */ event) => {
+    event.preventDefault();
+    const typed = input.value.trim().replaceAll(' ', '_');
+    const name = all.find((each) => `/${each}`.toLowerCase().endsWith(`/${typed.toLowerCase()}`)) ?? typed;
+    if (Zone.named(name)) return choose(name);
+    input.setCustomValidity('No zone has this name. Write one such as Europe/Madrid.');
+    input.reportValidity();
+  };
+  input.oninput = () => input.setCustomValidity('');
+  const choice = (/** @type {string} */ text, /** @type {string} */ name) =>
+    button(text, () => choose(name), { 'aria-pressed': String(name === zone.name) });
+  const options = all.map((value) => h('option', { value }));
+  const dialog = openDialog(
+    'Time zone',
+    h('p', `All times are in ${zone.name}, and so are those that you type without an offset.`),
+    h('div.actions', choice('UTC', 'UTC'), own !== 'UTC' && choice(`This browser: ${own}`, own)),
+    h(
+      'form',
+      { onsubmit },
+      h('label', 'Another zone', input),
+      h('datalist', { id: 'zones' }, options),
+      h(
+        'div.actions',
+        h('button.primary', 'Apply'),
+        button('Cancel', () => dialog.close()),
+      ),
+    ),
+  );
+}
+
+/** @param {Zone} zone @param {import('./explore.js').Explore | undefined} explore */
+async function share(zone, explore) {
+  const { page, place } = readAddress(location.hash);
+  place.zone = encodeURIComponent(zone.name);
+  const nowMs = Date.now();
+  const fix = (/** @type {string} */ text) => {
+    const ms = zone.moment(text, nowMs);
+    return text.startsWith('now') && !Number.isNaN(ms) ? isoText(ms) : text;
+  };
+  const texts = [fix(keyText(place.from)), fix(keyText(place.to)), withFixedTimes(keyText(place.filter), fix)];
+  const [from = '', to = '', filter = ''] = texts.map(encodeURIComponent);
+  // Chats end a link at some of these characters, and shells differ in how they quote others.
+  const [relative = '', fixed = ''] = [place, { ...place, from, to, filter }].map((each) =>
+    addressOf(page, each).replace(/[!'()*\\]/g, (sign) => `%${sign.charCodeAt(0).toString(16).toUpperCase()}`),
+  );
+  const commandView = await explore?.commandView();
+  const body = h('div');
+  const draw = (/** @type {string} */ address) =>
+    show(
+      body,
+      commandView?.(address),
+      h('h3', explore ? 'In this browser' : 'Link'),
+      h('pre.value', { tabindex: 0, role: 'region', 'aria-label': 'Link' }, `${location.origin}/${address}`),
+      h('div.actions', copyButton('Copy the link'), h('span.hint', 'It has no token.')),
+    );
+  draw(fixed);
+  const onchange = (/** @type {{ target: HTMLInputElement }} */ { target }) => draw(target.checked ? fixed : relative);
+  const dialog = openDialog(
+    'Share this view',
+    fixed !== relative &&
+      h(
+        'div.choices',
+        h('label', h('input', { type: 'checkbox', checked: true, onchange }), 'Fix the times, so that others see the same rows later'),
+      ),
+    body,
+    h(
+      'div.actions',
+      button('Close', () => dialog.close()),
+    ),
+  );
+}

@@ -1,0 +1,133 @@
+// Shows and reads times in the zone of the page. A shown time always has its offset, so it means the same wherever it is pasted.
+import { h } from './dom.js';
+import { fieldView } from './value.js';
+import { relativeTime } from './where.js';
+
+export const dayMs = 86_400_000;
+/** @type {Record<string, number>} */
+export const unitMs = { s: 1e3, m: 6e4, h: 36e5, d: dayMs, w: 7 * dayMs, mo: 30 * dayMs, y: 365 * dayMs };
+/** @type {Record<string, number>} */
+const epochDigits = { epoch_s: 0, epoch_ms: 3, epoch_us: 6, epoch_ns: 9 };
+const timePattern = /^(\d{4}-\d\d-\d\d)(?:[T ](\d\d)(?::(\d\d)(?::(\d\d)(\.\d+)?)?)? ?(Z|[-+]\d\d(?::?\d\d)?)?)?$/i;
+
+export class Zone {
+  /** Throws a `RangeError` if the browser knows no such zone. @param {string} name */
+  constructor(name) {
+    this.name = name;
+    this.format = new Intl.DateTimeFormat('en-US', { timeZone: name, timeZoneName: 'longOffset' });
+  }
+
+  /** Returns undefined if the browser knows no such zone. @param {string} name */
+  static named(name) {
+    try {
+      return new Zone(name);
+    } catch {
+      return undefined;
+    }
+  }
+
+  /** The offset counts whole minutes, because a filter takes no others. @param {number} ms */
+  offsetMs(ms) {
+    return this.name === 'UTC' ? 0 : offsetOf(this.format.format(ms).split('GMT')[1]);
+  }
+
+  /** The time that clocks in the zone show, as if it were UTC. @param {number} ms */
+  wall(ms) {
+    return ms + this.offsetMs(ms);
+  }
+
+  /** In the hour that occurs twice, it returns the first moment. A skipped time counts by the offset before. @param {number} wall */
+  instant(wall) {
+    const [before, after] = [wall - this.offsetMs(wall - dayMs), wall - this.offsetMs(wall + dayMs)];
+    return this.wall(before) !== wall && this.wall(after) === wall ? after : before;
+  }
+
+  /** Returns the date, the time and the offset. @param {number} ms @param {string} [fraction] of the second, with its point */
+  parts(ms, fraction = '') {
+    if (!(ms > -6.2e13 && ms < 2.534e14)) return [String(ms), '', ''];
+    const offset = this.offsetMs(ms);
+    const wall = new Date(ms + offset).toISOString();
+    const suffix = offset === 0 ? 'Z' : (offset < 0 ? '-' : '+') + new Date(Math.abs(offset)).toISOString().slice(11, 16);
+    return [wall.slice(0, 10), wall.slice(11, 19) + fraction, suffix];
+  }
+
+  /** 2026-12-24 13:01:42+01:00 @param {number} ms @param {string} [fraction] */
+  text(ms, fraction) {
+    const [date, time, offset] = this.parts(ms, fraction);
+    return `${date} ${time}${offset}`.trim();
+  }
+
+  /** Reads a time. Without an offset, it is one of this zone. Returns undefined for other text. @param {string} text */
+  read(text) {
+    const [, date, hour = '00', minute = '00', second = '00', fraction = '', offset] = timePattern.exec(text) ?? [];
+    const wall = Date.parse(`${date}T${hour}:${minute}:${second}Z`);
+    // The browser would take February 30 for a day of March.
+    if (Number.isNaN(wall) || (hour !== '24' && !new Date(wall).toISOString().startsWith(`${date}`))) return undefined;
+    return { ms: offset === undefined ? this.instant(wall) : wall - offsetOf(offset), fraction };
+  }
+
+  /** Reads a time, or one such as now-1h. Returns NaN for other text. @param {string} text */
+  moment(text, nowMs = Date.now()) {
+    const [isRelative, amount = '0', unit = 's'] = relativeTime.exec(text) ?? [];
+    const time = this.read(text);
+    return isRelative ? shifted(nowMs, Number(amount), unit) : Number(time?.ms) + 1000 * Number(time?.fraction);
+  }
+}
+
+export const utc = new Zone('UTC');
+
+/** @param {string} [text] such as +01:00 */
+function offsetOf(text = '') {
+  const [, sign, hours = 0, minutes = 0] = /^([-+])(\d\d):?(\d\d)?/.exec(text) ?? [];
+  return (sign === '-' ? -6e4 : 6e4) * (Number(hours) * 60 + Number(minutes));
+}
+
+/** Months and years go by the calendar, and end at the last day of a shorter month. @param {number} ms @param {number} amount @param {string} unit */
+export function shifted(ms, amount, unit) {
+  if (unit !== 'mo' && unit !== 'y') return ms + amount * Number(unitMs[unit]);
+  const date = new Date(ms);
+  const day = date.getUTCDate();
+  date.setUTCMonth(date.getUTCMonth() + amount * (unit === 'y' ? 12 : 1));
+  return date.getUTCDate() === day ? date.getTime() : date.setUTCDate(0);
+}
+
+/** Whether queries compare the field as a time. @param {import('./api.js').Table | undefined} table @param {string} field */
+export function isTimeField(table, field) {
+  return Boolean(table?.timeFields?.includes(field)) || (field === '$record.time' && table?.rows === 'records');
+}
+
+/** The time that a value stands for, with all its digits. Returns undefined if it is none. @param {string} json @param {string} [type] of its field */
+export function timeOf(json, type = '') {
+  const text = json.replace(/^"|"$/g, '');
+  const digits = epochDigits[type];
+  const [, whole, decimals = ''] = /^(-?\d{1,20})(?:\.(\d{1,9}))?$/.exec(text) ?? [];
+  if (digits === undefined || whole === undefined) return utc.read(text);
+  const length = digits + decimals.length;
+  const [units, second] = [BigInt(whole + decimals), 10n ** BigInt(length)];
+  const rest = ((units % second) + second) % second;
+  const ms = Number((units - rest) / second) * 1000;
+  const fraction = length === 0 ? '' : `.${String(rest).padStart(length, '0')}`;
+  return ms > -6.2e13 && ms < 2.534e14 ? { ms, fraction } : undefined;
+}
+
+/** @typedef {{ table: import('./api.js').Table | undefined, zone: Zone }} Context */
+
+/** The time in a cell. Returns undefined for other values, and for dates, which have no zone. @param {string | undefined} json @param {string} field @param {Context['table']} table */
+export function cellTime(json, field, table) {
+  const isShown = json !== undefined && isTimeField(table, field) && !/^"\d{4}-\d\d-\d\d"$/.test(json);
+  return isShown ? timeOf(json, table?.types?.[field]) : undefined;
+}
+
+/** What a list shows of a field. A narrow screen breaks a time after its date. @param {string | undefined} json @param {string} field @param {Context} context */
+export function cellView(json, field, { table, zone }) {
+  const found = cellTime(json, field, table);
+  if (found === undefined) return fieldView(json);
+  const [date, time, offset] = zone.parts(found.ms, found.fraction);
+  return h('time', `${date} `, h('span.clock', time, h('span.muted', offset)));
+}
+
+/** Shows the time for today, and else the date. @param {number} ms @param {Zone} zone */
+export function shortTime(ms, zone) {
+  const [date, time] = zone.parts(ms);
+  return h('time', { title: zone.text(ms) }, zone.parts(Date.now())[0] === date ? time : date);
+}
