@@ -7,7 +7,7 @@ import { escaped } from './escapes.ts';
 import { askNode, NodeError, nodeFlags, olderNode } from './node-request.ts';
 import { csvDump, type DumpEntry } from './rows/csv-dump.ts';
 import { shown } from './rows/row.ts';
-import { filterOf, notJsonNote, sinceNotes, whereFlag } from './where.ts';
+import { filterFlags, filterOf, notJsonNote, sinceNotes } from './where.ts';
 
 type DumpFlags = ValuesOf<typeof nodeFlags> & { readonly where: string | undefined };
 
@@ -23,7 +23,7 @@ export const dumpCommand = command({
   summary: 'print a table as JSON lines or CSV, which "load" reads back',
   flags: {
     format: { type: oneOf('jsonl', 'csv'), default: 'jsonl', help: 'Format of the output.' },
-    where: whereFlag,
+    ...filterFlags,
     node,
     table,
     token,
@@ -38,7 +38,7 @@ export const dumpCommand = command({
     "bitacora dump --where category=bikes --where 'price<500'",
   ],
   async run({ flags }, { output, note }) {
-    const where = flags.where.length > 0 ? filterOf(flags.where) : undefined;
+    const where = flags.where.length + flags.filter.length > 0 ? filterOf(flags.where, flags.filter) : undefined;
     const pages = entryPages({ ...flags, where, json: false }, note);
     for await (const text of flags.format === 'csv' ? csvDump(pages) : jsonLinesDump(pages)) {
       await output.write(output.isTerminal ? escaped(Buffer.from(text), 'terminal', '\n\t') : text);

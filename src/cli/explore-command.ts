@@ -4,7 +4,7 @@ import { kafkaOptions } from '../kafka/settings/kafka-options.ts';
 import { withRenewal } from '../kafka/settings/renewal.ts';
 import { systemClock } from '../runtime/clock.ts';
 import { createLogger } from '../runtime/logger.ts';
-import { integer } from '../runtime/options/option-types.ts';
+import { integer, type OptionType } from '../runtime/options/option-types.ts';
 import { readOptions, UsageError } from '../runtime/options/read-options.ts';
 import { withCommas } from '../runtime/with-commas.ts';
 import { nodeConfig } from '../server/config.ts';
@@ -19,6 +19,16 @@ import { loginFault } from './login-fault.ts';
 const readTimeoutMs = 30_000;
 /** Not the port of a node, so that `bitacora start` can run beside it. */
 const defaultPort = 8092;
+
+const viewAddress: OptionType<string> = {
+  label: 'the address of a view, such as #/keys/orders',
+  placeholder: 'ADDRESS',
+  // The address goes into a link and into the header of a redirect, which take only printable ASCII.
+  parse: (text) =>
+    /^#?(\/(?:keys|changes)\/.+)$/s
+      .exec(text)?.[1]
+      ?.replace(/[^!-~]+/g, (other) => Buffer.from(other).toString('hex').replace(/../g, '%$&')),
+};
 
 /** These mean the same as for a node. */
 const nodeOptions = {
@@ -43,6 +53,10 @@ export const exploreCommand = command({
       type: integer(0, 65535),
       defaultNote: `${defaultPort}, or a free one if that is taken`,
       help: 'Port of the console, on 127.0.0.1. 0: any free one.',
+    },
+    open: {
+      type: viewAddress,
+      help: 'The view to open in place of the list of topics. "Share" in the console gives it.',
     },
     noBrowser: { help: 'Only print the link. Without a terminal, no browser is opened anyway.' },
     ...nodeOptions,
@@ -70,11 +84,17 @@ export const exploreCommand = command({
     const connection = withRenewal(config.kafka, environment, logger, systemClock);
     const registry = config.schemaRegistry && renewedRegistry(environment, logger);
     const { startExplorer } = await import('../server/explore/explorer.ts');
-    const explorer = await startExplorer({ config, connection, registry, port: flags.port, defaultPort, logger }).catch(
-      async (error: Error) => {
-        throw (await loginFault(error.cause, 'list the topics', connection)) ?? error;
-      },
-    );
+    const explorer = await startExplorer({
+      config,
+      connection,
+      registry,
+      port: flags.port,
+      view: flags.open,
+      defaultPort,
+      logger,
+    }).catch(async (error: Error) => {
+      throw (await loginFault(error.cause, 'list the topics', connection)) ?? error;
+    });
     try {
       const signal = context.interrupted();
       const topics = `${withCommas(explorer.topicCount)} topic${explorer.topicCount === 1 ? '' : 's'}`;

@@ -20,6 +20,7 @@ export const queryCommand = command({
   examples: [
     "bitacora query --where category=bikes --where 'price<500' --sort -price",
     "bitacora query --where 'name~=mountain' --fields sku,name --limit all --csv",
+    "bitacora query --filter 'ts>now-1h (level=error or ms>900)'",
     'bitacora query --table orders --where status=open --include customer,lines',
     'bitacora query --group category --count --sum price --sort -sum_price',
     'bitacora query --where level=error --every ts=1h --zone Europe/Madrid',

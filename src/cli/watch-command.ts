@@ -6,7 +6,7 @@ import { printableJson } from './escapes.ts';
 import { NodeError, nodeFlags } from './node-request.ts';
 import { NodeStream } from './node-stream.ts';
 import { queryFlags } from './query/flags.ts';
-import { filterOf, whereFlag } from './where.ts';
+import { filterFlags, filterOf } from './where.ts';
 
 interface WatchEvent {
   readonly event: 'put' | 'delete' | 'reset' | 'synced' | 'bookmark';
@@ -19,7 +19,7 @@ export const watchCommand = command({
   path: ['watch'],
   summary: 'print changes to keys as they happen',
   takes: '[PREFIX]',
-  flags: { where: whereFlag, fields: queryFlags.fields, raw: rawFlag, ...nodeFlags },
+  flags: { ...filterFlags, fields: queryFlags.fields, raw: rawFlag, ...nodeFlags },
   notes: [
     'Each line is "put", the key and the value, or "delete" and the key, with tabs between them. Press Ctrl-C to stop.',
     'With --where, a key whose value stops matching is printed as "delete".',
@@ -31,7 +31,7 @@ export const watchCommand = command({
     "bitacora watch --where category=bikes --where 'price<500' --fields sku,price",
   ],
   async run({ flags, positionals: [prefix] }, { output, note, interrupted }) {
-    const where = flags.where.length > 0 ? filterOf(flags.where) : undefined;
+    const where = flags.where.length + flags.filter.length > 0 ? filterOf(flags.where, flags.filter) : undefined;
     if (flags.fields.flat().some((name) => name.includes(','))) {
       throw new UsageError('a watch cannot choose a field with a comma in its name: leave --fields out');
     }

@@ -1,14 +1,22 @@
-import { filterOf as filterInShortSyntax } from '../console/where.js';
+import { expressionOf, filterOf as filterInShortSyntax } from '../console/where.js';
 import { text } from '../runtime/options/option-types.ts';
 import { UsageError } from '../runtime/options/read-options.ts';
 
 export { splitFields } from '../console/where.js';
 
-export const whereFlag = {
+const where = {
   type: text(/^.+$/s, 'a condition, such as category=bikes', 'CONDITION'),
   many: true,
   help: 'A field, one of = != < <= > >= ^= (begins with) ~= (contains), and a value; or a whole filter in JSON. All conditions must hold.',
 } as const;
+
+const filter = {
+  type: text(/\S/, 'conditions, such as "level=error or ms>900"', 'EXPRESSION'),
+  many: true,
+  help: 'Conditions as in the filter bar of the console: with "and", "or", parentheses and times such as ts>now-1h.',
+} as const;
+
+export const filterFlags = { where, filter };
 
 export const notJsonNote = 'Some values are not JSON. They match no query.';
 
@@ -19,11 +27,13 @@ export function sinceNotes(completeSince: string | undefined): string[] {
   return [`Records from before ${time} may be missing: the table keeps only the newest ones.`];
 }
 
-/** The filter, as JSON, for the values of `--where`. Throws a `UsageError`. */
-export function filterOf(conditions: readonly string[]): string {
-  return filterInShortSyntax(conditions, (condition, why) => {
+/** The filter, as JSON, for the values of `--where` and `--filter`. Throws a `UsageError`. */
+export function filterOf(conditions: readonly string[], filters: readonly string[] = []): string {
+  const refusal = (start: string) => (condition: string, why: string) => {
     // The shell takes `<500` away as a redirection.
     const shell = /[=<>{]/.test(condition) ? '' : " Quote it for the shell: 'price<500'";
-    return new UsageError(`--where is ${JSON.stringify(condition)}. ${why}${shell}`);
-  });
+    return new UsageError(`${start} ${JSON.stringify(condition)}. ${why}${shell}`);
+  };
+  const expressions = filters.map((each) => expressionOf(each, refusal('--filter has')));
+  return filterInShortSyntax([...conditions, ...expressions], refusal('--where is'));
 }

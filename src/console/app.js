@@ -128,7 +128,13 @@ function takeToken() {
 async function enterMode(mode) {
   if (mode !== 'explore' || app.explore !== undefined) return;
   const { Explore } = await import('./explore.js');
-  const pages = new Explore({ render: () => render(), zone: () => app.host.zone, open, begin, pollSoon: () => app.pollSoon() });
+  const pages = new Explore({
+    render: () => render(),
+    zone: () => app.host.zone,
+    open,
+    begin,
+    pollSoon: () => app.pollSoon(),
+  });
   await pages.start();
   app.explore = pages;
 }

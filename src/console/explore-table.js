@@ -146,7 +146,8 @@ export function observeTopic(at, tables, askedAtMs) {
   if (at?.opening === undefined || at.phase === 'asking' || askedAtMs < at.sinceMs) return;
   const before = at.phase;
   const table = tables.find((each) => each.table === at.topic);
-  const sourceOf = (/** @type {import('./api.js').Table} */ { rows, format, types }) => JSON.stringify([rows, format, types]);
+  const sourceOf = (/** @type {import('./api.js').Table} */ { rows, format, types }) =>
+    JSON.stringify([rows, format, types]);
   // Another tab has opened the table anew, so the settings and the rows on this page are outdated.
   if (table && (before === 'closed' || sourceOf(table) !== sourceOf(at.table ?? table))) return reopen(at);
   // The guess had no sample, because the topic was empty or an open transaction hid its records.
@@ -231,7 +232,8 @@ function settingsForm(at, opening) {
     return h('label', { id: `choice-${name}` }, title, h('select', { 'aria-label': title, onchange }, options));
   };
   const named = (/** @type {string[]} */ names) => Object.fromEntries(names.map((name) => [name, name]));
-  const reset = () => choose(at, Object.fromEntries(['keyFormat', 'valueFormat', 'rows', 'types'].map((name) => [name])));
+  const reset = () =>
+    choose(at, Object.fromEntries(['keyFormat', 'valueFormat', 'rows', 'types'].map((name) => [name])));
   const isChosen = Object.keys(choicesOf(at.topic)).some((name) => name !== 'since');
   return h(
     'div.topic-settings',

@@ -34,7 +34,10 @@ export function typesButton({ settings, preview }, choose) {
     };
     const dialog = openDialog(
       'Types of fields',
-      h('p', 'A field with a type compares, sorts and groups as a time or a number. Its stored values stay as they are.'),
+      h(
+        'p',
+        'A field with a type compares, sorts and groups as a time or a number. Its stored values stay as they are.',
+      ),
       names.length === 0 && h('p.hint', 'The newest values have no fields.'),
       h(
         'div.choices',

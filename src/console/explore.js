@@ -90,14 +90,20 @@ export class Explore {
     /** @type {{ words: string[], needsLogin: boolean } | undefined} */
     const command = await json('/explore/command').catch(() => undefined);
     return (/** @type {string} */ address) => {
-      if (command === undefined) return [h('p.problem', '“bitacora explore” does not respond, so its command is missing.')];
-      const words = [...command.words, '--open', address].map((word) => (/^[\w./:-]+$/.test(word) ? word : quoted(word)));
-      const note = command.needsLogin ? 'It has no secrets, so your colleague adds their own login.' : 'It has no secrets.';
+      if (command === undefined)
+        return [h('p.problem', '“bitacora explore” does not respond, so its command is missing.')];
+      const words = [...command.words, '--open', address].map((word) =>
+        /^[\w./:-]+$/.test(word) ? word : quoted(word),
+      );
+      const note = command.needsLogin
+        ? 'It has no secrets, so your colleague adds their own login.'
+        : 'It has no secrets.';
       return [
         h('h3', 'On another machine'),
         h('pre.value', { tabindex: 0, role: 'region', 'aria-label': 'Command' }, words.join(' ')),
         h('div.actions', copyButton('Copy the command'), h('span.hint', note)),
-        /[?&]since=/.test(address) && h('p.hint', '“Since” counts from when the command runs, so it may leave out rows that you see.'),
+        /[?&]since=/.test(address) &&
+          h('p.hint', '“Since” counts from when the command runs, so it may leave out rows that you see.'),
       ];
     };
   }

@@ -84,7 +84,9 @@ function offer(state, input, isAsked) {
   const sought = (typed ?? '').replace(/^"/, '').toLowerCase();
   const place = (/** @type {string} */ name) => Math.min(1, name.toLowerCase().indexOf(sought));
   const names =
-    typed === undefined || (/^(or|and|)$/i.test(typed) && !isAsked) ? [] : [...state.known].filter((name) => place(name) >= 0);
+    typed === undefined || (/^(or|and|)$/i.test(typed) && !isAsked)
+      ? []
+      : [...state.known].filter((name) => place(name) >= 0);
   state.offers = names.sort((a, b) => place(a) - place(b)).slice(0, offersMax);
   const rest = /^[^\s=<>!^~)]*/.exec(input.value.slice(caret))?.[0] ?? '';
   state.word = { start: caret - (typed ?? '').length, end: caret + rest.length };

@@ -97,7 +97,12 @@ export function historyView(own) {
     h(
       'ol.versions',
       versions.map((version, i) =>
-        h('li', heading(version, panel.host.zone), changes(version, versions[i + 1], format), actions(own, version, format)),
+        h(
+          'li',
+          heading(version, panel.host.zone),
+          changes(version, versions[i + 1], format),
+          actions(own, version, format),
+        ),
       ),
     ),
     isLoading && h('p.hint', { role: 'status' }, 'Searching the topic…'),

@@ -88,7 +88,9 @@ function valueDetail(panel, { entry, forms, headers }) {
     h(
       'div.forms',
       { role: 'group', 'aria-label': 'Show the value as' },
-      names.map((name) => button(name, () => chooseTab(panel, name.toLowerCase()), { 'aria-pressed': String(name === chosen) })),
+      names.map((name) =>
+        button(name, () => chooseTab(panel, name.toLowerCase()), { 'aria-pressed': String(name === chosen) }),
+      ),
     ),
     h('div', valueView(forms, chosen)),
     relatedView(panel.related, host.tables(), host.zone),

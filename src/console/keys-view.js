@@ -82,9 +82,7 @@ function listView(page, table) {
   if (noRightNote(table) !== undefined) return h('p.empty', noRightNote(table));
   if (isBuilding && (list === undefined || problem !== undefined)) return h('p.hint', { role: 'status' }, buildingNote);
   if (problem !== undefined) {
-    const all =
-      isQuery(place) &&
-      h('a', { href: page.address(unfiltered) }, 'Show all rows');
+    const all = isQuery(place) && h('a', { href: page.address(unfiltered) }, 'Show all rows');
     return [h('p.problem', { role: 'alert' }, problem.message), all];
   }
   if (list === undefined) return h('p.hint', 'Loading …');
@@ -153,7 +151,9 @@ function rowsView(page, table, list, all) {
         'p',
         { role: 'status' },
         h('strong', counted),
-        notes.map((note) => Boolean(note) && h('span', { class: note === costNote(list) ? 'muted cost' : 'muted' }, note, ' ')),
+        notes.map(
+          (note) => Boolean(note) && h('span', { class: note === costNote(list) ? 'muted cost' : 'muted' }, note, ' '),
+        ),
       ),
       h(
         'div.tools',
@@ -213,7 +213,11 @@ function emptyList(page, shown) {
   const hidden = hiddenNote(shown);
   if (hidden) return h('p.empty', hidden);
   if (page.isRecords)
-    return h('div.empty', h('p', `The table “${table}” has no records.`), h('p', completeNote(completeSince, page.host.zone)));
+    return h(
+      'div.empty',
+      h('p', `The table “${table}” has no records.`),
+      h('p', completeNote(completeSince, page.host.zone)),
+    );
   if (prefix !== '') return h('p.empty', `No key begins with “${keyText(prefix)}”.`);
   if (skipped) {
     const why = `The node has skipped ${skipped.summary}. ${skipped.advice}`;

@@ -265,7 +265,7 @@ export async function load(page, isUpdate = false) {
     if (page.isStale && page.live !== undefined) void load(page, true);
   }, restMs);
   if ([place.from, place.to, place.filter].some((text) => text.includes('now')))
-    void pause(Math.max(restMs, clockEveryMs), signal).then(() => !signal.aborted && page.live && load(page, true));
+    void pause(Math.max(restMs, clockEveryMs), signal).then(() => (signal.aborted ? undefined : page.live && load(page, true)));
   follow(page);
   host.render();
 }

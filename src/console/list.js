@@ -17,7 +17,8 @@ import { preview } from './value.js';
  */
 export function toolbar(page, host, place, ...more) {
   const { table, prefix } = place;
-  const within = (/** @type {string} */ keys) => addressOf(page, { ...place, prefix: keys, after: '', key: '', tab: '' });
+  const within = (/** @type {string} */ keys) =>
+    addressOf(page, { ...place, prefix: keys, after: '', key: '', tab: '' });
   const narrow = (/** @type {string} */ text) => location.replace(within(encodeURIComponent(text)));
   const [tables, shown] = [host.tables(), host.table()];
   const isRecords = shown?.rows === 'records';

@@ -53,7 +53,8 @@ function rangeFilters(search, { table, zone }) {
   const field = timeFieldOf(search, table);
   return Object.entries({ $gte: keyText(search.from), $lt: keyText(search.to) }).flatMap(([name, text]) => {
     if (text === '') return [];
-    if (field === undefined) throw new Error('The address has a range of time, but this table has no field with times.');
+    if (field === undefined)
+      throw new Error('The address has a range of time, but this table has no field with times.');
     const time = zone.read(text);
     if (!time && !relativeTime.test(text)) throw new Error(`“${text}” is not a time. ${timeAdvice}`);
     const bound = time ? zone.text(time.ms, time.fraction) : { $now: text.slice(3) || '0s' };

@@ -2,8 +2,7 @@
 import { addressOf, changedAddress, readAddress } from './address.js';
 import { keyText } from './api.js';
 import { button, copyButton, h, openDialog, show, verbatim } from './dom.js';
-import { Zone } from './time.js';
-import { isoText } from './time-picker.js';
+import { isoText, Zone } from './time.js';
 import { withFixedTimes } from './where.js';
 
 /** The browser keeps the last choice for addresses that name no zone. */
@@ -90,7 +89,11 @@ async function share(zone, explore) {
     fixed !== relative &&
       h(
         'div.choices',
-        h('label', h('input', { type: 'checkbox', checked: true, onchange }), 'Fix the times, so that others see the same rows later'),
+        h(
+          'label',
+          h('input', { type: 'checkbox', checked: true, onchange }),
+          'Fix the times, so that others see the same rows later',
+        ),
       ),
     body,
     h(

@@ -4,7 +4,7 @@ import { cellsOf } from './cells.js';
 import { readGroups } from './query.js';
 import { rangesOf } from './ranges.js';
 import { isTimeField } from './time.js';
-import { readBars, readExtent } from './time-counts.js';
+import { readBars, readExtent } from './timeline.js';
 
 /**
  * @typedef {{ top: { json: string, rows: number }[], isWhole: boolean, isTooMany?: boolean, note?: string | undefined }} Values

@@ -3,6 +3,9 @@ import { h } from './dom.js';
 import { fieldView } from './value.js';
 import { relativeTime } from './where.js';
 
+/** The years between these two moments have four digits. */
+const firstMs = -6.2e13;
+const lastMs = 2.534e14;
 export const dayMs = 86_400_000;
 /** @type {Record<string, number>} */
 export const unitMs = { s: 1e3, m: 6e4, h: 36e5, d: dayMs, w: 7 * dayMs, mo: 30 * dayMs, y: 365 * dayMs };
@@ -44,10 +47,11 @@ export class Zone {
 
   /** Returns the date, the time and the offset. @param {number} ms @param {string} [fraction] of the second, with its point */
   parts(ms, fraction = '') {
-    if (!(ms > -6.2e13 && ms < 2.534e14)) return [String(ms), '', ''];
+    if (!(ms > firstMs && ms < lastMs)) return [String(ms), '', ''];
     const offset = this.offsetMs(ms);
     const wall = new Date(ms + offset).toISOString();
-    const suffix = offset === 0 ? 'Z' : (offset < 0 ? '-' : '+') + new Date(Math.abs(offset)).toISOString().slice(11, 16);
+    const suffix =
+      offset === 0 ? 'Z' : (offset < 0 ? '-' : '+') + new Date(Math.abs(offset)).toISOString().slice(11, 16);
     return [wall.slice(0, 10), wall.slice(11, 19) + fraction, suffix];
   }
 
@@ -107,7 +111,7 @@ export function timeOf(json, type = '') {
   const rest = ((units % second) + second) % second;
   const ms = Number((units - rest) / second) * 1000;
   const fraction = length === 0 ? '' : `.${String(rest).padStart(length, '0')}`;
-  return ms > -6.2e13 && ms < 2.534e14 ? { ms, fraction } : undefined;
+  return ms > firstMs && ms < lastMs ? { ms, fraction } : undefined;
 }
 
 /** @typedef {{ table: import('./api.js').Table | undefined, zone: Zone }} Context */
@@ -130,4 +134,9 @@ export function cellView(json, field, { table, zone }) {
 export function shortTime(ms, zone) {
   const [date, time] = zone.parts(ms);
   return h('time', { title: zone.text(ms) }, zone.parts(Date.now())[0] === date ? time : date);
+}
+
+/** Returns a moment as addresses have it. @param {number} ms */
+export function isoText(ms) {
+  return new Date(Math.max(firstMs, Math.min(lastMs, ms))).toISOString().replace('.000', '');
 }

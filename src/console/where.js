@@ -141,7 +141,10 @@ export function withFixedTimes(text, fix) {
     end = at + each.length;
     const [, , sign = '', value = ''] = parts.exec(each) ?? [];
     if (each.startsWith('{'))
-      fixed += each.replace(/\{\s*"\$now"\s*:\s*"(-?)\+?(\w+)"\s*\}/g, (_, minus, by) => `"${fix(`now${minus || '+'}${by}`)}"`);
+      fixed += each.replace(
+        /\{\s*"\$now"\s*:\s*"(-?)\+?(\w+)"\s*\}/g,
+        (_, minus, by) => `"${fix(`now${minus || '+'}${by}`)}"`,
+      );
     else fixed += /^[<>]/.test(sign) && relativeTime.test(value.trim()) ? each.replace(/now[-+\w]*$/, fix) : each;
   }
   return fixed;

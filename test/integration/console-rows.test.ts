@@ -123,7 +123,7 @@ describe('rows in the console', function () {
   });
 
   it('searches within the filter as the user types, and cancels a search that is outdated', async () => {
-    const isSlow = (request: Request) => request.postData()?.includes('"$contains":"slow"') ?? false;
+    const isSlow = (request: Request) => request.postData()?.includes('"$search":"slow"') ?? false;
     await page.route(/rpc\/query/, (route) => (isSlow(route.request()) ? undefined : route.continue()));
     await open('keys/test?prefix=sku:&filter=category=bikes price<2000');
     await Promise.all([page.waitForRequest(isSlow), box().fill('slow')]);
@@ -132,7 +132,6 @@ describe('rows in the console', function () {
     await expectKeys(found);
     await page.reload();
     await shows(`${found.length} rows`);
-    await shows('Searched in name, category, color, warehouse, tags.');
     expect(await box().inputValue()).to.equal('DONANA porto');
     await box().focus();
     await page.goBack();
@@ -151,8 +150,10 @@ describe('rows in the console', function () {
       await page.goto(`http://127.0.0.1:${guarded.port}/#/keys/test?search=cafe&columns=name`);
       await barOf('name', 'Café 1 row').waitFor();
       await expectKeys([{ key: 'eu:1' }]);
+      await box().fill('us:1');
+      await shows('No row matches.');
       await box().fill('25');
-      await shows('The search finds only text. To find a number, use the filter: price=500.');
+      await expectKeys([{ key: 'eu:1' }]);
     } finally {
       await guarded.stop();
       access.remove();
@@ -244,13 +245,14 @@ describe('rows in the console', function () {
     await page.setViewportSize({ width: 360, height: 740 });
     await put('edit:1', '{"state":"open","note":"first"}');
     await open('keys/test?filter=state=open');
-    await page.getByRole('cell', { name: 'first' }).click();
+    await page.getByRole('cell', { name: 'first' }).click({ position: { x: 2, y: 2 } });
     await button('Edit').click();
     await page.getByRole('textbox', { name: 'Value' }).fill('{"state":"open","note":"second"}');
     await button('Save').click();
     await shows('Saved.');
     await page.getByRole('link', { name: '← Keys' }).click();
-    await page.getByRole('cell', { name: 'second' }).click();
+    await page.getByRole('cell', { name: 'second' }).getByText('second').click();
+    await button('Open the row').click();
     await button('Delete').click();
     await page.getByRole('group', { name: 'Delete this key?' }).getByRole('button', { name: 'Delete' }).click();
     await shows('Deleted.');

@@ -278,6 +278,6 @@ describe('work in the console', function () {
     await Promise.all([page.waitForResponse(/rpc\/watch\?table=test&prefix=$/), link('Changes').click()]);
     produce('asia:1', '{"page":"/x"}', 8);
     produce('eu:2', '{"page":"/c","n":1.10}', 9);
-    await expectTexts(page.locator('tbody td'), ['2023-11-14T22:13:20.009Z', 'eu:2', '{"page":"/c","n":1.10}', '0:4']);
+    await expectTexts(page.locator('tbody td'), ['2023-11-14 22:13:20.009Z', 'eu:2', '{"page":"/c","n":1.10}', '0:4']);
   });
 });

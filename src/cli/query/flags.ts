@@ -4,7 +4,7 @@ import type { ValuesOf } from '../../runtime/options/read-options.ts';
 import { includeFlag } from '../includes.ts';
 import { nodeFlags } from '../node-request.ts';
 import { anyText } from '../value-types.ts';
-import { splitFields, whereFlag } from '../where.ts';
+import { filterFlags, splitFields } from '../where.ts';
 
 export const defaultLimit = 100;
 
@@ -36,7 +36,7 @@ const fieldRanges: OptionType<{ readonly field: string; readonly every: string |
 };
 
 export const queryFlags = {
-  where: whereFlag,
+  ...filterFlags,
   search: {
     type: text(/^.+$/s, 'a word or a phrase', 'WORD'),
     many: true,

@@ -41,7 +41,8 @@ export function questionOf(flags: QueryFlags): Question {
   if (flags.csv && flags.json) throw new UsageError('--csv and --json exclude each other');
   if (flags.csv && flags.live) throw new UsageError('CSV holds one result, so --live goes without --csv. Use --json');
   if (flags.live && limit > queryLimitMax) throw new UsageError(`with --live, --limit may be up to ${queryLimitMax}`);
-  const where = filterOf([...flags.where, ...flags.search.map(($search) => JSON.stringify({ $search }))]);
+  const searches = flags.search.map(($search) => JSON.stringify({ $search }));
+  const where = filterOf([...flags.where, ...searches], flags.filter);
   const { kind, columns, members } = shapeOf(flags);
   const include = includeOf(flags.include);
   if (include !== undefined && kind !== 'entries') {

@@ -17,6 +17,7 @@ import { HttpServer } from '../http/http-server.ts';
 import { tableOpener } from '../tables/opener.ts';
 import { OpenTables } from './open-tables.ts';
 import { enterPath, exploreRoutes } from './routes.ts';
+import { sharedCommand } from './shared-command.ts';
 import { type Opening, Topics } from './topics.ts';
 
 export interface ExplorerOptions {
@@ -27,6 +28,8 @@ export interface ExplorerOptions {
   /** undefined: `defaultPort`, or any free one if that is taken. */
   readonly port: number | undefined;
   readonly defaultPort: number;
+  /** The console's address that the links open, without its `#`. */
+  readonly view?: string | undefined;
   readonly logger: Logger;
 }
 
@@ -67,11 +70,12 @@ export async function startExplorer(options: ExplorerOptions): Promise<Explorer>
   const { tables } = open;
 
   const token = newToken();
+  const entrance = `/#token=${token}${options.view === undefined ? '' : `&open=${options.view}`}`;
   let ticket: string | undefined = randomUUID();
   const redeem = (given: string | undefined): string => {
     if (given === undefined || given !== ticket) return '/';
     ticket = undefined;
-    return `/#token=${token}`;
+    return entrance;
   };
   const only: Entry = {
     name: 'explore',
@@ -82,7 +86,11 @@ export async function startExplorer(options: ExplorerOptions): Promise<Explorer>
   let isListening = false;
   const http: HttpServer = new HttpServer({
     tables,
-    explore: { routes: exploreRoutes({ topics, open, redeem }), valueBytesMax, onUse: (name) => open.use(name) },
+    explore: {
+      routes: exploreRoutes({ topics, open, redeem, command: sharedCommand(config) }),
+      valueBytesMax,
+      onUse: (name) => open.use(name),
+    },
     access: new Access({ only, clusterSecret: undefined, nodeId: host, tables, clock, logger }),
     ...{ host, port: options.port ?? options.defaultPort, anyHost: false, allowedOrigins: [] },
     identity: {
@@ -117,7 +125,7 @@ export async function startExplorer(options: ExplorerOptions): Promise<Explorer>
     await listen(http, options);
     isListening = true;
     const url = `http://${address()}`;
-    const links = { link: `${url}/#token=${token}`, linkForOnce: `${url}${enterPath}?ticket=${ticket}` };
+    const links = { link: url + entrance, linkForOnce: `${url}${enterPath}?ticket=${ticket}` };
     return { ...links, topicCount: names.length, stop };
   } catch (error) {
     await stop();

@@ -7,11 +7,13 @@ import { objectInBody } from '../http/query.ts';
 import { operation, type Route } from '../http/routes.ts';
 import { tableOptions } from '../table-settings.ts';
 import type { OpenTables } from './open-tables.ts';
+import type { SharedCommand } from './shared-command.ts';
 import type { Opening, Topics, Wishes } from './topics.ts';
 
 export interface RouteParts {
   readonly topics: Topics;
   readonly open: OpenTables<Opening>;
+  readonly command: SharedCommand;
   /** Returns the console's address: with the token if the ticket is valid, which it is once. */
   redeem(ticket: string | undefined): string;
 }
@@ -29,7 +31,7 @@ const text: Parameter<string | undefined> = {
 const topicQuery = new Query({ topic: text });
 
 /** What the console asks of `bitacora explore`, besides the API of a node. docs/EXPLORE.md describes it. */
-export function exploreRoutes({ topics, open, redeem }: RouteParts): Record<string, Route> {
+export function exploreRoutes({ topics, open, command, redeem }: RouteParts): Record<string, Route> {
   const described = (id: string, summary: string, mediaType = json) =>
     ({ id, summary, needs: 'login', returns: { mediaType, statuses: { 200: summary } }, errors: [] }) as const;
   return {
@@ -77,6 +79,13 @@ export function exploreRoutes({ topics, open, redeem }: RouteParts): Record<stri
         ...described('config', 'The configuration that serves the open tables.', 'text/yaml'),
         query: new Query({}),
         handle: (call) => send(call, 'text/yaml; charset=utf-8', topics.yaml()),
+      }),
+    },
+    '/explore/command': {
+      GET: operation({
+        ...described('command', 'The command that explores the same Kafka on another machine.'),
+        query: new Query({}),
+        handle: (call) => send(call, json, JSON.stringify(command)),
       }),
     },
     [enterPath]: {

@@ -1,14 +1,12 @@
 import { createRequire } from 'node:module';
 import { expect } from 'chai';
-import { splitConditions } from '../../../../src/console/where.js';
 import { documentOf } from '../../../../src/formats/json/bytes.ts';
 import { Filter } from '../../../../src/formats/query/filter.ts';
 
 // The console's modules are JavaScript, so they have no types here.
 const load = (name: string) => createRequire(import.meta.url)(`../../../../src/console/${name}.js`);
-const [{ rangesOf }, conditions, search, { fieldsOf }] = ['ranges', 'conditions', 'search', 'fields'].map(load);
-const matches = (filter: string, json: string) =>
-  Filter.parse(conditions.jsonOf(splitConditions(filter))).matches(documentOf(json));
+const [{ rangesOf }, conditions, search] = ['ranges', 'conditions', 'search'].map(load);
+const matches = (filter: string, json: string) => Filter.parse(conditions.jsonOf(filter)).matches(documentOf(json));
 
 describe("the console's histograms", () => {
   for (const [min, max, first, last] of [
@@ -44,15 +42,20 @@ describe("a click on one of the console's bars", () => {
       '"null"',
       '""',
       '"and"',
+      '"now"',
+      '"x) or (y"',
       '"a \\" b=c"',
       '{"a":"] x"}',
       '[[1]]',
     ];
-    for (const field of ['a', 'unit price', 'a<b', '{"', 'and']) {
+    for (const field of ['a', 'unit price', 'a<b', '{"', 'and', 'or', 'f(x', '$type']) {
       for (const value of values) {
         const filter = conditions.narrowed('z=1', [conditions.valueCondition(field, value, true)]);
         const found = values.filter((each) => matches(filter, `{"z":1,${JSON.stringify(field)}:${each}}`));
         expect(found, filter).to.deep.equal([value]);
+        const without = conditions.valueCondition(field, value, true, '!=');
+        const left = values.filter((each) => !matches(without, `{${JSON.stringify(field)}:${each}}`));
+        expect(left, without).to.deep.equal([value]);
         expect(conditions.widened(filter, (each: string) => conditions.isAbout(each, field))).to.equal('z=1');
       }
     }
@@ -64,28 +67,12 @@ describe("a click on one of the console's bars", () => {
   });
 
   it('narrows a filter in JSON', () => {
-    expect(conditions.narrowed('{"a":1}', ['b=x'])).to.equal('{"$and":[{"a":1},{"b":{"$eq":"x"}}]}');
+    expect(conditions.narrowed('{"a":1}', ['b=x'])).to.equal('{"a":1} b=x');
   });
 });
 
 describe("the console's search", () => {
-  const fields = new Map();
-  const learn = (value: object) =>
-    search.learnFields(fields, [{ fields: fieldsOf({ valueJson: JSON.stringify(value) }) }]);
-  afterEach(() => fields.clear());
-
-  it('looks in text, also inside arrays and objects', () => {
-    learn({ zip: '41001', n: 1, $a: 'x', tags: ['a'], maker: { name: 'b' }, items: [{ sku: 'c', n: 2 }] });
-    expect(search.searchedFields(fields)).to.deep.equal(['tags', 'maker.name', 'items.sku', 'zip']);
-  });
-
-  it('stays within the limits of a filter, and says which fields it leaves out', () => {
-    learn(Object.fromEntries(Array.from({ length: 40 }, (_, i) => [`f${i}`, 'text'])));
-    expect(search.searchNote(fields)).to.include('f15, but not in 24 more');
-    const finds = (text: string, f3: string) =>
-      matches(conditions.jsonOf(search.searchFilters(text, search.searchedFields(fields))), JSON.stringify({ f3 }));
-    expect([finds('a b c d e f g h', 'hgfedcba'), finds('"a b"', 'b a')]).to.deep.equal([true, false]);
-    const long = 'a b c d e f g h i j k l m';
-    expect([finds(long, long), finds(long, 'a')]).to.deep.equal([true, false]);
+  it('asks for each word, and for words in double quotes together', () => {
+    expect(search.searchFilters('10643 "a b" 10643')).to.deep.equal(['{"$search":"10643"}', '{"$search":"a b"}']);
   });
 });

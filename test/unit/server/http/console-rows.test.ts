@@ -7,7 +7,7 @@ import { filterOf, splitConditions } from '../../../../src/console/where.js';
 const load = (name: string) => createRequire(import.meta.url)(`../../../../src/console/${name}.js`);
 const [{ fieldsOf }, { csvOf }] = ['fields', 'download'].map(load);
 
-describe("the console's filter bar", () => {
+describe('the filter in a link of an earlier release', () => {
   for (const [text, conditions] of Object.entries({
     ' ': [],
     'category=bikes  price<500': ['category=bikes', 'price<500'],

@@ -1,0 +1,195 @@
+import { execFileSync } from 'node:child_process';
+import { expect } from 'chai';
+import type { Browser, BrowserContextOptions, Page } from 'playwright-core';
+import { expectAccessible } from '../support/accessible.ts';
+import { startBrowser } from '../support/browser.ts';
+import { Explored } from '../support/explored.ts';
+import { kafkaName, type OwnKafka, orSkip, ownKafka } from '../support/kafka/kafka.ts';
+import { createTopic, produceRaw } from '../support/kafka/topics.ts';
+import { eventually } from '../support/until.ts';
+
+const hourMs = 3_600_000;
+/** In Madrid, the clocks go back after three hours, so the hour from 02:00 occurs twice. */
+const startMs = Date.parse('2025-10-25T22:00:00Z');
+/** Twelve hours with a line every minute, except in the ninth. Most errors are in the second hour from 02:00. */
+const lines = Array.from({ length: 720 }, (_, i) => {
+  const isError = Math.floor(i / 60) === 3 ? i % 3 !== 0 : i % 45 === 0;
+  const level = isError ? 'error' : i % 7 === 0 ? 'warn' : 'info';
+  return { ts: new Date(startMs + i * 60_000).toISOString(), level, app: i % 2 ? 'pay (eu)' : 'shop', line: i };
+}).filter(({ line }) => Math.floor(line / 60) !== 8);
+const strays = [{ ts: '1970-01-01T00:00:00.000Z' }, { ts: '2999-01-01T00:00:00.000Z' }, { level: 'info' }];
+
+describe(`a night on call in the console, on ${kafkaName}`, function () {
+  this.timeout(240_000);
+  const errors: string[] = [];
+  const started: Explored[] = [];
+  let kafka: OwnKafka;
+  let browser: Browser;
+  let page: Page;
+
+  const explore = async (words: readonly string[]) => {
+    started.push(await Explored.start([...words, '--port', '0']));
+    return started.at(-1)!.process.stdout.trim();
+  };
+  const visit = async (link: string, options: BrowserContextOptions) => {
+    page = await browser.newPage(options);
+    page.on('pageerror', ({ message }) => errors.push(message));
+    page.on('console', (line) => line.text().includes('Content Security Policy') && errors.push(line.text()));
+    await page.goto(link);
+  };
+  const view = (address: string) => `${started[0]!.process.stdout.trim()}&open=${address}`;
+  const button = (name: string | RegExp) => page.getByRole('button', { name, exact: true });
+  const shows = (text: string) => page.getByText(text).first().waitFor();
+  const hasRows = (text: string) => page.locator('#result strong').getByText(text, { exact: true }).waitFor();
+  const shownRows = () => page.locator('#rows tbody tr').allTextContents();
+  const plot = () => page.getByRole('slider', { name: 'Histogram' });
+  const filter = async (text: string) => {
+    await page.getByRole('searchbox', { name: 'Filter' }).fill(text);
+    await page.keyboard.press('Enter');
+  };
+  const produce = (topic: string, values: readonly object[]) =>
+    produceRaw(
+      kafka,
+      topic,
+      values.map((value) => ({ key: 'host-1', value: JSON.stringify(value) })),
+    );
+
+  before(async function () {
+    kafka = await ownKafka(this);
+    browser = await orSkip(this, startBrowser({ hosts: [] }));
+    await createTopic(kafka, 'orders', { config: { 'cleanup.policy': 'compact' } });
+    for (const topic of ['logs', 'fresh']) await createTopic(kafka, topic, { config: { 'cleanup.policy': 'delete' } });
+    const order = (key: string, status: string, author: string) => ({
+      key,
+      value: JSON.stringify({ status }),
+      headers: { 'bitacora-author': author },
+    });
+    const orders = [order('10642', 'paid', 'shop'), order('10643', 'paid', 'shop'), order('10643', 'void', 'bruno')];
+    await produceRaw(kafka, 'orders', orders);
+    await produce('logs', [...strays, ...lines]);
+    await explore([kafka.brokerList]);
+  });
+  afterEach(async () => {
+    for (const context of browser?.contexts() ?? []) await context.close();
+    expect(errors).to.deep.equal([]);
+  });
+  after(async () => {
+    for (const { process } of started) process.child.kill('SIGKILL');
+    await Promise.all([browser?.close(), kafka?.stop()]);
+  });
+
+  it('finds an order and who changed it, then the hour with the most errors, and shares it', async () => {
+    await visit(view('/'), { timezoneId: 'Europe/Madrid' });
+    await page.getByRole('link', { name: 'orders' }).click();
+    await page.getByRole('searchbox', { name: 'Search text' }).fill('10643');
+    await hasRows('1 row');
+    await page.getByRole('link', { name: '10643' }).click();
+    await button('History').click();
+    await shows('by bruno');
+    await page.reload();
+    await shows('by bruno');
+
+    await button('Time zone: UTC').click();
+    await button('This browser: Europe/Madrid').click();
+    await page.getByRole('link', { name: 'Topics' }).click();
+    await page.getByRole('link', { name: 'logs' }).click();
+    await shows('Rows per 15 minutes. 1 row without a time not drawn. 2 rows far from the others not drawn.');
+    await page.getByRole('combobox', { name: 'Split by' }).selectOption('level');
+    await button(/^error \d+$/).click();
+    await expectAccessible(page);
+    await button('Filter for this value').click();
+    await button(/^info \d+$/).waitFor({ state: 'detached' });
+
+    // The user sees which bars are tallest, and drags from the first of them to the last.
+    const bars = await page
+      .locator('#plot rect')
+      .evaluateAll((all) => all.map((each) => each.getBoundingClientRect().toJSON()));
+    const tallest = bars.filter(({ height }) => height > Math.max(...bars.map((bar) => bar.height)) / 2);
+    await page.mouse.move(tallest[0].x + 2, tallest[0].y + 10);
+    await page.mouse.down();
+    await page.mouse.move(tallest.at(-1).x + 2, tallest[0].y + 10);
+    await shows('2025-10-26 02:00+01:00 to 2025-10-26 03:00+01:00');
+    await page.mouse.up();
+    await hasRows('40 rows');
+    await page.locator('#rows').getByText('pay (eu)').first().click();
+    await button('Leave this value out').click();
+    await hasRows('20 rows');
+    expect(await page.getByRole('searchbox', { name: 'Filter' }).inputValue()).to.equal('level=error app!="pay (eu)"');
+    const mine = await shownRows();
+
+    await button('Share').click();
+    const command = (await page.getByRole('region', { name: 'Command' }).textContent())!;
+    await expectAccessible(page);
+    expect(command).to.not.include(started[0]!.token);
+    const words = execFileSync('sh', ['-c', `printf '%s\\n' ${command}`], { encoding: 'utf8' })
+      .trim()
+      .split('\n');
+    expect(words.slice(0, 4)).to.deep.equal(['bitacora', 'explore', kafka.brokerList, '--open']);
+    await visit(await explore(words.slice(2)), { timezoneId: 'Asia/Tokyo', viewport: { width: 390, height: 740 } });
+    await hasRows('20 rows');
+    await button('error 20').waitFor();
+    expect(await shownRows()).to.deep.equal(mine);
+    const third = (await page.locator('#rows tbody tr').nth(2).boundingBox())!;
+    expect(third.y + third.height).to.be.lessThan(740);
+  });
+
+  it('reads a copied time as it was shown, and narrows and widens the time by keyboard', async () => {
+    await visit(view(`/keys/logs?zone=Europe/Madrid&q=line=[150,210]`), {});
+    await hasRows('2 rows');
+    const copied = await page.locator('#rows td time').allTextContents();
+    expect(copied).to.deep.equal(['2025-10-26 02:30:00.000+01:00', '2025-10-26 02:30:00.000+02:00']);
+    await filter(`ts=${copied[0]}`);
+    await hasRows('1 row');
+    await page.getByRole('cell', { name: '210', exact: true }).waitFor();
+    await filter('ts>=2025-10-26 00:00 (ts<2025-10-26 00:03 or line=9)');
+    await hasRows('4 rows');
+    await filter('');
+    await shows('Rows per 15 minutes.');
+    for (const key of ['Home', 'ArrowRight', 'Shift+ArrowRight', 'Enter']) await plot().press(key);
+    await hasRows('30 rows');
+    await button('Zoom out').click();
+    await hasRows('75 rows');
+    await button('Values of ts').click();
+    await button('2025-10-26 00:05:00+02:00 to under 2025-10-26 00:10:00+02:00: 5 rows').click();
+    await hasRows('5 rows');
+  });
+
+  it('stays live in a relative range, which follows the clock and can be fixed for a link', async () => {
+    const at = (agoMs: number) => ({ at: Date.now() - agoMs });
+    await produce('fresh', [at(2 * hourMs), at(60_000)]);
+    await visit(view('/keys/fresh?rows=records&types={}'), {});
+    await button('Types: None').click();
+    await page.getByRole('combobox', { name: 'Type of at' }).selectOption('epoch_ms');
+    await page.getByRole('dialog').getByRole('button', { name: 'Apply' }).click();
+    await hasRows('2 rows');
+    await page.locator('#range-opener').click();
+    await expectAccessible(page);
+    await button('Last hour').click();
+    await hasRows('1 row');
+    // Only the clock brings the second row into the range.
+    await produce('fresh', [at(600_000), at(-3_000)]);
+    await hasRows('3 rows');
+    await eventually(async () => expect(await page.locator('#plot rect').count()).to.equal(3));
+    await button('Share').click();
+    const link = () => page.getByRole('region', { name: 'Link' }).textContent();
+    expect(await link()).to.match(/time=at&from=2[^&]+Z&to=2[^&]+Z&zone=UTC&.*epoch_ms/);
+    await page.getByRole('checkbox', { name: 'Fix the times' }).uncheck();
+    expect(await link()).to.include('from=now-1h&to=now&');
+  });
+
+  it('says what is wrong with a zone or a range in a link', async () => {
+    await visit(view('/keys/logs?zone=Mars&from=noon'), {});
+    await shows('the time zone “Mars”, which does not exist');
+    await shows('“noon” is not a time.');
+  });
+
+  it('leaves the login of a registry out of the shared command', async () => {
+    const registry = `http://127.0.0.1:${started[0]!.port}`;
+    const login = ['--schema-registry-username', 'ana', '--schema-registry-password', 'hunter2'];
+    await explore([kafka.brokerList, '--schema-registry-url', registry, ...login]);
+    expect((await started.at(-1)!.ask('GET', '/explore/command')).json()).to.deep.equal({
+      words: ['bitacora', 'explore', kafka.brokerList, '--schema-registry-url', registry],
+      needsLogin: true,
+    });
+  });
+});
