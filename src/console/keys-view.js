@@ -14,7 +14,7 @@ import { entryTable, toolbar } from './list.js';
 import { buildingNote, isQuery, undecodedNote } from './query.js';
 import { may, noRightNote } from './rights.js';
 import { rowTable } from './rows.js';
-import { searchBox } from './search.js';
+import { searchBox } from './filter.js';
 import { curlView } from './terminal.js';
 import { timelineView } from './timeline-view.js';
 

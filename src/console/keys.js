@@ -10,11 +10,11 @@ import { Completion, learnNames } from './filter.js';
 import { KeyPanel, showTab } from './key.js';
 import { isNarrowed, isQuery, readCount, readPage, watchParameters } from './query.js';
 import { noRightNote, prefixesOf } from './rights.js';
-import { showSearch } from './search.js';
+import { showSearch } from './filter.js';
 import { isTimeField } from './time.js';
 import { loadTimeline, Timeline } from './timeline.js';
 import { learnTypes, typeOf } from './types.js';
-import { closeValueMenu } from './value-menu.js';
+import { closeValueMenu } from './rows.js';
 
 /** @typedef {import('./address.js').Place} Place */
 /** @typedef {{ query: string, stop: AbortController, problem?: Error | undefined }} Live */
@@ -65,7 +65,7 @@ export class KeysPage {
   live;
   /** @type {import('./download.js').Download} */
   download = {};
-  /** @type {import('./search.js').Box} */
+  /** @type {import('./filter.js').Box} */
   searchBox = {};
   completion = new Completion();
   /** The notice of the last edit of a key. */

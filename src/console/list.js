@@ -2,7 +2,7 @@
 import { addressOf } from './address.js';
 import { keyText } from './api.js';
 import { h, verbatim } from './dom.js';
-import { keyFields, keyLabel } from './key-label.js';
+import { keyFields, keyLabel } from './value.js';
 import { linkedKey } from './misfit-key.js';
 import { beginsWith, prefixesOf } from './rights.js';
 import { shortTime } from './time.js';

@@ -2,7 +2,6 @@
 import { ApiError, keyParameter, keyText, parseEntries, request } from './api.js';
 import { jsonOf } from './conditions.js';
 import { fieldsOf, itemsOf, membersOf } from './fields.js';
-import { searchFilters } from './search.js';
 import { isTimeField } from './time.js';
 import { compact } from './value.js';
 import { relativeTime } from './where.js';
@@ -46,6 +45,12 @@ function whereOf({ filter }, { table, zone }) {
   return jsonOf(keyText(filter), (field, json) =>
     zone.name !== 'UTC' && isTimeField(table, field) ? json.replace(/"\d{4}-\d\d-\d\d[T ][\d:.]+"/g, inZone) : json,
   );
+}
+
+/** Returns a filter for each word, and for words in double quotes. @param {string} text */
+export function searchFilters(text) {
+  const words = [...text.matchAll(/"([^"]+)"?|[^\s"]\S*/g)].map(([word, phrase]) => phrase ?? word);
+  return [...new Set(words)].map((word) => JSON.stringify({ $search: word }));
 }
 
 /** The filters for the range of time. Throws if it is wrong. @param {Search} search @param {Options} options */

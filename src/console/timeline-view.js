@@ -6,7 +6,7 @@ import { timeFieldOf } from './query.js';
 import { dayMs, isTimeField } from './time.js';
 import { edgesOf, stepFor } from './timeline.js';
 import { loadTimeline } from './timeline.js';
-import { offerValue } from './value-menu.js';
+import { offerValue } from './rows.js';
 import { timeAdvice } from './query.js';
 import { isoText, utc } from './time.js';
 

@@ -18,6 +18,6 @@ export function sharedCommand(config: Config): SharedCommand {
   );
   return {
     words: ['bitacora', 'explore', kafka.brokers.join(), ...flags],
-    needsLogin: Boolean(kafka.ssl || kafka.sasl) || hasRegistryLogin || registries?.join() !== schemaRegistryUrl,
+    needsLogin: Boolean(kafka.tls || kafka.sasl) || hasRegistryLogin || registries?.join() !== schemaRegistryUrl,
   };
 }

@@ -1,6 +1,6 @@
 import { createRequire } from 'node:module';
 import { expect } from 'chai';
-import fc from '../../../support/fast-check.ts';
+import { fc } from '../../../support/fast-check.ts';
 import { filterOf as filterOfFlags } from '../../../../src/cli/where.ts';
 import {
   expressionOf,
