@@ -6,15 +6,14 @@ import { closeCellEditor } from './cell-editor.js';
 import { changedCells, columnsOf } from './cells.js';
 import { shownColumns } from './chooser.js';
 import { pause } from './dom.js';
-import { Completion, learnNames } from './filter.js';
+import { Completion, learnNames, showSearch } from './filter.js';
 import { KeyPanel, showTab } from './key.js';
 import { isNarrowed, isQuery, readCount, readPage, watchParameters } from './query.js';
 import { noRightNote, prefixesOf } from './rights.js';
-import { showSearch } from './filter.js';
+import { closeValueMenu } from './rows.js';
 import { isTimeField } from './time.js';
 import { loadTimeline, Timeline } from './timeline.js';
 import { learnTypes, typeOf } from './types.js';
-import { closeValueMenu } from './rows.js';
 
 /** @typedef {import('./address.js').Place} Place */
 /** @typedef {{ query: string, stop: AbortController, problem?: Error | undefined }} Live */
@@ -265,7 +264,9 @@ export async function load(page, isUpdate = false) {
     if (page.isStale && page.live !== undefined) void load(page, true);
   }, restMs);
   if ([place.from, place.to, place.filter].some((text) => text.includes('now')))
-    void pause(Math.max(restMs, clockEveryMs), signal).then(() => (signal.aborted ? undefined : page.live && load(page, true)));
+    void pause(Math.max(restMs, clockEveryMs), signal).then(() =>
+      signal.aborted ? undefined : page.live && load(page, true),
+    );
   follow(page);
   host.render();
 }

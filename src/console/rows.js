@@ -3,15 +3,13 @@ import { keyParameter, keyText } from './api.js';
 import { chosenFields } from './cards.js';
 import { editCell, isPatchable } from './cell-editor.js';
 import { cellsOf, recordKey, recordTime } from './cells.js';
+import { narrowed, valueCondition } from './conditions.js';
 import { button, h, opening, svg } from './dom.js';
-import { keyFields, keyLabel } from './value.js';
 import { load } from './keys.js';
 import { isMisfit, linkedKey } from './misfit-key.js';
 import { may } from './rights.js';
-import { cellView } from './time.js';
-import { fieldView, preview } from './value.js';
-import { narrowed, valueCondition } from './conditions.js';
-import { cellTime } from './time.js';
+import { cellTime, cellView } from './time.js';
+import { fieldView, keyFields, keyLabel, preview } from './value.js';
 
 /**
  * @typedef {import('./fields.js').Row} Row

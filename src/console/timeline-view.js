@@ -2,13 +2,10 @@
 import { keyText } from './api.js';
 import { valueLabel } from './cards.js';
 import { button, count, h, part, rowCount, show, svg, verbatim } from './dom.js';
-import { timeFieldOf } from './query.js';
-import { dayMs, isTimeField } from './time.js';
-import { edgesOf, stepFor } from './timeline.js';
-import { loadTimeline } from './timeline.js';
+import { timeAdvice, timeFieldOf } from './query.js';
 import { offerValue } from './rows.js';
-import { timeAdvice } from './query.js';
-import { isoText, utc } from './time.js';
+import { dayMs, isoText, isTimeField, utc } from './time.js';
+import { edgesOf, loadTimeline, stepFor } from './timeline.js';
 
 /** @typedef {import('./keys.js').KeysPage} KeysPage @typedef {import('./timeline.js').Chart} Chart @typedef {import('./timeline.js').Bar} Bar */
 
@@ -83,7 +80,7 @@ function sumOf({ series }, bars) {
 function entry({ series: all }, { json, color, rows }) {
   const isMixed = all.some((each) => /^[-\dtf]/.test(each.json));
   const label = json === undefined ? h('i', 'other') : valueLabel(json, isMixed);
-  return [h('span', { class: `swatch ${color}` }), h('span.label', label), ' ', h('span.muted', count(rows))];
+  return [h('span.swatch', { style: `background:var(--${color})` }), h('span.label', label), ' ', h('span.muted', count(rows))];
 }
 
 /** @param {KeysPage} page @param {Chart} chart */
@@ -118,7 +115,7 @@ function plot(page, field, chart) {
       // A single error stays visible among thousands of other rows.
       const height = Math.max(2, (100 * rows) / top);
       y -= height;
-      return svg('rect', { class: color, x: share(bar.from) + gap / 2, width: width - gap, y, height });
+      return svg('rect', { fill: `var(--${color})`, x: share(bar.from) + gap / 2, width: width - gap, y, height });
     });
   });
   const tickStep = stepFor(span, innerWidth > 600 && page.place.key === '' ? 12 : 6);

@@ -1,9 +1,8 @@
 // How a key is shown in a narrow column, and a value as JSON, text and bytes.
 import { fromBase64, hex } from './api.js';
 import { count, h } from './dom.js';
-import { parses } from './where.js';
 import { membersOf } from './fields.js';
-
+import { parses } from './where.js';
 
 /** @typedef {'JSON' | 'Text' | 'Hex'} Form */
 
@@ -161,5 +160,7 @@ export function keyLabel(key, isNamed) {
 
 /** Long keys mostly differ at their end. @param {string} text */
 function shortened(text) {
-  return text.length > keyLengthMax ? `${text.slice(0, keyLengthMax / 3)}…${text.slice((-2 * keyLengthMax) / 3)}` : text;
+  return text.length > keyLengthMax
+    ? `${text.slice(0, keyLengthMax / 3)}…${text.slice((-2 * keyLengthMax) / 3)}`
+    : text;
 }

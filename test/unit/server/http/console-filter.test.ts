@@ -1,6 +1,5 @@
 import { createRequire } from 'node:module';
 import { expect } from 'chai';
-import { fc } from '../../../support/fast-check.ts';
 import { filterOf as filterOfFlags } from '../../../../src/cli/where.ts';
 import {
   expressionOf,
@@ -13,6 +12,7 @@ import {
 import { attempt } from '../../../../src/formats/codec.ts';
 import { documentOf } from '../../../../src/formats/json/bytes.ts';
 import { Filter } from '../../../../src/formats/query/filter.ts';
+import { fc } from '../../../support/fast-check.ts';
 
 // The console's modules are JavaScript, so they have no types here.
 const load = (name: string) => createRequire(import.meta.url)(`../../../../src/console/${name}.js`);
