@@ -1,7 +1,7 @@
 // Changes as they happen.
 import { unfiltered } from './address.js';
 import { eventsMax, watch } from './api.js';
-import { cellsOf, recordKey, recordTime } from './cells.js';
+import { cellsOf, recordKey, recordTime } from './fields.js';
 import { button, h } from './dom.js';
 import { changedNames, fieldsOf } from './fields.js';
 import { entryTable, moveFocus, toolbar } from './list.js';

@@ -1,6 +1,6 @@
 // Saves all pages of a result as a file for spreadsheets.
 import { keyParameter, keyText } from './api.js';
-import { cellsOf, columnsOf, recordKey, recordTime } from './cells.js';
+import { cellsOf, columnsOf, recordKey, recordTime } from './fields.js';
 import { count, rowCount, saveFile } from './dom.js';
 import { namesOf } from './fields.js';
 import { readAll } from './query.js';

@@ -1,5 +1,5 @@
 // The dialog in which the user says which fields of a topic are times and numbers.
-import { columnsOf } from './cells.js';
+import { columnsOf } from './fields.js';
 import { button, h, openDialog } from './dom.js';
 import { fieldsOf } from './fields.js';
 

@@ -3,12 +3,12 @@ import { addressOf, unfiltered } from './address.js';
 import { ApiError, keyText, watch } from './api.js';
 import { loadCards } from './cards.js';
 import { closeCellEditor } from './cell-editor.js';
-import { changedCells, columnsOf } from './cells.js';
+import { changedCells, columnsOf } from './fields.js';
 import { shownColumns } from './chooser.js';
 import { pause } from './dom.js';
 import { Completion, learnNames, showSearch } from './filter.js';
 import { KeyPanel, showTab } from './key.js';
-import { isNarrowed, isQuery, readCount, readPage, watchParameters } from './query.js';
+import { isNarrowed, isQuery, newestFirst, readCount, readPage, watchParameters } from './query.js';
 import { noRightNote, prefixesOf } from './rights.js';
 import { closeValueMenu } from './rows.js';
 import { isTimeField } from './time.js';
@@ -104,7 +104,9 @@ export class KeysPage {
   /** @param {Partial<Place>} change */
   address(change) {
     const isOtherKey = change.key !== undefined && change.key !== this.place.key;
-    return addressOf('keys', { ...this.place, ...(isOtherKey && { tab: '' }), ...change });
+    const next = { ...this.place, ...(isOtherKey && { tab: '' }), ...change };
+    if (this.isRecords && next.sort === newestFirst) next.sort = '';
+    return addressOf('keys', next);
   }
 
   /** Loads what the address names. @param {Place} next */

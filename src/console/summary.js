@@ -1,9 +1,9 @@
 // Asks the node what a column holds: its most frequent values, or how many numbers or times lie in each range.
 import { ApiError } from './api.js';
-import { cellsOf } from './cells.js';
+import { cellsOf } from './fields.js';
 import { readGroups } from './query.js';
 import { isTimeField } from './time.js';
-import { readBars, readExtent } from './timeline.js';
+import { leftOutNote, readBars, readExtent } from './timeline.js';
 
 /**
  * @typedef {{ top: { json: string, rows: number }[], isWhole: boolean, isTooMany?: boolean, note?: string | undefined }} Values
@@ -60,9 +60,9 @@ export async function readSummary(search, field, { wantsRanges, shown }, options
 
 /** @param {import('./query.js').Search} search @param {string} field @param {import('./query.js').Options} options @returns {Promise<Summary>} */
 async function readTimes(search, field, options) {
-  const { span, timeless, distant } = await readExtent(search, field, options);
-  const missing = timeless + distant > 0 && `Not drawn: ${timeless} without a time, ${distant} far from the others.`;
-  const values = { top: [], isWhole: true, note: missing || undefined };
+  const extent = await readExtent(search, field, options);
+  const { span } = extent;
+  const values = { top: [], isWhole: true, note: leftOutNote(extent) };
   if (span === undefined) return { values };
   const { bars } = await readBars(search, { field, span, barsMax: 32 }, options);
   const { zone } = options;

@@ -5,7 +5,7 @@ import { button, count, h, part, rowCount, show, svg, verbatim } from './dom.js'
 import { timeAdvice, timeFieldOf } from './query.js';
 import { offerValue } from './rows.js';
 import { dayMs, isoText, isTimeField, utc } from './time.js';
-import { edgesOf, loadTimeline, stepFor } from './timeline.js';
+import { edgesOf, leftOutNote, loadTimeline, stepFor } from './timeline.js';
 
 /** @typedef {import('./keys.js').KeysPage} KeysPage @typedef {import('./timeline.js').Chart} Chart @typedef {import('./timeline.js').Bar} Bar */
 
@@ -34,8 +34,7 @@ export function timelineView(page) {
   const { amount = 1, unit = '' } = chart?.step ?? {};
   const notes = [
     chart && `Rows per ${amount === 1 ? '' : `${amount} `}${unitNames[unit]}${amount === 1 ? '' : 's'}.`,
-    extent?.timeless && `${rowCount(extent.timeless)} without a time ${hasRange ? 'left out' : 'not drawn'}.`,
-    !hasRange && extent?.distant && `${rowCount(extent.distant)} far from the others not drawn.`,
+    extent && leftOutNote(hasRange ? { ...extent, distant: 0 } : extent),
     chart?.note,
   ];
   const retry = () => {
@@ -105,7 +104,7 @@ function plot(page, field, chart) {
   const heights = bars.map((bar) => partsOf(chart, bar).reduce((sum, { rows }) => sum + rows, 0));
   const most = Math.max(1, ...heights);
   const power = 10 ** Math.floor(Math.log10(most));
-  const top = Math.max(2, Math.ceil((most / power) * (power > 1 ? 5 : 0.5)) * (power > 1 ? power / 5 : 2));
+  const top = Number([1.2, 1.6, 2, 3, 4, 6, 8, 10].map((round) => round * power).find((round) => round >= most && round % 2 === 0));
   const rects = bars.flatMap((bar) => {
     const width = share(bar.to) - share(bar.from);
     const gap = Math.min(0.15 * width, 0.3);
@@ -145,7 +144,7 @@ function plot(page, field, chart) {
       h(
         'div.tip',
         { style: side },
-        h('div.muted', spanText({ from, to }, host.zone)),
+        h('div.muted', spanText({ from, to }, host.zone).replace(' to ', ' to\n')),
         h('strong', rowCount(sum.rows)),
         parts.map((series) => h('div.entry', entry(chart, series))),
       ),
@@ -306,7 +305,8 @@ function rangePicker(page, field) {
   const input = (/** @type {string} */ title, /** @type {string} */ value, /** @type {string} */ placeholder) =>
     h('label', title, h('input', { ...verbatim, value, placeholder }));
   const known = to === (from && 'now') && Object.hasOwn(usual, from) ? usual[from] : undefined;
-  const short = (/** @type {string} */ text) => text.replace(/(:\d\d)(:00)?(Z|[-+]\d\d:\d\d)$/, '$1');
+  // Offsets tell the ends apart when the clocks change between them.
+  const short = (/** @type {string} */ text) => from.slice(-6) !== to.slice(-6) && zone.name !== 'UTC' ? text : text.replace(/(:\d\d)(:00)?(Z|[-+]\d\d:\d\d)$/, '$1');
   const end = to.startsWith(from.slice(0, 11)) && zone.read(from) ? to.slice(11) : to;
   const title = known ?? `${short(from) || 'The beginning'} to ${short(end) || 'the end'}`;
   const ranges = Object.entries(usual).map(([start, text]) =>

@@ -1,5 +1,6 @@
 // The state of the histogram above the rows. It loads by itself, so that the rows never wait for it. timeline-view.js draws it.
 import { ApiError, keyText } from './api.js';
+import { count, rowCount } from './dom.js';
 import { readGroups, timeFieldOf } from './query.js';
 import { readValues } from './summary.js';
 import { dayMs, isoText, shifted, timeOf, unitMs } from './time.js';
@@ -167,6 +168,15 @@ async function readCounts(search, { field, every, split, also, withEnds }, optio
     const span = min <= max ? { from: min, to: max + 1000 } : { from, to: from + 31 * dayMs };
     return { from, span, rows: Number(group.get(`${mark}rows`)), json: group.get(split ?? '') ?? 'null' };
   });
+}
+
+/** Tells of the rows that a chart leaves out. @param {Extent} extent */
+export function leftOutNote({ timeless, distant }) {
+  const parts = [
+    timeless > 0 && `${rowCount(timeless)} without a time`,
+    distant > 0 && `${count(distant)} outlier${distant > 1 ? 's' : ''}`,
+  ];
+  return timeless + distant > 0 ? `Not drawn: ${parts.filter(Boolean).join(', ')}.` : undefined;
 }
 
 /** Finds when the rows are. A few of 1970 or of the far future would squeeze all others into one bar. @param {Search} search @param {string} field @param {Options} options @returns {Promise<Extent>} */

@@ -27,8 +27,8 @@ describe(`a night on call in the console, on ${kafkaName}`, function () {
   let browser: Browser;
   let page: Page;
 
-  const explore = async (words: readonly string[]) => {
-    started.push(await Explored.start([...words, '--port', '0']));
+  const explore = async (words: readonly string[], environment = {}) => {
+    started.push(await Explored.start([...words, '--port', '0'], environment));
     return started.at(-1)!.process.stdout.trim();
   };
   const visit = async (link: string, options: BrowserContextOptions) => {
@@ -93,10 +93,9 @@ describe(`a night on call in the console, on ${kafkaName}`, function () {
     await button('This browser: Europe/Madrid').click();
     await page.getByRole('link', { name: 'Topics' }).click();
     await page.getByRole('link', { name: 'logs' }).click();
-    await shows('Rows per 15 minutes. 1 row without a time not drawn. 2 rows far from the others not drawn.');
+    await shows('Rows per 15 minutes. Not drawn: 1 row without a time, 2 outliers.');
     await page.getByRole('combobox', { name: 'Split by' }).selectOption('level');
     await button(/^error \d+$/).click();
-    await expectAccessible(page);
     await button('Filter for this value').click();
     await button(/^info \d+$/).waitFor({ state: 'detached' });
 
@@ -119,7 +118,6 @@ describe(`a night on call in the console, on ${kafkaName}`, function () {
 
     await button('Share').click();
     const command = (await page.getByRole('region', { name: 'Command' }).textContent())!;
-    await expectAccessible(page);
     expect(command).to.not.include(started[0]!.token);
     const words = execFileSync('sh', ['-c', `printf '%s\\n' ${command}`], { encoding: 'utf8' })
       .trim()
@@ -133,7 +131,7 @@ describe(`a night on call in the console, on ${kafkaName}`, function () {
     expect(third.y + third.height).to.be.lessThan(740);
   });
 
-  it('reads a copied time as it was shown, and narrows and widens the time by keyboard', async () => {
+  it('[nightly] reads a copied time as it was shown, and narrows and widens the time by keyboard', async () => {
     await visit(view(`/keys/logs?zone=Europe/Madrid&q=line=[150,210]`), {});
     await hasRows('2 rows');
     const copied = await page.locator('#rows td time').allTextContents();
@@ -154,14 +152,19 @@ describe(`a night on call in the console, on ${kafkaName}`, function () {
     await hasRows('5 rows');
   });
 
-  it('stays live in a relative range, which follows the clock and can be fixed for a link', async () => {
+  it('[nightly] stays live in a relative range, which follows the clock and can be fixed for a link', async () => {
     const at = (agoMs: number) => ({ at: Date.now() - agoMs });
     await produce('fresh', [at(2 * hourMs), at(60_000)]);
     await visit(view('/keys/fresh?rows=records&types={}'), {});
     await button('Types: None').click();
+    await expectAccessible(page);
     await page.getByRole('combobox', { name: 'Type of at' }).selectOption('epoch_ms');
     await page.getByRole('dialog').getByRole('button', { name: 'Apply' }).click();
     await hasRows('2 rows');
+    await page.getByRole('combobox', { name: 'Split by' }).selectOption('$record.key');
+    await button('host-1 2').click();
+    await expectAccessible(page);
+    await page.keyboard.press('Escape');
     await page.locator('#range-opener').click();
     await expectAccessible(page);
     await button('Last hour').click();
@@ -172,12 +175,31 @@ describe(`a night on call in the console, on ${kafkaName}`, function () {
     await eventually(async () => expect(await page.locator('#plot rect').count()).to.equal(3));
     await button('Share').click();
     const link = () => page.getByRole('region', { name: 'Link' }).textContent();
-    expect(await link()).to.match(/time=at&from=2[^&]+Z&to=2[^&]+Z&zone=UTC&.*epoch_ms/);
+    expect(await link()).to.match(/time=at&from=2[^&]+Z&to=2[^&]+Z&.*zone=UTC&.*epoch_ms/);
+    await expectAccessible(page);
     await page.getByRole('checkbox', { name: 'Fix the times' }).uncheck();
     expect(await link()).to.include('from=now-1h&to=now&');
   });
 
-  it('says what is wrong with a zone or a range in a link', async () => {
+  it('[nightly] takes a typed zone and a typed range, and the Back button undoes a change of the rows', async () => {
+    await visit(view('/keys/logs'), {});
+    await button('Time zone: UTC').click();
+    await page.getByLabel('Another zone').fill('tokyo');
+    await expectAccessible(page);
+    await page.keyboard.press('Enter');
+    await button('Time zone: Asia/Tokyo').waitFor();
+    await page.locator('#range-opener').click();
+    await page.getByLabel('From', { exact: true }).fill('2025-10-26 07:00');
+    await page.getByLabel('To', { exact: true }).fill('2025-10-26 07:10');
+    await page.keyboard.press('Enter');
+    await hasRows('10 rows');
+    await page.goto(page.url().replace(/\?.*/, '?rows=keys'));
+    await hasRows('1 row');
+    await page.goBack();
+    await hasRows('10 rows');
+  });
+
+  it('[nightly] says what is wrong with a zone or a range in a link', async () => {
     await visit(view('/keys/logs?zone=Mars&from=noon'), {});
     await shows('the time zone “Mars”, which does not exist');
     await shows('“noon” is not a time.');
@@ -185,8 +207,8 @@ describe(`a night on call in the console, on ${kafkaName}`, function () {
 
   it('leaves the login of a registry out of the shared command', async () => {
     const registry = `http://127.0.0.1:${started[0]!.port}`;
-    const login = ['--schema-registry-username', 'ana', '--schema-registry-password', 'hunter2'];
-    await explore([kafka.brokerList, '--schema-registry-url', registry, ...login]);
+    const login = { SCHEMA_REGISTRY_USERNAME: 'ana', SCHEMA_REGISTRY_PASSWORD: 'hunter2' };
+    await explore([kafka.brokerList, '--schema-registry-url', registry], login);
     expect((await started.at(-1)!.ask('GET', '/explore/command')).json()).to.deep.equal({
       words: ['bitacora', 'explore', kafka.brokerList, '--schema-registry-url', registry],
       needsLogin: true,
