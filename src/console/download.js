@@ -1,8 +1,7 @@
 // Saves all pages of a result as a file for spreadsheets.
 import { keyParameter, keyText } from './api.js';
-import { cellsOf, columnsOf, recordKey, recordTime } from './fields.js';
 import { count, rowCount, saveFile } from './dom.js';
-import { namesOf } from './fields.js';
+import { cellsOf, columnsOf, namesOf, recordKey, recordTime } from './fields.js';
 import { readAll } from './query.js';
 
 const limits = { rows: 100_000, characters: 50_000_000 };

@@ -1,9 +1,9 @@
 // The search box, and the filter bar with its help and the completion of fields' names.
 
 import { keyText } from './api.js';
-import { cellsOf, namesInLists } from './fields.js';
 import { quotedName } from './conditions.js';
 import { factList, h, show, svg, verbatim } from './dom.js';
+import { cellsOf, namesInLists } from './fields.js';
 
 const offersMax = 8;
 const namesMax = 2_000;

@@ -2,9 +2,9 @@
 import { keyParameter, keyText } from './api.js';
 import { chosenFields } from './cards.js';
 import { editCell, isPatchable } from './cell-editor.js';
-import { cellsOf, recordKey, recordTime } from './fields.js';
 import { narrowed, valueCondition } from './conditions.js';
 import { button, h, opening, svg } from './dom.js';
+import { cellsOf, recordKey, recordTime } from './fields.js';
 import { load } from './keys.js';
 import { isMisfit, linkedKey } from './misfit-key.js';
 import { may } from './rights.js';

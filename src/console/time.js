@@ -99,7 +99,9 @@ export function shifted(ms, amount, unit) {
 export function isTimeField(table, field) {
   // The node lists only the fields that a few rows have.
   const isTyped = /^(time|epoch)/.test(table?.types?.[field] ?? '');
-  return isTyped || Boolean(table?.timeFields?.includes(field)) || (field === '$record.time' && table?.rows === 'records');
+  return (
+    isTyped || Boolean(table?.timeFields?.includes(field)) || (field === '$record.time' && table?.rows === 'records')
+  );
 }
 
 /** The time that a value stands for, with all its digits. Returns undefined if it is none. @param {string} json @param {string} [type] of its field */

@@ -79,7 +79,12 @@ function sumOf({ series }, bars) {
 function entry({ series: all }, { json, color, rows }) {
   const isMixed = all.some((each) => /^[-\dtf]/.test(each.json));
   const label = json === undefined ? h('i', 'other') : valueLabel(json, isMixed);
-  return [h('span.swatch', { style: `background:var(--${color})` }), h('span.label', label), ' ', h('span.muted', count(rows))];
+  return [
+    h('span.swatch', { style: `background:var(--${color})` }),
+    h('span.label', label),
+    ' ',
+    h('span.muted', count(rows)),
+  ];
 }
 
 /** @param {KeysPage} page @param {Chart} chart */
@@ -104,7 +109,9 @@ function plot(page, field, chart) {
   const heights = bars.map((bar) => partsOf(chart, bar).reduce((sum, { rows }) => sum + rows, 0));
   const most = Math.max(1, ...heights);
   const power = 10 ** Math.floor(Math.log10(most));
-  const top = Number([1.2, 1.6, 2, 3, 4, 6, 8, 10].map((round) => round * power).find((round) => round >= most && round % 2 === 0));
+  const top = Number(
+    [1.2, 1.6, 2, 3, 4, 6, 8, 10].map((round) => round * power).find((round) => round >= most && round % 2 === 0),
+  );
   const rects = bars.flatMap((bar) => {
     const width = share(bar.to) - share(bar.from);
     const gap = Math.min(0.15 * width, 0.3);
@@ -306,7 +313,10 @@ function rangePicker(page, field) {
     h('label', title, h('input', { ...verbatim, value, placeholder }));
   const known = to === (from && 'now') && Object.hasOwn(usual, from) ? usual[from] : undefined;
   // Offsets tell the ends apart when the clocks change between them.
-  const short = (/** @type {string} */ text) => from.slice(-6) !== to.slice(-6) && zone.name !== 'UTC' ? text : text.replace(/(:\d\d)(:00)?(Z|[-+]\d\d:\d\d)$/, '$1');
+  const short = (/** @type {string} */ text) =>
+    from.slice(-6) !== to.slice(-6) && zone.name !== 'UTC'
+      ? text
+      : text.replace(/(:\d\d)(:00)?(Z|[-+]\d\d:\d\d)$/, '$1');
   const end = to.startsWith(from.slice(0, 11)) && zone.read(from) ? to.slice(11) : to;
   const title = known ?? `${short(from) || 'The beginning'} to ${short(end) || 'the end'}`;
   const ranges = Object.entries(usual).map(([start, text]) =>
