@@ -9,7 +9,7 @@ import type { Deadline } from './consistency.ts';
 import type { Included, IncludedTables, Inclusion } from './include/inclusion.ts';
 import { hintsFor, needing } from './query/hints.ts';
 import type { QueryResult } from './query/result.ts';
-import { unfitHints } from './query/typed-fields.ts';
+import { typeHints } from './query/typed-fields.ts';
 import type { Steps } from './steps.ts';
 import type { Table } from './table.ts';
 import type { ViewedQuery } from './view.ts';
@@ -113,8 +113,8 @@ export function* hintsOf(
   const sampled = doubted.length === 0 ? [] : yield* hintsFor(table, query, doubted, deadline);
   const passed = result.passedOver === undefined ? [] : passedOverHints(query.grouping!, result.passedOver);
   const unmatched = explains && inclusion && query.after === undefined ? yield* inclusion.hints() : [];
-  const unfit = explains && query.after === undefined ? unfitHints(table, query, result.examined) : [];
-  const hints = [...sampled, ...passed, ...unfit, ...unmatched];
+  const ofTypes = explains && query.after === undefined ? typeHints(table, query, result.examined) : [];
+  const hints = [...sampled, ...passed, ...ofTypes, ...unmatched];
   if (result.undecodedField !== undefined) hints.push(undecodedHint(result.undecodedField));
   // The counts are those of all keys.
   if (query.after === undefined && !query.view.isPrivate) hints.push(...table.replica.unavailable.hints(query));

@@ -1,7 +1,7 @@
 import { getOrAdd } from '../../runtime/maps.ts';
 import { type Document, skipValue } from '../json/bytes.ts';
 import { shown } from '../query/path.ts';
-import { epochDigits, type TypeName } from '../query/types/field-type.ts';
+import { epochDigits, plausibleSeconds, type TypeName } from '../query/types/field-type.ts';
 import { visitLeaves } from '../query/types/leaves.ts';
 import { type TypeList, typesProblem } from '../query/types/types.ts';
 import { timeMarkAt } from '../query/value-text.ts';
@@ -25,8 +25,6 @@ const valueBytesMax = 80;
 const fittingShare = 0.9;
 /** A rarer field is likely a key of a map. */
 const presentShare = 0.02;
-/** The years 2000 to 2099. The ranges of different units do not overlap. */
-const plausibleSeconds = { from: 946_684_800, to: 4_102_444_800 } as const;
 
 // These patterns match the words of a field's name.
 const timeWords =

@@ -6,7 +6,7 @@ import { BitacoraError } from '../../runtime/errors.ts';
 import type { Logger } from '../../runtime/logger.ts';
 import { paced } from '../../runtime/turns.ts';
 import { type Consistency, timed } from '../consistency.ts';
-import { unfitHints } from '../query/typed-fields.ts';
+import { typeHints } from '../query/typed-fields.ts';
 import { cutPage, type PageOptions, type QueryPage } from '../query-page.ts';
 import { inSteps } from '../steps.ts';
 import type { Table } from '../table.ts';
@@ -199,8 +199,8 @@ export class SharedQuery implements Kept {
     if (!options.explains) return { digest, page };
     if (page.entries.length > 0) {
       const unmatched = inclusion && query.after === undefined ? await inSteps(inclusion.hints()) : [];
-      const unfit = query.after === undefined ? unfitHints(table, query, result.examined) : [];
-      return { digest, page: { ...page, hints: [...page.hints, ...unfit, ...unmatched] } };
+      const ofTypes = query.after === undefined ? typeHints(table, query, result.examined) : [];
+      return { digest, page: { ...page, hints: [...page.hints, ...ofTypes, ...unmatched] } };
     }
     return {
       digest,

@@ -1,10 +1,10 @@
-import { type Document, missing, quote } from '../../formats/json/bytes.ts';
+import type { Document } from '../../formats/json/bytes.ts';
 import { DocumentReader } from '../../formats/query/documents.ts';
 import type { Hint } from '../../formats/query/hints/field-check.ts';
-import { type Path, shown } from '../../formats/query/path.ts';
-import type { FieldType } from '../../formats/query/types/field-type.ts';
+import { type TypeCheck, textTimeCheck, unfitCheck } from '../../formats/query/hints/type-checks.ts';
+import type { Path } from '../../formats/query/path.ts';
 import { visitLeaves } from '../../formats/query/types/leaves.ts';
-import { kindAt, kinds, timeMarkAt } from '../../formats/query/value-text.ts';
+import { timeMarkAt } from '../../formats/query/value-text.ts';
 import { isClock, timeForms } from '../../formats/times/time.ts';
 import type { ReplicaParts } from '../replica/replica.ts';
 import type { View, ViewedQuery } from '../view.ts';
@@ -12,12 +12,14 @@ import { idsOf } from './hints.ts';
 import { rowOf } from './search.ts';
 
 type Sampled = Pick<ReplicaParts, 'store' | 'format' | 'clock' | 'replica'>;
+type Checked = readonly [Path, TypeCheck];
 
 /** docs/API.md and docs/QUERIES.md state the numbers of rows. */
 const limits = {
   timeRows: 16,
-  unfitRowsMin: 10,
-  unfitRowsMax: 200,
+  checks: 16,
+  checkedRowsMin: 10,
+  checkedRowsMax: 200,
   ids: 2_000,
   bytes: 128 * 1024,
   valueBytes: 64 * 1024,
@@ -40,36 +42,38 @@ export function timeFieldsOf(table: Sampled, view: View): string[] {
   return [...fields, recordTime];
 }
 
-/** Tells of values that do not fit the type of a field which the query names, as far as a sample of its view shows. */
-export function unfitHints(table: Sampled, { filter, grouping, order, view }: ViewedQuery, examined: number): Hint[] {
+/** Tells of fields of the query whose values do not fit their type, or need one, as far as a sample of its view shows. */
+export function typeHints(table: Sampled, { filter, grouping, order, view }: ViewedQuery, examined: number): Hint[] {
   const { types } = table.format.value;
-  if (types === undefined) return [];
   const named = [
     ...filter.fields.map(({ path }) => path),
     ...(grouping?.paths ?? order.fields.map(({ path }) => path)),
   ];
-  const open = new Map(named.filter((path) => path.typeIn(types)).map((path): [string, Path] => [path.name, path]));
-  const hints: Hint[] = [];
+  const unfit = [...new Map(named.map((path) => [path.name, path])).values()].flatMap((path): Checked[] => {
+    const type = path.typeIn(types);
+    return type === undefined ? [] : [[path, unfitCheck(path, type)]];
+  });
+  const textTimes = filter.fields.flatMap((field): Checked[] => {
+    const check = field.path.typeIn(types) === undefined ? textTimeCheck(field) : undefined;
+    return check === undefined ? [] : [[field.path, check]];
+  });
+  const open = new Set([...unfit, ...textTimes].slice(0, limits.checks));
+  const hints = new Map<string, Hint>();
   // The sample of a small query must not take much longer than the query.
-  const rows = Math.min(Math.max(examined, limits.unfitRowsMin), limits.unfitRowsMax);
+  const rows = Math.min(Math.max(unfit.length === 0 ? 0 : examined, limits.checkedRowsMin), limits.checkedRowsMax);
   for (const row of open.size === 0 ? [] : sampleOf(table, view, rows)) {
-    for (const [field, path] of open) {
-      const type = path.typeIn(types)!;
-      if (!path.some(row, (document, at, isSpread) => !isSpread && isUnfit(type, document, at))) continue;
-      open.delete(field);
-      const message = `Some values of ${shown(field)} do not fit its type ${type.name}, so ranges and sums leave them out, and they sort and group apart. Correct them, or the table's setting "types".`;
-      hints.push({ code: 'type_unfit', field, message });
+    for (const checked of open) {
+      const [path, check] = checked;
+      const isSettled = path.some(row, (document, at, isSpread) => {
+        const verdict = !isSpread && check(document, at);
+        if (typeof verdict === 'object') hints.set(verdict.field, verdict);
+        return verdict !== false;
+      });
+      if (isSettled) open.delete(checked);
     }
+    if (open.size === 0) break;
   }
-  return hints.sort((a, b) => (a.field < b.field ? -1 : 1));
-}
-
-/** The type has been applied to the value. Nothing is lost with one that is missing, null or empty. */
-function isUnfit({ isTime }: FieldType, document: Document, at: number): boolean {
-  const kind = kindAt(document, at);
-  if (at === missing || kind === kinds.null || (kind === kinds.string && document.bytes[at + 1] === quote))
-    return false;
-  return isTime ? timeMarkAt(document, at) === 0 : kind !== kinds.number;
+  return [...hints.values()].sort((a, b) => (a.field < b.field ? -1 : 1));
 }
 
 /** Yields valid documents of the view. It does so little work that it needs no turns. */

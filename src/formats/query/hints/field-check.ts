@@ -22,6 +22,7 @@ export const hintCodes = [
   'values_undecoded',
   'value_unavailable',
   'type_unfit',
+  'time_as_text',
 ] as const;
 
 /** A reason why a result may be empty, incomplete, or not what was meant. */

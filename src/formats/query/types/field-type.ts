@@ -14,6 +14,9 @@ export const epochDigits: ReadonlyMap<TypeName, number> = new Map([
   ['epoch_ns', 9],
 ]);
 
+/** The years 2000 to 2099. The ranges of different units do not overlap. */
+export const plausibleSeconds = { from: 946_684_800, to: 4_102_444_800 } as const;
+
 /** A longer value fits no type. */
 const valueBytesMax = 256;
 const numberText = /^(?:\+|(-))?0*(\d+(?:\.\d+)?(?:e[+-]?\d{1,4})?)$/i;
@@ -60,8 +63,9 @@ export class FieldType implements ValueType {
     const text = converted?.bytes.toString('latin1', 0, converted.end);
     if (text !== undefined) return this.isTime ? `"${readableText(text.slice(2, -1), 'zoned')}"` : text;
     // Programs write the largest integer for a range without an end.
-    const isEndless = this.isTime && isBound && Math.abs(Number(json)) >= yearZeroSeconds * 10 ** this.#unitDigits!;
-    return isEndless ? `"${json.startsWith('-') ? '-' : ''}infinity"` : json;
+    const number = Number(json.replaceAll('"', ''));
+    const isEndless = this.isTime && isBound && Math.abs(number) >= yearZeroSeconds * 10 ** this.#unitDigits!;
+    return isEndless ? `"${number < 0 ? '-' : ''}infinity"` : json;
   }
 
   #writeUsual(bytes: Buffer, start: number, end: number, to: Buffer): number {

@@ -38,6 +38,7 @@ const filters: readonly (readonly [object, string])[] = [
   [{ at: ten + 1 }, 'b'],
   [{ at: { $in: [`${ten}`, '1970-01-01'] } }, 'ac'],
   [{ at: { $gt: 0, $lt: Number.MAX_SAFE_INTEGER } }, 'ab'],
+  [{ at: { $gt: '-9223372036854775808', $lt: '9223372036854775807' } }, 'abc'],
   [{ at: { $lte: '2026-03-01 10:00' } }, 'ac'],
   [{ price: { $gt: 5 } }, 'ab'],
   [{ price: { $in: ['9', 10] } }, 'ab'],
@@ -113,6 +114,35 @@ describe('the setting types', () => {
       .to.include({ ids: 'a' })
       .and.not.have.property('hints');
     expect((await query(node, { where: { 'log.at': 10 } })).hints).to.equal(undefined);
+  });
+
+  it('tells of times in another unit, but not of those that mean 1970', async () => {
+    const seconds = ten / 1_000 + 1;
+    const row = { ms: seconds, us: `${ten + 1}`, ns: seconds, s: ten, unset: 0, born: Date.parse('1970-01-21') };
+    const own: TypeList = {
+      ...{ ms: 'epoch_ms', us: 'epoch_us', ns: 'epoch_ns', s: 'epoch_s', unset: 'epoch_ms', born: 'epoch_ms' },
+    };
+    const node = await start({ log: await logOf({ row }), format: tableFormat(options({ types: own })) });
+    const { hints = [] } = await query(node, { sort: Object.keys(row) });
+    const told = hints.map(({ field, message }) => `${field}: ${/look like \w+|do not fit/.exec(message)}`);
+    expect(told.join()).to.equal('ms: look like epoch_s,ns: look like epoch_s,s: do not fit,us: look like epoch_ms');
+  });
+
+  it('is suggested if a range compares times of different spellings as text', async () => {
+    const row = { utc: '2026-03-01T10:00:00Z', local: '2026-03-01 10:00:00+01', ts: '2026-03-01T10:00:00Z' };
+    const node = await start({ log: await logOf({ row }), format: recordsFormat(options()) });
+    for (const [where, isTold] of [
+      [{ utc: { $gte: '2026-03-01 21:00' } }, true],
+      [{ utc: { $not: { $lt: '2026-03-01T10:30:00+01:00' } } }, true],
+      [{ local: { $lt: '2026-03-01 09:30' } }, true],
+      [{ local: { $lt: '2026-03-01 11:30:00+01:00' } }, false],
+      [{ utc: { $gte: '2026-03-01T09:00', $lt: '2026-03-02' } }, false],
+      [{ ts: { $gte: '2026-03-01 09:00' }, '$record.time': { $gt: '2000-01-01 00:00+01' } }, false],
+    ] as const) {
+      const { hints = [] } = await query(node, { where });
+      const told = hints.map(({ code, message }) => code === 'time_as_text' && message.includes('"types"'));
+      expect(told, J(where)).to.deep.equal(isTold ? [true] : []);
+    }
   });
 
   it('holds in scans, watches and live results', async () => {

@@ -1,0 +1,73 @@
+import { type Document, missing, quote } from '../../json/bytes.ts';
+import { type FieldFilter, operatorsIn } from '../filter.ts';
+import { stringAt } from '../fold.ts';
+import { type Path, shown } from '../path.ts';
+import { momentAt } from '../time-value.ts';
+import { epochDigits, type FieldType, plausibleSeconds } from '../types/field-type.ts';
+import { kindAt, kinds, timeMarkAt } from '../value-text.ts';
+import type { Hint } from './field-check.ts';
+
+/** Looks at one value of a field. Returns a hint, true if no later value needs a look, or false. */
+export type TypeCheck = (document: Document, at: number) => Hint | boolean;
+
+/** Matches a date with a time of day, and captures the separator between them and the zone. */
+const dateAndClock = /^\d{4}-\d\d-\d\d([T ])\d\d[\d:.,]* ?(Z|UTC|GMT|[+-][\d:]+)?$/i;
+
+/** Finds a value that does not fit the type. Nothing is lost with one that is missing, null or empty. */
+export function unfitCheck({ name: field }: Path, type: FieldType): TypeCheck {
+  const hint = (problem: string): Hint => ({
+    code: 'type_unfit',
+    field,
+    message: `Some values of ${shown(field)} ${problem}. Correct them, or the table's setting "types".`,
+  });
+  return (document, at) => {
+    const kind = kindAt(document, at);
+    if (at === missing || kind === kinds.null || (kind === kinds.string && document.bytes[at + 1] === quote))
+      return false;
+    if (type.isTime ? timeMarkAt(document, at) === 0 : kind !== kinds.number)
+      return hint(`do not fit its type ${type.name}, so ranges and sums leave them out, and they sort and group apart`);
+    const meant = largerUnitOf(type, momentAt(document, at));
+    return meant !== undefined && hint(`look like ${meant}, but its type ${type.name} makes them times early in 1970`);
+  };
+}
+
+/** Returns the epoch type in which the number that became this moment would be a time of this century. */
+function largerUnitOf({ name }: FieldType, moment: number): string | undefined {
+  const own = epochDigits.get(name) ?? 0;
+  // A whole minute is more likely meant, for example as a birthday.
+  if (moment % 60_000 === 0) return undefined;
+  for (const [other, digits] of epochDigits) {
+    const seconds = moment * 10 ** (own - digits - 3);
+    if (digits < own && seconds >= plausibleSeconds.from && seconds < plausibleSeconds.to) return other;
+  }
+  return undefined;
+}
+
+/** Finds a time in plain text that a range compares with a time of another spelling. Returns undefined if no bound has a time of day. */
+export function textTimeCheck({ path: { name: field }, json }: FieldFilter): TypeCheck | undefined {
+  // Each query comes here, and few have such a bound.
+  const bounds = /\d[T ]\d/i.test(json) ? boundsIn(json).filter((bound) => dateAndClock.test(bound)) : [];
+  if (bounds.length === 0) return undefined;
+  return (document, at) => {
+    if (timeMarkAt(document, at) > 0) return true;
+    const value = Number.isNaN(momentAt(document, at)) ? '' : stringAt(document, at);
+    const bound = dateAndClock.test(value) ? bounds.find((each) => mannerOf(each) !== mannerOf(value)) : undefined;
+    if (bound === undefined) return false;
+    const message = `${shown(field)} holds text such as ${shown(value)}, so it was compared with ${shown(bound)} as text, not as a time. Write the bound with the same separator and zone, or give the field the type time in the table's setting "types".`;
+    return { code: 'time_as_text', field, message };
+  };
+}
+
+/** Returns the texts that are bounds of ranges among these operators. */
+function boundsIn(json: string): string[] {
+  return (operatorsIn(json) ?? []).flatMap(([name, value]) => {
+    if (name === '$not') return boundsIn(value);
+    return /^\$[gl]t/.test(name) && value.startsWith('"') ? (JSON.parse(value) as string) : [];
+  });
+}
+
+/** Returns the separator and the offset from UTC. Times sort as their texts only if these are equal. */
+function mannerOf(time: string): string {
+  const [, separator, zone = ''] = dateAndClock.exec(time)!;
+  return separator + (/[1-9]/.test(zone) ? zone.replaceAll(':', '').padEnd(7, '0') : '');
+}
