@@ -4,6 +4,7 @@ import { envelopeRatio } from '../../formats/formats.ts';
 import { typeListOf } from '../../formats/query/types/types.ts';
 import { retentionEffect } from '../../kafka/follow/retention.ts';
 import { unlessAborted } from '../../runtime/clock.ts';
+import { paced } from '../../runtime/turns.ts';
 import type { Ownership, Table } from '../../table/table.ts';
 import { namedTopic } from '../other-topic.ts';
 import type { ClientTables, Need } from '../tables.ts';
@@ -170,6 +171,7 @@ function shardOf({ all, announced }: ApiContext['tables']) {
 }
 
 async function showTables({ tables, mode }: ApiContext, response: ServerResponse, client: ClientTables): Promise<void> {
+  const pace = paced();
   const shown = tables.all.map(async (table) => {
     const own = client.named(table.name, 'login');
     const status = table.status();
@@ -182,6 +184,10 @@ async function showTables({ tables, mode }: ApiContext, response: ServerResponse
     }));
     const isPartial = own.rights.shown.isPrivate;
     const indexes = table.indexes?.all.length ? table.indexes.status : undefined;
+    const keys = await own.scans.rowCount();
+    // The samples for `timeFields` of many tables must not add up to one stall.
+    const turn = pace();
+    if (turn !== undefined) await turn;
     const json = JSON.stringify({
       table: table.name,
       topic: namedTopic(table),
@@ -190,7 +196,7 @@ async function showTables({ tables, mode }: ApiContext, response: ServerResponse
       ...(table.format.keep && { keep: 'rows', keepFields: table.format.keep.fields }),
       types: typeListOf(table.format.value.types),
       readOnly: table.writes.isReadOnly || undefined,
-      ...{ state, ready, reason, keys: await own.scans.rowCount() },
+      ...{ state, ready, reason, keys },
       timeFields: own.queries.timeFields,
       // These tell of all rows.
       ...(!isPartial && { splitKeys, memoryBytes, skipped }),
