@@ -1,6 +1,7 @@
 import { type Format, plain } from '../../src/formats/format.ts';
 import { tableFormat } from '../../src/formats/formats.ts';
 import { parseQuery, type Query, type QueryTexts } from '../../src/formats/query/query.ts';
+import { type TypeList, withTypes } from '../../src/formats/query/types/types.ts';
 import { systemClock } from '../../src/runtime/clock.ts';
 import { ArenaStore } from '../../src/store/arena-store.ts';
 import { keyHash } from '../../src/store/key-hash.ts';
@@ -49,8 +50,10 @@ export class QueryBench {
   monotonicMs = 0;
   readonly #plain = new PlainStore(this.store);
   readonly #ends = [0, 0];
+  readonly #types: TypeList | undefined;
 
-  constructor(memoryBytes = 1024 * mebibyte) {
+  constructor(memoryBytes = 1024 * mebibyte, types?: TypeList) {
+    this.#types = types;
     const clock = {
       nowMs: () => this.nowMs,
       monotonicMs: () => (this.monotonicMs += this.msPerLook),
@@ -62,7 +65,7 @@ export class QueryBench {
     this.keys = new KeyIndex({ store: this.store, values: keyValues!, skipsBytes: false, clock });
     const shared = {
       rows: this.store.rows!,
-      format: formatWith(this.schema),
+      format: withTypes(formatWith(this.schema), types),
       clock,
       logger: silentLogger,
     };
@@ -127,7 +130,7 @@ export class QueryBench {
       columns: undefined,
       paging: undefined,
       indexes: { all: [], backlog: { size: 0, ids: [] } } as unknown as FieldIndexes,
-      format: formatWith({ isHere: true }),
+      format: withTypes(formatWith({ isHere: true }), this.#types),
       clock: { ...systemClock, nowMs: () => nowMs, monotonicMs: () => 0 },
     });
   }

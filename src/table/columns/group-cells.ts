@@ -3,6 +3,7 @@ import { groupLimits } from '../../formats/query/groups/limits.ts';
 import type { RangeIds } from '../../formats/query/groups/range-ids.ts';
 import type { Operand, Pairs } from '../../formats/query/groups/totals.ts';
 import { valueTextOf } from '../../formats/query/groups/value-texts.ts';
+import { Zone } from '../../formats/times/zone.ts';
 import { withRoomFor } from '../../runtime/with-room.ts';
 import { type Cells, type Column, noCodes, pageRows } from './column.ts';
 import type { ColumnScan } from './column-scan.ts';
@@ -14,6 +15,8 @@ import type { Block } from './row-pages.ts';
 const pairsMax = 2 * pageRows;
 /** The same holds for its pairs times the fields in `values`. An exact sum may take a microsecond for each. */
 const operandsMax = 8 * pageRows;
+/** The rows of a block are also left once zones have asked `Intl` so often for it. */
+const zoneAsksMax = 256;
 const pairOffsets = new Uint16Array(pairsMax + groupLimits.groupsOfRow);
 const pairGroups = new Int32Array(pairOffsets.length);
 const singleIds = new Int32Array(groupLimits.fields);
@@ -56,19 +59,19 @@ class FieldCells {
   }
 
   /** For the only field: makes a pair of each row from `first` on, at the same place, while its code has one known value. Returns where that ends. */
-  pairKnown(offsets: Uint16Array, first: number, count: number): number {
+  pairKnown(offsets: Uint16Array, first: number, count: number, asksEnd: number): number {
     const end =
       this.#points === undefined
         ? lookUp(this.#cells.codes, this.#known, offsets, first, count, pairGroups)
-        : this.#lookUpPoints(this.#points, offsets, first, count);
+        : this.#lookUpPoints(this.#points, offsets, first, count, asksEnd);
     if (end > first) pairOffsets.set(offsets.subarray(first, end), first);
     return end;
   }
 
-  #lookUpPoints(points: Float64Array, offsets: Uint16Array, first: number, count: number): number {
+  #lookUpPoints(points: Float64Array, offsets: Uint16Array, first: number, count: number, asksEnd: number): number {
     for (let row = first; ; row += 1) {
       row = lookUpSlots(points, this.#rangeIds!, offsets, row, count, pairGroups);
-      const id = row === count ? several : this.idOf(offsets[row]!);
+      const id = row === count || Zone.asks >= asksEnd ? several : this.idOf(offsets[row]!);
       if (id === several) return row;
       pairGroups[row] = id;
     }
@@ -127,9 +130,10 @@ export class GroupCells {
     const [groups, fields] = [this.#groups, this.#fields];
     for (const field of fields) field.turnTo(page);
     let [row, pairs] = [0, 0];
-    for (; row < count && pairs < this.#pairsMax; row += 1) {
+    const asksEnd = Zone.asks + zoneAsksMax;
+    for (; row < count && pairs < this.#pairsMax && Zone.asks < asksEnd; row += 1) {
       if (fields.length === 1 && row === pairs) {
-        row = fields[0]!.pairKnown(offsets, row, count);
+        row = fields[0]!.pairKnown(offsets, row, count, asksEnd);
         pairs = row;
         if (row === count) break;
       }

@@ -77,6 +77,17 @@ describe(`bitacora query --live with ${kafkaName}`, function () {
     expect(rows.seen.stdout).to.equal('KEY  price\na      0.1\n\nKEY  price\nb      0.2\n\n');
   });
 
+  it('prints groups by time, of the rows since a relative time', async () => {
+    await put('old', { ts: '1970-01-01T00:00:00Z' });
+    await put('b', { ts: '2026-10-24T22:00:00Z' });
+    const { seen, shows } = live('--every ts=1d --zone Europe/Madrid --json --where {"ts":{"$gt":{"$now":"-50y"}}}');
+    await shows('"count":1');
+    await put('c', { ts: '2026-10-25T22:59:59Z' });
+    await shows('"count":2');
+    const lines = [1, 2].map((count) => `{"groups":[{"ts":"2026-10-24T22:00:00.000Z","count":${count}}]}\n`);
+    expect(seen.stdout).to.equal(lines.join(''));
+  });
+
   it('redraws a terminal, within its size', async () => {
     const { seen, shows, stream } = live('--fields kind', { columns: 20, rows: 4 });
     await shows('bike');

@@ -16,7 +16,8 @@ const adviceByKind = {
 
 /** The kinds of values that a length of time in `every` cannot place, with advice. */
 const timeAdviceByKind = {
-  numbers: ' If they count seconds or ms since 1970, say so in the setting "types", as epoch_s or epoch_ms.',
+  numbers:
+    ' If they count from 1970, all must have the unit that the setting "types" names for the field, such as epoch_s or epoch_ms.',
   text: ' Text must be a time like "2026-03-01T10:00:00Z". Digits in quotes need the setting "types".',
   'times of day': ' A time of day has no date.',
   arrays: '',

@@ -135,7 +135,7 @@ describe('groups by time and by range', () => {
       ['null 3', '1000000000000 1'],
     ]);
     expect([...times.hints, ...numbers.hints].map(({ code }) => code)).to.deep.equal(['not_a_time', 'not_a_number']);
-    expect(times.hints[0]!.message).to.match(/numbers and text and times of day.*"types", as epoch_s or epoch_ms/);
+    expect(times.hints[0]!.message).to.match(/numbers and text and times of day.*"types".*epoch_s or epoch_ms/);
     expect(numbers.hints[0]!.message).to.match(/text and times and times of day.*"1h"/);
   });
 
@@ -197,6 +197,54 @@ describe('groups by time and by range', () => {
         const inSlot = ids.slots[Math.floor((point - ids.base) * ids.slotsPerPoint)] || id + 1;
         expect([texts[id], inSlot], `${every} ${point}`).to.deep.equal([ranges.around(point).text(), id + 1]);
       }
+    }
+  });
+
+  it('places the times of each type to the nanosecond, and tells of a value in another unit', async () => {
+    const hourNanos = BigInt(Date.parse('2026-10-25T01:00Z')) * 1_000_000n;
+    const inUnit = (digits: number) => [`${hourNanos - 1n}e-${digits}`, `"${hourNanos / 10n ** BigInt(digits)}"`];
+    for (const [type, [before, at]] of [
+      ['time', ['"2026-10-25T02:59:59.999999999+02:00"', '"2026-10-25 01:00"']],
+      ['epoch_s', inUnit(9)],
+      ['epoch_ms', inUnit(6)],
+      ['epoch_us', inUnit(3)],
+      ['epoch_ns', inUnit(0)],
+    ] as const) {
+      const bench = new QueryBench(undefined, { v: type });
+      for (const [id, json] of [before, at, `[${before},${at}]`, '1e30'].entries())
+        bench.write(`{"id":${id}}`, `{"v":${json}}`);
+      await bench.begin();
+      const group = groupOf({ field: 'v', every: '1h', zone: 'Europe/Madrid' });
+      for (const [where, counts, hints] of [
+        ['{}', 'null 1,00 2,01 2', 'not_a_time'],
+        ['{"v":{"$lt":{"$now":"0s"}}}', '00 2,01 1', ''],
+        ['{"v":{"$gte":{"$now":"0s"}}}', '00 1,01 2', ''],
+      ]) {
+        const query = queryAt(parseQuery({ where, group }), Number(hourNanos / 1_000_000n));
+        for (const { groups, passedOver } of [await bench.run(query, {}), await bench.askRows(query)]) {
+          const hours = groups!.map((json) => JSON.parse(json)).map(({ v, n }) => `${v?.slice(11, 13) ?? null} ${n}`);
+          const codes = passedOverHints(query.grouping!, passedOver!).map(({ code }) => code);
+          expect([hours.join(), codes.join()], `${type} ${where}`).to.deep.equal([counts, hints]);
+        }
+      }
+      expect(bench.fields).to.deep.equal(['v']);
+    }
+  });
+
+  it('looks at the clock while it asks for the offsets of times that are far apart', async () => {
+    const bench = await new QueryBench().fill(1_000, (i) => ({ v: iso(i * 1e10), k: 1 }));
+    await bench.ask({ group: groupOf('v', 'k') });
+    for (const [zone, ...others] of [['Europe/Paris'], ['Europe/Rome', 'k']]) {
+      let [asks, asksMax] = [Zone.asks, 0];
+      const monotonicMs = (): number => {
+        [asks, asksMax] = [Zone.asks, Math.max(asksMax, Zone.asks - asks)];
+        return 0;
+      };
+      const query = parseQuery({ group: groupOf({ field: 'v', every: '1d', zone }, ...others), limit: 1_000 });
+      const { groups } = await bench.run(query, { clock: { ...bench.parts.clock, monotonicMs } });
+      monotonicMs();
+      expect(asksMax, zone).to.be.within(1, 1_000);
+      expect(groups).to.deep.equal((await bench.askRows(query)).groups);
     }
   });
 
