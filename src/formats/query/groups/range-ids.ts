@@ -24,6 +24,8 @@ export class RangeIds {
   readonly #ends: number[] = [];
   /** How many points were outside of the window since it has moved. */
   #strays = 0;
+  /** Caches the last point whose range has bounds that are no doubles. Many rows may have the largest double for "no limit". */
+  #inexact = { point: Number.NaN, id: 0 };
 
   constructor(ranges: Ranges, idOfText: (text: string) => number) {
     this.#ranges = ranges;
@@ -45,8 +47,12 @@ export class RangeIds {
       const id = slots[near]! - 1;
       if (id >= 0 && point >= this.#starts[id]! && point < this.#ends[id]!) return id;
     }
+    if (point === this.#inexact.point) return this.#inexact.id;
     const { start, end, text } = this.#ranges.around(point);
-    if (Number.isNaN(start)) return this.#idOfText(text());
+    if (Number.isNaN(start)) {
+      this.#inexact = { point, id: this.#idOfText(text()) };
+      return this.#inexact.id;
+    }
     const id = this.#idOfStart.get(start) ?? this.#add(this.#idOfText(text()), start, end);
     // The points that have missed the window pay for a new one.
     if (!isInside && ++this.#strays > slots.length / 256 + this.#starts.length / 8) this.#moveTo(start);

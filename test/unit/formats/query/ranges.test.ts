@@ -248,6 +248,13 @@ describe('groups by time and by range', () => {
     }
   });
 
+  it('computes the range of a huge number once for many rows', () => {
+    let computed = 0;
+    const ids = new RangeIds(rangesOf('7', undefined), () => computed++);
+    const found = [Number.MAX_VALUE, 1, Number.MAX_VALUE, 1e300, 1e300].map((point) => ids.idOf(point));
+    expect(found).to.deep.equal([0, 1, 0, 2, 2]);
+  });
+
   it('counts the moments of a column in its memory', async () => {
     const [times, texts] = await Promise.all(
       ['2026-03-01T10:00Z', '2026_03_01T10:00Z'].map((text) => benchOf([`"${text}"`])),
