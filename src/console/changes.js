@@ -1,8 +1,9 @@
 // Changes as they happen.
 import { unfiltered } from './address.js';
 import { eventsMax, watch } from './api.js';
+import { cellsOf, recordKey, recordTime } from './cells.js';
 import { button, h } from './dom.js';
-import { cellsOf, changedNames, fieldsOf, recordKey, recordTime } from './fields.js';
+import { changedNames, fieldsOf } from './fields.js';
 import { entryTable, moveFocus, toolbar } from './list.js';
 import { readAll, readPage } from './query.js';
 import { may, noRightNote } from './rights.js';

@@ -1,8 +1,8 @@
 // Which columns the rows have on the screen, and the panel in which the user chooses them.
 import { keyText } from './api.js';
+import { recordKey, recordTime } from './cells.js';
 import { quotedName } from './conditions.js';
 import { button, count, h } from './dom.js';
-import { recordKey, recordTime } from './fields.js';
 import { splitFields } from './where.js';
 
 const columnsMax = 40;

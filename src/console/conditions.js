@@ -1,5 +1,5 @@
 // Writes the conditions that a click on a value or a bar adds to the filter bar.
-import { isAtMost } from './summary.js';
+import { isAtMost } from './ranges.js';
 import { expressionOf, termsOf } from './where.js';
 
 /** A field's name as the short syntax and lists of fields take it. @param {string} field */

@@ -1,7 +1,8 @@
 // Saves all pages of a result as a file for spreadsheets.
 import { keyParameter, keyText } from './api.js';
+import { cellsOf, columnsOf, recordKey, recordTime } from './cells.js';
 import { count, rowCount, saveFile } from './dom.js';
-import { cellsOf, columnsOf, namesOf, recordKey, recordTime } from './fields.js';
+import { namesOf } from './fields.js';
 import { readAll } from './query.js';
 
 const limits = { rows: 100_000, characters: 50_000_000 };

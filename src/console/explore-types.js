@@ -1,7 +1,8 @@
 // The dialog in which the user says which fields of a topic are times and numbers.
 
+import { columnsOf } from './cells.js';
 import { button, h, openDialog } from './dom.js';
-import { columnsOf, fieldsOf } from './fields.js';
+import { fieldsOf } from './fields.js';
 
 const typeNames = {
   '': 'As stored',

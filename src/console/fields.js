@@ -2,7 +2,7 @@
 
 /**
  * @typedef {Map<string, string>} Fields the compact JSON of each field, by its name
- * @typedef {import('./api.js').Entry & { fields?: Fields | undefined, cells?: Map<string, Cell> }} Row `cellsOf` fills in `cells`
+ * @typedef {import('./api.js').Entry & { fields?: Fields | undefined, cells?: Map<string, import('./cells.js').Cell> }} Row `cellsOf` fills in `cells`
  */
 
 import { compact } from './value.js';
@@ -55,77 +55,4 @@ export function namesOf(rows) {
 export function changedNames(before, after) {
   if (before === undefined || after === undefined) return [];
   return [...new Set([...after.keys(), ...before.keys()])].filter((name) => before.get(name) !== after.get(name));
-}
-
-/**
- * @typedef {{ json: string, path: string[], isParent: boolean }} Cell A cell is a field, or one inside it, under the name that a filter gives it. `isParent`: each of its members has a cell too
- */
-
-const depthMax = 4;
-/** An object with more members is a map, and would push all other columns out. */
-const membersMax = 24;
-export const recordTime = '$record.time';
-export const recordKey = '$record.key';
-
-/** @param {Row} row */
-export function cellsOf(row) {
-  row.cells ??= addCells(new Map(), row.fields ?? new Map(), []);
-  return row.cells;
-}
-
-/** @param {Map<string, Cell>} cells @param {Fields} fields @param {string[]} above */
-function addCells(cells, fields, above) {
-  for (const [member, json] of fields) {
-    const path = [...above, member];
-    const name = path.join('.');
-    const inner = json.startsWith('{"') && path.length < depthMax && name !== recordKey ? membersOf(json) : undefined;
-    // MongoDB's {"$oid":…} is one value, and a filter cannot name an empty member.
-    const isParent =
-      inner !== undefined &&
-      inner.size <= membersMax &&
-      ![member, ...inner.keys()].includes('') &&
-      !json.startsWith('{"$');
-    // As in a filter, a path counts before a field with a dot in its name.
-    if (path.length > (cells.get(name)?.path.length ?? 0)) cells.set(name, { json, path, isParent });
-    if (isParent) addCells(cells, inner, path);
-  }
-  return cells;
-}
-
-/**
- * The columns of these rows, each with its path. They keep the order of `before`, and siblings stay together.
- * @param {Row[]} rows
- * @param {Map<string, string[]>} before
- * @param {string | undefined} needed a column to have even if no row has the field
- */
-export function columnsOf(rows, before, needed) {
-  const cells = rows.flatMap((row) => [...cellsOf(row)]);
-  const parents = new Set(cells.filter(([, { isParent }]) => isParent).map(([name]) => name));
-  const leaves = cells.filter(
-    ([name, { json, isParent }]) => !isParent && !(parents.has(name) && /^(null|{})$/.test(json)),
-  );
-  const paths = new Map(leaves.map(([name, { path }]) => [name, path]));
-  if (needed !== undefined && !paths.has(needed)) paths.set(needed, before.get(needed) ?? needed.split('.'));
-  const names = new Set([...before.keys(), ...paths.keys()].filter((name) => paths.has(name)));
-  /** @type {Map<string | undefined, [string, string[]][]>} */
-  const families = new Map();
-  for (const name of names) {
-    const path = paths.get(name) ?? [];
-    if (!families.has(path[0])) families.set(path[0], []);
-    families.get(path[0])?.push([name, path]);
-  }
-  return new Map([...families.values()].flat());
-}
-
-/** The fields of objects in a list. A filter can name them, but they have no column. @param {Row} row */
-export function namesInLists(row) {
-  return [...cellsOf(row)].flatMap(([name, { json }]) =>
-    json.startsWith('[{"') ? [...membersOf(itemsOf(json)[0] ?? '{}').keys()].map((member) => `${name}.${member}`) : [],
-  );
-}
-
-/** The names of the cells that differ between two versions of a row. @param {Row | undefined} before @param {Row} after */
-export function changedCells(before, after) {
-  const texts = (/** @type {Row} */ row) => new Map([...cellsOf(row)].map(([name, { json }]) => [name, json]));
-  return before === undefined ? [] : changedNames(texts(before), texts(after));
 }

@@ -6,7 +6,7 @@ import { cardId, cardList, toggledColumns } from './cards.js';
 import { columnChooser } from './chooser.js';
 import { button, count, h, rowCount } from './dom.js';
 import { download } from './download.js';
-import { filterBar, searchBox } from './filter.js';
+import { filterBar } from './filter.js';
 import { begin } from './key.js';
 import { keyDetail } from './key-view.js';
 import { follow, load } from './keys.js';
@@ -14,6 +14,7 @@ import { entryTable, toolbar } from './list.js';
 import { buildingNote, isQuery, undecodedNote } from './query.js';
 import { may, noRightNote } from './rights.js';
 import { rowTable } from './rows.js';
+import { searchBox } from './search.js';
 import { curlView } from './terminal.js';
 import { timelineView } from './timeline-view.js';
 

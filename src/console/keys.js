@@ -3,17 +3,18 @@ import { addressOf, unfiltered } from './address.js';
 import { ApiError, keyText, watch } from './api.js';
 import { loadCards } from './cards.js';
 import { closeCellEditor } from './cell-editor.js';
+import { changedCells, columnsOf } from './cells.js';
 import { shownColumns } from './chooser.js';
 import { pause } from './dom.js';
-import { changedCells, columnsOf } from './fields.js';
-import { Completion, learnNames, showSearch } from './filter.js';
+import { Completion, learnNames } from './filter.js';
 import { KeyPanel, showTab } from './key.js';
 import { isNarrowed, isQuery, newestFirst, readCount, readPage, watchParameters } from './query.js';
 import { noRightNote, prefixesOf } from './rights.js';
-import { closeValueMenu } from './rows.js';
+import { showSearch } from './search.js';
 import { isTimeField } from './time.js';
 import { loadTimeline, Timeline } from './timeline.js';
 import { learnTypes, typeOf } from './types.js';
+import { closeValueMenu } from './value-menu.js';
 
 /** @typedef {import('./address.js').Place} Place */
 /** @typedef {{ query: string, stop: AbortController, problem?: Error | undefined }} Live */
@@ -64,7 +65,7 @@ export class KeysPage {
   live;
   /** @type {import('./download.js').Download} */
   download = {};
-  /** @type {import('./filter.js').Box} */
+  /** @type {import('./search.js').Box} */
   searchBox = {};
   completion = new Completion();
   /** The notice of the last edit of a key. */

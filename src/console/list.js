@@ -2,10 +2,11 @@
 import { addressOf } from './address.js';
 import { keyText } from './api.js';
 import { h, verbatim } from './dom.js';
+import { keyFields, keyLabel } from './key-label.js';
 import { linkedKey } from './misfit-key.js';
 import { beginsWith, prefixesOf } from './rights.js';
 import { shortTime } from './time.js';
-import { keyFields, keyLabel, preview } from './value.js';
+import { preview } from './value.js';
 
 /**
  * The choice of a table and a prefix.

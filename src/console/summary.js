@@ -1,9 +1,10 @@
 // Asks the node what a column holds: its most frequent values, or how many numbers or times lie in each range.
 import { ApiError } from './api.js';
-import { cellsOf } from './fields.js';
+import { cellsOf } from './cells.js';
 import { readGroups } from './query.js';
+import { rangesOf } from './ranges.js';
 import { isTimeField } from './time.js';
-import { leftOutNote, readBars, readExtent } from './timeline.js';
+import { leftOutNote, readBars, readExtent } from './time-counts.js';
 
 /**
  * @typedef {{ top: { json: string, rows: number }[], isWhole: boolean, isTooMany?: boolean, note?: string | undefined }} Values
@@ -89,57 +90,4 @@ export async function readValues(ask, field, limit, operators) {
       return { top: [], isWhole: false, isTooMany: true };
     throw error;
   }
-}
-
-// The numbers of ranges stay text or BigInt, because the browser would round decimals and long integers.
-const rangesMax = 20n;
-
-/** The number is `units` × 10 ^ `power`. Returns undefined for other JSON, and for numbers too long to work with. @param {string} json */
-function decimalOf(json) {
-  const [, whole, fraction = '', exponent = '0'] = /^(-?\d+)(?:\.(\d+))?(?:e([-+]?\d{1,3}))?$/i.exec(json) ?? [];
-  if (whole === undefined || json.length > 1_000) return undefined;
-  return { units: BigInt(whole + fraction), power: Number(exponent) - fraction.length };
-}
-
-/** Both numbers in one unit, which is a hundredth of their last digit. @param {string} first @param {string} second */
-function aligned(first, second) {
-  const [a, b] = [decimalOf(first), decimalOf(second)];
-  if (a === undefined || b === undefined) return undefined;
-  const power = Math.min(a.power, b.power) - 2;
-  return { low: a.units * 10n ** BigInt(a.power - power), high: b.units * 10n ** BigInt(b.power - power), power };
-}
-
-/** @param {bigint} units @param {number} power */
-function textOf(units, power) {
-  if (units === 0n) return '0';
-  const [, sign, digits = '', zeros = ''] = /^(-?)(\d*[1-9])(0*)$/.exec(String(units)) ?? [];
-  const exponent = power + zeros.length;
-  if (exponent > 20 || exponent + digits.length < -8) return `${sign}${digits}e${exponent}`;
-  if (exponent >= 0) return sign + digits + '0'.repeat(exponent);
-  const padded = digits.padStart(1 - exponent, '0');
-  return `${sign}${padded.slice(0, exponent)}.${padded.slice(exponent)}`;
-}
-
-/** False unless both are numbers. @param {string} first @param {string} second */
-export function isAtMost(first, second) {
-  const both = aligned(first, second);
-  return both !== undefined && both.low <= both.high;
-}
-
-/**
- * About 10 to 20 ranges of one round width. Each includes `from` and excludes `to`. There are none unless `min` and `max` are different numbers.
- * @param {string} min
- * @param {string} max
- */
-export function rangesOf(min, max) {
-  const both = aligned(min, max);
-  if (both === undefined || both.low >= both.high) return [];
-  const { low, high, power } = both;
-  const unit = 10n ** BigInt(String(high - low).length - 2);
-  const width = unit * ([1n, 2n].find((factor) => high - low < rangesMax * factor * unit) ?? 5n);
-  const ranges = [];
-  for (let from = low - (((low % width) + width) % width); from <= high; from += width) {
-    ranges.push({ from: textOf(from, power), to: textOf(from + width, power) });
-  }
-  return ranges;
 }

@@ -1,11 +1,11 @@
 // The state of the histogram above the rows. It loads by itself, so that the rows never wait for it. timeline-view.js draws it.
 import { ApiError, keyText } from './api.js';
-import { count, rowCount } from './dom.js';
 import { readGroups, timeFieldOf } from './query.js';
 import { readValues } from './summary.js';
-import { dayMs, isoText, shifted, timeOf, unitMs } from './time.js';
+import { readBars, readExtent } from './time-counts.js';
 
 /**
+ * @typedef {import('./time-counts.js').Span} Span @typedef {import('./time-counts.js').Extent} Extent
  * @typedef {{ json: string, rows: number, color: string }} Series
  * @typedef {Awaited<ReturnType<typeof readBars>> & { series: Series[], note: string | undefined }} Chart
  */
@@ -103,133 +103,4 @@ export function seriesOf(top) {
     ...(warning ? [{ ...warning, color: 'warning' }] : []),
     ...plain.map((each, at) => ({ ...each, color: `hue${at}` })),
   ];
-}
-
-/**
- * @typedef {{ amount: number, unit: string, ms: number }} Step
- * @typedef {{ from: number, to: number }} Span in milliseconds, without `to` itself
- * @typedef {Span & { rows: number, parts: number[] }} Bar `parts` has the rows of each value of the split
- * @typedef {{ span: Span | undefined, timeless: number, distant: number }} Extent `distant` rows lie far outside of `span`
- * @typedef {import('./query.js').Search} Search @typedef {import('./query.js').Options} Options @typedef {import('./time.js').Zone} Zone
- */
-
-const steps = '1s 5s 15s 30s 1m 5m 15m 30m 1h 3h 6h 12h 1d 1w 1mo 3mo 1y 5y 25y 100y 1000y'.split(' ').map((text) => {
-  const [amount, unit] = [Number.parseInt(text, 10), text.replace(/\d+/, '')];
-  return { amount, unit, ms: amount * Number(unitMs[unit]) };
-});
-const groupsMax = 10_000;
-/** Rows count as outliers if a gap of this length separates them from the others, and they are at most this share of all. */
-const outliers = { gapMs: 90 * dayMs, share: 0.05 };
-
-/** The shortest step that makes at most about `most` ranges. @param {Span} span @param {number} most @returns {Step} */
-export function stepFor({ from, to }, most) {
-  return steps.find(({ ms }) => (to - from) / ms <= most) ?? /** @type {Step} */ (steps.at(-1));
-}
-
-/** The starts of the ranges that cover the span, and the end of the last one. They are round in the zone. @param {Span} span @param {Step} step @param {Zone} zone */
-export function edgesOf({ from, to }, { amount, unit, ms }, zone) {
-  const rest = (/** @type {number} */ value, size = ms) => ((value % size) + size) % size;
-  // Steps up to an hour go by the time that passes, so the hour that occurs twice has bars of its own.
-  const isShort = ms <= 3_600_000;
-  const floor = (/** @type {number} */ at) => at - rest(zone.wall(at));
-  const first = new Date(zone.wall(from));
-  const month = first.getUTCFullYear() * 12 + first.getUTCMonth();
-  const months = month - rest(month, unit === 'y' ? 12 * amount : amount) - 1970 * 12;
-  // Weeks begin on Monday, and 1970 began on a Thursday.
-  let wall = /mo|y/.test(unit) ? shifted(0, months, 'mo') : +first - rest(+first + (unit === 'w' ? 3 * dayMs : 0));
-  const edges = [isShort ? floor(from) : zone.instant(wall)];
-  for (let last = Number(edges[0]); last < to; ) {
-    wall = shifted(wall, amount, unit);
-    const next = isShort ? floor(last + ms) : zone.instant(wall);
-    if (next > last) edges.push(next);
-    last = next;
-  }
-  return edges;
-}
-
-/**
- * Counts the rows by time. `from` is NaN in the group of the rows without a time.
- * @param {Search} search
- * @param {{ field: string, every: string, split?: string | undefined, also?: string | undefined, withEnds?: boolean }} question
- * @param {Options} options
- */
-async function readCounts(search, { field, every, split, also, withEnds }, options) {
-  // The members of a group must not have the name of a field.
-  const mark = `${field}${split ?? ''}`.includes('#') ? '##' : '#';
-  const ends = withEnds && { [`${mark}min`]: { $min: field }, [`${mark}max`]: { $max: field } };
-  const by = [{ field, every, zone: options.zone.name }, ...(split === undefined ? [] : [split])];
-  const members = { group: { by, values: { [`${mark}rows`]: { $count: {} }, ...ends } }, limit: groupsMax };
-  const { groups, hasMore } = await readGroups(search, members, also, options);
-  if (hasMore) throw new Error('These rows have too many different values to draw. Narrow them with a filter.');
-  return groups.map((group) => {
-    const ms = (/** @type {string} */ name) => Number(timeOf(group.get(name) ?? '', options.table?.types?.[field])?.ms);
-    const [from, min, max] = [ms(field), ms(`${mark}min`), ms(`${mark}max`)];
-    // The lowest and highest value are no times if a row has a list of times.
-    const span = min <= max ? { from: min, to: max + 1000 } : { from, to: from + 31 * dayMs };
-    return { from, span, rows: Number(group.get(`${mark}rows`)), json: group.get(split ?? '') ?? 'null' };
-  });
-}
-
-/** Tells of the rows that a chart leaves out. @param {Extent} extent */
-export function leftOutNote({ timeless, distant }) {
-  const parts = [
-    timeless > 0 && `${rowCount(timeless)} without a time`,
-    distant > 0 && `${count(distant)} outlier${distant > 1 ? 's' : ''}`,
-  ];
-  return timeless + distant > 0 ? `Not drawn: ${parts.filter(Boolean).join(', ')}.` : undefined;
-}
-
-/** Finds when the rows are. A few of 1970 or of the far future would squeeze all others into one bar. @param {Search} search @param {string} field @param {Options} options @returns {Promise<Extent>} */
-export async function readExtent(search, field, options) {
-  const months = await readCounts(search, { field, every: '1mo', withEnds: true }, options);
-  const sum = (/** @type {{ rows: number }[]} */ all) => all.reduce((total, { rows }) => total + rows, 0);
-  const timed = months.filter(({ from }) => !Number.isNaN(from)).sort((a, b) => a.from - b.from);
-  /** @type {(Span & { rows: number })[]} */
-  const clusters = [];
-  for (const { span, rows } of timed) {
-    const last = clusters.at(-1);
-    if (last === undefined || span.from - last.to > outliers.gapMs) clusters.push({ ...span, rows });
-    else [last.to, last.rows] = [span.to, last.rows + rows];
-  }
-  const few = Math.max(1, outliers.share * sum(timed));
-  const kept = [...clusters];
-  // Sparse rows over many years are no outliers, so each end loses only a few rows in all.
-  if (clusters.some(({ rows }) => rows > few)) {
-    for (let left = few - Number(kept[0]?.rows); left >= 0; left -= Number(kept[0]?.rows)) kept.shift();
-    for (let left = few - Number(kept.at(-1)?.rows); left >= 0; left -= Number(kept.at(-1)?.rows)) kept.pop();
-  }
-  const span = kept[0] && { from: kept[0].from, to: Number(kept.at(-1)?.to) };
-  return { span, timeless: sum(months) - sum(timed), distant: sum(timed) - sum(kept) };
-}
-
-/**
- * Returns a bar for each range, also for the empty ones.
- * @param {Search} search
- * @param {{ field: string, span: Span, barsMax: number, split?: string, values?: string[] }} chart `values` of the split are JSON
- * @param {Options} options
- */
-export async function readBars(search, { field, span, barsMax, split, values = [] }, options) {
-  const step = stepFor(span, barsMax);
-  const edges = edgesOf(span, step, options.zone);
-  /** @type {Bar[]} */
-  const bars = edges.slice(1).map((to, at) => ({ from: Number(edges[at]), to, rows: 0, parts: values.map(() => 0) }));
-  // The node counts in units that lie within one bar in every zone, and the page adds them up.
-  const { amount, unit } = step;
-  const every = unit === 'w' ? '1d' : `${unit === 's' || unit === 'm' ? Math.min(15, amount) : 1}${unit}`;
-  const within = JSON.stringify({ [field]: { $gte: isoText(Number(edges[0])), $lt: isoText(Number(edges.at(-1))) } });
-  const barAt = (/** @type {number} */ ms) => bars.find(({ from, to }) => from <= ms && ms < to);
-  const ofValues = `{"$and":[${within},{${JSON.stringify(split)}:{"$in":[${values}]}}]}`;
-  const [totals, parts] = await Promise.all([
-    readCounts(search, { field, every, also: within }, options),
-    values.length === 0 ? [] : readCounts(search, { field, every, split, also: ofValues }, options),
-  ]);
-  for (const { from, rows } of totals) {
-    const bar = barAt(from);
-    if (bar) bar.rows += rows;
-  }
-  for (const { from, rows, json } of parts) {
-    const [bar, at] = [barAt(from), values.indexOf(json)];
-    if (bar && at >= 0) bar.parts[at] = Number(bar.parts[at]) + rows;
-  }
-  return { bars, step };
 }

@@ -1,6 +1,6 @@
 // The type of a column, as far as the rows on the screen tell.
 import { keyParameter, lines, request } from './api.js';
-import { cellsOf } from './fields.js';
+import { cellsOf } from './cells.js';
 import { isMisfit } from './misfit-key.js';
 
 /** @typedef {import('./fields.js').Row} Row */

@@ -1,7 +1,6 @@
-// How a key is shown in a narrow column, and a value as JSON, text and bytes.
+// How a value is shown as JSON, text and bytes.
 import { fromBase64, hex } from './api.js';
 import { count, h } from './dom.js';
-import { membersOf } from './fields.js';
 import { parses } from './where.js';
 
 /** @typedef {'JSON' | 'Text' | 'Hex'} Form */
@@ -131,36 +130,4 @@ export function comparison(title, text, other) {
   const known = new Set(other.split('\n'));
   const lines = text.split('\n').map((line) => (known.has(line) ? `${line}\n` : h('mark', `${line}\n`)));
   return [h('h3', title), h('pre.value', { tabindex: 0, role: 'region', 'aria-label': title }, lines)];
-}
-
-const keyLengthMax = 120;
-
-/** @param {string} key */
-function partsOf(key) {
-  return key.startsWith('{"') && parses(key) ? membersOf(compact(key)) : undefined;
-}
-
-/** The names of the fields, if all keys are objects with the same ones. Otherwise ''. @param {string[]} keys */
-export function keyFields(keys) {
-  const [first = '', ...others] = new Set(keys.map((key) => [...(partsOf(key)?.keys() ?? [])].join(' · ')));
-  return others.length === 0 ? first : '';
-}
-
-/** @param {string} key @param {boolean} isNamed the column's head has the names of its fields, so their values are enough */
-export function keyLabel(key, isNamed) {
-  const parts = isNamed ? partsOf(key) : undefined;
-  if (parts === undefined) return shortened(key) || '""';
-  return [...parts.values()].flatMap((json, at) => {
-    const text = json.startsWith('"') ? JSON.parse(json) : json;
-    // Quotes tell the text "1" from the number.
-    const needsQuotes = parses(text) || /^$|^\s|\s$|·/.test(text);
-    return [at > 0 && h('span.muted', ' · '), h('span.part', shortened(needsQuotes ? json : text))];
-  });
-}
-
-/** Long keys mostly differ at their end. @param {string} text */
-function shortened(text) {
-  return text.length > keyLengthMax
-    ? `${text.slice(0, keyLengthMax / 3)}…${text.slice((-2 * keyLengthMax) / 3)}`
-    : text;
 }

@@ -5,7 +5,7 @@ import { Filter } from '../../../../src/formats/query/filter.ts';
 
 // The console's modules are JavaScript, so they have no types here.
 const load = (name: string) => createRequire(import.meta.url)(`../../../../src/console/${name}.js`);
-const [{ rangesOf }, conditions, search] = ['summary', 'conditions', 'query'].map(load);
+const [{ rangesOf }, conditions, search] = ['ranges', 'conditions', 'query'].map(load);
 const matches = (filter: string, json: string) => Filter.parse(conditions.jsonOf(filter)).matches(documentOf(json));
 
 describe("the console's histograms", () => {

@@ -3,8 +3,9 @@ import { expect } from 'chai';
 
 // The console's modules are JavaScript, so they have no types here.
 const load = (name: string) => createRequire(import.meta.url)(`../../../../src/console/${name}.js`);
-const [{ fieldsOf, cellsOf, columnsOf }, { isPatchable }, { typedName }, { readablePrefix, may }] = [
+const [{ fieldsOf }, { cellsOf, columnsOf }, { isPatchable }, { typedName }, { readablePrefix, may }] = [
   'fields',
+  'cells',
   'cell-editor',
   'filter',
   'rights',

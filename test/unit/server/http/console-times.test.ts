@@ -3,7 +3,7 @@ import { expect } from 'chai';
 
 // The console's modules are JavaScript, so they have no types here.
 const load = (name: string) => createRequire(import.meta.url)(`../../../../src/console/${name}.js`);
-const [{ Zone, utc, timeOf }, { edgesOf, stepFor, seriesOf }] = ['time', 'timeline'].map(load);
+const [{ Zone, utc, timeOf }, { edgesOf, stepFor }, { seriesOf }] = ['time', 'time-counts', 'timeline'].map(load);
 const madrid = new Zone('Europe/Madrid');
 const hourMs = 3_600_000;
 

@@ -1,0 +1,37 @@
+// Shows keys so that they can be told apart in a narrow column.
+import { h } from './dom.js';
+import { membersOf } from './fields.js';
+import { compact } from './value.js';
+import { parses } from './where.js';
+
+const keyLengthMax = 120;
+
+/** @param {string} key */
+function partsOf(key) {
+  return key.startsWith('{"') && parses(key) ? membersOf(compact(key)) : undefined;
+}
+
+/** The names of the fields, if all keys are objects with the same ones. Otherwise ''. @param {string[]} keys */
+export function keyFields(keys) {
+  const [first = '', ...others] = new Set(keys.map((key) => [...(partsOf(key)?.keys() ?? [])].join(' · ')));
+  return others.length === 0 ? first : '';
+}
+
+/** @param {string} key @param {boolean} isNamed the column's head has the names of its fields, so their values are enough */
+export function keyLabel(key, isNamed) {
+  const parts = isNamed ? partsOf(key) : undefined;
+  if (parts === undefined) return shortened(key) || '""';
+  return [...parts.values()].flatMap((json, at) => {
+    const text = json.startsWith('"') ? JSON.parse(json) : json;
+    // Quotes tell the text "1" from the number.
+    const needsQuotes = parses(text) || /^$|^\s|\s$|·/.test(text);
+    return [at > 0 && h('span.muted', ' · '), h('span.part', shortened(needsQuotes ? json : text))];
+  });
+}
+
+/** Long keys mostly differ at their end. @param {string} text */
+function shortened(text) {
+  return text.length > keyLengthMax
+    ? `${text.slice(0, keyLengthMax / 3)}…${text.slice((-2 * keyLengthMax) / 3)}`
+    : text;
+}
