@@ -8,7 +8,7 @@ import { shownColumns } from './chooser.js';
 import { pause } from './dom.js';
 import { Completion, learnNames } from './filter.js';
 import { KeyPanel, showTab } from './key.js';
-import { isNarrowed, isQuery, newestFirst, readCount, readPage, watchParameters } from './query.js';
+import { followsClock, isNarrowed, isQuery, newestFirst, readCount, readPage, watchParameters } from './query.js';
 import { noRightNote, prefixesOf } from './rights.js';
 import { showSearch } from './search.js';
 import { isTimeField } from './time.js';
@@ -266,7 +266,7 @@ export async function load(page, isUpdate = false) {
     page.isResting = false;
     if (page.isStale && page.live !== undefined) void load(page, true);
   }, restMs);
-  if ([place.from, place.to, place.filter].some((text) => text.includes('now')))
+  if (followsClock(place))
     void pause(Math.max(restMs, clockEveryMs), signal).then(() =>
       signal.aborted ? undefined : page.live && load(page, true),
     );

@@ -4,7 +4,7 @@ import { jsonOf } from './conditions.js';
 import { fieldsOf, itemsOf, membersOf } from './fields.js';
 import { isTimeField } from './time.js';
 import { compact } from './value.js';
-import { relativeTime } from './where.js';
+import { relativeTime, withFixedTimes } from './where.js';
 
 /**
  * @typedef {import('./address.js').Place} Search
@@ -29,6 +29,12 @@ export function isQuery(search) {
 /** @param {Search} search */
 export function isNarrowed({ search, filter, from, to }) {
   return search + filter + from + to !== '';
+}
+
+/** Whether the range or the filter has a relative time. @param {Search} search */
+export function followsClock({ from, to, filter }) {
+  const text = keyText(filter);
+  return from.startsWith('now') || to.startsWith('now') || withFixedTimes(text, () => '') !== text.trimEnd();
 }
 
 /** The field of the histogram and the range. The node lists a row's own times before `$record.time`. @param {Search} search @param {Options['table']} table */

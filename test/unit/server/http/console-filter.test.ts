@@ -16,7 +16,7 @@ import { fc } from '../../../support/fast-check.ts';
 
 // The console's modules are JavaScript, so they have no types here.
 const load = (name: string) => createRequire(import.meta.url)(`../../../../src/console/${name}.js`);
-const [{ readAddress, addressOf }, { narrowed }] = ['address', 'conditions'].map(load);
+const [{ readAddress, addressOf }, { narrowed }, { followsClock }] = ['address', 'conditions', 'query'].map(load);
 const refusal = (condition: string, why: string) => new Error(`${condition}: ${why}`);
 const jsonOf = (text: string) => expressionOf(text, refusal);
 
@@ -75,6 +75,12 @@ describe('an expression in the filter bar or in --filter', () => {
       (at) => `<${at}>`,
     );
     expect(fixed).to.equal('(t><now-1h> or a=now) b>"now" c="x>now" {"t":{"$lt":"<now+0s>"}}');
+  });
+
+  it('makes the page follow the clock only if it has a relative time', () => {
+    const follows = (text: string) => followsClock({ from: '', to: '', filter: encodeURIComponent(text) });
+    const filters = ['a=unknown', 'a=now', 't>now-1h', '{"t":{"$gt":{"$now":"0s"}}}'];
+    expect(filters.filter(follows)).to.deep.equal(filters.slice(2));
   });
 
   it('holds together with --where, which keeps its meaning', () => {
