@@ -340,7 +340,11 @@ async function poll() {
   else render(session.name === '' || needsLogin() || tableNames() !== namesBefore || shownFacts() !== factsBefore);
 }
 
-addEventListener('hashchange', open);
+addEventListener('hashchange', () => {
+  // A dialog belongs to the view in which it was opened.
+  document.getElementById('dialog')?.remove();
+  open();
+});
 setLogin(takeToken() ?? login());
 for (;;) {
   // While the login form is open, there is nothing to ask.
