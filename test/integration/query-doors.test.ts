@@ -85,6 +85,16 @@ describe(`queries by the command and the client, on ${kafkaName}`, function () {
       expect(lines[0]).to.include('"key":"eu:1","value":{"id":9007199254740993}');
     });
 
+    it('takes an expression with a relative time, as dump does', async () => {
+      const flags = ['--where', 'price>1', '--filter', 'since>now-100y or (category=bikes price>500)'];
+      expect((await query(...flags, '--fields', 'price', '--csv')).lines.slice(1)).to.eql(['eu:2,900', 'eu:3,5']);
+      const environment = { BITACORA_URL: node.url, BITACORA_TOKEN: tokenOf('ana') };
+      const dump = await runCli(kafka, ['dump', ...flags], '', environment);
+      expect(dump.stdout.toString().match(/eu:\d|us:\d/g), dump.stderr).to.have.members(['eu:2', 'eu:3']);
+      const watch = await runCli(kafka, ['watch', ...flags], '', environment);
+      expect([watch.code, watch.stderr.includes('$now')], watch.stderr).to.eql([3, true]);
+    });
+
     it('counts within a prefix', async () => {
       expect((await query('--where', 'category=bikes', '--prefix', 'eu:', '--count')).lines).to.deep.equal(['2']);
     });
