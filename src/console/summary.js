@@ -62,11 +62,10 @@ export async function readSummary(search, field, { wantsRanges, shown }, options
 /** @param {import('./query.js').Search} search @param {string} field @param {import('./query.js').Options} options @returns {Promise<Summary>} */
 async function readTimes(search, field, options) {
   const extent = await readExtent(search, field, options);
-  const { span } = extent;
+  const { span, zone } = extent;
   const values = { top: [], isWhole: true, note: leftOutNote(extent) };
   if (span === undefined) return { values };
-  const { bars } = await readBars(search, { field, span, barsMax: 32 }, options);
-  const { zone } = options;
+  const { bars } = await readBars(search, { field, span, zone, barsMax: 32 }, options);
   const ranges = bars.map(({ from, to, rows }) => ({ from: zone.text(from), to: zone.text(to), rows }));
   return { values, histogram: { ranges } };
 }

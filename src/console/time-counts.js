@@ -1,13 +1,13 @@
 // Asks the node how many rows lie in each range of time.
 import { count, rowCount } from './dom.js';
 import { readGroups } from './query.js';
-import { dayMs, isoText, shifted, timeOf, unitMs } from './time.js';
+import { dayMs, isDate, isoText, shifted, timeOf, unitMs, utc } from './time.js';
 
 /**
  * @typedef {{ amount: number, unit: string, ms: number }} Step
  * @typedef {{ from: number, to: number }} Span in milliseconds, without `to` itself
  * @typedef {Span & { rows: number, parts: number[] }} Bar `parts` has the rows of each value of the split
- * @typedef {{ span: Span | undefined, timeless: number, distant: number }} Extent `distant` rows lie far outside of `span`
+ * @typedef {{ span: Span | undefined, timeless: number, distant: number, zone: Zone }} Extent `distant` rows lie far outside of `span`, and the bars are round in `zone`
  * @typedef {import('./query.js').Search} Search @typedef {import('./query.js').Options} Options @typedef {import('./time.js').Zone} Zone
  */
 
@@ -48,14 +48,14 @@ export function edgesOf({ from, to }, { amount, unit, ms }, zone) {
 /**
  * Counts the rows by time. `from` is NaN in the group of the rows without a time.
  * @param {Search} search
- * @param {{ field: string, every: string, split?: string | undefined, also?: string | undefined, withEnds?: boolean }} question
+ * @param {{ field: string, every: string, zone: Zone, split?: string | undefined, also?: string | undefined, withEnds?: boolean }} question
  * @param {Options} options
  */
-async function readCounts(search, { field, every, split, also, withEnds }, options) {
+async function readCounts(search, { field, every, zone, split, also, withEnds }, options) {
   // The members of a group must not have the name of a field.
   const mark = `${field}${split ?? ''}`.includes('#') ? '##' : '#';
   const ends = withEnds && { [`${mark}min`]: { $min: field }, [`${mark}max`]: { $max: field } };
-  const by = [{ field, every, zone: options.zone.name }, ...(split === undefined ? [] : [split])];
+  const by = [{ field, every, zone: zone.name }, ...(split === undefined ? [] : [split])];
   const members = { group: { by, values: { [`${mark}rows`]: { $count: {} }, ...ends } }, limit: groupsMax };
   const { groups, hasMore } = await readGroups(search, members, also, options);
   if (hasMore) throw new Error('These rows have too many different values to draw. Narrow them with a filter.');
@@ -64,7 +64,8 @@ async function readCounts(search, { field, every, split, also, withEnds }, optio
     const [from, min, max] = [ms(field), ms(`${mark}min`), ms(`${mark}max`)];
     // The lowest and highest value are no times if a row has a list of times.
     const span = min <= max ? { from: min, to: max + 1000 } : { from, to: from + 31 * dayMs };
-    return { from, span, rows: Number(group.get(`${mark}rows`)), json: group.get(split ?? '') ?? 'null' };
+    const hasDates = isDate(group.get(`${mark}min`) ?? '');
+    return { from, span, hasDates, rows: Number(group.get(`${mark}rows`)), json: group.get(split ?? '') ?? 'null' };
   });
 }
 
@@ -79,7 +80,7 @@ export function leftOutNote({ timeless, distant }) {
 
 /** Finds when the rows are. A few of 1970 or of the far future would squeeze all others into one bar. @param {Search} search @param {string} field @param {Options} options @returns {Promise<Extent>} */
 export async function readExtent(search, field, options) {
-  const months = await readCounts(search, { field, every: '1mo', withEnds: true }, options);
+  const months = await readCounts(search, { field, every: '1mo', zone: options.zone, withEnds: true }, options);
   const sum = (/** @type {{ rows: number }[]} */ all) => all.reduce((total, { rows }) => total + rows, 0);
   const timed = months.filter(({ from }) => !Number.isNaN(from)).sort((a, b) => a.from - b.from);
   /** @type {(Span & { rows: number })[]} */
@@ -97,18 +98,20 @@ export async function readExtent(search, field, options) {
     for (let left = few - Number(kept.at(-1)?.rows); left >= 0; left -= Number(kept.at(-1)?.rows)) kept.pop();
   }
   const span = kept[0] && { from: kept[0].from, to: Number(kept.at(-1)?.to) };
-  return { span, timeless: sum(months) - sum(timed), distant: sum(timed) - sum(kept) };
+  // The node groups a date without a time in UTC, whatever the zone.
+  const zone = timed.length > 0 && timed.every(({ hasDates }) => hasDates) ? utc : options.zone;
+  return { span, zone, timeless: sum(months) - sum(timed), distant: sum(timed) - sum(kept) };
 }
 
 /**
  * Returns a bar for each range, also for the empty ones.
  * @param {Search} search
- * @param {{ field: string, span: Span, barsMax: number, split?: string, values?: string[] }} chart `values` of the split are JSON
+ * @param {{ field: string, span: Span, zone: Zone, barsMax: number, split?: string, values?: string[] }} chart `values` of the split are JSON
  * @param {Options} options
  */
-export async function readBars(search, { field, span, barsMax, split, values = [] }, options) {
+export async function readBars(search, { field, span, zone, barsMax, split, values = [] }, options) {
   const step = stepFor(span, barsMax);
-  const edges = edgesOf(span, step, options.zone);
+  const edges = edgesOf(span, step, zone);
   /** @type {Bar[]} */
   const bars = edges.slice(1).map((to, at) => ({ from: Number(edges[at]), to, rows: 0, parts: values.map(() => 0) }));
   // The node counts in units that lie within one bar in every zone, and the page adds them up.
@@ -118,8 +121,8 @@ export async function readBars(search, { field, span, barsMax, split, values = [
   const barAt = (/** @type {number} */ ms) => bars.find(({ from, to }) => from <= ms && ms < to);
   const ofValues = `{"$and":[${within},{${JSON.stringify(split)}:{"$in":[${values}]}}]}`;
   const [totals, parts] = await Promise.all([
-    readCounts(search, { field, every, also: within }, options),
-    values.length === 0 ? [] : readCounts(search, { field, every, split, also: ofValues }, options),
+    readCounts(search, { field, every, zone, also: within }, options),
+    values.length === 0 ? [] : readCounts(search, { field, every, zone, split, also: ofValues }, options),
   ]);
   for (const { from, rows } of totals) {
     const bar = barAt(from);
@@ -129,5 +132,5 @@ export async function readBars(search, { field, span, barsMax, split, values = [
     const [bar, at] = [barAt(from), values.indexOf(json)];
     if (bar && at >= 0) bar.parts[at] = Number(bar.parts[at]) + rows;
   }
-  return { bars, step };
+  return { bars, step, zone };
 }

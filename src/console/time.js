@@ -120,9 +120,14 @@ export function timeOf(json, type = '') {
 
 /** @typedef {{ table: import('./api.js').Table | undefined, zone: Zone }} Context */
 
+/** Whether a value is a date without a time. @param {string} json */
+export function isDate(json) {
+  return /^"\d{4}-\d\d-\d\d"$/.test(json);
+}
+
 /** The time in a cell. Returns undefined for other values, and for dates, which have no zone. @param {string | undefined} json @param {string} field @param {Context['table']} table */
 export function cellTime(json, field, table) {
-  const isShown = json !== undefined && isTimeField(table, field) && !/^"\d{4}-\d\d-\d\d"$/.test(json);
+  const isShown = json !== undefined && isTimeField(table, field) && !isDate(json);
   return isShown ? timeOf(json, table?.types?.[field]) : undefined;
 }
 

@@ -104,8 +104,8 @@ function legend(page, chart) {
 
 /** @param {KeysPage} page @param {string} field @param {Chart} chart */
 function plot(page, field, chart) {
-  const { timeline: own, host } = page;
-  const { bars } = chart;
+  const { timeline: own } = page;
+  const { bars, range, zone } = chart;
   const span = spanOf(bars);
   const share = (/** @type {number} */ ms) => (100 * (ms - span.from)) / (span.to - span.from);
   const heights = bars.map((bar) => partsOf(chart, bar).reduce((sum, { rows }) => sum + rows, 0));
@@ -127,21 +127,25 @@ function plot(page, field, chart) {
     });
   });
   const tickStep = stepFor(span, innerWidth > 600 && page.place.key === '' ? 12 : 6);
-  const ticks = edgesOf(span, tickStep, host.zone).filter((ms) => ms >= span.from && share(ms) < 97);
+  const ticks = edgesOf(span, tickStep, zone).filter((ms) => ms >= span.from && share(ms) < 97);
 
   const chosen = () => {
     const ends = [own.cursor, own.anchor ?? own.cursor].map(Number);
     return bars.filter(({ from, to }) => to > Math.min(...ends) && from <= Math.max(...ends));
   };
+  const countedSpan = (/** @type {Bar[]} */ all) => {
+    const { from, to } = spanOf(all);
+    return { from: Math.max(from, range.from), to: Math.min(to, range.to) };
+  };
   const describe = () => {
     const all = chosen();
     const { rows } = sumOf(chart, all);
-    return all.length === 0 ? 'Choose a bar' : `${spanText(spanOf(all), host.zone)}: ${rowCount(rows)}`;
+    return all.length === 0 ? 'Choose a bar' : `${spanText(countedSpan(all), zone)}: ${rowCount(rows)}`;
   };
   const pointed = () => {
     const all = chosen();
     if (all.length === 0) return [];
-    const { from, to } = spanOf(all);
+    const { from, to } = countedSpan(all);
     const sum = sumOf(chart, all);
     const side =
       share(from) + share(to) < 100
@@ -153,7 +157,7 @@ function plot(page, field, chart) {
       h(
         'div.tip',
         { style: side },
-        h('div.muted', spanText({ from, to }, host.zone).replace(' to ', ' to\n')),
+        h('div.muted', spanText({ from, to }, zone).replace(' to ', ' to\n')),
         h('strong', rowCount(sum.rows)),
         parts.map((series) => h('div.entry', entry(chart, series))),
       ),
@@ -175,7 +179,7 @@ function plot(page, field, chart) {
   const narrow = () => {
     const all = chosen();
     point(undefined);
-    if (all.length > 0) showSpan(page, field, spanOf(all));
+    if (all.length > 0) showSpan(page, field, countedSpan(all));
   };
   const under = (/** @type {PointerEvent} */ { clientX }) => {
     const { left, width } = part('plot').getBoundingClientRect();
@@ -223,7 +227,7 @@ function plot(page, field, chart) {
     ),
     h(
       'div.ticks',
-      ticks.map((ms) => h('span', { style: `left:${share(ms)}%` }, tickText(ms, tickStep, host.zone))),
+      ticks.map((ms) => h('span', { style: `left:${share(ms)}%` }, tickText(ms, tickStep, zone))),
     ),
     h('div', { id: 'pointed' }, pointed()),
   );

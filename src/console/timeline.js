@@ -7,7 +7,7 @@ import { readBars, readExtent } from './time-counts.js';
 /**
  * @typedef {import('./time-counts.js').Span} Span @typedef {import('./time-counts.js').Extent} Extent
  * @typedef {{ json: string, rows: number, color: string }} Series
- * @typedef {Awaited<ReturnType<typeof readBars>> & { series: Series[], note: string | undefined }} Chart
+ * @typedef {Awaited<ReturnType<typeof readBars>> & { series: Series[], note: string | undefined, range: Span }} Chart The first and the last bar may reach beyond `range`, but count no rows there.
  */
 
 const seriesMax = 6;
@@ -60,7 +60,7 @@ export async function loadTimeline(page) {
     const end = (/** @type {'from' | 'to'} */ name) =>
       place[name] === '' ? Number(extent.span?.[name]) : zone.moment(keyText(place[name]), nowMs);
     const span = { from: end('from'), to: end('to') };
-    const chart = span.from < span.to ? await readChart(place, field, span, options) : undefined;
+    const chart = span.from < span.to ? await readChart(place, { field, span, zone: extent.zone }, options) : undefined;
     if (signal.aborted) return;
     [own.extent, own.chart, own.problem] = [extent, chart, undefined];
   } catch (error) {
@@ -77,8 +77,8 @@ export async function loadTimeline(page) {
   }, restMs);
 }
 
-/** @param {import('./address.js').Place} place @param {string} field @param {Span} span @param {import('./query.js').Options} options @returns {Promise<Chart>} */
-async function readChart(place, field, span, options) {
+/** @param {import('./address.js').Place} place @param {{ field: string, span: Span, zone: Extent['zone'] }} axis @param {import('./query.js').Options} options @returns {Promise<Chart>} */
+async function readChart(place, { field, span, zone }, options) {
   const split = keyText(place.split);
   const found =
     split === '' || split === field
@@ -88,7 +88,8 @@ async function readChart(place, field, span, options) {
   const values = series.map(({ json }) => json);
   const barsMax = innerWidth > 600 ? 100 : 50;
   const note = found?.isTooMany ? `${split} has too many different values to split by.` : undefined;
-  return { ...(await readBars(place, { field, span, barsMax, split, values }, options)), series, note };
+  const range = { from: place.from === '' ? -Infinity : span.from, to: place.to === '' ? Infinity : span.to };
+  return { ...(await readBars(place, { field, span, zone, barsMax, split, values }, options)), series, note, range };
 }
 
 /** Errors are rare and matter most, so they get a color even if other values are more frequent, and lie on the axis. @param {{ json: string, rows: number }[]} top */

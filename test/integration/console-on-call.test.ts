@@ -58,7 +58,8 @@ describe(`a night on call in the console, on ${kafkaName}`, function () {
     kafka = await ownKafka(this);
     browser = await orSkip(this, startBrowser({ hosts: [] }));
     await createTopic(kafka, 'orders', { config: { 'cleanup.policy': 'compact' } });
-    for (const topic of ['logs', 'fresh']) await createTopic(kafka, topic, { config: { 'cleanup.policy': 'delete' } });
+    for (const topic of ['logs', 'fresh', 'days'])
+      await createTopic(kafka, topic, { config: { 'cleanup.policy': 'delete' } });
     const order = (key: string, status: string, author: string) => ({
       key,
       value: JSON.stringify({ status }),
@@ -129,6 +130,42 @@ describe(`a night on call in the console, on ${kafkaName}`, function () {
     expect(await shownRows()).to.deep.equal(mine);
     const third = (await page.locator('#rows tbody tr').nth(2).boundingBox())!;
     expect(third.y + third.height).to.be.lessThan(740);
+  });
+
+  it('selects only the rows of a bar that the range cuts, on a page that everybody can use', async () => {
+    await visit(view('/keys/logs?split=level&from=2025-10-25T22:08:00Z&to=2025-10-26T01:02:00Z'), {});
+    await hasRows('174 rows');
+    await shows('Rows per 5 minutes.');
+    await expectAccessible(page);
+    await plot().press('End');
+    await shows('2025-10-26 01:00Z to 2025-10-26 01:02Z');
+    for (const key of ['Home', 'Enter']) await plot().press(key);
+    await hasRows('2 rows');
+  });
+
+  it('[nightly] draws a date in the bar of its month, also in a zone west of UTC', async () => {
+    const days = Array.from({ length: 30 }, (_, month) => new Date(Date.UTC(2021, month)).toISOString().slice(0, 10));
+    await produce(
+      'days',
+      [...days, '2021-01-02'].map((day) => ({ day })),
+    );
+    await visit(view('/keys/days?rows=records&types={"day":"time"}&zone=America/New_York'), {});
+    await shows('Rows per month.');
+    await plot().press('Home');
+    await eventually(async () =>
+      expect(await plot().getAttribute('aria-valuetext')).to.equal('2021-01-01 00:00Z to 2021-02-01 00:00Z: 2 rows'),
+    );
+    await plot().press('Enter');
+    await hasRows('2 rows');
+  });
+
+  it('[nightly] closes a dialog when the Back button leaves its page', async () => {
+    await visit(view('/'), {});
+    await page.getByRole('link', { name: 'logs' }).click();
+    await button(/^Types: /).click();
+    await page.goBack();
+    await page.getByRole('link', { name: 'orders' }).waitFor();
+    expect(await page.getByRole('dialog').count()).to.equal(0);
   });
 
   it('[nightly] reads a copied time as it was shown, and narrows and widens the time by keyboard', async () => {
