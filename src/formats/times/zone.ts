@@ -14,11 +14,12 @@ const stretchesMax = 10_000;
 const knownZones = new Map<string, Zone>();
 const knownZonesMax = 16;
 
+/** Counts how often all zones have asked `Intl`. A loop over many times has to pause when this has grown by much. */
+export const zoneWork = { asks: 0 };
+
 /** The offsets of a time zone from UTC. It caches them, because `Intl` takes microseconds for each. All times are in ms. */
 export class Zone {
   static readonly utc = new Zone(undefined);
-  /** How often all zones have asked `Intl`. A loop over many times has to pause when this has grown by much. */
-  static asks = 0;
   readonly #format: Intl.DateTimeFormat | undefined;
   readonly #stretches = new Map<number, Stretch>();
 
@@ -83,7 +84,7 @@ export class Zone {
   }
 
   #ask(ms: number): number {
-    Zone.asks += 1;
+    zoneWork.asks += 1;
     const [, sign, hours = 0, minutes = 0, seconds = 0] =
       /GMT([+−-])(\d+):(\d+)(?::(\d+))?/.exec(this.#format!.format(ms)) ?? [];
     const size = (Number(hours) * 3_600 + Number(minutes) * 60 + Number(seconds)) * 1_000;

@@ -3,7 +3,7 @@ import { groupLimits } from '../../formats/query/groups/limits.ts';
 import type { RangeIds } from '../../formats/query/groups/range-ids.ts';
 import type { Operand, Pairs } from '../../formats/query/groups/totals.ts';
 import { valueTextOf } from '../../formats/query/groups/value-texts.ts';
-import { Zone } from '../../formats/times/zone.ts';
+import { zoneWork } from '../../formats/times/zone.ts';
 import { withRoomFor } from '../../runtime/with-room.ts';
 import { type Cells, type Column, noCodes, pageRows } from './column.ts';
 import type { ColumnScan } from './column-scan.ts';
@@ -71,7 +71,7 @@ class FieldCells {
   #lookUpPoints(points: Float64Array, offsets: Uint16Array, first: number, count: number, asksEnd: number): number {
     for (let row = first; ; row += 1) {
       row = lookUpSlots(points, this.#rangeIds!, offsets, row, count, pairGroups);
-      const id = row === count || Zone.asks >= asksEnd ? several : this.idOf(offsets[row]!);
+      const id = row === count || zoneWork.asks >= asksEnd ? several : this.idOf(offsets[row]!);
       if (id === several) return row;
       pairGroups[row] = id;
     }
@@ -130,8 +130,8 @@ export class GroupCells {
     const [groups, fields] = [this.#groups, this.#fields];
     for (const field of fields) field.turnTo(page);
     let [row, pairs] = [0, 0];
-    const asksEnd = Zone.asks + zoneAsksMax;
-    for (; row < count && pairs < this.#pairsMax && Zone.asks < asksEnd; row += 1) {
+    const asksEnd = zoneWork.asks + zoneAsksMax;
+    for (; row < count && pairs < this.#pairsMax && zoneWork.asks < asksEnd; row += 1) {
       if (fields.length === 1 && row === pairs) {
         row = fields[0]!.pairKnown(offsets, row, count, asksEnd);
         pairs = row;

@@ -10,7 +10,7 @@ import { shapeOf } from '../../../../src/formats/query/shape.ts';
 import { isDateAt, momentAt, momentOf } from '../../../../src/formats/query/time-value.ts';
 import { Span } from '../../../../src/formats/times/span.ts';
 import { comparableTimeJson, parseTime } from '../../../../src/formats/times/time.ts';
-import { Zone } from '../../../../src/formats/times/zone.ts';
+import { Zone, zoneWork } from '../../../../src/formats/times/zone.ts';
 import { testCount } from '../../../support/counts.ts';
 import { Random } from '../../../support/protocol/mutations.ts';
 import { QueryBench } from '../../../support/query-bench.ts';
@@ -235,9 +235,9 @@ describe('groups by time and by range', () => {
     const bench = await new QueryBench().fill(1_000, (i) => ({ v: iso(i * 1e10), k: 1 }));
     await bench.ask({ group: groupOf('v', 'k') });
     for (const [zone, ...others] of [['Europe/Paris'], ['Europe/Rome', 'k']]) {
-      let [asks, asksMax] = [Zone.asks, 0];
+      let [asks, asksMax] = [zoneWork.asks, 0];
       const monotonicMs = (): number => {
-        [asks, asksMax] = [Zone.asks, Math.max(asksMax, Zone.asks - asks)];
+        [asks, asksMax] = [zoneWork.asks, Math.max(asksMax, zoneWork.asks - asks)];
         return 0;
       };
       const query = parseQuery({ group: groupOf({ field: 'v', every: '1d', zone }, ...others), limit: 1_000 });
