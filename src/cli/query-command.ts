@@ -11,7 +11,7 @@ export const queryCommand = command({
   notes: [
     'A value such as 500, true or null is that; anything else, and anything in double quotes, is text. With = and !=, 500 and true also stand for the same text. size=["S","M"] means one of these. ~= ignores letter case and accents.',
     'Each --where is one condition. Put a field in double quotes if its name has an operator in it, or a comma in a list of fields: \'"a=b">5\'. If nothing matches, the command says what may be wrong.',
-    'The columns of groups have names such as count and sum_price. --group or --every alone counts. The columns of --every come first, and have the start of each range, a time in UTC. Without --group, --sum and the like cover all matches.',
+    'The columns of groups have names such as count and sum_price. --group or --every alone counts. The columns of --every come first, and have the start of each range, a time in --zone. Without --group, --sum and the like cover all matches.',
     'In the table, a dash stands for a missing field. On a terminal, long texts are cut; a pipe, --csv or --json gets them whole. CSV has an empty cell for null, and an apostrophe before text that a spreadsheet would run.',
     'With --include, each field of a related row gets a column, such as customer.name, and a list is one column of JSON. stderr names the lists that were cut at their limit.',
     'After a table or a count, stderr says how many rows the node examined, and with which index.',
@@ -26,5 +26,5 @@ export const queryCommand = command({
     'bitacora query --where level=error --every ts=1h --zone Europe/Madrid',
     'bitacora query --where stock=0 --count --live',
   ],
-  run: ({ flags }, context) => (flags.live ? printLive : printOnce)(flags, questionOf(flags), context),
+  run: async ({ flags }, context) => (flags.live ? printLive : printOnce)(flags, await questionOf(flags), context),
 });

@@ -142,7 +142,7 @@ describe(`queries by the command and the client, on ${kafkaName}`, function () {
         'since,price,category,count',
         ',250,bikes,2',
         ',750,bikes,1',
-        '2030-01-30T15:00:00.000Z,0,bells,1',
+        '2030-01-31T00:00:00.000+09:00,0,bells,1',
       ]);
       expect((await query('--every', 'price=1h')).stderr).to.include('leads to numbers');
       expect((await query('--every', 'since=1d', '--zone', 'Mars')).stderr).to.include('no time zone "Mars"');

@@ -40,7 +40,7 @@ export const queryFlags = {
   search: {
     type: text(/^.+$/s, 'a word or a phrase', 'WORD'),
     many: true,
-    help: 'Only rows with this in any value, in the key or in a header, whatever the letter case and accents. All must be found.',
+    help: 'Only rows with this in any value or in the key, whatever the letter case and accents; in a table of records, also in a header. All must be found.',
   },
   sort: {
     type: fieldList,
@@ -59,7 +59,7 @@ export const queryFlags = {
   },
   zone: {
     type: text(/^.+$/, 'the name of a time zone', 'ZONE'),
-    help: 'The time zone in which the days of --every begin, such as Europe/Madrid. Default: UTC.',
+    help: 'The time zone of the ranges of --every, and of the times without an offset in --filter and --where, such as Europe/Madrid. Default: UTC.',
   },
   count: { help: 'Print how many entries match, in all or in each group.' },
   sum: { type: fieldList, many: true, help: 'Print the exact sum of the numbers in each of these fields.' },

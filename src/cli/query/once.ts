@@ -1,3 +1,4 @@
+import { setTimeout } from 'node:timers/promises';
 import type { CliContext } from '../command.ts';
 import { escaped, printableJson } from '../escapes.ts';
 import { cutLists, cutNotes, explainInclude } from '../includes.ts';
@@ -8,6 +9,9 @@ import { type Answer, answerOf, notesOn, type Question, workNote } from './quest
 import { csvOf, tableOf } from './result-text.ts';
 
 const linesPerWrite = 1_000;
+/** A query that has run out of time while the node builds its columns is tried so often. */
+const attemptsMax = 30;
+const retryMs = 250;
 
 /** Prints all pages up to the limit. JSON leaves page by page, but the columns of a table and of CSV depend on all rows. */
 export async function printOnce(flags: QueryFlags, question: Question, { output, note }: CliContext): Promise<void> {
@@ -21,7 +25,7 @@ export async function printOnce(flags: QueryFlags, question: Question, { output,
   let page: Answer | undefined;
   do {
     const after = page?.after;
-    page = answerOf(question, await ask(flags, question, question.body(found, { after })));
+    page = answerOf(question, await ask(flags, question, question.body(found, { after }), note));
     const wanted = page.items.slice(0, limit - found);
     if (!flags.json) kept.push(...wanted);
     else if (kind === 'count') await output.line(`{"count":${wanted[0]}}`);
@@ -54,12 +58,25 @@ async function printCsv(lines: readonly string[], output: Output): Promise<void>
   }
 }
 
-async function ask(flags: QueryFlags, { kind }: Question, body: string): Promise<string> {
+async function ask(
+  flags: QueryFlags,
+  question: Question,
+  body: string,
+  note: CliContext['note'],
+  attempt = 1,
+): Promise<string> {
+  const { kind } = question;
   const headers = { 'content-type': 'application/json' };
   try {
     return await askNode(flags, { method: 'POST', path: '/query', query: {}, headers, body: Buffer.from(body) });
   } catch (error) {
     if (!(error instanceof NodeError)) throw error;
+    if (error.code === 'query_too_slow' && /columns are being built/.test(error.message) && attempt < attemptsMax) {
+      if (attempt === 1)
+        note('The node is reading these fields into columns, which makes later queries fast. Waiting …');
+      await setTimeout(retryMs);
+      return ask(flags, question, body, note, attempt + 1);
+    }
     if (error.code === 'path_not_found') throw olderNode(flags, 'queries', error);
     if (error.code === 'parameter_unknown' && kind === 'groups') throw olderNode(flags, 'groups', error);
     throw explainInclude(flags, error);

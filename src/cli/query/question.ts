@@ -6,6 +6,7 @@ import { withCommas } from '../../runtime/with-commas.ts';
 import { includeOf } from '../includes.ts';
 import { filterOf, notJsonNote, sinceNotes } from '../where.ts';
 import { defaultLimit, type QueryFlags } from './flags.ts';
+import { filterInZone, groupInZone, zoneOf } from './zoned.ts';
 
 /** What the flags ask of a node. */
 export interface Question {
@@ -17,6 +18,8 @@ export interface Question {
   readonly limit: number;
   /** The JSON of the query, for a page after `found` items. `more` has further members. */
   body(found: number, more: object): string;
+  /** Returns the JSON to print for an entry or a group. */
+  shown(item: string): string;
 }
 
 /** A response, or several pages together. */
@@ -35,19 +38,21 @@ export interface Answer {
 
 const operators = ['sum', 'avg', 'min', 'max'] as const;
 
-/** Throws a `UsageError` for flags that do not combine. */
-export function questionOf(flags: QueryFlags): Question {
+/** Rejects with a `UsageError` for flags that do not combine. */
+export async function questionOf(flags: QueryFlags): Promise<Question> {
   const { limit = defaultLimit, prefix } = flags;
   if (flags.csv && flags.json) throw new UsageError('--csv and --json exclude each other');
   if (flags.csv && flags.live) throw new UsageError('CSV holds one result, so --live goes without --csv. Use --json');
   if (flags.live && limit > queryLimitMax) throw new UsageError(`with --live, --limit may be up to ${queryLimitMax}`);
   const searches = flags.search.map(($search) => JSON.stringify({ $search }));
-  const where = filterOf([...flags.where, ...searches], flags.filter);
+  const given = filterOf([...flags.where, ...searches], flags.filter);
+  if (flags.zone !== undefined) zoneOf(flags.zone);
   const { kind, columns, members } = shapeOf(flags);
   const include = includeOf(flags.include);
   if (include !== undefined && kind !== 'entries') {
     throw new UsageError('--include adds rows to entries, so it goes without --count, --group, --sum and the like');
   }
+  const where = await filterInZone(flags, given);
   const included = include === undefined ? '' : `"include":${include.json},`;
   const body = (found: number, more: object): string => {
     // One item beyond the limit tells whether there are more.
@@ -55,14 +60,15 @@ export function questionOf(flags: QueryFlags): Question {
     // The filter stays text, so that its numbers keep their digits.
     return `{"where":${where},${included}${JSON.stringify({ prefix, ...members, ...page, ...more }).slice(1)}`;
   };
-  return { kind, columns, limit, body };
+  return { kind, columns, limit, body, shown: (item) => (kind === 'groups' ? groupInZone(flags, item) : item) };
 }
 
 function shapeOf(flags: QueryFlags): Pick<Question, 'kind' | 'columns'> & { readonly members: object } {
   const [sort, fields] = [flags.sort.flat(), flags.fields.flat()];
   const order = sort.length > 0 ? { sort } : {};
-  if (flags.zone !== undefined && flags.every.every(({ every }) => typeof every === 'number'))
-    throw new UsageError('--zone goes with a length of time in --every, such as --every ts=1d');
+  const hasFilter = flags.where.length + flags.filter.length > 0;
+  if (flags.zone !== undefined && !hasFilter && flags.every.every(({ every }) => typeof every === 'number'))
+    throw new UsageError('--zone goes with a length of time in --every, such as --every ts=1d, or with a filter');
   if (flags.group.length > 0 || flags.every.length > 0 || operators.some((operator) => flags[operator].length > 0)) {
     if (fields.length > 0) {
       throw new UsageError(
@@ -105,11 +111,11 @@ function groupOf(flags: QueryFlags): { readonly columns: readonly string[]; read
 }
 
 /** `json` is the body of a response. */
-export function answerOf({ kind }: Question, json: string): Answer {
+export function answerOf({ kind, shown }: Question, json: string): Answer {
   const members = new Map(membersOf(json));
   const result = members.get(kind) ?? '';
   return {
-    items: kind === 'count' ? [result] : itemsOf(result),
+    items: kind === 'count' ? [result] : itemsOf(result).map(shown),
     after: JSON.parse(members.get('after') ?? 'null') ?? undefined,
     hasNotJson: members.has('notJson'),
     completeSince: JSON.parse(members.get('completeSince') ?? 'null') ?? undefined,

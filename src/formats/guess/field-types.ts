@@ -25,6 +25,7 @@ const valueBytesMax = 80;
 const fittingShare = 0.9;
 /** A rarer field is likely a key of a map. */
 const presentShare = 0.02;
+const wholesMin = 5;
 
 // These patterns match the words of a field's name.
 const timeWords =
@@ -96,7 +97,10 @@ function asNumber(field: string, values: readonly string[]): Verdict | undefined
   const quoted = values.filter((json) => json.startsWith('"'));
   if (!areNumbers || quoted.length === 0) return undefined;
   const decimals = new Set(quoted.map((json) => /\.(\d{2,})"/.exec(json)?.[1]?.length));
-  const isFixed = decimals.size === 1 && !decimals.has(undefined) && !labelWords.test(words);
+  // Versions such as 3.10 and 3.11 have fixed decimals too, but few different numbers before the point.
+  const wholes = new Set(quoted.map((json) => json.split('.')[0]));
+  const isFixed =
+    decimals.size === 1 && !decimals.has(undefined) && wholes.size >= wholesMin && !labelWords.test(words);
   return isFixed || amountWords.test(words) ? { type: 'number' } : undefined;
 }
 

@@ -197,7 +197,7 @@ async function showTables({ tables, mode }: ApiContext, response: ServerResponse
       types: typeListOf(table.format.value.types),
       readOnly: table.writes.isReadOnly || undefined,
       ...{ state, ready, reason, keys },
-      timeFields: own.queries.timeFields,
+      ...own.queries.timeFields,
       // These tell of all rows.
       ...(!isPartial && { splitKeys, memoryBytes, skipped }),
       ...{ lagMs: Math.round(lagMs), logAnswers, progress, ownership: ownershipOf(table) },

@@ -8,7 +8,7 @@ import type { LiveResults } from '../live/live-results.ts';
 import type { LiveRequest, Subscription } from '../live/shared-query.ts';
 import type { SlowQuery } from '../query/query-log.ts';
 import type { QueryResult } from '../query/result.ts';
-import { timeFieldsOf } from '../query/typed-fields.ts';
+import { type TimeFields, timeFieldsOf } from '../query/typed-fields.ts';
 import { cutPage, hintsOf, type PageOptions, type QueryPage } from '../query-page.ts';
 import { atOnce, inSteps } from '../steps.ts';
 import type { ViewedQuery } from '../view.ts';
@@ -77,7 +77,7 @@ export class QueryApi extends ApiGroup {
   }
 
   /** The fields that queries compare as points in time, as far as a few rows that the client may read show. It logs no refusal. */
-  get timeFields(): readonly string[] {
+  get timeFields(): TimeFields {
     return timeFieldsOf(this.table, this.rights.view('read'));
   }
 

@@ -26,20 +26,32 @@ const limits = {
 } as const;
 const recordTime = '$record.time';
 
+export interface TimeFields {
+  readonly timeFields: readonly string[];
+  /** Those of `timeFields` that have only dates without a time. It is absent if there are none. */
+  readonly dateFields?: readonly string[];
+}
+
 /** Returns the fields that queries compare as points in time, as far as a few rows of the view show. */
-export function timeFieldsOf(table: Sampled, view: View): string[] {
+export function timeFieldsOf(table: Sampled, view: View): TimeFields {
   const { types } = table.format.value;
-  const fields = new Set<string>();
+  const hasOnlyDates = new Map<string, boolean>();
   for (const row of sampleOf(table, view, limits.timeRows)) {
     visitLeaves(row, (field, document, at) => {
       const converted = types?.get(field)?.convert(document, at);
       const mark = converted === undefined ? timeMarkAt(document, at) : timeMarkAt(converted, 0);
-      if (mark > 0 && !isClock(timeForms[mark - 1]!)) fields.add(field);
+      const form = timeForms[mark - 1];
+      if (form !== undefined && !isClock(form))
+        hasOnlyDates.set(field, form === 'date' && hasOnlyDates.get(field) !== false);
     });
   }
-  if (!table.format.hasRecords || view.isEmpty) return [...fields];
-  fields.delete(recordTime);
-  return [...fields, recordTime];
+  if (table.format.hasRecords && !view.isEmpty) {
+    hasOnlyDates.delete(recordTime);
+    hasOnlyDates.set(recordTime, false);
+  }
+  const timeFields = [...hasOnlyDates.keys()];
+  const dateFields = timeFields.filter((field) => hasOnlyDates.get(field));
+  return { timeFields, ...(dateFields.length > 0 && { dateFields }) };
 }
 
 /** Tells of fields of the query whose values do not fit their type, or need one, as far as a sample of its view shows. */

@@ -84,7 +84,7 @@ describe(`bitacora query --live with ${kafkaName}`, function () {
     await shows('"count":1');
     await put('c', { ts: '2026-10-25T22:59:59Z' });
     await shows('"count":2');
-    const lines = [1, 2].map((count) => `{"groups":[{"ts":"2026-10-24T22:00:00.000Z","count":${count}}]}\n`);
+    const lines = [1, 2].map((count) => `{"groups":[{"ts":"2026-10-25T00:00:00.000+02:00","count":${count}}]}\n`);
     expect(seen.stdout).to.equal(lines.join(''));
   });
 

@@ -41,6 +41,7 @@ const doors: Readonly<Record<string, readonly string[]>> = {
     'records/',
     'guess/',
     'times/time.ts',
+    'times/zone.ts',
   ],
   store: [
     ...['store.ts', 'arena-store.ts', 'copies.ts', 'key-hash.ts', 'entry-layout.ts', 'expiry.ts', 'snapshot/'],

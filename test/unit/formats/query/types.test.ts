@@ -75,8 +75,12 @@ describe('the guess of types', () => {
       price: '5',
       x: '1.50',
     };
+    const amounts = [2, 3, 4, 5].map((whole) => ({ x: `${whole}.00`, python: `3.1${whole - 2}` }));
     const types = { ts: 'time', 'a.createdAt': 'epoch_ms', exp: 'epoch_s', price: 'number', x: 'number' };
-    expect(guess(row, { ts: null, a: [{ createdAt: 0 }], price: 7 }, {})).to.deep.equal({ types, notes: [] });
+    expect(guess(row, { ts: null, a: [{ createdAt: 0 }], price: 7 }, {}, ...amounts)).to.deep.equal({
+      types,
+      notes: [],
+    });
   });
 
   it('leaves ids, codes, durations and the times of a schema alone', () => {

@@ -198,6 +198,9 @@ describe('the setting types', () => {
       expect(await tableOf(node, user)).to.deep.include({ types, timeFields });
     const records = await start({ accessFile: file.path, format: recordsFormat(options()) });
     expect(await tableOf(records, 'c')).to.deep.include({ timeFields: ['ts', 'at', '$record.time'] });
+    expect(await tableOf(records, 'c')).not.to.have.property('dateFields');
+    const dated = await start({ accessFile: file.path, log: await logOf({ c: { ts: '2026-03-01', at: 0 } }) });
+    expect(await tableOf(dated, 'c')).to.deep.include({ timeFields: ['ts', 'at'], dateFields: ['ts'] });
   });
 
   it('must be the same at all nodes with SHARD, for the fields that a query names', async () => {
