@@ -68,6 +68,7 @@ describe('the setting types', () => {
     const node = await startReadyNode({ log: await logOf(rows), format: tableFormat(options()), ...more });
     ends.unshift(() => node.stop());
     await until(() => node.table.indexes!.status.every(({ state }) => state === 'ready'), { what: 'the indexes' });
+    await until(() => node.table.store.isOrdered, { what: 'the order of keys' });
     return node;
   }
 
