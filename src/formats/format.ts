@@ -69,9 +69,6 @@ export interface ShownPart extends Omit<Document, 'isTyped'> {
   read(): Document | undefined;
 }
 
-/** Bits for the parts of a record's row: the fields of its value; time, partition and offset; key and headers. */
-export const rowParts = { fields: 1, place: 2, labels: 4, all: 7 } as const;
-
 /** How queries see values that are not stored as the JSON that they mean. */
 export interface Documents {
   /** Whether the stored bytes are that JSON after all. `firstByte` of an empty value is -1 or NaN. */

@@ -1,6 +1,7 @@
 import { BitacoraError } from '../../runtime/errors.ts';
-import { type Bytes, type Format, rowParts } from '../format.ts';
+import type { Bytes, Format } from '../format.ts';
 import { closeBrace, type Document, documentOf, isValid, openBrace, skipSpace } from '../json/bytes.ts';
+import { rowParts } from '../records/record-row.ts';
 import type { Projection } from './projection.ts';
 
 /** `lacking`: the value names a schema that is not here. `prepare` of the format gets it. */

@@ -1,5 +1,4 @@
 import { BitacoraError } from '../../runtime/errors.ts';
-import { rowParts } from '../format.ts';
 import {
   backslash,
   type Document,
@@ -16,6 +15,7 @@ import {
   type ValueType,
   valueAfter,
 } from '../json/bytes.ts';
+import { rowParts } from '../records/record-row.ts';
 
 /** Gets a value, or `missing`, and returns true to end the search. The document may be one inside a text. `isSpread`: it is an array whose items came before. */
 export type Visitor = (document: Document, at: number, isSpread: boolean) => boolean;

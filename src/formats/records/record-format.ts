@@ -5,7 +5,6 @@ import {
   bytesMember,
   type Documents,
   type Format,
-  rowParts,
   type ShownPart,
   type TableFormat,
 } from '../format.ts';
@@ -30,7 +29,16 @@ import type { Path } from '../query/path.ts';
 import { showsStored } from '../query/shown-row.ts';
 import { withTypes } from '../query/types/types.ts';
 import { comparableTimeJson } from '../times/time.ts';
-import { noRowKey, offsetAt, partitionAt, partsAt, type RecordParts, rowKeyBytes, rowKeyIn } from './record-row.ts';
+import {
+  noRowKey,
+  offsetAt,
+  partitionAt,
+  partsAt,
+  type RecordParts,
+  rowKeyBytes,
+  rowKeyIn,
+  rowParts,
+} from './record-row.ts';
 
 type View = 'shown' | 'comparable';
 

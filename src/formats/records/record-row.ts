@@ -89,3 +89,6 @@ export function noRowKey(): BitacoraError {
     'In a table of records, a key is partition:offset, such as 0:17. To find records by their own key, query "$record.key".',
   );
 }
+
+/** Bits for the parts of a record's row: the fields of its value; time, partition and offset; key and headers. */
+export const rowParts = { fields: 1, place: 2, labels: 4, all: 7 } as const;

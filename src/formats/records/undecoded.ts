@@ -1,10 +1,11 @@
-import { type Bytes, type Format, rowParts } from '../format.ts';
+import type { Bytes, Format } from '../format.ts';
 import { closeBrace, type Document } from '../json/bytes.ts';
 import { DocumentReader } from '../query/documents.ts';
 import { type Expr, holds } from '../query/expr.ts';
 import type { Hint } from '../query/hints/field-check.ts';
 import { type Path, shown } from '../query/path.ts';
 import type { ShownRow } from '../query/shown-row.ts';
+import { rowParts } from './record-row.ts';
 
 const withoutFields = '{"$record":';
 

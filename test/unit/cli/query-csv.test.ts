@@ -4,7 +4,7 @@ import { csvOf } from '../../../src/cli/query/result-text.ts';
 
 describe('the CSV of a query', () => {
   const csv = (kind: Question['kind'], columns: readonly string[], items: readonly string[]) =>
-    csvOf({ kind, columns, limit: 100, body: () => '' }, items);
+    csvOf({ kind, columns, limit: 100, body: () => '', shown: String }, items);
 
   it('quotes what would end a cell, and guards formulas but no numbers', () => {
     const entries = [
