@@ -5,12 +5,12 @@ import { translated } from './where.js';
 /** These parameters say how `bitacora explore` reads a topic. */
 export const settingNames = /** @type {const} */ (['keyFormat', 'valueFormat', 'rows', 'since', 'types']);
 const names = /** @type {const} */ ([
-  ...['prefix', 'search', 'filter', 'time', 'from', 'to', 'split', 'sort', 'columns', 'fields'],
+  ...['prefix', 'search', 'filter', 'time', 'from', 'to', 'split', 'every', 'sort', 'columns', 'fields'],
   ...['after', 'key', 'tab', 'zone'],
   ...settingNames,
 ]);
 
-/** @typedef {Record<'table' | typeof names[number], string>} Place `columns` have cards, `fields` are shown, and `time` is the field of the histogram */
+/** @typedef {Record<'table' | typeof names[number], string>} Place `columns` have cards, `fields` are shown, `time` is the field of the histogram, and `every` is the length of its bars */
 
 /** This change of a place shows all rows. */
 export const unfiltered = { search: '', filter: '', from: '', to: '', sort: '', after: '' };

@@ -12,7 +12,7 @@ import { pause } from './dom.js';
  *   retention?: { ms?: number, bytes?: number, effect: string }, betterFormats?: string, readOnly?: boolean,
  *   rights?: { name: string } & Partial<Record<import('./rights.js').Right, string[]>>, rows?: 'records', completeSince?: string, hiddenOffsets?: number,
  *   indexes?: { fields: string[], state: string, reason?: string, bytes?: number }[], columns?: { field: string, complete: boolean, bytes: number }[],
- *   types?: Record<string, string>, timeFields?: string[], keep?: 'rows', keepFields?: string[], relations?: Record<string, import('./related.js').Relation>,
+ *   types?: Record<string, string>, timeFields?: string[], dateFields?: string[], keep?: 'rows', keepFields?: string[], relations?: Record<string, import('./related.js').Relation>,
  *   topic?: string, swap?: Swap, skipped?: { summary: string, advice: string } }} Table
  * @typedef {{ topic: string, state: string, reason?: string, progress?: Table['progress'],
  *   nodes: { id: string, topic?: string, switched: boolean }[] }} Swap

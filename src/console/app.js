@@ -52,6 +52,8 @@ export class Host {
   prefixTimer;
   render = () => render();
   table = shownTable;
+  /** Returns undefined on a node. */
+  explore = () => app.explore;
   /** @returns {import('./api.js').Table[]} */
   tables = () => app.session.status?.tables ?? [];
   context = () => ({ table: this.table(), zone: this.zone });
@@ -81,7 +83,7 @@ function route() {
   const known = app.explore || seen.has(table) ? table : (first?.table ?? '');
   const isList = app.explore && (table === '' || !['keys', 'changes'].includes(name));
   const about = status?.tables.find((each) => each.table === known);
-  const sort = place.sort || (about?.rows === 'records' ? newestFirst : '');
+  const sort = place.sort || (about?.rows === 'records' ? newestFirst(place) : '');
   const zone = encodeURIComponent(app.host.zone.name);
   return {
     name: isList ? 'topics' : name,
@@ -345,6 +347,8 @@ addEventListener('hashchange', () => {
   document.getElementById('dialog')?.remove();
   open();
 });
+// A narrow histogram has fewer labels.
+matchMedia('(max-width: 900px)').onchange = () => render();
 setLogin(takeToken() ?? login());
 for (;;) {
   // While the login form is open, there is nothing to ask.

@@ -1,9 +1,11 @@
 // Which columns the rows have on the screen, and the panel in which the user chooses them.
 import { keyText } from './api.js';
-import { recordKey, recordTime } from './cells.js';
+import { recordKey } from './cells.js';
 import { quotedName } from './conditions.js';
 import { button, count, h } from './dom.js';
 import { splitFields } from './where.js';
+
+/** @typedef {{ time: string, split: string } | undefined} Lead In a table of records, the histogram's `time` heads each row, and its `split` follows. */
 
 const columnsMax = 40;
 const listedMax = 300;
@@ -14,39 +16,34 @@ const none = '%2C';
  * The columns to show. A record's time is not among them, since it heads the row.
  * @param {string[]} all the columns that the rows have
  * @param {string} fields the user's choice, as the address has it
- * @param {boolean} isRecords
+ * @param {Lead} lead
  */
-export function shownColumns(all, fields, isRecords) {
+export function shownColumns(all, fields, lead) {
   if (fields === none) return [];
-  if (fields !== '') return [...new Set(splitFields(keyText(fields)))].slice(0, columnsMax);
-  const isHidden = (/** @type {string} */ name) => isRecords && name.startsWith('$record.headers');
-  return choices(all, isRecords)
-    .filter((name) => !isHidden(name))
-    .slice(0, columnsMax);
+  const isHidden = (/** @type {string} */ name) => lead && name !== lead.split && name.startsWith('$record.headers');
+  const names = fields === '' ? choices(all, lead).filter((name) => !isHidden(name)) : splitFields(keyText(fields));
+  return [...new Set(names)].filter((name) => name !== lead?.time).slice(0, columnsMax);
 }
 
-/** A record's key comes first, and its place in the log last. @param {string[]} all @param {boolean} isRecords */
-function choices(all, isRecords) {
-  if (!isRecords) return all;
-  const rank = (/** @type {string} */ name) =>
-    name === recordKey
-      ? 0
-      : /^\$record\.(partition|offset|header)/.test(name)
-        ? 3
-        : name.startsWith('$record.')
-          ? 2
-          : 1;
-  return all.filter((name) => name !== recordTime).sort((a, b) => rank(a) - rank(b));
+/** The split's field and a record's key come first, and its place in the log last. @param {string[]} all @param {Lead} lead */
+function choices(all, lead) {
+  if (lead === undefined) return all;
+  const rank = (/** @type {string} */ name) => {
+    if (name !== '' && name === lead.split) return 0;
+    if (name === recordKey) return 1;
+    return /^\$record\.(partition|offset|header)/.test(name) ? 4 : name.startsWith('$record.') ? 3 : 2;
+  };
+  return all.filter((name) => name !== lead.time).sort((a, b) => rank(a) - rank(b));
 }
 
 /**
  * A button, and the panel that it opens.
- * @param {{ all: string[], shown: string[], isRecords: boolean, typeOf: (name: string) => string }} columns
+ * @param {{ all: string[], shown: string[], lead: Lead, typeOf: (name: string) => string }} columns
  * @param {(fields: string) => void} choose
  * @param {import('./app.js').Host} host
  */
-export function columnChooser({ all, shown, isRecords, typeOf }, choose, host) {
-  const names = [...new Set([...choices(all, isRecords), ...shown])];
+export function columnChooser({ all, shown, lead, typeOf }, choose, host) {
+  const names = [...new Set([...choices(all, lead), ...shown])];
   const set = (/** @type {string[]} */ next) => choose(encodeURIComponent(next.map(quotedName).join()) || none);
   const matching = names.filter((name) => name.toLowerCase().includes(host.soughtField.toLowerCase()));
   const isFull = shown.length === columnsMax;

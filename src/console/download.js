@@ -16,7 +16,7 @@ export async function download(page, table) {
   if (page.download.stop) return;
   const { place, host } = page;
   // Without a choice of fields, the file has all.
-  const chosen = place.fields === '' ? undefined : [...(page.isRecords ? [recordTime] : []), ...page.shownNames];
+  const chosen = place.fields === '' ? undefined : [...(page.lead ? [page.lead.time] : []), ...page.shownNames];
   const stop = new AbortController();
   const { signal } = stop;
   page.download = { stop, text: 'Reading the rows …' };

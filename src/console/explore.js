@@ -1,6 +1,7 @@
 // The console under `bitacora explore`. Only that mode loads this file and those that it imports.
 import { json, login } from './api.js';
 import { button, copyButton, h, part, show } from './dom.js';
+import { previewTable } from './explore-preview.js';
 import { followAddress, observeTopic, openTopic, topicPage } from './explore-table.js';
 import { loadTopics, TopicList, topicsPage } from './explore-topics.js';
 import { showYaml } from './explore-yaml.js';
@@ -106,6 +107,12 @@ export class Explore {
           h('p.hint', '“Since” counts from when the command runs, so it may leave out rows that you see.'),
       ];
     };
+  }
+
+  /** The newest rows stay on the page until the first result is there. @param {import('./time.js').Context} context */
+  preview(context) {
+    const { preview = [], settings } = this.opened?.opening ?? {};
+    return preview.length > 0 && previewTable(preview, settings?.valueFormat, context);
   }
 
   /** Whether each poll may change the page. */

@@ -27,7 +27,7 @@ export function filterBar(completion, filter, apply) {
     'category=bikes price<500': 'Both hold. There are also != <= > >=',
     'app=shop (level=error or ms>900)': 'One of two holds. Parentheses group',
     'ts>now-15m': 'A time before now, in s m h d w mo y',
-    'ts>=2026-03-01 14:30': 'A time in the zone of the page. A date alone is in UTC',
+    'ts>=2026-03-01 14:30': 'A time in the zone of the page. A date alone is its midnight',
     'name^="Mountain b"': 'Text that begins with this',
     'name~=bike': 'Text with this in it, whatever its case and accents',
     'size=["S","M"]': 'One of these; with != none of them',

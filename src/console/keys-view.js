@@ -11,7 +11,7 @@ import { begin } from './key.js';
 import { keyDetail } from './key-view.js';
 import { follow, load } from './keys.js';
 import { entryTable, toolbar } from './list.js';
-import { buildingNote, isQuery, undecodedNote } from './query.js';
+import { buildingNote, isQuery, midnightNote, undecodedNote } from './query.js';
 import { may, noRightNote } from './rights.js';
 import { rowTable } from './rows.js';
 import { searchBox } from './search.js';
@@ -80,12 +80,15 @@ function listView(page, table) {
   const { place, list, problem, isBuilding, trail, total } = page;
   if (table === undefined) return h('p.empty', 'Choose another table.');
   if (noRightNote(table) !== undefined) return h('p.empty', noRightNote(table));
-  if (isBuilding && (list === undefined || problem !== undefined)) return h('p.hint', { role: 'status' }, buildingNote);
-  if (problem !== undefined) {
+  if (problem !== undefined && !isBuilding) {
     const all = isQuery(place) && h('a', { href: page.address(unfiltered) }, 'Show all rows');
     return [h('p.problem', { role: 'alert' }, problem.message), all];
   }
-  if (list === undefined) return h('p.hint', 'Loading …');
+  if (list === undefined || problem !== undefined) {
+    const newest = page.host.explore()?.preview(page.host.context());
+    const meanwhile = newest && ' Meanwhile, these are the newest rows of the whole topic.';
+    return [h('p.hint', { role: 'status' }, isBuilding ? buildingNote : 'Loading …', meanwhile), newest];
+  }
   const { rows, next } = list;
   const isPart = place.after !== '' || next !== undefined;
   if (rows.length === 0 && !isPart && (!isQuery(place) || page.isWholeTable)) return emptyList(page, table);
@@ -111,7 +114,7 @@ function listView(page, table) {
 
 /** @param {KeysPage} page @param {Table} table @param {import('./query.js').Page} list @param {KeysPage['total']} all */
 function rowsView(page, table, list, all) {
-  const { host, place, isRecords, columns, live, isEditing, isBuilding, download: saving } = page;
+  const { host, place, lead, columns, live, isEditing, isBuilding, download: saving } = page;
   const { rows, next, notJson, hints = [] } = list;
   const toggleEditing = () => {
     page.isEditing = !page.isEditing;
@@ -141,7 +144,11 @@ function rowsView(page, table, list, all) {
     void load(page);
     host.render();
   };
-  const reasons = hints.filter((hint) => !undecodedNote([hint]));
+  // The histogram's hints repeat those of the rows if both are about one field.
+  const fields = hints.map(({ field }) => field);
+  const ofChart = page.timeline.hints.find(({ field }) => field && !fields.includes(field));
+  const told = [...hints, ...(ofChart ? [ofChart] : [])].filter((hint) => !undecodedNote([hint]));
+  const reasons = [midnightNote(place, host.context()) ?? [], told.map(({ message }) => message)].flat();
   return [
     timelineView(page),
     h(
@@ -152,13 +159,15 @@ function rowsView(page, table, list, all) {
         { role: 'status' },
         h('strong', counted),
         notes.map(
-          (note) => Boolean(note) && h('span', { class: note === costNote(list) ? 'muted cost' : 'muted' }, note, ' '),
+          (note) =>
+            Boolean(note) &&
+            h('span.muted', note === costNote(list) ? { class: 'muted cost', title: note } : {}, note, ' '),
         ),
       ),
       h(
         'div.tools',
         columnChooser(
-          { all: [...columns.keys()], shown: page.shownNames, isRecords, typeOf: (name) => page.typeOf(name) },
+          { all: [...columns.keys()], shown: page.shownNames, lead, typeOf: (name) => page.typeOf(name) },
           (fields) => location.replace(page.address({ fields })),
           host,
         ),
@@ -187,6 +196,7 @@ function rowsView(page, table, list, all) {
       'div',
       { id: 'troubles' },
       problems.map((text) => text && h('p.problem', { role: 'alert' }, text)),
+      rows.length > 0 && reasons.map((text) => h('p', { class: 'problem advice' }, text)),
     ),
     h(
       'div',
@@ -198,12 +208,23 @@ function rowsView(page, table, list, all) {
             'div.empty',
             { role: 'status' },
             h('p', next ? 'No row on this page matches.' : 'No row matches.'),
-            reasons.map(({ message }) => h('p.why', message)),
+            reasons.map((text) => h('p.why', text)),
+            place.search !== '' && !page.isRecords && headersNote(page),
             place.from + place.to !== '' &&
               h('a', { href: page.address({ from: '', to: '', after: '' }) }, 'Look at all times'),
           ),
     ),
   ];
+}
+
+/** @param {KeysPage} page */
+function headersNote(page) {
+  const href = page.address({ rows: 'records', prefix: '', after: '', key: '' });
+  return h(
+    'p.why',
+    'In a table of keys, the search does not look at headers or earlier values. ',
+    page.host.explore() && h('a', { href }, 'Search every record'),
+  );
 }
 
 /** @param {KeysPage} page @param {Table} shown */

@@ -3,12 +3,21 @@ import { addressOf, unfiltered } from './address.js';
 import { ApiError, keyText, watch } from './api.js';
 import { loadCards } from './cards.js';
 import { closeCellEditor } from './cell-editor.js';
-import { changedCells, columnsOf } from './cells.js';
+import { changedCells, columnsOf, recordTime } from './cells.js';
 import { shownColumns } from './chooser.js';
 import { pause } from './dom.js';
 import { Completion, learnNames } from './filter.js';
 import { KeyPanel, showTab } from './key.js';
-import { followsClock, isNarrowed, isQuery, newestFirst, readCount, readPage, watchParameters } from './query.js';
+import {
+  followsClock,
+  isNarrowed,
+  isQuery,
+  newestFirst,
+  readCount,
+  readPage,
+  timeFieldOf,
+  watchParameters,
+} from './query.js';
 import { noRightNote, prefixesOf } from './rights.js';
 import { showSearch } from './search.js';
 import { isTimeField } from './time.js';
@@ -86,8 +95,14 @@ export class KeysPage {
     return this.hasObjects || isQuery(this.place) || this.place.columns !== '' || this.place.fields !== '';
   }
 
+  /** The fields that lead a table of records. Returns undefined for a table of keys. @returns {import('./chooser.js').Lead} */
+  get lead() {
+    if (!this.isRecords) return undefined;
+    return { time: timeFieldOf(this.place, this.host.table()) ?? recordTime, split: keyText(this.place.split) };
+  }
+
   get shownNames() {
-    return shownColumns([...this.columns.keys()], this.place.fields, this.isRecords);
+    return shownColumns([...this.columns.keys()], this.place.fields, this.lead);
   }
 
   /** Whether the address names all rows. Unlike values, records are always JSON, so their order leaves none out. */
@@ -106,7 +121,7 @@ export class KeysPage {
   address(change) {
     const isOtherKey = change.key !== undefined && change.key !== this.place.key;
     const next = { ...this.place, ...(isOtherKey && { tab: '' }), ...change };
-    if (this.isRecords && next.sort === newestFirst) next.sort = '';
+    if (this.isRecords && next.sort === newestFirst(this.place)) next.sort = '';
     return addressOf('keys', next);
   }
 
@@ -140,7 +155,7 @@ export class KeysPage {
     if (!isSamePage) document.getElementById('rows')?.scrollTo({ top: 0 });
     if (!isSamePage || !keeps('columns') || (next.key === '' && keeps('fields'))) void load(this);
     else if (!keeps('fields')) void loadTypes(this);
-    if (isSamePage && !keeps('split')) void loadTimeline(this);
+    if (isSamePage && !keeps('split', 'every')) void loadTimeline(this);
     if (keeps('key')) return showTab(this.panel);
     // On a phone, the list and the key take turns, and the focus must not be on what is hidden or gone.
     queueMicrotask(() => {
@@ -165,7 +180,8 @@ export class KeysPage {
   observe(before) {
     const table = this.host.table();
     // The node finds the fields with times in a sample of the rows, so an empty table has none yet.
-    if (table && String(table.timeFields) !== String(before.timeFields)) return void load(this, true);
+    const timesOf = (/** @type {typeof before} */ { timeFields, dateFields }) => `${timeFields};${dateFields}`;
+    if (table && timesOf(table) !== timesOf(before)) return void load(this, true);
     if (table === undefined || this.live !== undefined || !this.host.isLive) return;
     const hasFirstRows = before.keys === 0 && Boolean(table.keys);
     if (hasFirstRows || (before.hiddenOffsets && !table.hiddenOffsets)) void load(this, true);

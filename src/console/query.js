@@ -2,7 +2,7 @@
 import { ApiError, keyParameter, keyText, parseEntries, request } from './api.js';
 import { jsonOf } from './conditions.js';
 import { fieldsOf, itemsOf, membersOf } from './fields.js';
-import { isTimeField } from './time.js';
+import { dayMs, hasZonedDates, isoText, isTimeField, utc } from './time.js';
 import { compact } from './value.js';
 import { relativeTime, withFixedTimes } from './where.js';
 
@@ -11,13 +11,11 @@ import { relativeTime, withFixedTimes } from './where.js';
  * @typedef {{ rows: import('./fields.js').Row[], next: string | undefined, characters: number, count?: number, notJson?: number,
  *   hints?: { code: string, field: string, message: string }[], index?: string | null, examined?: number, completeSince?: string, sent: Sent }} Page
  * @typedef {{ path: string, body?: string }} Sent a request
- * @typedef {import('./time.js').Context & { signal: AbortSignal, onBuilding?: () => void }} Options `onBuilding` runs before a query is tried again
+ * @typedef {import('./time.js').Context & { signal: AbortSignal, onBuilding?: () => void, onHints?: (hints: Page['hints']) => void }} Options `onBuilding` runs before a query is tried again
  */
 
 export const buildingNote =
   'The node is reading these fields into columns, which makes later queries fast. Trying again …';
-/** Producers give many records the same millisecond. */
-export const newestFirst = encodeURIComponent('-$record.time,-$record.offset');
 const attemptsMax = 30;
 export const timeAdvice = 'Write a time such as 2026-03-01 14:30, now or now-2h.';
 
@@ -42,15 +40,32 @@ export function timeFieldOf({ time }, table) {
   return keyText(time) || table?.timeFields?.[0];
 }
 
+/** The order of records if the address names none. Only an address that names a time field is sorted by it, so older links keep their order. @param {Search} search */
+export function newestFirst({ time }) {
+  const field = /^[^-,][^,]*$/.exec(keyText(time))?.[0] ?? '$record.time';
+  // Producers give many records the same millisecond.
+  return encodeURIComponent(`-${field},-$record.offset`);
+}
+
+/** Returns advice if the filter asks for a time that equals a date. @param {Search} search @param {import('./time.js').Context} context */
+export function midnightNote({ filter }, { table, zone }) {
+  const found = keyText(filter).matchAll(/([^\s(=<>!]+)\s*!?=\s*"?(\d{4}-\d\d-\d\d)(?=["\s)]|$)(?! \d\d:)/g);
+  const [, field, date = ''] = [...found].find(([, name = '']) => hasZonedDates(table, name)) ?? [];
+  const day = utc.read(date);
+  if (day === undefined) return undefined;
+  const next = isoText(day.ms + dayMs).slice(0, 10);
+  return `${date} means only its midnight in ${zone.name}. The whole day is ${field}>=${date} ${field}<${next}.`;
+}
+
 /** The filter bar as JSON, in which times without an offset get that of the zone. Throws if its syntax is wrong. @param {Search} search @param {import('./time.js').Context} context */
 function whereOf({ filter }, { table, zone }) {
-  const inZone = (/** @type {string} */ json) => {
-    const time = zone.read(json.slice(1, -1));
-    return time ? `"${zone.text(time.ms, time.fraction)}"` : json;
-  };
-  return jsonOf(keyText(filter), (field, json) =>
-    zone.name !== 'UTC' && isTimeField(table, field) ? json.replace(/"\d{4}-\d\d-\d\d[T ][\d:.]+"/g, inZone) : json,
-  );
+  return jsonOf(keyText(filter), (field, json) => {
+    if (zone.name === 'UTC' || !isTimeField(table, field)) return json;
+    return json.replace(/"(\d{4}-\d\d-\d\d([T ][\d:.]+)?)"/g, (quoted, text, clock) => {
+      const time = (clock || hasZonedDates(table, field)) && zone.read(text);
+      return time ? `"${zone.text(time.ms, time.fraction)}"` : quoted;
+    });
+  });
 }
 
 /** Returns a filter for each word, and for words in double quotes. @param {string} text */
@@ -120,7 +135,9 @@ export async function readAll(search, limits, options) {
 /** @param {Search} search @param {object} members @param {string | undefined} also a further filter @param {Options} options */
 export async function readGroups(search, members, also, options) {
   const response = membersOf(compact((await query(search, members, options, also)).text));
-  const note = undecodedNote(JSON.parse(response.get('hints') ?? '[]'));
+  const hints = JSON.parse(response.get('hints') ?? '[]');
+  options.onHints?.(hints);
+  const note = undecodedNote(hints);
   return { groups: itemsOf(response.get('groups') ?? '[]').map(membersOf), hasMore: response.has('after'), note };
 }
 

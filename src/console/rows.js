@@ -7,6 +7,7 @@ import { button, h, opening, svg } from './dom.js';
 import { keyFields, keyLabel } from './key-label.js';
 import { load } from './keys.js';
 import { isMisfit, linkedKey } from './misfit-key.js';
+import { newestFirst } from './query.js';
 import { may } from './rights.js';
 import { cellView } from './time.js';
 import { fieldView, preview } from './value.js';
@@ -23,7 +24,7 @@ const filteredLengthMax = 4_000;
 
 /** In a table of records, the time heads each row, and not the key. @param {Row[]} rows @param {KeysPage} page @param {View} view */
 export function rowTable(rows, page, view) {
-  const { shownNames: names, isRecords, changed, isBusy } = page;
+  const { shownNames: names, isRecords, lead, changed, isBusy } = page;
   const context = page.host.context();
   const types = names.map((name) => page.typeOf(name));
   const ownKeys = rows.map((row) => (isRecords ? cellsOf(row).get(recordKey)?.json : keyOf(row)) ?? 'null');
@@ -53,7 +54,7 @@ export function rowTable(rows, page, view) {
         edit ? h('button.cell', { type: 'button', tabindex: -1, 'aria-label': label, onclick }, shown) : value,
       );
     });
-    const label = isRecords ? timeLabel(row, context) : keyLabel(keyText(key), fieldsOfKeys !== '');
+    const label = lead ? timeLabel(row, context, lead.time) : keyLabel(keyText(key), fieldsOfKeys !== '');
     return h(
       'tr',
       { id: `row-${key}-${row.partition}`, onclick: opening(href) },
@@ -67,7 +68,9 @@ export function rowTable(rows, page, view) {
   });
   const head = h(
     'tr',
-    isRecords ? title(recordTime, 'time', page, view) : h('th', { scope: 'col', 'data-type': fieldsOfKeys }, 'Key'),
+    lead
+      ? title(lead.time, page.typeOf(lead.time), page, view)
+      : h('th', { scope: 'col', 'data-type': fieldsOfKeys }, 'Key'),
     names.map((name, at) => title(name, (isKey(name) && fieldsOfKeys) || (types[at] ?? ''), page, view)),
     names.length === 0 &&
       h('th', { scope: 'col' }, rows.some(({ fields }) => !fields) ? 'Value' : 'No column is chosen'),
@@ -101,16 +104,16 @@ export function recordKeyView(json = 'null', isNamed = false) {
 }
 
 /** @param {Row} row @param {import('./time.js').Context} context */
-export function timeLabel(row, context) {
-  const json = cellsOf(row).get(recordTime)?.json ?? 'null';
-  return json === 'null' ? row.key : cellView(json, recordTime, context);
+export function timeLabel(row, context, field = recordTime) {
+  const json = cellsOf(row).get(field)?.json ?? 'null';
+  return json === 'null' ? row.key : cellView(json, field, context);
 }
 
 /** The head of a column. @param {string} name @param {string} type @param {KeysPage} page @param {View} view */
 function title(name, type, page, { toggle }) {
   const [first] = keyText(page.place.sort).split(',');
   const order = first === name ? 'ascending' : first === `-${name}` ? 'descending' : undefined;
-  const isTime = page.isRecords && name === recordTime;
+  const isTime = page.isRecords && keyText(newestFirst(page.place)).startsWith(`-${name},`);
   // Without a sort, records come newest first.
   const orders = isTime ? { ascending: '', descending: name } : { ascending: `-${name}`, descending: '' };
   const next = order === undefined ? (isTime ? '' : name) : orders[order];
@@ -134,7 +137,7 @@ function title(name, type, page, { toggle }) {
     'th',
     { scope: 'col', class: type === 'number' && 'number', 'aria-sort': canSort && order, 'data-type': type },
     canSort ? button(name, choose, { class: 'sort', title: `Sort by ${name}` }) : name || '""',
-    canName && !isTime && values,
+    canName && name !== recordTime && values,
   );
 }
 

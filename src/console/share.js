@@ -55,6 +55,7 @@ function chooseZone(zone) {
       ),
     ),
   );
+  input.focus();
 }
 
 /** @param {Zone} zone @param {import('./explore.js').Explore | undefined} explore */

@@ -4,7 +4,7 @@ import { readGroups } from './query.js';
 import { dayMs, isDate, isoText, shifted, timeOf, unitMs, utc } from './time.js';
 
 /**
- * @typedef {{ amount: number, unit: string, ms: number }} Step
+ * @typedef {{ amount: number, unit: string, ms: number, text: string }} Step
  * @typedef {{ from: number, to: number }} Span in milliseconds, without `to` itself
  * @typedef {Span & { rows: number, parts: number[] }} Bar `parts` has the rows of each value of the split
  * @typedef {{ span: Span | undefined, timeless: number, distant: number, zone: Zone }} Extent `distant` rows lie far outside of `span`, and the bars are round in `zone`
@@ -13,15 +13,30 @@ import { dayMs, isDate, isoText, shifted, timeOf, unitMs, utc } from './time.js'
 
 const steps = '1s 5s 15s 30s 1m 5m 15m 30m 1h 3h 6h 12h 1d 1w 1mo 3mo 1y 5y 25y 100y 1000y'.split(' ').map((text) => {
   const [amount, unit] = [Number.parseInt(text, 10), text.replace(/\d+/, '')];
-  return { amount, unit, ms: amount * Number(unitMs[unit]) };
+  return { amount, unit, text, ms: amount * Number(unitMs[unit]) };
 });
 const groupsMax = 10_000;
+const chosenBarsMax = 400;
 /** Rows count as outliers if a gap of this length separates them from the others, and they are at most this share of all. */
 const outliers = { gapMs: 90 * dayMs, share: 0.05 };
 
 /** The shortest step that makes at most about `most` ranges. @param {Span} span @param {number} most @returns {Step} */
 export function stepFor({ from, to }, most) {
   return steps.find(({ ms }) => (to - from) / ms <= most) ?? /** @type {Step} */ (steps.at(-1));
+}
+
+/** The node counts in units that lie within one bar in every zone, and the page adds them up. @param {Step} step */
+function countedStep({ amount, unit }) {
+  const part = unit === 'w' ? '1d' : `${unit === 's' || unit === 'm' ? Math.min(15, amount) : 1}${unit}`;
+  return /** @type {Step} */ (steps.find(({ text }) => text === part));
+}
+
+/** The steps that the user may choose. The node's groups must suffice for each value of a split. @param {Span} span */
+export function stepsWithin({ from, to }) {
+  const ranges = (/** @type {Step} */ { ms }) => (to - from) / ms;
+  return steps.filter(
+    (step) => ranges(step) > 1.5 && ranges(step) <= chosenBarsMax && ranges(countedStep(step)) <= groupsMax / 7,
+  );
 }
 
 /** The starts of the ranges that cover the span, and the end of the last one. They are round in the zone. @param {Span} span @param {Step} step @param {Zone} zone */
@@ -106,17 +121,16 @@ export async function readExtent(search, field, options) {
 /**
  * Returns a bar for each range, also for the empty ones.
  * @param {Search} search
- * @param {{ field: string, span: Span, zone: Zone, barsMax: number, split?: string, values?: string[] }} chart `values` of the split are JSON
+ * @param {{ field: string, span: Span, zone: Zone, barsMax: number, chosen?: string, split?: string, values?: string[] }} chart `chosen` names a step, and `values` of the split are JSON
  * @param {Options} options
  */
-export async function readBars(search, { field, span, zone, barsMax, split, values = [] }, options) {
-  const step = stepFor(span, barsMax);
+export async function readBars(search, { field, span, zone, barsMax, chosen, split, values = [] }, options) {
+  const choices = stepsWithin(span);
+  const step = choices.find(({ text }) => text === chosen) ?? stepFor(span, barsMax);
   const edges = edgesOf(span, step, zone);
   /** @type {Bar[]} */
   const bars = edges.slice(1).map((to, at) => ({ from: Number(edges[at]), to, rows: 0, parts: values.map(() => 0) }));
-  // The node counts in units that lie within one bar in every zone, and the page adds them up.
-  const { amount, unit } = step;
-  const every = unit === 'w' ? '1d' : `${unit === 's' || unit === 'm' ? Math.min(15, amount) : 1}${unit}`;
+  const every = countedStep(step).text;
   const within = JSON.stringify({ [field]: { $gte: isoText(Number(edges[0])), $lt: isoText(Number(edges.at(-1))) } });
   const barAt = (/** @type {number} */ ms) => bars.find(({ from, to }) => from <= ms && ms < to);
   const ofValues = `{"$and":[${within},{${JSON.stringify(split)}:{"$in":[${values}]}}]}`;
@@ -132,5 +146,5 @@ export async function readBars(search, { field, span, zone, barsMax, split, valu
     const [bar, at] = [barAt(from), values.indexOf(json)];
     if (bar && at >= 0) bar.parts[at] = Number(bar.parts[at]) + rows;
   }
-  return { bars, step, zone };
+  return { bars, step, choices, zone };
 }

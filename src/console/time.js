@@ -104,6 +104,11 @@ export function isTimeField(table, field) {
   );
 }
 
+/** Whether a date alone means midnight in the zone of the page. A field that holds only dates has no zone. @param {import('./api.js').Table | undefined} table @param {string} field */
+export function hasZonedDates(table, field) {
+  return isTimeField(table, field) && !table?.dateFields?.includes(field);
+}
+
 /** The time that a value stands for, with all its digits. Returns undefined if it is none. @param {string} json @param {string} [type] of its field */
 export function timeOf(json, type = '') {
   const text = json.replace(/^"|"$/g, '');

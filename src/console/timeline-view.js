@@ -6,7 +6,7 @@ import { timeFieldOf } from './query.js';
 import { dayMs, isTimeField } from './time.js';
 import { edgesOf, leftOutNote, stepFor } from './time-counts.js';
 import { rangePicker, showSpan, spanText, zoomOut } from './time-picker.js';
-import { loadTimeline } from './timeline.js';
+import { isOutdated, loadTimeline } from './timeline.js';
 import { offerValue } from './value-menu.js';
 
 /** @typedef {import('./keys.js').KeysPage} KeysPage @typedef {import('./timeline.js').Chart} Chart @typedef {import('./time-counts.js').Bar} Bar */
@@ -21,21 +21,26 @@ export function timelineView(page) {
   const table = host.table();
   const field = timeFieldOf(place, table);
   if (field === undefined) return undefined;
-  const { chart, extent, problem, isBusy } = timeline;
-  const select = (/** @type {string} */ title, /** @type {'time' | 'split'} */ name, /** @type {string[]} */ all) => {
-    const current = name === 'time' ? field : keyText(place.split);
+  const { chart, extent, problem } = timeline;
+  const isBusy = isOutdated(page);
+  /** @param {string} title @param {'time' | 'split' | 'every'} name @param {string[]} all @param {(value: string) => string} textOf */
+  const select = (title, name, all, textOf) => {
+    const current = name === 'time' ? field : keyText(place[name]);
     const onchange = (/** @type {{ target: HTMLSelectElement }} */ { target }) =>
       location.assign(page.address({ [name]: encodeURIComponent(target.value), after: '' }));
     const options = [...new Set([...all, current])].map((value) =>
-      h('option', { value, selected: value === current }, name === 'time' ? value : value ? `by ${value}` : 'No split'),
+      h('option', { value, selected: value === current }, textOf(value)),
     );
     return h('select', { id: `timeline-${name}`, 'aria-label': title, title, onchange }, options);
   };
   const splits = [...page.columns.keys()].filter((name) => name !== '' && !isTimeField(table, name));
   const hasRange = place.from !== '' || place.to !== '';
-  const { amount = 1, unit = '' } = chart?.step ?? {};
+  const drawn = chart?.step.text;
+  const intervals = ['', ...(chart?.choices ?? []).map(({ text }) => text)];
+  const auto = drawn && place.every === '' ? `${perText(drawn)} (auto)` : 'auto';
+  const isUnfit = drawn && !isBusy && place.every !== '' && place.every !== drawn;
   const notes = [
-    chart && `Rows per ${amount === 1 ? '' : `${amount} `}${unitNames[unit]}${amount === 1 ? '' : 's'}.`,
+    isUnfit && `The interval does not fit this range, so the bars are ${perText(drawn)}.`,
     extent && leftOutNote(hasRange ? { ...extent, distant: 0 } : extent),
     chart?.note,
   ];
@@ -46,7 +51,9 @@ export function timelineView(page) {
   const absence = problem
     ? [`The histogram is missing. ${problem.message} `, button('Try again', retry, { class: 'link' })]
     : extent && !isBusy
-      ? 'No row has a time to draw.'
+      ? extent.timeless > 0
+        ? 'No row has a time to draw.'
+        : 'There are no rows to draw.'
       : 'Counting …';
   return h(
     'section',
@@ -55,13 +62,21 @@ export function timelineView(page) {
       'div.tools',
       rangePicker(page, field),
       hasRange && button('Zoom out', () => zoomOut(page, field), { id: 'zoom-out' }),
-      select('Time field', 'time', table?.timeFields ?? []),
-      select('Split by', 'split', ['', ...splits]),
+      select('Time field', 'time', table?.timeFields ?? [], String),
+      select('Split by', 'split', ['', ...splits], (name) => (name ? `by ${name}` : 'No split')),
+      select('Interval', 'every', intervals, (step) => (step ? perText(step) : auto)),
       h('p.hint', { id: 'timeline-notes' }, notes.filter(Boolean).join(' ')),
     ),
     chart ? plot(page, field, chart) : h('p.absent', absence),
     chart && chart.series.length > 0 && legend(page, chart),
   );
+}
+
+/** @param {string} step such as 15m */
+function perText(step) {
+  const [, amount, unit = ''] = /^(\d+)(s|mo|m|h|d|w|y)$/.exec(step) ?? [];
+  if (amount === undefined) return step;
+  return amount === '1' ? `per ${unitNames[unit]}` : `per ${amount} ${unitNames[unit]}s`;
 }
 
 /** The rows of a bar in each color. @param {Chart} chart @param {Pick<Bar, 'rows' | 'parts'>} bar */
@@ -99,7 +114,7 @@ function legend(page, chart) {
       offerValue(page, { field, json, opener: currentTarget });
     return h('li', h('button', { type: 'button', onclick, 'aria-haspopup': 'dialog' }, entry(chart, series)));
   });
-  return h('ul.legend', { 'aria-label': `Legend of ${field}` }, items);
+  return h('ul.legend', { 'aria-label': `Legend of ${field}`, inert: isOutdated(page) }, items);
 }
 
 /** @param {KeysPage} page @param {string} field @param {Chart} chart */
@@ -126,7 +141,7 @@ function plot(page, field, chart) {
       return svg('rect', { fill: `var(--${color})`, x: share(bar.from) + gap / 2, width: width - gap, y, height });
     });
   });
-  const tickStep = stepFor(span, innerWidth > 600 && page.place.key === '' ? 12 : 6);
+  const tickStep = stepFor(span, innerWidth > 900 && page.place.key === '' ? 12 : 6);
   const ticks = edgesOf(span, tickStep, zone).filter((ms) => ms >= span.from && share(ms) < 97);
 
   const chosen = () => {
@@ -179,7 +194,7 @@ function plot(page, field, chart) {
   const narrow = () => {
     const all = chosen();
     point(undefined);
-    if (all.length > 0) showSpan(page, field, countedSpan(all));
+    if (all.length > 0 && !isOutdated(page)) showSpan(page, field, countedSpan(all));
   };
   const under = (/** @type {PointerEvent} */ { clientX }) => {
     const { left, width } = part('plot').getBoundingClientRect();

@@ -11,7 +11,14 @@ import { readBars, readExtent } from './time-counts.js';
  */
 
 const seriesMax = 6;
-const errorWords = /^"?(err|fatal|crit|fail|severe|panic|emerg|alert|5\d\d"?$)/i;
+const errorWords =
+  /^"?(err|fatal|crit|fail|severe|panic|emerg|alert|cancel|reject|timed?.?out|denied|declined|refused|abort|5\d\d"?$)/i;
+const warningWords = /^"(warn|delayed)/i;
+const errorColors = ['error0', 'error1', 'error2'];
+const warningColors = ['warning0', 'warning1'];
+const hues = ['hue0', 'hue1', 'hue2', 'hue3', 'hue4', 'hue5'];
+/** The bars of a few seconds get this much room on each side, so that one row is no slab. */
+const marginMs = 20_000;
 
 export class Timeline {
   // The node's answers.
@@ -23,9 +30,13 @@ export class Timeline {
   chart;
   /** @type {Error | undefined} */
   problem;
+  /** @type {NonNullable<import('./query.js').Page['hints']>} */
+  hints = [];
+  /** The value that each color stands for, while the split stays. @type {{ split: string, owners: Map<string, string> }} */
+  colors = { split: '', owners: new Map() };
 
   // Transient.
-  /** The bars are those of an earlier address. */
+  /** The first answer to the question is under way. */
   isBusy = false;
   isResting = false;
   isStale = false;
@@ -37,12 +48,33 @@ export class Timeline {
 }
 
 /** @param {import('./keys.js').KeysPage} page */
+function questionOf({ place, host }) {
+  const { prefix, search, filter, from, to, split, every } = place;
+  return JSON.stringify([
+    timeFieldOf(place, host.table()),
+    prefix,
+    search,
+    filter,
+    from,
+    to,
+    split,
+    every,
+    host.zone.name,
+  ]);
+}
+
+/** Whether the bars are those of an earlier address. They begin to load only after the rows. @param {import('./keys.js').KeysPage} page */
+export function isOutdated(page) {
+  return page.timeline.isBusy || page.timeline.question !== questionOf(page);
+}
+
+/** @param {import('./keys.js').KeysPage} page */
 export async function loadTimeline(page) {
   const { timeline: own, place, host } = page;
   const field = timeFieldOf(place, host.table());
   if (field === undefined || !page.showsRows) return;
-  const { prefix, search, filter, from, to, split } = place;
-  const question = JSON.stringify([field, prefix, search, filter, from, to, split, host.zone.name]);
+  const { from, to, split } = place;
+  const question = questionOf(page);
   const isUpdate = question === own.question;
   own.isStale = isUpdate && own.isResting;
   // A query that ran out of time would do so after every change.
@@ -50,17 +82,24 @@ export async function loadTimeline(page) {
   own.loading.abort();
   own.loading = new AbortController();
   [own.question, own.isResting, own.isBusy] = [question, true, !isUpdate];
+  if (split !== own.colors.split) own.colors = { split, owners: new Map() };
   const options = host.options(own.loading.signal);
   const { signal, zone } = options;
   const startMs = performance.now();
   try {
     const known = isUpdate && from !== '' && to !== '' && own.extent;
-    const extent = known || (await readExtent({ ...place, from: '', to: '' }, field, options));
+    const onHints = (hints = own.hints) => {
+      own.hints = hints;
+    };
+    const extent = known || (await readExtent({ ...place, from: '', to: '' }, field, { ...options, onHints }));
     const nowMs = Date.now();
     const end = (/** @type {'from' | 'to'} */ name) =>
       place[name] === '' ? Number(extent.span?.[name]) : zone.moment(keyText(place[name]), nowMs);
     const span = { from: end('from'), to: end('to') };
-    const chart = span.from < span.to ? await readChart(place, { field, span, zone: extent.zone }, options) : undefined;
+    if (from + to === '' && span.to - span.from < marginMs)
+      [span.from, span.to] = [span.from - marginMs, span.to + marginMs];
+    const axis = { field, span, zone: extent.zone, owners: own.colors.owners };
+    const chart = span.from < span.to ? await readChart(place, axis, options) : undefined;
     if (signal.aborted) return;
     [own.extent, own.chart, own.problem] = [extent, chart, undefined];
   } catch (error) {
@@ -77,31 +116,43 @@ export async function loadTimeline(page) {
   }, restMs);
 }
 
-/** @param {import('./address.js').Place} place @param {{ field: string, span: Span, zone: Extent['zone'] }} axis @param {import('./query.js').Options} options @returns {Promise<Chart>} */
-async function readChart(place, { field, span, zone }, options) {
+/** @param {import('./address.js').Place} place @param {{ field: string, span: Span, zone: Extent['zone'], owners: Map<string, string> }} axis @param {import('./query.js').Options} options @returns {Promise<Chart>} */
+async function readChart(place, { field, span, zone, owners }, options) {
   const split = keyText(place.split);
   const found =
     split === '' || split === field
       ? undefined
       : await readValues((members) => readGroups(place, members, undefined, options), split, 5 * seriesMax);
-  const series = seriesOf(found?.top ?? []);
+  const series = seriesOf(found?.top ?? [], owners);
   const values = series.map(({ json }) => json);
   const barsMax = innerWidth > 600 ? 100 : 50;
   const note = found?.isTooMany ? `${split} has too many different values to split by.` : undefined;
   const range = { from: place.from === '' ? -Infinity : span.from, to: place.to === '' ? Infinity : span.to };
-  return { ...(await readBars(place, { field, span, zone, barsMax, split, values }, options)), series, note, range };
+  return {
+    ...(await readBars(place, { field, span, zone, barsMax, chosen: place.every, split, values }, options)),
+    series,
+    note,
+    range,
+  };
 }
 
-/** Errors are rare and matter most, so they get a color even if other values are more frequent, and lie on the axis. @param {{ json: string, rows: number }[]} top */
-export function seriesOf(top) {
-  const errors = top.filter(({ json }) => errorWords.test(json)).slice(0, 2);
-  const others = top.filter((each) => !errors.includes(each)).slice(0, seriesMax - errors.length);
-  const warning = others.find(({ json }) => /^"warn/i.test(json));
-  // In the order of their names, values keep their colors while their counts change.
-  const plain = others.filter((each) => each !== warning).sort((a, b) => (a.json < b.json ? -1 : 1));
-  return [
-    ...errors.map((each, at) => ({ ...each, color: `error${at}` })),
-    ...(warning ? [{ ...warning, color: 'warning' }] : []),
-    ...plain.map((each, at) => ({ ...each, color: `hue${at}` })),
-  ];
+/**
+ * Errors are rare and matter most, so they get a color even if other values are more frequent, and lie on the axis.
+ * @param {{ json: string, rows: number }[]} top
+ * @param {Map<string, string>} owners the value of each color, which it loses only when no color is left for a new value
+ */
+export function seriesOf(top, owners) {
+  const errors = top.filter(({ json }) => errorWords.test(json)).slice(0, errorColors.length);
+  const shown = [...new Set([...errors, ...top])].slice(0, seriesMax);
+  const all = [...errorColors, ...warningColors, ...hues];
+  const free = (/** @type {string[]} */ colors) =>
+    colors.find((color) => !owners.has(color)) ??
+    colors.find((color) => !shown.some(({ json }) => json === owners.get(color)));
+  const series = shown.map(({ json, rows }) => {
+    const own = errorWords.test(json) ? errorColors : warningWords.test(json) ? warningColors : hues;
+    const color = String(all.find((each) => owners.get(each) === json) ?? free(own) ?? free(hues));
+    owners.set(color, json);
+    return { json, rows, color };
+  });
+  return series.sort((a, b) => all.indexOf(a.color) - all.indexOf(b.color));
 }

@@ -2,12 +2,13 @@
 import { keyText } from './api.js';
 import { narrowed, valueCondition } from './conditions.js';
 import { button, h } from './dom.js';
-import { cellTime } from './time.js';
+import { cellTime, hasZonedDates, timeOf } from './time.js';
 
 /** @param {import('./keys.js').KeysPage} page @param {{ field: string, json: string, opener: HTMLElement, href?: string }} value `href` opens its record */
 export function offerValue(page, { field, json, opener, href }) {
   const { host } = page;
-  const time = cellTime(json, field, host.table());
+  const table = host.table();
+  const time = cellTime(json, field, table) ?? (hasZonedDates(table, field) && timeOf(json));
   // A stored time may lack an offset, and the filter would then read it in the zone of the page.
   const exact = time ? JSON.stringify(host.zone.text(time.ms, time.fraction)) : json;
   const text = exact.startsWith('"') ? JSON.parse(exact) : exact;

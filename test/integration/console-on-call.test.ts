@@ -1,6 +1,7 @@
 import { execFileSync } from 'node:child_process';
 import { expect } from 'chai';
 import type { Browser, BrowserContextOptions, Page } from 'playwright-core';
+import { deferred } from '../../src/runtime/promises.ts';
 import { expectAccessible } from '../support/accessible.ts';
 import { startBrowser } from '../support/browser.ts';
 import { Explored } from '../support/explored.ts';
@@ -43,6 +44,8 @@ describe(`a night on call in the console, on ${kafkaName}`, function () {
   const hasRows = (text: string) => page.locator('#result strong').getByText(text, { exact: true }).waitFor();
   const shownRows = () => page.locator('#rows tbody tr').allTextContents();
   const plot = () => page.getByRole('slider', { name: 'Histogram' });
+  const hasBars = (interval: string) =>
+    page.locator('#timeline:not([aria-busy]) option:checked', { hasText: interval }).waitFor({ state: 'attached' });
   const filter = async (text: string) => {
     await page.getByRole('searchbox', { name: 'Filter' }).fill(text);
     await page.keyboard.press('Enter');
@@ -94,7 +97,8 @@ describe(`a night on call in the console, on ${kafkaName}`, function () {
     await button('This browser: Europe/Madrid').click();
     await page.getByRole('link', { name: 'Topics' }).click();
     await page.getByRole('link', { name: 'logs' }).click();
-    await shows('Rows per 15 minutes. Not drawn: 1 row without a time, 2 outliers.');
+    await hasBars('per 15 minutes');
+    await shows('Not drawn: 1 row without a time, 2 outliers.');
     await page.getByRole('combobox', { name: 'Split by' }).selectOption('level');
     await button(/^error \d+$/).click();
     await button('Filter for this value').click();
@@ -135,12 +139,55 @@ describe(`a night on call in the console, on ${kafkaName}`, function () {
   it('selects only the rows of a bar that the range cuts, on a page that everybody can use', async () => {
     await visit(view('/keys/logs?split=level&from=2025-10-25T22:08:00Z&to=2025-10-26T01:02:00Z'), {});
     await hasRows('174 rows');
-    await shows('Rows per 5 minutes.');
+    await hasBars('per 5 minutes');
     await expectAccessible(page);
     await plot().press('End');
     await shows('2025-10-26 01:00Z to 2025-10-26 01:02Z');
     for (const key of ['Home', 'Enter']) await plot().press(key);
     await hasRows('2 rows');
+  });
+
+  it('reads a date in the zone of the page, and draws the chosen interval above rows that lead with its fields', async () => {
+    await visit(view('/keys/logs?zone=America/New_York&split=level&q=ts>=2025-10-25%20ts<2025-10-26'), {});
+    await hasRows('360 rows');
+    const heads = await page.locator('#rows .sort').allTextContents();
+    expect(heads.slice(0, 3)).to.deep.equal(['ts', 'level', '$record.key']);
+    expect(await page.locator('#rows [aria-sort] .sort').textContent()).to.equal('$record.time');
+    await page.getByRole('combobox', { name: 'Interval' }).selectOption('1h');
+    await hasBars('per hour');
+    expect([await plot().getAttribute('aria-valuemax'), page.url().includes('every=1h')]).to.deep.equal(['6', true]);
+    await filter('ts=2025-10-26');
+    await hasRows('1 row');
+    await shows('The whole day is ts>=2025-10-26 ts<2025-10-27.');
+  });
+
+  it('[nightly] keeps the preview until the first result, and takes no choice in an outdated histogram', async () => {
+    await visit(view('/'), {});
+    let gate = deferred<void>();
+    await page.route('**/rpc/query*', (route) => gate.promise.then(() => route.continue()));
+    await page.getByRole('link', { name: 'logs' }).click();
+    await page.locator('#list #preview').waitFor();
+    gate.resolve();
+    await hasBars('per 15 minutes');
+    gate = deferred<void>();
+    await filter('line<3');
+    await page.locator('#rows[aria-busy]').waitFor();
+    for (const key of ['End', 'Enter']) await plot().press(key);
+    expect(await page.evaluate('location.hash')).to.not.include('from=');
+    gate.resolve();
+    await hasRows('3 rows');
+  });
+
+  it('[nightly] shows hints beside rows, and offers every record to a search that misses headers', async () => {
+    await visit(view('/keys/logs?rows=records&types={}&q=ts>"2025-10-26T02:00:00%2B01:00"'), {});
+    await page.locator('#troubles').getByText('"ts"').waitFor();
+    await page.locator('#rows').waitFor();
+    await visit(view('/keys/logs?rows=records&types={"ts":"time"}'), {});
+    await hasBars('per 15 minutes');
+    await visit(view('/keys/orders?search=bruno'), {});
+    await shows('the search does not look at headers');
+    await page.getByRole('link', { name: 'Search every record' }).click();
+    await hasRows('1 row');
   });
 
   it('[nightly] draws a date in the bar of its month, also in a zone west of UTC', async () => {
@@ -150,13 +197,15 @@ describe(`a night on call in the console, on ${kafkaName}`, function () {
       [...days, '2021-01-02'].map((day) => ({ day })),
     );
     await visit(view('/keys/days?rows=records&types={"day":"time"}&zone=America/New_York'), {});
-    await shows('Rows per month.');
+    await hasBars('per month');
     await plot().press('Home');
     await eventually(async () =>
       expect(await plot().getAttribute('aria-valuetext')).to.equal('2021-01-01 00:00Z to 2021-02-01 00:00Z: 2 rows'),
     );
     await plot().press('Enter');
     await hasRows('2 rows');
+    await filter('day=2021-01-02');
+    await hasRows('1 row');
   });
 
   it('[nightly] closes a dialog when the Back button leaves its page', async () => {
@@ -171,7 +220,7 @@ describe(`a night on call in the console, on ${kafkaName}`, function () {
   it('[nightly] reads a copied time as it was shown, and narrows and widens the time by keyboard', async () => {
     await visit(view(`/keys/logs?zone=Europe/Madrid&q=line=[150,210]`), {});
     await hasRows('2 rows');
-    const copied = await page.locator('#rows td time').allTextContents();
+    const copied = await page.locator('#rows th time').allTextContents();
     expect(copied).to.deep.equal(['2025-10-26 02:30:00.000+01:00', '2025-10-26 02:30:00.000+02:00']);
     await filter(`ts=${copied[0]}`);
     await hasRows('1 row');
@@ -179,7 +228,7 @@ describe(`a night on call in the console, on ${kafkaName}`, function () {
     await filter('ts>=2025-10-26 00:00 (ts<2025-10-26 00:03 or line=9)');
     await hasRows('4 rows');
     await filter('');
-    await shows('Rows per 15 minutes.');
+    await hasBars('per 15 minutes');
     for (const key of ['Home', 'ArrowRight', 'Shift+ArrowRight', 'Enter']) await plot().press(key);
     await hasRows('30 rows');
     await button('Zoom out').click();

@@ -50,7 +50,24 @@ describe("the console's histogram of times", () => {
 
   it('gives rare errors a color of their own', () => {
     const top = [...'abcdefg', 'ERROR'].map((name, at) => ({ json: `"${name}"`, rows: 100 - at }));
-    expect(seriesOf(top)).to.have.length(6);
-    expect(seriesOf(top)[0]).to.include({ json: '"ERROR"', color: 'error0' });
+    expect(seriesOf(top, new Map())).to.have.length(6);
+    expect(seriesOf(top, new Map())[0]).to.include({ json: '"ERROR"', color: 'error0' });
+  });
+
+  it('keeps the color of a value while others come and go, and never shows one color twice', () => {
+    const owners = new Map();
+    const colors = (...names: string[]) => {
+      const top = names.map((name) => ({ json: name, rows: 1 }));
+      return Object.fromEntries(seriesOf(top, owners).map(({ json, color }: Record<string, string>) => [json, color]));
+    };
+    expect(colors('1', '2', '"delayed"', '"cancelled"')).to.eql({
+      1: 'hue0',
+      2: 'hue1',
+      '"delayed"': 'warning0',
+      '"cancelled"': 'error0',
+    });
+    expect(colors('0', '2', '"timeout"')).to.eql({ 0: 'hue2', 2: 'hue1', '"timeout"': 'error1' });
+    const crowded = colors('3', '4', '5', '6', '7', '1');
+    expect([crowded[1], new Set(Object.values(crowded)).size]).to.eql(['hue0', 6]);
   });
 });

@@ -40,7 +40,7 @@ describe('the console', () => {
       const second = await ask(node, 'GET', path, { headers: again });
       expect([second.status, second.body.length]).to.deep.equal([304, 0]);
     }
-    expect(bytes).to.be.lessThan(115_000);
+    expect(bytes).to.be.lessThan(118_000);
   });
 
   it('may load and ask only its own node, stands in no other page, and makes no HTML out of text', async () => {
