@@ -62,8 +62,8 @@ const samples = {
   protobuf: { ...log, ...bruno, keyKind: 'text', valueKind: 'Protobuf' },
   'json-schema': { ...compacted, ...bruno, key: 'bruno', keyKind: 'text', valueKind: 'JSON Schema' },
   binary: {
-    ...{ ...log, keyKind: 'text', valueKind: 'binary', field: '$record.key', value: 'bruno' },
-    fields: { '$record.key': 'bruno', '$record.value': 'CgVCcnVubxAM' },
+    ...{ ...log, keyKind: 'text', valueKind: 'protobuf', field: '$record.key', value: 'bruno' },
+    fields: { '$record.key': 'bruno', 1: 'Bruno', 2: 12 },
   },
 } as const;
 
