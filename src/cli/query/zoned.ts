@@ -42,7 +42,8 @@ export async function filterInZone(flags: QueryFlags, where: string): Promise<st
       const remedy = 'Give the field a type in the table\'s "types", or leave --zone out';
       throw new UsageError(`--zone cannot apply to ${json}, because "${field}" does not compare as a time. ${remedy}`);
     }
-    const localMs = Number(time.nanos / 1_000_000_000n) * 1_000;
+    // The division rounds a time before 1970 up.
+    const localMs = (Number(time.nanos / 1_000_000_000n) - (time.nanos % 1_000_000_000n < 0n ? 1 : 0)) * 1_000;
     const fraction = /\.\d+$/.exec(text)?.[0] ?? '';
     return `"${new Date(zone.momentOf(localMs)).toISOString().slice(0, -5)}${fraction}Z"`;
   };

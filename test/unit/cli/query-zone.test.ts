@@ -33,12 +33,13 @@ describe('bitacora query, with a scripted node', () => {
   it('reads the times of a filter in --zone, but not dates, texts or times with an offset', async () => {
     const filter =
       'ts>=2013-02-08 (rare<2013-07-01 10:00:00.5 or day=2013-02-08) ts<2013-02-09T00:00Z note~=2013-02-08';
-    await query('--count', '--zone', 'America/New_York', '--filter', filter);
+    await query('--count', '--zone', 'America/New_York', '--filter', `${filter} ts>1969-12-01 10:00:00.5`);
     const conditions = [
       { ts: { $gte: '2013-02-08T05:00:00Z' } },
       { $or: [{ rare: { $lt: '2013-07-01T14:00:00.5Z' } }, { day: { $eq: '2013-02-08' } }] },
       { ts: { $lt: '2013-02-09T00:00Z' } },
       { note: { $contains: '2013-02-08' } },
+      { ts: { $gt: '1969-12-01T15:00:00.5Z' } },
     ];
     expect(filters).to.deep.equal([{ $and: conditions }]);
     const refused = await query('--count', '--zone', 'Asia/Tokyo', '--where', 'note>2013-02-08');
