@@ -24,6 +24,13 @@ export function completeNote(since, zone) {
     : `Complete since ${time ? zone.text(time.ms, time.fraction) : since}. Older records are left out.`;
 }
 
+/** A table with hidden records is not complete, but it may lack older ones too. @param {import('./api.js').Table} table @param {string | undefined} since @param {import('./time.js').Zone} zone */
+export function coverageNote(table, since, zone) {
+  const hidden = hiddenNote(table);
+  if (hidden === undefined) return completeNote(since, zone);
+  return since === undefined || since === 'beginning' ? hidden : `${hidden} The oldest records are left out too.`;
+}
+
 /** @param {import('./api.js').Table | undefined} table */
 export function keepNote(table) {
   if (!table?.keep) return undefined;

@@ -1,5 +1,5 @@
 // Draws the page with keys: a page of keys or rows, and one of them in detail.
-import { aboutTable, completeNote, costNote, hiddenNote, keepNote } from './about.js';
+import { aboutTable, completeNote, costNote, coverageNote, hiddenNote, keepNote } from './about.js';
 import { unfiltered } from './address.js';
 import { keyParameter, keyText } from './api.js';
 import { cardId, cardList, toggledColumns } from './cards.js';
@@ -130,7 +130,7 @@ function rowsView(page, table, list, all) {
   const problems = [all instanceof Error && all.message, live?.problem?.message, saving.problem];
   const notes = [
     isBuilding && buildingNote,
-    hiddenNote(table) ?? completeNote(list.completeSince ?? table.completeSince, host.zone),
+    coverageNote(table, list.completeSince ?? table.completeSince, host.zone),
     keepNote(table),
     costNote(list),
     notJson && 'Values that are not JSON are left out.',

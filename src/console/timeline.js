@@ -82,6 +82,7 @@ export async function loadTimeline(page) {
   own.loading.abort();
   own.loading = new AbortController();
   [own.question, own.isResting, own.isBusy] = [question, true, !isUpdate];
+  if (!isUpdate) own.hints = [];
   if (split !== own.colors.split) own.colors = { split, owners: new Map() };
   const options = host.options(own.loading.signal);
   const { signal, zone } = options;

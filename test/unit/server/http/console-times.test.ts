@@ -30,6 +30,16 @@ describe("the console's times", () => {
   });
 });
 
+describe("the console's note on the time that a table of records covers", () => {
+  it('tells of older records that are left out, also while a transaction hides newer ones', () => {
+    const note = (since: string) => load('about').coverageNote({ hiddenOffsets: 2 }, since, utc);
+    expect(note('2026-03-01T10:00:00Z')).to.match(/transaction hides up to 2 records.*oldest records are left out/);
+    expect(note('beginning'))
+      .to.include('transaction hides')
+      .and.not.match(/Complete|left out/);
+  });
+});
+
 describe("the console's histogram of times", () => {
   const edges = (from: string, to: string, most: number): number[] => {
     const span = { from: Date.parse(from), to: Date.parse(to) };
@@ -46,6 +56,15 @@ describe("the console's histogram of times", () => {
   it('begins weeks on Monday and quarters with their first month, in the zone', () => {
     expect(madrid.text(edges('2026-01-01', '2026-02-01', 5)[0])).to.equal('2025-12-29 00:00:00+01:00');
     expect(madrid.text(edges('2026-05-20', '2027-05-01', 5)[0])).to.equal('2026-04-01 00:00:00+02:00');
+  });
+
+  it('forgets the hints of an earlier filter, which would stand beside the new rows', async () => {
+    const { Timeline, loadTimeline } = load('timeline');
+    const timeline = Object.assign(new Timeline(), { hints: [{ code: 'field_unknown', field: 'levle' }] });
+    const { place } = load('address').readAddress('#/keys/logs?q=level=error&time=ts');
+    const host = { table: () => undefined, zone: utc, options: () => ({ signal: AbortSignal.abort(), zone: utc }) };
+    await loadTimeline({ timeline, place, host, showsRows: true });
+    expect(timeline.hints).to.eql([]);
   });
 
   it('gives rare errors a color of their own', () => {
