@@ -1,5 +1,5 @@
 import { spawnSync } from 'node:child_process';
-import { mkdtempSync, rmSync, statfsSync, writeFileSync } from 'node:fs';
+import { chmodSync, mkdtempSync, rmSync, statfsSync, writeFileSync } from 'node:fs';
 import { freemem } from 'node:os';
 import { join } from 'node:path';
 
@@ -12,6 +12,8 @@ export function memoryFolder(bytes: number): string | undefined {
     const { bavail, bsize } = statfsSync(place);
     if (Math.min(bavail * bsize, freemem() / 2) < bytes) return undefined;
     folder = mkdtempSync(join(place, 'b-'));
+    // Under root, PostgreSQL runs as another user, who has to reach its own folder in this one.
+    chmodSync(folder, 0o711);
   } catch {
     return undefined;
   }
