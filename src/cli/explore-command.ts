@@ -14,6 +14,7 @@ import { registryOptions } from '../server/registry-options.ts';
 import { renewedRegistry } from '../server/registry-renewal.ts';
 import { type CliContext, command } from './command.ts';
 import { loginFault } from './login-fault.ts';
+import { percentEncoded } from './node-request.ts';
 
 /** The first query on a field of a large topic takes some seconds, and a person would rather wait than ask again. */
 const readTimeoutMs = 30_000;
@@ -25,9 +26,7 @@ const viewAddress: OptionType<string> = {
   placeholder: 'ADDRESS',
   // The address goes into a link and into the header of a redirect, which take only printable ASCII.
   parse: (text) =>
-    /^#?(\/(?:keys|changes)\/.+)$/s
-      .exec(text)?.[1]
-      ?.replace(/[^!-~]+/g, (other) => Buffer.from(other).toString('hex').replace(/../g, '%$&')),
+    /^#?(\/(?:keys|changes)\/.+)$/s.exec(text)?.[1]?.replace(/[^!-~]+/g, (other) => percentEncoded(other)),
 };
 
 /** These mean the same as for a node. */

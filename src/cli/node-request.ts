@@ -87,7 +87,7 @@ export function olderNode({ node }: { readonly node: string }, lacking: string, 
   return new NodeError(`${node} is of an older version, which has no ${lacking}. Upgrade it`, { status: 404, cause });
 }
 
-function percentEncoded(value: string | Uint8Array): string {
+export function percentEncoded(value: string | Uint8Array): string {
   return Buffer.from(value as string)
     .toString('hex')
     .replace(/../g, '%$&');

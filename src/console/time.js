@@ -136,7 +136,7 @@ export function cellTime(json, field, table) {
   return isShown ? timeOf(json, table?.types?.[field]) : undefined;
 }
 
-/** What a list shows of a field. A narrow screen breaks a time after its date. @param {string | undefined} json @param {string} field @param {Context} context */
+/** Returns the content of a list's cell, with a time in the page's zone. On a narrow screen, the line breaks after the date. @param {string | undefined} json @param {string} field @param {Context} context */
 export function cellView(json, field, { table, zone }) {
   const found = cellTime(json, field, table);
   if (found === undefined) return fieldView(json);

@@ -142,7 +142,7 @@ export function withFixedTimes(text, fix) {
     const [, , sign = '', value = ''] = parts.exec(each) ?? [];
     if (each.startsWith('{'))
       fixed += each.replace(
-        /\{\s*"\$now"\s*:\s*"(-?)\+?(\w+)"\s*\}/g,
+        /(?<="\$[gl]te?"\s*:\s*)\{\s*"\$now"\s*:\s*"(-?)\+?(\w+)"\s*\}/g,
         (_, minus, by) => `"${fix(`now${minus || '+'}${by}`)}"`,
       );
     else fixed += /^[<>]/.test(sign) && relativeTime.test(value.trim()) ? each.replace(/now[-+\w]*$/, fix) : each;

@@ -1,5 +1,5 @@
 import { itemsOf, membersOf } from '../../formats/json/text.ts';
-import { parseTime } from '../../formats/times/time.ts';
+import { parseTime, remainder, secondNanos } from '../../formats/times/time.ts';
 import { Zone } from '../../formats/times/zone.ts';
 import { UsageError } from '../../runtime/options/read-options.ts';
 import { askNode } from '../node-request.ts';
@@ -42,8 +42,8 @@ export async function filterInZone(flags: QueryFlags, where: string): Promise<st
       const remedy = 'Give the field a type in the table\'s "types", or leave --zone out';
       throw new UsageError(`--zone cannot apply to ${json}, because "${field}" does not compare as a time. ${remedy}`);
     }
-    // The division rounds a time before 1970 up.
-    const localMs = (Number(time.nanos / 1_000_000_000n) - (time.nanos % 1_000_000_000n < 0n ? 1 : 0)) * 1_000;
+    // The zone needs whole seconds, and the fraction is added again below.
+    const localMs = Number((time.nanos - remainder(time.nanos, secondNanos)) / 1_000_000n);
     const fraction = /\.\d+$/.exec(text)?.[0] ?? '';
     return `"${new Date(zone.momentOf(localMs)).toISOString().slice(0, -5)}${fraction}Z"`;
   };

@@ -57,7 +57,7 @@ export function avroDeclarations(files: readonly SchemaFile[], onBroken: OnBroke
   });
 }
 
-/** Of several files that define a name, those count that are about this very type, and then those beside the file that uses it. */
+/** Chooses among the files that define a type. It prefers files that define the type at their top level, and then files beside the file that uses the type. */
 function nearest(user: Source, name: string, definers: readonly Source[]): readonly Source[] {
   const folderOf = ({ file }: Source): string => file.slice(0, file.lastIndexOf('/') + 1);
   const preferring = (all: readonly Source[], test: (source: Source) => boolean) =>

@@ -25,7 +25,7 @@ export class Constant {
   readonly typed: Constant | undefined;
   /** What it means for a time, by `timeMarkAt`. */
   readonly times: readonly (Meaning | undefined)[];
-  /** What it means for a time with a date, as `momentOf` gives it. It is NaN unless the constant is the text of such a time. */
+  /** The constant's time in ms since 1970, as `momentOf` computes it. It is NaN unless the constant is the text of a time with a date. */
   readonly moment: number;
   /** The nearest double to a number. */
   readonly nearest: number;

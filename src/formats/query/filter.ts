@@ -202,8 +202,9 @@ export class Filter implements Clause {
 
   #field(path: Path, json: string, depth: number): Expr {
     const operators = operatorsIn(json) ?? [['$eq', json]];
+    // After $eq and $ne, every object is a plain value, also one with a member named $now.
     const tests = operators.map(([name, value]) =>
-      name === '$now' || isRelative(value)
+      name === '$now' || (name !== '$eq' && name !== '$ne' && isRelative(value))
         ? this.#relative(path, name, value)
         : this.#operator(path, name, value, depth),
     );

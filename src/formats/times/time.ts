@@ -23,7 +23,7 @@ export const dayNanos = 86_400n * secondNanos;
 export const infinity = 10n ** 29n;
 
 const dayMs = 86_400_000;
-const [yearZero, yearTenThousand] = [-719_528n * dayNanos, 2_932_897n * dayNanos];
+export const [yearZero, yearTenThousand] = [-719_528n * dayNanos, 2_932_897n * dayNanos];
 const clockMax = 100n * 3_600n * secondNanos;
 /** The calendar repeats after 400 years. */
 const cycleDays = 146_097;

@@ -28,7 +28,7 @@ const recordTime = '$record.time';
 
 export interface TimeFields {
   readonly timeFields: readonly string[];
-  /** Those of `timeFields` that have only dates without a time. It is absent if there are none. */
+  /** Lists the time fields whose sampled values are all dates without a time. It is absent if there are none. */
   readonly dateFields?: readonly string[];
 }
 

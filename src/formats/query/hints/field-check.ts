@@ -104,7 +104,7 @@ export class FieldCheck {
         const isBound = /^\$[gl]t/.test(name);
         return {
           needsText: name === '$prefix' || name === '$contains',
-          needsTime: isRelative(value),
+          needsTime: isBound && isRelative(value),
           constants: checked.map((item) => [item, new Constant(type?.constant(item, isBound) ?? item, true, isBound)]),
         };
       });

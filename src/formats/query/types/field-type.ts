@@ -1,6 +1,6 @@
 import { type Document, documentOf, missing, quote, skipValue, type ValueType } from '../../json/bytes.ts';
 import { partsOf } from '../../numbers.ts';
-import { comparableTimeJson, dayNanos, readableText, timeTextJson } from '../../times/time.ts';
+import { comparableTimeJson, readableText, timeTextJson, yearTenThousand, yearZero } from '../../times/time.ts';
 import { writeEpochTime, writeIsoTime } from './time-bytes.ts';
 
 export const typeNames = ['time', 'epoch_s', 'epoch_ms', 'epoch_us', 'epoch_ns', 'number'] as const;
@@ -21,8 +21,6 @@ export const plausibleSeconds = { from: 946_684_800, to: 4_102_444_800 } as cons
 const valueBytesMax = 256;
 const numberText = /^(?:\+|(-))?0*(\d+(?:\.\d+)?(?:e[+-]?\d{1,4})?)$/i;
 const yearZeroSeconds = 62_167_219_200;
-const yearZero = -719_528n * dayNanos;
-const yearTenThousand = 2_932_897n * dayNanos;
 
 /** Turns the values of one field into what a schema would make of them for queries. See docs/adr/0044-types.md. */
 export class FieldType implements ValueType {
@@ -57,7 +55,7 @@ export class FieldType implements ValueType {
 
   /** Returns the JSON of the constant that a filter means with `json`, so that a value can be named as reads show it. */
   constant(json: string, isBound: boolean): string {
-    // As the bound of a range, four digits in quotes are a year.
+    // A bound such as "2026" means that year, and not a number since 1970.
     if (this.name === 'time' || (this.isTime && isBound && /^"\d{4}"$/.test(json))) return json;
     const converted = this.convert(documentOf(json), 0);
     const text = converted?.bytes.toString('latin1', 0, converted.end);

@@ -328,8 +328,11 @@ describe('relative constants', () => {
   it('are refused where they mean nothing', () => {
     for (const $now of ['1h', '-1', '-1x', '-1001y', 5, null])
       expect(() => Filter.parse(JSON.stringify({ v: { $gt: { $now } } }))).to.throw('$now takes a sign');
-    for (const v of [{ $now: '0s' }, { $eq: { $now: '0s' } }, { $prefix: { $now: '0s' } }])
+    for (const v of [{ $now: '0s' }, { $prefix: { $now: '0s' } }])
       expect(() => Filter.parse(JSON.stringify({ v }))).to.throw('only as the bound');
     expect(() => Filter.parse('{"v":{"$in":[{"$now":"0s"}]}}')).to.throw('without operators');
+    const stored = documentOf('{"v":{"$now":"0s"}}');
+    const matches = (operator: string) => Filter.parse(`{"v":{"${operator}":{"$now":"0s"}}}`).matches(stored);
+    expect([matches('$eq'), matches('$ne')]).to.deep.equal([true, false]);
   });
 });
