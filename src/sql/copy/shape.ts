@@ -1,0 +1,32 @@
+/** Names the types that a table's column can have, as PostgreSQL does. */
+export type ColumnType =
+  | 'boolean'
+  | 'integer'
+  | 'bigint'
+  | `numeric(${number},${number})`
+  | 'double precision'
+  | 'text'
+  | 'uuid'
+  | 'bytea'
+  | 'date'
+  | 'time'
+  | 'timestamp'
+  | 'timestamptz'
+  | 'json';
+
+/** Describes the columns of a table, as the catalogue shows them. */
+export interface TableShape {
+  readonly name: string;
+  readonly columns: readonly { readonly name: string; readonly type: ColumnType }[];
+}
+
+/** A table with rows in DuckDB. Its columns there are `c1`, `c2` and so on, in the order of `columns`. */
+export interface CopiedTable extends TableShape {
+  /** The name of the table in DuckDB. It needs no quotes. */
+  readonly relation: string;
+}
+
+/** Returns the type in which DuckDB holds a column. JSON is held as its text. */
+export function storedType(type: ColumnType): string {
+  return type === 'json' ? 'text' : type;
+}

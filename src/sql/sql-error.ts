@@ -1,0 +1,26 @@
+/** Holds what PostgreSQL tells of an error. It is plain data, so that it can pass between processes. */
+export interface SqlFault {
+  /** PostgreSQL's SQLSTATE, such as `42703`. */
+  readonly state: string;
+  readonly message: string;
+  readonly detail?: string | undefined;
+  readonly hint?: string | undefined;
+  /** The place in the statement. It counts code points, from 1. */
+  readonly position?: number | undefined;
+}
+
+/** A statement has failed, or is refused. */
+export class SqlError extends Error {
+  readonly fault: SqlFault;
+
+  constructor(fault: SqlFault) {
+    super(fault.message);
+    this.name = 'SqlError';
+    this.fault = fault;
+  }
+}
+
+/** Refuses something that PostgreSQL would do. `what` is the subject of the message, and `hint` says what to do instead. */
+export function unsupported(what: string, hint?: string, position?: number): SqlError {
+  return new SqlError({ state: '0A000', message: `${what} is not supported.`, hint, position });
+}

@@ -1,0 +1,29 @@
+/** Holds the settings that a client has changed with `SET`, by their names in lower case. */
+export type Settings = Readonly<Record<string, string>>;
+
+/** A value is in PostgreSQL's text form, or in its binary form if it is bytes. */
+export type Cell = string | Uint8Array | null;
+
+export interface ResultColumn {
+  readonly name: string;
+  readonly typeOid: number;
+  /** It is -1 if the type has none. */
+  readonly typeModifier: number;
+  /** It is -1 if the size of the values varies. */
+  readonly typeSize: number;
+}
+
+export interface Description {
+  readonly parameterTypes: readonly number[];
+  readonly columns: readonly ResultColumn[];
+}
+
+export interface Statement {
+  readonly text: string;
+  /** The client may state the types of parameters. A missing type, or 0, is inferred. */
+  readonly parameterTypes?: readonly number[] | undefined;
+  readonly parameters?: readonly Cell[] | undefined;
+  /** Says which columns the client wants in binary form. A single item applies to all columns. */
+  readonly binary?: readonly boolean[] | undefined;
+  readonly settings?: Settings | undefined;
+}
