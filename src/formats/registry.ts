@@ -59,7 +59,7 @@ export const missingMs = 10 * 60_000;
 /** Somebody may register a newer schema, or grant a right, at any time. */
 export const latestMs = 30_000;
 const foreverMs = Number.POSITIVE_INFINITY;
-/** Schemas, and missing ones. */
+/** The node remembers so many answers, including those about missing schemas, besides the ones that tables use. */
 const knownMax = 10_000;
 
 const unasked: NoSchema = { problem: 'The node has not fetched the schema yet.', isFinal: false };
@@ -77,6 +77,7 @@ export class SchemaRegistry {
   readonly #servers: RegistryServers;
   readonly #folder: SchemaFolder | undefined;
   readonly #known = new Map<string, Known>();
+  readonly #used = new Set<string>();
   readonly #pending = new Map<string, Promise<Answer>>();
   /** Paths that were answered while the registry was down. Once it is back, their next reader waits for its answer. */
   readonly #unconfirmed = new Set<string>();
@@ -112,6 +113,11 @@ export class SchemaRegistry {
   /** What `find` has found before. */
   known(path: string): Answer {
     return this.#known.get(path)?.answer ?? unasked;
+  }
+
+  /** Keeps the answer for this path in memory from now on, because indexes need it to remove what they have derived from it. */
+  markUsed(path: string): void {
+    this.#used.add(path);
   }
 
   /** Asks for a schema again, unless the registry is down. Never rejects. */
@@ -196,15 +202,20 @@ export class SchemaRegistry {
   }
 
   #remember(path: string, answer: Answer, forMs: number): Answer {
-    if (this.#known.size >= knownMax && !this.#known.has(path)) {
-      const oldest = this.#known.keys().next().value!;
-      this.#known.delete(oldest);
-      this.#unconfirmed.delete(oldest);
-    }
+    if (this.#known.size >= knownMax + this.#used.size && !this.#known.has(path)) this.#forgetOldest();
     this.#known.set(path, { answer, askAgainAtMs: this.#options.clock.monotonicMs() + forMs });
     this.#unconfirmed.delete(path);
     for (const listener of this.#listeners) listener(path);
     return answer;
+  }
+
+  #forgetOldest(): void {
+    for (const path of this.#known.keys()) {
+      if (this.#used.has(path)) continue;
+      this.#known.delete(path);
+      this.#unconfirmed.delete(path);
+      return;
+    }
   }
 
   #reportForbidden(path: string, error: Error): void {

@@ -106,6 +106,7 @@ export class UsedSchemas {
     if (fingerprint === undefined || (fingerprint === none && this.#uses.size >= missingMax)) return;
     const isSure = fingerprint !== none && 'codec' in this.#registry.known(path);
     const askedAtMs = this.#registry.clock.monotonicMs();
+    this.#registry.markUsed(path);
     this.#uses.set(path, { fingerprint, waitMs: isSure ? waitMsMax(path) : retryMs, askedAtMs });
   }
 

@@ -49,6 +49,8 @@ export class FieldIndexes implements Listener, Indexes {
   readonly #builder: IndexBuilder;
   /** The rows whose values `isSurelyDocument` has checked since they last changed. */
   #checked = new IdSet();
+  /** The ids for which an index may keep entries of a former value, whose schema the node had forgotten when the row changed. */
+  #withLeftovers = new IdSet();
   #isBuilding = false;
   #cancelLook: () => void = () => {};
 
@@ -109,10 +111,17 @@ export class FieldIndexes implements Listener, Indexes {
     void this.#build();
   }
 
-  /** Adds the id of each key that changes, or is in the backlog, to the set, until the returned function is called. */
+  /** Adds each id that has outdated entries, or whose row changes, to the set, until the returned function is called. */
   track(changes: Set<number> | IdSet): () => void {
     for (const id of this.backlog.ids) changes.add(id);
+    const left = this.#withLeftovers;
+    for (let id = left.firstFrom(0); Number.isFinite(id); id = left.firstFrom(id + 1)) changes.add(id);
     return this.#options.rows.listeners.add({ rowChanged: (id) => void changes.add(id) });
+  }
+
+  /** Returns whether an entry with this id may be that of a former value. */
+  mayBeOutdated(id: number): boolean {
+    return this.backlog.has(id) || this.#withLeftovers.has(id);
   }
 
   /** For a row that has been indexed. See `DocumentReader.staysDocument`. */
@@ -145,12 +154,21 @@ export class FieldIndexes implements Listener, Indexes {
       const { builtTo, sortedTo, changed, texts } = index;
       if (id >= builtTo && (id >= sortedTo || texts.bytes === 0 || changed.has(id))) continue;
       document ??= this.#documentOf(id);
+      if (document === 'lacking') {
+        this.#removeUnread(index, id);
+        continue;
+      }
       const entries = index.writeEntries(document, id, this.#before[i]!.clear());
       if (id < builtTo) continue;
       // The build may have loaded them, and will insert the new ones.
       texts.deleteAll(index.writeEntries('lacking', id, entries));
       entries.clear();
     }
+  }
+
+  /** Removes the entry of a former value that cannot be decoded. If it could be when it was indexed, its entries cannot be found. */
+  #removeUnread({ texts }: FieldIndex, id: number): void {
+    if (!texts.delete(sections.unindexed + uint32Text(id))) this.#withLeftovers.add(id);
   }
 
   rowChanged(id: number, isNew: boolean): void {
@@ -196,8 +214,9 @@ export class FieldIndexes implements Listener, Indexes {
       const read = earlier && this.#reader.read(bytes, 0, bytes.length, earlier.contentType);
       for (const [i, index] of this.all.entries()) {
         if (typeof read === 'object' && index.isBuilt) index.writeEntries(read, id, this.#before[i]!.clear());
+        if (read === 'lacking' && index.isBuilt) this.#removeUnread(index, id);
         // A value that cannot be decoded has this entry.
-        if (typeof read === 'string') index.texts.delete(sections.unindexed + uint32Text(id));
+        if (read === 'not JSON') index.texts.delete(sections.unindexed + uint32Text(id));
       }
       this.#replaceEntries(id);
       keys += 1;
@@ -215,6 +234,7 @@ export class FieldIndexes implements Listener, Indexes {
   #rebuild(): void {
     this.clearings += 1;
     this.#checked = new IdSet();
+    this.#withLeftovers = new IdSet();
     this.backlog.clear();
     for (const index of this.all) index.clear();
     this.#options.rows.listeners.tell('invalidated');

@@ -62,7 +62,7 @@ export function runQuery(
       await indexes.backlog.workedOff(Math.max(0, Math.min(deadline.leftMs, deadline.timeoutMs / 4)));
     while (lacksKeys(parts) && deadline.leftMs > 0) await keys!.ready(true, false, deadline);
     if (indexes.clearings !== clearings) throw notCaughtUp('The query would leave keys out.');
-    const sink = query.grouping ? new GroupSink(query, end) : sinkOf(parts, query);
+    const sink = query.grouping ? new GroupSink(query, parts.clock, end) : sinkOf(parts, query);
     const run = new Run<QueryResult | Promise<QueryResult>>(parts, query, sink);
     if (lacksKeys(parts) || (attempts++ > 0 && deadline.leftMs < 0)) throw run.tooSlow(deadline);
     const result = await run.inSlices(path, deadline, fits);
@@ -309,7 +309,7 @@ class Run<Result> implements Search {
     const scan = this.examined > rowsWithoutColumns ? this.useColumns() : this.#scan;
     const block = scan?.one(id);
     if (block !== undefined && (block.count === 0 || sink.addCells(scan!, block, entry) === 0)) return;
-    const isIndexed = first !== undefined && !indexes.backlog.has(id);
+    const isIndexed = first !== undefined && !indexes.mayBeOutdated(id);
     if (isIndexed && sink.addIndexed?.(id, entry, first, indexes)) return;
     const row = this.query.filter.needsShownRow ? shownRowIn(this.#rowFormat, this.#reader, entry) : undefined;
     if (this.#sought.length === 0 || !this.#isRuledOut(row!, entry))

@@ -119,7 +119,7 @@ export class ShardedQuery {
 
   /** Returns undefined if the groups do not fit. */
   async groups(fits: Fits): Promise<QueryResult | undefined> {
-    const sink = new GroupSink(this.#query);
+    const sink = new GroupSink(this.#query, this.#deadline.clock);
     if (this.#areApart) {
       let [heldBytes, isHolding] = [0, true];
       const holds = ({ groups1 = [] }: HeldMatches): boolean => {

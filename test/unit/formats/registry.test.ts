@@ -5,6 +5,7 @@ import { join } from 'node:path';
 import { expect } from 'chai';
 import { pino } from 'pino';
 import { type Answer, SchemaRegistry } from '../../../src/formats/registry.ts';
+import { UsedSchemas } from '../../../src/formats/used-schemas.ts';
 import { makeCertificate } from '../../support/broker/certificate.ts';
 import { FakeClock } from '../../support/fake-clock.ts';
 import { orSkip } from '../../support/kafka/kafka.ts';
@@ -48,6 +49,19 @@ describe('the schema registry', () => {
     await clock.pass(24 * 3_600_000);
     await read(seven);
     expect(server.asked).to.deep.equal([seven]);
+  });
+
+  it('has its oldest answers forgotten, except those by which a table has read values', async () => {
+    registry.stop();
+    registry = new SchemaRegistry({ url: server.url }, { clock, logger: pino({ level: 'silent' }) });
+    const eight = 'schemas/ids/8';
+    server.answers[eight] = long;
+    expect([await read(seven), await read(eight)]).to.deep.equal(['1', '1']);
+    new UsedSchemas(registry).known(seven);
+    // While the registry is down, an answer takes no request.
+    server.isDown = true;
+    for (let id = 100; id < 10_100; id += 1) await registry.find(`schemas/ids/${id}`);
+    expect([seven, eight].map((path) => 'codec' in registry.known(path))).to.deep.equal([true, false]);
   });
 
   it('is asked once for an id that a producer made up, and again when ten minutes have passed', async () => {

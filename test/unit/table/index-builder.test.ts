@@ -143,3 +143,34 @@ describe('a query by an index that has answered before', () => {
     });
   }
 });
+
+describe('an index whose row changes after the node has forgotten the schema of its value', () => {
+  for (const when of ['at once', 'from the backlog', 'during the build']) {
+    for (const prefix of ['L', '']) {
+      it(`finds only the new value ${prefix ? 'with' : 'without'} a schema, if it is indexed ${when}`, async () => {
+        const bench = await new QueryBench().fill(0, () => 0);
+        const { indexes } = bench;
+        for (let id = 0; id < 3_000; id += 1) bench.write(`{"id":${id}}`, `L{"n":${id},"t":"${'x'.repeat(50)}"}`);
+        bench.msPerLook = 20;
+        indexes.set([['n', 't']]);
+        const index = indexes.all[0]!;
+        await until(() => (when === 'during the build' ? index.texts.bytes > 0 : index.isBuilt), { pause: nextTurn });
+        bench.schema.isHere = false;
+        // The first change of a turn never goes to the backlog.
+        if (when === 'from the backlog') bench.write('{"id":3000}', '{}');
+        bench.write('{"id":0}', `${prefix}{"n":1}`);
+        expect([indexes.backlog.has(0), index.isBuilt]).to.deep.equal([
+          when === 'from the backlog',
+          when !== 'during the build',
+        ]);
+        await until(() => index.isBuilt && indexes.backlog.size === 0, { pause: nextTurn });
+        const ask = (n: number) => bench.ask({ where: `{"n":${n}}`, count: true });
+        expect(await ask(0)).to.include({ count: 0, index: 'n,t' });
+        expect(await ask(1)).to.include({ count: 2, index: 'n,t' });
+        const leftOutOfSnapshot = new Set<number>();
+        indexes.track(leftOutOfSnapshot)();
+        expect([...leftOutOfSnapshot]).to.deep.equal([0]);
+      });
+    }
+  }
+});

@@ -5,6 +5,7 @@ import { Groups } from '../../../formats/query/groups/groups.ts';
 import type { Path } from '../../../formats/query/path.ts';
 import type { Query } from '../../../formats/query/query.ts';
 import { textBytesMax } from '../../../formats/query/sort-values.ts';
+import type { Clock } from '../../../runtime/clock.ts';
 import { paced } from '../../../runtime/turns.ts';
 import type { ColumnScan } from '../../columns/column-scan.ts';
 import { GroupCells } from '../../columns/group-cells.ts';
@@ -14,7 +15,7 @@ import { Best } from './best.ts';
 import type { Sink } from './sink.ts';
 
 /** Turns all groups of a query into its result. */
-export type GroupsEnd = (query: Query, groups: Groups, facts: QueryFacts) => Promise<QueryResult>;
+export type GroupsEnd = (query: Query, groups: Groups, facts: QueryFacts, clock: Clock) => Promise<QueryResult>;
 
 /** Adds matches to groups. It has no `remove`, because a row cannot be taken out of a minimum again. */
 export class GroupSink implements Sink<Promise<QueryResult>> {
@@ -24,10 +25,10 @@ export class GroupSink implements Sink<Promise<QueryResult>> {
   #cells: GroupCells | undefined;
 
   /** The query must have a grouping. */
-  constructor(query: Query, end: GroupsEnd = groupPage) {
+  constructor(query: Query, clock: Clock, end: GroupsEnd = groupPage) {
     this.groups = new Groups(query.grouping!);
     this.paths = query.grouping!.paths;
-    this.result = (facts) => end(query, this.groups, facts);
+    this.result = (facts) => end(query, this.groups, facts, clock);
   }
 
   get bytes(): number {
@@ -49,11 +50,16 @@ export class GroupSink implements Sink<Promise<QueryResult>> {
 }
 
 /** Sorts the groups, and returns the page that the query asks for. Rejects with `too_many_groups`. */
-async function groupPage({ order, limit, after }: Query, groups: Groups, facts: QueryFacts): Promise<QueryResult> {
+async function groupPage(
+  { order, limit, after }: Query,
+  groups: Groups,
+  facts: QueryFacts,
+  clock: Clock,
+): Promise<QueryResult> {
   const { by, names } = groups.grouping;
   const sorted = order.fields.map(({ path }) => names.indexOf(path.name));
   const best = new Best(limit, after);
-  const pace = paced();
+  const pace = paced(clock);
   for (let group = 0; group < groups.counts.length; group += 1) {
     const turn = pace();
     if (turn !== undefined) await turn;
