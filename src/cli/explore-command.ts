@@ -40,6 +40,12 @@ const nodeOptions = {
     defaultNote: 'a quarter of what the container or machine allows',
     help: 'Memory for all open tables. When it is short, the least used table is closed. A table of records takes at most half.',
   },
+  sqlPort: {
+    ...options.sqlPort,
+    help: 'Port for clients of PostgreSQL, on 127.0.0.1. Their password is the token of the link. See docs/SQL.md.',
+  },
+  sqlTimeoutMs: options.sqlTimeoutMs,
+  sqlMemoryMax: { ...options.sqlMemoryMax, defaultNote: 'a quarter of the machine or container' },
   logLevel: { ...options.logLevel, default: 'error' },
 } as const;
 

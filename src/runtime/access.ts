@@ -6,7 +6,7 @@ import type { Service } from './lifecycle.ts';
 import type { Logger } from './logger.ts';
 
 /** What a client may do with keys. `admin` includes the others, and what only operators may do. */
-export type Right = 'read' | 'write' | 'history' | 'admin';
+export type Right = 'read' | 'write' | 'history' | 'sql' | 'admin';
 
 export interface Grant {
   readonly right: Right;
@@ -27,7 +27,8 @@ export interface Entry {
 /** The suffix of the topic through which nodes find each other. Whoever may write to this topic can mislead them. */
 export const membersSuffix = '-members';
 
-export const grantForm = 'RIGHT, RIGHT:TABLE or RIGHT:TABLE/PREFIX, where RIGHT is read, write, history or admin';
+export const grantForm =
+  'RIGHT, RIGHT:TABLE or RIGHT:TABLE/PREFIX, where RIGHT is read, write, history or admin; or sql or sql:TABLE';
 
 /** No colon, which ends the user name in HTTP's Basic authentication. */
 const names = /^[\w.@-]{1,64}$/;
@@ -88,9 +89,13 @@ function entryOf(line: string): Entry {
 }
 
 function grantOf(text: string): Grant {
-  const [, right, table, prefix = ''] = /^(read|write|history|admin)(?::([\w.-]+|\*)(?:\/(.+))?)?$/i.exec(text) ?? [];
+  const [, right, table, prefix = ''] =
+    /^(read|write|history|sql|admin)(?::([\w.-]+|\*)(?:\/(.+))?)?$/i.exec(text) ?? [];
   if (right === undefined || /%(?![0-9a-f]{2})/i.test(prefix)) {
     throw new FatalError(`${JSON.stringify(text)} is not a right: expected ${grantForm}`);
+  }
+  if (right.toLowerCase() === 'sql' && prefix !== '') {
+    throw new FatalError(`${JSON.stringify(text)} is not a right: give the prefix to "read", which limits SQL too`);
   }
   return { right: right.toLowerCase() as Right, table: table === '*' ? undefined : table, prefix: bytesOf(prefix) };
 }
@@ -108,10 +113,28 @@ export function allows(entry: Pick<Entry, 'grants'>, right: Right, topic: string
 
 /** The prefixes of keys in the table to which the entry has the right. Empty list: no right to any key. */
 export function prefixesOf({ grants }: Pick<Entry, 'grants'>, right: Right, topic: string): readonly string[] {
-  const counts = (grant: Grant) => grant.right === right || grant.right === 'admin';
   return grants
-    .filter((grant) => counts(grant) && (grant.table === undefined || grant.table === topic))
+    .filter((grant) => includes(grant, right) && (grant.table === undefined || grant.table === topic))
     .map(({ prefix }) => prefix);
+}
+
+/** SQL uses the resources of the whole node, so the administrator of a prefix does not get it. */
+function includes(grant: Grant, right: Right): boolean {
+  return grant.right === right || (grant.right === 'admin' && (right !== 'sql' || grant.prefix === ''));
+}
+
+/** Whether the entry may use the table in SQL. It sees the rows that it may read. */
+export function maySql(entry: Entry, table: string): boolean {
+  return prefixesOf(entry, 'sql', table).length > 0 && prefixesOf(entry, 'read', table).length > 0;
+}
+
+/** Returns a text that is equal only for entries that see the same rows in SQL. It is empty without any right `sql`. */
+export function sqlRightsOf({ grants }: Entry): string {
+  const [sql, read] = (['sql', 'read'] as const).map((right) => {
+    const own = grants.filter((grant) => includes(grant, right)).map(({ table = '*', prefix }) => `${table}/${prefix}`);
+    return own.includes('*/') ? ['*/'] : [...new Set(own)].sort();
+  });
+  return sql!.length === 0 ? '' : JSON.stringify([sql, read]);
 }
 
 export interface AccessListOptions {

@@ -285,6 +285,31 @@ export const errorTable = {
     title: 'The includes of one entry exceed a limit',
     cure: 'Give the includes a lower `limit`, or fewer `fields`; `detail` names the [limit](INCLUDES.md#limits).',
   },
+  sql_invalid: {
+    status: 400,
+    title: 'The SQL statement has an error',
+    cure: 'Correct the statement at `position`. `sqlState` is the code that PostgreSQL gives the error.',
+  },
+  sql_unsupported: {
+    status: 422,
+    title: 'The SQL statement is refused',
+    cure: 'Do what `hint` says. SQL only reads, and has [a part of PostgreSQL](SQL.md#the-dialect).',
+  },
+  sql_limit_exceeded: {
+    status: 422,
+    title: 'The SQL statement exceeds a limit',
+    cure: 'Let it read or return less, or raise the [limit](SQL.md#limits-and-rights) that `detail` names.',
+  },
+  sql_unavailable: {
+    status: 503,
+    title: 'SQL is busy, or its process has ended',
+    cure: 'Try again after `Retry-After`. If it persists, do what `hint` says.',
+  },
+  sql_disabled: {
+    status: 501,
+    title: 'This node cannot run SQL',
+    cure: 'Install the packages, or change the setting, that `detail` names.',
+  },
   scan_not_ready: {
     status: 503,
     title: 'This node is still sorting its keys and cannot scan yet',

@@ -28,6 +28,7 @@ import { exploreHint } from './explore/hint.ts';
 import { HttpServer } from './http/http-server.ts';
 import { membershipOf } from './membership.ts';
 import { RedisServer } from './redis/redis-server.ts';
+import { sqlServiceOf } from './sql.ts';
 import { TableKeeper } from './tables/keeper.ts';
 import { tableOpener } from './tables/opener.ts';
 import { Register } from './tables/register.ts';
@@ -112,8 +113,10 @@ export function createNode(
     path === undefined ? undefined : new Access({ path, clusterSecret, nodeId: self.id, tables, clock, logger });
   const tls = config.tls && new ServerTls({ ...config.tls, clock, logger });
   const guard = { anyHost: allowAnonymous || access !== undefined, allowedOrigins: config.allowedOrigins ?? [] };
+  const sql = sqlServiceOf({ config, memory, clock, logger, metrics });
   const http = new HttpServer({
     tables,
+    sql,
     tls,
     access,
     cluster,
@@ -178,6 +181,7 @@ export function createNode(
       // These end in the reverse order: other nodes stop asking, then current requests get their responses, which may need peers
       // and the tables.
       step('peers', { stop: () => cluster.stop() }),
+      step('SQL', { stop: () => sql.stop() }),
       together('clients', [
         step('HTTP requests', { retire: () => http.retire(), drain: () => http.drain(), stop: () => http.stop() }),
         step('Avro calls', { drain: () => avro.drain(), stop: () => avro.stop() }),

@@ -22,6 +22,7 @@ import type { Options } from '../runtime/options/read-options.ts';
 import { keyFormatType, schemaPathOption, valueFormatType } from './format-options.ts';
 import { indexEntries, keptFieldEntries } from './index-settings.ts';
 import { registryOptions } from './registry-options.ts';
+import { sqlOptions } from './sql-options.ts';
 import { typeEntries } from './type-settings.ts';
 
 /** Created wherever it is missing. */
@@ -145,6 +146,7 @@ export const options = {
     default: 'false',
     help: 'Let FLUSHDB and FLUSHALL delete all keys of the default table even if its topic is not the one named bitacora.',
   },
+  ...sqlOptions,
   readThreads: {
     env: 'READ_THREADS',
     type: integer(0, 64),

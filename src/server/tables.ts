@@ -8,11 +8,20 @@ export type Need = Right | 'login' | 'nothing';
 
 /** The tables as one client may use them. */
 export interface ClientTables {
+  /** It is absent if there is no access file. */
+  readonly client?: Client;
   /**
    * Throws `table_unknown`, or `access_denied` if the client has the needed right to none of the table's keys. `mayBeTopic`: other
    * nodes send the name of the topic.
    */
   named(name: string | null | undefined, need: Need, mayBeTopic?: boolean): TableApi;
+}
+
+/** In `bitacora explore`, a SQL statement may name any topic. */
+export interface Unopened {
+  names(): Promise<readonly string[]>;
+  /** Opens the topic unless it is open, and resolves when it has been read. */
+  open(name: string, signal: AbortSignal): Promise<void>;
 }
 
 /** How far a table has come in changing its topic. docs/API.md describes the members. */
@@ -48,6 +57,7 @@ export class Tables implements ClientTables {
   readonly changes: TableChanges;
   /** Called after each `replace`. */
   onChange: (() => void) | undefined;
+  unopened: Unopened | undefined;
   /** Tables that are being swapped in or out. */
   #beside: readonly Table[] = [];
   #byName: ReadonlyMap<string, Table> = new Map();
@@ -95,7 +105,7 @@ export class Tables implements ClientTables {
       if (need !== 'login' && need !== 'nothing') table.rights.checkAny(need);
       return table;
     };
-    return { named };
+    return { named, client };
   }
 
   /** Throws `table_unknown`. */

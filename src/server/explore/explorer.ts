@@ -14,11 +14,13 @@ import { maxMessageBytesFor } from '../../table/open-table.ts';
 import { Access } from '../access/access.ts';
 import type { Config } from '../config.ts';
 import { HttpServer } from '../http/http-server.ts';
+import { sqlServiceOf } from '../sql.ts';
 import { tableOpener } from '../tables/opener.ts';
 import { OpenTables } from './open-tables.ts';
 import { enterPath, exploreRoutes } from './routes.ts';
 import { sharedCommand } from './shared-command.ts';
 import { type Opening, Topics } from './topics.ts';
+import { unopenedTopics } from './unopened.ts';
 
 export interface ExplorerOptions {
   /** Says how to reach Kafka and the registry. Its ports, its tables and its cluster do not count. */
@@ -68,6 +70,9 @@ export async function startExplorer(options: ExplorerOptions): Promise<Explorer>
   const open = new OpenTables<Opening>({ open: opener, memory, logger });
   const topics = new Topics({ ...parts, open, recordsBytesMax: Math.floor(memory.bytesMax / 2) });
   const { tables } = open;
+  tables.unopened = unopenedTopics({ topics, open, kafka, clock });
+  // There is only one set of rights, so its process gets all of SQL's memory.
+  const sql = sqlServiceOf({ ...parts, config: { ...config, sqlProcessesMax: 1 } });
 
   const token = newToken();
   const entrance = `/#token=${token}${options.view === undefined ? '' : `&open=${options.view}`}`;
@@ -86,6 +91,7 @@ export async function startExplorer(options: ExplorerOptions): Promise<Explorer>
   let isListening = false;
   const http: HttpServer = new HttpServer({
     tables,
+    sql,
     explore: {
       routes: exploreRoutes({ topics, open, redeem, command: sharedCommand(config) }),
       valueBytesMax,
@@ -111,6 +117,7 @@ export async function startExplorer(options: ExplorerOptions): Promise<Explorer>
   });
   const stop = async (): Promise<void> => {
     await http.stop();
+    await sql.stop();
     await open.stop();
     registry?.stop();
     await kafka.stop();

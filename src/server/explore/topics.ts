@@ -65,15 +65,12 @@ export class Topics {
 
   /** Resolves once the table has begun to read the topic. */
   open(topic: string, wishes: Wishes): Promise<Opening> {
-    return this.#inTurn(topic, async () => {
-      const { config, open, recordsBytesMax } = this.#options;
-      const opening = await this.#guess(topic, wishes);
-      const { keyFormat, valueFormat, rows, types = {} } = opening.settings;
-      const limits = rows === 'records' && { since: opening.since?.ms, memoryMax: recordsBytesMax };
-      const own = { name: topic, topic, keyFormat, valueFormat, rows, types, allowRetention: true };
-      open.open({ ...config.tables[0], ...own, ...limits }, opening);
-      return opening;
-    });
+    return this.#inTurn(topic, () => this.#open(topic, wishes));
+  }
+
+  /** Opens the topic with guessed settings, unless it is open. */
+  keepOpen(topic: string): Promise<Opening> {
+    return this.#inTurn(topic, async () => this.#options.open.about(topic) ?? this.#open(topic, {}));
   }
 
   close(topic: string): Promise<void> {
@@ -88,6 +85,16 @@ export class Topics {
     }));
     if (tables.length === 0) throw new BitacoraError('table_unknown', 'No table is open. Open a topic first.');
     return suggestedYaml(config, tables);
+  }
+
+  async #open(topic: string, wishes: Wishes): Promise<Opening> {
+    const { config, open, recordsBytesMax } = this.#options;
+    const opening = await this.#guess(topic, wishes);
+    const { keyFormat, valueFormat, rows, types = {} } = opening.settings;
+    const limits = rows === 'records' && { since: opening.since?.ms, memoryMax: recordsBytesMax };
+    const own = { name: topic, topic, keyFormat, valueFormat, rows, types, allowRetention: true };
+    open.open({ ...config.tables[0], ...own, ...limits }, opening);
+    return opening;
   }
 
   async #guess(topic: string, { since, ...chosen }: Wishes): Promise<Opening> {

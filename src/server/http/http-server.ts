@@ -12,6 +12,7 @@ import type { Metrics } from '../../runtime/metrics.ts';
 import { onDemand } from '../../runtime/on-demand.ts';
 import { listen } from '../../runtime/port.ts';
 import { describeRequest, isTracing, type RequestSpan, startRequest } from '../../runtime/tracing.ts';
+import type { SqlService } from '../../sql/service.ts';
 import { LiveResults, type TableApi } from '../../table/api/table-api.ts';
 import { keyBytesMax } from '../../table/table.ts';
 import type { Access } from '../access/access.ts';
@@ -42,6 +43,7 @@ import { type Durations, RequestMetrics } from './request-metrics.ts';
 import { RequestTurns } from './request-turns.ts';
 import { type FieldText, keepAliveTimeoutMs, noCache, ResponseWriter } from './response-writer.ts';
 import { type Route, routes } from './routes.ts';
+import { sqlBodyLimit } from './sql.ts';
 import { StalledConnections } from './stalled-connections.ts';
 import { mayFailByTopic, tableProblem } from './table-problem.ts';
 import { Watchers } from './watchers.ts';
@@ -59,6 +61,8 @@ export interface ExploreMode {
 export interface HttpServerOptions {
   readonly tables: Tables;
   readonly explore?: ExploreMode;
+  /** Without it, SQL is refused. */
+  readonly sql?: SqlService;
   readonly cluster: Pick<Cluster, 'members' | 'objection' | 'ownUrl'> & { readonly isThrottled?: boolean };
   /** undefined: no TLS. */
   readonly tls?: ServerTls | undefined;
@@ -128,6 +132,7 @@ export class HttpServer implements Service {
       responses: new ResponseWriter({ clock, keepAliveTimeoutMs }),
       watchers: new Watchers(metrics),
       liveResults: new LiveResults({ clock, logger, metrics }),
+      sql: options.sql,
       openApi: onDemand(() => openApi(facts.version, valueBytesMax)),
       isShuttingDown: () => this.#retiring,
     };
@@ -141,6 +146,7 @@ export class HttpServer implements Service {
       question: groups,
       query: queryBodyLimit,
       queries: queryBodyLimit,
+      sql: sqlBodyLimit,
     };
     this.#requests = new RequestMetrics(metrics);
     this.#plainReads = new PlainReads({
@@ -399,7 +405,7 @@ export class HttpServer implements Service {
     const api = this.#api;
     const { explore } = this.#options;
     // The pages of `explore` work without any table, and its one token has all rights.
-    if (explore !== undefined && !('table' in values)) {
+    if (operation.findsTables || (explore !== undefined && !('table' in values))) {
       return this.#call(operation, { api, table: undefined!, tables, values, body: undefined, request, response });
     }
     const needs = operation.isForAllTables ? 'login' : operation.needs;

@@ -39,7 +39,7 @@ export class LongResponse extends LongList {
   }
 }
 
-function drainedOrClosed(response: ServerResponse): Promise<void> {
+export function drainedOrClosed(response: ServerResponse): Promise<void> {
   return new Promise((resolve) => {
     const end = (): void => {
       response.off('drain', end).off('close', end);

@@ -34,6 +34,11 @@ export function openApi(version: string, valueBytesMax: number): Json {
     },
     query: { required: true, description: 'What to find.', content: jsonContent('Query') },
     queries: { required: true, description: 'The queries by their names.', content: jsonContent('LiveQueries') },
+    sql: {
+      required: true,
+      description: 'The statement. A body of text is the statement alone.',
+      content: jsonContent('SqlStatement'),
+    },
     question: { required: true, description: 'Keys or a range of keys.', content: anyObject },
   };
   const describe = (operationId: string, operation: Operation): Json => {
@@ -310,6 +315,9 @@ const change = object({
 
 const homes = object({ partitioner: string, partitions: integer });
 
+const sqlColumns = { type: 'array', items: object({ name: string, type: string }) };
+const sqlFault = { 'sqlState?': string, 'position?': integer, 'hint?': string };
+
 const schemas = {
   WatchEvent: change,
   Value: value,
@@ -391,6 +399,19 @@ const schemas = {
     'result?': { type: 'object', additionalProperties: true, description: 'A QueryPage.' },
     'error?': object(problem),
   }),
+  SqlStatement: object({
+    sql: string,
+    'parameters?': { type: 'array', items: {}, description: 'The values of $1, $2 and so on.' },
+    'zone?': { ...string, description: 'The time zone, such as Europe/Madrid. By default, UTC.' },
+  }),
+  SqlResult: object({
+    columns: sqlColumns,
+    positions: { ...positions, description: 'The position of each table. Topics are not in step with each other.' },
+    notices: { type: 'array', items: string },
+    rows: { type: 'array', items: { type: 'array', items: {} } },
+    'error?': { ...object({ ...problem, ...sqlFault }), description: 'The statement has failed after these rows.' },
+  }),
+  SqlTables: object({ tables: { type: 'array', items: object({ name: string, 'columns?': sqlColumns }) } }),
   HistoryPage: object({
     versions: {
       type: 'array',
@@ -411,7 +432,7 @@ const schemas = {
   }),
   Written: written,
   Rehomed: object({ table: string, 'before?': homes, 'after?': homes, removedRecords: integer }),
-  Problem: object({ type: string, title: string, ...problem }),
+  Problem: object({ type: string, title: string, ...problem, ...sqlFault }),
 };
 
 const results: Readonly<Record<ResultName, Result>> = {
@@ -453,6 +474,10 @@ const results: Readonly<Record<ResultName, Result>> = {
     requestHeaders: writeConditions,
     responses: { 200: { description: 'Kafka has the write.', content: jsonContent('Written') } },
   },
+  rows: {
+    responses: { 200: { description: 'The result.', content: { ...jsonContent('SqlResult'), 'text/csv': {} } } },
+  },
+  sqlTables: { responses: { 200: { description: 'The tables.', content: jsonContent('SqlTables') } } },
   versions: { responses: { 200: { description: 'Versions of the key.', content: jsonContent('HistoryPage') } } },
   rehomed: {
     responses: {

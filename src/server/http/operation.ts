@@ -4,6 +4,7 @@ import type { NodeFacts } from '../../cluster/node-facts.ts';
 import type { Clock } from '../../runtime/clock.ts';
 import type { ErrorCode } from '../../runtime/errors.ts';
 import type { Metrics } from '../../runtime/metrics.ts';
+import type { SqlService } from '../../sql/service.ts';
 import type { LiveResults, TableApi } from '../../table/api/table-api.ts';
 import type { MemoryBudget } from '../../table/memory/memory-budget.ts';
 import type { ClientTables, Need, Tables } from '../tables.ts';
@@ -39,6 +40,7 @@ export interface ApiContext {
   readonly responses: ResponseWriter;
   readonly watchers: Watchers;
   readonly liveResults: LiveResults;
+  readonly sql?: SqlService | undefined;
   /** The OpenAPI document. */
   openApi(): object;
   isShuttingDown(): boolean;
@@ -69,6 +71,8 @@ export type ResultName =
   | 'matches'
   | 'changes'
   | 'results'
+  | 'rows'
+  | 'sqlTables'
   | 'rehomed';
 
 export interface PageResult {
@@ -90,8 +94,10 @@ export interface Operation {
   readonly isForPeers?: boolean;
   /** It covers all tables, so its handler checks `needs` for each. */
   readonly isForAllTables?: boolean;
+  /** Its handler finds the tables, and checks `needs`. */
+  readonly findsTables?: boolean;
   readonly query: Query;
-  readonly body?: 'value' | 'patch' | 'batch' | 'groups' | 'question' | 'query' | 'queries';
+  readonly body?: 'value' | 'patch' | 'batch' | 'groups' | 'question' | 'query' | 'queries' | 'sql';
   /** What a success looks like: named in openapi.ts, or a page. */
   readonly returns: ResultName | PageResult;
   readonly errors: readonly ErrorCode[];

@@ -61,6 +61,12 @@ export const order: Parameter<'bytes' | 'key' | undefined> = {
   schema: { type: 'string', enum: ['bytes', 'key'] },
   absent: undefined,
 };
+export const sqlTable = text('Show only this table, with its columns.');
+export const format: Parameter<'json' | 'csv' | undefined> = {
+  ...choice(['json', 'csv'], 'The form of the result. By default, csv with Accept: text/csv, and else json.'),
+  schema: { type: 'string', enum: ['json', 'csv'] },
+  absent: undefined,
+};
 export const limit = integer('The most entries to return. A page may have fewer.', scanLimitMax, 100);
 export const where = text('A filter in JSON, such as {"price":{"$lt":5}}.');
 export const sort = names('Fields to sort by, separated by commas. One with - before it descends.');

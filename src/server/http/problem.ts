@@ -17,8 +17,8 @@ const statusFields: Readonly<Record<number, FieldText>> = {
 export const basicChallenge: FieldText = 'WWW-Authenticate: Basic realm="bitacora", charset="UTF-8"\r\n';
 
 /** An error as problem details (RFC 9457). Programs go by `code`, which is stable. */
-export function problemOf(code: ErrorCode, detail: string): Problem {
+export function problemOf(code: ErrorCode, detail: string, more?: object): Problem {
   const { status, title } = errorTable[code];
-  const body = `${JSON.stringify({ type: 'about:blank', title, status, code, detail })}\n`;
+  const body = `${JSON.stringify({ type: 'about:blank', title, status, code, detail, ...more })}\n`;
   return { status, fields: `Content-Type: application/problem+json\r\n${statusFields[status] ?? ''}`, body };
 }

@@ -11,6 +11,7 @@ import {
   consistency,
   count,
   fields,
+  format,
   from,
   group,
   headers,
@@ -32,6 +33,7 @@ import {
   removeOldRecords,
   sha256,
   sort,
+  sqlTable,
   table,
   to,
   ttlMs,
@@ -48,6 +50,7 @@ import { peekKey, readKey } from './read.ts';
 import { rehomeKeys } from './rehome.ts';
 import { scanKeys } from './scan.ts';
 import { listSlowQueries } from './slow-queries.ts';
+import { listSqlTables, runSql } from './sql.ts';
 import { watchKeys } from './watch.ts';
 import { deleteKey, patchKey, putKey } from './write.ts';
 
@@ -89,6 +92,14 @@ const query = {
     'request_malformed',
   ],
 } as const;
+
+const sqlErrors = [
+  'sql_limit_exceeded',
+  'sql_unsupported',
+  'sql_unavailable',
+  'sql_disabled',
+  'not_caught_up',
+] as const;
 
 /**
  * The HTTP API: what each path serves by which method, to whom, with which parameters. 404, 405 with `Allow`, the refusal of unknown
@@ -242,6 +253,29 @@ export const routes: Readonly<Record<string, Route>> = {
         'request_malformed',
       ],
       handle: streamResults,
+    }),
+  },
+  '/rpc/sql': {
+    GET: operation({
+      id: 'sqlTables',
+      summary: 'Lists the tables that the client may read with SQL, or the columns of one.',
+      needs: 'sql',
+      findsTables: true,
+      query: new Query({ table: sqlTable }),
+      returns: 'sqlTables',
+      errors: sqlErrors,
+      handle: listSqlTables,
+    }),
+    POST: operation({
+      id: 'sql',
+      summary: 'Runs a SQL statement that reads, and streams its rows.',
+      needs: 'sql',
+      findsTables: true,
+      query: new Query({ consistency, format }),
+      body: 'sql',
+      returns: 'rows',
+      errors: ['sql_invalid', 'request_malformed', ...sqlErrors],
+      handle: runSql,
     }),
   },
   '/rpc/watch': {

@@ -78,6 +78,7 @@ function description(found: Served | undefined): Reply {
     read: 'readonly',
     write: 'write',
     history: undefined,
+    sql: undefined,
     admin: 'write',
     login: undefined,
     nothing: 'no_auth',

@@ -1,13 +1,17 @@
-import { randomUUID } from 'node:crypto';
-import { mkdir, readFile, rename, writeFile } from 'node:fs/promises';
 import { PGlite, protocol } from '@electric-sql/pglite';
-import { packageFile } from '../../runtime/package-file.ts';
+import { withCommas } from '../../runtime/with-commas.ts';
 import { SqlError } from '../sql-error.ts';
 import type { Cell, Description, ResultColumn, Settings, Statement } from '../statement.ts';
+import { cacheFile, readCache, writeCache } from './data-files.ts';
 
 export interface Analysis extends Description {
   /** PostgreSQL's tree of the statement as it prints it, with all names and types resolved. */
   readonly tree: string;
+}
+
+export interface Answer {
+  readonly columns: readonly ResultColumn[];
+  readonly rows: Cell[][];
 }
 
 interface Reply {
@@ -18,8 +22,40 @@ interface Reply {
 }
 
 const { serialize } = protocol;
+const rowsMax = 100_000;
+const replyBytesMax = 64 * 1024 * 1024;
+/** Nothing is logged, because the log would have the statements of clients. */
+const serverSettings = ['log_min_messages=panic', 'log_min_error_statement=panic', 'temp_file_limit=64MB'];
+/** A reader may call no other volatile function: those change the session or the database, wait, or run further statements. */
+const harmlessVolatile =
+  '^(random(_normal)?|array_(sample|shuffle)|gen_random_uuid|uuidv[47]|clock_timestamp|timeofday|pg_is_in_recovery|pg_lock_status|pg_stat_get_.*|pg_partition_(tree|ancestors)|pg_sequence_last_value|pg_(\\w*collation|database_collation)_actual_version|pg_jit_available)$';
+/** These would give the sizes of our empty tables. */
+const sizeFunctions = [
+  ...[
+    'relation_size(regclass)',
+    'relation_size(regclass, text)',
+    'total_relation_size(regclass)',
+    'table_size(regclass)',
+  ],
+  ...[
+    'indexes_size(regclass)',
+    'database_size(name)',
+    'database_size(oid)',
+    'tablespace_size(name)',
+    'tablespace_size(oid)',
+  ],
+];
 const setUp = `create role reader; create schema bitacora;
-  create function bitacora.deparse(text, oid) returns text language internal strict as 'pg_get_expr'`;
+  create function bitacora.deparse(text, oid) returns text language internal strict as 'pg_get_expr';
+  update pg_database set datname = 'bitacora' where datname = current_database();
+  update pg_proc set proacl = '{postgres=X/postgres}' where proname in ('pg_prepared_statement', 'pg_cursor')
+    or provolatile = 'v' and proname !~ '${harmlessVolatile}';
+  ${sizeFunctions
+    .map(
+      (each) => `alter function pg_${each} rename to real_${each.split('(')[0]};
+        create function pg_catalog.pg_${each} returns bigint stable return null::bigint;`,
+    )
+    .join('')}`;
 
 /**
  * PostgreSQL inside this process, with empty tables. All calls are synchronous, so statements that run at the same time cannot
@@ -27,26 +63,24 @@ const setUp = `create role reader; create schema bitacora;
  */
 export class Postgres {
   readonly #database: PGlite;
+  readonly #onBroken: () => void;
   #state = '';
+  #isBroken = false;
 
-  constructor(database: PGlite) {
+  constructor(database: PGlite, onBroken: () => void) {
     this.#database = database;
+    this.#onBroken = onBroken;
   }
 
-  /** Making a new database takes seconds, so its files are kept beside the packages, if that folder takes them. */
-  static async start(): Promise<Postgres> {
-    const folder = packageFile('node_modules/.cache/bitacora/');
-    const file = new URL('pglite-0.6.4.tar', folder);
-    const kept = await readFile(file).catch(() => undefined);
-    const database = await PGlite.create(kept && { loadDataDir: new Blob([kept]) });
-    if (kept === undefined) {
-      const part = new URL(randomUUID(), folder);
-      await mkdir(folder, { recursive: true });
-      await writeFile(part, new Uint8Array(await (await database.dumpDataDir('none')).arrayBuffer()));
-      await rename(part, file);
-    }
+  /** `onBroken` is called when a statement has left PostgreSQL in an unknown state. All later calls throw then. */
+  static async start(onBroken: () => void = () => {}): Promise<Postgres> {
+    const file = await cacheFile();
+    const kept = await readCache(file);
+    const startParams = [...PGlite.defaultStartParams, ...serverSettings.flatMap((setting) => ['-c', setting])];
+    const database = await PGlite.create({ startParams, ...(kept && { loadDataDir: new Blob([kept]) }) });
+    if (kept === undefined) await writeCache(file, () => database.dumpDataDir('none'));
     await database.exec(setUp);
-    return new Postgres(database);
+    return new Postgres(database, onBroken);
   }
 
   /** Runs our own statements, with all rights. */
@@ -58,7 +92,20 @@ export class Postgres {
   /** Runs one statement with the rights of a reader, and returns all of its rows. Throws a `SqlError`. */
   rows({ text, parameterTypes = [], parameters = [], binary = [], settings }: Statement): Cell[][] {
     this.#use('reader', settings);
-    return this.#run(text, parameterTypes, parameters, binary);
+    return this.#run(text, parameterTypes, parameters, binary).rows;
+  }
+
+  /** Runs a client's statement as a reader, and returns its columns too. The result is limited in size. Throws a `SqlError`. */
+  answer({ text, parameterTypes = [], parameters = [], binary = [], settings }: Statement): Answer {
+    this.#use('reader', settings);
+    const rest = [serialize.describe({ type: 'P' }), serialize.execute({ rows: rowsMax + 1 })];
+    return this.#run(text, parameterTypes, parameters, binary, rest);
+  }
+
+  /** Checks a statement, and returns the types of its parameters and columns. Throws a `SqlError`. */
+  describe({ text, parameterTypes = [], settings }: Statement): Description {
+    this.#use('reader', settings);
+    return this.#describe(text, parameterTypes);
   }
 
   /** Checks a statement and resolves its names and types, without running it. Throws a `SqlError`. */
@@ -69,18 +116,31 @@ export class Postgres {
       debug_pretty_print: 'off',
       debug_print_parse: 'on',
     });
-    const parse = serialize.parse({ text, types: [...parameterTypes] });
-    return this.#send([], parse, serialize.describe({ type: 'S' }), serialize.sync());
+    return this.#describe(text, parameterTypes);
   }
 
   /** Returns the SQL of a part of an `Analysis.tree`. The part must be an expression without columns and subqueries. */
   deparse(tree: string, settings?: Settings): string {
     this.#use('none', settings);
-    return this.#run('select bitacora.deparse($1, 0)', [], [tree], [])[0]![0] as string;
+    return this.#run('select bitacora.deparse($1, 0)', [], [tree], []).rows[0]![0] as string;
+  }
+
+  #describe(text: string, types: readonly number[]): Reply {
+    return this.#send(
+      [],
+      serialize.parse({ text, types: [...types] }),
+      serialize.describe({ type: 'S' }),
+      serialize.sync(),
+    );
   }
 
   #use(role: string, settings: Settings = {}): void {
-    const state = JSON.stringify({ timezone: 'UTC', ...settings, role });
+    const state = JSON.stringify({
+      timezone: 'UTC',
+      ...settings,
+      default_transaction_read_only: role !== 'none',
+      role,
+    });
     if (state === this.#state) return;
     this.#state = '';
     this.#send([], serialize.query('reset all; reset role'));
@@ -88,7 +148,13 @@ export class Postgres {
     this.#state = state;
   }
 
-  #run(text: string, types: readonly number[], values: readonly Cell[], binary: readonly boolean[]): Cell[][] {
+  #run(
+    text: string,
+    types: readonly number[],
+    values: readonly Cell[],
+    binary: readonly boolean[],
+    rest: readonly Uint8Array[] = [serialize.execute({})],
+  ): Reply {
     // The library can only ask for one form of all columns, so the end of its message is replaced.
     const bound = serialize.bind({ values: values as (string | Uint8Array | null)[] });
     const forms = Buffer.alloc(2 + 2 * binary.length);
@@ -97,15 +163,21 @@ export class Postgres {
     const bind = Buffer.concat([bound.subarray(0, -2), forms]);
     bind.writeInt32BE(bind.length - 1, 1);
     const parse = serialize.parse({ text, types: [...types] });
-    return this.#send(binary, parse, bind, serialize.execute({}), serialize.sync()).rows;
+    return this.#send(binary, parse, bind, ...rest, serialize.sync());
   }
 
   #send(binary: readonly boolean[], ...messages: Uint8Array[]): Reply {
-    const bytes = Buffer.from(this.#database.execProtocolRawSync(Buffer.concat(messages)));
+    if (this.#isBroken) throw broken();
+    const { buffer, byteOffset, length } = this.#database.execProtocolRawSync(Buffer.concat(messages));
+    if (length > replyBytesMax) throw tooLarge();
+    const bytes = Buffer.from(buffer, byteOffset, length);
+    let kinds = '';
     const reply: Reply = { rows: [], parameterTypes: [], columns: [], tree: '' };
     for (let at = 0; at < bytes.length; at += 1 + bytes.readInt32BE(at + 1)) {
       const body = bytes.subarray(at + 5, at + 1 + bytes.readInt32BE(at + 1));
       const kind = String.fromCharCode(bytes[at]!);
+      if (kind !== 'D') kinds += kind;
+      if (kind === 's') throw tooLarge();
       if (kind === 'D') reply.rows.push(cellsOf(body, binary));
       else if (kind === 'T') reply.columns.push(...columnsOf(body));
       else if (kind === 't') for (let i = 2; i < body.length; i += 4) reply.parameterTypes.push(body.readUInt32BE(i));
@@ -115,8 +187,23 @@ export class Postgres {
         throw new SqlError({ state: C!, message: M!, detail: D, hint: H, position: P ? Number(P) : undefined });
       }
     }
-    return reply;
+    // PGlite swallows a crash, such as an overflow of V8's stack, and goes on with the next message.
+    if (/(C|t[Tn])[NS]*Z$/.test(kinds)) return reply;
+    this.#isBroken = true;
+    this.#onBroken();
+    throw broken();
   }
+}
+
+function broken(): SqlError {
+  const message =
+    'PostgreSQL has failed in the middle of a statement. A statement or a value may be nested too deeply.';
+  return new SqlError({ state: '54001', message });
+}
+
+function tooLarge(): SqlError {
+  const message = `A statement without tables may return ${withCommas(rowsMax)} rows and ${replyBytesMax / 2 ** 20} MiB.`;
+  return new SqlError({ state: '54000', message, hint: 'Add a LIMIT.' });
 }
 
 function fieldsOf(body: Buffer): Record<string, string | undefined> {

@@ -1,0 +1,53 @@
+import type { KafkaClient } from '../../kafka/client.ts';
+import { asLogError } from '../../kafka/connection/client-error.ts';
+import { type Clock, pause } from '../../runtime/clock.ts';
+import { BitacoraError } from '../../runtime/errors.ts';
+import type { Unopened } from '../tables.ts';
+import { isInternal } from './hint.ts';
+import type { OpenTables } from './open-tables.ts';
+import type { Opening, Topics } from './topics.ts';
+
+interface UnopenedParts {
+  readonly topics: Topics;
+  readonly open: OpenTables<Opening>;
+  readonly kafka: KafkaClient;
+  readonly clock: Clock;
+}
+
+/** Tools send dozens of statements about the catalogue in a row. */
+const namesLastMs = 2_000;
+const lookEveryMs = 20;
+
+/** Lets SQL statements open the topics that they name, as the console would. */
+export function unopenedTopics({ topics, open, kafka, clock }: UnopenedParts): Unopened {
+  let listed = { names: [] as readonly string[], untilMs: 0 };
+  return {
+    async names() {
+      if (clock.monotonicMs() < listed.untilMs) return listed.names;
+      const all = new Set(
+        await kafka.topicNames().catch((error: unknown) => Promise.reject(asLogError(error, 'list the topics'))),
+      );
+      const names = [...all].filter((name) => !isInternal(name, all)).sort();
+      listed = { names, untilMs: clock.monotonicMs() + namesLastMs };
+      return names;
+    },
+    async open(name, signal) {
+      if (!/^[\w.-]{1,249}$/.test(name)) return;
+      await topics.keepOpen(name);
+      for (;;) {
+        signal.throwIfAborted();
+        open.use(name);
+        const table = open.all.find((each) => each.table.name === name)?.table;
+        if (table === undefined) {
+          const detail = `The table "${name}" was closed while it was read. If memory is short, raise MEMORY_MAX.`;
+          throw new BitacoraError('not_caught_up', detail);
+        }
+        const { state, reason } = table.status();
+        if (state === 'refused')
+          throw new BitacoraError('topic_unusable', `The topic "${name}" cannot be read: ${reason}`);
+        if (table.isReadyHere) return;
+        await pause(clock, lookEveryMs, signal);
+      }
+    },
+  };
+}

@@ -1,0 +1,115 @@
+import { guarded, resultLine, textCell } from '../../formats/csv.ts';
+import { BitacoraError, type ErrorCode } from '../../runtime/errors.ts';
+import type { NamedColumn, SqlClient, SqlResult, SqlService } from '../../sql/service.ts';
+import { SqlError } from '../../sql/sql-error.ts';
+import { namedTopic } from '../other-topic.ts';
+import { type Problem, problemOf } from './problem.ts';
+import { formatAllPositions } from './session-position.ts';
+
+// The texts of /rpc/sql. They need no HTTP connection.
+
+type Cell = string | null;
+
+/** Says how the values of a type are written, by its OID. */
+const kinds: Readonly<Record<number, 'boolean' | 'number' | 'json' | 'time'>> = {
+  16: 'boolean',
+  ...{ 20: 'number', 21: 'number', 23: 'number', 26: 'number', 700: 'number', 701: 'number', 1700: 'number' },
+  ...{ 114: 'json', 3802: 'json', 1114: 'time', 1184: 'time' },
+};
+
+/** The first pattern that matches a SQLSTATE gives its code. Other states are faults of the statement. */
+const codes: readonly (readonly [RegExp, ErrorCode])[] = [
+  [/^(0A|25006|55P02)/, 'sql_unsupported'],
+  [/^(53300|57P)/, 'sql_unavailable'],
+  [/^5[347]/, 'sql_limit_exceeded'],
+  [/^(XX|58)/, 'internal'],
+];
+
+/** Yields the result as JSON, with one row on each line. An error after the first row ends the rows, and becomes a member. */
+export async function* resultJson(result: SqlResult): AsyncGenerator<string> {
+  const { columns, notices } = result;
+  const head = JSON.stringify({ columns: columns.map(columnJson), positions: positionsOf(result), notices });
+  const line = (row: Cell[]): string => `\n[${row.map((cell, i) => jsonOf(cell, columns[i]!))}]`;
+  const batches = batchesOf(result);
+  const { value: first = [] } = await batches.next();
+  yield `${head.slice(0, -1)},"rows":[${first.map(line)}`;
+  try {
+    for await (const rows of batches) yield `,${rows.map(line)}`;
+    yield '\n]}\n';
+  } catch (error) {
+    const { body } = sqlProblem(error) ?? problemOf('internal', 'See the log of the node.');
+    yield `\n],"error":${body.trim()}}\n`;
+    if (sqlProblem(error) === undefined) throw error;
+  }
+}
+
+export async function* resultCsv(result: SqlResult): AsyncGenerator<string> {
+  const { columns } = result;
+  const line = (row: Cell[]): string => resultLine(row.map((cell, i) => csvOf(cell, columns[i]!)));
+  let head = resultLine(columns.map(({ name }) => guarded(name)));
+  for await (const rows of batchesOf(result)) {
+    yield head + rows.map(line).join('');
+    head = '';
+  }
+  yield head;
+}
+
+async function* batchesOf(result: SqlResult): AsyncGenerator<Cell[][], undefined> {
+  for (let rows = await result.next(); rows !== undefined; rows = await result.next()) yield rows as Cell[][];
+}
+
+/** Returns the JSON of the client's tables, or of one table with its columns. */
+export async function tablesJson(
+  sql: SqlService,
+  client: SqlClient,
+  name: string | undefined,
+  signal: AbortSignal,
+): Promise<string> {
+  sql.check(client);
+  if (name === undefined) return JSON.stringify({ tables: (await client.tables()).map(({ name }) => ({ name })) });
+  await client.table(name, signal);
+  const { columns } = await sql.describe(client, { text: `table public."${name}"` }, signal);
+  return JSON.stringify({ tables: [{ name, columns: columns.map(columnJson) }] });
+}
+
+/** Returns undefined if the error is a bug. */
+export function sqlProblem(error: unknown): Problem | undefined {
+  if (error instanceof BitacoraError) return problemOf(error.code, error.detail);
+  if (!(error instanceof SqlError)) return undefined;
+  const { state, message, detail, hint, position } = error.fault;
+  const code = codes.find(([pattern]) => pattern.test(state))?.[1] ?? 'sql_invalid';
+  return problemOf(code, detail === undefined ? message : `${message}\n${detail}`, { sqlState: state, position, hint });
+}
+
+export function positionsOf({ tables }: SqlResult): Record<string, string> {
+  return Object.fromEntries(
+    tables.map((table) => [table.name, formatAllPositions(table.positions, namedTopic(table))]),
+  );
+}
+
+function columnJson({ name, typeName }: NamedColumn): object {
+  return { name, type: typeName };
+}
+
+function jsonOf(cell: Cell, { typeOid }: NamedColumn): string {
+  if (cell === null) return 'null';
+  const kind = kinds[typeOid];
+  if (kind === 'boolean') return String(cell === 't');
+  // JSON has line ends only between its tokens.
+  if (kind === 'json') return cell.replace(/[\r\n]/g, ' ');
+  if (kind === 'number' && /\d$/.test(cell)) return cell;
+  return JSON.stringify(kind === 'time' ? isoTime(cell) : cell);
+}
+
+function csvOf(cell: Cell, { typeOid }: NamedColumn): string {
+  if (cell === null) return '';
+  const kind = kinds[typeOid];
+  return kind === 'boolean' ? String(cell === 't') : kind === 'time' ? isoTime(cell) : textCell(cell);
+}
+
+/** Infinity and times before the year 1 keep PostgreSQL's form. */
+function isoTime(text: string): string {
+  const [, day, time, zone = ''] = /^(\S+) ([\d:.]+)([+-][\d:]+)?$/.exec(text) ?? [];
+  if (day === undefined) return text;
+  return `${day}T${time}${zone === '+00' ? 'Z' : zone.length === 3 ? `${zone}:00` : zone}`;
+}

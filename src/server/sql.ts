@@ -1,0 +1,59 @@
+import { maySql, sqlRightsOf } from '../runtime/access.ts';
+import { BitacoraError } from '../runtime/errors.ts';
+import { type SqlClient, SqlService, type SqlServiceOptions } from '../sql/service.ts';
+import type { MemoryBudget } from '../table/memory/memory-budget.ts';
+import type { Config } from './config.ts';
+import type { ClientTables, Tables } from './tables.ts';
+
+interface SqlParts extends Pick<SqlServiceOptions, 'clock' | 'logger' | 'metrics'> {
+  readonly config: Config;
+  readonly memory: MemoryBudget;
+}
+
+export function sqlServiceOf({ config, memory, clock, logger, metrics }: SqlParts): SqlService {
+  return new SqlService({
+    processesMax: config.sqlProcessesMax,
+    bytesMax: config.sqlMemoryMax,
+    tablesBytesMax: memory.bytesMax,
+    timeoutMs: config.sqlTimeoutMs,
+    idleMs: config.sqlIdleMs,
+    ...{ clock, logger, metrics },
+  });
+}
+
+/** `login` is what `Access.enter` has returned, or `tables` itself. The result follows the token's rights, so a connection may keep it. */
+export function sqlClientOf(login: ClientTables, tables: Tables): SqlClient {
+  const { client } = login;
+  const { unopened } = tables;
+  const allows = (name: string): boolean => client === undefined || maySql(client.latestEntry(), name);
+  const isOpen = (name: string): boolean => tables.all.some((table) => table.name === name);
+  return {
+    rights() {
+      const rights = client && sqlRightsOf(client.latestEntry());
+      if (rights !== '') return rights ?? 'all';
+      client!.audit('sql', '*');
+      throw new BitacoraError(
+        'access_denied',
+        `"${client!.entry.name}" lacks the right "sql", which SQL needs besides "read".`,
+      );
+    },
+    async tables() {
+      const names = new Set([...tables.all.map(({ name }) => name), ...((await unopened?.names()) ?? [])]);
+      return [...names].filter(allows).map((name) => ({ name, isOpen: isOpen(name) }));
+    },
+    async table(name, signal) {
+      if (allows(name)) await unopened?.open(name, signal);
+      if (allows(name) && isOpen(name)) {
+        return (client === undefined ? tables : tables.for({ ...client, entry: client.latestEntry() })).named(
+          name,
+          'read',
+        );
+      }
+      if (isOpen(name)) client!.audit('sql', name);
+      throw new BitacoraError(
+        'table_unknown',
+        `There is no table ${JSON.stringify(name.slice(0, 250))} that you may read with SQL.`,
+      );
+    },
+  };
+}

@@ -1,0 +1,134 @@
+import { getOrAdd } from '../../runtime/maps.ts';
+import type { TableShape } from '../copy/shape.ts';
+import type { ListedTable, NamedColumn } from '../link.ts';
+import { quoted, shortName } from '../routing/names.ts';
+import type { Relation, Route } from '../routing/route.ts';
+import { SqlError, unsupported } from '../sql-error.ts';
+import type { Cell, ResultColumn, Statement } from '../statement.ts';
+import type { Answer, Postgres } from './postgres.ts';
+
+/** The relations, columns and functions with these names tell of the columns of tables. */
+const aboutColumns =
+  /^(pg_(attribute|attrdef|constraint|index|indexes)|relnatts|(rel)?hasindex(es)?|has_column_privilege|pg_get_serial_sequence|columns|column_\w+|\w+_column_\w+|\w+_constraints|constraint_\w+)$/;
+/** The functions and types with these names take the name of a table. */
+const aboutTables = /^((to_)?reg(class|type)|has_\w+_privilege|pg_\w+_size|\w+_to_xml\w*|\w+_description)$/;
+/** No file has this number. PostgreSQL looks at a table's file when it plans a statement, and so fails instead of finding no rows. */
+const missingFile = 4_000_000_000;
+/** One transaction can hold only so many locks. */
+const tablesAtOnce = 50;
+
+/** Keeps PGlite's empty tables like those that the clients of this process may read, and answers statements about them. */
+export class Catalogue {
+  readonly #postgres: Postgres;
+  /** Holds the definition of each table's columns, by `shortName`. It is empty while they are not known. */
+  readonly #defined = new Map<string, string>();
+  readonly #systemNames: ReadonlySet<Cell>;
+  readonly #typeNames = new Map<string, string>();
+
+  constructor(postgres: Postgres) {
+    this.#postgres = postgres;
+    const text = "select relname from pg_class where relnamespace = 'pg_catalog'::regnamespace";
+    this.#systemNames = new Set(postgres.rows({ text }).flat());
+  }
+
+  /** Whether the relation is one of PostgreSQL's own. */
+  has({ schema, name }: Relation): boolean {
+    return schema === undefined ? this.#systemNames.has(name) : /^(pg_catalog|information_schema)$/.test(schema);
+  }
+
+  /** Says what a statement without our tables needs to know of them. */
+  needsOf({ relations, words }: Route): 'nothing' | 'names' | 'columns' {
+    const has = (pattern: RegExp): boolean => [...words].some((word) => pattern.test(word));
+    if (has(aboutColumns)) return 'columns';
+    return relations.length > 0 || has(aboutTables) ? 'names' : 'nothing';
+  }
+
+  /** Creates the missing tables, without columns, and drops all others. */
+  list(tables: readonly ListedTable[]): void {
+    const names = new Set(tables.map(({ name }) => shortName(name)));
+    for (const name of this.#defined.keys()) {
+      if (names.has(name)) continue;
+      this.#postgres.define(`${withFile(name, 'oid')}; drop table public.${quoted(name)}`);
+      this.#defined.delete(name);
+    }
+    const missing = [...names].filter((name) => !this.#defined.has(name));
+    while (missing.length > 0) this.#create(missing.splice(0, tablesAtOnce));
+  }
+
+  /** Gives the table these columns. Its OID stays, and the numbers of its columns begin at 1 again. */
+  define({ name: fullName, columns }: TableShape): void {
+    const name = shortName(fullName);
+    const additions = columns.map((column) => `add ${quoted(column.name)} ${column.type}`);
+    if (columns.some((column) => column.name === '_key')) {
+      additions.push(`add constraint ${quoted(shortName(`${name}~pkey`))} primary key (_key)`);
+    }
+    const definition = additions.join();
+    if (this.#defined.get(name) === definition) return;
+    if (!this.#defined.has(name)) this.#create([name]);
+    const table = `public.${quoted(name)}`;
+    this.#postgres.define(`${withFile(name, 'oid')};
+      alter table ${table} drop if exists _key;
+      delete from pg_attribute where attrelid = '${table}'::regclass and attnum > 0;
+      update pg_class set relnatts = 0 where oid = '${table}'::regclass;
+      alter table ${table} ${definition};
+      ${withFile(name, missingFile)}`);
+    this.#defined.set(name, definition);
+  }
+
+  /** Returns the tables that are open, or that a constant or a parameter names by name or OID. */
+  concerned(tables: readonly ListedTable[], { constants }: Route, { parameters = [] }: Statement): ListedTable[] {
+    if (tables.every(({ isOpen }) => isOpen)) return [...tables];
+    const texts = [...constants, ...parameters.flatMap(readingsOf)];
+    const words = new Set(texts.flatMap((text) => text.replaceAll('\\', '').split(/[^\w.~-]+/)));
+    const text = "select relname, oid from pg_class where relnamespace = 'public'::regnamespace";
+    for (const [name, oid] of this.#postgres.rows({ text }) as string[][]) {
+      if (words.has(oid!) || words.has(`public.${name}`)) words.add(name!);
+    }
+    return tables.filter(({ name, isOpen }) => isOpen || words.has(name) || words.has(shortName(name)));
+  }
+
+  /** Runs a statement that names none of our tables. */
+  answer(statement: Statement): Answer {
+    try {
+      return this.#postgres.answer(statement);
+    } catch (error) {
+      if (!(error instanceof SqlError)) throw error;
+      const { state, message } = error.fault;
+      if (message.includes(`/${missingFile}"`)) {
+        throw unsupported('Reading a table in this way', 'Name the table after FROM.');
+      }
+      const [, name] = /^permission denied for function (\w+)$/.exec(message) ?? [];
+      if (state !== '42501' || name === undefined) throw error;
+      throw unsupported(`The function ${name}`, name === 'set_config' ? 'Use SET.' : 'SQL only reads tables here.');
+    }
+  }
+
+  named(columns: readonly ResultColumn[]): NamedColumn[] {
+    return columns.map((column) => ({ ...column, typeName: this.typeName(column.typeOid, column.typeModifier) }));
+  }
+
+  typeName(oid: number, modifier = -1): string {
+    const statement = { text: 'select format_type($1, $2)', parameters: [String(oid), String(modifier)] };
+    return getOrAdd(this.#typeNames, `${oid} ${modifier}`, () => this.#postgres.rows(statement)[0]![0] as string);
+  }
+
+  #create(names: readonly string[]): void {
+    // Without REFERENCES, information_schema hides primary keys.
+    const creation = (name: string): string =>
+      `create table public.${quoted(name)} (); grant select, references on public.${quoted(name)} to reader; ${withFile(name, missingFile)}`;
+    this.#postgres.define(names.map(creation).join(';'));
+    for (const name of names) this.#defined.set(name, '');
+  }
+}
+
+/** Returns the statement that tells PostgreSQL which file has the table's rows. The real one is named after the table's OID. */
+function withFile(name: string, file: number | 'oid'): string {
+  return `update pg_class set relfilenode = ${file} where oid = 'public.${quoted(name)}'::regclass`;
+}
+
+/** Returns the texts that a parameter may stand for. In binary form it may be a number. */
+function readingsOf(cell: Cell): string[] {
+  const bytes = Buffer.from(cell ?? '');
+  const isNumber = typeof cell !== 'string' && (bytes.length === 4 || bytes.length === 8);
+  return [bytes.toString(), ...(isNumber ? [String(bytes.readUInt32BE(bytes.length - 4))] : [])];
+}

@@ -1,0 +1,83 @@
+// The program of a SQL process. Without a node as its parent, it only prepares PGlite's files, as the image's build does.
+import { Postgres } from './catalogue/postgres.ts';
+import type { Task } from './child/duck.ts';
+import { Engine } from './child/engine.ts';
+import { startWatchdog } from './child/watchdog.ts';
+import { canceled, errorOf, type Outcome, outcomeOf, type Question, type ToChild, type ToNode } from './link.ts';
+
+/** One job of the node, in this process. */
+class ChildJob implements Task {
+  readonly #id: number;
+  readonly #ending = new AbortController();
+  readonly #questions = new Map<number, (outcome: Outcome) => void>();
+  #lastQuestion = 0;
+
+  constructor(id: number) {
+    this.#id = id;
+  }
+
+  get signal(): AbortSignal {
+    return this.#ending.signal;
+  }
+
+  ask<T>(question: Question): Promise<T> {
+    return new Promise((resolve, reject) => {
+      this.signal.throwIfAborted();
+      const id = ++this.#lastQuestion;
+      this.#questions.set(id, (outcome) =>
+        'value' in outcome ? resolve(outcome.value as T) : reject(errorOf(outcome)),
+      );
+      send({ kind: 'question', job: this.#id, id, question });
+    });
+  }
+
+  answer(id: number, outcome: Outcome): void {
+    this.#questions.get(id)?.(outcome);
+    this.#questions.delete(id);
+  }
+
+  close(): void {
+    const error = canceled();
+    this.#ending.abort(error);
+    for (const id of this.#questions.keys()) this.answer(id, { fault: error.fault });
+  }
+}
+
+function send(message: ToNode): void {
+  process.send!(message);
+}
+
+/** `process.exit` would wait for DuckDB's threads. */
+function die(): void {
+  process.kill(process.pid, 'SIGKILL');
+}
+
+async function serve(bytesMax: number, parentId: number): Promise<void> {
+  startWatchdog(bytesMax, parentId);
+  // Ctrl-C reaches all processes of a terminal, and the node decides what it means.
+  process.on('SIGINT', () => {});
+  process.on('disconnect', die);
+  let isBroken = false;
+  const engine = new Engine(bytesMax, () => {
+    isBroken = true;
+  });
+  const jobs = new Map<number, ChildJob>();
+  process.on('message', async (message: ToChild) => {
+    const { job: id } = message;
+    if (message.kind === 'answer') return jobs.get(id)?.answer(message.id, message.outcome);
+    if (message.kind === 'close') {
+      jobs.get(id)?.close();
+      jobs.delete(id);
+      return;
+    }
+    const job = jobs.get(id) ?? new ChildJob(id);
+    jobs.set(id, job);
+    const outcome = await outcomeOf(() => engine.answer(message.call, job));
+    send({ kind: 'reply', job: id, outcome, isBroken });
+  });
+  await engine.started;
+  send({ kind: 'ready' });
+}
+
+if (process.send === undefined) await Postgres.start().then(() => process.exit(0));
+else await serve(Number(process.argv[2]), Number(process.argv[3]));

@@ -1,0 +1,44 @@
+import { withCommas } from '../../runtime/with-commas.ts';
+import type { Batch } from '../link.ts';
+import { SqlError } from '../sql-error.ts';
+import type { Cell } from '../statement.ts';
+
+/** The node handles a batch in one turn, so a batch ends at this size. */
+const batchSizeMax = 256 * 1024;
+export const rowSizeMax = 8 * 1024 * 1024;
+/** A cell costs the node about as much time as this many characters. */
+const cellSize = 16;
+
+/** Cuts the chunks of a result into the batches that pass through the node. */
+export class Batches {
+  readonly #nextChunk: () => Promise<Cell[][] | undefined>;
+  #chunk: Cell[][] | undefined = [];
+  #taken = 0;
+
+  constructor(nextChunk: () => Promise<Cell[][] | undefined>) {
+    this.#nextChunk = nextChunk;
+  }
+
+  /** Looks ahead, so that a short result needs no second call. */
+  async next(): Promise<Batch> {
+    const rows: Cell[][] = [];
+    for (let size = 0; this.#chunk !== undefined; ) {
+      const row = this.#chunk[this.#taken];
+      if (row === undefined) {
+        this.#chunk = await this.#nextChunk();
+        this.#taken = 0;
+        continue;
+      }
+      if (size >= batchSizeMax) break;
+      const rowSize = row.reduce((sum, cell) => sum + cellSize + (cell?.length ?? 0), cellSize);
+      if (rowSize > rowSizeMax) {
+        const message = `A row of a result may have about ${withCommas(rowSizeMax)} characters.`;
+        throw new SqlError({ state: '54000', message, hint: 'Select fewer or shorter values.' });
+      }
+      size += rowSize;
+      rows.push(row);
+      this.#taken += 1;
+    }
+    return { rows, isLast: this.#chunk === undefined };
+  }
+}

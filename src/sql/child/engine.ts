@@ -1,0 +1,194 @@
+import { loadModule } from 'libpg-query';
+import { BitacoraError, hasCode } from '../../runtime/errors.ts';
+import { getOrAdd } from '../../runtime/maps.ts';
+import { Catalogue } from '../catalogue/catalogue.ts';
+import { Postgres } from '../catalogue/postgres.ts';
+import type { Parsed } from '../command.ts';
+import type { Batch, Call, ListedTable, NamedDescription, Replies, ResultHead } from '../link.ts';
+import { quotingHint, shortName, unknownHint } from '../routing/names.ts';
+import { keyOf, positionOf, type Relation, type Route, routeOf } from '../routing/route.ts';
+import { parsedOf, treesOf } from '../routing/split.ts';
+import { checkSetting } from '../settings.ts';
+import { SqlError, unsupported } from '../sql-error.ts';
+import type { Cell, ResultColumn, Statement } from '../statement.ts';
+import { Batches } from './batches.ts';
+import { Duck, type Task } from './duck.ts';
+
+interface Parts {
+  readonly postgres: Postgres;
+  readonly catalogue: Catalogue;
+}
+
+const cachedTextsMax = 256;
+const cachedLengthMax = 16 * 1024;
+/** These are the OIDs of name, text, json, character and varchar, whose binary form is their text. */
+const textTypes = new Set([19, 25, 114, 1042, 1043]);
+/** PostgreSQL gives these SQLSTATEs to the name of a table without its quotes. */
+const quotingStates = new Set(['42601', '42P01']);
+
+/** Answers the calls of the node: it routes each statement to PGlite or to DuckDB. */
+export class Engine {
+  /** Resolves when all packages have started. A table's copy may begin before that. */
+  readonly started: Promise<unknown>;
+  readonly #parser = loadModule();
+  readonly #parts: Promise<Parts>;
+  readonly #duck: Duck;
+  readonly #splits = new Map<string, Parsed[]>();
+  readonly #routes = new Map<string, Route>();
+  readonly #results = new WeakMap<Task, () => Promise<Batch>>();
+
+  /** `onBroken` is called if PGlite cannot be used any longer. */
+  constructor(bytesMax: number, onBroken: () => void) {
+    const starting = Postgres.start(onBroken);
+    this.#parts = starting.then((postgres) => ({ postgres, catalogue: new Catalogue(postgres) }));
+    this.#duck = new Duck(bytesMax, starting);
+    this.started = Promise.all([this.#parser, this.#parts, this.#duck.started]);
+  }
+
+  async answer(call: Call, task: Task): Promise<Replies[Call['kind']]> {
+    await this.#parser;
+    if (call.kind === 'next') return this.#results.get(task)!();
+    if (call.kind === 'setting') return this.#setting(call.name, call.value);
+    const { text } = call.kind === 'split' ? call : call.statement;
+    try {
+      if (call.kind === 'split') return cached(this.#splits, text, () => treesOf(text).map(parsedOf));
+      for (const [name, value] of Object.entries(call.statement.settings ?? {})) checkSetting(name, value);
+      const route = cached(this.#routes, text, () => routeOf(text));
+      const statement = { ...call.statement, text: route.text };
+      return await this.#withTables<Replies['run' | 'describe']>(route, task, (tables) =>
+        call.kind === 'run'
+          ? this.#run(statement, route, tables, task)
+          : this.#describe(statement, route, tables, task),
+      );
+    } catch (error) {
+      if (!(error instanceof SqlError && quotingStates.has(error.fault.state))) throw error;
+      const hint = quotingHint(text, error.fault, await namesFor(task).catch(() => []));
+      throw hint === undefined ? error : new SqlError({ ...error.fault, hint });
+    }
+  }
+
+  async #setting(name: string, value: string): Promise<string> {
+    checkSetting(name);
+    const { postgres } = await this.#parts;
+    const statement = { text: 'select current_setting($1)', parameters: [name], settings: { [name]: value } };
+    const shown = postgres.rows(statement)[0]![0] as string;
+    checkSetting(name, shown);
+    return shown;
+  }
+
+  /** Does the work with the full names of our tables that the statement names. A table that the client may not read does not exist. */
+  async #withTables<T>(route: Route, task: Task, work: (tables: string[]) => Promise<T>): Promise<T> {
+    const mayBeSystem = route.relations.some(({ schema, name }) => schema !== undefined || name.startsWith('pg_'));
+    const catalogue = mayBeSystem ? (await this.#parts).catalogue : undefined;
+    const own = route.relations.filter((relation) => !catalogue?.has(relation));
+    const system = route.relations.find((relation) => !own.includes(relation));
+    const isPublic = ({ schema = 'public' }: Relation): boolean => schema === 'public';
+    const fullNames = async (): Promise<string[]> => {
+      const names = await namesFor(task);
+      return own.map((relation) => {
+        const name = names.find((each) => isPublic(relation) && shortName(each) === relation.name);
+        if (name !== undefined) return name;
+        const written = [relation.schema ?? [], relation.name].flat().join('.');
+        const message = `relation "${written}" does not exist`;
+        const hint = unknownHint(relation.name, names);
+        throw new SqlError({ state: '42P01', message, hint, position: positionOf(route, relation) });
+      });
+    };
+    // Most statements need no list of the tables, which would cost a round trip.
+    const isPlain = system === undefined && own.every((each) => isPublic(each) && !each.name.includes('~'));
+    const tables = isPlain || own.length === 0 ? own.map(({ name }) => name) : await fullNames();
+    if (system !== undefined && own.length > 0) {
+      const what = "A statement with both tables and PostgreSQL's catalogue";
+      throw unsupported(what, 'Ask the catalogue in a statement of its own.', positionOf(route, system));
+    }
+    return work([...new Set(tables)]).catch(async (error: unknown) => {
+      if (hasCode(error, 'table_unknown')) await fullNames();
+      throw error;
+    });
+  }
+
+  async #describe(statement: Statement, route: Route, tables: string[], task: Task): Promise<NamedDescription> {
+    const shapes = tables.length === 0 ? [] : await this.#duck.shapes(tables, task);
+    const { postgres, catalogue } = await this.#parts;
+    // The parser resolves constants such as 'orders'::regclass.
+    if (tables.length === 0 && catalogue.needsOf(route) !== 'nothing') catalogue.list(await tablesFor(task));
+    for (const shape of shapes) catalogue.define(shape);
+    const { parameterTypes, columns } = postgres.describe(statement);
+    return { parameterTypes, columns: catalogue.named(columns) };
+  }
+
+  async #run(statement: Statement, route: Route, tables: string[], task: Task): Promise<Replies['run']> {
+    if (tables.length === 0) return this.#runInPostgres(statement, route, task);
+    const open = await this.#duck.open(tables, keyOf(route, statement), task);
+    const parts = await this.#parts;
+    const rows = await open.run(statement, (shape) => parts.catalogue.define(shape));
+    const batches = new Batches(() => rows.next());
+    const next = async (): Promise<Batch> => {
+      const batch = await batches.next();
+      toBinary(batch.rows, rows.columns, statement.binary ?? [], parts);
+      return batch;
+    };
+    return this.#begin(task, next, {
+      columns: parts.catalogue.named(rows.columns),
+      positions: open.positions,
+      notices: open.notices,
+    });
+  }
+
+  async #runInPostgres(statement: Statement, route: Route, task: Task): Promise<Replies['run']> {
+    const { catalogue } = await this.#parts;
+    const needs = catalogue.needsOf(route);
+    const notices: string[] = [];
+    if (needs !== 'nothing') {
+      const tables = await tablesFor(task);
+      catalogue.list(tables);
+      for (const { name } of needs === 'columns' ? catalogue.concerned(tables, route, statement) : []) {
+        try {
+          catalogue.define((await this.#duck.shapes([name], task))[0]!);
+        } catch (error) {
+          task.signal.throwIfAborted();
+          const reason = error instanceof BitacoraError ? error.detail : (error as Error).message;
+          notices.push(`The columns of table "${name}" may be missing or old. ${reason}`);
+        }
+      }
+    }
+    task.signal.throwIfAborted();
+    const { columns, rows } = catalogue.answer(statement);
+    const chunks = [rows];
+    const batches = new Batches(async () => chunks.pop());
+    return this.#begin(task, () => batches.next(), { columns: catalogue.named(columns), positions: {}, notices });
+  }
+
+  async #begin(task: Task, next: () => Promise<Batch>, head: ResultHead): Promise<Replies['run']> {
+    this.#results.set(task, next);
+    return { ...head, ...(await next()) };
+  }
+}
+
+function tablesFor(task: Task): Promise<readonly ListedTable[]> {
+  return task.ask({ kind: 'tables' });
+}
+
+async function namesFor(task: Task): Promise<string[]> {
+  return (await tablesFor(task)).map(({ name }) => name);
+}
+
+function cached<T>(cache: Map<string, T>, text: string, make: () => T): T {
+  if (text.length > cachedLengthMax) return make();
+  const value = getOrAdd(cache, text, make);
+  if (cache.size > cachedTextsMax) cache.delete(cache.keys().next().value!);
+  return value;
+}
+
+/** Has PGlite convert the cells of the columns that the client wants in binary form. */
+function toBinary(rows: Cell[][], columns: readonly ResultColumn[], binary: readonly boolean[], parts: Parts): void {
+  for (const [index, { typeOid }] of columns.entries()) {
+    if (!(binary[index] ?? binary[0]) || textTypes.has(typeOid) || rows.length === 0) continue;
+    const converted = parts.postgres.rows({
+      text: `select value::${parts.catalogue.typeName(typeOid)} from json_array_elements_text($1)`,
+      parameters: [JSON.stringify(rows.map((row) => row[index]))],
+      binary: [true],
+    });
+    for (const [at, row] of rows.entries()) row[index] = converted[at]![0]!;
+  }
+}

@@ -1,0 +1,103 @@
+import { BitacoraError, type ErrorCode } from '../runtime/errors.ts';
+import type { Parsed } from './command.ts';
+import { SqlError, type SqlFault } from './sql-error.ts';
+import type { Cell, Description, ResultColumn, Statement } from './statement.ts';
+
+// The messages between a node and its SQL process. They are plain data, for V8's serializer.
+
+export interface NamedColumn extends ResultColumn {
+  /** PostgreSQL's name of the type, such as `numeric(12,2)`. */
+  readonly typeName: string;
+}
+
+export interface NamedDescription extends Description {
+  readonly columns: readonly NamedColumn[];
+}
+
+export interface ResultHead {
+  readonly columns: readonly NamedColumn[];
+  /** Holds the position of each partition, for each table that the statement reads. */
+  readonly positions: Readonly<Record<string, readonly number[]>>;
+  readonly notices: readonly string[];
+}
+
+export interface Batch {
+  readonly rows: Cell[][];
+  readonly isLast: boolean;
+}
+
+export interface ListedTable {
+  readonly name: string;
+  /** It is false for a topic that `explore` would have to read first. */
+  readonly isOpen: boolean;
+}
+
+/** The node makes one call at a time for each job. */
+export type Call =
+  | { readonly kind: 'split'; readonly text: string }
+  | { readonly kind: 'setting'; readonly name: string; readonly value: string }
+  | { readonly kind: 'describe' | 'run'; readonly statement: Statement }
+  | { readonly kind: 'next' };
+
+export interface Replies {
+  readonly split: Parsed[];
+  readonly setting: string;
+  readonly describe: NamedDescription;
+  readonly run: ResultHead & Batch;
+  readonly next: Batch;
+}
+
+/** The process asks the node on behalf of a job. */
+export type Question =
+  | { readonly kind: 'tables' }
+  /** `tables` are all that the request is made for. */
+  | { readonly kind: 'feed'; readonly tables: readonly string[]; readonly request: unknown };
+
+export type Outcome =
+  | { readonly value: unknown }
+  | { readonly fault: SqlFault }
+  | { readonly code: ErrorCode; readonly detail: string; readonly ends: BitacoraError['ends'] }
+  | { readonly bug: string };
+
+export type ToChild =
+  | { readonly kind: 'call'; readonly job: number; readonly call: Call }
+  /** Ends the job. A call that is under way still gets its reply, once its work has stopped. */
+  | { readonly kind: 'close'; readonly job: number }
+  | { readonly kind: 'answer'; readonly job: number; readonly id: number; readonly outcome: Outcome };
+
+export type ToNode =
+  | { readonly kind: 'ready' }
+  /** A broken process must be ended. */
+  | { readonly kind: 'reply'; readonly job: number; readonly outcome: Outcome; readonly isBroken: boolean }
+  | { readonly kind: 'question'; readonly job: number; readonly id: number; readonly question: Question };
+
+/** The process writes this to its standard error before it ends itself for lack of memory. */
+export const memoryMark = 'bitacora: out of memory';
+
+export async function outcomeOf(work: () => unknown): Promise<Outcome> {
+  try {
+    return { value: await work() };
+  } catch (error) {
+    if (error instanceof SqlError) return { fault: error.fault };
+    if (error instanceof BitacoraError) return { code: error.code, detail: error.detail, ends: error.ends };
+    return { bug: (error as Error | undefined)?.stack ?? String(error) };
+  }
+}
+
+export function errorOf(outcome: Exclude<Outcome, { value: unknown }>): Error {
+  if ('fault' in outcome) return new SqlError(outcome.fault);
+  if ('bug' in outcome) return new Error(outcome.bug);
+  return new BitacoraError(outcome.code, outcome.detail, outcome.ends && { ends: outcome.ends });
+}
+
+export function canceled(): SqlError {
+  return new SqlError({ state: '57014', message: 'canceling statement due to user request' });
+}
+
+export function outOfMemory(bytesMax: number): SqlError {
+  return new SqlError({
+    state: '53200',
+    message: `The SQL process needs more memory than its ${Math.round(bytesMax / 2 ** 20)} MiB (BITACORA_SQL_MEMORY_MAX).`,
+    hint: 'Use fewer tables, groups or sorted rows, or raise BITACORA_SQL_MEMORY_MAX.',
+  });
+}

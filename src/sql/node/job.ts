@@ -1,0 +1,171 @@
+import type { Clock } from '../../runtime/clock.ts';
+import { BitacoraError } from '../../runtime/errors.ts';
+import { withCommas } from '../../runtime/with-commas.ts';
+import type { TableApi } from '../../table/api/table-api.ts';
+import type { Consistency } from '../../table/consistency.ts';
+import { type Call, canceled, errorOf, type ListedTable, type Outcome, type Question, type Replies } from '../link.ts';
+import { SqlError } from '../sql-error.ts';
+import type { JobEvents, SqlProcess } from './process.ts';
+
+/** Says who sends statements. Each method goes by the rights that the client has at the time of its call. */
+export interface SqlClient {
+  /** Returns a text that is equal only for clients that may read the same rows. Throws `access_denied` without any right `sql`. */
+  rights(): string;
+  /** Lists the tables that the client may use in SQL. */
+  tables(): Promise<readonly ListedTable[]>;
+  /** Rejects with `table_unknown` unless the table is one of `tables`. */
+  table(name: string, signal: AbortSignal): Promise<TableApi>;
+}
+
+export interface RunOptions {
+  /** Returns the consistency for one of all the tables that the statement reads. The default is `local`. */
+  readonly consistency?: ((table: TableApi, all: readonly TableApi[]) => Consistency) | undefined;
+  /** Cancels the statement until its result is closed. If its reason is a `SqlError`, the statement fails with that. */
+  readonly signal: AbortSignal;
+}
+
+/** Tells how current a table was when a statement read it. */
+export interface ReadTable {
+  readonly name: string;
+  readonly topic: string;
+  /** Holds the position of each partition. */
+  readonly positions: readonly number[];
+  readonly staleMs: number | undefined;
+}
+
+interface JobOptions extends RunOptions {
+  readonly process: SqlProcess;
+  readonly client: SqlClient;
+  /** The process serves these rights. */
+  readonly rights: string;
+  readonly timeoutMs: number;
+  readonly idleMs: number;
+  readonly clock: Clock;
+}
+
+/** One statement in the node, from its first call until its result is closed. It keeps the statement's time, and checks its rights. */
+export class Job implements JobEvents {
+  /** Holds the facts of the tables that the process has asked for. */
+  readonly tables = new Map<string, Omit<ReadTable, 'positions'>>();
+  readonly #options: JobOptions;
+  readonly #id: number;
+  readonly #ending = new AbortController();
+  #pending: { resolve(value: never): void; reject(error: Error): void } | undefined;
+  #isRunning = false;
+  #questions = 0;
+  #usedMs = 0;
+  #stopTimer: () => void = () => {};
+
+  constructor(options: JobOptions) {
+    this.#options = options;
+    this.#id = options.process.open(this);
+    if (options.signal.aborted) this.#abort();
+    else options.signal.addEventListener('abort', this.#abort);
+  }
+
+  /** The job is closed if the call fails. */
+  call<C extends Call>(call: C): Promise<Replies[C['kind']]> {
+    return new Promise((resolve, reject) => {
+      this.#ending.signal.throwIfAborted();
+      this.checkRights();
+      this.#pending = { resolve, reject };
+      this.#setTimer();
+      this.#options.process.call(this.#id, call);
+    });
+  }
+
+  /** Closes the job and throws if the client's rights are no longer those of the process. */
+  checkRights(): void {
+    const { client, rights } = this.#options;
+    try {
+      if (client.rights() === rights) return;
+      throw new BitacoraError('access_denied', 'The rights of the token have changed. Run the statement again.');
+    } catch (error) {
+      this.onEnd(error as Error);
+      throw error;
+    }
+  }
+
+  close(): void {
+    if (!this.#ending.signal.aborted) this.onEnd(canceled());
+  }
+
+  onRunning(): void {
+    this.#isRunning = true;
+    this.#setTimer();
+  }
+
+  onReply(outcome: Outcome): void {
+    if (!('value' in outcome)) {
+      this.onEnd(errorOf(outcome));
+      return;
+    }
+    this.#pending!.resolve(outcome.value as never);
+    this.#pending = undefined;
+    this.#isRunning = false;
+    this.#setTimer();
+  }
+
+  async onQuestion(question: Question): Promise<unknown> {
+    this.checkRights();
+    this.#questions += 1;
+    this.#setTimer();
+    try {
+      const answer = await (question.kind === 'tables' ? this.#options.client.tables() : this.#feed(question));
+      // Rows that were read with other rights must not reach the process.
+      this.checkRights();
+      return answer;
+    } finally {
+      this.#questions -= 1;
+      // The size of a table bounds the time of its copy, so the statement's time begins after that.
+      this.#usedMs = 0;
+      this.#setTimer();
+    }
+  }
+
+  onEnd(error: Error): void {
+    if (this.#ending.signal.aborted) return;
+    this.#ending.abort(error);
+    this.#setTimer();
+    this.#options.signal.removeEventListener('abort', this.#abort);
+    this.#options.process.close(this.#id);
+    this.#pending?.reject(error);
+  }
+
+  async #feed(_question: Question): Promise<unknown> {
+    throw new SqlError({ state: '0A000', message: 'Tables cannot be read yet.' });
+  }
+
+  readonly #abort = (): void => {
+    const { reason } = this.#options.signal;
+    this.onEnd(reason instanceof SqlError ? reason : canceled());
+  };
+
+  /** Limits the time of a call while the child works on it, or the time for which a result waits for its reader. */
+  #setTimer(): void {
+    const { timeoutMs, idleMs, clock } = this.#options;
+    this.#stopTimer();
+    this.#stopTimer = () => {};
+    if (this.#ending.signal.aborted) return;
+    if (this.#pending === undefined) {
+      this.#stopTimer = clock.after(idleMs, () => this.onEnd(unread(idleMs)));
+    } else if (this.#isRunning && this.#questions === 0) {
+      const sinceMs = clock.monotonicMs();
+      const cancel = clock.after(Math.max(0, timeoutMs - this.#usedMs), () => this.onEnd(tooSlow(timeoutMs)));
+      this.#stopTimer = () => {
+        cancel();
+        this.#usedMs += clock.monotonicMs() - sinceMs;
+      };
+    }
+  }
+}
+
+function tooSlow(timeoutMs: number): SqlError {
+  const message = `The statement was canceled after ${withCommas(timeoutMs)} ms (BITACORA_SQL_TIMEOUT_MS).`;
+  return new SqlError({ state: '57014', message, hint: 'Let it read fewer rows, or raise BITACORA_SQL_TIMEOUT_MS.' });
+}
+
+function unread(idleMs: number): SqlError {
+  const message = `The result was closed, because nobody read it for ${withCommas(idleMs)} ms (BITACORA_SQL_IDLE_MS).`;
+  return new SqlError({ state: '57014', message, hint: 'Run the statement again.' });
+}

@@ -1,0 +1,194 @@
+import { type ChildProcess, fork } from 'node:child_process';
+import type { Clock } from '../../runtime/clock.ts';
+import type { Logger } from '../../runtime/logger.ts';
+import { packageFile } from '../../runtime/package-file.ts';
+import { deferred } from '../../runtime/promises.ts';
+import {
+  type Call,
+  memoryMark,
+  type Outcome,
+  outcomeOf,
+  outOfMemory,
+  type Question,
+  type ToChild,
+  type ToNode,
+} from '../link.ts';
+import { SqlError } from '../sql-error.ts';
+
+export type EndReason = 'idle' | 'room' | 'time' | 'memory' | 'crash' | 'stop';
+
+/** The process tells a job of these events. */
+export interface JobEvents {
+  /** The job's call has its turn, and the process has started. */
+  onRunning(): void;
+  onReply(outcome: Outcome): void;
+  onQuestion(question: Question): Promise<unknown>;
+  onEnd(error: Error): void;
+}
+
+export interface SqlProcessOptions {
+  readonly bytesMax: number;
+  readonly idleMs: number;
+  onEnd(reason: EndReason): void;
+  readonly clock: Clock;
+  readonly logger: Logger;
+}
+
+/** Each running statement takes one of libuv's four threads. One thread stays free for short calls. */
+const runningMax = 3;
+export const jobsMax = 100;
+/** DuckDB stops within milliseconds, but not inside one call of a function. PGlite never stops. */
+export const graceMs = 5_000;
+const startWithinMs = 120_000;
+const keptErrorChars = 4_000;
+
+/** One child process, as the node sees it. */
+export class SqlProcess {
+  readonly #options: SqlProcessOptions;
+  readonly #child: ChildProcess;
+  readonly #closed = deferred();
+  readonly #jobs = new Map<number, JobEvents>();
+  /** Holds the calls that wait for their turn, by job, the oldest first. */
+  readonly #waiting = new Map<number, Call>();
+  /** Holds the calls that the child works on, by job. That of a closed job has a timer that ends the child. */
+  readonly #sent = new Map<number, { readonly takesTurn: boolean; cancelKill?: () => void }>();
+  #lastJob = 0;
+  #errorOutput = '';
+  #isReady = false;
+  #hasEnded = false;
+  #cancelStart: () => void;
+  #cancelIdle: () => void = () => {};
+
+  constructor(options: SqlProcessOptions) {
+    this.#options = options;
+    this.#child = fork(packageFile('dist/sql/child.js'), [String(options.bytesMax), String(process.pid)], {
+      // With Yarn's Plug'n'Play, only these options lead to the packages.
+      env: process.versions.pnp ? { NODE_OPTIONS: process.env.NODE_OPTIONS } : {},
+      // Optimizing all of PostgreSQL would cost seconds of processor time and hundreds of megabytes.
+      execArgv: ['--liftoff-only'],
+      serialization: 'advanced',
+      stdio: ['ignore', 'ignore', 'pipe', 'ipc'],
+    });
+    this.#child.stderr?.setEncoding('utf8').on('data', (text: string) => {
+      this.#errorOutput = (this.#errorOutput + text).slice(-keptErrorChars);
+    });
+    this.#child.on('message', (message: ToNode) => this.#receive(message));
+    this.#child.on('error', ({ message }) => this.#crashed(message));
+    this.#child.on('close', (code, signal) => {
+      this.#crashed(signal ?? `exit code ${code}`);
+      this.#closed.resolve();
+    });
+    this.#cancelStart = options.clock.after(startWithinMs, () => this.#crashed('it did not start in time'));
+  }
+
+  get jobCount(): number {
+    return this.#jobs.size;
+  }
+
+  /** Returns the id of a new job. */
+  open(events: JobEvents): number {
+    if (this.#jobs.size >= jobsMax) {
+      const message = `Clients with these rights have ${jobsMax} statements that run, wait, or have rows left to read.`;
+      throw new SqlError({ state: '53300', message, hint: 'Close cursors, or try again later.' });
+    }
+    this.#cancelIdle();
+    this.#jobs.set(++this.#lastJob, events);
+    return this.#lastJob;
+  }
+
+  call(job: number, call: Call): void {
+    this.#waiting.set(job, call);
+    this.#sendWaiting();
+  }
+
+  /** Cancels the job's call, and frees its result. */
+  close(job: number): void {
+    if (!this.#jobs.delete(job) || this.#hasEnded) return;
+    const { clock, idleMs } = this.#options;
+    this.#waiting.delete(job);
+    this.#send({ kind: 'close', job });
+    if (this.#isReady) this.#limitStopping(job);
+    if (this.#jobs.size === 0) this.#cancelIdle = clock.after(idleMs, () => void this.end('idle'));
+  }
+
+  /** Kills the child, and fails its jobs with the error. Resolves when the child is gone. */
+  end(reason: EndReason, error?: Error): Promise<void> {
+    if (this.#hasEnded) return this.#closed.promise;
+    this.#hasEnded = true;
+    this.#cancelStart();
+    this.#cancelIdle();
+    for (const { cancelKill } of this.#sent.values()) cancelKill?.();
+    if (!this.#child.kill('SIGKILL')) this.#closed.resolve();
+    this.#options.onEnd(reason);
+    for (const job of [...this.#jobs.values()]) job.onEnd(error!);
+    return this.#closed.promise;
+  }
+
+  #sendWaiting(): void {
+    let running = [...this.#sent.values()].filter(({ takesTurn }) => takesTurn).length;
+    for (const [job, call] of this.#waiting) {
+      const takesTurn = call.kind === 'run' || call.kind === 'next';
+      if (takesTurn && running++ >= runningMax) continue;
+      this.#waiting.delete(job);
+      this.#sent.set(job, { takesTurn });
+      this.#send({ kind: 'call', job, call });
+      if (this.#isReady) this.#jobs.get(job)!.onRunning();
+    }
+  }
+
+  #send(message: ToChild): void {
+    // Sending fails only if the child has ended, which the event "close" reports with its reason.
+    if (this.#child.connected) this.#child.send(message, () => {});
+  }
+
+  #receive(message: ToNode): void {
+    if (this.#hasEnded) return;
+    if (message.kind === 'ready') {
+      this.#isReady = true;
+      this.#cancelStart();
+      for (const job of this.#sent.keys()) {
+        if (this.#jobs.has(job)) this.#jobs.get(job)!.onRunning();
+        else this.#limitStopping(job);
+      }
+      return;
+    }
+    const { job } = message;
+    const events = this.#jobs.get(job);
+    if (message.kind === 'reply') {
+      this.#sent.get(job)?.cancelKill?.();
+      this.#sent.delete(job);
+      events?.onReply(message.outcome);
+      if (message.isBroken) this.#crashed('a statement has broken PGlite');
+      else this.#sendWaiting();
+    } else if (events !== undefined) {
+      void outcomeOf(() => events.onQuestion(message.question)).then((outcome) =>
+        this.#send({ kind: 'answer', job, id: message.id, outcome }),
+      );
+    }
+  }
+
+  #limitStopping(job: number): void {
+    const sent = this.#sent.get(job);
+    if (sent === undefined) return;
+    sent.cancelKill = this.#options.clock.after(graceMs, () => {
+      const message =
+        'The SQL process was ended, because a statement went on after it was canceled or had passed BITACORA_SQL_TIMEOUT_MS.';
+      this.#options.logger.warn(message);
+      void this.end('time', new SqlError({ state: '57P02', message, hint: 'Run your statement again.' }));
+    });
+  }
+
+  #crashed(cause: string): void {
+    if (this.#hasEnded) return;
+    const { bytesMax, logger } = this.#options;
+    if (this.#errorOutput.includes(memoryMark)) {
+      const error = outOfMemory(bytesMax);
+      logger.warn(`${error.message} It was ended.`);
+      return void this.end('memory', error);
+    }
+    const message = `The SQL process has ended unexpectedly (${cause}).`;
+    logger.error({ output: this.#errorOutput }, message);
+    const hint = 'Run the statement again. If that fails too, see the log of the node.';
+    void this.end('crash', new SqlError({ state: '57P02', message, hint }));
+  }
+}

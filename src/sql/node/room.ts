@@ -1,0 +1,50 @@
+import { totalmem } from 'node:os';
+import { BitacoraError } from '../../runtime/errors.ts';
+
+export interface MemoryFacts {
+  /** BITACORA_SQL_PROCESSES_MAX. */
+  readonly processesMax: number;
+  /** BITACORA_SQL_MEMORY_MAX, if it is set. */
+  readonly bytesMax: number | undefined;
+  /** MEMORY_MAX, which SQL must leave to the tables even while they need less. */
+  readonly tablesBytesMax: number;
+}
+
+export interface Room {
+  readonly processesMax: number;
+  /** Each process may have this much resident memory. */
+  readonly bytesMax: number;
+  /** Says how to allow more processes. */
+  readonly setting: string;
+}
+
+const mebibyte = 2 ** 20;
+/** DuckDB and PGlite take most of this before the first row. */
+export const processBytesMin = 640 * mebibyte;
+const defaultBytesMin = 1024 * mebibyte;
+/** The node needs this besides its tables. */
+const nodeBytes = 192 * mebibyte;
+
+/** Returns how many SQL processes may run, and how large. Throws `sql_disabled` if none may. */
+export function roomFor(
+  { processesMax, bytesMax: given, tablesBytesMax }: MemoryFacts,
+  machineBytes: number = totalmem(),
+  containerBytes: number = process.constrainedMemory() || Number.POSITIVE_INFINITY,
+): Room {
+  if (processesMax === 0) throw sqlIsOff();
+  const freeBytes =
+    containerBytes < machineBytes ? containerBytes - tablesBytesMax - nodeBytes : Number.POSITIVE_INFINITY;
+  const share = Math.max(defaultBytesMin, Math.min(machineBytes, containerBytes) / 4 / processesMax);
+  const bytesMax = given ?? Math.floor(Math.max(processBytesMin, Math.min(share, freeBytes)));
+  const fitting = Math.floor(freeBytes / bytesMax);
+  if (fitting >= processesMax) return { processesMax, bytesMax, setting: 'raise BITACORA_SQL_PROCESSES_MAX' };
+  const setting = `give the container more memory, or lower MEMORY_MAX${bytesMax > processBytesMin ? ' or BITACORA_SQL_MEMORY_MAX' : ''}`;
+  if (fitting > 0) return { processesMax: fitting, bytesMax, setting };
+  const [needed, free] = [bytesMax, Math.max(0, freeBytes)].map((bytes) => Math.round(bytes / mebibyte));
+  const detail = `SQL needs ${needed} MiB, and this container has ${free} MiB besides the node and its MEMORY_MAX: ${setting}.`;
+  throw new BitacoraError('sql_disabled', detail);
+}
+
+export function sqlIsOff(): BitacoraError {
+  return new BitacoraError('sql_disabled', 'SQL is turned off here. Set BITACORA_SQL_PROCESSES_MAX to 1 or more.');
+}

@@ -1,0 +1,161 @@
+import { type Node, type RangeVar, type SelectStmt, scanSync, type WithClause } from 'libpg-query';
+import { addToCount } from '../../runtime/maps.ts';
+import { SqlError } from '../sql-error.ts';
+import type { Statement } from '../statement.ts';
+import { nameLengthMax, quoted, shortName } from './names.ts';
+import { codePointsIn, constantOf, readOnly, refusalOf, tooDeep, treesOf } from './split.ts';
+
+/** A table or view that a statement names. */
+export interface Relation {
+  /** It has the database too, unless that is ours. */
+  readonly schema: string | undefined;
+  readonly name: string;
+  /** Counts bytes. */
+  readonly location: number;
+}
+
+/** Holds what the parser alone can tell of a statement that reads. */
+export interface Route {
+  /** The statement, with `shortName` in place of the long names of tables. Nothing in it has moved. */
+  readonly text: string;
+  readonly relations: readonly Relation[];
+  /** Holds the names of all relations, columns, functions and types. */
+  readonly words: ReadonlySet<string>;
+  readonly constants: readonly string[];
+  /** The statement reads only the row whose `_key` is this text, or the parameter with this number. */
+  readonly key: string | number | undefined;
+}
+
+/** These are the OIDs of no type, text, unknown and varchar. */
+const textTypes = [0, 25, 705, 1043];
+const writingNodes = new Set(['InsertStmt', 'UpdateStmt', 'DeleteStmt', 'MergeStmt']);
+
+/** Throws a `SqlError` unless the text is one SELECT, VALUES, TABLE or SHOW that only reads. */
+export function routeOf(text: string): Route {
+  const [tree, second] = treesOf(text);
+  if (tree === undefined || second !== undefined) {
+    const message = `Send one statement at a time. This text has ${tree === undefined ? 'none' : 'several'}.`;
+    throw new SqlError({ state: '42601', message, position: second && second.offset + 1 });
+  }
+  const { node } = tree;
+  if (!('SelectStmt' in node || 'VariableShowStmt' in node)) throw refusalOf(tree);
+  const survey = new Survey();
+  try {
+    survey.visit(node, new Set());
+  } catch (error) {
+    throw error instanceof RangeError ? tooDeep() : error;
+  }
+  const { relations, words, constants, parameters } = survey;
+  const shortened = withShortNames(text, relations);
+  if (shortened !== text) return routeOf(shortened);
+  const key = 'SelectStmt' in node && relations.length === 1 ? keyIn(node.SelectStmt) : undefined;
+  // Another use of the parameter could give it another type, and so another text.
+  return {
+    text,
+    relations,
+    words,
+    constants,
+    key: typeof key === 'number' && parameters.get(key)! > 1 ? undefined : key,
+  };
+}
+
+/** Returns the only `_key` that the statement reads with these parameters, if there is one. */
+export function keyOf({ key }: Route, { parameters = [], parameterTypes = [] }: Statement): string | undefined {
+  if (typeof key !== 'number') return key;
+  if (!textTypes.includes(parameterTypes[key - 1] ?? 0)) return undefined;
+  // No row is equal to NULL, so any key does for it.
+  return Buffer.from(parameters[key - 1] ?? '').toString();
+}
+
+export function positionOf({ text }: Route, { location }: Relation): number {
+  return codePointsIn(Buffer.from(text).subarray(0, location)) + 1;
+}
+
+/** Walks through a tree of the parser. */
+class Survey {
+  readonly relations: Relation[] = [];
+  readonly words = new Set<string>();
+  readonly constants: string[] = [];
+  /** Counts the uses of each parameter. */
+  readonly parameters = new Map<number, number>();
+
+  /** `queries` has the names that WITH has defined for this part. */
+  visit(part: unknown, outer: ReadonlySet<string>): void {
+    if (typeof part !== 'object' || part === null) return;
+    const queries = 'withClause' in part ? this.#visitWith(part.withClause as WithClause, outer) : outer;
+    for (const [name, member] of Object.entries(part)) {
+      if (writingNodes.has(name)) throw readOnly(name.replace('Stmt', '').toUpperCase());
+      if (name === 'intoClause') throw readOnly('SELECT INTO');
+      if (name === 'lockingClause') throw readOnly('Locking rows with FOR UPDATE or FOR SHARE');
+      if (name === 'RangeVar') this.#addRelation(member, queries);
+      else if (name === 'String') this.words.add(member.sval);
+      else if (name === 'A_Const') this.constants.push(constantOf(part as Node) ?? '');
+      else if (name === 'ParamRef') addToCount(this.parameters, member.number, 1);
+      else if (name !== 'withClause') this.visit(member, queries);
+    }
+  }
+
+  /** Returns the names that the rest of the statement sees. Without RECURSIVE, a query sees only those before it. */
+  #visitWith({ ctes = [], recursive }: WithClause, outer: ReadonlySet<string>): ReadonlySet<string> {
+    const queries = ctes.flatMap((each) => ('CommonTableExpr' in each ? [each.CommonTableExpr] : []));
+    const names = new Set([...outer, ...(recursive ? queries.map(({ ctename }) => ctename!) : [])]);
+    for (const query of queries) {
+      this.visit(query, names);
+      names.add(query.ctename!);
+    }
+    return names;
+  }
+
+  #addRelation({ catalogname, schemaname, relname, location = 0 }: RangeVar, queries: ReadonlySet<string>): void {
+    if (schemaname === undefined && queries.has(relname!)) return;
+    const schema = (catalogname ?? 'bitacora') === 'bitacora' ? schemaname : `${catalogname}.${schemaname}`;
+    this.relations.push({ schema, name: relname!, location });
+    this.words.add(relname!);
+  }
+}
+
+/** The parser has cut long names, and several topics may begin alike. Spaces fill the rest, so that errors keep their positions. */
+function withShortNames(text: string, relations: readonly Relation[]): string {
+  const cut = new Set(relations.map(({ name }) => name).filter(({ length }) => length === nameLengthMax));
+  if (cut.size === 0) return text;
+  const bytes = Buffer.from(text);
+  for (const { start, end } of scanSync(text).tokens) {
+    const [, inQuotes, bare] = /^(?:"([\w.-]+)"|(\w+))$/.exec(bytes.toString('latin1', start, end)) ?? [];
+    const name = inQuotes ?? bare?.toLowerCase() ?? '';
+    if (name.length > nameLengthMax && cut.has(name.slice(0, nameLengthMax))) {
+      bytes.write(quoted(shortName(name)).padEnd(end - start), start);
+    }
+  }
+  return bytes.toString();
+}
+
+function keyIn({ fromClause = [], whereClause, withClause }: SelectStmt): Route['key'] {
+  const [from, other] = fromClause;
+  const isPlain = from !== undefined && 'RangeVar' in from && from.RangeVar.alias?.colnames === undefined;
+  return isPlain && other === undefined && withClause === undefined ? keyInCondition(whereClause) : undefined;
+}
+
+function keyInCondition(node: Node | undefined): Route['key'] {
+  if (node !== undefined && 'BoolExpr' in node && node.BoolExpr.boolop === 'AND_EXPR') {
+    return node.BoolExpr.args!.map(keyInCondition).find((key) => key !== undefined);
+  }
+  if (node === undefined || !('A_Expr' in node)) return undefined;
+  const { kind, name, lexpr, rexpr } = node.A_Expr;
+  if (kind !== 'AEXPR_OP' || lastName(name) !== '=' || lexpr === undefined || rexpr === undefined) return undefined;
+  const isKey = (side: Node): boolean => 'ColumnRef' in side && lastName(side.ColumnRef.fields) === '_key';
+  return isKey(lexpr) ? textIn(rexpr) : isKey(rexpr) ? textIn(lexpr) : undefined;
+}
+
+function textIn(node: Node): Route['key'] {
+  if ('ParamRef' in node) return node.ParamRef.number;
+  if ('A_Const' in node) return node.A_Const.sval && constantOf(node);
+  if (!('TypeCast' in node)) return undefined;
+  const { names, typmods, arrayBounds } = node.TypeCast.typeName!;
+  const keepsText = /^(text|varchar)$/.test(lastName(names) ?? '') && (typmods ?? arrayBounds) === undefined;
+  return keepsText ? textIn(node.TypeCast.arg!) : undefined;
+}
+
+function lastName(names: readonly Node[] = []): string | undefined {
+  const last = names.at(-1);
+  return last !== undefined && 'String' in last ? last.String.sval : undefined;
+}

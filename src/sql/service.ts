@@ -1,0 +1,176 @@
+import type { Clock } from '../runtime/clock.ts';
+import { BitacoraError } from '../runtime/errors.ts';
+
+import type { Logger } from '../runtime/logger.ts';
+import type { Metrics } from '../runtime/metrics.ts';
+import { withCommas } from '../runtime/with-commas.ts';
+import type { Parsed } from './command.ts';
+import type { Call, NamedDescription, Replies, ResultHead } from './link.ts';
+import { Job, type ReadTable, type RunOptions, type SqlClient } from './node/job.ts';
+import { checkPackages } from './node/packages.ts';
+import { type EndReason, SqlProcess } from './node/process.ts';
+import { type MemoryFacts, type Room, roomFor } from './node/room.ts';
+import { SqlError } from './sql-error.ts';
+import type { Cell, Statement } from './statement.ts';
+
+export type { Command, Excerpt, Parsed, TransactionModes } from './command.ts';
+export type { ListedTable, NamedColumn, NamedDescription } from './link.ts';
+export { sqlIsOff } from './node/room.ts';
+export { changeableSettings, checkSetting } from './settings.ts';
+export type { ReadTable, RunOptions, SqlClient };
+
+/** The rows of one statement. Close it, unless `next` has returned undefined or has rejected. */
+export interface SqlResult extends Omit<ResultHead, 'positions'> {
+  readonly tables: readonly ReadTable[];
+  /** Returns undefined after the last batch. A batch is never empty. A text stays a string in binary form, which has the same bytes. */
+  next(): Promise<Cell[][] | undefined>;
+  /** Also cancels a call of `next` that is under way. */
+  close(): void;
+}
+
+export interface SqlServiceOptions extends MemoryFacts {
+  readonly timeoutMs: number;
+  readonly idleMs: number;
+  readonly clock: Clock;
+  readonly logger: Logger;
+  readonly metrics: Metrics;
+}
+
+/** A statement and its parameters may have this size together. */
+export const statementBytesMax = 1024 * 1024;
+const parametersMax = 65_535;
+
+/**
+ * Runs SQL in child processes, one for each set of read rights. Every door uses only this class. Its methods reject with a `SqlError`, or
+ * with the `BitacoraError` of a table or of the client's rights. See docs/adr/0045-sql.md.
+ */
+export class SqlService {
+  readonly #options: SqlServiceOptions;
+  /** Holds the processes by the rights that they serve, the least recently used one first. */
+  readonly #processes = new Map<string, SqlProcess>();
+  readonly #statements = { started: 0, failed: 0 };
+  readonly #ends = { idle: 0, room: 0, time: 0, memory: 0, crash: 0, stop: 0 };
+  #isStopped = false;
+
+  constructor(options: SqlServiceOptions) {
+    this.#options = options;
+    const { gauge, counter } = options.metrics;
+    const open = (): number => [...this.#processes.values()].reduce((sum, each) => sum + each.jobCount, 0);
+    gauge('bitacora_sql_processes', 'Child processes that run SQL.', () => this.#processes.size);
+    gauge('bitacora_sql_open_statements', 'SQL statements that run, wait, or have rows left to read.', open);
+    counter('bitacora_sql_statements_total', 'SQL statements that were started.', () => this.#statements.started);
+    counter(
+      'bitacora_sql_failures_total',
+      'SQL statements that failed, or were refused or canceled.',
+      () => this.#statements.failed,
+    );
+    counter(
+      'bitacora_sql_process_ends_total',
+      'SQL processes that ended: idle, to make room, over a limit of time or memory, by a crash, or at the stop.',
+      () => this.#ends,
+      'reason',
+    );
+  }
+
+  /** Throws unless the client has the right to SQL, and this node can run it. It starts no process. */
+  check(client: SqlClient): void {
+    client.rights();
+    roomFor(this.#options);
+    checkPackages();
+  }
+
+  /** Returns the statements of a text, without empty ones. It rejects for a syntax error. A write is an item of the kind `refused`. */
+  split(client: SqlClient, text: string, signal: AbortSignal): Promise<Parsed[]> {
+    return this.#once(client, { kind: 'split', text }, signal);
+  }
+
+  /** Checks the value of one of `changeableSettings`, and returns it as PostgreSQL shows it. Only such values may be in `Statement.settings`. */
+  setting(client: SqlClient, name: string, value: string, signal: AbortSignal): Promise<string> {
+    return this.#once(client, { kind: 'setting', name, value }, signal);
+  }
+
+  describe(client: SqlClient, statement: Statement, signal: AbortSignal): Promise<NamedDescription> {
+    return this.#once(client, { kind: 'describe', statement }, signal);
+  }
+
+  /** Runs one SELECT, VALUES, TABLE or SHOW. The result is pulled, so a slow reader holds only one batch in the node. */
+  async run(client: SqlClient, statement: Statement, options: RunOptions): Promise<SqlResult> {
+    const fail = (error: unknown): never => {
+      this.#statements.failed += 1;
+      throw error;
+    };
+    this.#statements.started += 1;
+    const call = { kind: 'run', statement } as const;
+    const job = await this.#job(client, call, options).catch(fail);
+    const { rows, isLast, positions, columns, notices } = await job.call(call).catch(fail);
+    const tables = Object.entries(positions).map(([name, own]) => ({ ...job.tables.get(name)!, positions: own }));
+    let first: Cell[][] | undefined = rows;
+    let isOver = isLast;
+    if (isOver) job.close();
+    const next = async (): Promise<Cell[][] | undefined> => {
+      let batch = first;
+      first = undefined;
+      if (batch !== undefined) job.checkRights();
+      else if (!isOver) ({ rows: batch, isLast: isOver } = await job.call({ kind: 'next' }));
+      if (isOver) job.close();
+      return batch?.length ? batch : undefined;
+    };
+    return { columns, tables, notices, next: () => next().catch(fail), close: () => job.close() };
+  }
+
+  async stop(): Promise<void> {
+    this.#isStopped = true;
+    await Promise.all([...this.#processes.values()].map((each) => each.end('stop', shuttingDown())));
+  }
+
+  async #once<C extends Call>(client: SqlClient, call: C, signal: AbortSignal): Promise<Replies[C['kind']]> {
+    const job = await this.#job(client, call, { signal });
+    return job.call(call).finally(() => job.close());
+  }
+
+  async #job(client: SqlClient, call: Call, options: RunOptions): Promise<Job> {
+    const rights = client.rights();
+    checkSize(call);
+    if (this.#isStopped) throw shuttingDown();
+    const process = this.#processes.get(rights) ?? this.#start(rights);
+    this.#processes.delete(rights);
+    this.#processes.set(rights, process);
+    const { timeoutMs, idleMs, clock } = this.#options;
+    return new Job({ ...options, process, client, rights, timeoutMs, idleMs, clock });
+  }
+
+  #start(rights: string): SqlProcess {
+    const { idleMs, clock, logger } = this.#options;
+    const room = roomFor(this.#options);
+    checkPackages();
+    if (this.#processes.size >= room.processesMax) this.#makeRoom(room);
+    const onEnd = (reason: EndReason): void => {
+      this.#processes.delete(rights);
+      this.#ends[reason] += 1;
+    };
+    return new SqlProcess({ bytesMax: room.bytesMax, idleMs, onEnd, clock, logger });
+  }
+
+  #makeRoom({ processesMax, setting }: Room): void {
+    const idle = [...this.#processes.values()].find(({ jobCount }) => jobCount === 0);
+    if (idle !== undefined) return void idle.end('room');
+    throw new SqlError({
+      state: '53300',
+      message: `Each set of rights needs a SQL process of its own. This node may have ${processesMax}, and none is idle.`,
+      hint: `Try again later, or ${setting}.`,
+    });
+  }
+}
+
+function shuttingDown(): BitacoraError {
+  return new BitacoraError('shutting_down', 'This node is shutting down. Send the statement to another node.');
+}
+
+function checkSize(call: Call): void {
+  const parameters = 'statement' in call ? (call.statement.parameters ?? []) : [];
+  const text = 'statement' in call ? call.statement.text : 'text' in call ? call.text : '';
+  const bytes = [text, ...parameters].reduce((sum, cell) => sum + Buffer.byteLength(cell ?? ''), 0);
+  if (bytes <= statementBytesMax && parameters.length <= parametersMax) return;
+  const message = `A statement may have ${withCommas(parametersMax)} parameters, and ${withCommas(statementBytesMax)} bytes with them.`;
+  throw new SqlError({ state: '54000', message, hint: 'Split it into several statements.' });
+}

@@ -1,0 +1,31 @@
+import { SqlError, unsupported } from './sql-error.ts';
+
+interface Rule {
+  /** Matches the values, as PostgreSQL shows them, with which results are right. */
+  readonly values: RegExp;
+  readonly example: string;
+}
+
+/** Lists the settings that a client may change, by their names in lower case. */
+export const changeableSettings: ReadonlyMap<string, Rule | undefined> = new Map([
+  ['bytea_output', { values: /^hex$/, example: 'hex' }],
+  ['client_encoding', { values: /^(UTF8|UNICODE)$/, example: 'UTF8' }],
+  ['client_min_messages', undefined],
+  ['datestyle', { values: /^ISO\b/, example: 'ISO' }],
+  ['extra_float_digits', { values: /^[123]$/, example: '1' }],
+  ['intervalstyle', { values: /^postgres$/, example: 'postgres' }],
+  ['search_path', undefined],
+  ['standard_conforming_strings', { values: /^on$/, example: 'on' }],
+  ['timezone', undefined],
+]);
+
+/** Throws a `SqlError` unless a client may change the setting, and give it this value if there is one. */
+export function checkSetting(name: string, value?: string): void {
+  if (!changeableSettings.has(name)) {
+    const hint = `These settings can be changed: ${[...changeableSettings.keys()].join(', ')}.`;
+    throw new SqlError({ state: '55P02', message: `parameter "${name}" cannot be changed`, hint });
+  }
+  const rule = changeableSettings.get(name);
+  if (value === undefined || rule === undefined || rule.values.test(value)) return;
+  throw unsupported(`The value "${value}" of ${name}`, `Set it to ${rule.example}.`);
+}
