@@ -56,6 +56,7 @@ function protobufCodec(codec: Codec, inHeader: string | undefined): Codec {
   return {
     names,
     nameOf: (bytes) => open(bytes)[0],
+    fieldsOf: (bytes, hasEvents) => codec.fieldsOf!(indexesOf(open(bytes)[0]), hasEvents),
     read: (bytes) => codec.read(indexed(bytes)),
     comparable: (bytes) => codec.comparable!(indexed(bytes)),
     queried: (bytes) => codec.queried!(indexed(bytes)),

@@ -1,5 +1,6 @@
 import { isUtf8 } from 'node:buffer';
 import { MalformedError } from './avro/bounds.ts';
+import type { DeclaredFields } from './declared.ts';
 import { documentOf, isValid } from './json/bytes.ts';
 import { depthMax } from './json/depth.ts';
 import { nestsTooDeep, parseNumbersAsText } from './json/text.ts';
@@ -27,6 +28,8 @@ export interface Codec {
   nameOf?(bytes: Buffer): string;
   /** The full name of the value's type, or undefined if that has none. Absent: `nameOf` and `names` tell it. Throws a `MalformedError`. */
   typeOf?(bytes: Buffer): string | undefined;
+  /** Returns the types of the value's fields. With `hasEvents`, a change event has those of its row. Throws a `MalformedError`. */
+  fieldsOf?(bytes: Buffer, hasEvents: boolean): DeclaredFields | undefined;
   /** If the first of `names` has one field, its name. */
   readonly onlyField?: string | undefined;
   /** The same schema, with the logical types that Kafka Connect and Debezium name in it. Absent: this one. */

@@ -2,6 +2,7 @@ import { isUtf8 } from 'node:buffer';
 import { BitacoraError } from '../runtime/errors.ts';
 import { encodingOf, toUtf8 } from '../runtime/text-file.ts';
 import { type Part, plainText } from './codec.ts';
+import type { DeclaredFields } from './declared.ts';
 import type { IdHeaders } from './id-headers.ts';
 import type { Document } from './json/bytes.ts';
 import type { KeyValues } from './key-values.ts';
@@ -26,6 +27,8 @@ export interface Format {
   jsonOf?(latin1: string, contentType: string | undefined): string | undefined;
   /** The name that its schema gives the type of a value, such as an Avro record. The value must be one that `documents` can decode. */
   typeOf?(value: Buffer, contentType: string | undefined): string | undefined;
+  /** Returns the types that the value's schema gives its fields. Values of one schema get the same object. */
+  fieldsOf?(value: Buffer, contentType: string | undefined): DeclaredFields | undefined;
   /** Whether `members` may know more later, because a schema is missing that the registry did not return. */
   lacksSchema?(latin1: string, contentType?: string): boolean;
   /** The columns that hold JSON as text, by the schema of the value. */

@@ -1,6 +1,7 @@
 import { dereference, format, type Schema, type SchemaDraft, Validator } from '@cfworker/json-schema';
 import { attempt, type Codec, isJson, jsonText, MismatchError, type View } from './codec.ts';
 import { type Convert, type Converter, converterOf } from './connect/in-json-schema.ts';
+import { declaring } from './declared.ts';
 import { type ConvertTime, withTimes } from './times/in-json-schema.ts';
 import { timeTextJson, zonedKeyJson } from './times/time.ts';
 
@@ -27,9 +28,14 @@ export function jsonSchemaCodec(schema: string, references: readonly Reference[]
   const comparesItems = [schema, ...references.map((each) => each.schema)].some((text) => text.includes('uniqueItems'));
   const times = timesOf(schema, references);
   const viewed = (json: string, view: View): string => times(json, (time) => timeTextJson(time, view));
+  const declared = (isConnect: boolean): Pick<Codec, 'fieldsOf'> => {
+    const fields = declaring(parsed, () => [], isConnect);
+    return { fieldsOf: (_, hasEvents) => fields(hasEvents) };
+  };
   let forConnect: Codec | undefined;
   const codec: Codec = {
-    forConnect: () => (forConnect ??= withConnectTypes(codec, converterOf(parsed), viewed)),
+    ...declared(false),
+    forConnect: () => (forConnect ??= { ...withConnectTypes(codec, converterOf(parsed), viewed), ...declared(true) }),
     read: jsonText,
     comparable: (bytes) => viewed(jsonText(bytes).trim(), 'comparable'),
     queried: (bytes) => viewed(jsonText(bytes).trim(), 'queried'),

@@ -136,9 +136,9 @@ export class KeyValues {
   /** As `Format.members`. Where `42` is a number, the string has its quotes. */
   members(latin1: string): string {
     // A schema may have turned up, of which `of` tells.
-    const key = latin1.charCodeAt(0) < 2 || this.#isMixed ? Buffer.from(latin1, 'latin1') : undefined;
+    const key = latin1.charCodeAt(0) < 2 || this.isMixed ? Buffer.from(latin1, 'latin1') : undefined;
     const spelling = key && this.#spellings.of(key);
-    if (key === undefined || !this.#isMixed) return this.#shown(latin1);
+    if (key === undefined || !this.isMixed) return this.#shown(latin1);
     const json = typeof spelling === 'object' ? attempt(() => spelling.read(key)) : undefined;
     const isAmbiguous = json?.startsWith('"') && isJson(JSON.parse(json) as string);
     return isAmbiguous ? `"key":${JSON.stringify(json)}` : this.#shown(latin1);
@@ -245,7 +245,8 @@ export class KeyValues {
     [this.#hasStrings, this.#hasOthers] = [false, false];
   }
 
-  get #isMixed(): boolean {
+  /** Whether keys are strings and other values, so that `members` shows some strings with their quotes. */
+  get isMixed(): boolean {
     return this.#hasStrings && this.#hasOthers && !this.#spellings.quotesStrings;
   }
 

@@ -2,6 +2,7 @@ import { BitacoraError } from '../runtime/errors.ts';
 import { type ApicurioManner, apicurioCodec, apicurioFramingBytes } from './apicurio.ts';
 import { attempt, type Codec, MismatchError, type Part } from './codec.ts';
 import { NoRowError, rowOf } from './connect/change-events.ts';
+import type { DeclaredFields } from './declared.ts';
 import { type Change, editJson, editWith, notJson } from './edit.ts';
 import { foreignFraming } from './foreign-framing.ts';
 import {
@@ -136,12 +137,24 @@ export class RegistryFormat implements Format {
   }
 
   typeOf(value: Buffer, contentType: string | undefined): string | undefined {
+    const name = this.#askCodec(value, contentType, (codec, data) =>
+      (codec.typeOf ?? codec.nameOf ?? (() => codec.names?.[0]))(data),
+    );
+    return name?.slice(0, typeLengthMax) || undefined;
+  }
+
+  fieldsOf(value: Buffer, contentType: string | undefined): DeclaredFields | undefined {
+    const hasEvents = this.#options.dialect === 'debezium';
+    return this.#askCodec(value, contentType, (codec, data) => codec.fieldsOf?.(data, hasEvents));
+  }
+
+  /** Gives `ask` the value's codec and the first bytes of its data. Returns undefined if there is no codec, or `ask` throws. */
+  #askCodec<T>(value: Buffer, contentType: string | undefined, ask: (codec: Codec, data: Buffer) => T): T | undefined {
     for (const given of this.#candidates(value.toString('latin1', 0, typeBytesMax), contentType)) {
       const schema = this.schemas.known(given.path);
       if ('problem' in schema) continue;
       const { codec, candidate } = this.#readerOf(given, schema);
-      const nameOf = codec.typeOf ?? codec.nameOf ?? (() => codec.names?.[0]);
-      return attempt(() => nameOf(candidate.data))?.slice(0, typeLengthMax) || undefined;
+      return attempt(() => ask(codec, candidate.data));
     }
     return undefined;
   }

@@ -41,6 +41,15 @@ export class IdSet {
     return true;
   }
 
+  /** Moves all ids of the other set into this one. */
+  takeAll(other: IdSet): void {
+    const from = other.#bits;
+    if (from.length > this.#bits.length) this.#bits = Buffer.concat([this.#bits], from.length);
+    const bits = this.#bits;
+    for (let at = 0; at < from.length; at += 1) bits[at]! |= from[at]!;
+    from.fill(0);
+  }
+
   /** Returns false if the set does not have the id. */
   delete(id: number): boolean {
     if (!this.has(id)) return false;

@@ -1,4 +1,5 @@
 import { attempt, type Codec, isUnsafeInteger, parseJson } from '../codec.ts';
+import { declaring } from '../declared.ts';
 import { parseNumbersAsText } from '../json/text.ts';
 import { MalformedError, Walk } from './bounds.ts';
 import { base64Json, bytesOf, primitives } from './scalars.ts';
@@ -43,6 +44,8 @@ export function avroCodec(schema: string, references: readonly string[], isConne
     .flat()
     .map((branch) => typeNameOf(branch, ''))
     .map((name) => (Object.hasOwn(primitives, name) || name === 'array' || name === 'map' ? undefined : name));
+  const declared = [parsed].flat().map((branch) => declaring(branch, () => references.map(parse), isConnect));
+  const branchOf = (bytes: Buffer): number => (Array.isArray(parsed) ? new Walk(bytes, 0).long() : 0);
   const comparable = reader('comparable');
   /** Text may fit several types of a union. It must lead to the key that shows it, so the first of them counts. */
   const asWritten = (bytes: Buffer): Buffer => attempt(() => codec.write(codec.read(bytes))) ?? bytes;
@@ -52,7 +55,8 @@ export function avroCodec(schema: string, references: readonly string[], isConne
     comparable: hasChoices ? (bytes) => comparable(asWritten(bytes)) : comparable,
     queried: reader('queried'),
     names: [Array.isArray(parsed) ? 'union' : typeNameOf(parsed, '')],
-    typeOf: (bytes) => typeNames[Array.isArray(parsed) ? new Walk(bytes, 0).long() : 0],
+    typeOf: (bytes) => typeNames[branchOf(bytes)],
+    fieldsOf: (bytes, hasEvents) => declared[branchOf(bytes)]?.(hasEvents),
     onlyField: fields.length === 1 ? (fields[0] as { name: string }).name : undefined,
     forConnect: () => {
       forConnect ??= avroCodec(schema, references, true);

@@ -1,5 +1,6 @@
 import { isUtf8 } from 'node:buffer';
 import { attempt, isJson, jsonText, MismatchError, type Part, type View } from '../codec.ts';
+import type { DeclaredFields } from '../declared.ts';
 import { type Change, editJson, editWith } from '../edit.ts';
 import {
   asUtf8,
@@ -81,6 +82,12 @@ export class ConnectFormat implements Format {
 
   typeOf(value: Buffer, contentType: string | undefined): string | undefined {
     return isFramed(value[0], contentType) ? this.#options.framed?.typeOf(value, contentType) : undefined;
+  }
+
+  fieldsOf(value: Buffer, contentType: string | undefined): DeclaredFields | undefined {
+    const { framed, isDebezium } = this.#options;
+    if (isFramed(value[0], contentType)) return framed?.fieldsOf(value, contentType);
+    return this.#envelopeOf(value)?.fields(isDebezium);
   }
 
   get schemas(): UsedSchemas | undefined {

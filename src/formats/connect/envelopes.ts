@@ -1,4 +1,5 @@
 import { isUnsafeInteger, jsonText, type KeyManner } from '../codec.ts';
+import { type DeclaredFields, declaring } from '../declared.ts';
 import { membersOf, parseNumbersAsText } from '../json/text.ts';
 import type { Spelling } from '../spelling.ts';
 import { type ConnectType, connectType } from './types.ts';
@@ -14,6 +15,8 @@ export interface Opened {
 export class Envelope implements Spelling {
   readonly schema: unknown;
   readonly type: ConnectType;
+  /** See `declaring`. */
+  readonly fields: (hasEvents: boolean) => DeclaredFields;
   /** What comes before the payload. */
   readonly opening: Buffer;
   readonly #openingText: string;
@@ -26,6 +29,7 @@ export class Envelope implements Spelling {
     const parsed = parseNumbersAsText(schema, isUnsafeInteger) as Schema | null;
     this.schema = parsed;
     this.type = connectType(parsed);
+    this.fields = declaring(parsed, () => [], true);
     this.#plain = plainPayloads(parsed);
     this.opening = Buffer.from(`{"schema":${schema},"payload":`);
     this.#openingText = this.opening.toString('latin1');

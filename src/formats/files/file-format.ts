@@ -37,6 +37,7 @@ export function fileFormat(part: Part, type: FileType, misfit: Misfit): Format {
       }
     },
     typeOf: (bytes) => attempt(() => (codec.typeOf ? codec.typeOf(bytes) : codec.names?.[0])),
+    fieldsOf: (bytes) => attempt(() => codec.fieldsOf?.(bytes, false)),
     // Where JSON fits several types of a union, the one of the stored value stays.
     bytesOf: (text: Buffer, form: Form, likeness?: Likeness) =>
       written(

@@ -11,18 +11,23 @@ const jsonName = 'io.debezium.data.Json';
 /** The row, and an array of such columns. */
 const levelsAbove = 2;
 
-/**
- * The names of the columns that hold JSON, or an array of JSON. `others` are the schemas that it refers to. `hasEvents`: the schema may be
- * that of a change event, and then the columns are those of its row.
- */
+/** Returns the names of the columns that hold JSON, or an array of JSON. See `columnSchemas`. */
 export function jsonColumnsOf(schema: unknown, others: readonly unknown[], hasEvents: boolean): ReadonlySet<string> {
+  const columns = [...columnSchemas(schema, others, hasEvents)];
+  return new Set(columns.filter(([, type]) => holdsJson(type)).map(([name]) => name));
+}
+
+/**
+ * Returns the schema of each column. `others` are the schemas that `schema` refers to. With `hasEvents`, it may be that of a change
+ * event, and then the columns are those of its row.
+ */
+export function columnSchemas(schema: unknown, others: readonly unknown[], hasEvents: boolean): Map<string, unknown> {
   const fields = fieldsOf(schema);
   const isEvent =
     hasEvents && fields.has('op') && fields.has('after') && fieldsOf(defined(fields.get('source'), others)).size > 0;
   // Avro defines the row once, and names it after that.
   const row = isEvent ? [fields.get('after'), fields.get('before')].map((each) => defined(each, others)) : [schema];
-  const columns = row.map(fieldsOf).find(({ size }) => size > 0) ?? [];
-  return new Set([...columns].filter(([, type]) => holdsJson(type)).map(([name]) => name));
+  return row.map(fieldsOf).find(({ size }) => size > 0) ?? new Map();
 }
 
 /** An optional type is a union with null. */
@@ -33,7 +38,8 @@ function present(type: unknown): unknown {
   return others.length === 1 ? others[0] : undefined;
 }
 
-function defined(given: unknown, others: readonly unknown[]): unknown {
+/** Returns the definition of a type that may be optional, or only named. */
+export function defined(given: unknown, others: readonly unknown[]): unknown {
   const type = present(given);
   if (typeof type !== 'string') return type;
   return others.find((each) => isObject(each) && (each.name === type || `${each.namespace}.${each.name}` === type));
@@ -49,7 +55,7 @@ function fieldsOf(given: unknown): Map<string, unknown> {
   );
 }
 
-function holdsJson(given: unknown, mayBeArray = true): boolean {
+export function holdsJson(given: unknown, mayBeArray = true): boolean {
   const type = present(given);
   if (!isObject(type)) return false;
   if (type.type === 'array') return mayBeArray && holdsJson(type.items, false);

@@ -14,6 +14,7 @@ import { fitsFloat, isSameNumber, shortFloat } from '../numbers.ts';
 import { zonedKeyJson } from '../times/time.ts';
 import { comparableJson } from './comparable.ts';
 import { comparableConnectType, showConnectType, storeConnectType, useDeclaredNames } from './connect-types.ts';
+import { declaredFields } from './declared.ts';
 import { addKnownTypes } from './known-types.ts';
 import { descriptor, type Protobuf, protobuf, protojson } from './library.ts';
 import { namesOf, type Rewrite, rewritten } from './messages-in-json.ts';
@@ -103,6 +104,7 @@ export function protobufCodec(schema: string, references: readonly string[], isC
     names: [...places.keys()],
     onlyField: file.messages.length === 0 ? undefined : onlyFieldOf(typeAt([0])),
     nameOf: (bytes) => typeAt(messageIndexes(new Walk(bytes, 0))).fullName.slice(1),
+    fieldsOf: (bytes, hasEvents) => declaredFields(typeAt(messageIndexes(new Walk(bytes, 0))), isConnect, hasEvents),
     read: (bytes) =>
       decoded(bytes, (type, value) =>
         isConnect ? rewritten(type, JSON.stringify(value), showConnectType) : JSON.stringify(value),
@@ -143,6 +145,7 @@ function withoutIndexes(codec: Codec, type: Protobuf.Type, indexes: Uint8Array):
   return {
     names: [name],
     onlyField: onlyFieldOf(type),
+    fieldsOf: () => declaredFields(type, false, false),
     read,
     comparable: (bytes) => {
       // Two keys that differ only in unknown fields would become one row.

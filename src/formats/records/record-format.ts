@@ -1,4 +1,5 @@
 import { isUtf8 } from 'node:buffer';
+import type { DeclaredFields } from '../declared.ts';
 import {
   asItIs,
   base64Member,
@@ -116,6 +117,10 @@ class RecordFormat implements Format {
   lacksSchema(latin1: string, contentType?: string): boolean {
     const [key, value] = textsOf(latin1);
     return Boolean(this.#keys.value.lacksSchema?.(key) || this.#values.value.lacksSchema?.(value, contentType));
+  }
+
+  fieldsOf(stored: Buffer, contentType: string | undefined): DeclaredFields | undefined {
+    return this.#values.value.fieldsOf?.(this.rawOf(stored), contentType);
   }
 
   mayHaveTimes(path: Path): boolean {

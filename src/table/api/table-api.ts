@@ -2,6 +2,7 @@ import type { TableFormat } from '../../formats/format.ts';
 import type { OtherTables } from '../include/includes.ts';
 import { type Client, Rights } from '../rights.ts';
 import type { Table } from '../table.ts';
+import { FeedApi } from './feeds.ts';
 import { PeerApi } from './peer-api.ts';
 import { QueryApi } from './queries.ts';
 import { ReadApi } from './reads.ts';
@@ -18,7 +19,9 @@ export { slowLimits } from '../query/query-log.ts';
 export type { QueryPage } from '../query-page.ts';
 export type { WatchFilter } from '../watch/watch-filter.ts';
 export { noRecordNames, type PlainWrite, type Write } from './encoding.ts';
+export type { FeedBatch, FeedFacts, Moment, RowFeed } from './feeds.ts';
 export type { EachFound, Found, FoundIncluding } from './reads.ts';
+export type { RowBatch, RowForm } from './row-batch.ts';
 export type { RangeScan } from './scans.ts';
 export type { NextChanges } from './watches.ts';
 export type { Failed } from './writes.ts';
@@ -71,6 +74,10 @@ export class TableApi {
 
   get watches(): WatchApi {
     return new WatchApi(this.#rights);
+  }
+
+  get feeds(): FeedApi {
+    return new FeedApi(this.#rights);
   }
 
   get writes(): WriteApi {

@@ -1,0 +1,44 @@
+import { getOrAdd } from '../../runtime/maps.ts';
+import { anyDecimal, type DeclaredFields, type DeclaredType } from '../declared.ts';
+import { type Protobuf, protobuf } from './library.ts';
+
+type Rules = readonly (readonly [name: RegExp, type: DeclaredType])[];
+
+/** Lists the scalar types, and the messages that JSON shows as scalars. */
+const scalars: Rules = [
+  [/^(bool|\.google\.protobuf\.BoolValue)$/, 'boolean'],
+  [/^(s?int32|sfixed32|\.google\.protobuf\.Int32Value)$/, 'int'],
+  [/^(\w+(32|64)|\.google\.protobuf\.U?Int(32|64)Value)$/, 'long'],
+  [/^(float|double|\.google\.protobuf\.(Float|Double)Value)$/, 'double'],
+  [/^(string|\.google\.protobuf\.(StringValue|Duration|FieldMask))$/, 'text'],
+  [/^(bytes|\.google\.protobuf\.BytesValue)$/, 'bytes'],
+  [/^\.google\.protobuf\.Timestamp$/, 'zoned'],
+];
+
+const connectScalars: Rules = [
+  ...scalars,
+  [/^\.confluent\.type\.Decimal$|\.VariableScaleDecimal$/, anyDecimal],
+  [/^\.google\.type\.Date$/, 'date'],
+  [/^\.google\.type\.TimeOfDay$/, 'clock'],
+];
+
+const known = new WeakMap<Protobuf.Type, DeclaredFields>();
+
+/** Returns the fields of a message. With `hasEvents`, those of a change event are those of its row. */
+export function declaredFields(message: Protobuf.Type, isConnect: boolean, hasEvents: boolean): DeclaredFields {
+  const { after, op, source } = message.fields;
+  const row = hasEvents && op && source?.resolvedType ? after?.resolvedType : undefined;
+  const type = row instanceof protobuf().Type ? row : message;
+  const rules = isConnect ? connectScalars : scalars;
+  return getOrAdd(
+    known,
+    type,
+    () => new Map(type.fieldsArray.map((field) => [field.jsonName ?? field.name, typeOf(field, rules)])),
+  );
+}
+
+function typeOf({ resolvedType, type, repeated, map }: Protobuf.Field, rules: Rules): DeclaredType {
+  if (repeated || map) return 'nested';
+  if (resolvedType instanceof protobuf().Enum) return 'text';
+  return rules.find(([name]) => name.test(resolvedType?.fullName ?? type))?.[1] ?? 'nested';
+}

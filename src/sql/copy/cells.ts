@@ -1,0 +1,104 @@
+import type { ColumnType } from './shape.ts';
+
+/** A cell with only this byte is NULL. A text that begins with it gets a second one. */
+const nullMark = 1;
+const noBytes = Buffer.alloc(0);
+
+/**
+ * Collects the cells of one column as one text, which DuckDB splits and casts: a call into DuckDB for each cell would take much longer.
+ * A NUL ends each cell, since no value of SQL has that character.
+ */
+export class Cells {
+  #bytes = noBytes;
+  #end = 0;
+  #count = 0;
+
+  /** Sets the cell of a row. Rows come in their order, and those in between are NULL. */
+  put(row: number, from: Buffer, start: number, end: number): void {
+    let at = this.#begin(row, end - start + 1);
+    const bytes = this.#bytes;
+    if (start < end && from[start] === nullMark) bytes[at++] = nullMark;
+    // A call into Node.js takes as long as this loop does for some dozen bytes.
+    if (end - start > 64) at += from.copy(bytes, at, start, end);
+    else for (let i = start; i < end; i += 1) bytes[at++] = from[i]!;
+    this.#finish(at);
+  }
+
+  putText(row: number, text: string): void {
+    let at = this.#begin(row, Buffer.byteLength(text) + 1);
+    if (text.charCodeAt(0) === nullMark) this.#bytes[at++] = nullMark;
+    this.#finish(at + this.#bytes.write(text, at));
+  }
+
+  /** The number must be a safe integer that is not negative. */
+  putInteger(row: number, number: number): void {
+    const start = this.#begin(row, 16);
+    let end = start + 1;
+    for (let limit = 10; limit <= number; limit *= 10) end += 1;
+    for (let at = end - 1, rest = number; at >= start; at -= 1) {
+      const higher = Math.floor(rest / 10);
+      this.#bytes[at] = 0x30 + (rest - 10 * higher);
+      rest = higher;
+    }
+    this.#finish(end);
+  }
+
+  /** Returns the cells of so many rows for `cellsSql`, and begins again. */
+  take(rows: number): Buffer {
+    const end = this.#begin(rows, 0);
+    const taken = this.#bytes.subarray(0, Math.max(0, end - 1));
+    this.clear();
+    return taken;
+  }
+
+  /** Clears the cells, and returns a function that brings them back. */
+  setAside(): () => void {
+    const kept = [this.#bytes, this.#end, this.#count] as const;
+    this.clear();
+    return () => {
+      [this.#bytes, this.#end, this.#count] = kept;
+    };
+  }
+
+  clear(): void {
+    [this.#bytes, this.#end, this.#count] = [noBytes, 0, 0];
+  }
+
+  /** Makes room for a cell, and returns where it begins. */
+  #begin(row: number, length: number): number {
+    const needed = this.#end + 2 * (row - this.#count) + length + 1;
+    if (needed > this.#bytes.length) {
+      const larger = Buffer.allocUnsafe(Math.max(needed, 2 * this.#bytes.length, 64));
+      this.#bytes.copy(larger, 0, 0, this.#end);
+      this.#bytes = larger;
+    }
+    while (this.#count < row) {
+      this.#bytes[this.#end] = nullMark;
+      this.#finish(this.#end + 1);
+    }
+    return this.#end;
+  }
+
+  #finish(end: number): void {
+    this.#bytes[end] = 0;
+    this.#end = end + 1;
+    this.#count += 1;
+  }
+}
+
+/** Returns SQL that makes a row of each cell in a blob from `take`. */
+export function cellsSql(blob: string): string {
+  return `unnest(string_split(decode(${blob}), chr(0)))`;
+}
+
+/** Returns SQL for the value of a cell. A time with a zone is in UTC, and bytes are in base64. */
+export function valueSql(cell: string, type: ColumnType): string {
+  const text = `nullif(${cell}, chr(${nullMark}))`;
+  if (type === 'text')
+    return `case when starts_with(${cell}, chr(${nullMark})) then nullif(${cell}[2:], '') else ${cell} end`;
+  if (type === 'json') return text;
+  if (type === 'bytea') return `from_base64(${text})`;
+  if (type !== 'timestamptz') return `${text}::${type}`;
+  // A cast would use the time zone of the instance, and is slow.
+  return `case when ends_with(${cell}, 'y') then ${cell}::timestamptz else make_timestamptz(epoch_us(${text}::timestamp)) end`;
+}

@@ -1,0 +1,283 @@
+import type { DeclaredFields, DeclaredType } from '../../formats/declared.ts';
+import { backslash, type Document, openBrace, quote, skipString } from '../../formats/json/bytes.ts';
+import { replaceTokens } from '../../formats/json/text.ts';
+import { openedColumn } from '../../formats/kept/json-columns.ts';
+import { fitsFloat, plainNumber } from '../../formats/numbers.ts';
+import type { FieldType } from '../../formats/query/types/field-type.ts';
+import { readableText, timeForms } from '../../formats/times/time.ts';
+import { addToCount } from '../../runtime/maps.ts';
+import { Cells } from './cells.ts';
+import { Numbers } from './numbers.ts';
+import type { ColumnType } from './shape.ts';
+
+/** Has a bit for each kind of value. */
+const kinds = {
+  boolean: 1 << 0,
+  number: 1 << 1,
+  /** A schema calls the number a float. */
+  float: 1 << 2,
+  hugeNumber: 1 << 3,
+  text: 1 << 4,
+  /** The text has a NUL, or half of a surrogate pair. */
+  oddText: 1 << 5,
+  uuid: 1 << 6,
+  bytes: 1 << 7,
+  nested: 1 << 8,
+  date: 1 << 9,
+  local: 1 << 10,
+  zoned: 1 << 11,
+  clock: 1 << 12,
+  /** The time has parts of a microsecond. */
+  fineTime: 1 << 13,
+  /** The time is out of range, or is a time of day with a zone. */
+  oddTime: 1 << 14,
+} as const;
+
+const numberKinds = kinds.number | kinds.float;
+const textKinds = kinds.text | kinds.uuid | kinds.bytes;
+const dayKinds = kinds.date | kinds.local | kinds.zoned;
+const timeKinds = dayKinds | kinds.clock | kinds.fineTime | kinds.oddTime;
+
+/** Has the kind of value for each type of a schema that is no decimal. */
+const declaredKinds: Readonly<Record<Extract<DeclaredType, string>, number>> = {
+  ...kinds,
+  ...{ int: kinds.number, long: kinds.number, double: kinds.float },
+  ...{ jsonText: kinds.nested, zonedClock: kinds.oddTime },
+};
+
+/** A column tracks up to so many rows of each kind, and forgets a kind once they are all gone. */
+const rareRowsMax = 100;
+const uuidText = /^[\da-f]{8}(-[\da-f]{4}){3}-[\da-f]{12}$/i;
+const base64Text = /^[A-Za-z\d+/]*={0,2}$/;
+const notFinite = /^(?:"(NaN|-?Infinity)"|(-?)1e99999)$/;
+
+/** Hears what the values of a row do to its columns. */
+export interface ColumnListener {
+  /** The row is one of the few with this kind of value. Call `column.forget` with it when the row is gone. */
+  foundRare(column: Column, kind: number): void;
+  /** The column's type has changed so that its cells have to be made again. */
+  lostCells(): void;
+}
+
+/** Learns the type of one field from its values, and turns them into cells. No value is rounded or dropped to fit: the type widens. */
+export class Column {
+  readonly field: string;
+  /** Names the column within DuckDB. */
+  readonly storedName: string;
+  readonly cells = new Cells();
+  type: ColumnType = 'text';
+  /** Counts the rows that have had the field. */
+  rowCount = 0;
+  /** The serial of the last of those rows. */
+  lastRow = -1;
+  /** The column of the field that followed this one last time, and this field's name as it was written. */
+  next: Column | undefined;
+  writtenName: Buffer | undefined;
+  readonly #setting: FieldType | undefined;
+  readonly #listener: ColumnListener;
+  readonly #numbers = new Numbers();
+  #schema: DeclaredFields | undefined;
+  #declared: DeclaredType | undefined;
+  #kinds = 0;
+  /** The kinds that too many rows have had to track them, and the number of rows for each other kind. */
+  #commonKinds = 0;
+  readonly #rareCounts = new Map<number, number>();
+  /** `#kindOf` leaves the text of a cell here if that is not simply in the JSON. */
+  #text: string | undefined;
+
+  constructor(field: string, storedName: string, setting: FieldType | undefined, listener: ColumnListener) {
+    this.field = field;
+    this.storedName = storedName;
+    this.#setting = setting;
+    this.#listener = listener;
+    this.#retype();
+  }
+
+  /** Says why the column lacks the type that users expect. Returns undefined if it has that. */
+  get whyWidened(): string | undefined {
+    const has = (some: number): boolean => (this.#kinds & some) !== 0;
+    if (this.type !== 'text' && this.type !== 'json') return undefined;
+    if (has(kinds.oddText)) return 'a text has the character NUL or half of a surrogate pair';
+    if (has(kinds.nested)) return undefined;
+    if (has(kinds.fineTime)) return 'a time has parts of a microsecond';
+    if (has(kinds.oddTime)) return "a time does not fit SQL's types";
+    if (this.#hasTimes(this.#kinds)) return has(-1) ? 'not all of its values are times of one kind' : undefined;
+    if (has(-1) && !has(~(numberKinds | kinds.hugeNumber))) return 'no type of number holds all of its values exactly';
+    if (this.#setting !== undefined) return 'not all of its values are numbers';
+    const isMisfit = has(kinds.text) && (this.#declared === 'uuid' || this.#declared === 'bytes');
+    return isMisfit ? `not all of its values fit the type ${this.#declared}` : undefined;
+  }
+
+  /** The values of rows with this schema have this type. */
+  declare(schema: DeclaredFields, type: DeclaredType | undefined): void {
+    this.#schema = schema;
+    if (type === this.#declared) return;
+    this.#declared = type;
+    if (type === 'long' || typeof type === 'object') this.#numbers.declare(type);
+    this.#retype();
+  }
+
+  /** Takes the value in `document.bytes[start, end)`, and makes it the cell of `row` unless that is negative. */
+  take(document: Document, start: number, end: number, schema: DeclaredFields | undefined, row: number): void {
+    if (document.bytes[start] === 0x6e) return;
+    const converted = this.#setting?.convert(document, start);
+    const value = converted ?? document;
+    const from = converted ? 0 : start;
+    const to = converted?.end ?? end;
+    const declared = schema === this.#schema && !converted ? this.#declared : undefined;
+    const kind = this.#kindOf(value, from, to, declared);
+    if ((this.#commonKinds & kind) === 0 || this.#numbers.hasGrown) this.#note(kind);
+    if (row < 0) return;
+    const { type, cells } = this;
+    const { bytes } = value;
+    if (type === 'json') this.#putJson(document, start, end, declared, row);
+    else if (type === 'text' && (kind & textKinds) === 0) {
+      // A number since 1970 is of more use as the time that it means.
+      const json = this.#setting?.name === 'time' ? jsonOf(document, start, end) : jsonOf(value, from, to);
+      cells.putText(row, json.startsWith('"') ? (JSON.parse(json) as string) : json);
+    } else if (this.#text !== undefined) cells.putText(row, this.#text);
+    else if (bytes[from] !== quote) cells.put(row, bytes, from, to);
+    else if ((kind & timeKinds) === 0) cells.put(row, bytes, from + 1, to - 1);
+    else cells.put(row, bytes, from + 2, to - (kind === kinds.date ? 1 : kind === kinds.zoned ? 5 : 4));
+  }
+
+  forget(kind: number): void {
+    addToCount(this.#rareCounts, kind, -1);
+  }
+
+  /** Keeps the type, but tracks no rows, because all of them will come again. */
+  forgetRows(): void {
+    this.#commonKinds = 0;
+    this.#rareCounts.clear();
+  }
+
+  /** Takes back a widening to `text` or `json` whose rows are gone. The column must have seen all rows. */
+  narrow(): void {
+    let present = this.#commonKinds;
+    for (const kind of this.#rareCounts.keys()) present |= kind;
+    if (present === 0 || present === this.#kinds || (this.type !== 'text' && this.type !== 'json')) return;
+    this.#kinds = present;
+    this.#retype();
+  }
+
+  #note(kind: number): void {
+    if ((this.#commonKinds & kind) === 0) {
+      addToCount(this.#rareCounts, kind, 1);
+      if (this.#rareCounts.get(kind)! > rareRowsMax) this.#commonKinds |= kind;
+      else this.#listener.foundRare(this, kind);
+    }
+    const before = this.#kinds;
+    this.#kinds |= kind;
+    if (this.#kinds !== before || this.#numbers.hasGrown) this.#retype(before);
+  }
+
+  #retype(earlierKinds = this.#kinds): void {
+    const before = this.type;
+    this.#numbers.hasGrown = false;
+    this.type = this.#typeOf(this.#kinds || this.#expectedKind());
+    const isCast = isExact(before) && (isExact(this.type) || this.type === 'double precision');
+    if (this.type !== before && earlierKinds !== 0 && !isCast) this.#listener.lostCells();
+  }
+
+  /** Decides the type of a column that is null in all rows. */
+  #expectedKind(): number {
+    const declared = this.#declared ?? 'text';
+    const kind = typeof declared === 'object' ? kinds.number : declaredKinds[declared];
+    if (this.#setting === undefined || (kind & (timeKinds | kinds.nested)) !== 0) return kind;
+    return this.#setting.isTime ? kinds.zoned : kinds.number;
+  }
+
+  #hasTimes(all: number): boolean {
+    return (all & timeKinds) !== 0 || this.#setting?.isTime === true;
+  }
+
+  #typeOf(all: number): ColumnType {
+    const only = (some: number): boolean => (all & ~some) === 0;
+    if ((all & (kinds.nested | kinds.oddText)) !== 0) return 'json';
+    if (only(dayKinds)) return all & kinds.zoned ? 'timestamptz' : all & kinds.local ? 'timestamp' : 'date';
+    if (this.#hasTimes(all)) return all === kinds.clock ? 'time' : 'text';
+    if (only(textKinds)) return all === kinds.uuid ? 'uuid' : all === kinds.bytes ? 'bytea' : 'text';
+    if (all === kinds.number) return this.#numbers.type;
+    if (only(numberKinds) && this.#numbers.areDoubles) return 'double precision';
+    return all === kinds.boolean ? 'boolean' : 'json';
+  }
+
+  #kindOf({ bytes, isTyped }: Document, start: number, end: number, declared: DeclaredType | undefined): number {
+    const first = bytes[start]!;
+    this.#text = undefined;
+    if ((first | 0x20) === openBrace || declared === 'jsonText') return kinds.nested;
+    if (first > 0x39) return kinds.boolean;
+    if (isTyped && (first === quote ? declared === 'double' : bytes[end - 6] === 0x65)) {
+      const [found, word, sign] = notFinite.exec(bytes.toString('latin1', start, end)) ?? [];
+      if (found !== undefined && (declared === 'double' || this.#schema === undefined)) {
+        this.#text = word ?? `${sign}Infinity`;
+        return kinds.float;
+      }
+    }
+    if (first !== quote && declared === 'double')
+      return fitsFloat(bytes.toString('latin1', start, end), 64) ? kinds.float : kinds.hugeNumber;
+    if (first !== quote) {
+      const form = this.#numbers.see(bytes, start, end);
+      if (form === 'exponent') this.#text = plainNumber(bytes.toString('latin1', start, end));
+      return form === 'huge' ? kinds.hugeNumber : kinds.number;
+    }
+    if (bytes[start + 1]! <= timeForms.length) return this.#timeKindOf(bytes, start, end);
+    for (let at = start + 1; at < end && this.#text === undefined; at += 1)
+      if (bytes[at] === backslash) this.#text = JSON.parse(bytes.toString('utf8', start, end)) as string;
+    if (this.#text !== undefined && /[\0\p{Surrogate}]/u.test(this.#text)) return kinds.oddText;
+    if (declared !== 'uuid' && declared !== 'bytes') return kinds.text;
+    const text = this.#text ?? bytes.toString('latin1', start + 1, end - 1);
+    const fits = declared === 'uuid' ? uuidText.test(text) : text.length % 4 === 0 && base64Text.test(text);
+    return fits ? kinds[declared] : kinds.text;
+  }
+
+  /** Reads a mark and a `comparableText`, in quotes. */
+  #timeKindOf(bytes: Buffer, start: number, end: number): number {
+    const form = timeForms[bytes[start + 1]! - 1]!;
+    const at = start + 2;
+    if (form === 'zonedClock') return kinds.oddTime;
+    if (bytes[at]! < 0x30 || bytes[at]! > 0x39) {
+      this.#text = readableText(bytes.toString('latin1', at, end - 1), form);
+      return this.#text.endsWith('infinity') && form !== 'clock' ? kinds[form] : kinds.oddTime;
+    }
+    const isZero = (from: number): boolean => bytes[from] === 0x30 && bytes[from + 1] === 0x30;
+    const isLate = form === 'clock' && bytes.toString('latin1', at, end - 1) > '24:00:00.000000000';
+    if (form === 'clock' ? isLate : isZero(at) && isZero(at + 2)) return kinds.oddTime;
+    const nanosAt = end - (form === 'zoned' ? 5 : 4);
+    return form === 'date' || (isZero(nanosAt) && isZero(nanosAt + 1)) ? kinds[form] : kinds.fineTime;
+  }
+
+  #putJson(document: Document, start: number, end: number, declared: DeclaredType | undefined, row: number): void {
+    const { bytes, isTyped } = document;
+    if (declared === 'jsonText') this.cells.putText(row, openedColumn(jsonOf(document, start, end)));
+    else if (isTight(bytes, start, end, isTyped)) this.cells.put(row, bytes, start, end);
+    else this.cells.putText(row, jsonOf(document, start, end));
+  }
+}
+
+/** Whether the type is an integer or a decimal. */
+export function isExact(type: ColumnType): boolean {
+  return type === 'integer' || type === 'bigint' || type.startsWith('numeric');
+}
+
+/** Whether `jsonOf` surely leaves the value as it is. */
+function isTight(bytes: Buffer, start: number, end: number, isTyped: boolean): boolean {
+  for (let at = start; at < end; at += 1) {
+    const byte = bytes[at]!;
+    if (byte <= 0x20 || (isTyped && byte === 0x65 && bytes[at + 1] === 0x39)) return false;
+    if (byte !== quote) continue;
+    if (bytes[at + 1]! < 0x20) return false;
+    at = skipString(bytes, at, end) - 1;
+  }
+  return true;
+}
+
+/** Returns the value without space, and with times and infinities as reads show them. */
+export function jsonOf({ bytes, isTyped }: Document, start: number, end: number): string {
+  return replaceTokens(bytes.toString('utf8', start, end), (token) => {
+    if (token.charCodeAt(0) <= 0x20) return '';
+    const form = token.startsWith('"') ? timeForms[token.charCodeAt(1) - 1] : undefined;
+    if (form !== undefined) return `"${readableText(token.slice(2, -1), form)}"`;
+    return isTyped ? token.replace(/^(-?)1e99999$/, '"$1Infinity"') : token;
+  });
+}

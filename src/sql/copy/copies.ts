@@ -1,0 +1,135 @@
+import type { DuckDBConnection, DuckDBInstance } from '@duckdb/node-api';
+import { getOrAdd } from '../../runtime/maps.ts';
+import { Copy, type OpenedFeed } from './copy.ts';
+import type { Ask } from './messages.ts';
+import type { CopiedTable, TableShape } from './shape.ts';
+
+export interface OpenTables {
+  /** It is in a transaction that sees these tables as they are now, whatever later statements change. */
+  readonly connection: DuckDBConnection;
+  readonly tables: readonly CopiedTable[];
+  readonly positions: Readonly<Record<string, readonly number[]>>;
+  readonly notices: readonly string[];
+  close(): void;
+}
+
+type Opening = Omit<OpenTables, 'connection' | 'close'>;
+
+const noticesMax = 20;
+
+/** Keeps the copies of tables that the statements of one child share. `signal` ends a wait for the copying that another statement does. */
+export class Copies {
+  readonly #instance: DuckDBInstance;
+  readonly #copies = new Map<string, Copy>();
+
+  constructor(instance: DuckDBInstance) {
+    this.#instance = instance;
+  }
+
+  /** Returns the columns of the tables. It reads the rows of a table that is not copied yet, but keeps none. */
+  async shapes(names: readonly string[], ask: Ask, signal?: AbortSignal): Promise<TableShape[]> {
+    const shapes: TableShape[] = [];
+    for (const name of names) shapes.push(await this.#with(name, ask, signal, async (copy) => copy.shape));
+    return shapes;
+  }
+
+  /** Brings the tables up to date for one statement. With `key`, the one table has only the rows with that `_key`, and is not copied. */
+  async open(names: readonly string[], ask: Ask, key?: string, signal?: AbortSignal): Promise<OpenTables> {
+    const connection = await this.#instance.connect();
+    // A result that was not read to its end would keep the transaction open.
+    const close = (): void => {
+      const disconnect = (): void => connection.closeSync();
+      Promise.resolve()
+        .then(() => connection.run('rollback'))
+        .then(disconnect, disconnect);
+    };
+    try {
+      const opening = await (key === undefined
+        ? this.#openAll(names, ask, signal, connection)
+        : this.#openRow(names[0]!, key, ask, signal, connection));
+      return { ...opening, notices: opening.notices.slice(0, noticesMax), connection, close };
+    } catch (error) {
+      close();
+      throw error;
+    }
+  }
+
+  #openRow(name: string, key: string, ask: Ask, signal: AbortSignal | undefined, connection: DuckDBConnection) {
+    return this.#with(name, ask, signal, async (copy): Promise<Opening | undefined> => {
+      const relation = 'found';
+      const moment = await copy.find(key, ask, connection, relation);
+      const { shape, notices } = copy;
+      return moment && { tables: [{ ...shape, relation }], positions: { [name]: moment.positions }, notices };
+    });
+  }
+
+  async #openAll(names: readonly string[], ask: Ask, signal: AbortSignal | undefined, connection: DuckDBConnection) {
+    // All statements lock in this order.
+    const copies = [...new Set(names)].sort().map((name) => this.#copy(name));
+    for (;;) {
+      const feeds = await Promise.all(copies.map(({ name }) => openFeed(name, ask)));
+      // A long copy must not keep the other tables locked.
+      const early = copies.length > 1 ? copies : [];
+      let isOpen = true;
+      for (const [i, copy] of early.entries())
+        isOpen &&= await locking([copy], signal, () => copy.refresh(feeds[i]!, ask, true));
+      const opening =
+        isOpen &&
+        (await locking(copies, signal, async (): Promise<Opening | false> => {
+          for (const [i, copy] of copies.entries())
+            if (!(early.length > 0 && copy.isWhole(feeds[i]!)) && !(await copy.refresh(feeds[i]!, ask, true)))
+              return false;
+          for (const copy of copies) await copy.write();
+          // A transaction takes its snapshot when it first names a table.
+          await connection.run(copies.length === 0 ? 'begin' : `begin; select 1 from ${copies[0]!.relation} limit 0`);
+          return {
+            tables: names.map((name) => ({ ...this.#copy(name).shape, relation: this.#copy(name).relation! })),
+            positions: Object.fromEntries(copies.map(({ name, moment }) => [name, moment!.positions])),
+            notices: copies.flatMap(({ notices }) => notices),
+          };
+        }));
+      if (opening) return opening;
+    }
+  }
+
+  /** Refreshes the columns of a table, and calls `use` under its lock. It begins again while that returns undefined. */
+  async #with<T>(
+    name: string,
+    ask: Ask,
+    signal: AbortSignal | undefined,
+    use: (copy: Copy) => Promise<T | undefined>,
+  ): Promise<T> {
+    for (;;) {
+      const feed = await openFeed(name, ask);
+      const copy = this.#copy(name);
+      const result = await locking([copy], signal, async () =>
+        (await copy.refresh(feed, ask, false)) ? use(copy) : undefined,
+      );
+      if (result !== undefined) return result;
+    }
+  }
+
+  #copy(name: string): Copy {
+    return getOrAdd(this.#copies, name, () => new Copy(name, this.#instance));
+  }
+}
+
+async function openFeed(table: string, ask: Ask): Promise<OpenedFeed> {
+  const { opened } = await ask({ kind: 'open', table });
+  if (opened === undefined) throw new Error('the node has closed the feeds of this process');
+  return opened;
+}
+
+async function locking<T>(
+  copies: readonly Copy[],
+  signal: AbortSignal | undefined,
+  work: () => Promise<T>,
+): Promise<T> {
+  const unlockers: (() => void)[] = [];
+  try {
+    for (const copy of copies) unlockers.push(await copy.lock(signal));
+    return await work();
+  } finally {
+    for (const unlock of unlockers) unlock();
+  }
+}

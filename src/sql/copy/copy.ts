@@ -1,0 +1,253 @@
+import type { DuckDBConnection, DuckDBInstance } from '@duckdb/node-api';
+import { shown } from '../../formats/query/path.ts';
+import { unavailableAdvice } from '../../formats/query/placeholders.ts';
+import { unlessAborted } from '../../runtime/clock.ts';
+import { deferred } from '../../runtime/promises.ts';
+import { withCommas } from '../../runtime/with-commas.ts';
+import { withRoomFor } from '../../runtime/with-room.ts';
+import type { FeedBatch, Moment, RowBatch } from '../../table/api/table-api.ts';
+import type { Ask, FeedReply } from './messages.ts';
+import { RowReader } from './row-reader.ts';
+import type { TableShape } from './shape.ts';
+import { named, StoredRows, takeRows } from './stored-rows.ts';
+
+export type OpenedFeed = NonNullable<FeedReply['opened']>;
+
+/** The state of an id has these bits. A record can have both. */
+const isRow = 1;
+const isUndecoded = 2;
+
+/** Changes go to DuckDB when they have so many bytes, or when a statement needs them. */
+const waitingBytesMax = 8 * 1024 * 1024;
+/** If cells are lost within so many batches, the copy begins again at once. Later, it first learns the types of the other rows. */
+const earlyBatches = 4;
+
+/**
+ * Follows one table for all statements of a child. It always knows the columns, for which it reads every row. It keeps the rows only
+ * once a statement has needed them. Whoever calls its methods must hold its lock.
+ */
+export class Copy {
+  readonly name: string;
+  /** It is undefined during a pass, and after one that has failed. */
+  moment: Moment | undefined;
+  readonly #instance: DuckDBInstance;
+  #opened: OpenedFeed | undefined;
+  #reader!: RowReader;
+  #stored: StoredRows | undefined;
+  /** The serial of the last batch, and how many have come since all rows were asked for. */
+  #received = 0;
+  #batchCount = 0;
+  #waitingBytes = 0;
+  #states = new Uint8Array(0);
+  #undecodedCount = 0;
+  /** Has the time at which each id expires, or 0. */
+  #expiriesMs = new Float64Array(0);
+  #nextExpiryMs = Number.POSITIVE_INFINITY;
+  #unlocked: Promise<void> = Promise.resolve();
+
+  constructor(name: string, instance: DuckDBInstance) {
+    this.name = name;
+    this.#instance = instance;
+  }
+
+  get shape(): TableShape {
+    return { name: this.name, columns: named(this.#reader.columns).map(({ name, type }) => ({ name, type })) };
+  }
+
+  /** Returns undefined if the copy has no rows. */
+  get relation(): string | undefined {
+    return this.#stored?.relation;
+  }
+
+  get notices(): string[] {
+    const { name } = this;
+    const { hasRecords, completeSince = 'beginning', unavailable } = this.#opened!;
+    const count = this.#undecodedCount;
+    const notices = this.#reader.noticesFor(name);
+    if (count > 0) {
+      const subject = `${withCommas(count)} ${hasRecords ? 'record' : 'row'}${count === 1 ? '' : 's'} of "${name}"`;
+      const fate = hasRecords ? 'no fields' : 'left out';
+      const verb = hasRecords ? (count === 1 ? 'has' : 'have') : count === 1 ? 'is' : 'are';
+      notices.unshift(`${subject} cannot be decoded, and ${verb} ${fate}. Check the table's valueFormat.`);
+    }
+    if (completeSince !== 'beginning') notices.push(`"${name}" lacks records from before ${completeSince}.`);
+    for (const field of unavailable)
+      notices.push(`The field ${shown(field)} of "${name}" is null in rows that lack its value. ${unavailableAdvice}`);
+    return notices;
+  }
+
+  /** Whether it has all rows of this feed, as they were at one moment. */
+  isWhole({ feed }: OpenedFeed): boolean {
+    return feed === this.#opened?.feed && this.moment !== undefined && this.#stored !== undefined;
+  }
+
+  /** Waits for the statements that came earlier, and returns the function that unlocks. Rejects if the signal is aborted. */
+  async lock(signal: AbortSignal | undefined): Promise<() => void> {
+    const earlier = this.#unlocked;
+    const { promise, resolve } = deferred();
+    this.#unlocked = earlier.then(() => promise);
+    await (signal === undefined ? earlier : unlessAborted(earlier, signal));
+    if (signal?.aborted) resolve();
+    signal?.throwIfAborted();
+    return resolve;
+  }
+
+  /** Brings the copy to the present moment. Returns false if the feed has ended. If it rejects, the next call goes on from there. */
+  async refresh(opened: OpenedFeed, ask: Ask, needsRows: boolean): Promise<boolean> {
+    if (opened.feed < (this.#opened?.feed ?? 0)) return false;
+    if (opened.feed !== this.#opened?.feed) {
+      if (this.#opened !== undefined) this.dropRows();
+      this.#reader = new RowReader(opened);
+      this.#restart();
+    }
+    this.#opened = opened;
+    // Types only widen after the first pass, so the passes come to an end.
+    for (let mayNarrow = true; ; mayNarrow = false) {
+      if (needsRows && this.#stored === undefined) {
+        this.#stored = new StoredRows(this.#instance);
+        this.#restart();
+      }
+      if (!(await this.#pass(ask, needsRows))) return false;
+      if (mayNarrow && this.moment !== undefined) this.#reader.narrow();
+      this.#checkCells();
+      if (!needsRows || this.#stored !== undefined) return true;
+    }
+  }
+
+  /** Makes DuckDB have all that the copy has. */
+  async write(): Promise<void> {
+    await this.#flush(true);
+  }
+
+  /** Puts the rows with this key into a temporary table. Returns their moment, or undefined if the feed has ended. */
+  async find(key: string, ask: Ask, connection: DuckDBConnection, relation: string): Promise<Moment | undefined> {
+    const { found } = await ask({ kind: 'find', table: this.name, feed: this.#opened!.feed, key });
+    if (found === undefined) return undefined;
+    const reader = this.#reader;
+    const bytes = bufferOf(found.rows);
+    // The rows may be newer than the last pass, and so widen a column.
+    const rows = [...found.rows.ids.keys()].filter((i) => {
+      reader.forget(found.rows.ids[i]!);
+      return reader.read(found.rows, bytes, i, -1);
+    });
+    reader.endBatch();
+    this.#checkCells();
+    // The cells of other rows may wait in the columns.
+    const { columns } = reader;
+    const restorers = columns.map(({ cells }) => cells?.setAside());
+    for (const [row, i] of rows.entries()) reader.read(found.rows, bytes, i, row);
+    const { sql, parameters } = takeRows(columns, Math.max(1, rows.length), String(rows.length > 0));
+    for (const restore of restorers) restore?.();
+    const names = named(columns).map((_, i) => `c${i + 1}`);
+    await connection.run(`create or replace temp table ${relation} (${names}) as ${sql}`, parameters);
+    return found.moment;
+  }
+
+  dropRows(): void {
+    // If DuckDB cannot even drop them, the next statement fails too and tells why.
+    this.#stored?.drop().catch(() => {});
+    this.#stored = undefined;
+    this.#waitingBytes = 0;
+    for (const { cells } of this.#reader.columns) cells?.clear();
+  }
+
+  /** Asks for all rows again. */
+  #restart(): void {
+    [this.#received, this.#batchCount, this.#undecodedCount] = [0, 0, 0];
+    this.#states = new Uint8Array(0);
+    this.#expiriesMs = new Float64Array(0);
+    this.#reader.forgetRows();
+  }
+
+  #checkCells(): void {
+    if (this.#reader.hasLostCells) this.dropRows();
+    this.#reader.hasLostCells = false;
+  }
+
+  /** Returns false if the feed has ended. It leaves `moment` undefined if it ends early for lack of the rows. */
+  async #pass(ask: Ask, needsRows: boolean): Promise<boolean> {
+    const pull = (received: number, beginsPass: boolean): Promise<FeedReply> => {
+      const reply = ask({ kind: 'pull', table: this.name, feed: this.#opened!.feed, received, beginsPass });
+      // The pass may end without this reply.
+      reply.catch(() => {});
+      return reply;
+    };
+    this.moment = undefined;
+    for (let reply = pull(this.#received, true); ; ) {
+      const { pulled } = await reply;
+      if (pulled === undefined) return false;
+      // The node makes the next batch while this one is read.
+      if (pulled.moment === undefined) reply = pull(pulled.serial, false);
+      this.#apply(pulled);
+      if (this.#waitingBytes > waitingBytesMax) await this.#flush(false);
+      if (needsRows && this.#stored === undefined && this.#batchCount <= earlyBatches) return true;
+      this.moment = pulled.moment;
+      if (this.moment !== undefined) return true;
+    }
+  }
+
+  #apply({ serial, rows, removedIds, moment }: FeedBatch): void {
+    const reader = this.#reader;
+    const stored = this.#stored;
+    const bytes = bufferOf(rows);
+    for (const id of removedIds) this.#remove(id);
+    for (let i = 0; i < rows.ids.length; i += 1) {
+      const id = rows.ids[i]!;
+      this.#remove(id);
+      const isRead = reader.read(rows, bytes, i, stored === undefined || reader.hasLostCells ? -1 : stored.nextRow);
+      if (isRead) stored?.add(id);
+      const state = !isRead ? isUndecoded : rows.forms[i] === 'partial' ? isRow | isUndecoded : isRow;
+      this.#states = withRoomFor(id, this.#states);
+      this.#states[id] = state;
+      if (state & isUndecoded) this.#undecodedCount += 1;
+      const expiryMs = rows.expiriesMs[i]!;
+      if (!Number.isFinite(expiryMs)) continue;
+      this.#expiriesMs = withRoomFor(id, this.#expiriesMs);
+      this.#expiriesMs[id] = expiryMs;
+      this.#nextExpiryMs = Math.min(expiryMs, this.#nextExpiryMs);
+    }
+    if (moment !== undefined && moment.nowMs >= this.#nextExpiryMs) this.#expire(moment.nowMs);
+    if (stored !== undefined) this.#waitingBytes += bytes.length + (rows.ids.length + removedIds.length) * 64;
+    this.#received = serial;
+    this.#batchCount += 1;
+    reader.endBatch();
+    this.#checkCells();
+  }
+
+  #remove(id: number): void {
+    this.#reader.forget(id);
+    if (id >= this.#states.length) return;
+    const state = this.#states[id]!;
+    if (state & isRow) this.#stored?.remove(id);
+    if (state & isUndecoded) this.#undecodedCount -= 1;
+    this.#states[id] = 0;
+    if (id < this.#expiriesMs.length) this.#expiriesMs[id] = 0;
+  }
+
+  #expire(nowMs: number): void {
+    const expiriesMs = this.#expiriesMs;
+    let nextMs = Number.POSITIVE_INFINITY;
+    for (let id = 0; id < expiriesMs.length; id += 1) {
+      const expiryMs = expiriesMs[id]!;
+      if (expiryMs > nowMs) nextMs = Math.min(nextMs, expiryMs);
+      else if (expiryMs > 0) this.#remove(id);
+    }
+    this.#nextExpiryMs = nextMs;
+  }
+
+  async #flush(waits: boolean): Promise<void> {
+    const stored = this.#stored!;
+    this.#waitingBytes = 0;
+    try {
+      await stored.flush(this.#reader.columns);
+      if (waits) await stored.written();
+    } catch (error) {
+      this.dropRows();
+      throw error;
+    }
+  }
+}
+
+function bufferOf({ bytes }: RowBatch): Buffer {
+  return Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length);
+}

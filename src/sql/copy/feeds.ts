@@ -1,0 +1,58 @@
+import type { RowFeed, TableApi } from '../../table/api/table-api.ts';
+import type { Consistency } from '../../table/consistency.ts';
+import type { FeedReply, FeedRequest } from './messages.ts';
+
+/** Gives one statement its tables. */
+export interface Reach {
+  table(name: string): Promise<TableApi>;
+  consistency(name: string): Consistency;
+}
+
+interface OpenFeed {
+  readonly number: number;
+  readonly rows: RowFeed;
+  /** The call of a cancelled statement may still run when the next one comes. */
+  lastCall: Promise<unknown>;
+}
+
+/** Keeps the feeds of one child process in the node, one for each table. */
+export class Feeds {
+  readonly #feeds = new Map<string, OpenFeed>();
+  #count = 0;
+  #isClosed = false;
+
+  async answer(request: FeedRequest, reach: Reach): Promise<FeedReply> {
+    if (request.kind === 'open') return this.#open(request.table, reach);
+    const feed = this.#feeds.get(request.table);
+    if (feed?.number !== request.feed) return {};
+    const reply = feed.lastCall.then(async () =>
+      request.kind === 'pull'
+        ? { pulled: await feed.rows.pull(request.received, request.beginsPass) }
+        : { found: await feed.rows.find(request.key) },
+    );
+    const forget = (): void => {};
+    feed.lastCall = reply.then(forget, forget);
+    return reply;
+  }
+
+  /** Stops listening to all tables, because the child has ended. */
+  close(): void {
+    this.#isClosed = true;
+    for (const { rows } of this.#feeds.values()) rows.close();
+    this.#feeds.clear();
+  }
+
+  async #open(name: string, reach: Reach): Promise<FeedReply> {
+    const { feeds } = await reach.table(name);
+    await feeds.reach(reach.consistency(name));
+    if (this.#isClosed) return {};
+    let feed = this.#feeds.get(name);
+    const rows = feeds.open(feed?.rows);
+    if (rows !== feed?.rows) {
+      feed?.rows.close();
+      feed = { number: ++this.#count, rows, lastCall: Promise.resolve() };
+      this.#feeds.set(name, feed);
+    }
+    return { opened: { ...feeds.facts, feed: feed.number } };
+  }
+}

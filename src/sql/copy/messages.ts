@@ -1,0 +1,19 @@
+import type { FeedBatch, FeedFacts, Moment, RowBatch } from '../../table/api/table-api.ts';
+
+/** The child asks for rows. `open` waits for the statement's consistency, and names the feed for the other requests. */
+export type FeedRequest = { readonly table: string } & (
+  | { readonly kind: 'open' }
+  | { readonly kind: 'pull'; readonly feed: number; readonly received: number; readonly beginsPass: boolean }
+  | { readonly kind: 'find'; readonly feed: number; readonly key: string }
+);
+
+/** Has a member for each kind of request. That is undefined if the feed has ended, and the child has to open another. */
+export interface FeedReply {
+  /** A later feed of a table has a higher number. */
+  readonly opened?: (FeedFacts & { readonly feed: number }) | undefined;
+  readonly pulled?: FeedBatch | undefined;
+  readonly found?: { readonly rows: RowBatch; readonly moment: Moment } | undefined;
+}
+
+/** Asks the node on behalf of one statement. It rejects if the node throws or the statement is cancelled. */
+export type Ask = (request: FeedRequest) => Promise<FeedReply>;

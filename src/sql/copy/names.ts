@@ -1,0 +1,25 @@
+/** PostgreSQL cuts longer names, also in statements. */
+const nameBytesMax = 63;
+const systemColumns: readonly string[] = ['tableoid', 'cmax', 'xmax', 'cmin', 'xmin', 'ctid'];
+
+/** Returns a name for the column of each field. A field whose name is taken, or cannot be one, gets a number after it: `xmin_1`. */
+export function columnNames(fields: readonly string[], ownNames: readonly string[]): Map<string, string> {
+  const taken = new Set(['', ...systemColumns, ...ownNames]);
+  const names = new Map<string, string>();
+  const isValid = (field: string): boolean => cut(field, nameBytesMax) === field && !taken.has(field);
+  for (const field of fields.filter(isValid)) names.set(field, field);
+  for (const name of names.keys()) taken.add(name);
+  // In this order, a name does not depend on which row came first.
+  for (const field of fields.filter((each) => !names.has(each)).sort()) {
+    let name = cut(field, nameBytesMax);
+    for (let i = 1; taken.has(name); i += 1) name = `${cut(field, nameBytesMax - `_${i}`.length)}_${i}`;
+    names.set(field, name);
+    taken.add(name);
+  }
+  return names;
+}
+
+function cut(field: string, bytesMax: number): string {
+  const text = field.slice(0, nameBytesMax + 1).replace(/[\0\p{Surrogate}]/gu, '\ufffd');
+  return text.slice(0, new TextEncoder().encodeInto(text, new Uint8Array(bytesMax)).read);
+}

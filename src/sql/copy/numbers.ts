@@ -1,0 +1,111 @@
+import type { DeclaredDecimal } from '../../formats/declared.ts';
+import { isSameNumber, partsOf } from '../../formats/numbers.ts';
+import type { ColumnType } from './shape.ts';
+
+/** DuckDB's decimals have no more digits. */
+const digitsMax = 38;
+/** A double keeps every number with so many digits. */
+const doubleDigits = 15;
+/** A number with more digits after the point is likely to be a float, and no amount. */
+const amountScaleMax = 9;
+
+/** Learns which type holds all numbers of a column exactly. It only ever widens. */
+export class Numbers {
+  /** It is set when a number or a schema may have changed the `type`. The caller resets it. */
+  hasGrown = false;
+  #integerBits: 32 | 64 | 128 = 32;
+  /** The digits before the point that numbers have had, and that a schema allows. */
+  #wholeDigits = 0;
+  #declaredDigits = 0;
+  /** The digits after the point, as they are written and without zeros at their end. */
+  #scale = 0;
+  #neededScale = 0;
+  #areDoubles = true;
+  #areDecimals = false;
+
+  /** Whether the shortest text of a double is each of the numbers. */
+  get areDoubles(): boolean {
+    return this.#areDoubles;
+  }
+
+  get type(): ColumnType {
+    const whole = this.#wholeDigits;
+    if (this.#scale === 0 && this.#integerBits < 128) return this.#integerBits === 32 ? 'integer' : 'bigint';
+    const fits = whole + this.#neededScale <= digitsMax;
+    if (this.#areDoubles && (!fits || (this.#neededScale > amountScaleMax && !this.#areDecimals)))
+      return 'double precision';
+    if (!fits) return 'json';
+    const scale = Math.min(this.#scale, digitsMax - whole);
+    return `numeric(${Math.max(1, whole + scale, Math.min(this.#declaredDigits + scale, digitsMax))},${scale})`;
+  }
+
+  declare(type: 'long' | DeclaredDecimal): void {
+    this.#widen(type === 'long' ? 64 : 128, 0, type === 'long' ? 0 : type.scale, 0);
+    if (type === 'long') return;
+    this.#areDecimals = true;
+    this.#declaredDigits = Math.max(this.#declaredDigits, type.precision - type.scale);
+  }
+
+  /** Takes note of the number in `bytes[start, end)`. Returns `huge` if no type holds it, and `exponent` if it has one. */
+  see(bytes: Buffer, start: number, end: number): 'plain' | 'exponent' | 'huge' {
+    const first = bytes[start] === 0x2d ? start + 1 : start;
+    let point = end;
+    for (let at = first; at < end; at += 1) {
+      if (bytes[at]! > 0x39) return this.#seeUnusual(bytes.toString('latin1', start, end)) ? 'exponent' : 'huge';
+      if (bytes[at] === 0x2e) point = at;
+    }
+    const whole = bytes[first] === 0x30 ? 0 : point - first;
+    const scale = Math.max(0, end - point - 1);
+    let needed = scale;
+    while (needed > 0 && bytes[point + needed] === 0x30) needed -= 1;
+    if (whole + needed > digitsMax) return this.#seeUnusual(bytes.toString('latin1', start, end)) ? 'plain' : 'huge';
+    // No float is printed with a zero at its end, except for `1.0`.
+    if (scale > 1 && needed < scale && !this.#areDecimals) [this.#areDecimals, this.hasGrown] = [true, true];
+    if (whole + needed > doubleDigits && this.#areDoubles) this.#checkDouble(bytes.toString('latin1', start, end));
+    const isUnsure = scale === 0 && ((whole === 10 && this.#integerBits === 32) || whole === 19);
+    const bits = isUnsure
+      ? bitsOf(BigInt(bytes.toString('latin1', start, end)))
+      : whole < 11
+        ? 32
+        : whole < 19
+          ? 64
+          : 128;
+    this.#widen(bits, whole, scale, needed);
+    return 'plain';
+  }
+
+  /** Returns false if the number fits neither a decimal nor a double. */
+  #seeUnusual(text: string): boolean {
+    const { digits, exponent } = partsOf(text);
+    const [whole, scale] = [Math.max(0, exponent), Math.max(0, digits.length - exponent)];
+    if (whole + scale > digitsMax && !isDouble(text)) return false;
+    this.#checkDouble(text);
+    this.#widen(128, whole, scale, scale);
+    return true;
+  }
+
+  #checkDouble(text: string): void {
+    if (!this.#areDoubles || isDouble(text)) return;
+    this.#areDoubles = false;
+    this.hasGrown = true;
+  }
+
+  #widen(bits: 32 | 64 | 128, whole: number, scale: number, needed: number): void {
+    if (bits <= this.#integerBits && whole <= this.#wholeDigits && scale <= this.#scale && needed <= this.#neededScale)
+      return;
+    if (bits > this.#integerBits) this.#integerBits = bits;
+    this.#wholeDigits = Math.max(whole, this.#wholeDigits);
+    this.#scale = Math.max(scale, this.#scale);
+    this.#neededScale = Math.max(needed, this.#neededScale);
+    this.hasGrown = true;
+  }
+}
+
+function isDouble(text: string): boolean {
+  const number = Number(text);
+  return Number.isFinite(number) && isSameNumber(text, String(number));
+}
+
+function bitsOf(integer: bigint): 32 | 64 | 128 {
+  return BigInt.asIntN(32, integer) === integer ? 32 : BigInt.asIntN(64, integer) === integer ? 64 : 128;
+}

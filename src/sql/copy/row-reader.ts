@@ -1,0 +1,263 @@
+import type { DeclaredFields } from '../../formats/declared.ts';
+import {
+  type Document,
+  documentOf,
+  firstItem,
+  isValid,
+  itemAfter,
+  missing,
+  openBrace,
+  skipSpace,
+  skipString,
+  skipValue,
+  valueAfter,
+} from '../../formats/json/bytes.ts';
+import { rootOf, shown } from '../../formats/query/path.ts';
+import { FieldType } from '../../formats/query/types/field-type.ts';
+import { getOrAdd } from '../../runtime/maps.ts';
+import type { FeedFacts, RowBatch } from '../../table/api/table-api.ts';
+import { Cells } from './cells.ts';
+import { Column, type ColumnListener, jsonOf } from './column.ts';
+import { columnNames } from './names.ts';
+import type { ColumnType } from './shape.ts';
+
+/** A column as DuckDB gets it. */
+export interface ReadColumn {
+  /** It is empty if the cells only serve the `valueSql` of another column. */
+  readonly name: string;
+  readonly storedName: string;
+  readonly type: ColumnType;
+  /** They are absent if `valueSql` needs none of its own. */
+  readonly cells?: Cells;
+  /** Makes the value from the cells of the columns, which go by their stored names. By default, it casts its own cell. */
+  readonly valueSql?: string;
+}
+
+/** PostgreSQL allows 1,600 columns. */
+export const fieldsMax = 1_500;
+/** Within a batch, more fields may compete for them. */
+const candidatesMax = 20_000;
+/** With too many fields, only those keep their columns that this share of the rows has. */
+const commonShare = 0.01;
+const yearTenThousandMs = 253_402_300_800_000;
+const recordName = Buffer.from('"$record"');
+const bytesSchema: DeclaredFields = new Map();
+
+/** Has the columns for the members of `$record`, and whether each exists even if no row has the member. */
+const recordColumns: ReadonlyMap<string, readonly [name: string, type?: 'text' | 'nested']> = new Map([
+  ['key', ['_record_key', 'text']],
+  ['headers', ['_headers', 'nested']],
+  ['headerValues', ['_header_values']],
+  ['type', ['_type']],
+]);
+
+/** Reads the rows of one table. It learns their columns, and makes their cells on request. */
+export class RowReader implements ColumnListener {
+  /** It is set when the cells that were made so far are of no more use. The caller resets it. */
+  hasLostCells = false;
+  readonly #facts: FeedFacts;
+  readonly #fields = new Map<string, Column>();
+  /** Has the columns for the members of `$record`, and for the `value` that is no object. */
+  readonly #members = new Map<string, Column>();
+  readonly #own = { key: new Cells(), partition: new Cells(), offset: new Cells(), time: new Cells() };
+  /** Has the fields without a column, once there are too many. */
+  #rest: Cells | undefined;
+  readonly #rareKinds = new Map<number, [column: Column, kind: number][]>();
+  #first: Column | undefined;
+  #schema: DeclaredFields | undefined;
+  #columnCount = 0;
+  #rowSerial = 0;
+  #id = 0;
+
+  constructor(facts: FeedFacts) {
+    this.#facts = facts;
+    for (const [member, [, type]] of facts.hasRecords ? recordColumns : [])
+      if (type !== undefined) this.#member(member).declare(new Map(), type);
+  }
+
+  get columns(): ReadColumn[] {
+    const { key, partition, offset, time } = this.#own;
+    const names = this.#names();
+    const of = (column: Column | undefined, name: string): ReadColumn[] =>
+      column === undefined ? [] : [{ name, storedName: column.storedName, type: column.type, cells: column.cells }];
+    const timeSql = 'make_timestamptz(1000 * try_cast(ms as bigint))';
+    const { hasRecords } = this.#facts;
+    return [
+      ...[...this.#fields].flatMap(([field, column]) => of(column, names.get(field)!)),
+      ...(this.#rest ? [{ name: '_rest', storedName: 'rest', type: 'json', cells: this.#rest } as const] : []),
+      ...of(this.#members.get('value'), '_value'),
+      { name: '_key', storedName: 'k', type: 'text', cells: key },
+      { name: '_version', storedName: 'v', type: 'text', valueSql: "p || '-' || o" },
+      { name: '_timestamp', storedName: 'ms', type: 'timestamptz', cells: time, valueSql: timeSql },
+      { name: hasRecords ? '_partition' : '', storedName: 'p', type: 'integer', cells: partition },
+      { name: hasRecords ? '_offset' : '', storedName: 'o', type: 'bigint', cells: offset },
+      ...[...recordColumns].flatMap(([member, [name]]) => of(this.#members.get(member), name)),
+    ];
+  }
+
+  /** Tells of columns that have another name or type than users expect. */
+  noticesFor(table: string): string[] {
+    const names = this.#names();
+    const notices = [...names]
+      .filter(([field, name]) => !field.startsWith(name))
+      .map(([field, name]) => `The field ${shown(field)} of "${table}" is the column "${name}".`);
+    for (const column of [...this.#fields.values(), ...this.#members.values()]) {
+      const { field, type, whyWidened } = column;
+      if (whyWidened === undefined) continue;
+      const name = this.#fields.get(field) === column ? names.get(field) : (recordColumns.get(field)?.[0] ?? '_value');
+      notices.push(`The column "${name}" of "${table}" has the type ${type}, because ${whyWidened}.`);
+    }
+    if (this.#rest) notices.push(`"${table}" has too many fields, so the rare ones are in the column "_rest".`);
+    return notices;
+  }
+
+  /** Reads the batch's row `i`, and makes its cells those of `row` unless that is negative. Returns false if it is no JSON. */
+  read(batch: RowBatch, bytes: Buffer, i: number, row: number): boolean {
+    const form = batch.forms[i]!;
+    const start = batch.keyEnds[i]!;
+    const end = batch.valueEnds[i]!;
+    const schema = form === 'bytes' ? bytesSchema : batch.schemas[i];
+    let document: Document = { bytes, start: skipSpace(bytes, start, end), end, isTyped: form !== 'stored' };
+    if (form === 'undecoded' || (form === 'stored' && !isValid(document))) return false;
+    this.#id = batch.ids[i]!;
+    this.#rowSerial += 1;
+    if (schema !== undefined && schema !== this.#schema) this.declare(schema);
+    if (form === 'text' || form === 'bytes')
+      document = documentOf(JSON.stringify(bytes.toString(form === 'text' ? 'utf8' : 'base64', start, end)));
+    if (form === 'bytes') this.#member('value').declare(bytesSchema, 'bytes');
+    const root = rootOf(document);
+    if (root.bytes[root.start] === openBrace) this.#readFields(root, schema, row);
+    else this.#member('value').take(root, root.start, skipValue(root.bytes, root.start, root.end), schema, row);
+    if (row < 0) return true;
+    const { key, partition, offset, time } = this.#own;
+    const timeMs = batch.timestampsMs[i]!;
+    key.put(row, bytes, i === 0 ? 0 : batch.valueEnds[i - 1]!, start);
+    partition.putInteger(row, batch.partitions[i]!);
+    offset.putInteger(row, batch.offsets[i]!);
+    if (timeMs >= 0 && timeMs < yearTenThousandMs) time.putInteger(row, timeMs);
+    return true;
+  }
+
+  /** Gives each field of the schema a column. */
+  declare(schema: DeclaredFields): void {
+    this.#schema = schema;
+    for (const [field, type] of schema) this.#field(field)?.declare(schema, type);
+  }
+
+  /** Takes the columns of rare fields away if there are too many. */
+  endBatch(): void {
+    if (this.#fields.size <= fieldsMax) return;
+    const all = [...this.#fields.values()].sort((a, b) => b.rowCount - a.rowCount);
+    for (const [i, column] of all.entries()) {
+      if (i >= fieldsMax || column.rowCount < commonShare * this.#rowSerial) this.#fields.delete(column.field);
+      column.next = undefined;
+    }
+    this.#first = undefined;
+    this.#rest = new Cells();
+    this.lostCells();
+  }
+
+  /** The row with this id is gone, or is about to be read again. */
+  forget(id: number): void {
+    const found = this.#rareKinds.get(id);
+    if (found === undefined) return;
+    for (const [column, kind] of found) column.forget(kind);
+    this.#rareKinds.delete(id);
+  }
+
+  forgetRows(): void {
+    this.#rareKinds.clear();
+    for (const column of [...this.#fields.values(), ...this.#members.values()]) column.forgetRows();
+  }
+
+  /** See `Column.narrow`. */
+  narrow(): void {
+    for (const column of [...this.#fields.values(), ...this.#members.values()]) column.narrow();
+  }
+
+  foundRare(column: Column, kind: number): void {
+    getOrAdd(this.#rareKinds, this.#id, () => []).push([column, kind]);
+  }
+
+  lostCells(): void {
+    this.hasLostCells = true;
+  }
+
+  #names(): Map<string, string> {
+    const ofRecords = ['_partition', '_offset', ...[...recordColumns.values()].map(([name]) => name)];
+    const own = ['_rest', '_value', '_key', '_version', '_timestamp', ...(this.#facts.hasRecords ? ofRecords : [])];
+    return columnNames([...this.#fields.keys()], own);
+  }
+
+  #readFields(document: Document, schema: DeclaredFields | undefined, row: number): void {
+    const { bytes, end } = document;
+    let previous: Column | undefined;
+    let rest = '';
+    for (let at = firstItem(bytes, document.start, end); at !== missing; ) {
+      // Most rows have the same fields in the same order.
+      let column = previous === undefined ? this.#first : previous.next;
+      const isExpected = column !== undefined && beginsWith(bytes, at, column.writtenName!);
+      const nameEnd = isExpected ? at + column!.writtenName!.length : skipString(bytes, at, end);
+      const start = valueAfter(bytes, nameEnd, end);
+      const valueEnd = skipValue(bytes, start, end);
+      if (!isExpected && this.#facts.hasRecords && beginsWith(bytes, at, recordName)) {
+        this.#readRecord(document, start, row);
+        column = undefined;
+      } else if (!isExpected) {
+        column = this.#field(JSON.parse(bytes.toString('utf8', at, nameEnd)) as string);
+        if (column === undefined) rest += row < 0 ? '' : `,${jsonOf(document, at, valueEnd)}`;
+        else {
+          column.writtenName ??= Buffer.from(bytes.subarray(at, nameEnd));
+          if (previous === undefined) this.#first = column;
+          else previous.next = column;
+        }
+      }
+      // The first of two members with one name counts, as in queries.
+      if (column !== undefined && column.lastRow !== this.#rowSerial) {
+        column.lastRow = this.#rowSerial;
+        column.rowCount += 1;
+        column.take(document, start, valueEnd, schema, row);
+      }
+      previous = column ?? previous;
+      at = itemAfter(bytes, valueEnd, end);
+    }
+    if (rest !== '') this.#rest?.putText(row, `{${rest.slice(1)}}`);
+  }
+
+  #readRecord(document: Document, start: number, row: number): void {
+    const { bytes, end } = document;
+    for (let at = firstItem(bytes, start, end); at !== missing; ) {
+      const nameEnd = skipString(bytes, at, end);
+      const member = bytes.toString('latin1', at + 1, nameEnd - 1);
+      const from = valueAfter(bytes, nameEnd, end);
+      const to = skipValue(bytes, from, end);
+      const hasColumn = recordColumns.has(member) || (member === 'value' && bytes[from] !== 0x6e);
+      if (hasColumn) this.#member(member).take(document, from, to, undefined, row);
+      at = itemAfter(bytes, to, end);
+    }
+  }
+
+  /** Returns undefined if the field gets no column. */
+  #field(field: string): Column | undefined {
+    const fields = this.#fields;
+    const hasRoom = this.#rest ? fields.size < fieldsMax && this.#schema?.has(field) : fields.size < candidatesMax;
+    // Cells for so many columns would take much memory before the batch ends.
+    if (fields.size > fieldsMax) this.lostCells();
+    return hasRoom ? getOrAdd(fields, field, () => this.#newColumn(field, field)) : fields.get(field);
+  }
+
+  #member(member: string): Column {
+    return getOrAdd(this.#members, member, () => this.#newColumn(member, `$record.${member}`));
+  }
+
+  #newColumn(field: string, path: string): Column {
+    const { types } = this.#facts;
+    const setting = Object.hasOwn(types, path) ? new FieldType(types[path]!) : undefined;
+    return new Column(field, `f${++this.#columnCount}`, setting, this);
+  }
+}
+
+function beginsWith(bytes: Buffer, start: number, prefix: Buffer): boolean {
+  for (let i = 0; i < prefix.length; i += 1) if (bytes[start + i] !== prefix[i]) return false;
+  return true;
+}

@@ -1,0 +1,149 @@
+import { blobValue, type DuckDBConnection, type DuckDBInstance } from '@duckdb/node-api';
+import { Cells, cellsSql, valueSql } from './cells.ts';
+import { isExact } from './column.ts';
+import type { ReadColumn } from './row-reader.ts';
+import { type ColumnType, storedType } from './shape.ts';
+
+/** DuckDB keeps deleted rows, so a table is made again once they outnumber the others by so many. */
+const deletedRowsSlack = 50_000;
+
+let relationCount = 0;
+
+/** Returns a query for the rows in the columns' cells, which it takes. The result has the stored names of the columns that have a name. */
+export function takeRows(columns: readonly ReadColumn[], count: number, condition = 'true') {
+  const inputs = columns.filter(({ cells }) => cells !== undefined);
+  const blobs = inputs.map(({ storedName }, i) => `$${i + 1}::blob ${storedName}`);
+  const cells = inputs.map(({ storedName }) => `${cellsSql(storedName)} ${storedName}`);
+  const values = named(columns).map((each) => `${each.valueSql ?? valueSql(each.storedName, each.type)}`);
+  return {
+    sql: `select ${values} from (select ${cells} from (select ${blobs})) where ${condition}`,
+    parameters: inputs.map((column) => blobValue(column.cells!.take(count))),
+  };
+}
+
+export function named(columns: readonly ReadColumn[]): ReadColumn[] {
+  return columns.filter(({ name }) => name !== '');
+}
+
+/** Keeps the rows of one table in DuckDB. Changes wait until `flush`. */
+export class StoredRows {
+  /** Names a view with the columns `c1`, `c2` and so on. */
+  readonly relation = `copy${++relationCount}`;
+  readonly #table = `${this.relation}_rows`;
+  readonly #connection: Promise<DuckDBConnection>;
+  /** The types that DuckDB has by the stored names, or will have after the writes that are under way. */
+  #types: Map<string, ColumnType> | undefined;
+  /** The ids of the rows that wait, by their numbers. An id is -1 if its row has changed again. */
+  #addedIds: number[] = [];
+  readonly #addedRows = new Map<number, number>();
+  #removedIds: number[] = [];
+  #rowCount = 0;
+  #deletedCount = 0;
+  #writing: Promise<void> = Promise.resolve();
+
+  constructor(instance: DuckDBInstance) {
+    this.#connection = instance.connect();
+  }
+
+  /** The number of the next row, for its cells. */
+  get nextRow(): number {
+    return this.#addedIds.length;
+  }
+
+  /** The row `nextRow` has got its cells. */
+  add(id: number): void {
+    this.#addedRows.set(id, this.#addedIds.push(id) - 1);
+  }
+
+  /** The id must have a row. */
+  remove(id: number): void {
+    const row = this.#addedRows.get(id);
+    if (row === undefined) this.#removedIds.push(id);
+    else this.#addedIds[row] = -1;
+    this.#addedRows.delete(id);
+  }
+
+  /** Waits for the previous write, and begins one with all changes that wait. */
+  async flush(columns: readonly ReadColumn[]): Promise<void> {
+    await this.written();
+    this.#writing = this.#write(this.#statements(columns));
+    // The next call of `written` gets the error.
+    this.#writing.catch(() => {});
+  }
+
+  /** Rejects if a write has failed. The rows are of no use then. */
+  written(): Promise<void> {
+    return this.#writing;
+  }
+
+  /** Frees the rows as soon as no statement reads them. */
+  async drop(): Promise<void> {
+    await this.#writing.catch(() => {});
+    const connection = await this.#connection;
+    try {
+      await connection.run(`drop view if exists ${this.relation}; drop table if exists ${this.#table}`);
+    } finally {
+      connection.closeSync();
+    }
+  }
+
+  async #write(statements: readonly Parameters<DuckDBConnection['run']>[]): Promise<void> {
+    const connection = await this.#connection;
+    for (const statement of statements) await connection.run(...statement);
+  }
+
+  #statements(given: readonly ReadColumn[]): Parameters<DuckDBConnection['run']>[] {
+    const table = this.#table;
+    const [added, removed] = [this.#addedIds, this.#removedIds];
+    const statements = this.#reshaping(named(given)).map((sql): Parameters<DuckDBConnection['run']> => [sql]);
+    if (removed.length > 0) {
+      const ids = `select ${cellsSql('ids')}::integer from (select $1::blob ids)`;
+      const range = `${removed.reduce((a, b) => Math.min(a, b))} and ${removed.reduce((a, b) => Math.max(a, b))}`;
+      const sql = `delete from ${table} where id between ${range} and id in (${ids})`;
+      statements.push([sql, [blobValue(cellsOf(removed).take(removed.length))]]);
+    }
+    this.#rowCount -= removed.length;
+    this.#deletedCount += removed.length;
+    if (this.#deletedCount > this.#rowCount + deletedRowsSlack) {
+      statements.push([`create or replace table ${table} as from ${table}`]);
+      this.#deletedCount = 0;
+    }
+    if (added.length > 0) {
+      const columns = [...given, { name: 'id', storedName: 'id', type: 'integer', cells: cellsOf(added) } as const];
+      const condition = this.#addedRows.size < added.length ? 'try_cast(id as integer) is not null' : undefined;
+      const { sql, parameters } = takeRows(columns, added.length, condition);
+      statements.push([`insert into ${table} (${named(columns).map((each) => each.storedName)}) ${sql}`, parameters]);
+    }
+    this.#rowCount += this.#addedRows.size;
+    [this.#addedIds, this.#removedIds] = [[], []];
+    this.#addedRows.clear();
+    return statements;
+  }
+
+  /** Returns the statements that give the table these columns. A column changes its type only if it is a number or all NULL. */
+  #reshaping(columns: readonly ReadColumn[]): string[] {
+    const table = this.#table;
+    const types = this.#types;
+    const definition = ({ storedName, type }: ReadColumn): string => `${storedName} ${storedType(type)}`;
+    const changed = columns.filter(({ storedName, type }) => types?.get(storedName) !== type);
+    if (changed.length === 0) return [];
+    this.#types = new Map(columns.map(({ storedName, type }) => [storedName, type]));
+    const view = `create or replace view ${this.relation} as select ${columns.map(({ storedName }, i) => `${storedName} c${i + 1}`)} from ${table}`;
+    if (types === undefined) return [`create table ${table} (id integer, ${columns.map(definition)})`, view];
+    const alter = (column: ReadColumn): string => {
+      const { storedName: name, type } = column;
+      const before = types.get(name);
+      if (before === undefined) return `alter table ${table} add column ${definition(column)}`;
+      // DuckDB's own cast of a decimal may miss the nearest double.
+      const value = !isExact(before) ? 'null' : isExact(type) ? name : `${name}::text`;
+      return `alter table ${table} alter ${name} type ${storedType(type)} using (${value})::${storedType(type)}`;
+    };
+    return [...changed.map(alter), view];
+  }
+}
+
+function cellsOf(ids: readonly number[]): Cells {
+  const cells = new Cells();
+  for (const [row, id] of ids.entries()) if (id >= 0) cells.putInteger(row, id);
+  return cells;
+}

@@ -1,0 +1,305 @@
+import { attempt } from '../../formats/codec.ts';
+import { awaitSchema } from '../../formats/query/documents.ts';
+import { type TypeList, typeListOf } from '../../formats/query/types/types.ts';
+import { BitacoraError } from '../../runtime/errors.ts';
+import { nextQueryTurn, WorkBudget } from '../../runtime/turns.ts';
+import type { EntryCursor } from '../../store/entry-layout.ts';
+import { IdSet } from '../../store/id-set.ts';
+import type { Rows } from '../../store/rows.ts';
+import { type Consistency, local, timed } from '../consistency.ts';
+import { rowOf } from '../query/search.ts';
+import type { Table } from '../table.ts';
+import type { View } from '../view.ts';
+import { ApiGroup } from './api-group.ts';
+import { BatchWriter, type Lacking, type RowBatch, type StoredRow, shownKey } from './row-batch.ts';
+
+/** Holds what a reader has to know of a table besides its rows. */
+export interface FeedFacts {
+  readonly hasRecords: boolean;
+  readonly types: TypeList;
+  /** See `RecordWindow.completeSince`. */
+  readonly completeSince: string | undefined;
+  /** Lists the fields that have had Debezium's placeholder. */
+  readonly unavailable: readonly string[];
+}
+
+export interface Moment {
+  readonly positions: readonly number[];
+  /** The reader has to drop the rows that have expired by this time. */
+  readonly nowMs: number;
+}
+
+export interface FeedBatch {
+  /** The reader names it in its next pull. */
+  readonly serial: number;
+  /** Each row replaces the one with its id. */
+  readonly rows: RowBatch;
+  readonly removedIds: readonly number[];
+  /** It is set in the last batch of a pass. The reader then has the table as it was at this moment. */
+  readonly moment: Moment | undefined;
+}
+
+/** A copy of a row, or of its absence, at the moment of the pass. */
+type Saved = readonly [id: number, row?: StoredRow, contentType?: string | undefined];
+
+const sliceMs = 4;
+/** A batch ends at the first of these limits. */
+const batchBytesMax = 1024 * 1024;
+const batchIdsMax = 8_192;
+const batchSlicesMax = 64;
+/** A pass gives up its moment if more than this changes ahead of it. */
+const savedBytesMax = 16 * 1024 * 1024;
+const savedRowBytes = 256;
+
+/** Feeds the rows that the client may read to somebody who keeps a copy of them. */
+export class FeedApi extends ApiGroup {
+  /** Waits until memory is as `asked`. Rejects as a query does. */
+  async reach(asked: Consistency): Promise<void> {
+    const { table } = this;
+    this.rights.checkAny('read');
+    if (table.shard !== undefined) {
+      const detail = `SQL needs all rows of "${table.name}" on one node, but this node has SHARD and keeps only a part of them. Ask a node without SHARD, or use a query.`;
+      throw new BitacoraError('parameter_invalid', detail);
+    }
+    const consistency = timed(asked, table);
+    await table.scanHere(consistency, 'bytes');
+    await table.keys.whole(consistency.deadline);
+  }
+
+  /** Returns `earlier` if that can go on, and else a new feed, which the caller has to close. Call `reach` first. */
+  open(earlier: RowFeed | undefined): RowFeed {
+    const { table } = this;
+    const view = this.rights.view('read');
+    // Memory may have been cleared since the wait.
+    table.keys.scan().check();
+    return earlier?.serves(table, view) ? earlier : new RowFeed(table, view);
+  }
+
+  get facts(): FeedFacts {
+    const { kind, format, completeSince, replica } = this.table;
+    return {
+      hasRecords: kind.hasRecords ?? false,
+      types: typeListOf(format.value.types) ?? {},
+      completeSince,
+      // The counts are those of all keys.
+      unavailable: this.rights.view('read').isPrivate ? [] : Object.keys(replica.unavailable.counts ?? {}),
+    };
+  }
+}
+
+/**
+ * Hands out rows in passes: first all, and then those that have changed. A write only marks its id. A pass shows the table as it was when
+ * the pass began, because the feed saves a row that changes before its turn. Calls must not overlap.
+ */
+export class RowFeed {
+  /** It is undefined once the feed has ended, because any row may have changed. */
+  #table: Table | undefined;
+  readonly #view: View;
+  readonly #stopListening: () => void;
+  readonly #hadMixedKeys: boolean | undefined;
+  /** The ids that have changed since the pass began. */
+  readonly #changed = new IdSet();
+  /** The ids that the pass has yet to look at. None is below `#next`. */
+  readonly #due = new IdSet();
+  #next = 0;
+  /** The ids that the reader may have. It learns of no others. */
+  #sent = new IdSet();
+  #saved: Saved[] = [];
+  #savedBytes = 0;
+  /** It is undefined if the pass has given it up. Another pass follows then. */
+  #moment: Moment | undefined;
+  /** The last batch, which may not have arrived, and the serial of the one before. */
+  #last = { serial: 0, after: 0, ids: [] as number[] };
+
+  constructor(table: Table, view: View) {
+    const { finder } = table.keys;
+    const close = (): void => this.close();
+    this.#table = table;
+    this.#view = view;
+    this.#hadMixedKeys = finder?.values.isMixed;
+    this.#stopListening = table.store.listeners.add({
+      rowChanging: (id) => void (this.#due.delete(id) && this.#save(id, this.#rowOf(id))),
+      rowChanged: (id) => {
+        this.#changed.add(id);
+        // The id is that of a new key.
+        if (this.#due.delete(id)) this.#save(id, undefined);
+      },
+      // The index of keys begins again if their schemas change.
+      keysChanged: () => void (finder!.index.isBuilt || finder!.values.areUnique || close()),
+      ...{ invalidated: close, cleared: close, withdrawn: close },
+    });
+  }
+
+  serves(table: Table, view: View): boolean {
+    return this.#isOpen() && table === this.#table && view.name === this.#view.name;
+  }
+
+  close(): void {
+    this.#stopListening();
+    this.#table = undefined;
+    this.#next = Number.POSITIVE_INFINITY;
+    this.#giveUpMoment();
+  }
+
+  /**
+   * Returns the batch after the one with the serial `received`, or the first of all rows if that is 0. With `beginsPass`, the pass takes
+   * the present moment. Returns undefined if the feed has ended. Rejects with `schema_unavailable` or `not_caught_up`.
+   */
+  async pull(received: number, beginsPass: boolean): Promise<FeedBatch | undefined> {
+    const last = this.#last;
+    const isInStep = received === last.serial && received > 0;
+    if (!isInStep && received !== last.after && received > 0) this.close();
+    if (!this.#isOpen()) return undefined;
+    if (received === 0) this.#markAll();
+    else if (!isInStep) for (const id of last.ids) for (const set of [this.#changed, this.#sent]) set.add(id);
+    this.#last = { serial: last.serial + 1, after: received, ids: [] };
+    const { serial, ids } = this.#last;
+    if (beginsPass || !isInStep || (this.#moment === undefined && this.#isDone())) await this.#beginPass();
+    if (!this.#isOpen()) return undefined;
+    const { format, clock } = this.#table!;
+    const writer = new BatchWriter(format);
+    const removedIds: number[] = [];
+    const hasRoom = (): boolean => writer.byteLength < batchBytesMax && ids.length < batchIdsMax && !this.#isDone();
+    for (let slices = 0; slices < batchSlicesMax; slices += 1) {
+      const budget = new WorkBudget(clock, sliceMs);
+      let lacking: Lacking | undefined;
+      for (let goesOn = true; goesOn && lacking === undefined && hasRoom(); ) {
+        const before = writer.byteLength;
+        lacking = this.#step(writer, removedIds);
+        // A look at the clock takes longer than passing over an id without a row.
+        if (writer.byteLength > before || this.#next % 256 === 0)
+          goesOn = budget.spend(256 + writer.byteLength - before);
+      }
+      if (lacking === undefined && !hasRoom()) break;
+      await (lacking === undefined ? nextQueryTurn() : awaitSchema(...lacking));
+      if (!this.#isOpen()) return undefined;
+    }
+    if (!this.#isOpen()) return undefined;
+    return { serial, rows: writer.batch, removedIds, moment: this.#isDone() ? this.#moment : undefined };
+  }
+
+  /** Returns the rows whose keys `shownKey` shows as this text, whatever passes have sent. Returns undefined if the feed has ended. */
+  async find(text: string): Promise<{ readonly rows: RowBatch; readonly moment: Moment } | undefined> {
+    for (await this.#awaitKeys(); this.#isOpen(); await this.#awaitKeys()) {
+      const { store, format } = this.#table!;
+      const moment = this.#now();
+      const writer = new BatchWriter(format);
+      const ids = this.#keysMeantBy(text).flatMap((key) => store.keysWithHash(store.hashOf(key, 0, key.length), 0));
+      let lacking: Lacking | undefined;
+      for (const id of new Set(ids.map((each) => each.id))) {
+        const entry = rowOf(store.rows!, this.#view, id, moment.nowMs);
+        if (entry === undefined || shownKey(format.key, entry.keyText) !== text) continue;
+        this.#sent.add(id);
+        lacking ??= writer.add(id, entry, typeOf(entry));
+      }
+      if (lacking === undefined) return { rows: writer.batch, moment };
+      await awaitSchema(...lacking);
+    }
+    return undefined;
+  }
+
+  #keysMeantBy(text: string): Buffer[] {
+    const { keys } = this.#table!;
+    const { finder } = keys;
+    const bytes = Buffer.from(text);
+    const asShown = [bytes, Buffer.from(text, 'base64')];
+    if (finder === undefined || finder.values.areUnique)
+      return [...asShown, attempt(() => keys.bytesOf({ text: bytes })) ?? bytes];
+    const { exact, short } = finder.values.meanings(bytes);
+    return [...asShown, ...[...exact, ...short].flatMap((value) => finder.spellings(value)[0]?.key ?? [])];
+  }
+
+  /** Keys that are strings are shown in another way once the table also has other keys. */
+  #isOpen(): boolean {
+    if (this.#table?.keys.finder?.values.isMixed !== this.#hadMixedKeys) this.close();
+    return this.#table !== undefined;
+  }
+
+  get #rows(): Rows {
+    return this.#table!.store.rows!;
+  }
+
+  #now(): Moment {
+    const { replica, clock } = this.#table!;
+    return { positions: [...replica.positions], nowMs: clock.nowMs() };
+  }
+
+  #markAll(): void {
+    this.#changed.takeAll(new IdSet(Buffer.alloc(Math.ceil(this.#rows.idEnd / 8), 0xff)));
+    this.#sent = new IdSet();
+  }
+
+  /** Without all keys in their index, nobody knows which spelling of a key is current. */
+  async #awaitKeys(): Promise<void> {
+    if (this.#table === undefined) return;
+    const { keys } = this.#table;
+    const { deadline } = timed(local, this.#table);
+    while (this.#table && keys.finder?.haveSpellings && !keys.finder.isWhole) await keys.whole(deadline);
+  }
+
+  async #beginPass(): Promise<void> {
+    this.#giveUpMoment();
+    await this.#awaitKeys();
+    if (!this.#isOpen()) return;
+    this.#due.takeAll(this.#changed);
+    this.#next = 0;
+    this.#moment = this.#now();
+  }
+
+  /** The next pass has the rows that were saved, since they have changed. */
+  #giveUpMoment(): void {
+    [this.#moment, this.#saved, this.#savedBytes] = [undefined, [], 0];
+  }
+
+  #isDone(): boolean {
+    if (Number.isFinite(this.#next)) this.#next = this.#due.firstFrom(this.#next);
+    return this.#saved.length === 0 && !Number.isFinite(this.#next);
+  }
+
+  #rowOf(id: number): EntryCursor | undefined {
+    return rowOf(this.#rows, this.#view, id, this.#moment?.nowMs ?? 0);
+  }
+
+  #save(id: number, entry: EntryCursor | undefined): void {
+    if (this.#moment === undefined) return;
+    if (entry === undefined) this.#keep([id]);
+    else {
+      const { keyText, valueStart, valueEnd, partition, offset, timestampMs, droppableAtMs } = entry;
+      const bytes = Buffer.from(entry.chunk.bytes.subarray(valueStart, valueEnd));
+      const row = { keyText, valueStart: 0, valueEnd: bytes.length, partition, offset, timestampMs, droppableAtMs };
+      this.#keep([id, { ...row, chunk: { bytes } }, typeOf(entry)]);
+    }
+  }
+
+  #keep(saved: Saved): void {
+    this.#saved.push(saved);
+    this.#savedBytes += bytesOf(saved);
+    if (this.#savedBytes > savedBytesMax && this.#saved.length > 1) this.#giveUpMoment();
+  }
+
+  /** Adds one row or removal to the batch. Saved rows go first, so that they do not pile up. */
+  #step(writer: BatchWriter, removedIds: number[]): Lacking | undefined {
+    const saved = this.#saved.at(-1);
+    const id = saved?.[0] ?? this.#next;
+    const entry = saved === undefined ? this.#rowOf(id) : undefined;
+    const row = entry ?? saved?.[1];
+    const lacking = row && writer.add(id, row, entry ? typeOf(entry) : saved![2]);
+    // Decoding ends the feed if it shows that a schema has changed.
+    if (lacking !== undefined || this.#table === undefined) return lacking;
+    if (saved === undefined) this.#due.delete(id);
+    else this.#savedBytes -= bytesOf(this.#saved.pop()!);
+    if (row !== undefined) this.#sent.add(id);
+    else if (this.#sent.delete(id)) removedIds.push(id);
+    else return undefined;
+    this.#last.ids.push(id);
+    return undefined;
+  }
+}
+
+function bytesOf([, row]: Saved): number {
+  return savedRowBytes + (row === undefined ? 0 : row.keyText.length + row.valueEnd);
+}
+
+function typeOf({ chunk, hasContentType, contentTypeStart, contentTypeEnd }: EntryCursor): string | undefined {
+  return hasContentType ? chunk.bytes.toString('latin1', contentTypeStart, contentTypeEnd) : undefined;
+}

@@ -1,0 +1,120 @@
+import { isUtf8 } from 'node:buffer';
+import type { DeclaredFields } from '../../formats/declared.ts';
+import type { Bytes, Format, TableFormat } from '../../formats/format.ts';
+import { type Document, documentOf, openBrace } from '../../formats/json/bytes.ts';
+import { DocumentReader, isJson } from '../../formats/query/documents.ts';
+import { isUndecoded } from '../../formats/records/undecoded.ts';
+import type { EntryCursor } from '../../store/entry-layout.ts';
+
+/**
+ * Says what the bytes of a row's value are:
+ *
+ * - `stored`: they should be JSON, but nobody has checked that.
+ * - `typed`: they are JSON as `Documents.comparable` makes it.
+ * - `partial`: they are the typed JSON of a record whose own value cannot be decoded.
+ * - `text`, `bytes`: they are a value of that format which is no JSON object.
+ * - `undecoded`: there are none, because the value cannot be decoded.
+ */
+export type RowForm = 'stored' | 'typed' | 'partial' | 'text' | 'bytes' | 'undecoded';
+
+/** Holds rows as plain data, with one item for each row in each list. */
+export interface RowBatch {
+  readonly ids: number[];
+  readonly forms: RowForm[];
+  readonly schemas: (DeclaredFields | undefined)[];
+  readonly partitions: number[];
+  readonly offsets: number[];
+  readonly timestampsMs: number[];
+  /** An item is infinite if its row never expires. */
+  readonly expiriesMs: number[];
+  /** In `bytes`, each row has the text of its key and then its value. The next row follows at once. */
+  readonly keyEnds: number[];
+  readonly valueEnds: number[];
+  readonly bytes: Uint8Array;
+}
+
+/** A row whose stored value is `chunk.bytes[valueStart, valueEnd)`. */
+export type StoredRow = Pick<
+  EntryCursor,
+  'keyText' | 'valueStart' | 'valueEnd' | 'partition' | 'offset' | 'timestampMs' | 'droppableAtMs'
+> & { readonly chunk: { readonly bytes: Buffer } };
+
+/** Names bytes whose schema has to be fetched first. */
+export type Lacking = readonly [format: Format, bytes: Bytes];
+
+const noBytes = Buffer.alloc(0);
+const keyOpening = '"key":"';
+
+/** Decodes rows into a batch. */
+export class BatchWriter {
+  readonly #format: TableFormat;
+  readonly #reader: DocumentReader;
+  readonly #lists: Omit<RowBatch, 'bytes'> = {
+    ...{ ids: [], forms: [], schemas: [], partitions: [], offsets: [] },
+    ...{ timestampsMs: [], expiriesMs: [], keyEnds: [], valueEnds: [] },
+  };
+  #bytes = noBytes;
+  #end = 0;
+
+  constructor(format: TableFormat) {
+    this.#format = format;
+    this.#reader = new DocumentReader(format.value);
+  }
+
+  get byteLength(): number {
+    return this.#end;
+  }
+
+  get batch(): RowBatch {
+    return { ...this.#lists, bytes: this.#bytes.subarray(0, this.#end) };
+  }
+
+  /** Adds the row, unless it returns bytes whose schema is missing. */
+  add(id: number, row: StoredRow, contentType: string | undefined): Lacking | undefined {
+    const { key: keys, value: values, names } = this.#format;
+    const { keyText, valueStart: start, valueEnd: end } = row;
+    const { bytes } = row.chunk;
+    if (keys.lacksSchema?.(keyText)) return [keys, { latin1: keyText, contentType: undefined }];
+    const copy = (): Bytes => ({ latin1: bytes.toString('latin1', start, end), contentType });
+    const read = this.#reader.read(bytes, start, end, contentType);
+    if (read === 'lacking') return [values, copy()];
+    let document: Document | undefined = read === 'not JSON' ? undefined : read;
+    let form: RowForm = document === undefined ? 'undecoded' : document.isTyped ? 'typed' : 'stored';
+    if (document?.isTyped && isUndecoded(values, document, { copy })) form = 'partial';
+    const isRaw = values.documents === undefined && (names.value === 'string' || names.value === 'bytes');
+    if (isRaw && !(document && bytes[document.start] === openBrace && isJson(document))) {
+      const value = bytes.subarray(start, end);
+      form = names.value === 'bytes' ? 'bytes' : isUtf8(value) ? 'text' : 'undecoded';
+      document = form === 'undecoded' ? undefined : { ...documentOf(value), start: 0 };
+    }
+    const lists = this.#lists;
+    lists.ids.push(id);
+    lists.forms.push(form);
+    lists.schemas.push(form === 'typed' ? values.fieldsOf?.(bytes.subarray(start, end), contentType) : undefined);
+    lists.partitions.push(row.partition);
+    lists.offsets.push(row.offset);
+    lists.timestampsMs.push(row.timestampMs);
+    lists.expiriesMs.push(row.droppableAtMs);
+    const key = shownKey(keys, keyText);
+    const needed = this.#end + 3 * key.length + (document === undefined ? 0 : document.end - document.start);
+    if (needed > this.#bytes.length) {
+      const larger = Buffer.allocUnsafe(Math.max(needed, 4 * this.#bytes.length));
+      this.#bytes.copy(larger, 0, 0, this.#end);
+      this.#bytes = larger;
+    }
+    this.#end += this.#bytes.write(key, this.#end);
+    lists.keyEnds.push(this.#end);
+    this.#end += document?.bytes.copy(this.#bytes, this.#end, document.start, document.end) ?? 0;
+    lists.valueEnds.push(this.#end);
+    return undefined;
+  }
+}
+
+/** Returns the key as reads show it. One with a character that SQL's texts cannot have is in base64, as other binary keys are. */
+export function shownKey(format: Format, latin1: string): string {
+  const members = format.members(latin1);
+  const isPlain = members.indexOf('"', keyOpening.length) === members.length - 1 && !members.includes('\\');
+  if (isPlain) return members.slice(keyOpening.length, -1);
+  const { key } = JSON.parse(`{${members}}`) as { key: string };
+  return /[\0\p{Surrogate}]/u.test(key) ? Buffer.from(latin1, 'latin1').toString('base64') : key;
+}
