@@ -14,13 +14,15 @@ FROM node:24.21-bookworm-slim
 ENV NODE_ENV=production
 WORKDIR /app
 COPY package.json package-lock.json .npmrc ./
-# A plain install leaves out AWS's signer for KAFKA_SASL_MECHANISM=aws-msk-iam. The image has it, in the version of package-lock.json.
-RUN signer=aws-msk-iam-sasl-signer-js \
-  && npm pkg set "dependencies.$signer=$(node -p "require('./package.json').devDependencies['$signer']")" \
-  && npm pkg delete "devDependencies.$signer" peerDependencies peerDependenciesMeta
+# A plain install leaves out the optional packages: those of SQL, and AWS's signer. The image has them, in the versions of package-lock.json.
+RUN node -e "const { peerDependencies, peerDependenciesMeta, ...json } = require('./package.json'); \
+  for (const name in peerDependencies) { json.dependencies[name] = json.devDependencies[name]; delete json.devDependencies[name]; } \
+  fs.writeFileSync('package.json', JSON.stringify(json, null, 2));"
 RUN npm ci --omit=dev --ignore-scripts && npm cache clean --force
 COPY --from=build /app/dist ./dist
 COPY schemas ./schemas
+# This caches PGlite's empty database. The user `node` could not, and each SQL process would take seconds longer to start.
+RUN node dist/sql/child.js
 # For `docker compose exec node1 bitacora status`.
 RUN chmod +x dist/cli.js && ln -s /app/dist/cli.js /usr/local/bin/bitacora
 

@@ -6,9 +6,6 @@ import { memberOf } from './entry-text.ts';
 /** The JSON in each column of a row. undefined: the row has nothing there. */
 export type Cells = readonly (string | undefined)[];
 
-/** Also matches decimals and longs, which a schema shows as text. */
-export const numeric = /^-?\d+(?:\.\d+)?(?:[eE][-+]?\d+)?$/;
-
 export interface EntryColumns {
   readonly names: readonly string[];
   /** Whether one more column follows, for values that are not objects. */

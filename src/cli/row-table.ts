@@ -1,6 +1,7 @@
+import { numeric } from '../formats/csv.ts';
 import { compact } from '../formats/json/text.ts';
 import { printable } from '../runtime/terminal-text.ts';
-import { type Cells, entryColumns, memberCells, numeric } from './cells.ts';
+import { type Cells, entryColumns, memberCells } from './cells.ts';
 import type { EntryJson } from './entry-text.ts';
 import { escaped } from './escapes.ts';
 

@@ -13,7 +13,7 @@ export function textCell(text: string): string {
   return numeric.test(text) ? text : guarded(text);
 }
 
-/** A spreadsheet may split at semicolons and tabs too. */
+/** A spreadsheet may split at semicolons and tabs too, and take what follows for a formula. */
 export function csvLine(cells: readonly string[]): string {
   return `${cells.map((cell) => (/[",;\t\r\n]/.test(cell) ? `"${cell.replaceAll('"', '""')}"` : cell)).join()}\n`;
 }

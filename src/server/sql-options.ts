@@ -1,7 +1,7 @@
 import { integer } from '../runtime/options/option-types.ts';
 import { byteSize, milliseconds } from '../runtime/options/quantities.ts';
 import type { Options } from '../runtime/options/read-options.ts';
-import { processBytesMin } from '../sql/node/room.ts';
+import { processBytesMin } from '../sql/limits.ts';
 
 export const sqlOptions = {
   sqlPort: {

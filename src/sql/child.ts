@@ -57,10 +57,7 @@ async function serve(bytesMax: number, parentId: number): Promise<void> {
   // Ctrl-C reaches all processes of a terminal, and the node decides what it means.
   process.on('SIGINT', () => {});
   process.on('disconnect', die);
-  let isBroken = false;
-  const engine = new Engine(bytesMax, () => {
-    isBroken = true;
-  });
+  const engine = new Engine(bytesMax);
   const jobs = new Map<number, ChildJob>();
   process.on('message', async (message: ToChild) => {
     const { job: id } = message;
@@ -73,7 +70,7 @@ async function serve(bytesMax: number, parentId: number): Promise<void> {
     const job = jobs.get(id) ?? new ChildJob(id);
     jobs.set(id, job);
     const outcome = await outcomeOf(() => engine.answer(message.call, job));
-    send({ kind: 'reply', job: id, outcome, isBroken });
+    send({ kind: 'reply', job: id, outcome, health: engine.health });
   });
   await engine.started;
   send({ kind: 'ready' });

@@ -1,5 +1,6 @@
 import { BitacoraError, type ErrorCode } from '../runtime/errors.ts';
 import type { Parsed } from './command.ts';
+import type { FeedRequest } from './copy/messages.ts';
 import { SqlError, type SqlFault } from './sql-error.ts';
 import type { Cell, Description, ResultColumn, Statement } from './statement.ts';
 
@@ -50,8 +51,8 @@ export interface Replies {
 /** The process asks the node on behalf of a job. */
 export type Question =
   | { readonly kind: 'tables' }
-  /** `tables` are all that the request is made for. */
-  | { readonly kind: 'feed'; readonly tables: readonly string[]; readonly request: unknown };
+  /** The statement's consistency counts for `tables`. The catalogue names none. */
+  | { readonly kind: 'feed'; readonly tables: readonly string[]; readonly request: FeedRequest };
 
 export type Outcome =
   | { readonly value: unknown }
@@ -65,10 +66,12 @@ export type ToChild =
   | { readonly kind: 'close'; readonly job: number }
   | { readonly kind: 'answer'; readonly job: number; readonly id: number; readonly outcome: Outcome };
 
+/** The node ends a broken process at once. It ends a full one after its last job, to free the copies that nobody needs. */
+export type Health = 'well' | 'full' | 'broken';
+
 export type ToNode =
   | { readonly kind: 'ready' }
-  /** A broken process must be ended. */
-  | { readonly kind: 'reply'; readonly job: number; readonly outcome: Outcome; readonly isBroken: boolean }
+  | { readonly kind: 'reply'; readonly job: number; readonly outcome: Outcome; readonly health: Health }
   | { readonly kind: 'question'; readonly job: number; readonly id: number; readonly question: Question };
 
 /** The process writes this to its standard error before it ends itself for lack of memory. */

@@ -1,10 +1,10 @@
+import { guarded, resultLine, textCell } from '../../formats/csv.ts';
 import { compact } from '../../formats/json/text.ts';
 import { FatalError } from '../../runtime/errors.ts';
-import { type Cells, entryColumns, memberCells, numeric } from '../cells.ts';
+import { type Cells, entryColumns, memberCells } from '../cells.ts';
 import type { EntryJson } from '../entry-text.ts';
 import { columnsMax, groupTable, keyOf, rowTable } from '../row-table.ts';
-import { csvLine } from '../rows/csv-dump.ts';
-import { guarded, keyColumn, valueColumn } from '../rows/dump-cells.ts';
+import { keyColumn, valueColumn } from '../rows/dump-cells.ts';
 import { columnsMax as csvColumnsMax } from '../rows/row.ts';
 import type { Question } from './question.ts';
 
@@ -24,9 +24,12 @@ export function tableOf({ kind, columns }: Question, items: readonly string[], i
 
 /** The header and the rows, each with its line feed. Throws a `FatalError` if there are too many columns. */
 export function csvOf({ kind, columns }: Question, items: readonly string[]): string[] {
-  if (kind === 'count') return [lineOf(columns), ...items.map((count) => lineOf([count]))];
+  if (kind === 'count') return [resultLine(columns), ...items.map((count) => resultLine([count]))];
   if (kind === 'groups') {
-    return [lineOf(columns.map(guarded)), ...items.map((group) => lineOf(textsOf(memberCells(group, columns))))];
+    return [
+      resultLine(columns.map(guarded)),
+      ...items.map((group) => resultLine(textsOf(memberCells(group, columns)))),
+    ];
   }
   const { names, hasOthers, fieldsLeftOut, cellsOf } = entryColumns(items, columns, csvColumnsMax);
   if (fieldsLeftOut > 0) {
@@ -34,9 +37,9 @@ export function csvOf({ kind, columns }: Question, items: readonly string[]): st
   }
   const rows = items.map((entry) => {
     const { key, keyEncoding } = JSON.parse(entry) as EntryJson;
-    return lineOf([textCell(keyEncoding === undefined ? key : keyOf(entry)), ...textsOf(cellsOf(entry))]);
+    return resultLine([textCell(keyEncoding === undefined ? key : keyOf(entry)), ...textsOf(cellsOf(entry))]);
   });
-  return [lineOf([keyColumn, ...names.map(guarded), ...(hasOthers ? [valueColumn] : [])]), ...rows];
+  return [resultLine([keyColumn, ...names.map(guarded), ...(hasOthers ? [valueColumn] : [])]), ...rows];
 }
 
 function textsOf(cells: Cells): string[] {
@@ -44,14 +47,4 @@ function textsOf(cells: Cells): string[] {
     if (json.startsWith('"')) return textCell(JSON.parse(json) as string);
     return json === 'null' ? '' : compact(json);
   });
-}
-
-/** A negative decimal of a schema is text, but no formula. */
-function textCell(text: string): string {
-  return numeric.test(text) ? text : guarded(text);
-}
-
-/** Readers of CSV skip an empty line. */
-function lineOf(cells: readonly string[]): string {
-  return cells.length === 1 && cells[0] === '' ? '""\n' : csvLine(cells);
 }

@@ -1,8 +1,9 @@
+import { csvLine, guarded } from '../../formats/csv.ts';
 import { membersOf } from '../../formats/json/text.ts';
 import { FatalError } from '../../runtime/errors.ts';
 import { openBytes } from './byte-source.ts';
 import { ColumnEvidence } from './cell-types.ts';
-import { guarded, headingCell, keyColumn, valueColumn } from './dump-cells.ts';
+import { headingCell, keyColumn, valueColumn } from './dump-cells.ts';
 import { FileText } from './file-text.ts';
 import { jsonLines } from './json-records.ts';
 import { type ColumnType, columnsMax, shown } from './row.ts';
@@ -139,9 +140,4 @@ export async function* csvDump(pages: AsyncIterable<readonly DumpEntry[]>): Asyn
 
 function textOf(json: string): string {
   return json.includes('\\') ? (JSON.parse(json) as string) : json.slice(1, -1);
-}
-
-/** A spreadsheet may split at semicolons and tabs too, and take what follows for a formula. */
-export function csvLine(cells: readonly string[]): string {
-  return `${cells.map((cell) => (/[",;\t\r\n]/.test(cell) ? `"${cell.replaceAll('"', '""')}"` : cell)).join()}\n`;
 }

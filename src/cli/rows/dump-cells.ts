@@ -1,3 +1,4 @@
+import { guarded } from '../../formats/csv.ts';
 import type { ColumnType } from './row.ts';
 
 /*
@@ -26,11 +27,6 @@ export function headingOf(cell: string): Heading {
 export function headingCell(name: string, type: ColumnType, isOptional: boolean, isEvident: boolean): string {
   const isBare = isEvident && !isOptional && !typedName.test(name);
   return isBare ? guarded(name) : `${guarded(name)}:${type}${isOptional ? '?' : ''}`;
-}
-
-/** An apostrophe keeps a spreadsheet from running text as a formula, and tells empty text from an empty cell. */
-export function guarded(text: string): string {
-  return /^(?:[=+\-@'\s]|$)/.test(text) ? `'${text}` : text;
 }
 
 export function unguarded(cell: string): string {

@@ -148,9 +148,9 @@ function consistenciesOf({ values, request }: Call<SqlValues>): RunOptions['cons
   consistencyOf(level, request, { name: '', topic: '' });
   const entries = String(request.headers['bitacora-position']).split(',');
   const topicOf = (entry: string): string | undefined => entry.trim().split('@')[1];
-  return (table, all) => {
-    if (all.length === 1) return consistencyOf(level, request, table);
-    const stray = entries.find((entry) => !all.some(({ topic }) => topic === topicOf(entry)));
+  return (table, topics) => {
+    if (topics.length === 1) return consistencyOf(level, request, table);
+    const stray = entries.find((entry) => !topics.includes(topicOf(entry)!));
     if (stray !== undefined) {
       const detail = `The statement reads several tables, so each position must name the topic of one, as in 0:42@${table.topic}. "${stray.trim()}" does not.`;
       throw new BitacoraError('parameter_invalid', detail);

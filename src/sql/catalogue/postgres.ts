@@ -63,13 +63,26 @@ const setUp = `create role reader; create schema bitacora;
  */
 export class Postgres {
   readonly #database: PGlite;
-  readonly #onBroken: () => void;
   #state = '';
   #isBroken = false;
 
   constructor(database: PGlite, onBroken: () => void) {
     this.#database = database;
-    this.#onBroken = onBroken;
+    // PGlite swallows a crash, such as an overflow of V8's stack, and goes on with the next message.
+    const module = database.Module;
+    const step = module._PostgresMainLoopOnce;
+    module._PostgresMainLoopOnce = () => {
+      try {
+        step();
+      } catch (error) {
+        // PostgreSQL's own errors are no instances of `Error`.
+        if (error instanceof Error) {
+          this.#isBroken = true;
+          onBroken();
+        }
+        throw error;
+      }
+    };
   }
 
   /** `onBroken` is called when a statement has left PostgreSQL in an unknown state. All later calls throw then. */
@@ -169,14 +182,13 @@ export class Postgres {
   #send(binary: readonly boolean[], ...messages: Uint8Array[]): Reply {
     if (this.#isBroken) throw broken();
     const { buffer, byteOffset, length } = this.#database.execProtocolRawSync(Buffer.concat(messages));
+    if (this.#isBroken) throw broken();
     if (length > replyBytesMax) throw tooLarge();
     const bytes = Buffer.from(buffer, byteOffset, length);
-    let kinds = '';
     const reply: Reply = { rows: [], parameterTypes: [], columns: [], tree: '' };
     for (let at = 0; at < bytes.length; at += 1 + bytes.readInt32BE(at + 1)) {
       const body = bytes.subarray(at + 5, at + 1 + bytes.readInt32BE(at + 1));
       const kind = String.fromCharCode(bytes[at]!);
-      if (kind !== 'D') kinds += kind;
       if (kind === 's') throw tooLarge();
       if (kind === 'D') reply.rows.push(cellsOf(body, binary));
       else if (kind === 'T') reply.columns.push(...columnsOf(body));
@@ -187,11 +199,7 @@ export class Postgres {
         throw new SqlError({ state: C!, message: M!, detail: D, hint: H, position: P ? Number(P) : undefined });
       }
     }
-    // PGlite swallows a crash, such as an overflow of V8's stack, and goes on with the next message.
-    if (/(C|t[Tn])[NS]*Z$/.test(kinds)) return reply;
-    this.#isBroken = true;
-    this.#onBroken();
-    throw broken();
+    return reply;
   }
 }
 

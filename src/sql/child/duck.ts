@@ -1,8 +1,13 @@
+import { DuckDBInstance } from '@duckdb/node-api';
 import type { Postgres } from '../catalogue/postgres.ts';
+import { Copies, type OpenTables } from '../copy/copies.ts';
+import type { Ask } from '../copy/messages.ts';
 import type { TableShape } from '../copy/shape.ts';
-import type { Question, ResultHead } from '../link.ts';
-import { unsupported } from '../sql-error.ts';
-import type { Cell, ResultColumn, Statement } from '../statement.ts';
+import { outOfMemory, type Question, type ResultHead } from '../link.ts';
+import { shortName } from '../routing/names.ts';
+import { SqlError } from '../sql-error.ts';
+import type { Statement } from '../statement.ts';
+import { Dialect, duckSettings, type Rows } from './no-dialect.ts';
 
 /** One job of the node, as the process works on it. */
 export interface Task {
@@ -11,26 +16,123 @@ export interface Task {
   ask<T>(question: Question): Promise<T>;
 }
 
-interface Opened extends Omit<ResultHead, 'columns'> {
-  run(
-    statement: Statement,
-    define: (shape: TableShape) => void,
-  ): Promise<{ columns: readonly ResultColumn[]; next(): Promise<Cell[][] | undefined> }>;
+export interface DuckOptions {
+  /** The whole process may have this much memory. */
+  readonly bytesMax: number;
+  readonly postgres: Promise<Postgres>;
+  /** Called if a table does not fit beside the copies that are there. */
+  onFull(): void;
 }
 
-/** Holds DuckDB, with the copies of tables. */
+export interface DuckRun {
+  readonly statement: Statement;
+  readonly tables: readonly string[];
+  /** The statement reads only the row with this `_key`. */
+  readonly key: string | undefined;
+  /** Resolves with a function that gives PGlite a table's columns. */
+  readonly definer: Promise<(shape: TableShape) => void>;
+}
+
+export type DuckResult = Omit<Rows, 'close'> & Omit<ResultHead, 'columns'>;
+
+/** Node.js, PGlite and DuckDB's code take about this much. */
+const baseBytes = 448 * 2 ** 20;
+/** DuckDB does not count all of its memory. Its own error spares the process, so it should come first. */
+const countedShare = 0.75;
+/** DuckDB forgets an interrupt that comes before a query has begun. */
+const interruptEveryMs = 20;
+
+/** Holds DuckDB with the copies of tables, and runs statements there. */
 export class Duck {
   readonly started: Promise<unknown>;
+  readonly #options: DuckOptions;
+  readonly #copies: Promise<Copies>;
+  readonly #dialect: Promise<Dialect>;
 
-  constructor(_bytesMax: number, postgres: Promise<Postgres>) {
-    this.started = postgres;
+  constructor(options: DuckOptions) {
+    this.#options = options;
+    const starting = startInstance(options.bytesMax);
+    this.#copies = starting.then((instance) => new Copies(instance));
+    this.#dialect = Promise.all([options.postgres, starting]).then((parts) => Dialect.start(...parts));
+    this.started = this.#dialect;
   }
 
-  async shapes(_names: readonly string[], _task: Task): Promise<TableShape[]> {
-    throw unsupported('Reading a table');
+  async shapes(names: readonly string[], task: Task): Promise<TableShape[]> {
+    return (await this.#copies).shapes(names, askFor(task, []), task.signal);
   }
 
-  async open(_names: readonly string[], _key: string | undefined, _task: Task): Promise<Opened> {
-    throw unsupported('Reading a table');
+  /** The result is freed when the task ends. */
+  async run({ statement, tables, key, definer }: DuckRun, task: Task): Promise<DuckResult> {
+    const copies = await this.#copies;
+    const open = await copies.open(tables, askFor(task, tables), key, task.signal).catch((error: unknown) => {
+      if (isOutOfMemory(error)) this.#options.onFull();
+      return this.#fail(error);
+    });
+    const running = Promise.all([this.#dialect, definer]).then(([dialect, define]) => {
+      task.signal.throwIfAborted();
+      // Another statement may need other columns, so nothing is awaited before the dialect has analysed this one.
+      for (const table of open.tables) define(table);
+      const named = open.tables.map((table) => ({ ...table, name: shortName(table.name) }));
+      return dialect.run(statement, named, open.connection);
+    });
+    let work: Promise<unknown> = running;
+    const end = (): void => void closeAfter(work, running, open);
+    if (task.signal.aborted) end();
+    else task.signal.addEventListener('abort', end);
+    const rows = await running.catch(this.#fail);
+    const next: Rows['next'] = async () => {
+      task.signal.throwIfAborted();
+      const chunk = rows.next();
+      work = chunk;
+      return chunk.catch(this.#fail);
+    };
+    return { columns: rows.columns, positions: open.positions, notices: open.notices, next };
   }
+
+  readonly #fail = (error: unknown): never => {
+    throw isOutOfMemory(error) ? outOfMemory(this.#options.bytesMax) : error;
+  };
+}
+
+async function startInstance(bytesMax: number): Promise<DuckDBInstance> {
+  const instance = await DuckDBInstance.create(':memory:', {
+    memory_limit: `${Math.floor((bytesMax - baseBytes) * countedShare)}B`,
+    temp_directory: '',
+    autoinstall_known_extensions: 'false',
+    autoload_known_extensions: 'false',
+  });
+  const settings = {
+    // Without these three, DuckDB keeps the memory that copying a table has taken.
+    allocator_background_threads: 'true',
+    allocator_flush_threshold: '8MB',
+    allocator_bulk_deallocation_flush_threshold: '8MB',
+    ...duckSettings,
+    enable_external_access: 'false',
+    lock_configuration: 'true',
+  };
+  const connection = await instance.connect();
+  const statements = Object.entries(settings).map(([name, value]) => `set global ${name} = '${value}'`);
+  await connection.run(statements.join(';'));
+  connection.closeSync();
+  return instance;
+}
+
+/** `tables` are those for which the statement's consistency counts. */
+function askFor(task: Task, tables: readonly string[]): Ask {
+  return (request) => task.ask({ kind: 'feed', tables, request });
+}
+
+/** Interrupts the work if it is under way, and then frees the result and its transaction. */
+async function closeAfter(work: Promise<unknown>, running: Promise<Rows>, open: OpenTables): Promise<void> {
+  const timer = setInterval(() => open.connection.interrupt(), interruptEveryMs);
+  const [, rows] = await Promise.allSettled([work, running]);
+  clearInterval(timer);
+  if (rows.status === 'fulfilled') rows.value.close();
+  open.close();
+}
+
+function isOutOfMemory(error: unknown): boolean {
+  return error instanceof SqlError
+    ? error.fault.state === '53200'
+    : /Out of Memory|failed to (allocate|pin)/.test(String(error));
 }

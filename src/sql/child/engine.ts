@@ -4,7 +4,7 @@ import { getOrAdd } from '../../runtime/maps.ts';
 import { Catalogue } from '../catalogue/catalogue.ts';
 import { Postgres } from '../catalogue/postgres.ts';
 import type { Parsed } from '../command.ts';
-import type { Batch, Call, ListedTable, NamedDescription, Replies, ResultHead } from '../link.ts';
+import type { Batch, Call, Health, ListedTable, NamedDescription, Replies, ResultHead } from '../link.ts';
 import { quotingHint, shortName, unknownHint } from '../routing/names.ts';
 import { keyOf, positionOf, type Relation, type Route, routeOf } from '../routing/route.ts';
 import { parsedOf, treesOf } from '../routing/split.ts';
@@ -30,6 +30,7 @@ const quotingStates = new Set(['42601', '42P01']);
 export class Engine {
   /** Resolves when all packages have started. A table's copy may begin before that. */
   readonly started: Promise<unknown>;
+  health: Health = 'well';
   readonly #parser = loadModule();
   readonly #parts: Promise<Parts>;
   readonly #duck: Duck;
@@ -37,11 +38,15 @@ export class Engine {
   readonly #routes = new Map<string, Route>();
   readonly #results = new WeakMap<Task, () => Promise<Batch>>();
 
-  /** `onBroken` is called if PGlite cannot be used any longer. */
-  constructor(bytesMax: number, onBroken: () => void) {
-    const starting = Postgres.start(onBroken);
+  constructor(bytesMax: number) {
+    const starting = Postgres.start(() => {
+      this.health = 'broken';
+    });
+    const onFull = (): void => {
+      if (this.health === 'well') this.health = 'full';
+    };
     this.#parts = starting.then((postgres) => ({ postgres, catalogue: new Catalogue(postgres) }));
-    this.#duck = new Duck(bytesMax, starting);
+    this.#duck = new Duck({ bytesMax, postgres: starting, onFull });
     this.started = Promise.all([this.#parser, this.#parts, this.#duck.started]);
   }
 
@@ -119,9 +124,9 @@ export class Engine {
 
   async #run(statement: Statement, route: Route, tables: string[], task: Task): Promise<Replies['run']> {
     if (tables.length === 0) return this.#runInPostgres(statement, route, task);
-    const open = await this.#duck.open(tables, keyOf(route, statement), task);
+    const definer = this.#parts.then(({ catalogue }) => catalogue.define.bind(catalogue));
+    const rows = await this.#duck.run({ statement, tables, key: keyOf(route, statement), definer }, task);
     const parts = await this.#parts;
-    const rows = await open.run(statement, (shape) => parts.catalogue.define(shape));
     const batches = new Batches(() => rows.next());
     const next = async (): Promise<Batch> => {
       const batch = await batches.next();
@@ -130,8 +135,8 @@ export class Engine {
     };
     return this.#begin(task, next, {
       columns: parts.catalogue.named(rows.columns),
-      positions: open.positions,
-      notices: open.notices,
+      positions: rows.positions,
+      notices: rows.notices,
     });
   }
 

@@ -2,7 +2,7 @@ import type { Clock } from '../../runtime/clock.ts';
 import { BitacoraError } from '../../runtime/errors.ts';
 import { withCommas } from '../../runtime/with-commas.ts';
 import type { TableApi } from '../../table/api/table-api.ts';
-import type { Consistency } from '../../table/consistency.ts';
+import { type Consistency, local } from '../../table/consistency.ts';
 import { type Call, canceled, errorOf, type ListedTable, type Outcome, type Question, type Replies } from '../link.ts';
 import { SqlError } from '../sql-error.ts';
 import type { JobEvents, SqlProcess } from './process.ts';
@@ -18,8 +18,8 @@ export interface SqlClient {
 }
 
 export interface RunOptions {
-  /** Returns the consistency for one of all the tables that the statement reads. The default is `local`. */
-  readonly consistency?: ((table: TableApi, all: readonly TableApi[]) => Consistency) | undefined;
+  /** Returns the consistency for one table. `topics` are those of all tables that the statement reads. The default is `local`. */
+  readonly consistency?: ((table: TableApi, topics: readonly string[]) => Consistency) | undefined;
   /** Cancels the statement until its result is closed. If its reason is a `SqlError`, the statement fails with that. */
   readonly signal: AbortSignal;
 }
@@ -51,6 +51,7 @@ export class Job implements JobEvents {
   readonly #id: number;
   readonly #ending = new AbortController();
   #pending: { resolve(value: never): void; reject(error: Error): void } | undefined;
+  #topics: Promise<string[]> | undefined;
   #isRunning = false;
   #questions = 0;
   #usedMs = 0;
@@ -132,8 +133,19 @@ export class Job implements JobEvents {
     this.#pending?.reject(error);
   }
 
-  async #feed(_question: Question): Promise<unknown> {
-    throw new SqlError({ state: '0A000', message: 'Tables cannot be read yet.' });
+  #feed({ tables, request }: Extract<Question, { kind: 'feed' }>): Promise<unknown> {
+    const { process, client, consistency } = this.#options;
+    const find = (name: string): Promise<TableApi> => client.table(name, this.#ending.signal);
+    let asked: Consistency = local;
+    const table = async (name: string): Promise<TableApi> => {
+      this.#topics ??= Promise.all(tables.map(async (each) => (await find(each)).topic));
+      const topics = await this.#topics;
+      const found = await find(name);
+      this.tables.set(name, { name, topic: found.topic, staleMs: found.facts.staleMs });
+      if (topics.length > 0 && consistency !== undefined) asked = consistency(found, topics);
+      return found;
+    };
+    return process.feeds.answer(request, { table, consistency: () => asked });
   }
 
   readonly #abort = (): void => {

@@ -1,4 +1,4 @@
-import { existsSync } from 'node:fs';
+import { existsSync, readFileSync } from 'node:fs';
 import { createRequire } from 'node:module';
 import { BitacoraError } from '../../runtime/errors.ts';
 import { packageFile } from '../../runtime/package-file.ts';
@@ -11,7 +11,7 @@ export function checkPackages(manifest: URL = packageFile('package.json')): void
   try {
     for (const name of names) require.resolve(name);
   } catch {
-    const { peerDependencies } = require('./package.json') as { peerDependencies: Record<string, string> };
+    const { peerDependencies } = JSON.parse(readFileSync(manifest, 'utf8')) as { peerDependencies: Record<string, string> };
     const packages = names.map((name) => `${name}@${peerDependencies[name]}`).join(' ');
     const isGlobal =
       new URL('..', manifest).pathname.endsWith('/node_modules/') &&

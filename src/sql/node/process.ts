@@ -3,6 +3,7 @@ import type { Clock } from '../../runtime/clock.ts';
 import type { Logger } from '../../runtime/logger.ts';
 import { packageFile } from '../../runtime/package-file.ts';
 import { deferred } from '../../runtime/promises.ts';
+import { Feeds } from '../copy/feeds.ts';
 import {
   type Call,
   memoryMark,
@@ -36,7 +37,7 @@ export interface SqlProcessOptions {
 
 /** Each running statement takes one of libuv's four threads. One thread stays free for short calls. */
 const runningMax = 3;
-export const jobsMax = 100;
+const jobsMax = 100;
 /** DuckDB stops within milliseconds, but not inside one call of a function. PGlite never stops. */
 export const graceMs = 5_000;
 const startWithinMs = 120_000;
@@ -44,6 +45,7 @@ const keptErrorChars = 4_000;
 
 /** One child process, as the node sees it. */
 export class SqlProcess {
+  readonly feeds = new Feeds();
   readonly #options: SqlProcessOptions;
   readonly #child: ChildProcess;
   readonly #closed = deferred();
@@ -55,6 +57,7 @@ export class SqlProcess {
   #lastJob = 0;
   #errorOutput = '';
   #isReady = false;
+  #isFull = false;
   #hasEnded = false;
   #cancelStart: () => void;
   #cancelIdle: () => void = () => {};
@@ -108,7 +111,9 @@ export class SqlProcess {
     this.#waiting.delete(job);
     this.#send({ kind: 'close', job });
     if (this.#isReady) this.#limitStopping(job);
-    if (this.#jobs.size === 0) this.#cancelIdle = clock.after(idleMs, () => void this.end('idle'));
+    if (this.#jobs.size > 0) return;
+    if (this.#isFull) void this.end('memory');
+    else this.#cancelIdle = clock.after(idleMs, () => void this.end('idle'));
   }
 
   /** Kills the child, and fails its jobs with the error. Resolves when the child is gone. */
@@ -119,6 +124,7 @@ export class SqlProcess {
     this.#cancelIdle();
     for (const { cancelKill } of this.#sent.values()) cancelKill?.();
     if (!this.#child.kill('SIGKILL')) this.#closed.resolve();
+    this.feeds.close();
     this.#options.onEnd(reason);
     for (const job of [...this.#jobs.values()]) job.onEnd(error!);
     return this.#closed.promise;
@@ -157,8 +163,9 @@ export class SqlProcess {
     if (message.kind === 'reply') {
       this.#sent.get(job)?.cancelKill?.();
       this.#sent.delete(job);
+      this.#isFull = message.health === 'full';
       events?.onReply(message.outcome);
-      if (message.isBroken) this.#crashed('a statement has broken PGlite');
+      if (message.health === 'broken') this.#crashed('a statement has broken PGlite');
       else this.#sendWaiting();
     } else if (events !== undefined) {
       void outcomeOf(() => events.onQuestion(message.question)).then((outcome) =>

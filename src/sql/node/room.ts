@@ -1,5 +1,6 @@
 import { totalmem } from 'node:os';
 import { BitacoraError } from '../../runtime/errors.ts';
+import { processBytesMin } from '../limits.ts';
 
 export interface MemoryFacts {
   /** BITACORA_SQL_PROCESSES_MAX. */
@@ -19,8 +20,6 @@ export interface Room {
 }
 
 const mebibyte = 2 ** 20;
-/** DuckDB and PGlite take most of this before the first row. */
-export const processBytesMin = 640 * mebibyte;
 const defaultBytesMin = 1024 * mebibyte;
 /** The node needs this besides its tables. */
 const nodeBytes = 192 * mebibyte;

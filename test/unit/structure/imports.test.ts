@@ -14,8 +14,9 @@ const modules: Readonly<Record<string, readonly string[]>> = {
   client: ['formats', 'web'],
   table: ['store', 'kafka', 'formats'],
   cluster: ['table', 'kafka'],
+  sql: ['table', 'formats'],
   embed: ['table', 'kafka', 'formats', 'store'],
-  server: ['cluster', 'table', 'client', 'formats', 'kafka', 'store', 'broker'],
+  server: ['sql', 'cluster', 'table', 'client', 'formats', 'kafka', 'store', 'broker'],
   cli: ['server', 'broker', 'client', 'cluster', 'embed', 'kafka', 'store', 'formats', 'console'],
 };
 
@@ -40,6 +41,7 @@ const doors: Readonly<Record<string, readonly string[]>> = {
     'query/',
     'records/',
     'guess/',
+    'csv.ts',
     'times/time.ts',
     'times/zone.ts',
   ],
@@ -90,6 +92,7 @@ const doors: Readonly<Record<string, readonly string[]>> = {
     'signature.ts',
     'membership/',
   ],
+  sql: ['service.ts', 'limits.ts', 'sql-error.ts', 'statement.ts'],
   embed: ['embed.ts'],
   console: ['where.js'],
   web: ['types.ts'],
@@ -149,6 +152,13 @@ const packages: Readonly<Record<string, readonly string[]>> = {
   'lz4-napi': ['src/kafka/protocol/'],
   zstddec: ['src/kafka/protocol/'],
   '@node-rs/crc32': ['src/runtime/crc32c.ts'],
+};
+
+/** These optional packages are loaded only in a SQL process. */
+const sqlPackages: Readonly<Record<string, readonly string[]>> = {
+  '@duckdb/node-api': ['src/sql/child/duck.ts', 'src/sql/copy/', 'src/sql/dialect/'],
+  '@electric-sql/pglite': ['src/sql/catalogue/postgres.ts'],
+  'libpg-query': ['src/sql/routing/', 'src/sql/child/engine.ts'],
 };
 
 /** Decided by their arguments alone: no clock, no disk, no socket of Node.js. */
@@ -326,7 +336,10 @@ describe('imports in src', () => {
     const astray = files.flatMap(({ path, imports }) =>
       imports
         .filter(({ specifier, target }) => target === undefined && !specifier.startsWith('node:'))
-        .filter(({ specifier }) => !(packages[packageOf(specifier)] ?? []).some((place) => path.startsWith(place)))
+        .filter(
+          ({ specifier }) =>
+            !({ ...packages, ...sqlPackages }[packageOf(specifier)] ?? []).some((place) => path.startsWith(place)),
+        )
         .map(({ specifier }) => `${path} imports ${specifier}`),
     );
     expect(astray).to.deep.equal([]);
@@ -358,6 +371,20 @@ describe('imports in src', () => {
       'lz4-napi',
       'yaml',
     ]);
+  });
+
+  it('lead to the packages of SQL only from the program of a SQL process', () => {
+    const packagesFrom = (...programs: string[]): string[] => {
+      const loaded = new Set(programs);
+      const importsIn = (path: string) =>
+        files.find((file) => file.path === path)!.imports.filter(({ typeOnly }) => !typeOnly);
+      // The set grows meanwhile.
+      for (const path of loaded) for (const { target } of importsIn(path)) if (target !== undefined) loaded.add(target);
+      const names = [...loaded].flatMap((path) => importsIn(path).map(({ specifier }) => packageOf(specifier)));
+      return [...new Set(names)].filter((name) => name in sqlPackages);
+    };
+    expect(packagesFrom('src/sql/child.ts')).to.have.members(Object.keys(sqlPackages));
+    expect(packagesFrom('src/cli.ts', 'src/server/node.ts', 'src/embed/embed.ts')).to.deep.equal([]);
   });
 
   it('are why each package is a dependency', () => {

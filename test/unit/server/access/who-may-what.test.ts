@@ -46,7 +46,16 @@ describe('access control', () => {
         const question = '{"topic":"-/test","partitions":[0],"level":"local","keys":["aw=="],"withValues":true}';
         // The table is unknown, or the stream would not end.
         const queries = '{"queries":{"a":{"table":"other"}}}';
-        const bodies = { patch: '', value: 'v', batch: '{"keys":["k"]}', groups, question, query: '{}', queries };
+        const bodies = {
+          patch: '',
+          value: 'v',
+          batch: '{"keys":["k"]}',
+          groups,
+          question,
+          query: '{}',
+          queries,
+          sql: 'select 1',
+        };
         const target = `${path}${'key' in query.parameters ? '?key=k' : ''}${'sha256' in query.parameters ? `?sha256=${sha256(Buffer.from(bodies[body!]))}` : ''}`;
         const type: Record<string, string> = body === 'batch' ? { 'Content-Type': 'application/json' } : {};
         for (const role of roles) {
@@ -55,7 +64,8 @@ describe('access control', () => {
             const id = path === '/rpc/watch' ? { 'Last-Event-ID': 'other~1~1' } : {};
             const parts = { headers: { ...type, ...id, ...headersOf(role) }, ...(body && { body: bodies[body] }) };
             const { status, headers } = await ask(node, each, target, parts);
-            expect([200, 401, 403, 404, 410], `${each} ${role}`).to.include(status);
+            // This node has no SQL, which it tells only a client with the right.
+            expect([needs === 'sql' ? 501 : 200, 401, 403, 404, 410], `${each} ${role}`).to.include(status);
             expect(status === 401 || status === 403 ? `${status}` : 'yes', `${each} ${role}`).to.equal(
               verdict(role, needs),
             );

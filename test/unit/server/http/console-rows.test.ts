@@ -1,7 +1,7 @@
 import { createRequire } from 'node:module';
 import { expect } from 'chai';
-import { guarded } from '../../../../src/cli/rows/dump-cells.ts';
 import { filterOf, splitConditions } from '../../../../src/console/where.js';
+import { guarded } from '../../../../src/formats/csv.ts';
 
 // The console's modules are JavaScript, so they have no types here.
 const load = (name: string) => createRequire(import.meta.url)(`../../../../src/console/${name}.js`);

@@ -1,0 +1,100 @@
+import { mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { pathToFileURL } from 'node:url';
+import { expect } from 'chai';
+import { entryLine, maySql, parseAccessFile, sqlRightsOf } from '../../../src/runtime/access.ts';
+import { readCache, writeCache } from '../../../src/sql/catalogue/data-files.ts';
+import { checkPackages } from '../../../src/sql/node/packages.ts';
+import { roomFor } from '../../../src/sql/node/room.ts';
+
+describe('the right sql', () => {
+  const entry = (grants: string) => [...parseAccessFile(entryLine('a', 't', grants.split(' '))).values()][0]!;
+
+  it('needs the right to read too, and comes with admin only without a prefix', () => {
+    for (const grants of ['admin', 'admin:a', 'sql read', 'sql:a read:a/eu', 'sql admin:a/eu']) {
+      expect(maySql(entry(grants), 'a'), grants).to.equal(true);
+    }
+    for (const grants of ['sql', 'read', 'sql write', 'admin:a/eu', 'sql:b read', 'sql read:b']) {
+      expect(maySql(entry(grants), 'a'), grants).to.equal(false);
+    }
+    expect(() => entry('sql:a/eu')).to.throw('give the prefix to "read"');
+  });
+
+  it('has one name for the same rows, and others for other rows', () => {
+    const names = (all: string[]) => new Set(all.map((grants) => sqlRightsOf(entry(grants))));
+    expect(names(['admin', 'sql read', 'read write sql:* read:a']).size).to.equal(1);
+    const different = [
+      'admin',
+      'sql:a read',
+      'sql read:a',
+      'sql read:a/x',
+      'sql read:*/x',
+      'sql read:a/x read:b',
+      'sql',
+    ];
+    expect(names(different).size).to.equal(different.length);
+    expect([...names(['read', 'admin:a/eu'])]).to.deep.equal(['']);
+  });
+});
+
+describe('the memory of SQL processes', () => {
+  const GiB = 2 ** 30;
+  const usual = { processesMax: 4, bytesMax: undefined, tablesBytesMax: 6 * GiB };
+
+  it('is a quarter of a machine, and at least 1 GiB each', () => {
+    expect(roomFor(usual, 32 * GiB, 2 ** 64)).to.include({ processesMax: 4, bytesMax: 2 * GiB });
+    expect(roomFor(usual, 8 * GiB, 2 ** 64)).to.include({ processesMax: 4, bytesMax: GiB });
+  });
+
+  it('is only what a container has besides MEMORY_MAX', () => {
+    expect(roomFor(usual, 64 * GiB, 8 * GiB)).to.include({ processesMax: 1, bytesMax: GiB });
+    expect(roomFor(usual, 64 * GiB, 7 * GiB).bytesMax).to.be.within(GiB / 2, GiB - 1);
+    expect(() => roomFor(usual, 64 * GiB, 6.5 * GiB)).to.throw(
+      /^sql_disabled: SQL needs 640 MiB.* lower MEMORY_MAX\.$/,
+    );
+    expect(() => roomFor({ ...usual, bytesMax: 2 * GiB }, 64 * GiB, 8 * GiB)).to.throw('or BITACORA_SQL_MEMORY_MAX');
+    expect(() => roomFor({ ...usual, processesMax: 0 })).to.throw('SQL is turned off');
+  });
+});
+
+describe('the files of SQL', () => {
+  let folder: string;
+  beforeEach(() => {
+    folder = mkdtempSync(join(tmpdir(), 'bitacora-sql-'));
+  });
+  afterEach(() => rmSync(folder, { recursive: true }));
+
+  const dump = async (): Promise<Blob> => new Blob(['an archive']);
+
+  it('are cached once by two processes, and count as missing if they are damaged', async () => {
+    const file = join(folder, 'cache', 'data');
+    expect(await readCache(file)).to.equal(undefined);
+    await Promise.all([writeCache(file, dump), writeCache(file, dump)]);
+    expect(readdirSync(join(folder, 'cache'))).to.deep.equal(['data']);
+    expect(String(await readCache(file))).to.equal('an archive');
+    const whole = readFileSync(file);
+    for (const damaged of [whole.subarray(0, -1), Buffer.from(whole).fill(0, 3, 4), Buffer.alloc(4)]) {
+      writeFileSync(file, damaged);
+      expect(await readCache(file)).to.equal(undefined);
+    }
+  });
+
+  it('are not cached where no folder can be made', async () => {
+    writeFileSync(join(folder, 'taken'), '');
+    await writeCache(join(folder, 'taken', 'data'), dump);
+    expect(readdirSync(folder)).to.deep.equal(['taken']);
+  });
+
+  it('are installed by the command that the error gives, in a project or globally', () => {
+    const manifest = join(folder, 'node_modules/bitacora-db/package.json');
+    mkdirSync(join(manifest, '..'), { recursive: true });
+    writeFileSync(manifest, readFileSync('package.json'));
+    const check = (): void => checkPackages(pathToFileURL(manifest));
+    expect(check).to.throw(
+      /: npm install --global @duckdb\/node-api@\d\S+ @electric-sql\/pglite@\d\S+ libpg-query@\d\S+$/,
+    );
+    writeFileSync(join(folder, 'package.json'), '{}');
+    expect(check).to.throw(': npm install @duckdb/node-api@');
+  });
+});
