@@ -28,7 +28,8 @@ export function base64DecimalText(base64: string, scale: number): string | undef
   return scaledText(2 * unsigned < range ? unsigned : unsigned - range, scale);
 }
 
-function scaledText(value: number | bigint, scale: number): string | undefined {
+/** Returns the number with the digits of `value`, of which `scale` stand after the point. The scale is at most 1,000. */
+export function scaledText(value: number | bigint, scale: number): string | undefined {
   if (!Number.isInteger(scale) || Math.abs(scale) > 1_000) return undefined;
   if (scale <= 0) return String(scale === 0 ? value : BigInt(value) * 10n ** BigInt(-scale));
   const digits = String(value < 0 ? -value : value).padStart(scale + 1, '0');

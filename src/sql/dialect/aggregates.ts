@@ -1,0 +1,212 @@
+import { flatten, remote } from './fallback.ts';
+import { equalityKey, oneOf, sortKey } from './keys.ts';
+import { arithmetic, asNumeric, decimal, multiplied } from './numerics.ts';
+import { orderBy, type Sort } from './scope.ts';
+import { constant, numericText, spelled } from './texts.ts';
+import {
+  at,
+  bind,
+  bindSql,
+  duckType,
+  elementType,
+  identifier,
+  integerTypes,
+  type Part,
+  type Session,
+  separated,
+  type Value,
+} from './value.ts';
+
+/** A call of an aggregate, for groups or over a window. */
+export interface Aggregation {
+  readonly session: Session;
+  readonly name: string;
+  readonly type: string;
+  readonly args: readonly Value[];
+  /** The arguments before WITHIN GROUP. It is undefined if the call has no such clause. */
+  readonly direct: readonly Value[] | undefined;
+  readonly isDistinct: boolean;
+  readonly order: readonly Sort[];
+  /** The order in which the rows arrive. */
+  readonly inputOrder: readonly Sort[];
+  /** Returns the SQL for the result of an aggregate of DuckDB, over the call's rows for which `filter` holds. */
+  apply(sql: string, filter?: string): string;
+}
+
+type Aggregate = (call: Aggregation, ...args: Value[]) => Value | string | undefined;
+
+const isExact = ({ type }: Value) => type === 'numeric' || integerTypes.includes(type);
+
+function plain(name: string, types: readonly string[]): Aggregate {
+  return (call, { type, sql }) =>
+    types.includes(type) ? `${call.apply(`${name}(${distinct(call)}${sql})`)}::${duckType(call.type)}` : undefined;
+}
+
+function distinct(call: Aggregation): string {
+  return call.isDistinct ? 'distinct ' : '';
+}
+
+const count: Aggregate = (call, value?: Value) => {
+  const key = value && call.isDistinct ? equalityKey(value) : (value?.sql ?? '*');
+  return key && call.apply(`count(${distinct(call)}${key})`);
+};
+
+/** DuckDB adds the numerics that fit a DECIMAL, and PostgreSQL adds the others to that. */
+function sumOfTexts(call: Aggregation, { sql }: Value): Value {
+  const usual = (body: (text: string) => string, otherwise = 'null') =>
+    bindSql(
+      sql,
+      (text) =>
+        `case when regexp_full_match(${text}, '-?\\d{1,11}(\\.\\d{1,20})?') then ${body(text)} else ${otherwise} end`,
+    );
+  const total = call.apply(`sum(${usual((text) => `${text}::decimal(38,20)`)})`);
+  const scale = call.apply(`max(${usual((text) => `length(split_part(${text}, '.', 2))`)})`);
+  const others = call.apply(`list(${sql})`, `${sql} is not null and ${usual(() => 'false', 'true')}`);
+  const text = `rtrim(left(${total}::varchar, length(${total}::varchar) - 20 + ${scale}), '.')`;
+  const all = { type: '_numeric', sql: `list_append(${others}, ${text})` };
+  const slow = remote(call.session, 'numeric', ['(select sum(item) from unnest(', all, ') item)']);
+  return { type: 'numeric', sql: `(case when ${others} is null then ${text} else ${slow.sql} end)` };
+}
+
+function exactSum(call: Aggregation, value: Value): Value | undefined {
+  if (value.type === 'numeric' && !value.digits) return call.isDistinct ? undefined : sumOfTexts(call, value);
+  return decimal(call.apply(`sum(${distinct(call)}${value.sql})`), 38, value.digits?.scale ?? 0);
+}
+
+const sum: Aggregate = (call, value) =>
+  call.type === 'numeric' ? exactSum(call, value) : plain('sum', ['int2', 'int4', 'float8'])(call, value);
+
+const average: Aggregate = (call, value) => {
+  if (!isExact(value)) return plain('avg', ['float8'])(call, value);
+  const total = exactSum(call, value);
+  const quotient = total && arithmetic(call.session, '/', total, decimal(count(call, value) as string, 19, 0));
+  return quotient && at(quotient, quotient.sql);
+};
+
+function extreme(name: string): Aggregate {
+  return (call, value) => {
+    const key = sortKey(value);
+    if (key === value.sql) return at(value, call.apply(`${name}(${key})`));
+    return key && at(value, call.apply(`arg_${name}(${value.sql}, ${key})`));
+  };
+}
+
+function sumOfSquares(call: Aggregation, value: Value): Value {
+  const zero = constant('numeric', '0');
+  const orZero = (total: Value) => oneOf([total, zero], (sqls) => `coalesce(${sqls.join(', ')})`);
+  const squares = (text: Value) => orZero(sumOfTexts(call, arithmetic(call.session, '*', text, text)));
+  const scale = value.digits?.scale ?? Number.NaN;
+  if (!(scale <= 9)) return squares(spelled(value));
+  const isSmall = `abs(${value.sql}) < ${10 ** (14 - scale)}`;
+  const small = decimal(`(case when ${isSmall} then ${value.sql} end)`, 14, scale);
+  const large = { type: 'numeric', sql: `(case when not ${isSmall} then ${numericText(value)} end)` };
+  return arithmetic(call.session, '+', orZero(exactSum(call, multiplied(small, small)!)!), squares(large));
+}
+
+/** Makes a variance or a standard deviation, of a sample or of a population. */
+function spread(name: string): Aggregate {
+  const lost = name.endsWith('samp') ? 1 : 0;
+  return (call, value) => {
+    if (call.isDistinct || !(isExact(value) || value.type === 'float8')) return undefined;
+    const n = count(call, value) as string;
+    if (value.type === 'float8') {
+      // DuckDB fails at NaN and at infinities.
+      const result = call.apply(`${name}(${value.sql})`, `isfinite(${value.sql})`);
+      const isFinite = call.apply(`bool_and(isfinite(${value.sql}))`);
+      return `(case when ${isFinite} then ${result} when ${n} > ${lost} then 'NaN'::double end)`;
+    }
+    const numeric = asNumeric(value);
+    const sums = separated([decimal(n, 19, 0), exactSum(call, numeric)!, sumOfSquares(call, numeric)]);
+    const result = name.startsWith('var') ? 'v' : `coalesce(round(sqrt(round(v, scale(v) + 20)), scale(v)), v)`;
+    const variance = `case when n * squares = total * total and scale(total) >= 0 then 0
+      else (n * squares - total * total) / (n * (n - ${lost})) end`;
+    const from = [
+      `(select ${variance} from (values (`,
+      ...sums,
+      `)) sums(n, total, squares) where n > ${lost}) variance(v)`,
+    ];
+    return remote(call.session, 'numeric', [`(select ${result} from `, ...from, ')']);
+  };
+}
+
+/** Returns the SQL of the arguments of an aggregate whose result depends on the order, or undefined if DuckDB cannot sort them. */
+function ordered(call: Aggregation, value: Value, rest = ''): string | undefined {
+  if (!call.isDistinct) {
+    const sorts = [...call.order, ...call.inputOrder];
+    return sorts.every((sort) => sortKey(sort.value)) ? `${value.sql}${rest}${orderBy(sorts)}` : undefined;
+  }
+  // PostgreSQL finds distinct values by sorting them.
+  if (sortKey(value) !== value.sql || call.order.length > 1) return undefined;
+  return `distinct ${value.sql}${rest} order by ${value.sql} ${call.order[0]?.direction ?? 'asc nulls last'}`;
+}
+
+const stringAgg: Aggregate = (call, value, separator) => {
+  const args =
+    value.type === 'text' && typeof separator.constant === 'string' && ordered(call, value, `, ${separator.sql}`);
+  return args ? call.apply(`string_agg(${args})`) : undefined;
+};
+
+const arrayAgg: Aggregate = (call, value) => {
+  const args = elementType(value.type) ? undefined : ordered(call, spelled(value));
+  return args && { type: call.type, sql: call.apply(`list(${args})`), fields: value.fields };
+};
+
+const percentile: Aggregate = (call, value) => {
+  const [{ type, constant: text, sql: fraction }] = call.direct as [Value];
+  const isUsual = type === 'float8' && text && Number(text) >= 0 && Number(text) <= 1;
+  const args = isUsual && ordered({ ...call, inputOrder: [] }, value);
+  if (!args || (call.name === 'percentile_cont' && value.type !== 'float8')) return undefined;
+  const list = call.apply(`list(${args})`, `${value.sql} is not null`);
+  if (call.name === 'percentile_disc')
+    return at(value, `${list}[greatest(1, ceil(${fraction} * len(${list}))::bigint)]`);
+  const place = `(${fraction} * (len(${list}) - 1))`;
+  const ends = ['floor', 'ceil'].map((round) => at(value, `${list}[${round}(${place})::bigint + 1]`));
+  const share = at(value, `(${place} - floor(${place}))`);
+  return bind(
+    [...ends, share],
+    ({ sql: low }, { sql: high }, { sql: part }) =>
+      `case when ${part} = 0 then ${low} else ${low} + ${part} * (${high} - ${low}) end`,
+  );
+};
+
+/** Lists the aggregates that DuckDB computes itself, at least for usual arguments. */
+export const nativeAggregates: ReadonlyMap<string, Aggregate> = new Map([
+  ['count', count],
+  ['sum', sum],
+  ['avg', average],
+  ['min', extreme('min')],
+  ['max', extreme('max')],
+  ['bool_and', plain('bool_and', ['bool'])],
+  ['every', plain('bool_and', ['bool'])],
+  ['bool_or', plain('bool_or', ['bool'])],
+  ['string_agg', stringAgg],
+  ['array_agg', arrayAgg],
+  ['percentile_cont', percentile],
+  ['percentile_disc', percentile],
+  ['stddev', spread('stddev_samp')],
+  ['variance', spread('var_samp')],
+  ...['stddev_samp', 'stddev_pop', 'var_samp', 'var_pop'].map((name): [string, Aggregate] => [name, spread(name)]),
+]);
+
+/** DuckDB collects the arguments of each group, and PostgreSQL aggregates them. */
+function remoteAggregate(call: Aggregation): Value {
+  const sorts = separated(call.order.map(({ value, direction }) => [value, ` ${direction}`]));
+  const order = sorts.length === 0 ? [] : [' order by ', ...sorts];
+  const inner = flatten(
+    call.direct ? [') within group (', ...order] : [distinct(call), ...separated(call.args), ...order],
+    'b',
+  );
+  const rows = { type: 'json', sql: `to_json(${call.apply(`list(${inner.inputs}${orderBy(call.inputOrder)})`)})` };
+  const head: Part[] = [`(select pg_catalog.${identifier(call.name)}(`, ...separated(call.direct ?? [])];
+  return remote(call.session, call.type, [
+    ...head,
+    `${inner.text}) from json_to_recordset(`,
+    rows,
+    `) items(${inner.columns}))`,
+  ]);
+}
+
+export function aggregate(call: Aggregation): Value {
+  const result = nativeAggregates.get(call.name)?.(call, ...call.args) ?? remoteAggregate(call);
+  return typeof result === 'string' ? { type: call.type, sql: result } : result;
+}

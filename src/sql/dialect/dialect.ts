@@ -1,0 +1,144 @@
+import type { DuckDBConnection, DuckDBInstance } from '@duckdb/node-api';
+import type { Postgres } from '../catalogue/postgres.ts';
+import type { CopiedTable } from '../copy/shape.ts';
+import { SqlError, unsupported } from '../sql-error.ts';
+import type { Description, ResultColumn, Settings, Statement } from '../statement.ts';
+import { Definitions } from './definitions.ts';
+import { sqlErrorOf } from './errors.ts';
+import { fallbackFunctions } from './fallback.ts';
+import { printed } from './printing.ts';
+import { translate } from './queries.ts';
+import { zoneNamed } from './times.ts';
+import { type Remembered, Translation } from './translation.ts';
+import { type Node, parseTree } from './tree.ts';
+import type { Session } from './value.ts';
+
+export interface Rows {
+  readonly columns: readonly ResultColumn[];
+  /** Returns the next rows in PostgreSQL's text forms, or undefined at the end. Throws a `SqlError`. */
+  next(): Promise<(string | null)[][] | undefined>;
+  close(): void;
+}
+
+/** The SQL of the dialect relies on these settings of DuckDB. */
+export const duckSettings: Readonly<Record<string, string>> = { TimeZone: 'UTC', preserve_insertion_order: 'true' };
+
+interface Analysed extends Description, Remembered {
+  readonly tree: Node;
+  readonly size: number;
+  /** DuckDB's statement and the relations that it reads, if it is the same for each run. */
+  kept?: { readonly sql: string; readonly relations: string };
+}
+
+/** The remembered trees may have this many characters together. */
+const treeCharactersMax = 4_000_000;
+/** PostgreSQL reads these words in a literal as times while it analyses the statement. */
+const relativeTimes = /\b(now(?!\s*\()|today|tomorrow|yesterday)\b/i;
+/** Values pass between PostgreSQL and DuckDB as texts, which other values of these settings would change. */
+const textSettings: Readonly<Record<string, RegExp>> = {
+  datestyle: /^(?!.*(sql|postgres|german))/i,
+  intervalstyle: /^postgres$/i,
+  extra_float_digits: /^[1-3]$/,
+  bytea_output: /^hex$/i,
+};
+
+/** Runs PostgreSQL's statements in DuckDB. A statement gives PostgreSQL's result, or is refused. */
+export class Dialect {
+  readonly #postgres: Postgres;
+  readonly #definitions: Definitions;
+  readonly #zones: Session['zones'];
+  /** The statement that was used last is the last entry. */
+  readonly #analysed = new Map<string, Analysed>();
+
+  static async start(postgres: Postgres, instance: DuckDBInstance): Promise<Dialect> {
+    const connection = await instance.connect();
+    for (const scalar of fallbackFunctions(postgres)) connection.registerScalarFunction(scalar);
+    const zones = await connection.runAndReadAll(`select name from pg_timezone_names() where contains(name, '/')`);
+    connection.closeSync();
+    return new Dialect(postgres, new Map(zones.getRows().map(([name]) => [`${name}`.toLowerCase(), `${name}`])));
+  }
+
+  private constructor(postgres: Postgres, zones: Session['zones']) {
+    this.#postgres = postgres;
+    this.#definitions = new Definitions(postgres);
+    this.#zones = zones;
+  }
+
+  /** The caller has just defined the tables in PostgreSQL's schema `public`. They are needed only until the first await. */
+  async run(statement: Statement, tables: readonly CopiedTable[], connection: DuckDBConnection): Promise<Rows> {
+    const fail = (error: unknown): never => {
+      throw sqlErrorOf(error);
+    };
+    const { sql, columns } = this.translate(statement, tables);
+    const result = await connection.stream(sql).catch(fail);
+    return {
+      columns,
+      async next() {
+        const chunk = await result.fetchChunk().catch(fail);
+        return chunk?.rowCount ? JSON.parse(`[${chunk.getColumnValues(0).join()}]`) : undefined;
+      },
+      close: () => result.closeSync(),
+    };
+  }
+
+  /** Returns DuckDB's statement, whose one column is a JSON array with the texts of a row. */
+  translate(statement: Statement, tables: readonly CopiedTable[]): { sql: string; columns: readonly ResultColumn[] } {
+    const session = this.#session(statement.settings ?? {});
+    const analysed = this.#analyse(statement, tables);
+    const parameters = this.#parameters(statement, analysed);
+    const relations = tables.map((table) => table.relation).join();
+    if (analysed.kept?.relations === relations) return { sql: analysed.kept.sql, columns: analysed.columns };
+    const translation = new Translation(this.#postgres, this.#definitions, {
+      session,
+      remembered: analysed,
+      tables,
+      parameters,
+    });
+    try {
+      const source = translate(translation, analysed.tree);
+      const texts = source.columns.map((value) => printed(session, value));
+      const sql = `select to_json([${texts.join(', ')}])::varchar from ${source.sql}`;
+      if (!translation.varies) analysed.kept = { sql, relations };
+      return { sql, columns: analysed.columns };
+    } catch (error) {
+      const { fault } = sqlErrorOf(error);
+      const before = Buffer.from(statement.text).toString('utf8', 0, (fault.position ?? 1) - 1);
+      throw new SqlError({ ...fault, position: fault.position && [...before].length + 1 });
+    }
+  }
+
+  #session(settings: Settings): Session {
+    for (const [name, pattern] of Object.entries(textSettings)) {
+      if (settings[name] === undefined || pattern.test(settings[name])) continue;
+      throw unsupported(`Reading tables with ${name} set to ${settings[name]}`, `Run RESET ${name}.`);
+    }
+    return { settings, zones: this.#zones, zone: zoneNamed(this.#zones, settings.timezone ?? 'UTC') };
+  }
+
+  #analyse(statement: Statement, tables: readonly CopiedTable[]): Analysed {
+    const { text, parameterTypes, settings } = statement;
+    const key = JSON.stringify([text, parameterTypes, settings, tables.map(({ name, columns }) => [name, columns])]);
+    let analysed = this.#analysed.get(key);
+    if (analysed === undefined) {
+      const { tree, ...description } = this.#postgres.analyse(statement);
+      const remembered = { tableNames: new Map(), deparsed: new Map(), constants: new Map() };
+      analysed = { ...description, ...remembered, tree: parseTree(tree), size: tree.length + key.length };
+      if (relativeTimes.test(text)) return analysed;
+      let size = analysed.size;
+      for (const [older, entry] of [...this.#analysed].reverse()) {
+        size += entry.size;
+        if (size > treeCharactersMax) this.#analysed.delete(older);
+      }
+    }
+    this.#analysed.delete(key);
+    this.#analysed.set(key, analysed);
+    return analysed;
+  }
+
+  /** Returns the texts of the parameters, as PostgreSQL prints them. */
+  #parameters({ parameters = [], settings }: Statement, { parameterTypes }: Description): (string | null)[] {
+    if (parameters.length === 0 && parameterTypes.length === 0) return [];
+    const text = `select ${parameterTypes.map((_, index) => `$${index + 1}`).join(', ')}`;
+    return this.#postgres.rows({ text, parameterTypes, parameters, settings })[0] as (string | null)[];
+  }
+}

@@ -1,0 +1,49 @@
+import { SqlError, type SqlFault, unsupported } from '../sql-error.ts';
+
+/** The first entry that matches DuckDB's message gives the error. */
+const faults: readonly (readonly [RegExp, SqlFault])[] = [
+  [/^INTERRUPT/i, { state: '57014', message: 'canceling statement due to user request' }],
+  [
+    /^Out of Memory/,
+    {
+      state: '53200',
+      message: 'The statement needs more memory than SQL may use.',
+      hint: 'Read fewer rows or columns.',
+    },
+  ],
+  [/^Invalid Input Error: (Division|Modulo) by zero/, { state: '22012', message: 'division by zero' }],
+  [
+    /^Invalid Input Error: More than one row/,
+    { state: '21000', message: 'more than one row returned by a subquery used as an expression' },
+  ],
+  [
+    /^(Conversion|Out of Range).*(DECIMAL\(38|HUGEINT|INT128|string .* to DECIMAL)/i,
+    unsupported(
+      'A numeric that has more than 38 digits, or is not finite,',
+      'Cast the numbers to double precision, or round them.',
+    ).fault,
+  ],
+  [
+    /^(Conversion|Out of Range|Invalid Input).*(date|timestamp|interval)/i,
+    { state: '22008', message: 'date or time out of range' },
+  ],
+  [/^(Conversion|Out of Range).*DECIMAL\([\d,]+\)!?$/, { state: '22003', message: 'numeric field overflow' }],
+  [/^(Conversion|Out of Range)/, { state: '22003', message: 'number out of range', hint: 'Cast it to a wider type.' }],
+  [
+    /^(Binder|Parser|Not implemented)/,
+    unsupported('This form of statement', 'Split it into simpler subqueries.').fault,
+  ],
+];
+
+/** Turns an error of DuckDB into PostgreSQL's error for the same cause. */
+export function sqlErrorOf(error: unknown): SqlError {
+  if (error instanceof SqlError) return error;
+  const detail = (error instanceof Error ? error.message : String(error))
+    .split('\n')[0]!
+    .replace(/^Failed to [\w ]+: /, '');
+  const [, carried] = /^Invalid Input Error: fault (\{.*\})$/s.exec(detail) ?? [];
+  if (carried) return new SqlError(JSON.parse(carried));
+  const [, fault = { state: 'XX000', message: 'The statement has failed.' }] =
+    faults.find(([pattern]) => pattern.test(detail)) ?? [];
+  return new SqlError({ ...fault, detail: /^(0A|XX|2200)/.test(fault.state) ? detail : undefined });
+}

@@ -1,0 +1,405 @@
+import { SqlError, unsupported } from '../sql-error.ts';
+import { aggregate } from './aggregates.ts';
+import { asciiCollations, callFunction, cast, comparisonKeys, operate, relabelled } from './calls.ts';
+import { remote } from './fallback.ts';
+import { oneOf, sortKey } from './keys.ts';
+import { levelsUp, orderBy, type Scope, sortOf, targetIndex } from './scope.ts';
+import { constant, elementTexts, spelled } from './texts.ts';
+import type { Node } from './tree.ts';
+import {
+  at,
+  bind,
+  bindSql,
+  elementAt,
+  elementType,
+  type Field,
+  freshName,
+  isSimple,
+  mapList,
+  struct,
+  textTypes,
+  typeName,
+  type Value,
+} from './value.ts';
+import { windowFunction, windowOf } from './windows.ts';
+
+type Translator = (scope: Scope, node: Node, type: string) => Value;
+
+const defaultCollation = 100;
+/** A longer list of alternatives would nest too deeply for DuckDB. */
+const alternativesMax = 100;
+
+const condition = (sql: string): Value => ({ type: 'bool', sql: `(${sql})` });
+
+/** Translates an expression. The position of a refusal counts bytes here. */
+export function expression(scope: Scope, node: Node): Value {
+  try {
+    const value = scope.translation.fold(node);
+    if (value) return value;
+    const translator = translators[node.kind];
+    if (!translator)
+      throw unsupported(`An expression of the kind ${node.kind}`, 'Write it with functions and operators.');
+    return translator(scope, node, scope.translation.typeOf(node));
+  } catch (error) {
+    if (!(error instanceof SqlError) || error.fault.position || !(node.number('location') >= 0)) throw error;
+    throw new SqlError({ ...error.fault, position: node.number('location') + 1 });
+  }
+}
+
+function expressions(scope: Scope, node: Node, field = 'args'): Value[] {
+  return node.list(field).map((arg) => expression(scope, arg.kind === 'NAMEDARGEXPR' ? arg.child('arg') : arg));
+}
+
+/** Changes members of a scope while `work` runs. */
+export function within<T>(scope: Scope, changes: Partial<Scope>, work: () => T): T {
+  const before = Object.fromEntries(Object.keys(changes).map((key) => [key, scope[key as keyof Scope]]));
+  Object.assign(scope, changes);
+  const result = work();
+  Object.assign(scope, before);
+  return result;
+}
+
+function row(values: readonly Value[], names: readonly string[]): Value {
+  const fields = values.map((value, index): Field => ({ ...spelled(value), name: names[index]! }));
+  return { type: 'record', sql: struct(fields.map((field) => field.sql)), fields };
+}
+
+const variable: Translator = (scope, node) => {
+  const level = levelsUp(scope, node.number('varlevelsup'));
+  const entry = level.query.list('rtable')[node.number('varno') - 1]!;
+  const source = level.sources.get(node.number('varno'));
+  const number = node.number('varattno');
+  if (number < 0) throw unsupported('A system column of PostgreSQL', 'Use _key or _version.');
+  const column = (index: number) => source?.columns[index] ?? expression(level, entry.list('joinaliasvars')[index]!);
+  const value = within(level, { groups: undefined }, () => {
+    if (number > 0) return column(number - 1);
+    const names = entry.child('eref').names('colnames');
+    const whole = row(
+      names.map((_, index) => column(index)),
+      names,
+    );
+    if (node.numbers('varnullingrels').length === 0) return whole;
+    if (!source?.presence) throw unsupported('This whole row in an outer join', 'Name its columns.');
+    return { ...whole, sql: `(case when ${source.presence} is not null then ${whole.sql} end)` };
+  });
+  // PostgreSQL allows a column that is not grouped if the table's primary key is.
+  return level.groups && !entry.has('groupexprs') ? at(value, level.groups.aggregate(`first(${value.sql})`)) : value;
+};
+
+/** Returns all rows of a function as an array. `declared` are the columns that the statement declares for it. */
+export function functionRows(scope: Scope, node: Node, declared: readonly Field[] = []): Value {
+  const type = scope.translation.typeOf(node);
+  if (node.has('funcretset') || (node.kind === 'FUNCEXPR' && type === 'record')) {
+    return callFunction(scope.translation, node.number('funcid'), {
+      type,
+      args: expressions(scope, node),
+      node,
+      set: { declared },
+    });
+  }
+  const value = spelled(expression(scope, node));
+  return { type: `_${type}`, sql: `[${value.sql}]`, fields: value.fields };
+}
+
+const functionCall: Translator = (scope, node, type) => {
+  if (!node.has('funcretset'))
+    return callFunction(scope.translation, node.number('funcid'), { type, args: expressions(scope, node), node });
+  const list = functionRows(scope, node);
+  return elementAt(list, scope.unnest?.(list.sql) ?? `unnest(${list.sql})`);
+};
+
+/** Lets PostgreSQL compute a node, whose operands are in these fields. */
+function remoteNode(...fields: string[]): Translator {
+  return (scope, node, type) => {
+    const operands = new Set(fields.flatMap((field) => (node.has(field) ? node.list(field) : [])));
+    const replace = (child: Node) =>
+      operands.has(child) && child.kind !== 'CONST' ? expression(scope, child) : undefined;
+    return remote(scope.translation.session, type, scope.translation.deparse(node, replace));
+  };
+}
+
+/** Translates the constructors and query functions of SQL/JSON. */
+const sqlJson: Translator = (scope, node, type) => {
+  if (node.has('func')) throw unsupported('This aggregate of SQL/JSON', 'Use json_agg or json_object_agg.');
+  const operands = ['args', 'formatted_expr', 'path_spec', 'passing_values', 'expr'].filter((field) => node.has(field));
+  const roots = operands.flatMap((field) => node.list(field));
+  const inner = (child: Node): Node[] => (child.kind === 'JSONVALUEEXPR' ? [child.child('raw_expr')] : [child]);
+  const values = new Set(roots.flatMap(inner));
+  const copies = new Set(
+    roots.flatMap((root) => (root.kind === 'JSONVALUEEXPR' ? [root.child('formatted_expr')] : [])),
+  );
+  const parts = scope.translation.deparse(node, (child) => {
+    if (values.has(child) && child.kind !== 'CONST') return expression(scope, child);
+    if (child.kind === 'VAR' || child.kind === 'PARAM') return expression(scope, child);
+    return copies.has(child) ? 'null' : undefined;
+  });
+  return remote(scope.translation.session, type, parts);
+};
+
+/** Gives the three-valued result of ANY or ALL from a list of conditions. */
+function quantified(list: string, isAny: boolean): string {
+  return bindSql(
+    list,
+    (tests) =>
+      `case when list_contains(${tests}, ${isAny}) then ${isAny} when list_count(${tests}) = len(${tests}) then ${!isAny} end`,
+  );
+}
+
+const arrayComparison: Translator = (scope, node) => {
+  const { translation } = scope;
+  const [left, right] = node.list('args') as [Node, Node];
+  const [operator, isAny] = [node.number('opno'), node.has('useOr')];
+  const value = expression(scope, left);
+  const array = expression(scope, right);
+  const test = (a: Value, b: Value) => operate(translation, operator, [a, b], node).sql;
+  const items = array.constant
+    ? elementTexts(array.constant).map((text) => constant(elementType(array.type)!, text))
+    : [];
+  const { name } = translation.definitions.operator(operator);
+  const keys =
+    items.length > 0 && name === (isAny ? '=' : '<>') && comparisonKeys(translation, operator, [value, ...items]);
+  if (keys) return condition(`${keys[0]} ${isAny ? 'in' : 'not in'} (${keys.slice(1).join(', ')})`);
+  if (items.length > 0 && items.length <= alternativesMax) {
+    return condition(bind([value], (a) => items.map((item) => test(a, item)).join(isAny ? ' or ' : ' and ')));
+  }
+  return condition(
+    bind([value, array], (a, list) =>
+      quantified(
+        mapList(list.sql, (item) => test(a, elementAt(list, item))),
+        isAny,
+      ),
+    ),
+  );
+};
+
+const rowComparison: Translator = (scope, node) => {
+  const [left, right] = [expressions(scope, node, 'largs'), expressions(scope, node, 'rargs')];
+  const tests = node.numbers('opnos').map((operator, index) => {
+    const pair = [left[index]!, right[index]!];
+    const keys = comparisonKeys(scope.translation, operator, pair);
+    if (!keys) throw unsupported(`Comparing rows with the type ${pair[0]!.type}`, 'Compare their fields one by one.');
+    return { differs: `(${keys.join(' = ')}) is not true`, result: operate(scope.translation, operator, pair).sql };
+  });
+  return condition(
+    `case ${tests.map(({ differs, result }) => `when ${differs} then ${result}`).join(' ')} else ${tests.at(-1)!.result} end`,
+  );
+};
+
+const caseExpression: Translator = (scope, node) => {
+  const subject = node.has('arg') ? expression(scope, node.child('arg')) : undefined;
+  const isVolatile = subject && /random\(|volatile\(/.test(subject.sql);
+  const testValue = isVolatile ? at(subject, freshName('v')) : subject;
+  const branches = node.list('args');
+  const tests = within(scope, { testValue }, () =>
+    branches.map((branch) => expression(scope, branch.child('expr')).sql),
+  );
+  const results = [...branches.map((branch) => branch.child('result')), node.child('defresult')];
+  return oneOf(
+    results.map((result) => expression(scope, result)),
+    (sqls) => {
+      const sql = `(case ${tests.map((test, index) => `when ${test} then ${sqls[index]}`).join(' ')} else ${sqls.at(-1)} end)`;
+      return isVolatile ? `invoke(lambda ${testValue!.sql}: ${sql}, ${subject.sql})` : sql;
+    },
+  );
+};
+
+const extreme: Translator = (scope, node, type) => {
+  const args = expressions(scope, node);
+  const slow = () => remoteNode('args')(scope, node, type);
+  if (args.some((arg) => sortKey(arg) !== arg.sql)) return slow();
+  const result = oneOf(args, (sqls) => `${node.has('op') ? 'least' : 'greatest'}(${sqls.join(', ')})`);
+  return result.spelling ? { ...result, spelling: slow().sql } : result;
+};
+
+const nullTest: Translator = (scope, node) => {
+  const value = expression(scope, node.child('arg'));
+  const test = node.has('nulltesttype') ? 'is not null' : 'is null';
+  if (!node.has('argisrow')) return condition(`${value.sql} ${test}`);
+  if (!value.fields) return remoteNode('arg')(scope, node, 'bool');
+  return condition(
+    bind([at(value, value.sql)], ({ fields }) => fields!.map((field) => `${field.sql} ${test}`).join(' and ')),
+  );
+};
+
+const subscript: Translator = (scope, node, type) => {
+  const array = expression(scope, node.child('refexpr'));
+  const isPlain = elementType(array.type) && !node.has('reflowerindexpr') && node.list('refupperindexpr').length === 1;
+  if (!isPlain || array.remote || array.constant)
+    return remoteNode('refexpr', 'refupperindexpr', 'reflowerindexpr')(scope, node, type);
+  return elementAt(
+    array,
+    `list_extract(${array.sql}, greatest(${expressions(scope, node, 'refupperindexpr')[0]!.sql}, 0))`,
+  );
+};
+
+/** The values of `subLinkType`, from primnodes.h. */
+const subLinkKinds = ['exists', 'all', 'any', 'row', 'scalar', 'several', 'array'] as const;
+
+const subLink: Translator = (scope, node) => {
+  const { translation } = scope;
+  const { sql: from, columns, order } = scope.subquery(node.child('subselect'));
+  const kind = subLinkKinds[node.number('subLinkType')];
+  if (kind === 'exists') return condition(`exists (select 1 from ${from})`);
+  const first = columns[0]!;
+  if (kind === 'scalar') return oneOf([first], ([sql]) => `(select ${sql} from ${from})`);
+  if (kind === 'array') {
+    if (elementType(first.type)) throw unsupported('An array of arrays', 'Use json_agg instead.');
+    const sql = `(select coalesce(list(${spelled(first).sql}${orderBy(order)}), []) from ${from})`;
+    return { type: `_${first.type}`, sql, fields: first.fields };
+  }
+  return within(scope, { testColumns: columns }, () => {
+    const test = node.child('testexpr');
+    const keys =
+      kind !== 'row' &&
+      test.kind === 'OPEXPR' &&
+      comparisonKeys(translation, test.number('opno'), expressions(scope, test));
+    if (keys)
+      return condition(
+        `${keys[0]} ${translation.definitions.operator(test.number('opno')).name} ${kind} (select ${keys[1]} from ${from})`,
+      );
+    const { sql } = expression(scope, test);
+    if (kind === 'row') return condition(`select ${sql} from ${from}`);
+    const exists = (outcome: string) => `exists (select 1 from ${from} where ${outcome})`;
+    const isAny = kind === 'any';
+    return condition(
+      `case when ${exists(isAny ? sql : `not ${sql}`)} then ${isAny} when not ${exists(`${sql} is null`)} then ${!isAny} end`,
+    );
+  });
+};
+
+/** Returns the arguments of an aggregate. DuckDB would compute them also for the rows that FILTER drops, where they may fail. */
+function filtered(
+  scope: Scope,
+  node: Node,
+  args: readonly Node[],
+): { values: Value[]; suffix(extra?: string): string } {
+  const filter = node.has('aggfilter') ? expression(scope, node.child('aggfilter')).sql : undefined;
+  const values = args.map((arg) => {
+    const value = expression(scope, arg);
+    return filter && !isSimple(value) ? oneOf([value], ([sql]) => `(case when ${filter} then ${sql} end)`) : value;
+  });
+  const suffix = (extra?: string) =>
+    filter || extra ? ` filter (where ${[filter, extra].filter(Boolean).join(' and ')})` : '';
+  return { values, suffix };
+}
+
+const groupAggregate: Translator = (scope, node, type) => {
+  const level = levelsUp(scope, node.number('agglevelsup'));
+  const targets = node.list('args');
+  const { values, suffix } = within(level, { groups: undefined }, () =>
+    filtered(
+      scope,
+      node,
+      targets.map((target) => target.child('expr')),
+    ),
+  );
+  return aggregate({
+    session: scope.translation.session,
+    name: scope.translation.definitions.function(node.number('aggfnoid')).name,
+    type,
+    args: values.filter((_, index) => !targets[index]!.has('resjunk')),
+    direct: node.name('aggkind') === 'n' ? undefined : expressions(scope, node, 'aggdirectargs'),
+    isDistinct: node.has('aggdistinct'),
+    order: node.list('aggorder').map((clause) => sortOf(scope, clause, values[targetIndex(targets, clause)]!)),
+    inputOrder: level.order,
+    apply: (sql, filter) => level.groups!.aggregate(sql + suffix(filter)),
+  });
+};
+
+const windowCall: Translator = (scope, node, type) => {
+  if (node.number('ignore_nulls') === 1) throw unsupported('IGNORE NULLS', 'Leave the nulls out in a subquery.');
+  const { session, definitions } = scope.translation;
+  const { name } = definitions.function(node.number('winfnoid'));
+  const window = windowOf(scope, node.number('winref'), (child) => expression(scope, child));
+  const { values: args, suffix } = filtered(scope, node, node.list('args'));
+  if (!node.has('winagg')) return windowFunction(name, type, args, window);
+  const apply = (sql: string, filter?: string) => `(${sql}${suffix(filter)} over (${window.rows} ${window.frame}))`;
+  return aggregate({
+    session,
+    name,
+    type,
+    args,
+    direct: undefined,
+    isDistinct: false,
+    order: [],
+    inputOrder: [],
+    apply,
+  });
+};
+
+const booleanTests = ['true', 'not true', 'false', 'not false', 'null', 'not null'];
+
+const translators: Readonly<Record<string, Translator>> = {
+  VAR: variable,
+  FUNCEXPR: functionCall,
+  SCALARARRAYOPEXPR: arrayComparison,
+  ROWCOMPAREEXPR: rowComparison,
+  CASEEXPR: caseExpression,
+  MINMAXEXPR: extreme,
+  NULLTEST: nullTest,
+  SUBSCRIPTINGREF: subscript,
+  SUBLINK: subLink,
+  AGGREF: groupAggregate,
+  WINDOWFUNC: windowCall,
+  JSONCONSTRUCTOREXPR: sqlJson,
+  JSONEXPR: sqlJson,
+  JSONISPREDICATE: sqlJson,
+  ARRAYCOERCEEXPR: remoteNode('arg'),
+  CASETESTEXPR: (scope) => scope.testValue!,
+  PARAM: (scope, node) => scope.testColumns![node.number('paramid') - 1]!,
+  OPEXPR: (scope, node) => operate(scope.translation, node.number('opno'), expressions(scope, node), node),
+  COERCEVIAIO: (scope, node, type) => cast(scope.translation.session, expression(scope, node.child('arg')), type, true),
+  COALESCEEXPR: (scope, node) => oneOf(expressions(scope, node), (sqls) => `coalesce(${sqls.join(', ')})`),
+  ROWEXPR: (scope, node) => row(expressions(scope, node), node.names('colnames')),
+  BOOLEANTEST: (scope, node) =>
+    condition(`${expression(scope, node.child('arg')).sql} is ${booleanTests[node.number('booltesttype')]}`),
+  BOOLEXPR(scope, node) {
+    const sqls = expressions(scope, node).map((value) => value.sql);
+    return condition(node.name('boolop') === 'not' ? `not ${sqls[0]}` : sqls.join(` ${node.name('boolop')} `));
+  },
+  RELABELTYPE(scope, node, type) {
+    const value = expression(scope, node.child('arg'));
+    const isAlike =
+      value.type === type || [value.type, type].every((name) => name === 'bpchar' || textTypes.includes(name));
+    return isAlike ? relabelled(value, type) : remote(scope.translation.session, type, [value, `::${typeName(type)}`]);
+  },
+  COLLATEEXPR(scope, node) {
+    if ([defaultCollation, ...asciiCollations].includes(node.number('collOid')))
+      return expression(scope, node.child('arg'));
+    throw unsupported('A collation other than "C"', 'Texts are sorted by their code points.');
+  },
+  DISTINCTEXPR(scope, node) {
+    const args = expressions(scope, node);
+    const keys = comparisonKeys(scope.translation, node.number('opno'), args);
+    return keys ? condition(keys.join(' is distinct from ')) : remoteNode('args')(scope, node, 'bool');
+  },
+  NULLIFEXPR(scope, node) {
+    const [value, other] = expressions(scope, node) as [Value, Value];
+    const isEqual = (a: Value, b: Value) => operate(scope.translation, node.number('opno'), [a, b]).sql;
+    const form = (first: Value) =>
+      bind([first, other], (a, b) => `case when ${isEqual(a, b)} then null else ${a.sql} end`);
+    return { ...at(value, form(value)), spelling: value.spelling && form(spelled(value)) };
+  },
+  ARRAYEXPR(scope, node, type) {
+    if (node.has('multidims')) return remoteNode('elements')(scope, node, type);
+    const list = oneOf(expressions(scope, node, 'elements').map(spelled), (sqls) => `[${sqls.join(', ')}]`);
+    return { type, sql: list.sql, fields: list.fields };
+  },
+  FIELDSELECT(scope, node) {
+    const arg = node.child('arg');
+    const isCall = arg.kind === 'FUNCEXPR' && !arg.has('funcretset');
+    const value = isCall ? functionRows(scope, arg) : expression(scope, arg);
+    const field = (isCall ? elementAt(value, `${value.sql}[1]`) : at(value, value.sql)).fields?.[
+      node.number('fieldnum') - 1
+    ];
+    if (!field) throw unsupported('Selecting a field of this value', 'Call the function in FROM.');
+    return field;
+  },
+  GROUPINGFUNC(scope, node) {
+    const { groups } = levelsUp(scope, node.number('agglevelsup'));
+    return {
+      type: 'int4',
+      sql: groups!.aggregate(`grouping(${node.numbers('refs').map(groups!.keyName).join(', ')})::integer`),
+    };
+  },
+};

@@ -1,0 +1,175 @@
+import { DuckDBScalarFunction, VARCHAR } from '@duckdb/node-api';
+import { getOrAdd } from '../../runtime/maps.ts';
+import type { Postgres } from '../catalogue/postgres.ts';
+import { SqlError } from '../sql-error.ts';
+import type { Settings } from '../statement.ts';
+import { calculate, type Operator } from './arithmetic.ts';
+import { constantInPostgres, decimalType, duckText, fromText, inputText } from './texts.ts';
+import {
+  at,
+  bind,
+  type Digits,
+  type Field,
+  faultMessage,
+  identifier,
+  mapList,
+  type Part,
+  quoted,
+  type Session,
+  separated,
+  struct,
+  typeName,
+  type Value,
+} from './value.ts';
+
+/** Says what PostgreSQL computes for DuckDB. It stands in DuckDB's SQL as a literal, so no state outlives a statement. */
+interface Task {
+  /** The statement reads the inputs of many rows from a JSON array in `$1`. */
+  readonly text: string;
+  readonly settings: Settings;
+  /** The types of the statement's columns. */
+  readonly types: readonly string[];
+  /** A set has any number of rows for an input, and the input's number in a last column. */
+  readonly isSet?: boolean;
+  /** The task is this operation on two numerics. */
+  readonly operator?: Operator | undefined;
+}
+
+/** An expression in PostgreSQL's SQL that reads its inputs from columns of text. */
+export interface Flattened {
+  readonly text: string;
+  /** Declares the columns. */
+  readonly columns: string;
+  /** The SQL for a struct of DuckDB with a field for each column. */
+  readonly inputs: string;
+}
+
+export function flatten(parts: readonly Part[], prefix: string): Flattened {
+  const inputs = new Map<string, string>();
+  const textOf = (part: Part): string => {
+    if (typeof part === 'string') return part;
+    if (part.constant !== undefined) return constantInPostgres(part.type, part.constant);
+    if (part.remote) return `(${part.remote.map(textOf).join('')})`;
+    if (part.type === 'record' && part.fields) {
+      // Only a subquery gives names to the fields of a row.
+      const fields = separated(part.fields.map((field) => [field, ` as ${identifier(field.name)}`]));
+      const isPresent = { type: 'bool', sql: `(${part.sql} is not null)` };
+      return ['(select "(row)" from (select ', ...fields, ') "(row)" where ', isPresent, ')'].map(textOf).join('');
+    }
+    return `(${getOrAdd(inputs, inputText(part), () => prefix + inputs.size)}::${typeName(part.type)})`;
+  };
+  const text = parts.map(textOf).join('');
+  const columns = [...inputs.values()].map((name) => `${name} text`).join(', ') || 'empty text';
+  return { text, columns, inputs: struct([...inputs.keys()], prefix) };
+}
+
+function taskCall(task: Task, inputs: string, isVolatile = false): string {
+  return `${isVolatile ? 'postgres_volatile' : 'postgres'}(${quoted(JSON.stringify(task))}, to_json(${inputs})::varchar)`;
+}
+
+/** Returns the SQL for PostgreSQL's text of an expression, as `fromText` reads it for the type. */
+export function remoteText(
+  { settings }: Session,
+  type: string,
+  parts: readonly Part[],
+  { isVolatile, operator }: { isVolatile?: boolean; operator?: Operator } = {},
+): string {
+  const { text, columns, inputs } = flatten(parts, 'a');
+  const statement = `select ${text} from json_to_recordset($1) inputs(${columns})`;
+  return taskCall({ text: statement, settings, types: [type], operator }, inputs, isVolatile);
+}
+
+/** Returns a value that PostgreSQL computes. */
+export function remote(session: Session, type: string, parts: readonly Part[], isVolatile = false): Value {
+  const sql = fromText(type, remoteText(session, type, parts, { isVolatile }));
+  return { type, sql, remote: isVolatile ? undefined : parts };
+}
+
+/** Returns the rows of a function as an array. `parts` is an item of FROM, and has the columns `fields` if the type is a row. */
+export function remoteSet(session: Session, type: string, parts: readonly Part[], fields?: readonly Field[]): Value {
+  const { text, columns, inputs } = flatten(parts, 'a');
+  const from = `rows from (json_to_recordset($1) as (${columns})) with ordinality inputs, rows from (${text}) results`;
+  const types = fields?.map((field) => field.type) ?? [type];
+  const task = {
+    text: `select results.*, inputs.ordinality from ${from}`,
+    settings: session.settings,
+    types,
+    isSet: true,
+  };
+  const sql = mapList(`from_json(${taskCall(task, inputs)}, '[["varchar"]]')`, (row) => {
+    const cells = types.map((cellType, index) => fromText(cellType, `${row}[${index + 1}]`));
+    return fields ? struct(cells) : cells[0]!;
+  });
+  return { type: `_${type}`, sql, fields };
+}
+
+/** A call of a function, an operator or a cast. */
+export interface Call {
+  readonly session: Session;
+  /** The type of the result. It is an array if the function returns a set. */
+  readonly type: string;
+  readonly args: readonly Value[];
+  /** Lets PostgreSQL compute the call. */
+  slow(args: readonly Value[]): Value;
+}
+
+/**
+ * Returns DuckDB's form of a call, or undefined if PostgreSQL must compute it. It gets the SQL of the arguments. A result of
+ * the call's type may be given as SQL alone.
+ */
+export type Native = (call: Call, ...args: string[]) => Value | string | undefined;
+
+/** Lets DuckDB compute a call where `isUsual` is true or null, and PostgreSQL for the other rows. */
+export function guarded(
+  call: Call,
+  forms: (...args: string[]) => readonly [isUsual: string, fast: string],
+  digits?: Digits,
+): Value {
+  const sql = bind(call.args, (...args) => {
+    const [isUsual, fast] = forms(...args.map((arg) => arg.sql));
+    const cast = digits ? `::${decimalType(digits)}` : '';
+    return `case when not (${isUsual}) then ${call.slow(args).sql}${cast} else (${fast})${cast} end`;
+  });
+  return at({ type: call.type, digits }, sql);
+}
+
+/** Returns the functions by which DuckDB asks PostgreSQL, once for each chunk of rows. */
+export function fallbackFunctions(postgres: Postgres): DuckDBScalarFunction[] {
+  return [false, true].map((isVolatile) =>
+    DuckDBScalarFunction.create({
+      name: isVolatile ? 'postgres_volatile' : 'postgres',
+      parameterTypes: [VARCHAR, VARCHAR],
+      returnType: VARCHAR,
+      volatile: isVolatile,
+      mainFunction(info, chunk, output) {
+        if (chunk.rowCount === 0) return;
+        const task: Task = JSON.parse(chunk.getColumnVector(0).getItem(0) as string);
+        const inputs = chunk.getColumnValues(1) as string[];
+        const places = new Map<string, number>();
+        const indexes = inputs.map((input, row) => (isVolatile ? row : getOrAdd(places, input, () => places.size)));
+        try {
+          const results = perform(postgres, task, isVolatile ? inputs : [...places.keys()]);
+          for (const [row, index] of indexes.entries()) output.setItem(row, results[index] as string | null);
+          output.flush();
+        } catch (error) {
+          info.setError(error instanceof SqlError ? faultMessage(error.fault) : String(error));
+        }
+      },
+    }),
+  );
+}
+
+function perform(postgres: Postgres, task: Task, inputs: readonly string[]): (string | null)[] {
+  const { text, settings, types, isSet, operator } = task;
+  const json = `[${inputs.join()}]`;
+  if (operator) {
+    const pairs: { a0: string | null; a1?: string | null }[] = JSON.parse(json);
+    const results = pairs.map(({ a0, a1 = a0 }) => (a0 === null || a1 === null ? null : calculate(operator, a0, a1)));
+    if (results.every((result) => result !== undefined)) return results;
+  }
+  const rows = postgres.rows({ text, settings, parameters: [json] }) as (string | null)[][];
+  if (!isSet) return rows.map(([cell]) => duckText(types[0]!, cell!));
+  const sets = inputs.map((): (string | null)[][] => []);
+  for (const row of rows) sets[Number(row.at(-1)) - 1]!.push(types.map((type, index) => duckText(type, row[index]!)));
+  return sets.map((set) => JSON.stringify(set));
+}

@@ -1,0 +1,67 @@
+import { getOrAdd } from '../../runtime/maps.ts';
+import { expression, within } from './expressions.ts';
+import { equalityKey, requiredKey } from './keys.ts';
+import type { Groups, Scope } from './scope.ts';
+import type { Node } from './tree.ts';
+import { at, freshName } from './value.ts';
+
+type Sets = number[][];
+
+function product(factors: readonly Sets[]): Sets {
+  return factors.reduce((sets, factor) => sets.flatMap((set) => factor.map((more) => [...set, ...more])), [[]]);
+}
+
+/** Returns the references of each set that an item of GROUP BY stands for. */
+function setsOf(node: Node): Sets {
+  const kind = ['empty', 'simple', 'rollup', 'cube', 'sets'][node.number('kind')];
+  if (kind === 'empty' || kind === 'simple') return [node.numbers('content')];
+  const items = node.list('content').flatMap(setsOf);
+  if (kind === 'rollup') return [[], ...items.map((_, index) => items.slice(0, index + 1).flat())];
+  return kind === 'cube' ? product(items.map((item) => [item, []])) : items;
+}
+
+/**
+ * Makes the scope's further expressions refer to groups. Returns a function that wraps the clauses FROM and WHERE in the
+ * subquery that computes the groups. Call it when all aggregates are known.
+ */
+export function group(scope: Scope): (from: string, where: string) => string {
+  const { query } = scope;
+  const alias = freshName('t');
+  const aggregates = new Map<string, string>();
+  const references = query.list('groupClause').map((clause) => clause.number('tleSortGroupRef'));
+  const names = references.map(() => freshName('g'));
+  const groups: Groups = {
+    aggregate: (sql) => `${alias}.${getOrAdd(aggregates, sql, () => freshName('a'))}`,
+    keyName: (reference) => names[references.indexOf(reference)]!,
+  };
+  const lists = new Map<string, string>();
+  const unnest = (list: string) => getOrAdd(lists, list, () => freshName('u'));
+  const index = query.list('rtable').findIndex((entry) => entry.has('groupexprs'));
+  const nodes = query.list('rtable')[index]?.list('groupexprs') ?? [];
+  const values = within(scope, { unnest }, () => nodes.map((node) => expression(scope, node)));
+  const keys = values.map((value) => requiredKey(value, equalityKey));
+  const columns = values.map((value, place) => {
+    const sample = (sql: string) => groups.aggregate(`case when grouping(${names[place]}) = 0 then first(${sql}) end`);
+    const column = at(value, keys[place] === value.sql ? `${alias}.${names[place]}` : sample(value.sql));
+    return { ...column, spelling: value.spelling && sample(value.spelling) };
+  });
+  scope.sources.set(index + 1, { sql: alias, columns, order: [] });
+  scope.groups = groups;
+  let clause = names.join(', ');
+  if (query.has('groupingSets')) {
+    const sets = product(query.list('groupingSets').map(setsOf)).map(
+      (set) => `(${[...new Set(set)].sort().map(groups.keyName).join(', ')})`,
+    );
+    clause = `grouping sets (${(query.has('groupDistinct') ? [...new Set(sets)] : sets).join(', ')})`;
+  }
+  return (from, where) => {
+    if (aggregates.size === 0 && keys.length === 0) groups.aggregate('count(*)');
+    const items = [
+      ...keys.map((key, place) => `${key} as ${names[place]}`),
+      ...[...aggregates].map(([sql, name]) => `${sql} as ${name}`),
+    ];
+    const unnested = [...lists].map(([list, name]) => `unnest(${list}) as ${name}`).join(', ');
+    const rows = `${from}${unnested && `, (select ${unnested})`}${where}`;
+    return `(select ${items.join(', ')} from ${rows}${clause && ` group by ${clause}`}) ${alias}`;
+  };
+}

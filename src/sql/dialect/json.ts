@@ -1,0 +1,92 @@
+import { type Call, guarded, type Native, remote } from './fallback.ts';
+import { constant, elementTexts } from './texts.ts';
+import { bind, bindSql, mapList, quoted, type Session, type Value } from './value.ts';
+
+/** DuckDB prints a part of a document anew, and respells its numbers. The part is right if the whole comes out as it was. */
+function isRespelledAlike(json: string): string {
+  return `json(${json})::varchar = ${json}`;
+}
+
+/** DuckDB's parser refuses some escapes that PostgreSQL takes, and an escape can hide a repeated name. */
+function hasNoEscapedCodes(json: string): string {
+  return `not contains(${json}, '\\u')`;
+}
+
+/** Returns a member of an object, or undefined if the name is not plain. Among repeated names, PostgreSQL takes the last. */
+function member(session: Session, object: Value, name: string): Value | undefined {
+  if (!/^[\p{L}\p{N}_$@. -]+$/u.test(name)) return undefined;
+  const sql = bind([object], (bound) => {
+    const json = bound.sql;
+    const slow = remote(session, 'json', [bound, '->', constant('text', name)]).sql;
+    const found = { type: 'json', sql: `json_extract(${json}, ${quoted(`$."${name}"`)})::varchar` };
+    const pieces = { type: '_text', sql: `string_split(${json}, ${quoted(`"${name}"`)})` };
+    const fast = bind([found, pieces, bound], ({ sql: value }, { sql: around }, whole) => {
+      const isSingle = `len(list_filter(json_keys(${whole.sql}), lambda name: name = ${quoted(name)})) = 1`;
+      return `case when ${value} is null then ''
+        when len(${around}) = 2 and ascii(${value}) not between 45 and 57 and starts_with(${around}[2], ':' || ${value}) then ${value}
+        when len(${around}) = 2 and regexp_matches(${around}[2], '^:[-\\d]') then regexp_extract(${around}[2], '[-+.\\deE]+')
+        when ${isRespelledAlike(whole.sql)} and ${isSingle} then ${value} end`;
+    });
+    return bindSql(
+      `coalesce(case when ${json} is null then '' when ${hasNoEscapedCodes(json)} then ${fast} end, ${slow})`,
+      (value) => `nullif(${value}, '')`,
+    );
+  });
+  return { type: 'json', sql };
+}
+
+/** Returns the text of a JSON value that has no escaped codes. */
+function unquoted(json: string): string {
+  return `case when starts_with(${json}, '"') then json_extract_string(${json}, '$') else nullif(${json}, 'null') end`;
+}
+
+/** Converts a part of a document to the call's type, which is json or text. */
+function result({ session, type }: Call, part: Value | undefined): Value | undefined {
+  if (part === undefined || type === 'json') return part;
+  const call = {
+    session,
+    type,
+    args: [part],
+    slow: ([json]: readonly Value[]) => remote(session, type, [json!, `#>> '{}'`]),
+  };
+  return guarded(call, (json) => [hasNoEscapedCodes(json), unquoted(json)]);
+}
+
+const byName: Native = (call) => result(call, member(call.session, call.args[0]!, call.args[1]!.constant ?? ''));
+
+const byPath: Native = (call) => {
+  const path = call.args[1]!.constant ?? '';
+  const names = /^\{[^{}]/.test(path) ? elementTexts(path) : [null];
+  // A step that is a number may be an index.
+  if (names.some((name) => name === null || /^[-\s\d]+$/.test(name))) return undefined;
+  const step = (json: Value | undefined, name: string | null) => json && member(call.session, json, name!);
+  return result(call, names.reduce(step, call.args[0]));
+};
+
+/** Makes a native that reads a JSON array at a path of DuckDB. */
+function inArray(pathOf: (call: Call) => string | undefined): Native {
+  return (call) => {
+    const path = pathOf(call);
+    if (path === undefined) return undefined;
+    return guarded(call, (json) => {
+      const isUsual = `case when starts_with(${json}, '[') and ${hasNoEscapedCodes(json)} then ${isRespelledAlike(json)} else ${json} is null end`;
+      const convert = (part: string) =>
+        call.type.endsWith('text') ? bindSql(`${part}::varchar`, unquoted) : `${part}::varchar`;
+      const found = `json_extract(${json}, '${path}')`;
+      return [isUsual, call.type.startsWith('_') ? mapList(found, convert) : convert(found)];
+    });
+  };
+}
+
+const byIndex = inArray(({ args }) => (/^\d+$/.test(args[1]!.constant ?? '') ? `$[${args[1]!.constant}]` : undefined));
+
+export const jsonNatives: [string, Native][] = [
+  ['->(json,text)', byName],
+  ['->>(json,text)', byName],
+  ['->(json,int4)', byIndex],
+  ['->>(json,int4)', byIndex],
+  ['#>(json,_text)', byPath],
+  ['#>>(json,_text)', byPath],
+  ['json_array_elements(json)', inArray(() => '$[*]')],
+  ['json_array_elements_text(json)', inArray(() => '$[*]')],
+];

@@ -1,0 +1,110 @@
+import type { Operator } from './arithmetic.ts';
+import { guarded, type Native, remoteText } from './fallback.ts';
+import { constant, decimalType, numericText, scaleMax, spelled } from './texts.ts';
+import { at, bind, bindSql, type Digits, type Session, type Value } from './value.ts';
+
+const integerDigits: Readonly<Record<string, number>> = { int2: 5, int4: 10, int8: 19 };
+
+export function decimal(sql: string, precision: number, scale: number): Value {
+  const digits = { precision: Math.max(1, Math.min(precision, 38)), scale };
+  return { type: 'numeric', sql: `${sql}::${decimalType(digits)}`, digits };
+}
+
+/** Turns an integer into a numeric. A numeric stays as it is. */
+export function asNumeric(value: Value): Value {
+  return value.type === 'numeric' ? value : decimal(value.sql, integerDigits[value.type]!, 0);
+}
+
+/** Returns the digits that hold all of these DECIMALs. DuckDB's own choice would round some of them. */
+export function commonDigits(values: readonly Value[]): Digits {
+  const most = (count: (digits: Digits) => number) =>
+    values.reduce((max, { digits }) => Math.max(max, count(digits!)), 0);
+  const scale = most((digits) => digits.scale);
+  return { precision: Math.min(38, most((digits) => digits.precision - digits.scale) + scale), scale };
+}
+
+export function widened({ sql, digits }: Value, to: Digits): string {
+  return digits!.precision === to.precision && digits!.scale === to.scale ? sql : `${sql}::${decimalType(to)}`;
+}
+
+/** Computes exactly. DuckDB does it if the digits of the result are known. */
+export function arithmetic(session: Session, operator: Operator, a: Value, b: Value): Value {
+  const operands = [at(spelled(a), numericText(a)), operator, at(spelled(b), numericText(b))];
+  const text = remoteText(session, 'numeric', operands, { operator });
+  if (!a.digits || !b.digits) return { type: 'numeric', sql: text };
+  const factor = operator === '/' ? reciprocalOf(b) : b;
+  const result = factor && (operator === '+' || operator === '-' ? added(operator, a, b) : multiplied(a, factor));
+  if (!result) return { type: 'numeric', sql: text, quotient: operator === '/' ? [a, b] : undefined };
+  return operator === '/' || a.spelling || b.spelling ? { ...result, spelling: text } : result;
+}
+
+function added(operator: Operator, a: Value, b: Value): Value {
+  const digits = commonDigits([a, b]);
+  return decimal(`(${widened(a, digits)} ${operator} ${widened(b, digits)})`, digits.precision + 1, digits.scale);
+}
+
+export function multiplied(a: Value, b: Value): Value | undefined {
+  const precision = a.digits!.precision + b.digits!.precision;
+  const scale = a.digits!.scale + b.digits!.scale;
+  if (scale > scaleMax) return undefined;
+  // DuckDB multiplies two short DECIMALs in 18 digits, even if the product needs more.
+  const left = precision > 18 ? widened(a, { ...a.digits!, precision: Math.max(19, a.digits!.precision) }) : a.sql;
+  return decimal(`(${left} * ${b.sql})`, precision, scale);
+}
+
+/** Returns the exact reciprocal of a constant such as 100.0 or 8, or undefined if it has none with few digits. */
+function reciprocalOf(divisor: Value): Value | undefined {
+  const [, whole] = /^([1-9]\d{0,9})(\.0+)?$/.exec(divisor.constant ?? '') ?? [];
+  const places = [0, 1, 2, 3, 4, 5, 6, 7, 8, 9].find((count) => 10 ** count % Number(whole) === 0);
+  return places === undefined ? undefined : constant('numeric', (1 / Number(whole)).toFixed(places));
+}
+
+/**
+ * Returns a DECIMAL with one more place than `scale`, which is not 0 if the numeric has further digits. So it compares with all
+ * numbers of that scale as the numeric does, and is rounded to fewer places alike. `beyond` gives the SQL for a number that does
+ * not fit, from its text.
+ */
+export function cut(value: Value, scale: number, beyond = (text: string): string => text): Value {
+  const type = decimalType({ precision: 38, scale: scale + 1 });
+  const ofText = (sql: string) =>
+    bindSql(sql, (text) => {
+      const short = `regexp_replace(${text}, '(\\.\\d{${scale}})0*[1-9]\\d*$', '\\11')`;
+      return `coalesce(try_cast(${short} as ${type}), (${beyond(text)})::${type})`;
+    });
+  const [dividend, divisor] = value.quotient ?? [];
+  const shifted = dividend && scale <= 9 && multiplied(dividend, constant('numeric', `${10 ** scale}`));
+  if (!shifted) return decimal(ofText(value.sql), 38, scale + 1);
+  const digits = commonDigits([shifted, divisor!]);
+  const sql = bind([shifted, divisor!], (a, b) => {
+    const exact = bindSql(`(${widened(a, digits)} % ${widened(b, digits)})`, (rest) => {
+      // The division leaves no remainder, so a double finds its result.
+      const whole = `((${widened(a, digits)} - ${rest})::double / ${b.sql}::double)::bigint`;
+      return `(${whole} * 10 + sign(${rest}) * sign(${b.sql}))::decimal(18,0) * ${(10 ** -(scale + 1)).toFixed(scale + 1)}`;
+    });
+    const isSmall = `abs(${a.sql}::double) < 1e13 * abs(${b.sql}::double)`;
+    return `case when ${isSmall} then ${exact}::${type} end`;
+  });
+  return decimal(`coalesce(${sql}, ${ofText(value.sql)})`, 38, scale + 1);
+}
+
+/** Makes a native of round, trunc, floor or ceil, whose second argument is the number of places. */
+export function rounding(name: string): Native {
+  return (call) => {
+    const [value, count] = call.args as [Value, Value?];
+    const places = count ? Number(count.constant ?? Number.NaN) : 0;
+    if (!(places >= 0 && places <= scaleMax)) return undefined;
+    const rounded = ({ sql, digits }: Value) =>
+      decimal(`${name}(${sql}${count ? `, ${places}` : ''})`, digits!.precision - digits!.scale + places + 1, places);
+    if (value.digits) return rounded(value);
+    if (value.quotient) return rounded(cut(value, places + 1));
+    return guarded(call, (text) => [
+      `regexp_matches(${text}, '^-?\\d{1,17}(\\.|$)')`,
+      numericText(rounded(cut({ type: 'numeric', sql: text }, places + 1))),
+    ]);
+  };
+}
+
+/** Returns a DECIMAL that a cast rounds to `scale` places as it would round the numeric. */
+export function castable(value: Value, scale: number): string {
+  return (value.digits ? value : cut(value, scale + 1)).sql;
+}

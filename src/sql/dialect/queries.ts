@@ -1,0 +1,293 @@
+import { SqlError, unsupported } from '../sql-error.ts';
+import { cast } from './calls.ts';
+import { expression, functionRows } from './expressions.ts';
+import { group } from './groups.ts';
+import { equalityKey, requiredKey, unified } from './keys.ts';
+import { levelsUp, orderBy, type Scope, type Sort, type Source, sortOf, targetIndex } from './scope.ts';
+import { spelled } from './texts.ts';
+import type { Translation } from './translation.ts';
+import type { Node } from './tree.ts';
+import { at, elementAt, freshName, typeName, type Value } from './value.ts';
+
+/** These fields of queries, of their range tables and of WITH change the meaning, and have no translation. */
+const refusedFields: Readonly<Record<string, string>> = {
+  utilityStmt: 'A statement other than SELECT',
+  resultRelation: 'A statement other than SELECT',
+  rowMarks: 'Locking rows',
+  tablesample: 'TABLESAMPLE',
+  tablefunc: 'JSON_TABLE or XMLTABLE',
+  search_clause: 'SEARCH in a recursive query',
+  cycle_clause: 'CYCLE in a recursive query',
+};
+/** The values of `rtekind`, `jointype` and a set operation's `op`, from parsenodes.h and nodes.h. */
+const entryKinds = ['table', 'subquery', 'join', 'function', 'table function', 'values', 'common table'] as const;
+const joinKinds = ['inner', 'left', 'full', 'right'];
+const setOperators = ['', 'union', 'intersect', 'except'];
+
+function check(node: Node): Node {
+  const field = Object.keys(refusedFields).find((name) => node.has(name));
+  if (field) throw unsupported(refusedFields[field]!, 'Write the statement without it.');
+  return node;
+}
+
+/** A query that has no alias yet. Its columns are bare names. */
+type Relation = Source;
+
+function aliased({ sql, columns, order, presence }: Relation): Source {
+  const alias = freshName('t');
+  const qualified = (value: Value) => ({
+    ...at(value, `${alias}.${value.sql}`),
+    spelling: value.spelling && `${alias}.${value.spelling}`,
+  });
+  return {
+    sql: `${sql} ${alias}`,
+    columns: columns.map(qualified),
+    order: order.map((sort) => ({ ...sort, value: qualified(sort.value) })),
+    presence: presence && `${alias}.${presence}`,
+  };
+}
+
+/** Makes a query of the values. `wrap` puts the other clauses around the list of columns. DuckDB drops the unused ones. */
+function select(values: readonly Value[], order: readonly Sort[], wrap: (list: string) => string): Relation {
+  const items: string[] = [];
+  const named = (sql: string) => {
+    const name = freshName('c');
+    items.push(`${sql} as ${name}`);
+    return name;
+  };
+  const columns = values.map((value) => ({
+    ...at(value, named(value.sql)),
+    spelling: value.spelling && named(value.spelling),
+  }));
+  const sorts = order.map(({ value, direction }) => ({
+    value: columns[values.indexOf(value)] ?? at(value, named(value.sql)),
+    direction,
+  }));
+  const presence = named('true');
+  return { sql: `(${wrap(items.join(', '))})`, columns, order: sorts, presence };
+}
+
+/** Gives the values of each column the same form. */
+function unifiedRows(rows: readonly (readonly Value[])[]): Value[][] {
+  const columns = rows[0]!.map((_, index) => unified(rows.map((row) => row[index]!)));
+  return rows.map((_, index) => columns.map((column) => column[index]!));
+}
+
+function numbered(values: readonly Value[]): Value[] {
+  return values.map((value, index) => at(value, `c${index + 1}`));
+}
+
+function setOperation(scope: Scope, node: Node, isRecursive = false): Relation {
+  if (node.kind === 'RANGETBLREF')
+    return relation(
+      scope.translation,
+      scope.query.list('rtable')[node.number('rtindex') - 1]!.child('subquery'),
+      scope,
+    );
+  const { session, definitions } = scope.translation;
+  const types = node.numbers('colTypes').map((oid) => definitions.type(oid));
+  const sides = ['larg', 'rarg'].map((side) => aliased(setOperation(scope, node.child(side))));
+  const converted = (value: Value, index: number) =>
+    (isRecursive ? spelled : (same: Value) => same)(cast(session, value, types[index]!));
+  const rows = unifiedRows(sides.map(({ columns }) => columns.map(converted)));
+  const operator = `${setOperators[node.number('op')]}${node.has('all') ? ' all' : ''}`;
+  const selects = sides.map(({ sql }, side) => {
+    const items = rows[side]!.map(
+      (value, index) => `${operator === 'union all' ? value.sql : requiredKey(value, equalityKey)} as c${index + 1}`,
+    );
+    return `select ${items.join(', ') || '1'} from ${sql}`;
+  });
+  return { sql: `(${selects.join(` ${operator} `)})`, columns: numbered(rows[0]!), order: [] };
+}
+
+function functionScan(scope: Scope, entry: Node): Relation {
+  const { definitions } = scope.translation;
+  const lists = entry.list('functions').map((call) => {
+    const [oids, modifiers] = [call.numbers('funccoltypes'), call.numbers('funccoltypmods')];
+    const declared = call.names('funccolnames').map((name, index) => {
+      const type = definitions.type(oids[index]!);
+      return {
+        name,
+        type,
+        sql: modifiers[index]! < 0 ? typeName(type) : scope.translation.declaredType(oids[index]!, modifiers[index]!),
+      };
+    });
+    return { ...functionRows(scope, call.child('funcexpr'), declared), name: freshName('l') };
+  });
+  const count = `greatest(${lists.map(({ name }) => `len(${name})`).join(', ')})`;
+  const elements = [
+    ...lists.map((list) => elementAt(list, `unnest(${list.name})`)),
+    { type: 'int8', sql: `unnest(generate_series(1, ${count}))` },
+  ];
+  const from = `(select ${lists.map(({ sql, name }) => `${sql} as ${name}`).join(', ')})`;
+  const { sql, columns } = aliased(select(elements, [], (list) => `select ${list} from ${from}`));
+  const number = columns.at(-1)!;
+  const values = columns.slice(0, -1).flatMap((value) => (value.type === 'record' && value.fields) || value);
+  return select([...values, number], [{ value: number, direction: 'asc' }], (list) => `select ${list} from ${sql}`);
+}
+
+function entrySource(scope: Scope, entry: Node): Source {
+  const { translation } = scope;
+  switch (entryKinds[check(entry).number('rtekind')]) {
+    case 'table': {
+      const table = translation.table(entry.number('relid'));
+      const columns = table.columns.map(({ type }) => columnOf(type));
+      return aliased({ sql: table.relation, columns: numbered(columns), order: [], presence: 'rowid' });
+    }
+    case 'subquery':
+      return scope.subquery(entry.child('subquery'));
+    case 'function':
+      return aliased(functionScan(scope, entry));
+    case 'common table':
+      return levelsUp(scope, entry.number('ctelevelsup')).commonTables.get(entry.name('ctename'))!();
+    case 'values': {
+      const rows = unifiedRows(
+        entry.list<Node[]>('values_lists').map((row) => row.map((node) => expression(scope, node))),
+      );
+      const columns = numbered(rows[0]!);
+      const items = rows.map((row, index) => `(${row.map((value) => value.sql).join(', ')}, ${index})`);
+      const sql = `(from (values ${items.join(', ')}) items(${columns.map((column) => column.sql).join(', ')}, place))`;
+      return aliased({
+        sql,
+        columns,
+        order: [{ value: { type: 'int4', sql: 'place' }, direction: 'asc' }],
+        presence: 'place',
+      });
+    }
+    default:
+      throw unsupported('This kind of item in FROM', 'Use a table, a subquery or a function.');
+  }
+}
+
+const columnTypes: Readonly<Record<string, string>> = {
+  boolean: 'bool',
+  integer: 'int4',
+  bigint: 'int8',
+  'double precision': 'float8',
+};
+
+function columnOf(type: string): Value {
+  const [, precision, scale] = /^numeric\((\d+),(\d+)\)$/.exec(type) ?? [];
+  if (precision) return { type: 'numeric', sql: '', digits: { precision: Number(precision), scale: Number(scale) } };
+  return { type: columnTypes[type] ?? type, sql: '' };
+}
+
+function fromItem(scope: Scope, node: Node): string {
+  if (node.kind === 'RANGETBLREF') {
+    const source = entrySource(scope, scope.query.list('rtable')[node.number('rtindex') - 1]!);
+    scope.sources.set(node.number('rtindex'), source);
+    scope.order = [...scope.order, ...source.order];
+    return source.sql;
+  }
+  const [left, right] = [fromItem(scope, node.child('larg')), fromItem(scope, node.child('rarg'))];
+  const on = node.has('quals') ? expression(scope, node.child('quals')).sql : 'true';
+  return `(${left} ${joinKinds[node.number('jointype')]} join ${right} on ${on})`;
+}
+
+/** Returns the clause WITH. */
+function commonTables(scope: Scope): string {
+  const { translation, query } = scope;
+  const items = query.list('cteList').map((table) => {
+    const name = freshName('w');
+    const register = (result: Relation) =>
+      scope.commonTables.set(table.name('ctename'), () => aliased({ ...result, sql: name }));
+    const body = check(table).child('ctequery');
+    if (!table.has('cterecursive')) {
+      const result = relation(translation, body, scope);
+      register(result);
+      return `${name} as ${table.number('ctematerialized') === 1 ? 'materialized ' : ''}${result.sql}`;
+    }
+    const types = table.numbers('ctecoltypes').map((oid) => translation.definitions.type(oid));
+    if (body.has('cteList') || types.some((type) => type.endsWith('record'))) {
+      throw unsupported(
+        'A recursive query with its own WITH, or with rows as values,',
+        'Move the WITH outside, and use plain columns.',
+      );
+    }
+    register({ sql: name, columns: numbered(types.map((type) => ({ type, sql: '' }))), order: [] });
+    return `${name} as ${setOperation(scopeOf(translation, body, scope), body.child('setOperations'), true).sql}`;
+  });
+  return items.length === 0 ? '' : `with ${query.has('hasRecursive') ? 'recursive ' : ''}${items.join(', ')} `;
+}
+
+function scopeOf(translation: Translation, query: Node, parent: Scope | undefined): Scope {
+  const subquery = (node: Node) => aliased(relation(translation, node, scope));
+  const scope: Scope = {
+    translation,
+    query: check(query),
+    parent,
+    sources: new Map(),
+    commonTables: new Map(),
+    subquery,
+    order: [],
+  };
+  return scope;
+}
+
+function countOf(scope: Scope, field: string, word: string, state: string): string | undefined {
+  const value = scope.query.has(field) ? expression(scope, scope.query.child(field)) : undefined;
+  if (value?.constant?.startsWith('-')) throw new SqlError({ state, message: `${word} must not be negative` });
+  return value?.constant === null ? undefined : (value?.constant ?? value?.sql);
+}
+
+/** Applies DISTINCT, ORDER BY and LIMIT to the rows, whose columns are all entries of the query's target list. */
+function arranged(scope: Scope, rows: Relation): Relation {
+  const { query } = scope;
+  const targets = query.list('targetList');
+  const { sql: from, columns, order: inputOrder } = aliased(rows);
+  const valueOf = (clause: Node) => columns[targetIndex(targets, clause)]!;
+  const order = query.list('sortClause').map((clause) => sortOf(scope, clause, valueOf(clause)));
+  const keys = query.list('distinctClause').map((clause) => requiredKey(valueOf(clause), equalityKey));
+  const shown = columns.filter((_, index) => !targets[index]!.has('resjunk'));
+  const isWhole = shown.length === keys.length && shown.every((value) => keys.includes(value.sql) && !value.spelling);
+  const distinct =
+    keys.length === 0 ? '' : isWhole && !query.has('hasDistinctOn') ? 'distinct ' : `distinct on (${keys.join(', ')}) `;
+  const limit = countOf(scope, 'limitCount', 'LIMIT', '2201W');
+  const offset = countOf(scope, 'limitOffset', 'OFFSET', '2201X');
+  const hasTies = query.number('limitOption') === 1;
+  if (hasTies && distinct) throw unsupported('WITH TIES together with DISTINCT', 'Put the DISTINCT into a subquery.');
+  const ties = hasTies ? ` qualify ${limit} > 0 and rank() over (${orderBy(order)}) <= ${limit} + ${offset ?? 0}` : '';
+  const rest = `${ties}${orderBy(order)}${limit && !hasTies ? ` limit ${limit}` : ''}${offset ? ` offset ${offset}` : ''}`;
+  return select(
+    shown,
+    order.length > 0 || distinct ? order : inputOrder,
+    (list) => `select ${distinct}${list} from ${from}${rest}`,
+  );
+}
+
+function relation(translation: Translation, query: Node, parent?: Scope): Relation {
+  const scope = scopeOf(translation, query, parent);
+  const prefix = commonTables(scope);
+  const targets = query.list('targetList');
+  const joins = query.child('jointree');
+  const items = joins.list('fromlist').map((node) => fromItem(scope, node));
+  if (query.has('setOperations')) {
+    const source = aliased(setOperation(scope, query.child('setOperations')));
+    // The targets of a set operation refer to its first query.
+    scope.sources.set(targets[0]?.child('expr').number('varno') ?? 0, source);
+    items.push(source.sql);
+  }
+  const from = items.join(', ') || '(select 1)';
+  const whereOf = (node: Node, field: string) =>
+    node.has(field) ? ` where ${expression(scope, node.child(field)).sql}` : '';
+  const where = whereOf(joins, 'quals');
+  const grouped =
+    ['hasAggs', 'groupClause', 'groupingSets', 'havingQual'].some((field) => query.has(field)) && group(scope);
+  const values = targets.map((target) => expression(scope, target.child('expr')));
+  const having = whereOf(query, 'havingQual');
+  const rows = select(
+    values,
+    grouped ? [] : scope.order,
+    (list) => `select ${list} from ${grouped ? grouped(from, where) + having : from + where}`,
+  );
+  const isArranged = ['sortClause', 'distinctClause', 'limitCount', 'limitOffset'].some((field) => query.has(field));
+  const result = isArranged
+    ? arranged(scope, rows)
+    : { ...rows, columns: rows.columns.filter((_, index) => !targets[index]!.has('resjunk')) };
+  return { ...result, sql: `(${prefix}${result.sql.slice(1)}` };
+}
+
+/** Translates a statement into an item of FROM. */
+export function translate(translation: Translation, query: Node): Source {
+  return aliased(relation(translation, query));
+}

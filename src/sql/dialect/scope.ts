@@ -1,0 +1,72 @@
+import { unsupported } from '../sql-error.ts';
+import { requiredKey, sortKey } from './keys.ts';
+import type { Translation } from './translation.ts';
+import type { Node } from './tree.ts';
+import type { Value } from './value.ts';
+
+export interface Sort {
+  readonly value: Value;
+  /** It is the same in the SQL of DuckDB and of PostgreSQL, such as `desc nulls first`. */
+  readonly direction: string;
+}
+
+/** An item of FROM. */
+export interface Source {
+  /** The item in DuckDB's SQL, with its alias. */
+  readonly sql: string;
+  readonly columns: readonly Value[];
+  /** PostgreSQL gives the rows in this order, on which aggregates such as `json_agg` rely. */
+  readonly order: readonly Sort[];
+  /** The SQL for a column that is null only where an outer join has found no row. */
+  readonly presence?: string | undefined;
+}
+
+/** Holds what the expressions of one level of a statement can refer to. */
+export interface Scope {
+  readonly translation: Translation;
+  readonly query: Node;
+  readonly parent: Scope | undefined;
+  /** The keys are places in the query's range table, from 1. */
+  readonly sources: Map<number, Source>;
+  /** Each function makes a new reference to a query of WITH. */
+  readonly commonTables: Map<string, () => Source>;
+  /** Translates a subquery. */
+  subquery(query: Node): Source;
+  /** The order of the rows of FROM. */
+  order: readonly Sort[];
+  /** It is set while expressions above GROUP BY are translated. */
+  groups?: Groups | undefined;
+  /** It is set while GROUP BY is translated, and returns the column with the elements of a list. */
+  unnest?: ((list: string) => string) | undefined;
+  /** The value that a simple CASE compares. */
+  testValue?: Value | undefined;
+  /** The columns of the subquery of IN, ANY or ALL. */
+  testColumns?: readonly Value[] | undefined;
+}
+
+export interface Groups {
+  /** Adds an aggregate to the query, and returns its column. */
+  aggregate(sql: string): string;
+  /** Returns the name of the key that a reference of GROUP BY stands for. */
+  keyName(reference: number): string;
+}
+
+export function levelsUp(scope: Scope, count: number): Scope {
+  return count === 0 ? scope : levelsUp(scope.parent!, count - 1);
+}
+
+/** Returns the place among `targets` of the entry that a clause of ORDER BY, GROUP BY or DISTINCT names. */
+export function targetIndex(targets: readonly Node[], clause: Node): number {
+  return targets.findIndex((target) => target.number('ressortgroupref') === clause.number('tleSortGroupRef'));
+}
+
+export function sortOf({ translation }: Scope, clause: Node, value: Value): Sort {
+  const { name } = translation.definitions.operator(clause.number('sortop'));
+  if (name !== '<' && name !== '>') throw unsupported(`Sorting with the operator ${name}`, 'Use ASC or DESC.');
+  return { value, direction: `${name === '<' ? 'asc' : 'desc'} nulls ${clause.has('nulls_first') ? 'first' : 'last'}` };
+}
+
+export function orderBy(sorts: readonly Sort[]): string {
+  const items = sorts.map(({ value, direction }) => `${requiredKey(value, sortKey)} ${direction}`);
+  return items.length === 0 ? '' : ` order by ${items.join(', ')}`;
+}

@@ -1,0 +1,113 @@
+import { SqlError, unsupported } from '../sql-error.ts';
+import {
+  bindSql,
+  type Digits,
+  duckType,
+  elementAt,
+  elementType,
+  faultMessage,
+  mapList,
+  quoted,
+  typeName,
+  type Value,
+} from './value.ts';
+
+/** A DECIMAL with more places would leave too few digits before the point. */
+export const scaleMax = 18;
+
+export function decimalType({ precision, scale }: Digits): string {
+  return `decimal(${precision},${scale})`;
+}
+
+/** Returns the texts of an array's elements. */
+export function elementTexts(text: string): (string | null)[] {
+  if (/^(\[|\{\{)/.test(text)) {
+    throw unsupported(
+      'An array with several dimensions, or whose first index is not 1,',
+      'Cast it to text, or use JSON.',
+    );
+  }
+  return (text.match(/"(?:[^"\\]|\\.)*"|[^{},]+/gs) ?? []).map((item) => {
+    if (item.startsWith('"')) return item.slice(1, -1).replace(/\\(.)/gs, '$1');
+    return item === 'NULL' ? null : item;
+  });
+}
+
+/** Turns PostgreSQL's text of a value into the text that `fromText` reads. */
+export function duckText(type: string, text: string | null): string | null {
+  if (text === null) return null;
+  const element = elementType(type);
+  if (element) return JSON.stringify(elementTexts(text).map((item) => duckText(element, item)));
+  if (type === 'date' || type.startsWith('timestamp')) return text.replace(/^(\S+)(.*) BC$/, '$1 (BC)$2');
+  if (type !== 'interval') return text;
+  if (text.endsWith('infinity')) throw unsupported('An infinite interval', 'Leave such rows out with isfinite().');
+  return text.replaceAll('+', '');
+}
+
+export function fromText(type: string, sql: string): string {
+  const element = elementType(type);
+  if (element) return mapList(`from_json(${sql}, '["varchar"]')`, (item) => fromText(element, item));
+  return type === 'bytea' ? `unhex(substr(${sql}, 3))` : `${sql}::${duckType(type)}`;
+}
+
+/** Returns a value that fails when a row needs it. An error in a branch that no row takes must not end the statement. */
+export function failing(type: string, error: unknown): Value {
+  if (!(error instanceof SqlError)) throw error;
+  return { type, sql: `error(${quoted(faultMessage(error.fault))})::${duckType(type)}` };
+}
+
+export function constant(type: string, text: string | null): Value {
+  const [, whole, fraction = ''] = (type === 'numeric' && /^-?(\d+)(?:\.(\d+))?$/.exec(text ?? '0')) || [];
+  if (whole !== undefined && fraction.length <= scaleMax && whole.length + fraction.length <= 38) {
+    const digits = { precision: whole.length + fraction.length, scale: fraction.length };
+    return { type, sql: `${text === null ? 'null' : quoted(text)}::${decimalType(digits)}`, digits, constant: text };
+  }
+  if (text === null) return { type, sql: type.endsWith('record') ? 'null' : `null::${duckType(type)}`, constant: null };
+  try {
+    return { type, sql: fromText(type, quoted(duckText(type, text)!)), constant: text };
+  } catch (error) {
+    return { ...failing(type, error), constant: text };
+  }
+}
+
+export function constantInPostgres(type: string, text: string | null): string {
+  return `(${text === null ? 'null' : quoted(text)}::${typeName(type)})`;
+}
+
+/** Returns the SQL for PostgreSQL's text of a numeric. */
+export function numericText({ sql, digits, spelling, constant }: Value): string {
+  if (digits === undefined) return sql;
+  if (typeof constant === 'string') return `${quoted(constant)}::varchar`;
+  // DuckDB prints the zero before the point only if the type has room for it.
+  const precision = Math.max(digits.precision, digits.scale + 1);
+  if (precision > 38) return `regexp_replace(${sql}::varchar, '^(-?)\\.', '\\10.')`;
+  return spelling ?? `${sql}::${decimalType({ precision, scale: digits.scale })}::varchar`;
+}
+
+/** Turns a DECIMAL into a numeric that is held as its text. Other values stay as they are. */
+export function spelled(value: Value): Value {
+  return value.digits ? { type: value.type, sql: numericText(value) } : value;
+}
+
+/** Returns the SQL for the text of an array. `textOf` gives the text of an element. */
+export function arrayText(array: Value, textOf: (element: Value) => string): string {
+  const items = mapList(array.sql, (element) =>
+    bindSql(textOf(elementAt(array, element)), (text) => {
+      const escaped = `'"' || replace(replace(${text}, '\\', '\\\\'), '"', '\\"') || '"'`;
+      const needsQuotes = `regexp_matches(${text}, '(?i)^(null)?$|[{},"\\\\\\s\\v]')`;
+      return `case when ${needsQuotes} then ${escaped} else coalesce(${text}, 'NULL') end`;
+    }),
+  );
+  return bindSql(
+    items,
+    (list) => `case when ${list} = [] then '{}' else '{' || list_aggr(${list}, 'string_agg', ',') || '}' end`,
+  );
+}
+
+/** Returns the SQL for a text from which PostgreSQL reads the value. It need not be the text that PostgreSQL prints. */
+export function inputText(value: Value): string {
+  if (value.type.endsWith('record')) throw unsupported('This use of an array of rows', 'Use json_agg() instead.');
+  if (elementType(value.type)) return arrayText(value, inputText);
+  if (value.type === 'bytea') return `('\\x' || lower(hex(${value.sql})))`;
+  return value.digits ? numericText(value) : `${value.sql}::varchar`;
+}

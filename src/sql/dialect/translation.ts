@@ -1,0 +1,171 @@
+import { getOrAdd } from '../../runtime/maps.ts';
+import type { Postgres } from '../catalogue/postgres.ts';
+import type { CopiedTable } from '../copy/shape.ts';
+import { unsupported } from '../sql-error.ts';
+import type { Definitions, FunctionDefinition } from './definitions.ts';
+import { constant, constantInPostgres, failing } from './texts.ts';
+import type { Node } from './tree.ts';
+import { type Part, type Session, typeName, type Value } from './value.ts';
+
+/** Holds what stays true of a statement from one run to the next. */
+export interface Remembered {
+  /** Maps the OIDs of tables to their names. */
+  readonly tableNames: Map<number, string>;
+  readonly deparsed: Map<Node, string>;
+  readonly constants: Map<Node, Value>;
+}
+
+/** The first of these fields that a node has holds its type. A node with none is a condition. */
+const typeFields = `consttype vartype paramtype funcresulttype opresulttype resulttype casetype coalescetype minmaxtype
+  array_typeid row_typeid refrestype aggtype wintype typeId type typid`.split(/\s+/);
+const varyingKinds = new Set(['VAR', 'AGGREF', 'WINDOWFUNC', 'GROUPINGFUNC', 'SUBLINK', 'COLLATEEXPR']);
+const volatileFunctions = /^(random|random_normal|gen_random_uuid|uuidv[47]|clock_timestamp)$/;
+/** These functions read tables or the state of the server. */
+const serverFunctions = /^(pg_(?!typeof|size_|input_)|txid_|ts_rewrite)|_to_xml/;
+const nowFunctions = /^(now|transaction_timestamp|statement_timestamp)$/;
+/** The tree names current_date, current_time, current_timestamp, localtime and localtimestamp by numbers below this. */
+const clockOperationsEnd = 9;
+
+/** Holds what one run of a statement knows, and asks PostgreSQL about the parts of its tree. */
+export class Translation {
+  readonly session: Session;
+  readonly definitions: Definitions;
+  readonly #postgres: Postgres;
+  readonly #remembered: Remembered;
+  readonly #tables: readonly CopiedTable[];
+  readonly #parameters: readonly (string | null)[];
+  readonly #now = constantInPostgres('timestamptz', new Date().toISOString());
+  #varyingCount = 0;
+
+  constructor(
+    postgres: Postgres,
+    definitions: Definitions,
+    run: {
+      session: Session;
+      remembered: Remembered;
+      tables: readonly CopiedTable[];
+      parameters: readonly (string | null)[];
+    },
+  ) {
+    this.#postgres = postgres;
+    this.definitions = definitions;
+    this.session = run.session;
+    this.#remembered = run.remembered;
+    this.#tables = run.tables;
+    this.#parameters = run.parameters;
+  }
+
+  /** Says whether the SQL holds a parameter, the time or another value that the next run must compute again. */
+  get varies(): boolean {
+    return this.#varyingCount > 0;
+  }
+
+  table(oid: number): CopiedTable {
+    const text = `select relname from pg_class where oid = ${oid} and relnamespace = 'public'::regnamespace`;
+    const name = getOrAdd(
+      this.#remembered.tableNames,
+      oid,
+      () => (this.#postgres.rows({ text })[0]?.[0] ?? '') as string,
+    );
+    const table = this.#tables.find((candidate) => candidate.name === name);
+    if (table === undefined) throw unsupported('Reading the catalogue together with tables', 'Use two statements.');
+    return table;
+  }
+
+  typeOf(node: Node): string {
+    if (node.kind === 'COLLATEEXPR' || node.kind === 'NAMEDARGEXPR') return this.typeOf(node.child('arg'));
+    if (node.has('returning')) return this.typeOf(node.child('returning'));
+    const field = typeFields.find((name) => node.has(name));
+    return field ? this.definitions.type(node.number(field)) : 'bool';
+  }
+
+  /** Returns the SQL for a type with a modifier, such as `numeric(10,2)`. */
+  declaredType(oid: number, modifier: number): string {
+    return this.#postgres.rows({ text: `select format_type(${oid}, ${modifier})` })[0]![0] as string;
+  }
+
+  /** Returns a function that a statement on tables may call. */
+  callable(oid: number): FunctionDefinition {
+    const definition = this.definitions.function(oid);
+    const { name, volatility } = definition;
+    if (serverFunctions.test(name) || (volatility === 'v' && !volatileFunctions.test(name))) {
+      throw unsupported(
+        `The function ${name} in a statement on tables`,
+        'It reads or changes the state of the server.',
+      );
+    }
+    return definition;
+  }
+
+  /** Returns the value of an expression that is the same in all rows, or undefined if the expression is not such a one. */
+  fold(node: Node): Value | undefined {
+    const known = this.#remembered.constants.get(node);
+    if (known) return known;
+    if (!this.#isConstant(node, false)) return undefined;
+    const type = this.typeOf(node);
+    if (node.has('constisnull')) return constant(type, null);
+    if (type.endsWith('record')) return undefined;
+    const varyingCount = this.#varyingCount;
+    const value = this.#evaluate(node, type);
+    if (varyingCount === this.#varyingCount) this.#remembered.constants.set(node, value);
+    return value;
+  }
+
+  /** Returns PostgreSQL's SQL for a node. `replace` may return what stands for the node itself, or for one below it. */
+  deparse(node: Node, replace: (node: Node) => Part | undefined): Part[] {
+    const holes: Part[] = [];
+    const hole = (child: Node): string | undefined => {
+      const part = replace(child);
+      if (part === undefined) return undefined;
+      const type = child.number(typeFields.find((name) => child.has(name)) ?? '') || 16;
+      return `{PARAM :paramkind 0 :paramid ${holes.push(part)} :paramtype ${type} :paramtypmod -1 :paramcollid 0 :location -1}`;
+    };
+    const tree = hole(node) ?? node.print(hole);
+    const text = getOrAdd(this.#remembered.deparsed, node, () => this.#postgres.deparse(tree, this.session.settings));
+    // PostgreSQL does not print an implicit cast at the top.
+    const pieces = `(${text})::${typeName(this.typeOf(node))}`.split(/('[^']*'|"[^"]*"|\$\d+)/);
+    return pieces.map((piece) => (/^\$\d+$/.test(piece) ? holes[Number(piece.slice(1)) - 1]! : piece));
+  }
+
+  #isConstant(node: Node, hasTestValue: boolean): boolean {
+    if (varyingKinds.has(node.kind) || node.has('funcretset') || node.has('paramkind')) return false;
+    if (node.kind === 'CASETESTEXPR') return hasTestValue;
+    if (node.kind === 'FUNCEXPR' && this.definitions.function(node.number('funcid')).volatility === 'v') return false;
+    const setsTestValue = /^(ARRAYCOERCE|JSON)/.test(node.kind) || (node.kind === 'CASEEXPR' && node.has('arg'));
+    return node
+      .children()
+      .every((child) => this.#isConstant(child, hasTestValue || (setsTestValue && child !== node.child('arg'))));
+  }
+
+  #evaluate(node: Node, type: string): Value {
+    if (node.kind === 'PARAM') return constant(type, this.#parameter(node));
+    if (node.kind === 'CONST' && (type === 'int4' || type === 'text') && node.number('constlen') !== -2) {
+      // Long lists of these constants are common, and need no call of PostgreSQL.
+      const bytes = Buffer.from(node.name('constvalue').split(' ').slice(2, -1).map(Number));
+      return constant(type, type === 'int4' ? `${bytes.readInt32LE()}` : bytes.toString('utf8', 4));
+    }
+    const text = `select ${this.deparse(node, (child) => this.#varying(child)).join('')}`;
+    try {
+      return constant(type, this.#postgres.rows({ text, settings: this.session.settings })[0]![0] as string | null);
+    } catch (error) {
+      return failing(type, error);
+    }
+  }
+
+  #parameter(node: Node): string | null {
+    this.#varyingCount += 1;
+    return this.#parameters[node.number('paramid') - 1] as string | null;
+  }
+
+  /** Notes whether a node can have another value in the next run. Returns the SQL for it if it is a parameter or the time. */
+  #varying(node: Node): string | undefined {
+    if (node.kind === 'PARAM') return constantInPostgres(this.typeOf(node), this.#parameter(node));
+    const called = node.kind === 'FUNCEXPR' ? this.callable(node.number('funcid')) : undefined;
+    if (called?.volatility === 's' || node.kind === 'SQLVALUEFUNCTION' || node.kind === 'COERCEVIAIO')
+      this.#varyingCount += 1;
+    if (called && nowFunctions.test(called.name)) return this.#now;
+    if (node.kind !== 'SQLVALUEFUNCTION' || node.number('op') >= clockOperationsEnd) return undefined;
+    const precision = node.number('typmod');
+    return `(${this.#now}::${typeName(this.typeOf(node))}${precision < 0 ? '' : `(${precision})`})`;
+  }
+}

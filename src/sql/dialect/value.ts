@@ -1,0 +1,141 @@
+import type { SqlFault } from '../sql-error.ts';
+import type { Settings } from '../statement.ts';
+
+export interface Digits {
+  readonly precision: number;
+  readonly scale: number;
+}
+
+/**
+ * An expression in DuckDB's SQL that stands for one of PostgreSQL. An array is a list, a row is a struct, and a value of a
+ * type that DuckDB lacks is its text in PostgreSQL.
+ */
+export interface Value {
+  /** The type's name in `pg_type`. The name of an array type is `_` and the name of its element's type. */
+  readonly type: string;
+  /** It needs no parentheses around it. */
+  readonly sql: string;
+  /** A numeric with known digits is a DECIMAL. Every other numeric is its text, also in arrays and rows. */
+  readonly digits?: Digits | undefined;
+  /** The SQL for the text of a DECIMAL, if PostgreSQL may print it with other trailing zeros. */
+  readonly spelling?: string | undefined;
+  /** The dividend and the divisor, if both are DECIMALs. */
+  readonly quotient?: readonly [Value, Value] | undefined;
+  /** The fields of a row, or of the rows in an array. */
+  readonly fields?: readonly Field[] | undefined;
+  /** The text of the value, if it is the same in all rows. */
+  readonly constant?: string | null | undefined;
+  /** The expression in PostgreSQL's SQL, if the fallback computes it. A fallback around it then computes both at once. */
+  readonly remote?: readonly Part[] | undefined;
+}
+
+export interface Field extends Value {
+  readonly name: string;
+}
+
+/** A piece of PostgreSQL's SQL, or a value that stands in it. */
+export type Part = string | Value;
+
+export interface Session {
+  readonly settings: Settings;
+  /** The session's time zone as DuckDB names it. It is undefined if DuckDB does not know the zone. */
+  readonly zone: string | undefined;
+  /** Maps the names of time zones in lower case to DuckDB's names. */
+  readonly zones: ReadonlyMap<string, string>;
+}
+
+const duckTypes: Readonly<Record<string, string>> = {
+  bool: 'boolean',
+  int2: 'smallint',
+  int4: 'integer',
+  int8: 'bigint',
+  float4: 'float',
+  float8: 'double',
+  uuid: 'uuid',
+  bytea: 'blob',
+  date: 'date',
+  time: 'time',
+  timestamp: 'timestamp',
+  timestamptz: 'timestamptz',
+  interval: 'interval',
+};
+
+export const integerTypes: readonly string[] = ['int2', 'int4', 'int8'];
+export const textTypes: readonly string[] = ['text', 'varchar', 'name'];
+
+/** Returns undefined if the type is no array. An array of boxes has another separator, so it stays a text. */
+export function elementType(type: string): string | undefined {
+  return type.startsWith('_') && type !== '_box' ? type.slice(1) : undefined;
+}
+
+export function duckType(type: string): string {
+  const element = elementType(type);
+  return element ? `${duckType(element)}[]` : (duckTypes[type] ?? 'varchar');
+}
+
+/** Quotes a text for both DuckDB and PostgreSQL. */
+export function quoted(text: string): string {
+  return `'${text.replaceAll("'", "''")}'`;
+}
+
+export function identifier(name: string): string {
+  return `"${name.replaceAll('"', '""')}"`;
+}
+
+/** Returns the type's name in PostgreSQL's SQL. */
+export function typeName(type: string): string {
+  return `pg_catalog.${identifier(type)}`;
+}
+
+/** Returns a value that has the form of `like`, and is computed by `sql`. */
+export function at(like: Omit<Value, 'sql'>, sql: string): Value {
+  const fields = like.fields?.map((field, index) => ({ ...at(field, `(${sql}).f${index}`), name: field.name }));
+  return { type: like.type, sql, digits: like.digits, fields };
+}
+
+export function elementAt(array: Value, sql: string): Value {
+  return at({ type: elementType(array.type)!, fields: array.fields }, sql);
+}
+
+export function struct(sqls: readonly string[], prefix = 'f'): string {
+  return `struct_pack(${sqls.map((sql, index) => `${prefix}${index} := ${sql}`).join(', ') || 'empty := 0'})`;
+}
+
+let nameCount = 0;
+
+/** Returns a name that no other part of a statement has. */
+export function freshName(prefix: string): string {
+  nameCount += 1;
+  return `${prefix}${nameCount.toString(36)}_`;
+}
+
+export function isSimple(value: Value): boolean {
+  return value.constant !== undefined || /^[\w.]+$/.test(value.sql);
+}
+
+/** Lets `body` use each value several times, while DuckDB computes it once. The body must hold no subquery. */
+export function bind(values: readonly Value[], body: (...values: Value[]) => string): string {
+  if (values.every(isSimple)) return `(${body(...values)})`;
+  const bound = values.map((value) => (value.constant === undefined ? at(value, freshName('v')) : value));
+  const varying = (list: readonly Value[]) => list.flatMap(({ constant, sql }) => (constant === undefined ? sql : []));
+  return `invoke(lambda ${varying(bound).join(', ')}: ${body(...bound)}, ${varying(values).join(', ')})`;
+}
+
+/** Does what `bind` does, for one piece of SQL. */
+export function bindSql(sql: string, body: (sql: string) => string): string {
+  return bind([{ type: '', sql }], (value) => body(value.sql));
+}
+
+export function mapList(list: string, body: (element: string) => string): string {
+  const name = freshName('v');
+  return `list_transform(${list}, lambda ${name}: ${body(name)})`;
+}
+
+/** Returns the message in which a fault passes through DuckDB. */
+export function faultMessage(fault: SqlFault): string {
+  return `fault ${JSON.stringify(fault)}`;
+}
+
+export function separated(items: readonly (readonly Part[] | Part)[]): Part[] {
+  return items.flatMap((item, index) => (index === 0 ? item : [', ', item].flat()));
+}

@@ -1,0 +1,86 @@
+import { SqlError, unsupported } from '../sql-error.ts';
+import { equalityKey, oneOf, requiredKey } from './keys.ts';
+import { commonDigits, widened } from './numerics.ts';
+import { orderBy, type Scope, type Sort, sortOf, targetIndex } from './scope.ts';
+import { local } from './times.ts';
+import type { Node } from './tree.ts';
+import { duckType, integerTypes, type Value } from './value.ts';
+
+/** The bits of `frameOptions`, from parsenodes.h. */
+const modes = { range: 0x2, rows: 0x4, groups: 0x8 };
+const starts = { 'unbounded preceding': 0x20, 'current row': 0x200, preceding: 0x800, following: 0x2000 };
+const ends = { 'unbounded following': 0x100, 'current row': 0x400, preceding: 0x1000, following: 0x4000 };
+const exclusions = { 'exclude current row': 0x8000, 'exclude group': 0x10000, 'exclude ties': 0x20000 };
+
+export interface Window {
+  /** The clauses PARTITION BY and ORDER BY. */
+  readonly rows: string;
+  readonly frame: string;
+}
+
+/** Returns the key and the offsets of a frame such as RANGE 5 PRECEDING, in types in which DuckDB can add them. */
+function ranged({ translation }: Scope, key: Value, offsets: readonly Value[]): string[] {
+  const all = [key, ...offsets];
+  if (all.every((value) => value.digits)) {
+    const { precision, scale } = commonDigits(all);
+    return all.map((value) => widened(value, { precision: Math.min(38, precision + 1), scale }));
+  }
+  if (integerTypes.includes(key.type)) return all.map(({ sql }) => `${sql}::hugeint`);
+  if (/^(float8|date|timestamp)$/.test(key.type))
+    return all.map(({ type, sql }) => (type === 'date' ? `${sql}::timestamp` : sql));
+  if (key.type === 'timestamptz') {
+    const isFixed = translation.session.zone === 'UTC' || offsets.every((offset) => /^[\d:.]+$/.test(offset.constant!));
+    const time = `(case when isfinite(${key.sql}) then ${local('UTC', key.sql)} else ${key.sql}::timestamp end)`;
+    if (isFixed) return [time, ...offsets.map(({ sql }) => sql)];
+  }
+  throw unsupported(
+    `This offset of RANGE for the type ${key.type}`,
+    'Sort by a timestamp, an integer or a numeric with a scale.',
+  );
+}
+
+export function windowOf(scope: Scope, reference: number, translate: (node: Node) => Value): Window {
+  const window = scope.query.list('windowClause').find((clause) => clause.number('winref') === reference)!;
+  const targets = scope.query.list('targetList');
+  const valueOf = (clause: Node) => translate(targets[targetIndex(targets, clause)]!.child('expr'));
+  const chosen = (options: Record<string, number>) =>
+    Object.keys(options).find((name) => window.number('frameOptions') & options[name]!);
+  const partition = window.list('partitionClause').map((clause) => requiredKey(valueOf(clause), equalityKey));
+  let sorts: Sort[] = window.list('orderClause').map((clause) => sortOf(scope, clause, valueOf(clause)));
+  const fields = ['startOffset', 'endOffset'].filter((field) => window.has(field));
+  const offsets = fields.map((field) => translate(window.child(field)));
+  if (offsets.some(({ constant }) => !constant || /-|N|I/.test(constant))) {
+    throw new SqlError({
+      state: '22013',
+      message: 'The offset of a frame must be a finite constant that is not negative.',
+    });
+  }
+  let sqls = offsets.map(({ sql }) => sql);
+  if (chosen(modes) === 'range' && offsets.length > 0) {
+    const [key, ...rest] = ranged(scope, sorts[0]!.value, offsets);
+    // The key needs no further conversion, which the type says.
+    sorts = [{ ...sorts[0]!, value: { type: 'int8', sql: key! } }];
+    sqls = rest;
+  }
+  const [start, end] = ['startOffset', 'endOffset'].map((field) => sqls[fields.indexOf(field)] ?? '');
+  return {
+    rows: `${partition.length > 0 ? `partition by ${partition.join(', ')}` : ''}${orderBy(sorts)}`,
+    frame: `${chosen(modes)} between ${start} ${chosen(starts)} and ${end} ${chosen(ends)} ${chosen(exclusions) ?? ''}`,
+  };
+}
+
+/** Translates a window function that is no aggregate. */
+export function windowFunction(name: string, type: string, args: readonly Value[], { rows, frame }: Window): Value {
+  const [value, count, otherwise] = args;
+  const number = name === 'ntile' ? value : count;
+  if (number && !(/^(lag|lead)$/.test(name) ? number.constant !== null : Number(number.constant) > 0)) {
+    throw unsupported(`This count in ${name}`, 'Use a constant above 0.');
+  }
+  if (!value || name === 'ntile')
+    return { type, sql: `(${name}(${value?.sql ?? ''}) over (${rows}))::${duckType(type)}` };
+  const over = name.endsWith('value') ? `${rows} ${frame}` : rows;
+  return oneOf(otherwise ? [value, otherwise] : [value], ([first, ...rest]) => {
+    const sql = `(${name}(${[first, ...(count ? [count.sql] : []), ...rest].join(', ')}) over (${over}))`;
+    return count && !count.constant ? `(case when ${count.sql} is not null then ${sql} end)` : sql;
+  });
+}

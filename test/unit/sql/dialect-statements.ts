@@ -1,0 +1,131 @@
+const lines = (text: string) => text.trim().split('\n');
+
+/** The dialect must give exactly what PostgreSQL gives for these statements, by their subjects. */
+export const statements: Readonly<Record<string, readonly string[]>> = {
+  'the texts of all types': lines(String.raw`
+select * from orders order by id
+select v, v::text, array[v], row(v, 1) from float8s order by v
+select v, array[v, null], row(v), to_json(v) from texts order by v desc
+select v, to_json(v), v - interval '3000 years' from timestamps order by v
+select v, v::text, to_json(v) from timestamptzs order by v
+select v, to_json(v), v::text from dates order by v
+select b.v, array[b.v], length(b.v), t.v, u.v from byteas b, times t, uuids u order by u.v, b.v, t.v
+select at - '2024-05-01', count * interval '1 mon -1 day 1.5 sec', justify_days(id * interval '100 days'), weight::real from orders
+select from customers
+select 'x' as "a (b) {c} \ d", 1.50, null, '\x00ff'::bytea, '{1,NULL}'::int[], 'NaN'::numeric, 1e40, '0044-03-15 BC'::date from customers`),
+  joins: lines(`
+select o.id, c.name from orders o join customers c on c.id = o.customer where price > 2.675
+select o.id, c.name from orders o full join customers c on c.id = o.customer and c.name = 'Ana'
+select * from orders right join customers using (id)
+select id, j from (customers full join (select id, paid from orders) o using (id)) j
+select c.id, l.* from customers c left join lateral (select id, price from orders where customer = c.id order by id desc limit 2) l on true
+select c.id, count(*) from customers c, orders o left join (customers a cross join customers b) on a.id = o.id and b.id < a.id group by 1
+select c.id, json_agg(o order by o.id), count(o) from customers c left join orders o on o.customer = c.id group by 1`),
+  subqueries: lines(`
+select id, (select max(price) from orders where customer = c.id), exists (select * from orders where customer = c.boss) from customers c
+select id, id in (select customer from orders), id not in (select boss from customers), credit > all (select price from orders where id < 3) from customers
+select id, (id, boss) in (select customer, count from orders where id > c.id), (id, boss) not in (select 1, 4), (id, boss) < (select 2, 1) from customers c
+select id, array(select price from orders where customer = c.id order by id desc), name like any (select note from orders) from customers c
+select (select id from orders) from customers
+select customer, (select sum(o.price) + c.id from customers c where id = 1) from orders o group by customer
+select id, (select json_agg(x) from (select id, price, at from orders where customer = c.id order by id desc) x) from customers c
+select id from orders o where price < (select 0.2 * avg(price) from orders where customer = o.customer)
+select id, (customer, count) > (1, 0), (customer, note) <= (1, 'a b'), (customer, count) is null, o is not null from orders o`),
+  'WITH and set operations': lines(`
+with recursive up(id, path, total) as (select id, array[id], 0.5 from customers where id = 2 union all select boss, path || boss, total * 1.5 from up join customers using (id) where boss <> all (path)) select * from up
+with recursive n(i) as (select min(id) from customers union select i % 5 + 1 from n), m as materialized (select i * 2 j from n) select * from m a, m b where a.j < b.j
+select price from orders union all select credit from customers union all select id from customers order by 1 nulls first limit 3
+select customer from orders intersect all select boss from customers except select 3::int8
+select day from orders union select at from orders order by 1
+select note, null from orders union select name::varchar, id from customers
+select * from (values (1, 1.5, 'a'), (2, 2.25, null)) v(id, x, y) join customers using (id)`),
+  'DISTINCT, ORDER BY and LIMIT': lines(`
+select distinct customer, paid from orders order by customer desc, paid
+select distinct on (customer) customer, id from orders order by customer, price desc nulls last, id
+select id from orders order by note desc, id limit 4 offset 2
+select customer from orders order by customer offset 1 fetch first 3 rows with ties
+select id from orders order by id limit null offset (select count(*) from customers)
+select id from orders limit -1
+select id, (body->>'n')::numeric - count from orders order by 2, 1
+select count(distinct (body->>'n')::numeric), count(distinct body::jsonb->'n'), count(distinct (customer, paid)), count(distinct note::char(4)) from orders
+select id, count * interval '1 mon -29 days -25 hours' from orders order by 2, 1`),
+  groups: lines(`
+select customer, count(*), count(note), sum(price), sum(id), sum(count), sum(weight), avg(price), avg(count), avg(weight), min(note), max(at), bool_and(paid) from orders group by 1
+select customer % 2, paid, grouping(customer % 2, paid), count(*) from orders group by cube (1, 2) having count(*) > 1
+select customer, 'x', count(*) from orders group by rollup (customer), grouping sets ((), (customer), (2))
+select customer, count(*) from orders group by distinct rollup (customer), rollup (customer)
+select sum(10 / count) filter (where count <> 0), sum(distinct customer), avg(distinct price), array_agg(id) filter (where false) from orders
+select count(*), sum(price), avg(id), string_agg(note, ','), json_agg(id), stddev(id), percentile_cont(0.5) within group (order by id) from orders where false
+select 1 from orders having true
+select string_agg(note, '|' order by id desc), string_agg(distinct note, ''), string_agg(note, note order by id), array_agg(distinct price), array_agg(at order by id) from orders
+select jsonb_agg(body order by id), json_object_agg(id, price order by id), jsonb_agg(distinct customer), bit_or(count), sum(at - '2024-01-01'), array_agg(o order by id) from orders o
+select percentile_cont(0.3) within group (order by price), percentile_disc(0.5) within group (order by note desc), percentile_cont(array[0.1, 0.9]) within group (order by weight), mode() within group (order by customer), rank(3) within group (order by count) from orders
+select customer, stddev(price), var_pop(id), variance((body->>'n')::numeric), stddev_pop(count), round(var_samp(weight)::numeric, 6), corr(id, count) from orders group by 1
+select sum(v), avg(v), stddev(v), min(v) from int8s
+select stddev(v), max(v), min(v), sum(v::numeric), max(v::numeric), count(distinct v) from float8s where v not between 1e100 and 1e301
+select sum((body->>'n')::numeric), avg((body->>'n')::numeric * count), max((body->>'n')::numeric), sum(price / 3) from orders
+select json_array_elements_text(body->'tags'), count(*) from orders group by 1
+select date_trunc('month', at), to_char(at, 'Month'), (body->>'s') || 'x', count(*) from orders group by 1, 2, 3`),
+  windows: lines(`
+select id, row_number() over w, rank() over (order by customer), ntile(3) over w, cume_dist() over (order by paid), percent_rank() over w from orders window w as (order by id)
+select id, lag(price) over w, lead(price, 2, 0) over w, lag(note, count) over w, first_value(at) over w, nth_value(id, 2) over w from orders window w as (partition by customer order by id)
+select id, sum(price) over (order by id rows between 2 preceding and 1 following exclude current row), avg(count) over (order by customer groups 1 preceding), count(*) filter (where paid) over () from orders
+select id, count(*) over (order by at range interval '1 day' preceding), count(*) over (order by price desc range between 0.005 preceding and 20 following), count(*) over (order by day range '1 mon' preceding), sum(id) over (order by count range 2 preceding) from orders
+select customer, sum(price) / sum(sum(price)) over (), rank() over (order by avg(price)) from orders group by 1
+select id, json_agg(id) over w, array_agg(note) over w, stddev(price) over w, sum((body->>'n')::numeric) over w from orders window w as (order by id rows 1 preceding)`),
+  numerics: lines(`
+select price * credit, price + credit, price - 1, price / credit, price % credit, - price, price * price * price from orders, customers
+select round(avg(price), 2), avg(price)::numeric(5,2), avg(price) = 2.675, floor(avg(price) * 1000) from orders where id < 3
+select round(price / 7, 2), floor(price / 0.01), ceil(price / -3), (price / 3)::int, price / 3 > 0.89, price / 3 = 0.89, price / 100.0, trunc(price / 8, 3) from orders
+select coalesce(price, 0), 'x' || case when paid then price else 1 end, greatest(price, 2.675), nullif(price, 0), coalesce(price, 0) + 1 from orders
+select floor(extract(epoch from at) / 300) * 300, round(weight::numeric, 1), power(price, 2), sqrt(abs(price)) > 2 from orders
+select price::numeric(5,1) from orders
+select price / count from orders
+select id / count from orders
+select weight / count from orders
+select v + v from int4s`),
+  expressions: lines(String.raw`
+select case when count <> 0 then 10 / count end, case when id < 0 then 'x'::text::int end, case customer when 1 then 'a' when 2 then note end, coalesce(id, 1 / (id - id)) from orders
+select case when note ~ '^\d+$' then note::int end, paid is not true, customer is distinct from count, not paid or count > 0 from orders
+select id from orders where note ~ '^\d+$' and note::int > 5
+select note::int from orders
+select customer in (1, 2, null), price not in (2.67, 100), note like any (array['a%', '%s']), id = any (array[customer, count]), id > all ('{}'::int[]), id = any (null::int[]), customer in (count, 1) from orders
+select format('%s-%L', id, note), concat(note, price, paid), initcap(note), note || id || paid, regexp_replace(note, '\w', '$1', 'g'), note similar to '(a|i)%', make_interval(days => count), to_char(price, '999G990D0') from orders
+select body::jsonb @> '{"n":1.1}', body::jsonb || '{"z":1}', (body::jsonb)['in']['n'], jsonb_build_object('id', id, 'at', at), row_to_json(o), int4range(count, 5) @> 2, to_tsvector('simple', note) from orders o
+select (array[id, count])[2], (array[id])[count], (string_to_array(note, ' '))[1:1], array[price]::text[], cardinality(array[[id, 1], [2, 3]]), array[id, 1] < array[3::int8], (o).note from orders o
+select json_value(body::jsonb, '$.n' returning numeric), json_object('a': id, 'b': body), note is json, json_exists(body, '$.tags[$i]' passing count as i) from orders
+select upper(note collate "C"), note collate "C" < 'b', note::varchar(2), note::char(3) = 'a', at >= day, (day, day + 1) overlaps (day, day) from orders
+select count(distinct gen_random_uuid()), bool_and(case floor(random() * 2) when 0 then true when 1 then true else false end), bool_and(now() = current_timestamp and at < now() - interval '1 day') from orders`),
+  'functions that return sets': lines(`
+select id, e.* from orders, json_array_elements(body->'tags') with ordinality e
+select id, key, value from orders left join lateral jsonb_each(body::jsonb) on true
+select id, unnest(array[price, 1]), generate_series(1, count) from orders
+select d, count(id) from generate_series(timestamptz '2024-03-29', '2024-04-01', '1 day') d left join orders on date_trunc('day', at) = d group by 1 order by 1
+select id, r.* from orders, json_to_record(body) r(n numeric(8,1), tags text[])
+select id, x.* from customers, unnest(array[1, 2], array[name]) x, upper(name) u
+select id, regexp_matches(note, '(.)(.)', 'g'), (json_each_text(body)).key from orders
+select id, (select string_agg(t, '+') from json_array_elements_text(body->'tags') t) from orders`),
+};
+
+/** Each of these statements must be refused with a message that has these words. */
+export const refusals: readonly (readonly [text: string, words: string])[] = [
+  ['select id from orders for update', 'Locking rows'],
+  ['select id from orders tablesample system (5)', 'TABLESAMPLE'],
+  ['select id from orders, pg_class', 'catalogue'],
+  ['select ctid from orders', 'system column'],
+  ['select pg_sleep(id) from orders', 'pg_sleep'],
+  [`select set_config('role', 'none', false) from orders`, 'set_config'],
+  [`select table_to_xml('orders', true, true, '') from orders`, 'table_to_xml'],
+  ['select id from orders order by int4range(count, 9)', 'Sorting values of the type int4range'],
+  ['select count(*) from orders group by numrange(0, id)', 'Grouping values of the type numrange'],
+  ['select id from orders order by note collate pg_c_utf8', 'collation'],
+  ['select id from orders order by note using ~<~', 'operator ~<~'],
+  ['select array[[id], [id]] from orders', 'several dimensions'],
+  ['select lag(id) ignore nulls over () from orders', 'IGNORE NULLS'],
+  ['select v::numeric * v * v from int8s', '38 digits'],
+  [`select v - '2024-01-01' from timestamps`, 'infinite interval'],
+  [
+    'with recursive r(i) as (select id from orders union select i from r) cycle i set c using p select i from r',
+    'CYCLE',
+  ],
+];
