@@ -112,8 +112,8 @@ function spread(name: string): Aggregate {
     if (value.type === 'float8') {
       // DuckDB fails at NaN and at infinities.
       const result = call.apply(`${name}(${value.sql})`, `isfinite(${value.sql})`);
-      const isFinite = call.apply(`bool_and(isfinite(${value.sql}))`);
-      return `(case when ${isFinite} then ${result} when ${n} > ${lost} then 'NaN'::double end)`;
+      const areFinite = call.apply(`bool_and(isfinite(${value.sql}))`);
+      return `(case when ${areFinite} then ${result} when ${n} > ${lost} then 'NaN'::double end)`;
     }
     const numeric = asNumeric(value);
     const sums = separated([decimal(n, 19, 0), exactSum(call, numeric)!, sumOfSquares(call, numeric)]);

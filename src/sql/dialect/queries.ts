@@ -126,13 +126,19 @@ function functionScan(scope: Scope, entry: Node): Relation {
   return select([...values, number], [{ value: number, direction: 'asc' }], (list) => `select ${list} from ${sql}`);
 }
 
+function hasWholeRow(node: Node): boolean {
+  return node.kind === 'VAR' ? !node.has('varattno') : node.children().some(hasWholeRow);
+}
+
 function entrySource(scope: Scope, entry: Node): Source {
   const { translation } = scope;
   switch (entryKinds[check(entry).number('rtekind')]) {
     case 'table': {
       const table = translation.table(entry.number('relid'));
       const columns = table.columns.map(({ type }) => columnOf(type));
-      return aliased({ sql: table.relation, columns: numbered(columns), order: [], presence: 'rowid' });
+      const presence = hasWholeRow(scope.query) ? 'present' : undefined;
+      const sql = presence ? `(select *, true as ${presence} from ${table.relation})` : table.relation;
+      return aliased({ sql, columns: numbered(columns), order: [], presence });
     }
     case 'subquery':
       return scope.subquery(entry.child('subquery'));
@@ -235,9 +241,9 @@ function arranged(scope: Scope, rows: Relation): Relation {
   const { query } = scope;
   const targets = query.list('targetList');
   const { sql: from, columns, order: inputOrder } = aliased(rows);
-  const valueOf = (clause: Node) => columns[targetIndex(targets, clause)]!;
-  const order = query.list('sortClause').map((clause) => sortOf(scope, clause, valueOf(clause)));
-  const keys = query.list('distinctClause').map((clause) => requiredKey(valueOf(clause), equalityKey));
+  const targetOf = (clause: Node) => columns[targetIndex(targets, clause)]!;
+  const order = query.list('sortClause').map((clause) => sortOf(scope, clause, targetOf(clause)));
+  const keys = query.list('distinctClause').map((clause) => requiredKey(targetOf(clause), equalityKey));
   const shown = columns.filter((_, index) => !targets[index]!.has('resjunk'));
   const isWhole = shown.length === keys.length && shown.every((value) => keys.includes(value.sql) && !value.spelling);
   const distinct =

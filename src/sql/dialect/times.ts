@@ -114,7 +114,7 @@ const formatPiece = new RegExp(`(?!DDD|SSSS)(?:${Object.keys(formats).join('|')}
 
 const toChar: Native = (call) => {
   const format = call.args[1]!.constant;
-  if (!format || format.replace(formatPiece, '') !== '') return undefined;
+  if (!format || format.replace(formatPiece, '').length > 0) return undefined;
   const pattern = quoted(format.replace(formatPiece, (piece) => formats[piece] ?? piece));
   return onClock(call, 0, (time) => `strftime(${time}, ${pattern})`);
 };

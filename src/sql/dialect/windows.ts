@@ -42,11 +42,11 @@ function ranged({ translation }: Scope, key: Value, offsets: readonly Value[]): 
 export function windowOf(scope: Scope, reference: number, translate: (node: Node) => Value): Window {
   const window = scope.query.list('windowClause').find((clause) => clause.number('winref') === reference)!;
   const targets = scope.query.list('targetList');
-  const valueOf = (clause: Node) => translate(targets[targetIndex(targets, clause)]!.child('expr'));
+  const targetOf = (clause: Node) => translate(targets[targetIndex(targets, clause)]!.child('expr'));
   const chosen = (options: Record<string, number>) =>
     Object.keys(options).find((name) => window.number('frameOptions') & options[name]!);
-  const partition = window.list('partitionClause').map((clause) => requiredKey(valueOf(clause), equalityKey));
-  let sorts: Sort[] = window.list('orderClause').map((clause) => sortOf(scope, clause, valueOf(clause)));
+  const partition = window.list('partitionClause').map((clause) => requiredKey(targetOf(clause), equalityKey));
+  let sorts: Sort[] = window.list('orderClause').map((clause) => sortOf(scope, clause, targetOf(clause)));
   const fields = ['startOffset', 'endOffset'].filter((field) => window.has(field));
   const offsets = fields.map((field) => translate(window.child(field)));
   if (offsets.some(({ constant }) => !constant || /-|N|I/.test(constant))) {

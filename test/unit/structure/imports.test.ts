@@ -24,6 +24,7 @@ const modules: Readonly<Record<string, readonly string[]>> = {
 const doors: Readonly<Record<string, readonly string[]>> = {
   runtime: [''],
   formats: [
+    'decimals.ts',
     'formats.ts',
     'encodings/gzip.ts',
     'kept/kept-fields.ts',
