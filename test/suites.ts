@@ -62,6 +62,7 @@ const brokers = named('integration', 'broker/*');
 const onBoth = named('integration', 'kafka/kafka-log-*', 'kafka/take-over', 'kafka/wire-client', 'kafka/writer');
 const onEmbedded = without(integration, nightlyOnly, mainJob, onKafka, onThreeBrokers);
 const pages = named('integration', 'console*', 'web-*', 'pages', 'recipes', 'examples', 'catalogue');
+const sql = named('integration', 'sql/*');
 const clusters = named('integration', 'cluster/*');
 const programs = named('integration', 'avro/*', 'client/*', 'embed/*', 'cli/*');
 const among = (files: readonly string[], some: readonly string[]): string[] => without(files, without(files, some));
@@ -92,11 +93,12 @@ export const groups: Readonly<Record<string, Readonly<Record<string, Suite>>>> =
   full: {
     check: { command: 'npm run --silent check', isAlone: true, shareSeconds: 80 },
     pages: short(220, pages, embedded),
-    node: short(220, without(onEmbedded, brokers, pages, programs, clusters), embedded),
+    node: short(220, without(onEmbedded, brokers, pages, programs, clusters, sql), embedded),
     model: short(190, model, embedded),
     clusters: short(120, among(onEmbedded, clusters), embedded),
     kafka: short(180, onKafka),
     programs: short(150, among(onEmbedded, programs), embedded),
+    sql: short(90, among(onEmbedded, sql), embedded),
     upgrade: short(100, named('upgrade', '*'), embedded),
     conformance: short(90, without(conformance, nightlyOnly), embedded),
     broker: short(90, [...brokers, ...onBoth], embedded),

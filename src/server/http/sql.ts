@@ -8,9 +8,9 @@ import {
   sqlIsOff,
   statementBytesMax,
 } from '../../sql/service.ts';
-import { SqlError } from '../../sql/sql-error.ts';
 import type { Statement } from '../../sql/statement.ts';
 import type { Consistency } from '../../table/consistency.ts';
+import type { TableNames } from '../other-topic.ts';
 import { sqlClientOf } from '../sql.ts';
 import { bodyInUtf8 } from './batch-body.ts';
 import type { BodyLimit } from './body.ts';
@@ -23,6 +23,7 @@ import type { FieldText } from './response-writer.ts';
 import { parsePositions, positionField } from './session-position.ts';
 import { positionsOf, resultCsv, resultJson, sqlProblem, tablesJson } from './sql-text.ts';
 import { abortWhenClientLeaves } from './streams.ts';
+import { tableProblem } from './table-problem.ts';
 
 interface SqlValues {
   readonly consistency: Consistency['level'];
@@ -33,6 +34,8 @@ interface Asking {
   readonly sql: SqlService;
   readonly client: SqlClient;
   readonly signal: AbortSignal;
+  /** It is set if the statement reads one table. An error can then tell that table's positions. */
+  onlyTable?: TableNames;
 }
 
 export const sqlBodyLimit: BodyLimit = {
@@ -60,7 +63,12 @@ export function runSql(call: Call<SqlValues>): Promise<void> {
     const { api, values, request, response } = call;
     const { sql, client, signal } = asked;
     const statement = await statementOf(call, asked);
-    const result = await sql.run(client, statement, { consistency: consistenciesOf(call), signal });
+    const consistencyFor = consistenciesOf(call);
+    const consistency: RunOptions['consistency'] = (table, topics) => {
+      if (topics.length === 1) asked.onlyTable = table;
+      return consistencyFor(table, topics);
+    };
+    const result = await sql.run(client, statement, { consistency, signal });
     try {
       const isCsv = (values.format ?? (/text\/csv/i.test(request.headers.accept ?? '') ? 'csv' : 'json')) === 'csv';
       for await (const piece of isCsv ? resultCsv(result) : resultJson(result)) {
@@ -82,15 +90,17 @@ async function asking(call: Call, work: (asked: Asking) => Promise<void>): Promi
   if (api.sql === undefined) throw sqlIsOff();
   const leaving = new AbortController();
   const stopListening = abortWhenClientLeaves(call, leaving);
+  const asked: Asking = { sql: api.sql, client, signal: leaving.signal };
   try {
-    await work({ sql: api.sql, client, signal: leaving.signal });
+    await work(asked);
   } catch (error) {
     if (leaving.signal.aborted) return void response.destroy();
-    if (!(error instanceof SqlError)) throw error;
+    const isOfTable = error instanceof BitacoraError && asked.onlyTable !== undefined;
+    const problem = isOfTable ? tableProblem(error, request, asked.onlyTable) : sqlProblem(error);
+    if (problem === undefined) throw error;
     // CSV has no place for an error, so the client must see a broken response.
     if (response.headersSent) return void response.destroy();
-    const { status, fields, body } = sqlProblem(error)!;
-    api.responses.send(request, response, status, fields, body);
+    api.responses.send(request, response, problem.status, problem.fields, problem.body);
   } finally {
     stopListening();
   }
@@ -141,7 +151,7 @@ function parameterOf(item: string): string | null {
 }
 
 /** With one table, positions mean what they mean elsewhere. With several, each position counts for the table whose topic it names. */
-function consistenciesOf({ values, request }: Call<SqlValues>): RunOptions['consistency'] {
+function consistenciesOf({ values, request }: Call<SqlValues>): NonNullable<RunOptions['consistency']> {
   const { consistency: level } = values;
   if (level !== 'session') return () => ({ level });
   // This checks the header's form.

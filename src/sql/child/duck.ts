@@ -3,11 +3,11 @@ import type { Postgres } from '../catalogue/postgres.ts';
 import { Copies, type OpenTables } from '../copy/copies.ts';
 import type { Ask } from '../copy/messages.ts';
 import type { TableShape } from '../copy/shape.ts';
-import { Dialect, duckSettings, type Rows } from '../dialect/dialect.ts';
-import { outOfMemory, type Question, type ResultHead } from '../link.ts';
+import { type Health, outOfMemory, type Question, type ResultHead } from '../link.ts';
 import { shortName } from '../routing/names.ts';
 import { SqlError } from '../sql-error.ts';
 import type { Statement } from '../statement.ts';
+import { Dialect, duckSettings, type Rows } from '../dialect/dialect.ts';
 
 /** One job of the node, as the process works on it. */
 export interface Task {
@@ -20,8 +20,8 @@ export interface DuckOptions {
   /** The whole process may have this much memory. */
   readonly bytesMax: number;
   readonly postgres: Promise<Postgres>;
-  /** Called if a table does not fit beside the copies that are there. */
-  onFull(): void;
+  /** Called if a table does not fit beside the copies that are there, or DuckDB has given up. */
+  onUnwell(health: Health): void;
 }
 
 export interface DuckRun {
@@ -58,14 +58,14 @@ export class Duck {
   }
 
   async shapes(names: readonly string[], task: Task): Promise<TableShape[]> {
-    return (await this.#copies).shapes(names, askFor(task, []), task.signal);
+    return (await this.#copies).shapes(names, askFor(task, []), task.signal).catch(this.#fail);
   }
 
   /** The result is freed when the task ends. */
   async run({ statement, tables, key, definer }: DuckRun, task: Task): Promise<DuckResult> {
     const copies = await this.#copies;
     const open = await copies.open(tables, askFor(task, tables), key, task.signal).catch((error: unknown) => {
-      if (isOutOfMemory(error)) this.#options.onFull();
+      if (isOutOfMemory(error)) this.#options.onUnwell('full');
       return this.#fail(error);
     });
     const running = Promise.all([this.#dialect, definer]).then(([dialect, define]) => {
@@ -90,6 +90,9 @@ export class Duck {
   }
 
   readonly #fail = (error: unknown): never => {
+    const message = error instanceof SqlError ? error.fault.detail : (error as Error).message;
+    // After such an error, DuckDB refuses all further statements.
+    if (/^(Failed to [\w ]+: )?FATAL Error/.test(message ?? '')) this.#options.onUnwell('broken');
     throw isOutOfMemory(error) ? outOfMemory(this.#options.bytesMax) : error;
   };
 }

@@ -39,14 +39,12 @@ export class Engine {
   readonly #results = new WeakMap<Task, () => Promise<Batch>>();
 
   constructor(bytesMax: number) {
-    const starting = Postgres.start(() => {
-      this.health = 'broken';
-    });
-    const onFull = (): void => {
-      if (this.health === 'well') this.health = 'full';
+    const onUnwell = (health: Health): void => {
+      if (this.health !== 'broken') this.health = health;
     };
+    const starting = Postgres.start(() => onUnwell('broken'));
     this.#parts = starting.then((postgres) => ({ postgres, catalogue: new Catalogue(postgres) }));
-    this.#duck = new Duck({ bytesMax, postgres: starting, onFull });
+    this.#duck = new Duck({ bytesMax, postgres: starting, onUnwell });
     this.started = Promise.all([this.#parser, this.#parts, this.#duck.started]);
   }
 

@@ -165,7 +165,7 @@ export class SqlProcess {
       this.#sent.delete(job);
       this.#isFull = message.health === 'full';
       events?.onReply(message.outcome);
-      if (message.health === 'broken') this.#crashed('a statement has broken PGlite');
+      if (message.health === 'broken') this.#crashed('a statement has broken PGlite or DuckDB');
       else this.#sendWaiting();
     } else if (events !== undefined) {
       void outcomeOf(() => events.onQuestion(message.question)).then((outcome) =>

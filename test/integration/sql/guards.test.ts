@@ -1,0 +1,176 @@
+import { expect } from 'chai';
+import { BitacoraError } from '../../../src/runtime/errors.ts';
+import { Metrics } from '../../../src/runtime/metrics.ts';
+import { processBytesMin } from '../../../src/sql/limits.ts';
+import { graceMs } from '../../../src/sql/node/process.ts';
+import { type SqlClient, type SqlResult, SqlService, type SqlServiceOptions } from '../../../src/sql/service.ts';
+import { SqlError } from '../../../src/sql/sql-error.ts';
+import type { Statement } from '../../../src/sql/statement.ts';
+import { TableApi } from '../../../src/table/api/table-api.ts';
+import { linearizable } from '../../../src/table/consistency.ts';
+import { type CopiedTopic, CopyRig } from '../../support/copy-rig.ts';
+import { FakeClock } from '../../support/fake-clock.ts';
+import { silentLogger } from '../../support/kafka-log.ts';
+import { sqlProcessesOf } from '../../support/sql-processes.ts';
+import { until } from '../../support/until.ts';
+
+describe('the guards of SQL', function () {
+  this.timeout(120_000);
+  const [timeoutMs, idleMs] = [1_000, 600_000];
+  const clock = new FakeClock();
+  const { signal } = new AbortController();
+  const endless = 'select sum(a.n + b.n + c.n + d.n + e.n) from t a, t b, t c, t d, t e';
+  const manyRows = 'select a.n from t a, t b';
+  const endlessInPostgres = 'with recursive r(n) as (select 1 union all select n from r) select count(*) from r';
+  let rig: CopyRig;
+  let topic: CopiedTopic;
+  let sql: SqlService;
+
+  const serviceWith = (options: Partial<SqlServiceOptions> = {}): SqlService =>
+    new SqlService({
+      ...{ processesMax: 1, bytesMax: undefined, tablesBytesMax: 0, timeoutMs, idleMs },
+      ...{ clock, logger: silentLogger, metrics: new Metrics({ process: false }), ...options },
+    });
+  const clientWith = (rights: () => string): SqlClient => ({
+    rights,
+    tables: async () => ['t', 'starting'].map((name) => ({ name, isOpen: true })),
+    async table(name) {
+      if (name === 't') return new TableApi(topic.table);
+      throw new BitacoraError('not_caught_up', 'It is still being read.');
+    },
+  });
+  const client = clientWith(() => 'all');
+  const run = (text: string, more: Partial<Statement> = {}, by = client): Promise<SqlResult> =>
+    sql.run(by, { text, ...more }, { signal, consistency: () => linearizable });
+  const rows = async (...asked: Parameters<typeof run>) => (await run(...asked)).next();
+  const failure = (work: Promise<unknown>): Promise<string> =>
+    work.then(
+      () => 'no failure',
+      (error: Error) => `${error instanceof SqlError ? error.fault.state : ''} ${error.message}`,
+    );
+  /** Lets time pass until the statement fails, which leaves its grace period to come. */
+  async function outlast(work: Promise<unknown>): Promise<string> {
+    let failed: string | undefined;
+    void failure(work).then((text) => (failed = text));
+    return until(async () => failed ?? void (await clock.pass(timeoutMs)));
+  }
+
+  before(async () => {
+    rig = await CopyRig.start();
+    topic = await rig.add();
+    for (let n = 0; n < 1_000; n += 1) topic.write(`k${n}`, `{"n":${n}}`);
+    sql = serviceWith();
+    expect(await rows('select count(*) from t')).to.deep.equal([['1000']]);
+  });
+
+  after(async () => {
+    await sql?.stop();
+    await rig?.stop();
+  });
+
+  it('interrupt statements that take too long, and keep their process', async () => {
+    const before = sqlProcessesOf(process.pid);
+    // Only three run at a time, so the last ones get their turn only if others have stopped.
+    for (let i = 0; i < 4; i += 1) {
+      expect(await outlast(run(endless))).to.equal(
+        '57014 The statement was canceled after 1,000 ms (BITACORA_SQL_TIMEOUT_MS).',
+      );
+      await Promise.all(
+        ['1', '2', '3'].map(async (n) => expect(await rows(`select n from t where n = ${n}`)).to.deep.equal([[n]])),
+      );
+    }
+    expect(sqlProcessesOf(process.pid)).to.deep.equal(before);
+  });
+
+  it('check settings, and convert cells to their binary form', async () => {
+    expect(await sql.setting(client, 'timezone', 'europe/madrid', signal)).to.equal('Europe/Madrid');
+    expect(await failure(sql.setting(client, 'timezone', 'Mars', signal))).to.match(/^22023/);
+    expect(await failure(sql.setting(client, 'datestyle', 'German', signal))).to.match(/^0A000/);
+    expect(await failure(run('select 1', { settings: { role: 'none' } }))).to.match(/^55P02/);
+    const [row] = (await rows('select n::int, n, nullif(n, 7), _key from t where n = 7', {
+      binary: [true, false, true, true],
+    }))!;
+    expect(row).to.deep.equal([Buffer.from([0, 0, 0, 7]), '7', null, 'k7']);
+  });
+
+  it('keep the catalogue of other tables if one is not ready', async () => {
+    const result = await run("select table_name from information_schema.columns where column_name = '_key'");
+    expect(await result.next()).to.deep.equal([['t']]);
+    expect(result.notices).to.deep.equal([
+      'The columns of table "starting" may be missing or old. It is still being read.',
+    ]);
+  });
+
+  it('end a result as soon as the rights of its client change', async () => {
+    let rights = 'all';
+    const result = await run(
+      manyRows,
+      {},
+      clientWith(() => rights),
+    );
+    expect((await result.next())!.length).to.be.within(1, 20_000);
+    rights = 'fewer';
+    expect(await failure(result.next())).to.include('access_denied');
+  });
+
+  it('refuse other rights while the only process is in use, and too many or too large statements', async () => {
+    const result = await run(manyRows);
+    expect(
+      await failure(
+        run(
+          'select 1',
+          {},
+          clientWith(() => 'other'),
+        ),
+      ),
+    ).to.match(/^53300 .* may have 1,/);
+    const failures = await Promise.all(
+      Array.from({ length: 100 }, () => failure(sql.split(client, 'select 1', signal))),
+    );
+    expect(failures.filter((text) => text.startsWith('53300'))).to.have.length(1);
+    result.close();
+    expect(await failure(run('select $1', { parameters: ['x'.repeat(2 ** 20)] }))).to.match(/^54000/);
+  });
+
+  it('kill a process that does not stop, and start another for the next statement', async () => {
+    const bystander = await run(manyRows);
+    await bystander.next();
+    expect(await outlast(run(endlessInPostgres))).to.match(/^57014/);
+    await clock.pass(graceMs);
+    expect(await failure(bystander.next())).to.match(/^57P02 .*BITACORA_SQL_TIMEOUT_MS/);
+    await until(() => sqlProcessesOf(process.pid).length === 0);
+    expect(await rows('select count(*) from t')).to.deep.equal([['1000']]);
+  });
+
+  it('count no time while a result waits, but close a forgotten one, and then the idle process', async () => {
+    const result = await run(manyRows);
+    await result.next();
+    await clock.pass(idleMs - 1);
+    expect(await result.next()).not.to.equal(undefined);
+    await clock.pass(idleMs);
+    expect(await failure(result.next())).to.include('BITACORA_SQL_IDLE_MS');
+    expect(sqlProcessesOf(process.pid)).to.have.length(1);
+    await clock.pass(idleMs);
+    await until(() => sqlProcessesOf(process.pid).length === 0);
+  });
+
+  it('end an idle process to make room, and one that a statement has broken [nightly]', async () => {
+    await rows('select 1');
+    const [first] = sqlProcessesOf(process.pid);
+    const other = clientWith(() => 'other');
+    expect(await failure(run("select repeat('[', 100000)::json", {}, other))).to.match(/^54001/);
+    expect(await rows('select 2', {}, other)).to.deep.equal([['2']]);
+    expect(sqlProcessesOf(process.pid)).to.have.length(1).and.not.include(first);
+  });
+
+  it('name the setting if DuckDB or PGlite takes too much memory [nightly]', async () => {
+    await sql.stop();
+    sql = serviceWith({ bytesMax: processBytesMin });
+    const tooMuch = /^53200 .* 640 MiB \(BITACORA_SQL_MEMORY_MAX\)/;
+    expect(await failure(run('select count(distinct a._key || b._key || c._key) from t a, t b, t c'))).to.match(
+      tooMuch,
+    );
+    expect(await failure(run("select length(repeat('x', 900000000))"))).to.match(tooMuch);
+    expect(await rows('select count(*) from t')).to.deep.equal([['1000']]);
+  });
+});
