@@ -3,11 +3,11 @@ import type { Postgres } from '../catalogue/postgres.ts';
 import { Copies, type OpenTables } from '../copy/copies.ts';
 import type { Ask } from '../copy/messages.ts';
 import type { TableShape } from '../copy/shape.ts';
+import { Dialect, duckSettings, type Rows } from '../dialect/dialect.ts';
 import { type Health, outOfMemory, type Question, type ResultHead } from '../link.ts';
 import { shortName } from '../routing/names.ts';
 import { SqlError } from '../sql-error.ts';
 import type { Statement } from '../statement.ts';
-import { Dialect, duckSettings, type Rows } from '../dialect/dialect.ts';
 
 /** One job of the node, as the process works on it. */
 export interface Task {

@@ -11,7 +11,9 @@ export function checkPackages(manifest: URL = packageFile('package.json')): void
   try {
     for (const name of names) require.resolve(name);
   } catch {
-    const { peerDependencies } = JSON.parse(readFileSync(manifest, 'utf8')) as { peerDependencies: Record<string, string> };
+    const { peerDependencies } = JSON.parse(readFileSync(manifest, 'utf8')) as {
+      peerDependencies: Record<string, string>;
+    };
     const packages = names.map((name) => `${name}@${peerDependencies[name]}`).join(' ');
     const isGlobal =
       new URL('..', manifest).pathname.endsWith('/node_modules/') &&

@@ -11,7 +11,7 @@ import { linearizable } from '../../../src/table/consistency.ts';
 import { type CopiedTopic, CopyRig } from '../../support/copy-rig.ts';
 import { FakeClock } from '../../support/fake-clock.ts';
 import { silentLogger } from '../../support/kafka-log.ts';
-import { sqlProcessesOf } from '../../support/sql-processes.ts';
+import { procFile, sqlProcessesOf } from '../../support/sql-processes.ts';
 import { until } from '../../support/until.ts';
 
 describe('the guards of SQL', function () {
@@ -48,10 +48,14 @@ describe('the guards of SQL', function () {
       () => 'no failure',
       (error: Error) => `${error instanceof SqlError ? error.fault.state : ''} ${error.message}`,
     );
-  /** Lets time pass until the statement fails, which leaves its grace period to come. */
+  /** Waits until the process works on the statement. Then it lets time pass until the statement fails, which leaves its grace period to come. */
   async function outlast(work: Promise<unknown>): Promise<string> {
     let failed: string | undefined;
     void failure(work).then((text) => (failed = text));
+    const [child] = sqlProcessesOf(process.pid);
+    const ticks = (): number => Number(procFile(child!, 'stat').split(') ')[1]!.split(' ')[11]);
+    const before = ticks();
+    await until(() => ticks() > before + 20);
     return until(async () => failed ?? void (await clock.pass(timeoutMs)));
   }
 
@@ -125,7 +129,7 @@ describe('the guards of SQL', function () {
       ),
     ).to.match(/^53300 .* may have 1,/);
     const failures = await Promise.all(
-      Array.from({ length: 100 }, () => failure(sql.split(client, 'select 1', signal))),
+      Array.from({ length: 100 }, () => failure(sql.split(client, 'select 1', new AbortController().signal))),
     );
     expect(failures.filter((text) => text.startsWith('53300'))).to.have.length(1);
     result.close();

@@ -16,11 +16,8 @@ interface Reply {
 
 describe('SQL over HTTP', function () {
   this.timeout(120_000);
-  const [orders, people, long] = ['shop.public.Orders', 'people', 'x'.repeat(70)].map(freshTopicName) as [
-    string,
-    string,
-    string,
-  ];
+  const fresh = (name: string): string => freshTopicName(name).slice(0, -24);
+  const [orders, people, long] = [fresh('shop.Orders'), fresh('people'), fresh('x'.repeat(70))];
   const rights = { ana: ['admin'], eu: ['sql', `read:${orders}/eu:`], plain: ['read'] };
   let kafka: Kafka;
   let file: AccessFile;
