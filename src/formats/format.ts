@@ -29,6 +29,8 @@ export interface Format {
   typeOf?(value: Buffer, contentType: string | undefined): string | undefined;
   /** Returns the types that the value's schema gives its fields. Values of one schema get the same object. */
   fieldsOf?(value: Buffer, contentType: string | undefined): DeclaredFields | undefined;
+  /** Returns the fields of the latest schema, for a table without values. Never rejects. */
+  latestFields?(): Promise<DeclaredFields | undefined>;
   /** Whether `members` may know more later, because a schema is missing that the registry did not return. */
   lacksSchema?(latin1: string, contentType?: string): boolean;
   /** The columns that hold JSON as text, by the schema of the value. */

@@ -1,7 +1,7 @@
 import { dereference, format, type Schema, type SchemaDraft, Validator } from '@cfworker/json-schema';
 import { attempt, type Codec, isJson, jsonText, MismatchError, type View } from './codec.ts';
 import { type Convert, type Converter, converterOf } from './connect/in-json-schema.ts';
-import { declaring } from './declared.ts';
+import { declaring } from './schema-fields.ts';
 import { type ConvertTime, withTimes } from './times/in-json-schema.ts';
 import { timeTextJson, zonedKeyJson } from './times/time.ts';
 

@@ -148,6 +148,13 @@ export class RegistryFormat implements Format {
     return this.#askCodec(value, contentType, (codec, data) => codec.fieldsOf?.(data, hasEvents));
   }
 
+  async latestFields(): Promise<DeclaredFields | undefined> {
+    const { registry, dialect } = this.#options;
+    const schema = await registry.find(this.#latest);
+    if ('problem' in schema) return undefined;
+    return attempt(() => this.#codecOf(schema).fieldsOf?.(firstMessage, dialect === 'debezium'));
+  }
+
   /** Gives `ask` the value's codec and the first bytes of its data. Returns undefined if there is no codec, or `ask` throws. */
   #askCodec<T>(value: Buffer, contentType: string | undefined, ask: (codec: Codec, data: Buffer) => T): T | undefined {
     for (const given of this.#candidates(value.toString('latin1', 0, typeBytesMax), contentType)) {

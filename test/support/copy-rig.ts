@@ -11,6 +11,7 @@ import { type Client, TableApi } from '../../src/table/api/table-api.ts';
 import { type Consistency, linearizable } from '../../src/table/consistency.ts';
 import { type OpenTableOptions, openTable } from '../../src/table/open-table.ts';
 import type { Table } from '../../src/table/table.ts';
+import { countedWork } from './counted-work.ts';
 import { silentLogger } from './kafka-log.ts';
 import { MemoryLog } from './memory-log.ts';
 import { SteeredLog } from './steered-log.ts';
@@ -20,6 +21,8 @@ export type Bytes = string | Buffer;
 
 export interface TopicOptions extends Partial<Omit<TableFormatOptions, 'topic'>> {
   readonly table?: Partial<OpenTableOptions>;
+  /** Each row then takes a slice of its own, so that a batch has only some dozen. */
+  readonly isSlow?: boolean;
 }
 
 /** A table over a log in memory, to which a test writes as another producer does. Its wall clock stands still. */
@@ -28,13 +31,15 @@ export class CopiedTopic {
   readonly table: Table;
   nowMs = Date.UTC(2026, 0, 1);
 
-  constructor(name: string, { table, ...given }: TopicOptions) {
+  constructor(name: string, { table, isSlow, ...given }: TopicOptions) {
+    const work = countedWork();
+    const workMs = (units: number): number => work(units * (isSlow ? 2_048 : 1));
     const formats: TableFormatOptions = { topic: name, key: 'auto', value: 'auto', registry: undefined, ...given };
     this.table = openTable({
       ...{ topic: name, log: this.log, partitions: 2, partitioner: 'murmur2', ordered: true },
-      ...{ valueBytesMax: 20_000_000, readTimeoutMs: 30_000, writeTimeoutMs: 30_000, readyLagMaxMs: 30_000 },
+      ...{ valueBytesMax: 20_000_000, readTimeoutMs: 1e9, writeTimeoutMs: 30_000, readyLagMaxMs: 30_000 },
       format: table?.records ? recordsFormat(formats) : tableFormat(formats),
-      clock: { ...systemClock, nowMs: () => this.nowMs },
+      clock: { ...systemClock, workMs, nowMs: () => this.nowMs },
       logger: silentLogger,
       metrics: new Metrics({ process: false }),
       onFatal: (error) => {
@@ -110,8 +115,8 @@ export class CopyRig {
     return topic;
   }
 
-  async see(key?: string, name = 't'): Promise<Seen> {
-    const open = await this.copies.open([name], this.ask, key);
+  async see(key?: string, name = 't', ask = this.ask): Promise<Seen> {
+    const open = await this.copies.open([name], ask, key);
     try {
       return await seenIn(open);
     } finally {

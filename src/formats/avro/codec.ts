@@ -1,6 +1,6 @@
 import { attempt, type Codec, isUnsafeInteger, parseJson } from '../codec.ts';
-import { declaring } from '../declared.ts';
 import { parseNumbersAsText } from '../json/text.ts';
+import { declaring } from '../schema-fields.ts';
 import { MalformedError, Walk } from './bounds.ts';
 import { base64Json, bytesOf, primitives } from './scalars.ts';
 import { Draft, isObject, mismatch, Names, pathTo, type Reading, type Type } from './type.ts';

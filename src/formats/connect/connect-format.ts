@@ -90,6 +90,10 @@ export class ConnectFormat implements Format {
     return this.#envelopeOf(value)?.fields(isDebezium);
   }
 
+  async latestFields(): Promise<DeclaredFields | undefined> {
+    return this.#options.framed?.latestFields();
+  }
+
   get schemas(): UsedSchemas | undefined {
     return this.#options.framed?.schemas;
   }

@@ -1,6 +1,7 @@
 import { isUnsafeInteger, jsonText, type KeyManner } from '../codec.ts';
-import { type DeclaredFields, declaring } from '../declared.ts';
+import type { DeclaredFields } from '../declared.ts';
 import { membersOf, parseNumbersAsText } from '../json/text.ts';
+import { declaring } from '../schema-fields.ts';
 import type { Spelling } from '../spelling.ts';
 import { type ConnectType, connectType } from './types.ts';
 

@@ -38,6 +38,8 @@ export function fileFormat(part: Part, type: FileType, misfit: Misfit): Format {
     },
     typeOf: (bytes) => attempt(() => (codec.typeOf ? codec.typeOf(bytes) : codec.names?.[0])),
     fieldsOf: (bytes) => attempt(() => codec.fieldsOf?.(bytes, false)),
+    // The byte names the first type of a union.
+    latestFields: async () => codec.fieldsOf?.(Buffer.of(0), false),
     // Where JSON fits several types of a union, the one of the stored value stays.
     bytesOf: (text: Buffer, form: Form, likeness?: Likeness) =>
       written(

@@ -123,6 +123,10 @@ class RecordFormat implements Format {
     return this.#values.value.fieldsOf?.(this.rawOf(stored), contentType);
   }
 
+  async latestFields(): Promise<DeclaredFields | undefined> {
+    return this.#values.value.latestFields?.();
+  }
+
   mayHaveTimes(path: Path): boolean {
     return path.rowParts !== rowParts.fields || this.#values.value.documents !== undefined;
   }

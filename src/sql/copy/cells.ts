@@ -1,4 +1,7 @@
-import type { ColumnType } from './shape.ts';
+import { type ColumnType, storedType } from './shape.ts';
+
+/** Says how a cell is written. `epochMs` is a `timestamptz` as a number. Other times with a zone are in UTC, and bytes are in base64. */
+export type CellType = ColumnType | 'epochMs';
 
 /** A cell with only this byte is NULL. A text that begins with it gets a second one. */
 const nullMark = 1;
@@ -30,17 +33,12 @@ export class Cells {
     this.#finish(at + this.#bytes.write(text, at));
   }
 
-  /** The number must be a safe integer that is not negative. */
-  putInteger(row: number, number: number): void {
-    const start = this.#begin(row, 16);
-    let end = start + 1;
-    for (let limit = 10; limit <= number; limit *= 10) end += 1;
-    for (let at = end - 1, rest = number; at >= start; at -= 1) {
-      const higher = Math.floor(rest / 10);
-      this.#bytes[at] = 0x30 + (rest - 10 * higher);
-      rest = higher;
-    }
-    this.#finish(end);
+  /** The numbers must be safe integers that are not negative. A hyphen joins them. */
+  putIntegers(row: number, first: number, second?: number): void {
+    const start = this.#begin(row, 33);
+    const end = writeDigits(first, this.#bytes, start);
+    this.#bytes[end] = 0x2d;
+    this.#finish(second === undefined ? end : writeDigits(second, this.#bytes, end + 1));
   }
 
   /** Returns the cells of so many rows for `cellsSql`, and begins again. */
@@ -86,19 +84,48 @@ export class Cells {
   }
 }
 
+/** Returns the end of the digits. */
+function writeDigits(number: number, to: Buffer, start: number): number {
+  let end = start + 1;
+  for (let limit = 10; limit <= number; limit *= 10) end += 1;
+  for (let at = end - 1, rest = number; at >= start; at -= 1) {
+    const higher = Math.floor(rest / 10);
+    to[at] = 0x30 + (rest - 10 * higher);
+    rest = higher;
+  }
+  return end;
+}
+
 /** Returns SQL that makes a row of each cell in a blob from `take`. */
 export function cellsSql(blob: string): string {
   return `unnest(string_split(decode(${blob}), chr(0)))`;
 }
 
-/** Returns SQL for the value of a cell. A time with a zone is in UTC, and bytes are in base64. */
-export function valueSql(cell: string, type: ColumnType): string {
-  const text = `nullif(${cell}, chr(${nullMark}))`;
-  if (type === 'text')
-    return `case when starts_with(${cell}, chr(${nullMark})) then nullif(${cell}[2:], '') else ${cell} end`;
-  if (type === 'json') return text;
-  if (type === 'bytea') return `from_base64(${text})`;
-  if (type !== 'timestamptz') return `${text}::${type}`;
+/** Returns SQL for the value of the cell that the SQL `cell` names. */
+export function valueSql(cell: string, type: CellType): string {
+  const mark = `chr(${nullMark})`;
+  if (type === 'text') return `case when starts_with(${cell}, ${mark}) then nullif(${cell}[2:], '') else ${cell} end`;
+  const value = castSql(`nullif(${cell}, ${mark})`, type);
+  return type === 'timestamptz'
+    ? `case when ends_with(${cell}, 'infinity') then ${cell}::${type} else ${value} end`
+    : value;
+}
+
+/** Returns the values of the cells from `take` as SQL. For a few rows, DuckDB plans that much faster than `valueSql`. */
+export function literalsSql(cells: Buffer, type: CellType): string[] {
+  return cells
+    .toString()
+    .split('\0')
+    .map((cell) => {
+      const text = cell.charCodeAt(0) === nullMark ? cell.slice(1) : cell;
+      if (type === 'timestamptz' && text.endsWith('infinity')) return `'${text}'::${type}`;
+      return castSql(text === '' && cell !== '' ? 'null' : `'${text.replaceAll("'", "''")}'`, type);
+    });
+}
+
+function castSql(text: string, type: CellType): string {
+  if (type === 'epochMs') return `make_timestamptz(1000 * ${text}::bigint)`;
   // A cast would use the time zone of the instance, and is slow.
-  return `case when ends_with(${cell}, 'y') then ${cell}::timestamptz else make_timestamptz(epoch_us(${text}::timestamp)) end`;
+  if (type === 'timestamptz') return `make_timestamptz(epoch_us(${text}::timestamp))`;
+  return type === 'bytea' ? `from_base64(${text}::text)` : `${text}::${storedType(type)}`;
 }

@@ -63,33 +63,50 @@ export class Copies {
     });
   }
 
+  /** If memory is short, the copies of other tables make room. */
   async #openAll(names: readonly string[], ask: Ask, signal: AbortSignal | undefined, connection: DuckDBConnection) {
-    // All statements lock in this order.
-    const copies = [...new Set(names)].sort().map((name) => this.#copy(name));
-    for (;;) {
-      const feeds = await Promise.all(copies.map(({ name }) => openFeed(name, ask)));
-      // A long copy must not keep the other tables locked.
-      const early = copies.length > 1 ? copies : [];
-      let isOpen = true;
-      for (const [i, copy] of early.entries())
-        isOpen &&= await locking([copy], signal, () => copy.refresh(feeds[i]!, ask, true));
-      const opening =
-        isOpen &&
-        (await locking(copies, signal, async (): Promise<Opening | false> => {
-          for (const [i, copy] of copies.entries())
-            if (!(early.length > 0 && copy.isWhole(feeds[i]!)) && !(await copy.refresh(feeds[i]!, ask, true)))
-              return false;
-          for (const copy of copies) await copy.write();
-          // A transaction takes its snapshot when it first names a table.
-          await connection.run(copies.length === 0 ? 'begin' : `begin; select 1 from ${copies[0]!.relation} limit 0`);
-          return {
-            tables: names.map((name) => ({ ...this.#copy(name).shape, relation: this.#copy(name).relation! })),
-            positions: Object.fromEntries(copies.map(({ name, moment }) => [name, moment!.positions])),
-            notices: copies.flatMap(({ notices }) => notices),
-          };
-        }));
-      if (opening) return opening;
+    for (let mayDrop = true; ; ) {
+      try {
+        const opening = await this.#tryToOpen(names, ask, signal, connection);
+        if (opening !== undefined) return opening;
+      } catch (error) {
+        const others = [...this.#copies.values()].filter((copy) => copy.isDroppable && !names.includes(copy.name));
+        if (!mayDrop || others.length === 0 || !/Out of Memory|failed to (allocate|pin)/i.test(String(error)))
+          throw error;
+        mayDrop = false;
+        await Promise.all(others.map((copy) => copy.dropRows()));
+      }
     }
+  }
+
+  /** Returns undefined if a feed has ended. */
+  async #tryToOpen(
+    names: readonly string[],
+    ask: Ask,
+    signal: AbortSignal | undefined,
+    connection: DuckDBConnection,
+  ): Promise<Opening | undefined> {
+    // All statements lock in this order.
+    const sorted = [...new Set(names)].sort();
+    const feeds = await Promise.all(sorted.map((name) => openFeed(name, ask)));
+    const copies = sorted.map((name) => this.#copy(name));
+    const refresh = (copy: Copy, i: number): Promise<boolean> => copy.refresh(feeds[i]!, ask, true);
+    // A long copy must not keep the other tables locked, so each of several tables has a turn by itself first.
+    const hasSeveral = copies.length > 1;
+    for (const [i, copy] of copies.entries())
+      if (hasSeveral && !(await locking([copy], signal, () => refresh(copy, i)))) return undefined;
+    return locking(copies, signal, async () => {
+      for (const [i, copy] of copies.entries())
+        if (!(hasSeveral && copy.isWhole(feeds[i]!)) && !(await refresh(copy, i))) return undefined;
+      for (const copy of copies) await copy.write();
+      // A transaction takes its snapshot when it first names a table.
+      await connection.run(copies.length === 0 ? 'begin' : `begin; select 1 from ${copies[0]!.relation} limit 0`);
+      return {
+        tables: names.map((name) => ({ ...this.#copy(name).shape, relation: this.#copy(name).relation! })),
+        positions: Object.fromEntries(copies.map(({ name, moment }) => [name, moment!.positions])),
+        notices: copies.flatMap(({ notices }) => notices),
+      };
+    });
   }
 
   /** Refreshes the columns of a table, and calls `use` under its lock. It begins again while that returns undefined. */

@@ -6,10 +6,11 @@ import { deferred } from '../../runtime/promises.ts';
 import { withCommas } from '../../runtime/with-commas.ts';
 import { withRoomFor } from '../../runtime/with-room.ts';
 import type { FeedBatch, Moment, RowBatch } from '../../table/api/table-api.ts';
+import { literalsSql } from './cells.ts';
 import type { Ask, FeedReply } from './messages.ts';
 import { RowReader } from './row-reader.ts';
 import type { TableShape } from './shape.ts';
-import { named, StoredRows, takeRows } from './stored-rows.ts';
+import { StoredRows } from './stored-rows.ts';
 
 export type OpenedFeed = NonNullable<FeedReply['opened']>;
 
@@ -43,6 +44,7 @@ export class Copy {
   /** Has the time at which each id expires, or 0. */
   #expiriesMs = new Float64Array(0);
   #nextExpiryMs = Number.POSITIVE_INFINITY;
+  #lockCount = 0;
   #unlocked: Promise<void> = Promise.resolve();
 
   constructor(name: string, instance: DuckDBInstance) {
@@ -51,7 +53,7 @@ export class Copy {
   }
 
   get shape(): TableShape {
-    return { name: this.name, columns: named(this.#reader.columns).map(({ name, type }) => ({ name, type })) };
+    return { name: this.name, columns: this.#reader.columns.map(({ name, type }) => ({ name, type })) };
   }
 
   /** Returns undefined if the copy has no rows. */
@@ -76,6 +78,11 @@ export class Copy {
     return notices;
   }
 
+  /** Whether it has rows, and no statement holds its lock or waits for that. */
+  get isDroppable(): boolean {
+    return this.#stored !== undefined && this.#lockCount === 0;
+  }
+
   /** Whether it has all rows of this feed, as they were at one moment. */
   isWhole({ feed }: OpenedFeed): boolean {
     return feed === this.#opened?.feed && this.moment !== undefined && this.#stored !== undefined;
@@ -85,7 +92,10 @@ export class Copy {
   async lock(signal: AbortSignal | undefined): Promise<() => void> {
     const earlier = this.#unlocked;
     const { promise, resolve } = deferred();
-    this.#unlocked = earlier.then(() => promise);
+    this.#lockCount += 1;
+    this.#unlocked = Promise.all([earlier, promise]).then(() => {
+      this.#lockCount -= 1;
+    });
     await (signal === undefined ? earlier : unlessAborted(earlier, signal));
     if (signal?.aborted) resolve();
     signal?.throwIfAborted();
@@ -96,11 +106,12 @@ export class Copy {
   async refresh(opened: OpenedFeed, ask: Ask, needsRows: boolean): Promise<boolean> {
     if (opened.feed < (this.#opened?.feed ?? 0)) return false;
     if (opened.feed !== this.#opened?.feed) {
-      if (this.#opened !== undefined) this.dropRows();
+      if (this.#opened !== undefined) void this.dropRows();
       this.#reader = new RowReader(opened);
       this.#restart();
     }
     this.#opened = opened;
+    if (opened.expectedFields !== undefined) this.#reader.declare(opened.expectedFields);
     // Types only widen after the first pass, so the passes come to an end.
     for (let mayNarrow = true; ; mayNarrow = false) {
       if (needsRows && this.#stored === undefined) {
@@ -119,7 +130,7 @@ export class Copy {
     await this.#flush(true);
   }
 
-  /** Puts the rows with this key into a temporary table. Returns their moment, or undefined if the feed has ended. */
+  /** Puts the rows with this key into a temporary view. Returns their moment, or undefined if the feed has ended. */
   async find(key: string, ask: Ask, connection: DuckDBConnection, relation: string): Promise<Moment | undefined> {
     const { found } = await ask({ kind: 'find', table: this.name, feed: this.#opened!.feed, key });
     if (found === undefined) return undefined;
@@ -134,21 +145,27 @@ export class Copy {
     this.#checkCells();
     // The cells of other rows may wait in the columns.
     const { columns } = reader;
-    const restorers = columns.map(({ cells }) => cells?.setAside());
+    const restorers = columns.map(({ cells }) => cells.setAside());
     for (const [row, i] of rows.entries()) reader.read(found.rows, bytes, i, row);
-    const { sql, parameters } = takeRows(columns, Math.max(1, rows.length), String(rows.length > 0));
-    for (const restore of restorers) restore?.();
-    const names = named(columns).map((_, i) => `c${i + 1}`);
-    await connection.run(`create or replace temp table ${relation} (${names}) as ${sql}`, parameters);
+    // A row of NULLs gives an empty view its types.
+    const values = columns.map(({ cells, type, cellType = type }) =>
+      literalsSql(cells.take(rows.length || 1), cellType),
+    );
+    for (const restore of restorers) restore();
+    const selects = values[0]!.map((_, row) => `select ${values.map((all, i) => `${all[row]} c${i + 1}`)}`);
+    const sql = `${selects.join(' union all ')}${rows.length === 0 ? ' where false' : ''}`;
+    await connection.run(`create or replace temp view ${relation} as ${sql}`);
     return found.moment;
   }
 
-  dropRows(): void {
-    // If DuckDB cannot even drop them, the next statement fails too and tells why.
-    this.#stored?.drop().catch(() => {});
+  /** The promise tells when DuckDB has dropped them too. It never rejects. */
+  async dropRows(): Promise<void> {
+    const stored = this.#stored;
     this.#stored = undefined;
     this.#waitingBytes = 0;
-    for (const { cells } of this.#reader.columns) cells?.clear();
+    for (const { cells } of this.#reader.columns) cells.clear();
+    // If DuckDB cannot even drop them, the next statement fails too and tells why.
+    await stored?.drop().catch(() => {});
   }
 
   /** Asks for all rows again. */
@@ -160,7 +177,7 @@ export class Copy {
   }
 
   #checkCells(): void {
-    if (this.#reader.hasLostCells) this.dropRows();
+    if (this.#reader.hasLostCells) void this.dropRows();
     this.#reader.hasLostCells = false;
   }
 
@@ -242,7 +259,7 @@ export class Copy {
       await stored.flush(this.#reader.columns);
       if (waits) await stored.written();
     } catch (error) {
-      this.dropRows();
+      await this.dropRows();
       throw error;
     }
   }

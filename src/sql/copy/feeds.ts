@@ -45,6 +45,7 @@ export class Feeds {
   async #open(name: string, reach: Reach): Promise<FeedReply> {
     const { feeds } = await reach.table(name);
     await feeds.reach(reach.consistency(name));
+    const facts = await feeds.facts();
     if (this.#isClosed) return {};
     let feed = this.#feeds.get(name);
     const rows = feeds.open(feed?.rows);
@@ -53,6 +54,6 @@ export class Feeds {
       feed = { number: ++this.#count, rows, lastCall: Promise.resolve() };
       this.#feeds.set(name, feed);
     }
-    return { opened: { ...feeds.facts, feed: feed.number } };
+    return { opened: { ...facts, feed: feed.number } };
   }
 }

@@ -16,25 +16,23 @@ import { rootOf, shown } from '../../formats/query/path.ts';
 import { FieldType } from '../../formats/query/types/field-type.ts';
 import { getOrAdd } from '../../runtime/maps.ts';
 import type { FeedFacts, RowBatch } from '../../table/api/table-api.ts';
-import { Cells } from './cells.ts';
+import { Cells, type CellType } from './cells.ts';
 import { Column, type ColumnListener, jsonOf } from './column.ts';
 import { columnNames } from './names.ts';
 import type { ColumnType } from './shape.ts';
 
 /** A column as DuckDB gets it. */
 export interface ReadColumn {
-  /** It is empty if the cells only serve the `valueSql` of another column. */
   readonly name: string;
   readonly storedName: string;
   readonly type: ColumnType;
-  /** They are absent if `valueSql` needs none of its own. */
-  readonly cells?: Cells;
-  /** Makes the value from the cells of the columns, which go by their stored names. By default, it casts its own cell. */
-  readonly valueSql?: string;
+  readonly cells: Cells;
+  /** By default, it is `type`. */
+  readonly cellType?: CellType;
 }
 
 /** PostgreSQL allows 1,600 columns. */
-export const fieldsMax = 1_500;
+const fieldsMax = 1_500;
 /** Within a batch, more fields may compete for them. */
 const candidatesMax = 20_000;
 /** With too many fields, only those keep their columns that this share of the rows has. */
@@ -51,6 +49,9 @@ const recordColumns: ReadonlyMap<string, readonly [name: string, type?: 'text' |
   ['type', ['_type']],
 ]);
 
+const ownNames: readonly string[] = ['_rest', '_value', '_key', '_version', '_timestamp'];
+const recordNames = [...ownNames, '_partition', '_offset', ...[...recordColumns.values()].map(([name]) => name)];
+
 /** Reads the rows of one table. It learns their columns, and makes their cells on request. */
 export class RowReader implements ColumnListener {
   /** It is set when the cells that were made so far are of no more use. The caller resets it. */
@@ -59,10 +60,16 @@ export class RowReader implements ColumnListener {
   readonly #fields = new Map<string, Column>();
   /** Has the columns for the members of `$record`, and for the `value` that is no object. */
   readonly #members = new Map<string, Column>();
-  readonly #own = { key: new Cells(), partition: new Cells(), offset: new Cells(), time: new Cells() };
+  readonly #key = new Cells();
+  readonly #version = new Cells();
+  readonly #time = new Cells();
+  readonly #partition = new Cells();
+  readonly #offset = new Cells();
   /** Has the fields without a column, once there are too many. */
   #rest: Cells | undefined;
   readonly #rareKinds = new Map<number, [column: Column, kind: number][]>();
+  /** Caches the names of the columns by their fields. */
+  #names: Map<string, string> | undefined;
   #first: Column | undefined;
   #schema: DeclaredFields | undefined;
   #columnCount = 0;
@@ -76,36 +83,35 @@ export class RowReader implements ColumnListener {
   }
 
   get columns(): ReadColumn[] {
-    const { key, partition, offset, time } = this.#own;
-    const names = this.#names();
     const of = (column: Column | undefined, name: string): ReadColumn[] =>
       column === undefined ? [] : [{ name, storedName: column.storedName, type: column.type, cells: column.cells }];
-    const timeSql = 'make_timestamptz(1000 * try_cast(ms as bigint))';
-    const { hasRecords } = this.#facts;
+    const own = (name: string, type: ColumnType, cells: Cells): ReadColumn => ({ name, storedName: name, type, cells });
+    const place = [own('_partition', 'integer', this.#partition), own('_offset', 'bigint', this.#offset)];
+    this.#names ??= columnNames([...this.#fields.keys()], this.#facts.hasRecords ? recordNames : ownNames);
     return [
-      ...[...this.#fields].flatMap(([field, column]) => of(column, names.get(field)!)),
-      ...(this.#rest ? [{ name: '_rest', storedName: 'rest', type: 'json', cells: this.#rest } as const] : []),
+      ...[...this.#fields].flatMap(([field, column]) => of(column, this.#names!.get(field)!)),
+      ...(this.#rest ? [own('_rest', 'json', this.#rest)] : []),
       ...of(this.#members.get('value'), '_value'),
-      { name: '_key', storedName: 'k', type: 'text', cells: key },
-      { name: '_version', storedName: 'v', type: 'text', valueSql: "p || '-' || o" },
-      { name: '_timestamp', storedName: 'ms', type: 'timestamptz', cells: time, valueSql: timeSql },
-      { name: hasRecords ? '_partition' : '', storedName: 'p', type: 'integer', cells: partition },
-      { name: hasRecords ? '_offset' : '', storedName: 'o', type: 'bigint', cells: offset },
+      own('_key', 'text', this.#key),
+      own('_version', 'text', this.#version),
+      { ...own('_timestamp', 'timestamptz', this.#time), cellType: 'epochMs' },
+      ...(this.#facts.hasRecords ? place : []),
       ...[...recordColumns].flatMap(([member, [name]]) => of(this.#members.get(member), name)),
     ];
   }
 
   /** Tells of columns that have another name or type than users expect. */
   noticesFor(table: string): string[] {
-    const names = this.#names();
-    const notices = [...names]
-      .filter(([field, name]) => !field.startsWith(name))
-      .map(([field, name]) => `The field ${shown(field)} of "${table}" is the column "${name}".`);
-    for (const column of [...this.#fields.values(), ...this.#members.values()]) {
-      const { field, type, whyWidened } = column;
-      if (whyWidened === undefined) continue;
-      const name = this.#fields.get(field) === column ? names.get(field) : (recordColumns.get(field)?.[0] ?? '_value');
-      notices.push(`The column "${name}" of "${table}" has the type ${type}, because ${whyWidened}.`);
+    const names = new Map(this.columns.map(({ storedName, name }) => [storedName, name]));
+    const notices: string[] = [];
+    for (const column of this.#all) {
+      const { field, storedName, type, whyWidened } = column;
+      const name = names.get(storedName)!;
+      // PostgreSQL cuts a long name in a statement in the same way.
+      if (this.#fields.get(field) === column && !field.startsWith(name))
+        notices.push(`The field ${shown(field)} of "${table}" is the column "${name}".`);
+      if (whyWidened !== undefined)
+        notices.push(`The column "${name}" of "${table}" has the type ${type}, because ${whyWidened}.`);
     }
     if (this.#rest) notices.push(`"${table}" has too many fields, so the rare ones are in the column "_rest".`);
     return notices;
@@ -117,7 +123,13 @@ export class RowReader implements ColumnListener {
     const start = batch.keyEnds[i]!;
     const end = batch.valueEnds[i]!;
     const schema = form === 'bytes' ? bytesSchema : batch.schemas[i];
-    let document: Document = { bytes, start: skipSpace(bytes, start, end), end, isTyped: form !== 'stored' };
+    let document: Document = {
+      bytes,
+      start: skipSpace(bytes, start, end),
+      end,
+      isTyped: form !== 'stored',
+      types: undefined,
+    };
     if (form === 'undecoded' || (form === 'stored' && !isValid(document))) return false;
     this.#id = batch.ids[i]!;
     this.#rowSerial += 1;
@@ -129,12 +141,13 @@ export class RowReader implements ColumnListener {
     if (root.bytes[root.start] === openBrace) this.#readFields(root, schema, row);
     else this.#member('value').take(root, root.start, skipValue(root.bytes, root.start, root.end), schema, row);
     if (row < 0) return true;
-    const { key, partition, offset, time } = this.#own;
     const timeMs = batch.timestampsMs[i]!;
-    key.put(row, bytes, i === 0 ? 0 : batch.valueEnds[i - 1]!, start);
-    partition.putInteger(row, batch.partitions[i]!);
-    offset.putInteger(row, batch.offsets[i]!);
-    if (timeMs >= 0 && timeMs < yearTenThousandMs) time.putInteger(row, timeMs);
+    this.#key.put(row, bytes, i === 0 ? 0 : batch.valueEnds[i - 1]!, start);
+    this.#version.putIntegers(row, batch.partitions[i]!, batch.offsets[i]!);
+    if (timeMs >= 0 && timeMs < yearTenThousandMs) this.#time.putIntegers(row, timeMs);
+    if (!this.#facts.hasRecords) return true;
+    this.#partition.putIntegers(row, batch.partitions[i]!);
+    this.#offset.putIntegers(row, batch.offsets[i]!);
     return true;
   }
 
@@ -152,7 +165,7 @@ export class RowReader implements ColumnListener {
       if (i >= fieldsMax || column.rowCount < commonShare * this.#rowSerial) this.#fields.delete(column.field);
       column.next = undefined;
     }
-    this.#first = undefined;
+    [this.#first, this.#names] = [undefined, undefined];
     this.#rest = new Cells();
     this.lostCells();
   }
@@ -167,12 +180,12 @@ export class RowReader implements ColumnListener {
 
   forgetRows(): void {
     this.#rareKinds.clear();
-    for (const column of [...this.#fields.values(), ...this.#members.values()]) column.forgetRows();
+    for (const column of this.#all) column.forgetRows();
   }
 
   /** See `Column.narrow`. */
   narrow(): void {
-    for (const column of [...this.#fields.values(), ...this.#members.values()]) column.narrow();
+    for (const column of this.#all) column.narrow();
   }
 
   foundRare(column: Column, kind: number): void {
@@ -183,10 +196,8 @@ export class RowReader implements ColumnListener {
     this.hasLostCells = true;
   }
 
-  #names(): Map<string, string> {
-    const ofRecords = ['_partition', '_offset', ...[...recordColumns.values()].map(([name]) => name)];
-    const own = ['_rest', '_value', '_key', '_version', '_timestamp', ...(this.#facts.hasRecords ? ofRecords : [])];
-    return columnNames([...this.#fields.keys()], own);
+  get #all(): Column[] {
+    return [...this.#fields.values(), ...this.#members.values()];
   }
 
   #readFields(document: Document, schema: DeclaredFields | undefined, row: number): void {
@@ -241,9 +252,10 @@ export class RowReader implements ColumnListener {
   #field(field: string): Column | undefined {
     const fields = this.#fields;
     const hasRoom = this.#rest ? fields.size < fieldsMax && this.#schema?.has(field) : fields.size < candidatesMax;
-    // Cells for so many columns would take much memory before the batch ends.
-    if (fields.size > fieldsMax) this.lostCells();
-    return hasRoom ? getOrAdd(fields, field, () => this.#newColumn(field, field)) : fields.get(field);
+    if (!hasRoom || fields.has(field)) return fields.get(field);
+    // Earlier rows may have the field in `_rest`. And cells for too many columns would take much memory before the batch ends.
+    if (this.#rest || fields.size >= fieldsMax) this.lostCells();
+    return getOrAdd(fields, field, () => this.#newColumn(field, field));
   }
 
   #member(member: string): Column {
@@ -253,6 +265,7 @@ export class RowReader implements ColumnListener {
   #newColumn(field: string, path: string): Column {
     const { types } = this.#facts;
     const setting = Object.hasOwn(types, path) ? new FieldType(types[path]!) : undefined;
+    this.#names = undefined;
     return new Column(field, `f${++this.#columnCount}`, setting, this);
   }
 }

@@ -1,4 +1,10 @@
-import { blobValue, type DuckDBConnection, type DuckDBInstance } from '@duckdb/node-api';
+import {
+  blobValue,
+  type DuckDBConnection,
+  type DuckDBInstance,
+  type DuckDBPreparedStatement,
+  type DuckDBValue,
+} from '@duckdb/node-api';
 import { Cells, cellsSql, valueSql } from './cells.ts';
 import { isExact } from './column.ts';
 import type { ReadColumn } from './row-reader.ts';
@@ -9,21 +15,8 @@ const deletedRowsSlack = 50_000;
 
 let relationCount = 0;
 
-/** Returns a query for the rows in the columns' cells, which it takes. The result has the stored names of the columns that have a name. */
-export function takeRows(columns: readonly ReadColumn[], count: number, condition = 'true') {
-  const inputs = columns.filter(({ cells }) => cells !== undefined);
-  const blobs = inputs.map(({ storedName }, i) => `$${i + 1}::blob ${storedName}`);
-  const cells = inputs.map(({ storedName }) => `${cellsSql(storedName)} ${storedName}`);
-  const values = named(columns).map((each) => `${each.valueSql ?? valueSql(each.storedName, each.type)}`);
-  return {
-    sql: `select ${values} from (select ${cells} from (select ${blobs})) where ${condition}`,
-    parameters: inputs.map((column) => blobValue(column.cells!.take(count))),
-  };
-}
-
-export function named(columns: readonly ReadColumn[]): ReadColumn[] {
-  return columns.filter(({ name }) => name !== '');
-}
+/** A statement with parameters has a purpose, under which it stays prepared: DuckDB plans longer than it takes for a thousand rows. */
+type Write = readonly [sql: string, purpose?: 'delete' | 'insert', parameters?: DuckDBValue[]];
 
 /** Keeps the rows of one table in DuckDB. Changes wait until `flush`. */
 export class StoredRows {
@@ -39,6 +32,7 @@ export class StoredRows {
   #removedIds: number[] = [];
   #rowCount = 0;
   #deletedCount = 0;
+  readonly #prepared = new Map<Write[1], { readonly sql: string; readonly statement: DuckDBPreparedStatement }>();
   #writing: Promise<void> = Promise.resolve();
 
   constructor(instance: DuckDBInstance) {
@@ -87,20 +81,35 @@ export class StoredRows {
     }
   }
 
-  async #write(statements: readonly Parameters<DuckDBConnection['run']>[]): Promise<void> {
+  async #write(writes: readonly Write[]): Promise<void> {
     const connection = await this.#connection;
-    for (const statement of statements) await connection.run(...statement);
+    for (const [sql, purpose, parameters = []] of writes) {
+      if (purpose === undefined) {
+        await connection.run(sql);
+        continue;
+      }
+      if (this.#prepared.get(purpose)?.sql !== sql) {
+        this.#prepared.get(purpose)?.statement.destroySync();
+        this.#prepared.set(purpose, { sql, statement: await connection.prepare(sql) });
+      }
+      const { statement } = this.#prepared.get(purpose)!;
+      statement.bind(parameters);
+      await statement.run();
+      statement.clearBindings();
+    }
   }
 
-  #statements(given: readonly ReadColumn[]): Parameters<DuckDBConnection['run']>[] {
+  #statements(columns: readonly ReadColumn[]): Write[] {
     const table = this.#table;
     const [added, removed] = [this.#addedIds, this.#removedIds];
-    const statements = this.#reshaping(named(given)).map((sql): Parameters<DuckDBConnection['run']> => [sql]);
+    const statements = this.#reshaping(columns).map((sql): Write => [sql]);
     if (removed.length > 0) {
       const ids = `select ${cellsSql('ids')}::integer from (select $1::blob ids)`;
-      const range = `${removed.reduce((a, b) => Math.min(a, b))} and ${removed.reduce((a, b) => Math.max(a, b))}`;
-      const sql = `delete from ${table} where id between ${range} and id in (${ids})`;
-      statements.push([sql, [blobValue(cellsOf(removed).take(removed.length))]]);
+      statements.push([
+        `delete from ${table} where id in (${ids})`,
+        'delete',
+        [blobValue(cellsOf(removed).take(removed.length))],
+      ]);
     }
     this.#rowCount -= removed.length;
     this.#deletedCount += removed.length;
@@ -109,10 +118,13 @@ export class StoredRows {
       this.#deletedCount = 0;
     }
     if (added.length > 0) {
-      const columns = [...given, { name: 'id', storedName: 'id', type: 'integer', cells: cellsOf(added) } as const];
-      const condition = this.#addedRows.size < added.length ? 'try_cast(id as integer) is not null' : undefined;
-      const { sql, parameters } = takeRows(columns, added.length, condition);
-      statements.push([`insert into ${table} (${named(columns).map((each) => each.storedName)}) ${sql}`, parameters]);
+      const all: ReadColumn[] = [...columns, { name: '', storedName: 'id', type: 'integer', cells: cellsOf(added) }];
+      const names = all.map(({ storedName }) => storedName);
+      const blobs = `select ${names.map((name, i) => `$${i + 1}::blob ${name}`)}`;
+      const cells = `select ${names.map((name) => `${cellsSql(name)} ${name}`)} from (${blobs})`;
+      const values = all.map(({ storedName, type, cellType = type }) => valueSql(storedName, cellType));
+      const sql = `insert into ${table} (${names}) select ${values} from (${cells}) where ${valueSql('id', 'integer')} is not null`;
+      statements.push([sql, 'insert', all.map((column) => blobValue(column.cells.take(added.length)))]);
     }
     this.#rowCount += this.#addedRows.size;
     [this.#addedIds, this.#removedIds] = [[], []];
@@ -144,6 +156,6 @@ export class StoredRows {
 
 function cellsOf(ids: readonly number[]): Cells {
   const cells = new Cells();
-  for (const [row, id] of ids.entries()) if (id >= 0) cells.putInteger(row, id);
+  for (const [row, id] of ids.entries()) if (id >= 0) cells.putIntegers(row, id);
   return cells;
 }

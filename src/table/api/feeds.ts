@@ -1,4 +1,5 @@
 import { attempt } from '../../formats/codec.ts';
+import type { DeclaredFields } from '../../formats/declared.ts';
 import { awaitSchema } from '../../formats/query/documents.ts';
 import { type TypeList, typeListOf } from '../../formats/query/types/types.ts';
 import { BitacoraError } from '../../runtime/errors.ts';
@@ -7,6 +8,7 @@ import type { EntryCursor } from '../../store/entry-layout.ts';
 import { IdSet } from '../../store/id-set.ts';
 import type { Rows } from '../../store/rows.ts';
 import { type Consistency, local, timed } from '../consistency.ts';
+import { keyBytesMax } from '../key-limits.ts';
 import { rowOf } from '../query/search.ts';
 import type { Table } from '../table.ts';
 import type { View } from '../view.ts';
@@ -17,6 +19,8 @@ import { BatchWriter, type Lacking, type RowBatch, type StoredRow, shownKey } fr
 export interface FeedFacts {
   readonly hasRecords: boolean;
   readonly types: TypeList;
+  /** Has the fields of the latest schema if the table is empty. */
+  readonly expectedFields: DeclaredFields | undefined;
   /** See `RecordWindow.completeSince`. */
   readonly completeSince: string | undefined;
   /** Lists the fields that have had Debezium's placeholder. */
@@ -75,14 +79,16 @@ export class FeedApi extends ApiGroup {
     return earlier?.serves(table, view) ? earlier : new RowFeed(table, view);
   }
 
-  get facts(): FeedFacts {
-    const { kind, format, completeSince, replica } = this.table;
+  async facts(): Promise<FeedFacts> {
+    const { kind, format, completeSince, replica, rowCount } = this.table;
+    // A client with prefixes must learn nothing of other rows.
+    const { isPrivate } = this.rights.view('read');
     return {
       hasRecords: kind.hasRecords ?? false,
       types: typeListOf(format.value.types) ?? {},
+      expectedFields: isPrivate || rowCount > 0 ? undefined : await format.value.latestFields?.(),
       completeSince,
-      // The counts are those of all keys.
-      unavailable: this.rights.view('read').isPrivate ? [] : Object.keys(replica.unavailable.counts ?? {}),
+      unavailable: isPrivate ? [] : Object.keys(replica.unavailable.counts ?? {}),
     };
   }
 }
@@ -203,6 +209,8 @@ export class RowFeed {
     const { finder } = keys;
     const bytes = Buffer.from(text);
     const asShown = [bytes, Buffer.from(text, 'base64')];
+    // Reads refuse such a text too, and parsing it would take long.
+    if (bytes.length > keyBytesMax) return asShown;
     if (finder === undefined || finder.values.areUnique)
       return [...asShown, attempt(() => keys.bytesOf({ text: bytes })) ?? bytes];
     const { exact, short } = finder.values.meanings(bytes);

@@ -20,7 +20,7 @@ describe('the columns of a table in SQL', () => {
   });
   after(() => rig.stop());
 
-  type Case = readonly [values: string[], type: string, cells?: (string | undefined)[], why?: string];
+  type Case = readonly [values: string[], type: string, cells?: (string | undefined)[] | undefined, why?: string];
 
   /** Each case is a field of one table. Its values come one statement after the other, and then all at once. */
   async function check(cases: readonly Case[], setting?: NonNullable<TopicOptions['types']>[string]): Promise<void> {
@@ -32,6 +32,8 @@ describe('the columns of a table in SQL', () => {
       topic.write(`k${i}`, row);
       seen[0] = await rig.see();
     }
+    const found = [await rig.see('k0'), await rig.see('k1'), await rig.see('k2')];
+    expect(found.flatMap(({ rows }) => rows)).to.deep.equal(seen[0]!.rows);
     await rig.add(rows, { types });
     seen.push(await rig.see());
     for (const { types, rows, notices } of seen) {
@@ -75,6 +77,7 @@ describe('the columns of a table in SQL', () => {
     check([
       [['""', '"\\u0001"', '"\\u0001a\\n\\u001fé😀"'], 'text', ['', '\x01', '\x01a\n\x1fé😀']],
       [['"2026-03-01"', '"12"'], 'text', ['2026-03-01', '12']],
+      [[`"'); --"`, `"$1\\\\'\u00a0"`], 'text', ["'); --", "$1\\'\u00a0"]],
       [['null'], 'text', [undefined]],
       [['1.50', '"n/a"', 'true'], 'json'],
       [['{ "a" : [1.10, 1e3], "b": "x y" }', '[]'], 'json', ['{"a":[1.10,1e3],"b":"x y"}', '[]']],
@@ -178,6 +181,18 @@ describe('the columns of a table in SQL', () => {
     expect(rows[2]).to.deep.equal({ _key: 'AAAAAQ==', _version: '0-2', _timestamp: '2026-01-01 00:00:00' });
     for (const { _key } of rows)
       expect((await rig.see(_key)).rows).to.have.deep.members(rows.filter((row) => row._key === _key));
+  });
+
+  it('have keys with a format as reads show them, and find only that text', async () => {
+    const schema = { type: 'struct', fields: [{ field: 'id', type: 'int32' }] };
+    for (const [key, bytes, text, other] of [
+      ['int', Buffer.of(0, 0, 0, 7), '7', '7.0'],
+      ['connect', JSON.stringify({ schema, payload: { id: 7 } }), '{"id":7}', '7'],
+    ] as const) {
+      (await rig.add([], { key })).write(bytes, '{}');
+      expect((await rig.see(text)).rows.map(({ _key }) => _key)).to.deep.equal([text]);
+      expect((await rig.see(other)).rows).to.deep.equal([]);
+    }
   });
 
   it('have the parts of each record in a table of records', async () => {
@@ -299,6 +314,14 @@ describe('the columns of a table in SQL', () => {
       const seen = await rig.see();
       expect(seen.types).to.deep.equal({ ...part(1), i: 'bigint', more: 'boolean', ...own });
       expect(fieldsOf(seen)).to.deep.equal([{}, part(3), { i: '2' }]);
+      for (const row of seen.rows) expect((await rig.see(row._key)).rows).to.deep.equal([row]);
+    });
+
+    it("are those of the subject's latest schema in an empty table", async () => {
+      avro(1, { a: 'long' });
+      server.answers['subjects/t-value/versions/latest'] = { ...server.answers['schemas/ids/1'], id: 1, version: 1 };
+      await rig.add([], { registry });
+      expect((await rig.see()).types).to.deep.equal({ a: 'bigint', ...own });
     });
 
     it("take Protobuf's types", async () => {

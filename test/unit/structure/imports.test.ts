@@ -29,6 +29,8 @@ const doors: Readonly<Record<string, readonly string[]>> = {
     'encodings/gzip.ts',
     'kept/kept-fields.ts',
     'kept/row-note.ts',
+    'kept/json-columns.ts',
+    'declared.ts',
     'format.ts',
     'registry.ts',
     'schema-id.ts',
