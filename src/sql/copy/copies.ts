@@ -99,8 +99,8 @@ export class Copies {
       for (const [i, copy] of copies.entries())
         if (!(hasSeveral && copy.isWhole(feeds[i]!)) && !(await refresh(copy, i))) return undefined;
       for (const copy of copies) await copy.write();
-      // A transaction takes its snapshot when it first names a table.
-      await connection.run(copies.length === 0 ? 'begin' : `begin; select 1 from ${copies[0]!.relation} limit 0`);
+      // A transaction takes its snapshot only when it first uses the database.
+      await connection.run('begin; select txid_current()');
       return {
         tables: names.map((name) => ({ ...this.#copy(name).shape, relation: this.#copy(name).relation! })),
         positions: Object.fromEntries(copies.map(({ name, moment }) => [name, moment!.positions])),
