@@ -104,6 +104,7 @@ export const exploreCommand = command({
       const signal = context.interrupted();
       const topics = `${withCommas(explorer.topicCount)} topic${explorer.topicCount === 1 ? '' : 's'}`;
       context.note(`Kafka at ${connection.brokers.join(',')} has ${topics}. Nothing is written to it. Ctrl-C stops.`);
+      if (explorer.sqlUrl !== undefined) context.note(`Clients of PostgreSQL connect to ${explorer.sqlUrl}`);
       await context.output.line(explorer.link);
       await context.output.flush();
       if (terminal && !flags.noBrowser) openBrowser(explorer.linkForOnce, context.environment);

@@ -27,6 +27,7 @@ import { type Config, sharedSettings, topicsOf } from './config.ts';
 import { exploreHint } from './explore/hint.ts';
 import { HttpServer } from './http/http-server.ts';
 import { membershipOf } from './membership.ts';
+import { PostgresServer } from './postgres/postgres-server.ts';
 import { RedisServer } from './redis/redis-server.ts';
 import { sqlServiceOf } from './sql.ts';
 import { TableKeeper } from './tables/keeper.ts';
@@ -142,6 +143,8 @@ export function createNode(
   const { redisPort: port, redisSplitTransactions: splitsTransactions, redisAllowFlush: allowsFlush } = config;
   const ofRedis = { splitsTransactions, allowsFlush, transactionMsMax: config.redisTransactionMaxMs };
   const redis = port === undefined ? undefined : new RedisServer({ ...shared, ...ofRedis, hasThreads, port });
+  const { sqlPort } = config;
+  const postgres = sqlPort === undefined ? undefined : new PostgresServer({ ...shared, sql, port: sqlPort });
   const threads = hasThreads
     ? new ReaderThreads({
         ...{ threads: config.readThreads, host, httpPort: apiPort, redisPort: config.redisPort },
@@ -169,6 +172,7 @@ export function createNode(
       ...(registry === undefined ? [] : [step('schema registry', { stop: async () => registry.stop() })]),
       step('Avro port', { run: () => avro.run(), stop: () => avro.stop() }),
       ...(redis === undefined ? [] : [step('Redis port', { run: () => redis.run(), stop: () => redis.stop() })]),
+      ...(postgres === undefined ? [] : [step('SQL port', { run: () => postgres.run(), stop: () => postgres.stop() })]),
       ...(threads === undefined
         ? []
         : [step('reader threads', { run: () => threads.run(), stop: () => threads.stop() })]),
@@ -186,6 +190,7 @@ export function createNode(
         step('HTTP requests', { retire: () => http.retire(), drain: () => http.drain(), stop: () => http.stop() }),
         step('Avro calls', { drain: () => avro.drain(), stop: () => avro.stop() }),
         step('Redis commands', { drain: async () => redis?.drain(), stop: async () => redis?.stop() }),
+        step('SQL statements', { drain: async () => postgres?.drain(), stop: async () => postgres?.stop() }),
       ]),
       ...(threads === undefined ? [] : [step('ports of reader threads', { drain: () => threads.drain() })]),
       step('membership', { run: () => cluster.run(), drain: leave }),
@@ -251,11 +256,12 @@ function schemaRegistry(
 /** Runs a node until a signal ends the process, or the node cannot go on. */
 export async function runNode(config: Config): Promise<void> {
   const logger = createLogger(config.logLevel, { terminal: process.stdout.isTTY });
-  const { nodeId, avroSocket, redisPort, tls } = config;
+  const { nodeId, avroSocket, redisPort, sqlPort, tls } = config;
   const url = `${tls === undefined ? 'http' : 'https'}://${nodeId}`;
   const redis = redisPort === undefined ? '' : `, Redis at port ${redisPort}`;
+  const sql = sqlPort === undefined ? '' : `, SQL at port ${sqlPort}`;
   const part = config.shard === undefined ? '' : `, with a part of each table (${config.shard.coverage})`;
-  logger.info(`starting bitacora ${packageVersion()}: HTTP at ${url}, Avro at ${avroSocket}${redis}${part}`);
+  logger.info(`starting bitacora ${packageVersion()}: HTTP at ${url}, Avro at ${avroSocket}${redis}${sql}${part}`);
   const node = createNode(config, logger, fail, { givesHints: true });
 
   let stopping = false;

@@ -55,7 +55,7 @@ export abstract class SocketServer<Connection extends ServedConnection> implemen
     this.#portOption = portOption;
     this.#options = options;
     const serverOptions = { allowHalfOpen: true, noDelay: true, keepAlive: true };
-    const accept = (socket: Socket): void => this.#accept(socket);
+    const accept = (socket: Socket): void => this.admit(socket);
     this.#server =
       options.tls === undefined
         ? createServer(serverOptions, accept)
@@ -103,7 +103,7 @@ export abstract class SocketServer<Connection extends ServedConnection> implemen
     this.#server.close();
   }
 
-  #accept(socket: Socket): void {
+  protected admit(socket: Socket): void {
     if (this.#isDraining) return void socket.destroy();
     try {
       const connection = this.open(socket);

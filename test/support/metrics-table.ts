@@ -19,6 +19,7 @@ export async function metricsTable(): Promise<string> {
     API_PORT: String(port),
     AVRO_PORT: String(avroPort),
     REDIS_PORT: String(redisPort),
+    BITACORA_SQL_PORT: String(await freePort()),
     DATA_DIR: folder,
   });
   const metrics = new Metrics({ process: false });

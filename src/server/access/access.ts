@@ -106,6 +106,11 @@ export class Access implements Service {
     return this.#options.tables.for({ entry, latestEntry: () => entry, audit: () => {} });
   }
 
+  /** Whether `enter` would let the client in. It logs nothing. */
+  knows(credentials: Credentials | undefined): boolean {
+    return this.#entryOf(credentials) !== undefined;
+  }
+
   #entryOf(credentials: Credentials | undefined): Entry | undefined {
     if (credentials === undefined) return undefined;
     if ('key' in credentials) return this.#list.find(credentials.key, credentials.name);

@@ -14,6 +14,7 @@ import { maxMessageBytesFor } from '../../table/open-table.ts';
 import { Access } from '../access/access.ts';
 import type { Config } from '../config.ts';
 import { HttpServer } from '../http/http-server.ts';
+import { PostgresServer } from '../postgres/postgres-server.ts';
 import { sqlServiceOf } from '../sql.ts';
 import { tableOpener } from '../tables/opener.ts';
 import { OpenTables } from './open-tables.ts';
@@ -40,6 +41,8 @@ export interface Explorer {
   readonly link: string;
   /** Leads there once. Other users of the machine can see the arguments of a browser, so those must not have the token. */
   readonly linkForOnce: string;
+  /** The address for clients of PostgreSQL, with the token. It is undefined without a SQL port. */
+  readonly sqlUrl: string | undefined;
   /** How many topics Kafka had at the start. */
   readonly topicCount: number;
   stop(): Promise<void>;
@@ -87,6 +90,7 @@ export async function startExplorer(options: ExplorerOptions): Promise<Explorer>
     key: hashOf(token),
     grants: [{ right: 'admin', table: undefined, prefix: '' }],
   };
+  const access = new Access({ only, clusterSecret: undefined, nodeId: host, tables, clock, logger });
   const address = (): string => `${host}:${http.port}`;
   let isListening = false;
   const http: HttpServer = new HttpServer({
@@ -97,7 +101,7 @@ export async function startExplorer(options: ExplorerOptions): Promise<Explorer>
       valueBytesMax,
       onUse: (name) => open.use(name),
     },
-    access: new Access({ only, clusterSecret: undefined, nodeId: host, tables, clock, logger }),
+    access,
     ...{ host, port: options.port ?? options.defaultPort, anyHost: false, allowedOrigins: [] },
     identity: {
       get id() {
@@ -115,7 +119,13 @@ export async function startExplorer(options: ExplorerOptions): Promise<Explorer>
     facts: { version: packageVersion(), settings: {}, maxMessageBytes: maxMessageBytesFor(valueBytesMax), memory },
     ...{ clock, logger, metrics },
   });
+  const { sqlPort } = config;
+  const postgres =
+    sqlPort === undefined
+      ? undefined
+      : new PostgresServer({ ...parts, tables, access, sql, http, host, port: sqlPort });
   const stop = async (): Promise<void> => {
+    await postgres?.stop();
     await http.stop();
     await sql.stop();
     await open.stop();
@@ -130,10 +140,12 @@ export async function startExplorer(options: ExplorerOptions): Promise<Explorer>
       throw new FatalError(detail + advice, { cause: error });
     });
     await listen(http, options);
+    await postgres?.run();
     isListening = true;
     const url = `http://${address()}`;
     const links = { link: url + entrance, linkForOnce: `${url}${enterPath}?ticket=${ticket}` };
-    return { ...links, topicCount: names.length, stop };
+    const sqlUrl = postgres && `postgresql://${only.name}:${token}@${host}:${sqlPort}/bitacora`;
+    return { ...links, sqlUrl, topicCount: names.length, stop };
   } catch (error) {
     await stop();
     throw error;

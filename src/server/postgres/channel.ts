@@ -1,0 +1,116 @@
+import type { Socket } from 'node:net';
+import type { Clock } from '../../runtime/clock.ts';
+
+/** Small messages are collected up to this size, and the channel reads this far ahead, so that it notices a client that leaves. */
+const bufferBytes = 64 * 1024;
+
+/** Rejects whatever waits for a client that has left. */
+export class ChannelClosed extends Error {}
+
+/** Lets one task read and write a socket at the client's pace. */
+export class Channel {
+  /** The time at which the client last sent or took bytes, or at which the task began to wait for that. */
+  #activeMs = 0;
+  #wake: (() => void) | undefined;
+  #input: Buffer[] = [];
+  #inputBytes = 0;
+  #output: Buffer[] = [];
+  #outputBytes = 0;
+  #isClosed = false;
+  readonly #socket: Socket;
+  readonly #clock: Clock;
+  readonly #onInput: () => void;
+
+  constructor(socket: Socket, clock: Clock, onInput: () => void) {
+    this.#socket = socket;
+    this.#clock = clock;
+    this.#onInput = onInput;
+    socket.on('data', this.#take);
+    socket.on('drain', () => this.#wake?.());
+    socket.on('error', () => socket.destroy());
+    // No client of PostgreSQL waits for a response after it has closed its side.
+    socket.on('end', () => socket.destroy());
+    socket.on('close', () => this.close());
+  }
+
+  get unreadBytes(): number {
+    return this.#inputBytes;
+  }
+
+  /** Returns how long the task has been waiting for the client. */
+  silentMs(nowMs: number): number {
+    return this.#wake === undefined ? 0 : nowMs - this.#activeMs;
+  }
+
+  /** Returns the next bytes, and leaves them to be read. */
+  async peek(count: number): Promise<Buffer> {
+    while (this.#inputBytes < count) {
+      this.#socket.resume();
+      await this.#wait();
+    }
+    if (this.#input[0]!.length < count) this.#input = [Buffer.concat(this.#input)];
+    return this.#input[0]!.subarray(0, count);
+  }
+
+  async read(count: number): Promise<Buffer> {
+    const bytes = await this.peek(count);
+    this.#input[0] = this.#input[0]!.subarray(count);
+    if (this.#input[0].length === 0) this.#input.shift();
+    this.#inputBytes -= count;
+    if (this.#inputBytes < bufferBytes) this.#socket.resume();
+    return bytes;
+  }
+
+  put(bytes: Buffer): void {
+    this.#output.push(bytes);
+    this.#outputBytes += bytes.length;
+    if (this.#outputBytes >= bufferBytes) this.flush();
+  }
+
+  flush(): void {
+    const parts = this.#output.splice(0);
+    this.#outputBytes = 0;
+    if (parts.length > 0 && !this.#isClosed) this.#socket.write(parts.length > 1 ? Buffer.concat(parts) : parts[0]!);
+  }
+
+  /** Resolves when the client has taken most of what was written. */
+  async room(): Promise<void> {
+    while (this.#isClosed || this.#socket.writableNeedDrain) await this.#wait();
+  }
+
+  /** Gives the socket up, with the bytes that nobody has read. */
+  release(): void {
+    this.flush();
+    this.#socket.pause().off('data', this.#take);
+    if (this.#inputBytes > 0) this.#socket.unshift(Buffer.concat(this.#input));
+    this.close();
+  }
+
+  /** Drops all further input and output. */
+  close(): void {
+    this.#isClosed = true;
+    this.#input = [];
+    this.#inputBytes = 0;
+    this.#wake?.();
+  }
+
+  readonly #take = (chunk: Buffer): void => {
+    if (this.#isClosed) return;
+    this.#input.push(chunk);
+    this.#inputBytes += chunk.length;
+    if (this.#inputBytes >= bufferBytes) this.#socket.pause();
+    this.#onInput();
+    this.#wake?.();
+  };
+
+  async #wait(): Promise<void> {
+    this.#activeMs = this.#clock.monotonicMs();
+    if (!this.#isClosed) {
+      await new Promise<void>((resolve) => {
+        this.#wake = resolve;
+      });
+    }
+    this.#wake = undefined;
+    if (this.#isClosed) throw new ChannelClosed();
+  }
+}

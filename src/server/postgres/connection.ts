@@ -1,0 +1,295 @@
+import { randomBytes } from 'node:crypto';
+import type { Socket } from 'node:net';
+import { TLSSocket } from 'node:tls';
+import { hashOf } from '../../runtime/access.ts';
+import { BitacoraError, type ErrorCode, errorTable, hasCode } from '../../runtime/errors.ts';
+import { paced } from '../../runtime/turns.ts';
+import { withCommas } from '../../runtime/with-commas.ts';
+import { statementBytesMax } from '../../sql/service.ts';
+import { SqlError, type SqlFault } from '../../sql/sql-error.ts';
+import type { Credentials } from '../access/access.ts';
+import type { ServedConnection, SocketServerOptions } from '../socket-server.ts';
+import { sqlClientOf } from '../sql.ts';
+import type { ClientTables } from '../tables.ts';
+import { certificateOf } from '../tls.ts';
+import { httpRefusal } from '../wrong-port.ts';
+import { Channel, ChannelClosed } from './channel.ts';
+import { Conversation } from './conversation.ts';
+import { Fields, failure, message, report, violation } from './messages.ts';
+import type { Sql } from './session.ts';
+import { millisecondsOf, startSettings } from './settings.ts';
+
+export interface ConnectionOptions extends SocketServerOptions {
+  readonly socket: Socket;
+  readonly sql: Sql;
+  readonly connections: ReadonlySet<Connection>;
+  /** Counts the memory that all connections take. Above `bytesMax`, the connection that holds most is closed. */
+  readonly held: { bytes: number; readonly bytesMax: number };
+  /** Hands the socket to TLS, which then makes a new connection of it. It is undefined if the node has no TLS. */
+  readonly secure: ((socket: Socket, connection: Connection) => void) | undefined;
+}
+
+/** These numbers stand in a start-up message in place of the protocol's version. */
+const requests = { cancel: 80_877_102, tls: 80_877_103, gss: 80_877_104 };
+const version = 3 << 16;
+const authentication = { ok: 0, password: 3 };
+const tlsHandshake = 0x16;
+const loginBytesMax = 10_000;
+const loginTimeoutMs = 60_000;
+/** It leaves room for the formats, types and lengths of parameters. */
+const messageBytesMax = 2 * statementBytesMax;
+/** Limits the time for which a client may send no more of a message, or take no more of its responses. */
+const stallTimeoutMs = 600_000;
+/** The client gets this long to read the last message, before a reset could discard it. */
+const lingerMs = 1_000;
+
+/** The SQLSTATE of the other errors follows from their HTTP status. */
+const states: Partial<Record<ErrorCode, string>> = {
+  login_required: '28P01',
+  access_denied: '42501',
+  table_unknown: '42P01',
+  shutting_down: '57P01',
+  memory_full: '53200',
+};
+
+/** Serves one client of PostgreSQL: its start-up, its login, and the order of its messages. */
+export class Connection implements ServedConnection {
+  /** A request to cancel names the connection by these bytes, which stand for PostgreSQL's process id and secret key. */
+  readonly #key = randomBytes(8);
+  readonly #options: ConnectionOptions;
+  readonly #channel: Channel;
+  readonly #openedMs: number;
+  #credentials: Credentials | undefined;
+  #conversation: Conversation | undefined;
+  /** The client has had ReadyForQuery, and has sent no whole message since. */
+  #isIdle = true;
+  #isDraining = false;
+  #endedMs: number | undefined;
+  #heldBytes = 0;
+
+  constructor(options: ConnectionOptions) {
+    const { socket, clock } = options;
+    this.#options = options;
+    this.#openedMs = clock.monotonicMs();
+    this.#key[0]! &= 0x7f;
+    this.#channel = new Channel(socket, clock, () => this.#hold());
+    socket.on('close', () => this.#conversation?.cancel(failure('08006', 'The client has left.')));
+    void this.#serve()
+      .catch((error: unknown) => this.#end(error))
+      .finally(() => {
+        this.#conversation?.session.closePortals();
+        this.#conversation = undefined;
+        this.#hold();
+      });
+  }
+
+  check(nowMs: number): void {
+    const silentMs = this.#channel.silentMs(nowMs);
+    const transaction = this.#conversation?.session.transaction;
+    if (this.#endedMs !== undefined) {
+      if (nowMs - this.#endedMs > lingerMs) this.destroy();
+    } else if (transaction === undefined) {
+      if (nowMs - this.#openedMs > loginTimeoutMs) this.destroy();
+    } else if (this.#channel.unreadBytes > 0 || this.#options.socket.writableLength > 0) {
+      if (silentMs > stallTimeoutMs) this.destroy();
+    } else if (this.#isIdle && transaction.status !== 'I') {
+      const timeoutMs = millisecondsOf(transaction.own('idle_in_transaction_session_timeout'));
+      if (timeoutMs === 0 || silentMs <= timeoutMs) return;
+      this.#end(failure('25P03', 'terminating connection due to idle-in-transaction timeout'));
+    }
+  }
+
+  drain(): void {
+    this.#isDraining = true;
+    if (this.#isIdle) this.#end(failure('57P01', 'This node is shutting down.', 'Connect to another node.'));
+  }
+
+  destroy(): void {
+    this.#options.socket.destroy();
+  }
+
+  async #serve(): Promise<void> {
+    const parameters = await this.#startUp();
+    if (parameters === undefined) return;
+    const { sql, tables, clock } = this.#options;
+    const client = sqlClientOf(await this.#logIn(parameters.get('user') ?? ''), tables);
+    sql.check(client);
+    const conversation = new Conversation(this.#channel, clock, { sql, client, settings: startSettings(parameters) });
+    this.#conversation = conversation;
+    this.#channel.put(message('R', authentication.ok));
+    this.#channel.put(message('K', this.#key));
+    conversation.ready();
+    await this.#converse(conversation);
+    this.#end();
+  }
+
+  /** Returns the parameters of the start-up message, or undefined if the client wanted something else. */
+  async #startUp(): Promise<Map<string, string> | undefined> {
+    const { socket, http, connections } = this.#options;
+    const secure = socket instanceof TLSSocket ? undefined : this.#options.secure;
+    const channel = this.#channel;
+    const startTls = (): undefined => {
+      channel.release();
+      secure!(socket, this);
+    };
+    for (const asked = new Set<number>(); ; ) {
+      const head = await channel.peek(4);
+      if (head[0] === tlsHandshake && secure !== undefined) return startTls();
+      if (/^[A-Z]{3}/.test(head.toString('latin1'))) {
+        channel.put(Buffer.from(httpRefusal('SQL', http.port)));
+        return void this.#end();
+      }
+      const fields = await this.#readBeforeLogin();
+      const code = fields.int32();
+      if (code === requests.cancel) {
+        const key = fields.bytes(this.#key.length);
+        const canceled = failure('57014', 'canceling statement due to user request');
+        for (const each of connections) if (each.#key.equals(key)) each.#conversation?.cancel(canceled);
+        return void this.#end();
+      }
+      if ((code !== requests.tls && code !== requests.gss) || asked.has(code)) {
+        if (secure === undefined) return this.#negotiate(code, fields);
+        throw failure('28000', 'This node takes only connections with TLS.', 'Set sslmode=verify-full or require.');
+      }
+      asked.add(code);
+      const isAccepted = code === requests.tls && secure !== undefined;
+      if (isAccepted && channel.unreadBytes > 0) throw violation('received unencrypted data after SSL request');
+      channel.put(Buffer.from(isAccepted ? 'S' : 'N'));
+      if (isAccepted) return startTls();
+      channel.flush();
+    }
+  }
+
+  #negotiate(code: number, fields: Fields): Map<string, string> {
+    if (code >> 16 !== version >> 16) {
+      throw failure('0A000', `unsupported frontend protocol ${code >>> 16}.${code & 0xffff}: server supports 3.0`);
+    }
+    const parameters = new Map<string, string>();
+    for (let name = fields.text(); name !== ''; name = fields.text()) parameters.set(name, fields.text());
+    const extensions = [...parameters.keys()].filter((name) => name.startsWith('_pq_.'));
+    if (code !== version || extensions.length > 0) {
+      this.#channel.put(message('v', version, extensions.length, ...extensions));
+    }
+    return parameters;
+  }
+
+  /** The user must be the name of the token or certificate. The node has only the hashes of tokens, so it cannot offer SCRAM. */
+  async #logIn(name: string): Promise<ClientTables> {
+    const { access, socket } = this.#options;
+    const certificate = certificateOf(socket);
+    this.#credentials = certificate && { ...certificate, name };
+    if (access !== undefined && !access.knows(this.#credentials)) {
+      this.#channel.put(message('R', authentication.password));
+      this.#channel.flush();
+      if ((await this.#channel.read(1)).toString() !== 'p') throw violation('Send the token as a password.');
+      this.#credentials = { name, key: hashOf((await this.#readBeforeLogin()).text()) };
+    }
+    return this.#enter();
+  }
+
+  /** Throws `login_required`, also once the token is revoked. */
+  #enter(): ClientTables {
+    const { access, tables, socket } = this.#options;
+    return access?.enter({ credentials: this.#credentials, need: 'login', address: socket.remoteAddress }) ?? tables;
+  }
+
+  async #readBeforeLogin(): Promise<Fields> {
+    const length = (await this.#channel.read(4)).readInt32BE();
+    if (length > 4 && length <= loginBytesMax) return new Fields(await this.#channel.read(length - 4));
+    const limit = `Before the login, a message may have ${withCommas(loginBytesMax)} bytes.`;
+    throw violation(`This is the SQL port, for clients of PostgreSQL. ${limit}`);
+  }
+
+  async #converse(conversation: Conversation): Promise<void> {
+    const channel = this.#channel;
+    const pace = paced();
+    // After an error, all messages up to the next Sync are left out.
+    let isSkipping = false;
+    for (;;) {
+      await pace();
+      await channel.room();
+      const head = await channel.peek(5);
+      const [kind, length] = [head.toString('latin1', 0, 1), head.readInt32BE(1)];
+      if (kind === 'X') return;
+      if (length < 4 || !'QPBDECSHFdcf'.includes(kind)) throw violation(`invalid frontend message type ${head[0]}`);
+      const body = await this.#readBody(length + 1);
+      this.#isIdle = false;
+      if (kind === 'S') isSkipping = false;
+      else if (kind === 'H') channel.flush();
+      else if (!isSkipping && 'QPBDECF'.includes(kind)) {
+        isSkipping = !(await this.#answer(conversation, kind, body)) && kind !== 'Q' && kind !== 'F';
+      }
+      if (!isSkipping && 'SQF'.includes(kind)) {
+        conversation.ready();
+        this.#isIdle = true;
+        if (this.#isDraining) this.drain();
+      }
+      this.#hold();
+    }
+  }
+
+  /** Returns undefined for a message that is too long, and drops it. */
+  async #readBody(size: number): Promise<Buffer | undefined> {
+    if (size <= messageBytesMax) return (await this.#channel.read(size)).subarray(5);
+    for (let left = size; left > 0; left -= statementBytesMax)
+      await this.#channel.read(Math.min(left, statementBytesMax));
+    return undefined;
+  }
+
+  /** Returns false if the client has got an error. */
+  async #answer(conversation: Conversation, kind: string, body: Buffer | undefined): Promise<boolean> {
+    this.#enter();
+    try {
+      if (kind === 'F') throw failure('0A000', 'The message FunctionCall is not supported.', 'Send a SELECT.');
+      if (body === undefined) throw failure('54000', `A message may have ${withCommas(messageBytesMax)} bytes.`);
+      await conversation.answer(kind, new Fields(body));
+      return true;
+    } catch (error) {
+      if (error instanceof ChannelClosed) throw error;
+      conversation.session.fail();
+      this.#channel.put(report('ERROR', this.#faultOf(error)));
+      this.#channel.flush();
+      return false;
+    }
+  }
+
+  #faultOf(error: unknown): SqlFault {
+    if (error instanceof SqlError) return error.fault;
+    if (!(error instanceof BitacoraError)) {
+      this.#options.logger.error({ err: error }, 'internal error in a connection on the SQL port');
+      return { state: 'XX000', message: 'An internal error has occurred.', hint: 'See the log of the node.' };
+    }
+    const state = states[error.code] ?? (errorTable[error.code].status < 500 ? '0A000' : '55000');
+    const hint = hasCode(error, 'login_required') ? 'The password is a token, and the user is its name.' : undefined;
+    return { state, message: error.message, hint };
+  }
+
+  /** Closes the connection after the responses so far, and after the error if there is one. */
+  #end(error?: unknown): void {
+    const { socket, clock } = this.#options;
+    if (this.#endedMs !== undefined || error instanceof ChannelClosed) return;
+    this.#endedMs = clock.monotonicMs();
+    if (error !== undefined) this.#channel.put(report('FATAL', this.#faultOf(error)));
+    this.#channel.flush();
+    this.#channel.close();
+    socket.resume().end();
+  }
+
+  #hold(): void {
+    const { held, connections, logger } = this.#options;
+    const bytes = this.#channel.unreadBytes + (this.#conversation?.session.heldBytes ?? 0);
+    const hasGrown = bytes > this.#heldBytes;
+    held.bytes += bytes - this.#heldBytes;
+    this.#heldBytes = bytes;
+    if (!hasGrown || held.bytes <= held.bytesMax) return;
+    const largest = [...connections].reduce((a, b) => (b.#heldBytes > a.#heldBytes ? b : a), this as Connection);
+    if (largest.#endedMs !== undefined) return;
+    logger.warn(
+      { heldBytes: held.bytes, client: largest.#options.socket.remoteAddress },
+      'statements and cursors on the SQL port take too much memory; closing the connection that holds most',
+    );
+    const error = failure('53200', 'Statements and cursors take too much memory.', 'Keep fewer of them open.');
+    largest.#conversation?.cancel(error);
+    largest.#end(error);
+  }
+}

@@ -1,0 +1,211 @@
+import type { Clock } from '../../runtime/clock.ts';
+import type { Parsed } from '../../sql/service.ts';
+import type { SqlError } from '../../sql/sql-error.ts';
+import type { ResultColumn } from '../../sql/statement.ts';
+import type { Channel } from './channel.ts';
+import {
+  changedResult,
+  dataRows,
+  type Fields,
+  failure,
+  isBinaryAt,
+  message,
+  parameterDescription,
+  report,
+  rowDescription,
+  textOf,
+  violation,
+} from './messages.ts';
+import { type Portal, type Prepared, Session, type SessionOptions } from './session.ts';
+import { millisecondsOf, reportedOf } from './settings.ts';
+
+/** Answers the messages of a client that has logged in, one at a time. */
+export class Conversation {
+  readonly session: Session;
+  readonly #channel: Channel;
+  readonly #clock: Clock;
+  /** Holds the settings as the client has last heard of them. */
+  readonly #reported = new Map<string, string>();
+  #running: AbortController | undefined;
+
+  constructor(channel: Channel, clock: Clock, options: Omit<SessionOptions, 'notify'>) {
+    this.#channel = channel;
+    this.#clock = clock;
+    const notify: SessionOptions['notify'] = (severity, state, text) => {
+      const least = this.session.transaction.settings.client_min_messages?.toUpperCase();
+      const isWanted = least !== 'ERROR' && (least !== 'WARNING' || severity === least);
+      if (isWanted) channel.put(report(severity, { state, message: text }));
+    };
+    this.session = new Session({ ...options, notify });
+  }
+
+  /** Lets the current statement fail with this error, if one runs. */
+  cancel(reason: SqlError): void {
+    this.#running?.abort(reason);
+  }
+
+  /** Ends a transaction that BEGIN has not opened, and tells the client that it may send the next statement. */
+  ready(): void {
+    const { transaction } = this.session;
+    if (transaction.status === 'I') this.session.end('commit');
+    for (const [name, value] of reportedOf(transaction.settings)) {
+      if (this.#reported.get(name) !== value) this.#channel.put(message('S', name, value));
+      this.#reported.set(name, value);
+    }
+    this.#channel.put(message('Z', Buffer.from(transaction.status)));
+    this.#channel.flush();
+  }
+
+  /** Answers Query, Parse, Bind, Describe, Execute or Close. */
+  async answer(kind: string, fields: Fields): Promise<void> {
+    if (kind === 'Q') return this.#query(fields.text());
+    if (kind === 'P') return this.#timed((signal) => this.#parse(fields, signal));
+    if (kind === 'B') return this.#bind(fields);
+    if (kind === 'E') {
+      const [portal, count] = [this.session.portal(fields.text()), fields.int32()];
+      return this.#timed((signal) => this.#execute(portal, count > 0 ? count : Number.POSITIVE_INFINITY, signal));
+    }
+    const [target, name] = [fields.bytes(1).toString(), fields.text()];
+    if (target !== 'S' && target !== 'P') throw violation('Describe and Close take a statement or a portal.');
+    if (kind === 'D') {
+      return this.#timed((signal) =>
+        target === 'S'
+          ? this.#describeStatement(this.session.statement(name), signal)
+          : this.#describePortal(this.session.portal(name), signal),
+      );
+    }
+    if (target === 'S') this.session.closeStatement(name);
+    else this.session.closePortal(name);
+    this.#channel.put(message('3'));
+  }
+
+  async #timed<T>(work: (signal: AbortSignal) => Promise<T>): Promise<T> {
+    const running = new AbortController();
+    const timeoutMs = millisecondsOf(this.session.transaction.own('statement_timeout'));
+    const timeOut = (): void => running.abort(failure('57014', 'canceling statement due to statement timeout'));
+    const stopTimer = timeoutMs > 0 ? this.#clock.after(timeoutMs, timeOut) : undefined;
+    this.#running = running;
+    try {
+      return await work(running.signal);
+    } finally {
+      stopTimer?.();
+    }
+  }
+
+  async #query(text: string): Promise<void> {
+    const { session } = this;
+    session.closeStatement('');
+    const statements = await this.#timed((signal) => session.split(text, signal));
+    if (statements.length === 0) this.#channel.put(message('I'));
+    session.isInText = statements.length > 1;
+    try {
+      for (const parsed of statements) await this.#timed((signal) => this.#simple(parsed, signal));
+    } finally {
+      session.isInText = false;
+      session.closePortal('');
+    }
+  }
+
+  async #simple(parsed: Parsed, signal: AbortSignal): Promise<void> {
+    const { session } = this;
+    session.checkUsable(parsed);
+    const binary = parsed.kind === 'fetch' && session.portal(parsed.name).cursor?.isBinary ? [true] : [];
+    const prepared = { parsed, bytes: parsed.text.length, parameterTypes: [] };
+    const portal = session.bind('', { prepared, parameters: [], binary });
+    if (await session.open(portal, signal)) await this.#describePortal(portal, signal);
+    await this.#execute(portal, Number.POSITIVE_INFINITY, signal);
+  }
+
+  async #parse(fields: Fields, signal: AbortSignal): Promise<void> {
+    const { session } = this;
+    const [name, text, parameterTypes] = [fields.text(), fields.text(), fields.list(() => fields.int32() >>> 0)];
+    if (name === '') session.closeStatement(name);
+    const [parsed, second] = await session.split(text, signal);
+    if (second !== undefined) throw failure('42601', 'cannot insert multiple commands into a prepared statement');
+    session.checkUsable(parsed);
+    const prepared: Prepared = { parsed, bytes: fields.size, parameterTypes };
+    // An unnamed statement nearly always runs at once, which finds the same errors.
+    if (name !== '') prepared.told = await session.describe(prepared, signal);
+    session.keep(name, prepared);
+    this.#channel.put(message('1'));
+  }
+
+  #bind(fields: Fields): void {
+    const [name, prepared, formats] = [fields.text(), this.session.statement(fields.text()), fields.formats()];
+    this.session.checkUsable(prepared.parsed);
+    const parameters = fields.list((index) => {
+      const length = fields.int32();
+      if (length === -1) return null;
+      // A copy does not keep the whole message in memory.
+      return isBinaryAt(formats, index) ? new Uint8Array(fields.bytes(length)) : textOf(fields.bytes(length));
+    });
+    if (formats.length > 1 && formats.length !== parameters.length) {
+      throw violation(`bind message has ${formats.length} parameter formats but ${parameters.length} parameters`);
+    }
+    this.session.bind(name, { prepared, parameters, binary: fields.formats() });
+    this.#channel.put(message('2'));
+  }
+
+  async #describeStatement(prepared: Prepared, signal: AbortSignal): Promise<void> {
+    this.session.checkUsable(prepared.parsed);
+    if (prepared.told === undefined || prepared.parsed?.kind === 'fetch') {
+      prepared.told = await this.session.describe(prepared, signal);
+    }
+    prepared.isDescribed = true;
+    this.#channel.put(parameterDescription(prepared.parameterTypes));
+    this.#channel.put(rowDescription(prepared.told, []));
+  }
+
+  async #describePortal(portal: Portal, signal: AbortSignal): Promise<void> {
+    const { prepared } = portal;
+    this.session.checkUsable(prepared.parsed);
+    const columns = (await this.session.open(portal, signal))?.columns;
+    // Columns widen by themselves here. A client that asks for them each time can go on, although PostgreSQL would refuse.
+    if (prepared.isDescribed) checkColumns(prepared, columns);
+    else prepared.told = columns;
+    portal.isDescribed = true;
+    this.#channel.put(rowDescription(columns, portal.binary));
+  }
+
+  async #execute(portal: Portal, count: number, signal: AbortSignal): Promise<void> {
+    const { session } = this;
+    const channel = this.#channel;
+    const { parsed } = portal.prepared;
+    if (parsed === undefined) return channel.put(message('I'));
+    session.checkUsable(parsed);
+    const rows = await session.open(portal, signal);
+    if (rows === undefined) {
+      if (portal.isDone) throw failure('55000', 'The portal has run already.');
+      portal.isDone = true;
+      return channel.put(message('C', await session.perform(parsed, portal, signal)));
+    }
+    if (!portal.isDescribed) checkColumns(portal.prepared, rows.columns);
+    if (portal.binary.length > 1 && portal.binary.length !== rows.columns.length) {
+      throw violation(
+        `bind message has ${portal.binary.length} result formats but query has ${rows.columns.length} columns`,
+      );
+    }
+    let sent = 0;
+    while (sent < count) {
+      const batch = await rows.take(count - sent, signal);
+      const tag = parsed.kind === 'show' ? 'SHOW' : `${parsed.kind === 'fetch' ? 'FETCH' : 'SELECT'} ${sent}`;
+      if (batch.length === 0) return channel.put(message('C', tag));
+      sent += batch.length;
+      channel.put(dataRows(batch));
+      await channel.room();
+    }
+    channel.put(message('s'));
+  }
+}
+
+/** Throws if the client would decode the rows by other types than they have. Of a decimal's modifier, only the scale counts for that. */
+function checkColumns({ told }: Prepared, columns: readonly ResultColumn[] = []): void {
+  const textFor = (list: readonly ResultColumn[]): string =>
+    JSON.stringify(list.map(({ name, typeOid, typeModifier }) => [name, typeOid, typeModifier & 0xffff]));
+  if (told === undefined || textFor(told) === textFor(columns)) return;
+  throw failure(
+    '0A000',
+    changedResult,
+    'The columns of a table have changed with its rows. Prepare the statement again.',
+  );
+}

@@ -1,0 +1,130 @@
+// Reads and writes the messages of PostgreSQL's protocol 3.0.
+import { isUtf8 } from 'node:buffer';
+import { SqlError, type SqlFault } from '../../sql/sql-error.ts';
+import type { Cell, ResultColumn } from '../../sql/statement.ts';
+
+export function failure(state: string, message: string, hint?: string): SqlError {
+  return new SqlError({ state, message, hint });
+}
+
+export function violation(message: string): SqlError {
+  return failure('08P01', message);
+}
+
+/** Reads the fields of a message in their order. Each method throws a `SqlError` if the message does not have that field. */
+export class Fields {
+  readonly #body: Buffer;
+  #at = 0;
+
+  constructor(body: Buffer) {
+    this.#body = body;
+  }
+
+  get size(): number {
+    return this.#body.length;
+  }
+
+  bytes(count: number): Buffer {
+    if (count < 0 || this.#at + count > this.size) throw violation('The message ends too early.');
+    this.#at += count;
+    return this.#body.subarray(this.#at - count, this.#at);
+  }
+
+  int16(): number {
+    return this.bytes(2).readUInt16BE();
+  }
+
+  int32(): number {
+    return this.bytes(4).readInt32BE();
+  }
+
+  text(): string {
+    const text = textOf(this.bytes(this.#body.indexOf(0, this.#at) - this.#at));
+    this.#at += 1;
+    return text;
+  }
+
+  list<T>(read: (index: number) => T): T[] {
+    return Array.from({ length: this.int16() }, (_, index) => read(index));
+  }
+
+  /** Reads a list of format codes, and returns which of them mean the binary form. */
+  formats(): boolean[] {
+    return this.list(() => {
+      const code = this.int16();
+      if (code > 1) throw failure('22023', `unsupported format code: ${code}`);
+      return code === 1;
+    });
+  }
+}
+
+export function textOf(bytes: Buffer): string {
+  if (!isUtf8(bytes) || bytes.includes(0)) throw failure('22021', 'invalid byte sequence for encoding "UTF8"');
+  return bytes.toString();
+}
+
+/** A single format applies to all values, and without any they are all text. */
+export function isBinaryAt(formats: readonly boolean[], index: number): boolean {
+  return formats[index] ?? formats[0] ?? false;
+}
+
+function int16(value: number): Buffer {
+  return Buffer.of(value >> 8, value);
+}
+
+/** A text gets a zero at its end, and a number takes four bytes. */
+export function message(kind: string, ...fields: readonly (string | number | Buffer)[]): Buffer {
+  const parts = fields.map((field) => {
+    if (typeof field === 'number') return Buffer.of(field >> 24, field >> 16, field >> 8, field);
+    return typeof field === 'string' ? Buffer.from(`${field.replaceAll('\0', '\ufffd')}\0`) : field;
+  });
+  const bytes = Buffer.concat([Buffer.from(`${kind}size`), ...parts]);
+  bytes.writeInt32BE(bytes.length - 1, 1);
+  return bytes;
+}
+
+/** Some drivers prepare a statement again by themselves, if an error has this message and names PostgreSQL's routine. */
+export const changedResult = 'cached plan must not change result type';
+
+export function report(severity: 'FATAL' | 'ERROR' | 'WARNING' | 'NOTICE', fault: SqlFault): Buffer {
+  const { state: C, message: M, detail: D, hint: H, position: P } = fault;
+  const R = M === changedResult ? 'RevalidateCachedQuery' : undefined;
+  const given = Object.entries({ S: severity, V: severity, C, M, D, H, P, R }).filter(([, text]) => text !== undefined);
+  const kind = severity === 'FATAL' || severity === 'ERROR' ? 'E' : 'N';
+  return message(kind, ...given.map(([code, text]) => code + text), '');
+}
+
+export function parameterDescription(types: readonly number[]): Buffer {
+  return message('t', int16(types.length), Buffer.from(Uint32Array.from(types).buffer).swap32());
+}
+
+/** Returns NoData if the statement has no result. */
+export function rowDescription(columns: readonly ResultColumn[] | undefined, formats: readonly boolean[]): Buffer {
+  if (columns === undefined) return message('n');
+  const fields = columns.flatMap(({ name, typeOid, typeSize, typeModifier }, index) => {
+    return [name, 0, int16(0), typeOid, int16(typeSize), typeModifier, int16(Number(isBinaryAt(formats, index)))];
+  });
+  return message('T', int16(columns.length), ...fields);
+}
+
+export function dataRows(rows: readonly (readonly Cell[])[]): Buffer {
+  let size = 0;
+  for (const row of rows) {
+    size += 7 + 4 * row.length;
+    for (const cell of row) if (cell !== null) size += Buffer.byteLength(cell);
+  }
+  const bytes = Buffer.allocUnsafe(size);
+  let at = 0;
+  for (const row of rows) {
+    const start = at;
+    bytes.write('D', start);
+    at = bytes.writeUInt16BE(row.length, start + 5);
+    for (const cell of row) {
+      if (cell instanceof Uint8Array) bytes.set(cell, at + 4);
+      const length = typeof cell === 'string' ? bytes.write(cell, at + 4) : (cell?.length ?? -1);
+      at = bytes.writeInt32BE(length, at) + Math.max(length, 0);
+    }
+    bytes.writeInt32BE(at - start - 1, start + 1);
+  }
+  return bytes;
+}

@@ -1,0 +1,32 @@
+import type { Socket } from 'node:net';
+import { createServer } from 'node:tls';
+import { SocketServer, type SocketServerOptions } from '../socket-server.ts';
+import { Connection, type ConnectionOptions } from './connection.ts';
+import type { Sql } from './session.ts';
+
+/** Limits the messages, prepared statements and cursors of all connections together. */
+const heldBytesMax = 256 * 1024 * 1024;
+/** HTTP is offered so that a client that has mixed up the ports gets advice. */
+const ALPNProtocols = ['postgresql', 'http/1.1'];
+
+/** Serves clients of PostgreSQL. */
+export class PostgresServer extends SocketServer<Connection> {
+  readonly #shared: Omit<ConnectionOptions, 'socket'>;
+
+  constructor(options: SocketServerOptions & { readonly sql: Sql }) {
+    // Most clients ask for TLS in plain text first, so the port itself has none.
+    super('SQL server', 'BITACORA_SQL_PORT', { ...options, tls: undefined });
+    const { connections } = this;
+    const tls = options.tls?.serve((more) => createServer({ ...more, ALPNProtocols }, (socket) => this.admit(socket)));
+    const secure = (socket: Socket, connection: Connection): void => {
+      connections.delete(connection);
+      tls!.emit('connection', socket);
+    };
+    this.#shared = { ...options, connections, held: { bytes: 0, bytesMax: heldBytesMax }, secure: tls && secure };
+    options.metrics.gauge('bitacora_sql_connections', 'Open connections of the SQL port.', () => connections.size);
+  }
+
+  protected override open(socket: Socket): Connection {
+    return new Connection({ ...this.#shared, socket });
+  }
+}

@@ -1,0 +1,58 @@
+import { SqlError } from '../../sql/sql-error.ts';
+import type { Cell, ResultColumn } from '../../sql/statement.ts';
+
+export interface RowSource {
+  readonly columns: readonly ResultColumn[];
+  /** Returns undefined, or no rows, at the end. */
+  next(signal: AbortSignal): Promise<Cell[][] | undefined>;
+  close?(): void;
+}
+
+/** Hands out the rows of a result in portions of any size. */
+export class Rows {
+  readonly columns: readonly ResultColumn[];
+  /** Counts the rows that were taken. */
+  position = 0;
+  /** The size of the batch that it holds. */
+  heldBytes = 0;
+  readonly #source: RowSource;
+  #batch: Cell[][] = [];
+
+  constructor(source: RowSource) {
+    this.#source = source;
+    this.columns = source.columns;
+  }
+
+  /** Returns up to `count` rows. It returns none only at the end, or if `count` is 0. */
+  async take(count: number, signal: AbortSignal): Promise<Cell[][]> {
+    signal.throwIfAborted();
+    if (this.#batch.length === 0 && count > 0) {
+      this.#batch = (await this.#source.next(signal)) ?? [];
+      this.heldBytes = this.#batch.length > count ? sizeOf(this.#batch.flat()) : 0;
+    }
+    const rows = this.#batch.splice(0, count);
+    this.position += rows.length;
+    return rows;
+  }
+
+  /** Returns how many rows it has left out. */
+  async skip(count: number, signal: AbortSignal): Promise<number> {
+    const start = this.position;
+    while ((await this.take(start + count - this.position, signal)).length > 0);
+    return this.position - start;
+  }
+
+  close(): void {
+    this.#source.close?.();
+  }
+}
+
+export function sizeOf(cells: readonly Cell[]): number {
+  return cells.reduce((sum, cell) => sum + 8 + (cell?.length ?? 0), 0);
+}
+
+/** Moves the position of an error from a part of a text into the whole text. */
+export function shifted(error: unknown, offset: number): unknown {
+  if (!(error instanceof SqlError) || error.fault.position === undefined) return error;
+  return new SqlError({ ...error.fault, position: error.fault.position + offset });
+}

@@ -1,0 +1,390 @@
+import { withCommas } from '../../runtime/with-commas.ts';
+import {
+  type Excerpt,
+  type Parsed,
+  type SqlClient,
+  type SqlService,
+  statementBytesMax,
+  type TransactionModes,
+} from '../../sql/service.ts';
+import { SqlError, unsupported } from '../../sql/sql-error.ts';
+import type { Cell, Description, ResultColumn, Settings, Statement } from '../../sql/statement.ts';
+import { failure } from './messages.ts';
+import { Rows, shifted, sizeOf } from './rows.ts';
+import { ownSettings, ownValueOf, sharedOf } from './settings.ts';
+import { Transaction } from './transaction.ts';
+
+export type Sql = Pick<SqlService, 'check' | 'split' | 'setting' | 'describe' | 'run'>;
+
+export interface SessionOptions {
+  readonly sql: Sql;
+  readonly client: SqlClient;
+  readonly settings: Settings;
+  notify(severity: 'NOTICE' | 'WARNING', state: string, message: string): void;
+}
+
+export interface Prepared {
+  /** It is undefined for an empty statement. */
+  readonly parsed: Parsed | undefined;
+  readonly bytes: number;
+  parameterTypes: readonly number[];
+  /** The client decodes rows by these columns. */
+  told?: readonly ResultColumn[] | undefined;
+  /** The client has asked for the statement's description, and may rely on it for good. */
+  isDescribed?: boolean;
+}
+
+/** A statement with its parameters. A cursor is a portal too. */
+export interface Portal {
+  readonly prepared: Prepared;
+  readonly parameters: readonly Cell[];
+  /** Says which columns the client wants in binary form. */
+  readonly binary: readonly boolean[];
+  readonly bytes: number;
+  readonly step: number;
+  readonly cursor?: { readonly isHeld: boolean; readonly isBinary: boolean };
+  rows?: Rows | undefined;
+  /** The client has asked for the portal's columns. */
+  isDescribed?: boolean;
+  /** The portal has a command without rows, which has run. */
+  isDone?: boolean;
+}
+
+type Fetch = Extract<Parsed, { kind: 'fetch' | 'move' }>;
+
+const statementsMax = 2_000;
+const portalsMax = 100;
+const convertedCellsMax = 1_000;
+const textColumn = { typeOid: 25, typeSize: -1, typeModifier: -1 };
+/** These are the OIDs of text, json and varchar, whose binary form is their text. */
+const textTypes = [25, 114, 1043];
+
+/** Holds the prepared statements, portals and transaction of one client, and runs its statements. Its methods throw a `SqlError`. */
+export class Session {
+  readonly transaction: Transaction;
+  /** A text with several statements is a transaction, even without BEGIN. */
+  isInText = false;
+  readonly #options: SessionOptions;
+  readonly #statements = new Map<string, Prepared>();
+  readonly #portals = new Map<string, Portal>();
+  #statementBytes = 0;
+  #areSettingsChecked = false;
+
+  constructor(options: SessionOptions) {
+    this.#options = options;
+    this.transaction = new Transaction(options.settings);
+  }
+
+  get heldBytes(): number {
+    let bytes = this.#statementBytes;
+    for (const portal of this.#portals.values()) bytes += portal.bytes + (portal.rows?.heldBytes ?? 0);
+    return bytes;
+  }
+
+  async split(text: string, signal: AbortSignal): Promise<Parsed[]> {
+    return withoutParser(text) ?? this.#options.sql.split(this.#options.client, text, signal);
+  }
+
+  /** Throws if the transaction has failed, unless the statement ends that. */
+  checkUsable(parsed: Parsed | undefined): void {
+    if (this.transaction.status !== 'E' || /^(commit|rollback|rollbackTo)$/.test(parsed?.kind ?? 'commit')) return;
+    throw failure('25P02', 'current transaction is aborted, commands ignored until end of transaction block');
+  }
+
+  keep(name: string, prepared: Prepared): void {
+    if (this.#statements.has(name)) throw failure('42P05', `prepared statement "${name}" already exists`);
+    if (name !== '' && this.#statements.size >= statementsMax) {
+      throw failure('54000', `A connection may have ${withCommas(statementsMax)} prepared statements.`, 'Close some.');
+    }
+    this.#statements.set(name, prepared);
+    this.#statementBytes += prepared.bytes;
+  }
+
+  statement(name: string): Prepared {
+    const prepared = this.#statements.get(name);
+    if (prepared === undefined) throw failure('26000', `prepared statement "${name}" does not exist`);
+    return prepared;
+  }
+
+  closeStatement(name: string): void {
+    this.#statementBytes -= this.#statements.get(name)?.bytes ?? 0;
+    this.#statements.delete(name);
+  }
+
+  bind(name: string, given: Pick<Portal, 'prepared' | 'parameters' | 'binary' | 'cursor'>): Portal {
+    if (name === '') this.closePortal(name);
+    if (this.#portals.has(name)) throw failure('42P03', `cursor "${name}" already exists`);
+    if (name !== '' && this.#portals.size - Number(this.#portals.has('')) >= portalsMax) {
+      throw failure('54000', `A connection may have ${portalsMax} cursors and portals.`, 'Close some.');
+    }
+    const bytes = name.length + given.prepared.bytes + sizeOf(given.parameters);
+    const portal = { ...given, bytes, step: this.transaction.step };
+    this.#portals.set(name, portal);
+    return portal;
+  }
+
+  portal(name: string): Portal {
+    const portal = this.#portals.get(name);
+    if (portal === undefined) throw failure('34000', `cursor "${name}" does not exist`);
+    return portal;
+  }
+
+  closePortal(name: string): void {
+    this.#portals.get(name)?.rows?.close();
+    this.#portals.delete(name);
+  }
+
+  closePortals(test: (portal: Portal) => boolean = () => true): void {
+    for (const [name, portal] of this.#portals) if (test(portal)) this.closePortal(name);
+  }
+
+  end(outcome: 'commit' | 'rollback'): void {
+    const first = this.transaction.end(outcome);
+    this.closePortals(({ cursor, step }) => !cursor?.isHeld || (outcome === 'rollback' && step >= first));
+  }
+
+  fail(): void {
+    if (this.transaction.status === 'I') this.end('rollback');
+    else this.transaction.status = 'E';
+  }
+
+  /** Finds the types of the statement's parameters, which then stay. Returns its columns, or undefined if it has no result. */
+  async describe(prepared: Prepared, signal: AbortSignal): Promise<Description['columns'] | undefined> {
+    const { parsed } = prepared;
+    if (parsed?.kind === 'fetch') return this.#portals.get(parsed.name)?.rows?.columns;
+    if (parsed?.kind === 'show' && ownSettings.has(parsed.name)) return [{ name: parsed.name, ...textColumn }];
+    if (parsed?.kind !== 'query' && parsed?.kind !== 'show' && parsed?.kind !== 'declare') return undefined;
+    const { sql, client } = this.#options;
+    const { text, offset } = parsed.kind === 'declare' ? parsed.query : parsed;
+    const statement = { text, parameterTypes: prepared.parameterTypes, settings: await this.#settings(signal) };
+    const { parameterTypes, columns } = await sql.describe(client, statement, signal).catch(failAt(offset));
+    prepared.parameterTypes = parameterTypes;
+    return parsed.kind === 'declare' ? undefined : columns;
+  }
+
+  /** Starts the portal's statement, unless it runs already. Returns undefined, and does nothing, if the statement has no result. */
+  async open(portal: Portal, signal: AbortSignal): Promise<Rows | undefined> {
+    if (portal.rows !== undefined) return portal.rows;
+    const { prepared, parameters, binary } = portal;
+    const { parsed, parameterTypes } = prepared;
+    if (parsed?.kind === 'fetch') portal.rows = await this.#fetch(parsed, binary, signal);
+    else if (parsed?.kind === 'show' && ownSettings.has(parsed.name)) {
+      const batches = [[[this.transaction.own(parsed.name)]]];
+      portal.rows = new Rows({ columns: [{ name: parsed.name, ...textColumn }], next: async () => batches.pop() });
+    } else if (parsed?.kind === 'query' || parsed?.kind === 'show') {
+      portal.rows = await this.#run(parsed, { parameterTypes, parameters, binary }, signal);
+    }
+    return portal.rows;
+  }
+
+  /** Runs a statement that has no result, and returns its tag. */
+  async perform(parsed: Parsed, portal: Portal, signal: AbortSignal): Promise<string> {
+    const { transaction } = this;
+    const { sql, client } = this.#options;
+    switch (parsed.kind) {
+      case 'set': {
+        const { name, value, isLocal } = parsed;
+        if (isLocal) this.#warnOutsideBlock('SET LOCAL');
+        const shown =
+          value === undefined ? value : (ownValueOf(name, value) ?? (await sql.setting(client, name, value, signal)));
+        transaction.set(name, shown, isLocal);
+        return /^reset/i.test(parsed.text) ? 'RESET' : 'SET';
+      }
+      case 'resetAll':
+        transaction.resetAll();
+        return 'RESET';
+      case 'setTransaction':
+      case 'setSessionTransactions':
+        if (parsed.kind === 'setTransaction') this.#warnOutsideBlock('SET TRANSACTION');
+        this.#setModes(parsed.modes, parsed.kind === 'setTransaction' ? '' : 'default_');
+        return 'SET';
+      case 'begin':
+        if (transaction.status !== 'I') this.#warn('25001', 'there is already a transaction in progress');
+        this.#setModes(parsed.modes, '');
+        transaction.status = 'T';
+        return /^start/i.test(parsed.text) ? 'START TRANSACTION' : 'BEGIN';
+      case 'commit':
+      case 'rollback': {
+        if (parsed.isChained) this.#requireBlock(`${parsed.kind.toUpperCase()} AND CHAIN`);
+        if (transaction.status === 'I') this.#warn('25P01', 'there is no transaction in progress');
+        const outcome = transaction.status === 'E' ? 'rollback' : parsed.kind;
+        this.end(outcome);
+        if (parsed.isChained) transaction.status = 'T';
+        return outcome.toUpperCase();
+      }
+      case 'savepoint':
+      case 'release':
+        this.#requireBlock(parsed.kind === 'release' ? 'RELEASE SAVEPOINT' : 'SAVEPOINT');
+        transaction[parsed.kind](parsed.name);
+        return parsed.kind.toUpperCase();
+      case 'rollbackTo': {
+        this.#requireBlock('ROLLBACK TO SAVEPOINT');
+        const first = transaction.rollbackTo(parsed.name);
+        this.closePortals(({ step }) => step >= first);
+        return 'ROLLBACK';
+      }
+      case 'declare': {
+        const { name, query, isScroll, isHeld, isBinary } = parsed;
+        if (isScroll) throw unsupported('A cursor with SCROLL', 'Cursors only go forward. Leave SCROLL out.');
+        if (!isHeld && !this.isInText) this.#requireBlock('DECLARE CURSOR');
+        // Each FETCH chooses its form, so the cursor has text.
+        const prepared: Prepared = { ...portal.prepared, parsed: { ...query, kind: 'query' } };
+        const cursor = { isHeld, isBinary };
+        await this.open(this.bind(name, { prepared, parameters: portal.parameters, binary: [], cursor }), signal);
+        return 'DECLARE CURSOR';
+      }
+      case 'move': {
+        const { rows, count } = await this.#seek(parsed, signal);
+        return `MOVE ${await rows.skip(count, signal)}`;
+      }
+      case 'close':
+        if (parsed.name === undefined) this.closePortals();
+        else if (this.portal(parsed.name)) this.closePortal(parsed.name);
+        return parsed.name === undefined ? 'CLOSE CURSOR ALL' : 'CLOSE CURSOR';
+      case 'deallocate':
+        if (parsed.name === undefined) this.#closeStatements();
+        else if (this.statement(parsed.name)) this.closeStatement(parsed.name);
+        return parsed.name === undefined ? 'DEALLOCATE ALL' : 'DEALLOCATE';
+      case 'discard':
+        if (parsed.target === 'all') this.#discardAll();
+        return `DISCARD ${parsed.target.toUpperCase()}`;
+      case 'refused':
+        throw shifted(new SqlError(parsed.fault), parsed.offset);
+      default:
+        throw new Error(`a statement of the kind ${parsed.kind} has a result`);
+    }
+  }
+
+  async #run({ text, offset }: Excerpt, more: Omit<Statement, 'text'>, signal: AbortSignal): Promise<Rows> {
+    const { sql, client, notify } = this.#options;
+    const statement = { ...more, text, settings: await this.#settings(signal) };
+    const level = this.transaction.own('bitacora.consistency') as 'local' | 'linearizable';
+    // A result outlives the message that starts it, and any later message that reads it may be canceled.
+    const ending = new AbortController();
+    const during = <T>(current: AbortSignal, work: () => Promise<T>): Promise<T> => {
+      current.throwIfAborted();
+      const abort = (): void => ending.abort(current.reason);
+      current.addEventListener('abort', abort);
+      return work()
+        .catch(failAt(offset))
+        .finally(() => current.removeEventListener('abort', abort));
+    };
+    const options = { consistency: () => ({ level }), signal: ending.signal };
+    const { columns, notices, tables, next, close } = await during(signal, () => sql.run(client, statement, options));
+    for (const notice of notices) notify('NOTICE', '00000', notice);
+    for (const { name, staleMs } of tables) {
+      if (staleMs !== undefined) this.#warn('01000', `The rows of "${name}" are ${withCommas(staleMs)} ms old.`);
+    }
+    return new Rows({ columns, next: (current) => during(current, next), close });
+  }
+
+  /** Returns the settings for a statement. PostgreSQL checks those of the start-up only now, so that a mere connection starts no process. */
+  async #settings(signal: AbortSignal): Promise<Settings> {
+    const { sql, client, settings } = this.#options;
+    for (const [name, value] of this.#areSettingsChecked ? [] : Object.entries(sharedOf(settings))) {
+      const shown = await sql.setting(client, name, value, signal);
+      this.transaction.initial = { ...this.transaction.initial, [name]: shown };
+    }
+    this.#areSettingsChecked = true;
+    return sharedOf(this.transaction.settings);
+  }
+
+  /** Moves a cursor to the first row that the command takes, and returns how many it takes. */
+  async #seek({ name, direction, count }: Fetch, signal: AbortSignal): Promise<{ rows: Rows; count: number }> {
+    const portal = this.portal(name);
+    // A portal with FETCH could name itself.
+    const rows = portal.prepared.parsed?.kind === 'query' ? await this.open(portal, signal) : undefined;
+    if (rows === undefined) throw failure('55000', `portal "${name}" cannot be run`);
+    const ahead = direction === 'absolute' ? count - rows.position : direction === 'backward' ? -count : count;
+    if (ahead === 0 && rows.position === 0) return { rows, count: 0 };
+    if (ahead <= 0) throw failure('55000', 'cursor can only scan forward', 'Declare the cursor again.');
+    if (direction === 'forward' || direction === 'backward') return { rows, count: ahead };
+    await rows.skip(ahead - 1, signal);
+    return { rows, count: 1 };
+  }
+
+  async #fetch(fetch: Fetch, binary: readonly boolean[], signal: AbortSignal): Promise<Rows> {
+    if (this.portal(fetch.name).binary.includes(true)) throw unsupported('FETCH from a portal with binary columns');
+    const { rows, count } = await this.#seek(fetch, signal);
+    const { columns } = rows;
+    const end = rows.position + count;
+    const next = async (current: AbortSignal): Promise<Cell[][]> => {
+      const batch = await rows.take(Math.min(end - rows.position, convertedCellsMax), current);
+      for (const [index, { typeOid }] of columns.entries()) {
+        if ((binary[index] ?? binary[0]) && !textTypes.includes(typeOid)) {
+          await this.#toBinary(batch, index, typeOid, current);
+        }
+      }
+      return batch;
+    };
+    return new Rows({ columns, next });
+  }
+
+  /** Has PostgreSQL convert one column of the rows from its text form. */
+  async #toBinary(rows: Cell[][], index: number, typeOid: number, signal: AbortSignal): Promise<void> {
+    for (let at = 0; at < rows.length; ) {
+      const parameters = rows.slice(at).map((row) => row[index]!);
+      while (parameters.length > 1 && sizeOf(parameters) > statementBytesMax / 2) parameters.length >>= 1;
+      const text = `values ${parameters.map((_, i) => `($${i + 1})`)}`;
+      const statement = { parameters, parameterTypes: parameters.map(() => typeOid), binary: [true] };
+      const converted = await this.#run({ text, offset: 0 }, statement, signal);
+      try {
+        for (const _ of parameters) rows[at++]![index] = (await converted.take(1, signal))[0]![0]!;
+      } finally {
+        converted.close();
+      }
+    }
+  }
+
+  #setModes({ isolation, isReadOnly }: TransactionModes, prefix: '' | 'default_'): void {
+    for (const [mode, value] of Object.entries({ isolation, read_only: isReadOnly })) {
+      const name = `${prefix}transaction_${mode}`;
+      if (value !== undefined) this.transaction.set(name, ownValueOf(name, String(value)), false);
+    }
+  }
+
+  #discardAll(): void {
+    if (this.transaction.status !== 'I' || this.isInText) {
+      throw failure('25001', 'DISCARD ALL cannot run inside a transaction block');
+    }
+    this.closePortals();
+    this.#closeStatements();
+    this.transaction.resetAll();
+  }
+
+  #closeStatements(): void {
+    for (const name of this.#statements.keys()) if (name !== '') this.closeStatement(name);
+  }
+
+  #requireBlock(what: string): void {
+    if (this.transaction.status === 'I') throw failure('25P01', `${what} can only be used in transaction blocks`);
+  }
+
+  #warnOutsideBlock(what: string): void {
+    if (this.transaction.status !== 'I' || this.isInText) return;
+    this.#warn('25P01', `${what} can only be used in transaction blocks`);
+  }
+
+  #warn(state: string, message: string): void {
+    this.#options.notify('WARNING', state, message);
+  }
+}
+
+function failAt(offset: number): (error: unknown) => never {
+  return (error) => {
+    throw shifted(error, offset);
+  };
+}
+
+/** Understands what drivers and pools send to open, test and reset a connection, so that this neither starts a process nor keeps one alive. */
+function withoutParser(written: string): Parsed[] | undefined {
+  if (written.length > 100) return undefined;
+  const text = written.trim().replace(/;$/, '');
+  const word = text.toLowerCase();
+  const [, value] = /^set application_name = '([^'\\]*)'$/i.exec(text) ?? [];
+  const place = { text, offset: 0 };
+  if (/^(--.*)?$/.test(text)) return [];
+  if (word === 'begin') return [{ ...place, kind: word, modes: {} }];
+  if (word === 'commit' || word === 'rollback') return [{ ...place, kind: word, isChained: false }];
+  return value === undefined ? undefined : [{ ...place, kind: 'set', name: 'application_name', value, isLocal: false }];
+}

@@ -1,0 +1,153 @@
+import { changeableSettings, checkSetting } from '../../sql/service.ts';
+import { unsupported } from '../../sql/sql-error.ts';
+import type { Settings } from '../../sql/statement.ts';
+import { failure } from './messages.ts';
+
+interface OwnSetting {
+  readonly initial: string;
+  /** Returns the value as SHOW gives it, or undefined if it is not valid. It may throw a more helpful `SqlError`. */
+  read(value: string): string | undefined;
+}
+
+const unitsMs: Readonly<Record<string, number>> = { d: 86_400_000, h: 3_600_000, min: 60_000, s: 1_000, ms: 1 };
+const applicationNameMax = 63;
+
+/** Returns NaN if the text is no duration. */
+export function millisecondsOf(text: string): number {
+  const [, number, unit = 'ms'] = /^(\d+(?:\.\d+)?) *(d|h|min|s|ms)?$/.exec(text.trim()) ?? [];
+  return Math.round(Number(number) * unitsMs[unit]!);
+}
+
+const duration: OwnSetting = {
+  initial: '0',
+  read(value) {
+    const ms = millisecondsOf(value);
+    if (!(ms < 2 ** 31)) return undefined;
+    const [unit, unitMs] = Object.entries(unitsMs).find(([, each]) => ms % each === 0)!;
+    return ms === 0 ? '0' : `${ms / unitMs}${unit}`;
+  },
+};
+
+const isolation: OwnSetting = {
+  initial: 'read committed',
+  read(value) {
+    if (/^read (un)?committed$/i.test(value)) return value.toLowerCase();
+    const hint = 'Each statement sees the newest rows. Use READ COMMITTED, and one statement for rows that must agree.';
+    throw unsupported(`The isolation level ${value.toUpperCase()}`, hint);
+  },
+};
+
+function onOrOff(value: string): string | undefined {
+  return /^(on|t(rue)?|y(es)?|1)$/i.test(value) ? 'on' : /^(off|f(alse)?|no?|0)$/i.test(value) ? 'off' : undefined;
+}
+
+/** These settings concern only the session, so statements never get them. */
+export const ownSettings: ReadonlyMap<string, OwnSetting> = new Map<string, OwnSetting>([
+  ['application_name', { initial: '', read: (value) => value.slice(0, applicationNameMax).replace(/[^ -~]/g, '?') }],
+  [
+    'bitacora.consistency',
+    {
+      initial: 'local',
+      read(value) {
+        if (/^(local|linearizable)$/i.test(value)) return value.toLowerCase();
+        throw unsupported(`The consistency "${value}"`, "Use 'local' or 'linearizable'.");
+      },
+    },
+  ],
+  [
+    'client_encoding',
+    {
+      initial: 'UTF8',
+      read(value) {
+        // With SQL_ASCII, PostgreSQL converts nothing either.
+        if (/^sql_ascii$/i.test(value)) return 'SQL_ASCII';
+        if (/^(utf8|unicode)$/i.test(value.replace(/\W/g, ''))) return 'UTF8';
+        throw unsupported(`The encoding "${value}"`, 'Set client_encoding, or PGCLIENTENCODING, to UTF8.');
+      },
+    },
+  ],
+  ['statement_timeout', duration],
+  // No statement ever waits for a lock.
+  ['lock_timeout', duration],
+  ['idle_in_transaction_session_timeout', duration],
+  ['transaction_isolation', isolation],
+  ['default_transaction_isolation', isolation],
+  // These two behave as on a standby server of PostgreSQL.
+  ['default_transaction_read_only', { initial: 'on', read: onOrOff }],
+  [
+    'transaction_read_only',
+    {
+      initial: 'on',
+      read(value) {
+        if (onOrOff(value) !== 'off') return onOrOff(value);
+        throw unsupported('A transaction that is READ WRITE', 'SQL only reads here. Leave READ WRITE out.');
+      },
+    },
+  ],
+]);
+
+/** The client hears of these settings at its start, and whenever they change. The version must be that of PGlite. */
+const reported: Settings = {
+  application_name: '',
+  client_encoding: 'UTF8',
+  DateStyle: 'ISO, MDY',
+  default_transaction_read_only: 'on',
+  in_hot_standby: 'off',
+  integer_datetimes: 'on',
+  IntervalStyle: 'postgres',
+  is_superuser: 'off',
+  server_encoding: 'UTF8',
+  server_version: '19.0',
+  standard_conforming_strings: 'on',
+  TimeZone: 'UTC',
+};
+
+export function reportedOf(values: Settings): [name: string, value: string][] {
+  return Object.entries(reported).map(([name, initial]) => [name, values[name.toLowerCase()] ?? initial]);
+}
+
+/** Returns the settings that a statement gets. */
+export function sharedOf(values: Settings): Settings {
+  return Object.fromEntries(Object.entries(values).filter(([name]) => !ownSettings.has(name)));
+}
+
+/** Returns the value as SHOW gives it, or undefined if the setting is one of those that only PostgreSQL can check. Throws a `SqlError`. */
+export function ownValueOf(name: string, value: string): string | undefined {
+  const setting = ownSettings.get(name);
+  if (setting === undefined && changeableSettings.has(name)) return undefined;
+  if (setting === undefined) {
+    const names = new Set([...ownSettings.keys(), ...changeableSettings.keys()]);
+    const hint = `These settings can be changed: ${[...names].sort().join(', ')}.`;
+    throw failure('55P02', `parameter "${name}" cannot be changed`, hint);
+  }
+  const shown = setting.read(value);
+  if (shown === undefined) throw failure('22023', `invalid value for parameter "${name}": "${value}"`);
+  return shown;
+}
+
+/** Returns the settings of a start-up message. It starts no process, so PostgreSQL has yet to check those of `sharedOf`. Throws a `SqlError`. */
+export function startSettings(parameters: ReadonlyMap<string, string>): Settings {
+  const named = [...parameters].filter(([name]) => !/^(user|database|options|_pq_\..*)$/.test(name));
+  const values: Record<string, string> = {};
+  for (const [written, value] of [...optionsOf(parameters.get('options') ?? ''), ...named]) {
+    const name = written.toLowerCase();
+    const own = ownValueOf(name, value);
+    const usual = name === 'datestyle' ? value.toUpperCase().replace(/^ISO$/, reported.DateStyle!) : value;
+    if (own === undefined) checkSetting(name, usual);
+    values[name] = own ?? usual;
+  }
+  return values;
+}
+
+/** Reads words such as `-c name=value` and `--name=value`, in which a backslash escapes a space. */
+function* optionsOf(text: string): Generator<[name: string, value: string]> {
+  const words = (text.match(/(?:\\.|[^\s\\])+/gs) ?? []).map((word) => word.replace(/\\(.)/gs, '$1'));
+  while (words.length > 0) {
+    const word = words[0] === '-c' ? words.splice(0, 2).join('') : words.shift()!;
+    const [, name, value] = /^-[c-]([^=]+)=(.*)$/s.exec(word) ?? [];
+    if (name === undefined) {
+      throw failure('42601', `invalid option: ${word}`, 'Write -c NAME=VALUE.');
+    }
+    yield [name.replaceAll('-', '_'), value!];
+  }
+}

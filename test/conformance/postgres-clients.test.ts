@@ -1,0 +1,336 @@
+import { mkdtemp, rm, writeFile } from 'node:fs/promises';
+import { createRequire } from 'node:module';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { fileURLToPath } from 'node:url';
+import { expect } from 'chai';
+import { goProgram } from '../support/conformance/go-program.ts';
+import { run, runWell } from '../support/conformance/program.ts';
+import { pythonWith } from '../support/conformance/python.ts';
+import { Postgres } from '../support/debezium/postgres.ts';
+import { Explored } from '../support/explored.ts';
+import { InProcessNode } from '../support/in-process-node.ts';
+import { briefJvmFlags, javaProgram } from '../support/kafka/java.ts';
+import { type Kafka, orSkip, sharedKafka } from '../support/kafka/kafka.ts';
+import { freePort } from '../support/kafka/ports.ts';
+import { createTopic, freshTopicName, produceRaw } from '../support/kafka/topics.ts';
+import { dashboards } from '../support/postgres-clients/dashboards.ts';
+import { createOrders, orderRecords } from '../support/postgres-clients/orders.ts';
+import { WireClient, wire } from '../support/postgres-clients/wire-client.ts';
+import { until } from '../support/until.ts';
+
+const folderOfClients = new URL('../support/postgres-clients/', import.meta.url);
+const pathOf = (name: string): string => fileURLToPath(new URL(name, folderOfClients));
+const pgjdbc = { name: 'pgjdbc', version: '42.7.15', megabytes: 2, pomPath: pathOf('jdbc/pom.xml') };
+const { parse, bind, describe: ask, execute, close, sync } = wire;
+const columns = 'id, customer, amount, placed, paid, due, ref, big, weight, details';
+const endless = 'select sum(a.id + b.id + c.id + d.id + e.id) from orders a, orders b, orders c, orders d, orders e';
+const urlOf = (port: number): string => `postgresql://postgres@127.0.0.1:${port}/postgres`;
+
+/** A step is a simple query, or messages that end with Sync. */
+const conversations: Record<string, (string | Buffer[])[]> = {
+  'texts with several statements, and the places of errors': [
+    ...['', ' ; ', '-- ping', '/* nothing */', "select 'é'; select count(*) from orders; values (1), (null)"],
+    ...["select '🙂';\n select nothing from orders; select 2", 'select 1; selec', 'select from orders limit 2'],
+    [parse('  select 1 + nothing', 'a'), sync],
+  ],
+  'transactions and savepoints': [
+    ...['commit', 'savepoint a', 'begin', 'begin', 'savepoint a', 'select 1 / 0', 'select 1', '', 'release a'],
+    [parse('select 1'), sync],
+    ...['rollback to b', 'rollback to a', 'release a', 'rollback to a', 'commit', 'commit and chain'],
+    ...['start transaction read only, isolation level read uncommitted', 'show transaction isolation level'],
+    ...[
+      'end',
+      'show transaction_isolation',
+      'begin; commit and chain',
+      'discard all',
+      'abort',
+      'begin; select 1 / 0; commit',
+    ],
+    'rollback',
+  ],
+  settings: [
+    ...["set time zone 'europe/madrid'", 'select min(placed) from orders', "set timezone = 'nowhere'"],
+    ...["begin; set local timezone = 'Asia/Tokyo'", 'select min(placed) from orders', 'commit', 'show timezone'],
+    ...["set application_name = 'lost'; select 1 / 0", "set local application_name = 'lost'", 'show application_name'],
+    ...['begin; set statement_timeout = 120000; savepoint a', "set statement_timeout = '1.5h'; show statement_timeout"],
+    ...['rollback to a; commit; show statement_timeout', "set statement_timeout = 'soon'", 'set datestyle = iso, dmy'],
+    ...[
+      "select '01/02/2026'::date",
+      'set client_min_messages = error',
+      'commit',
+      'reset datestyle',
+      'reset all',
+      'commit',
+    ],
+  ],
+  'statements and portals': [
+    [parse(`select ${columns} from orders where id = $1 and customer <> $2`, 'one'), ask('S', 'one'), sync],
+    [
+      bind({ statement: 'one', values: [Buffer.of(0, 0, 0, 1), 'x'], formats: [1] }),
+      ask('P'),
+      execute(),
+      execute(),
+      sync,
+    ],
+    [bind({ statement: 'one', values: ['2', null] }), execute(), parse('select 1', 'one'), sync],
+    [
+      parse('select id, id from orders where id < $1 order by 1', '', [20]),
+      bind({ values: ['3'], formats: [0, 1] }),
+      execute(),
+      sync,
+    ],
+    [parse(''), bind(), ask('S'), ask('P'), execute(), parse('select 1; select 2'), sync],
+    [parse('show timezone'), ask('S'), parse('begin'), bind(), ask('P'), execute(), sync],
+    [parse('select id from orders where id <= 4 order by id'), bind({ portal: 'p' }), execute('p', 2), sync],
+    ...[[execute('p', 2), execute('p', 2), sync], 'commit', [execute('p'), sync]],
+    [
+      close('S', 'one'),
+      close('S', 'none'),
+      close('P', 'none'),
+      bind({ statement: 'one' }),
+      execute(),
+      wire.query('select 1'),
+      sync,
+    ],
+    ...[[parse('select 1', 'two'), sync], 'deallocate two', 'deallocate two', 'discard all', [ask('S', 'two'), sync]],
+  ],
+  cursors: [
+    ...[
+      'declare c cursor for select 1',
+      'begin',
+      'declare c no scroll cursor for select id, customer from orders order by id',
+    ],
+    ...['fetch 0 c', 'fetch c', 'fetch 2 from c', 'move 400 in c', 'fetch absolute 450 c', 'fetch relative 3 c'],
+    [ask('P', 'c'), parse('fetch 3 c'), ask('S'), bind({ formats: [1] }), ask('P'), execute('', 2), execute(), sync],
+    ...[
+      'savepoint a',
+      'declare d binary cursor for select 7',
+      'fetch d',
+      'fetch prior from c',
+      'rollback to a',
+      'fetch d',
+      'rollback',
+    ],
+    'declare held cursor with hold for select id from orders order by id; declare c cursor for select 1',
+    ...[
+      'fetch c',
+      'begin; fetch held; rollback',
+      'move 497 held; fetch all held; fetch held',
+      'close held',
+      'close held',
+    ],
+    ...['begin; declare c cursor for select nothing from orders', 'rollback; close all'],
+  ],
+};
+
+describe('clients of PostgreSQL, beside a real one with the same rows', function () {
+  this.timeout(180_000);
+  let kafka: Kafka;
+  let real: Postgres;
+  let node: InProcessNode;
+  let folder: string | undefined;
+  let port: number;
+  const topics = { orders: freshTopicName('orders'), loose: freshTopicName('loose') };
+  const clients: WireClient[] = [];
+
+  const connected = async (to = port): Promise<WireClient> => {
+    clients.push(await WireClient.start(to, { TimeZone: 'UTC' }));
+    return clients.at(-1)!;
+  };
+
+  /** Returns what the client has seen at both. */
+  const alike = async <T>(use: (port: number) => Promise<T>): Promise<T> => {
+    const expected = await use(real.port);
+    expect(await use(port)).to.deep.equal(expected);
+    return expected;
+  };
+
+  const psql = (url: string, ...commands: string[]) =>
+    run(real.psql[0]!, ['-X', url, ...commands.flatMap((command) => ['-c', command])], { env: { PGTZ: 'UTC' } });
+
+  before(async function () {
+    kafka = await sharedKafka(this);
+    real = await orSkip(this, Postgres.launch());
+    await real.sql(`${createOrders} create table loose (_key text constraint "loose~pkey" primary key, _version text, _timestamp timestamptz);
+      alter database postgres set timezone = 'UTC'`);
+    for (const topic of Object.values(topics))
+      await createTopic(kafka, topic, { config: { 'cleanup.policy': 'compact' } });
+    await produceRaw(kafka, topics.orders, orderRecords.slice(0, 250));
+    await produceRaw(kafka, topics.orders, orderRecords.slice(250));
+    folder = await mkdtemp(join(tmpdir(), 'bitacora-postgres-clients-'));
+    const orders = { topic: topics.orders, keyFormat: 'connect', valueFormat: 'debezium' };
+    const CONFIG_FILE = join(folder, 'bitacora.json');
+    await writeFile(CONFIG_FILE, JSON.stringify({ tables: { orders, loose: { topic: topics.loose } } }));
+    port = await freePort();
+    const settings = { BITACORA_SQL_PORT: String(port), BITACORA_SQL_TIMEOUT_MS: '600000', READ_TIMEOUT_MS: '60000' };
+    node = await InProcessNode.start({ BROKER_LIST: kafka.brokerList, CONFIG_FILE, DATA_DIR: folder, ...settings });
+    await node.ready();
+  });
+
+  afterEach(() => {
+    for (const client of clients.splice(0)) client.socket.destroy();
+  });
+
+  after(async () => {
+    await Promise.all([node?.end(), real?.stop()]);
+    if (folder !== undefined) await rm(folder, { recursive: true });
+  });
+
+  it('psql shows tables, columns, rows and errors', async () => {
+    const commands = ['\\dt', '\\d', '\\d orders', '\\di', `select ${columns} from orders order by id limit 8`];
+    const { stdout, stderr } = await alike((to) => psql(urlOf(to), ...commands, 'select 1;\nselect nope from orders'));
+    expect(stdout).to.match(/public \| orders \| table.*amount +\| numeric\(10,2\).*PRIMARY KEY.*Zoë.*\(8 rows\)/s);
+    expect(stderr).to.include('LINE 2: select nope from orders');
+    const more = await psql(urlOf(port), '\\l', '\\d+ orders', '\\dt+', '\\dn', '\\du', '\\df', '\\dv', '\\conninfo');
+    expect(more.stderr).to.equal('');
+    expect(more.stdout).to.match(/List of databases.* bitacora +\| postgres \| UTF8/s);
+  });
+
+  it('node-postgres reads values, with parameters and prepared statements', async () => {
+    const { Client } = createRequire(import.meta.url)('pg');
+    const [first] = await alike(async (to) => {
+      const client = new Client({ connectionString: urlOf(to), statement_timeout: 100_000 });
+      await client.connect();
+      try {
+        const text = `select ${columns} from orders where id = any($1) and placed > $2 order by id`;
+        const results = [];
+        for (const more of [{}, { name: 'some' }, { name: 'some', rows: 2 }]) {
+          const { rows, rowCount, command } = await client.query({ text, values: [[1, 2, 7], new Date(0)], ...more });
+          results.push({ rows, rowCount, command });
+        }
+        const { code, position } = await client.query('select $1::int, nothing', [1]).catch((error: Error) => error);
+        return [...results, { code, position }];
+      } finally {
+        await client.end();
+      }
+    });
+    expect(first).to.deep.nested.include({
+      rowCount: 3,
+      'rows[0].amount': '38.01',
+      'rows[0].details.box': { size: 1 },
+    });
+  });
+
+  for (const [title, steps] of Object.entries(conversations)) {
+    it(`get the same messages for ${title}`, async () => {
+      await alike(async (to) => {
+        const client = await connected(to);
+        const lines = [];
+        for (const [index, step] of steps.entries()) {
+          const answer = typeof step === 'string' ? await client.query(step) : await client.ask(...step);
+          lines.push(`${index} ${typeof step === 'string' ? step : ''}: ${answer.join(' | ')}`);
+        }
+        return lines;
+      });
+    });
+  }
+
+  for (const [program, statements] of Object.entries(dashboards)) {
+    it(`get the same rows for statements of the kinds that ${program} sends`, async () => {
+      const lines = await alike(async (to) => {
+        const client = await connected(to);
+        const lines = [];
+        for (const [text, ...values] of statements.map((each) => (typeof each === 'string' ? [each] : each))) {
+          const answer = await client.ask(parse(text!), bind({ values }), ask('P'), execute(), sync);
+          lines.push(...answer.map((line) => (line.startsWith('E') ? `${line} ${client.fault.M} in ${text}` : line)));
+        }
+        return lines.sort();
+      });
+      expect(lines.filter((line) => line.startsWith('E'))).to.deep.equal([]);
+    });
+  }
+
+  it('[nightly] psycopg, SQLAlchemy and pandas', async function () {
+    const python = await orSkip(this, pythonWith('psycopg[binary]==3.3.9', 'sqlalchemy==2.1.9', 'pandas==3.1.1'));
+    const { stdout } = await alike((to) => runWell(python, [pathOf('use.py'), urlOf(to)]));
+    expect(stdout).to.include("Decimal('38.01')").and.include('chunks [200, 200, 100]');
+  });
+
+  it('[nightly] pgx', async function () {
+    const program = await orSkip(this, goProgram(new URL('pgx/', folderOfClients)));
+    const { stdout } = await alike((to) => runWell(program, [urlOf(to)]));
+    expect(stdout).to.include('"amount":38.01').and.include('error 42703 8 E');
+  });
+
+  it('[nightly] JDBC, with its metadata and a fetch size', async function () {
+    const { java, classPath } = await orSkip(this, javaProgram(pgjdbc));
+    const args = [...briefJvmFlags, '-cp', classPath, pathOf('jdbc/JdbcClient.java')];
+    const { stdout } = await alike((to) =>
+      runWell(java, [...args, `jdbc:postgresql://127.0.0.1:${to}/postgres?user=postgres`]),
+    );
+    expect(stdout).to.include('column amount numeric 10 2').and.include('fetched 125250');
+  });
+
+  it('hear at the start of the settings that PostgreSQL in the process has', async () => {
+    const client = new WireClient(port);
+    clients.push(client);
+    const reported = (await client.ask(wire.start({ user: 'any' }))).filter((line) => line.startsWith('S '));
+    expect(reported).to.have.length(12);
+    for (const [, name, ...value] of reported.map((line) => line.split(' '))) {
+      expect((await client.query(`show ${name}`))[1], name).to.equal(`D ${value.join(' ')}`);
+    }
+  });
+
+  it('can cancel a statement, or limit its time', async () => {
+    const client = await connected();
+    const answer = client.query(endless);
+    await until(async () => (await node.metric('bitacora_sql_open_statements')) > 0);
+    await client.cancel();
+    expect(await answer).to.deep.equal(['E ERROR 57014', 'Z I']);
+    expect(await client.query(`set statement_timeout = 50; ${endless}`)).to.deep.equal([
+      'C SET',
+      'E ERROR 57014',
+      'Z I',
+    ]);
+    expect(await client.query('select count(*) from orders')).to.include('D 500');
+  });
+
+  it('are refused what cannot be honoured, with advice', async () => {
+    const client = await connected();
+    for (const [text, state, hint] of [
+      ['insert into orders (id) values (1)', '25006', 'write to the topic'],
+      ['create temporary table t (a int)', '25006', 'use WITH'],
+      ['begin isolation level repeatable read', '0A000', 'READ COMMITTED'],
+      ["set default_transaction_isolation = 'serializable'", '0A000', 'READ COMMITTED'],
+      ['begin read write', '0A000', 'only reads'],
+      ['declare c scroll cursor with hold for select 1', '0A000', 'forward'],
+      ["set bitacora.consistency = 'session'", '0A000', 'linearizable'],
+      ["set client_encoding = 'latin1'", '0A000', 'UTF8'],
+      ["set work_mem = '1GB'", '55P02', 'statement_timeout'],
+    ]) {
+      expect(await client.query(text!), text).to.deep.equal([`E ERROR ${state}`, 'Z I']);
+      expect(client.fault.H, text).to.include(hint);
+    }
+  });
+
+  it('never decode rows by the types from before a column has widened', async () => {
+    const client = await connected();
+    await client.query("set bitacora.consistency = 'linearizable'");
+    const write = (value: string) => produceRaw(kafka, topics.loose, [{ key: 'a', value }]);
+    const text = 'select n from loose';
+    await write('{"n":1}');
+    await client.ask(parse(text, 'described'), ask('S', 'described'), parse(text, 'plain'), sync);
+    await client.query(`declare c cursor with hold for ${text}`);
+    await write('{"n":1.5}');
+    const runs = (statement: string, ...more: Buffer[]) => client.ask(bind({ statement }), ...more, execute(), sync);
+    for (const [name, ...more] of [['described'], ['described', ask('P')], ['plain']] as const) {
+      expect(await runs(name, ...more)).to.deep.equal(['2', 'E ERROR 0A000', 'Z I']);
+      expect(client.fault).to.include({ M: 'cached plan must not change result type', R: 'RevalidateCachedQuery' });
+    }
+    expect(await runs('plain', ask('P'))).to.deep.equal(['2', 'T n:1700', 'D 1.5', 'C SELECT 1', 'Z I']);
+    expect(await client.query('fetch c')).to.include('D 1');
+  });
+
+  it('[nightly] psql reads a topic through explore, with the address that it prints', async () => {
+    const explored = await Explored.start([kafka.brokerList, '--port', '0', '--sql-port', String(await freePort())]);
+    try {
+      const [url] = await until(() => /postgresql:\S+/.exec(explored.process.stderr) ?? undefined);
+      const { stdout } = await psql(url, `select count(*), max(amount) from "${topics.orders}"`);
+      expect(stdout).to.match(/500 \| 300\.\d\d/);
+      expect((await psql(url.replace(explored.token, 'wrong'), 'select 1')).stderr).to.include('token is not valid');
+    } finally {
+      await explored.stop();
+    }
+  });
+});
