@@ -45,8 +45,11 @@ const sizeFunctions = [
     'tablespace_size(oid)',
   ],
 ];
+/** psql 15 and 16 read two columns that were renamed since, and PostgreSQL takes `d.name` for `name(d)` if there is no such column. */
 const setUp = `create role reader; create schema bitacora;
   create function bitacora.deparse(text, oid) returns text language internal strict as 'pg_get_expr';
+  create function pg_catalog.daticulocale(pg_database) returns text immutable return $1.datlocale;
+  create function pg_catalog.colliculocale(pg_collation) returns text immutable return $1.colllocale;
   update pg_database set datname = 'bitacora' where datname = current_database();
   update pg_proc set proacl = '{postgres=X/postgres}' where proname in ('pg_prepared_statement', 'pg_cursor')
     or provolatile = 'v' and proname !~ '${harmlessVolatile}';
