@@ -21,7 +21,7 @@ export type Command =
   | { readonly kind: 'show'; readonly name: string }
   /** RESET and SET TO DEFAULT have no value. */
   | { readonly kind: 'set'; readonly name: string; readonly value: string | undefined; readonly isLocal: boolean }
-  | { readonly kind: 'resetAll' }
+  | { readonly kind: 'resetAll' | 'unlisten' }
   | { readonly kind: 'begin' | 'setTransaction' | 'setSessionTransactions'; readonly modes: TransactionModes }
   | { readonly kind: 'commit' | 'rollback'; readonly isChained: boolean }
   | { readonly kind: 'savepoint' | 'release' | 'rollbackTo'; readonly name: string }

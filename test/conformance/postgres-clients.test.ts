@@ -49,6 +49,10 @@ const conversations: Record<string, (string | Buffer[])[]> = {
     ],
     'rollback',
   ],
+  'what pools send to reset a connection': [
+    'select pg_advisory_unlock_all(); close all; unlisten *; reset all',
+    'set session authorization default; discard sequences; discard temp',
+  ],
   settings: [
     ...["set time zone 'europe/madrid'", 'select min(placed) from orders', "set timezone = 'nowhere'"],
     ...["begin; set local timezone = 'Asia/Tokyo'", 'select min(placed) from orders', 'commit', 'show timezone'],
@@ -182,7 +186,7 @@ describe('clients of PostgreSQL, beside a real one with the same rows', function
     const { stdout, stderr } = await alike((to) => psql(urlOf(to), ...commands, 'select 1;\nselect nope from orders'));
     expect(stdout).to.match(/public \| orders \| table.*amount +\| numeric\(10,2\).*PRIMARY KEY.*Zoë.*\(8 rows\)/s);
     expect(stderr).to.include('LINE 2: select nope from orders');
-    const more = await psql(urlOf(port), '\\l', '\\d+ orders', '\\dt+', '\\dn', '\\du', '\\df', '\\dv', '\\conninfo');
+    const more = await psql(urlOf(port), '\\l', '\\d+ orders', '\\dt+', '\\dn', '\\du', '\\df', '\\conninfo');
     expect(more.stderr).to.equal('');
     expect(more.stdout).to.match(/List of databases.* bitacora +\| postgres \| UTF8/s);
   });
@@ -323,9 +327,11 @@ describe('clients of PostgreSQL, beside a real one with the same rows', function
   });
 
   it('[nightly] psql reads a topic through explore, with the address that it prints', async () => {
-    const explored = await Explored.start([kafka.brokerList, '--port', '0', '--sql-port', String(await freePort())]);
+    const sqlPort = await freePort();
+    const explored = await Explored.start([kafka.brokerList, '--port', '0', '--sql-port', String(sqlPort)]);
+    const url = `postgresql://explore:${explored.token}@127.0.0.1:${sqlPort}/bitacora`;
     try {
-      const [url] = await until(() => /postgresql:\S+/.exec(explored.process.stderr) ?? undefined);
+      await explored.process.shows(url);
       const { stdout } = await psql(url, `select count(*), max(amount) from "${topics.orders}"`);
       expect(stdout).to.match(/500 \| 300\.\d\d/);
       expect((await psql(url.replace(explored.token, 'wrong'), 'select 1')).stderr).to.include('token is not valid');

@@ -53,7 +53,8 @@ export interface Portal {
 type Fetch = Extract<Parsed, { kind: 'fetch' | 'move' }>;
 
 const statementsMax = 2_000;
-const portalsMax = 100;
+/** One connection must not take all the open statements of a SQL process. */
+const portalsMax = 32;
 const convertedCellsMax = 1_000;
 const textColumn = { typeOid: 25, typeSize: -1, typeModifier: -1 };
 /** These are the OIDs of text, json and varchar, whose binary form is their text. */
@@ -248,6 +249,9 @@ export class Session {
       case 'discard':
         if (parsed.target === 'all') this.#discardAll();
         return `DISCARD ${parsed.target.toUpperCase()}`;
+      // Pools send it to reset a connection.
+      case 'unlisten':
+        return 'UNLISTEN';
       case 'refused':
         throw shifted(new SqlError(parsed.fault), parsed.offset);
       default:

@@ -28,7 +28,7 @@ const replyBytesMax = 64 * 1024 * 1024;
 const serverSettings = ['log_min_messages=panic', 'log_min_error_statement=panic', 'temp_file_limit=64MB'];
 /** A reader may call no other volatile function: those change the session or the database, wait, or run further statements. */
 const harmlessVolatile =
-  '^(random(_normal)?|array_(sample|shuffle)|gen_random_uuid|uuidv[47]|clock_timestamp|timeofday|pg_is_in_recovery|pg_lock_status|pg_stat_get_.*|pg_partition_(tree|ancestors)|pg_sequence_last_value|pg_(\\w*collation|database_collation)_actual_version|pg_jit_available)$';
+  '^(random(_normal)?|array_(sample|shuffle)|gen_random_uuid|uuidv[47]|clock_timestamp|timeofday|pg_is_in_recovery|pg_lock_status|pg_stat_get_.*|pg_partition_(tree|ancestors)|pg_sequence_last_value|pg_(\\w*collation|database_collation)_actual_version|pg_jit_available|pg_advisory_unlock_all)$';
 /** These would give the sizes of our empty tables. */
 const sizeFunctions = [
   ...[
@@ -46,8 +46,8 @@ const sizeFunctions = [
   ],
 ];
 /** psql 15 and 16 read two columns that were renamed since, and PostgreSQL takes `d.name` for `name(d)` if there is no such column. */
-const setUp = `create role reader; create schema bitacora;
-  create function bitacora.deparse(text, oid) returns text language internal strict as 'pg_get_expr';
+const setUp = `create role reader;
+  create function pg_catalog.deparse(text, oid) returns text language internal strict as 'pg_get_expr';
   create function pg_catalog.daticulocale(pg_database) returns text immutable return $1.datlocale;
   create function pg_catalog.colliculocale(pg_collation) returns text immutable return $1.colllocale;
   update pg_database set datname = 'bitacora' where datname = current_database();
@@ -138,7 +138,7 @@ export class Postgres {
   /** Returns the SQL of a part of an `Analysis.tree`. The part must be an expression without columns and subqueries. */
   deparse(tree: string, settings?: Settings): string {
     this.#use('none', settings);
-    return this.#run('select bitacora.deparse($1, 0)', [], [tree], []).rows[0]![0] as string;
+    return this.#run('select pg_catalog.deparse($1, 0)', [], [tree], []).rows[0]![0] as string;
   }
 
   #describe(text: string, types: readonly number[]): Reply {

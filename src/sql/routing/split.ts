@@ -78,6 +78,7 @@ function commandOf({ node, text, offset }: Tree): Command | undefined {
   if ('TransactionStmt' in node) return transactionOf(node.TransactionStmt);
   if ('ClosePortalStmt' in node) return { kind: 'close', name: node.ClosePortalStmt.portalname };
   if ('DeallocateStmt' in node) return { kind: 'deallocate', name: node.DeallocateStmt.name };
+  if ('UnlistenStmt' in node) return { kind: 'unlisten' };
   if ('DiscardStmt' in node) return { kind: 'discard', target: lastWord(node.DiscardStmt.target!) };
   if ('FetchStmt' in node) {
     const { ismove, portalname, direction, howMany = 0 } = node.FetchStmt;

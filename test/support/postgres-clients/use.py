@@ -39,7 +39,7 @@ with psycopg.connect(url) as connection:
 
 engine = sqlalchemy.create_engine(url.replace("postgresql:", "postgresql+psycopg:"), pool_pre_ping=True)
 inspector = sqlalchemy.inspect(engine)
-print("tables", inspector.get_schema_names(), inspector.get_table_names(), inspector.get_view_names())
+print("tables", inspector.get_schema_names(), sorted(inspector.get_table_names()), inspector.get_view_names())
 orders = sqlalchemy.Table("orders", sqlalchemy.MetaData(), autoload_with=engine)
 print("reflected", [(column.name, repr(column.type)) for column in orders.columns], orders.primary_key.columns.keys())
 day = sqlalchemy.func.date_trunc("day", orders.c.placed).label("day")

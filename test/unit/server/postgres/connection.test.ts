@@ -271,22 +271,22 @@ describe('a connection to the SQL port', () => {
     const names = (count: number): string[] => Array.from({ length: count }, (_, index) => `n${index}`);
     const statements = await client.ask(...names(2_001).map((name) => parse('one', name)), sync);
     expect(statements.slice(1_999)).to.deep.equal(['1', 'E ERROR 54000', 'Z I']);
-    const portals = await client.ask(...names(101).map((portal) => bind({ portal, statement: 'n0' })), sync);
-    expect(portals.slice(99)).to.deep.equal(['2', 'E ERROR 54000', 'Z I']);
+    const portals = await client.ask(...names(33).map((portal) => bind({ portal, statement: 'n0' })), sync);
+    expect(portals.slice(31)).to.deep.equal(['2', 'E ERROR 54000', 'Z I']);
   });
 
   it('closes the connection that holds most, when all hold too much', async () => {
     await serve();
-    const [modest, greedy] = [await started(), await started()];
-    await modest.ask(parse('one', 'kept'), sync);
     // Each portal counts the text of its statement.
-    const portals = Array.from({ length: 100 }, (_, index) => bind({ portal: `p${index}` }));
-    const hoard = async (client: WireClient, count: number, bytes: number): Promise<string[]> => {
+    const portals = Array.from({ length: 32 }, (_, index) => bind({ portal: `p${index}` }));
+    const hoard = async (bytes: number): Promise<WireClient> => {
+      const client = await started();
       await client.query('begin');
-      return client.ask(parse('x'.repeat(bytes)), ...portals.slice(0, count), sync);
+      expect((await client.ask(parse('x'.repeat(bytes)), ...portals, sync)).at(-1)).to.equal('Z T');
+      return client;
     };
-    await hoard(greedy, 100, 2_000_000);
-    expect((await hoard(modest, 80, 1_000_000)).at(-1)).to.equal('Z T');
+    const greedy = await hoard(2_000_000);
+    for (let count = 0; count < 4; count += 1) await hoard(1_700_000);
     expect(await greedy.ask()).to.deep.equal(['E FATAL 53200', 'closed']);
   });
 
