@@ -146,7 +146,10 @@ describe('clients of PostgreSQL, beside a real one with the same rows', function
   /** Returns what the client has seen at both. */
   const alike = async <T>(use: (port: number) => Promise<T>): Promise<T> => {
     const expected = await use(real.port);
-    expect(await use(port)).to.deep.equal(expected);
+    const seen = await use(port);
+    // The first line that differs says more than a long difference does.
+    if (Array.isArray(expected)) for (const [i, line] of expected.entries()) expect((seen as T & unknown[])[i]).to.deep.equal(line);
+    expect(seen).to.deep.equal(expected);
     return expected;
   };
 
@@ -239,7 +242,7 @@ describe('clients of PostgreSQL, beside a real one with the same rows', function
           const answer = await client.ask(parse(text!), bind({ values }), ask('P'), execute(), sync);
           lines.push(...answer.map((line) => (line.startsWith('E') ? `${line} ${client.fault.M} in ${text}` : line)));
         }
-        return lines.sort();
+        return lines;
       });
       expect(lines.filter((line) => line.startsWith('E'))).to.deep.equal([]);
     });

@@ -10,7 +10,7 @@ const grafana: Sent[] = [
   `select quote_ident(table_name) from information_schema.tables where table_schema in (
     select case trim(path[n]) when '"$user"' then user else trim(path[n]) end
     from string_to_array(current_setting('search_path'), ',') path,
-      generate_series(1, array_upper(string_to_array(current_setting('search_path'), ','), 1)) n)`,
+      generate_series(1, array_upper(string_to_array(current_setting('search_path'), ','), 1)) n) order by 1`,
   `select quote_ident(column_name), data_type from information_schema.columns
     where table_name = (parse_ident('public.orders'))[2] order by ordinal_position`,
   `select floor(extract(epoch from placed) / 21600) * 21600 as "time", customer as metric, sum(amount) from orders
@@ -27,16 +27,16 @@ const metabase: Sent[] = [
   'BEGIN READ ONLY',
   `select n.nspname, c.relname, d.description, nullif(s.n_dead_tup, 0) from pg_class c join pg_namespace n on n.oid = c.relnamespace
     left join pg_description d on d.objoid = c.oid and d.classoid = 'pg_class'::regclass
-    left join pg_stat_user_tables s on s.relid = c.oid where n.nspname !~ '^pg_|^information_schema$' and c.relkind in ('r', 'v')`,
+    left join pg_stat_user_tables s on s.relid = c.oid where n.nspname !~ '^pg_|^information_schema$' and c.relkind in ('r', 'v') order by 2`,
   `select tablename, has_schema_privilege(current_user, schemaname, 'usage'),
-    has_any_column_privilege(current_user, format('%I.%I', schemaname, tablename), 'select') from pg_tables where schemaname = 'public'`,
+    has_any_column_privilege(current_user, format('%I.%I', schemaname, tablename), 'select') from pg_tables where schemaname = 'public' order by 1`,
   [
     `select c.column_name, c.udt_name, k.column_name is not null, c.is_nullable,
       col_description(format('%I.%I', c.table_schema, c.table_name)::regclass::oid, c.ordinal_position)
     from information_schema.columns c left join (information_schema.table_constraints t
       join information_schema.key_column_usage k using (table_schema, table_name, constraint_name))
       on t.constraint_type = 'PRIMARY KEY' and t.table_name = c.table_name and k.column_name = c.column_name
-    where c.table_schema = $1 order by c.ordinal_position`,
+    where c.table_schema = $1 order by c.table_name, c.ordinal_position`,
     'public',
   ],
   'SELECT TRUE AS "_" FROM "public"."orders" WHERE 1 <> 1 LIMIT 0',
@@ -59,7 +59,6 @@ const dbeaver: Sent[] = [
   "SET application_name = 'DBeaver 25 - Main'",
   'SET extra_float_digits = 3',
   'select current_schema(), session_user is not null',
-  'show search_path',
   'SET search_path = public, "$user"',
   'show search_path',
   'select count(*) from (select d.oid, d.* from pg_catalog.pg_database d where datname = current_database() and datallowconn) own',
@@ -70,7 +69,7 @@ const dbeaver: Sent[] = [
     left join pg_catalog.pg_class c on c.oid = t.typrelid where t.oid < 30 order by 1`,
   [
     `select c.relname, pg_get_expr(c.relpartbound, c.oid), pg_get_partkeydef(c.oid), pg_total_relation_size(c.oid) < 0 is not true
-    from pg_catalog.pg_class c where c.relnamespace = $1 and c.relkind not in ('i', 'I', 'c')`,
+    from pg_catalog.pg_class c where c.relnamespace = $1 and c.relkind not in ('i', 'I', 'c') order by 1`,
     '2200',
   ],
   `select a.attname, a.atttypid, a.atttypmod, pg_get_expr(d.adbin, d.adrelid, true) from pg_catalog.pg_attribute a
