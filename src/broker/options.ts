@@ -72,7 +72,7 @@ export const embeddedBrokerOptions = {
   accessFile: {
     env: 'ACCESS_FILE',
     type: filePath,
-    help: 'File with the tokens and rights of clients, for the HTTP API, the Avro port, the Redis port and the embedded broker. The command "bitacora access add" writes it. Changes take effect without a restart. See docs/ACCESS.md.',
+    help: 'File with the tokens and rights of clients, for the HTTP API, the Avro, Redis and SQL ports and the embedded broker. The command "bitacora access add" writes it. Changes take effect without a restart. See docs/ACCESS.md.',
   },
 } as const satisfies Options;
 

@@ -114,7 +114,7 @@ export const options = {
     env: 'API_HOST',
     type: host,
     default: '127.0.0.1',
-    help: 'Address that the HTTP API, the Avro port and the Redis port listen on. An address that other machines can reach also needs ACCESS_FILE or ALLOW_ANONYMOUS=true.',
+    help: 'Address that the HTTP API and the Avro, Redis and SQL ports listen on. An address that other machines can reach also needs ACCESS_FILE or ALLOW_ANONYMOUS=true.',
   },
   avroPort: {
     env: 'AVRO_PORT',
@@ -156,7 +156,7 @@ export const options = {
   apiTlsCertFile: {
     env: 'API_TLS_CERT_FILE',
     type: filePath,
-    help: 'PEM file with a certificate for NODENAME. If set, the HTTP API, the Avro port and the Redis port speak TLS only, and the node expects the same of other nodes. It reads the file again when it changes.',
+    help: 'PEM file with a certificate for NODENAME. If set, the HTTP API and the Avro, Redis and SQL ports speak TLS only, and the node expects the same of other nodes. It reads the file again when it changes.',
   },
   apiTlsKeyFile: {
     env: 'API_TLS_KEY_FILE',

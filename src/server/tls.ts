@@ -20,7 +20,7 @@ export interface ServerTlsOptions {
 
 const handshakeTimeoutMs = 10_000;
 
-/** The certificate of the HTTP and the Avro server. New connections get a new one as soon as its files have changed. */
+/** The certificate of all the node's ports. New connections get a new one as soon as its files have changed. */
 export class ServerTls implements Service {
   readonly name = 'TLS';
   readonly #options: ServerTlsOptions;

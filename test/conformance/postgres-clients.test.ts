@@ -148,7 +148,8 @@ describe('clients of PostgreSQL, beside a real one with the same rows', function
     const expected = await use(real.port);
     const seen = await use(port);
     // The first line that differs says more than a long difference does.
-    if (Array.isArray(expected)) for (const [i, line] of expected.entries()) expect((seen as T & unknown[])[i]).to.deep.equal(line);
+    if (Array.isArray(expected))
+      for (const [i, line] of expected.entries()) expect((seen as T & unknown[])[i]).to.deep.equal(line);
     expect(seen).to.deep.equal(expected);
     return expected;
   };
