@@ -294,6 +294,15 @@ describe('clients of PostgreSQL, beside a real one with the same rows', function
     expect(await client.query('select count(*) from orders')).to.include('D 500');
   });
 
+  it('[nightly] lose no SQL process, whenever a statement is canceled', async () => {
+    const client = await connected();
+    for (let round = 0; round < 100; round += 1) {
+      const answer = await client.query(`set statement_timeout = ${1 + (round % 25)}; ${endless}`);
+      expect(answer).to.include('E ERROR 57014');
+      expect(await client.query('select count(*) from orders')).to.include('D 500');
+    }
+  });
+
   it('are refused what cannot be honoured, with advice', async () => {
     const client = await connected();
     for (const [text, state, hint] of [

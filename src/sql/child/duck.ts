@@ -130,6 +130,8 @@ async function closeAfter(work: Promise<unknown>, running: Promise<Rows>, open: 
   const timer = setInterval(() => open.connection.interrupt(), interruptEveryMs);
   const [, rows] = await Promise.allSettled([work, running]);
   clearInterval(timer);
+  // DuckDB's threads may still work on a streaming result, and closing it would block this thread until they have finished.
+  open.connection.interrupt();
   if (rows.status === 'fulfilled') rows.value.close();
   open.close();
 }
