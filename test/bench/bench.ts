@@ -32,6 +32,8 @@ export interface BenchContext {
   readonly quick: boolean;
   /** Only what `comparisons` has: all of it in about five minutes. Such a run is quick too. */
   readonly summary: boolean;
+  /** The scale factor of TPC-H. */
+  readonly scale: number;
 }
 
 /** Half of the rounds are at or above, half at or below. */

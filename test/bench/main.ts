@@ -27,6 +27,7 @@ import { replay } from './replay.ts';
 import { asJson, type BenchReport, benchTable, summaryTable } from './report.ts';
 import { restart } from './restart.ts';
 import { rows } from './rows.ts';
+import { sql } from './sql.ts';
 import { stall } from './stall.ts';
 import { store } from './store.ts';
 import { comparisons, writeSummary } from './summary.ts';
@@ -60,18 +61,20 @@ const benches: readonly Bench[] = [
   query,
   live,
   explore,
+  sql,
   nodes,
   broker,
   embed,
   release,
 ];
-const usage = `npm run bench -- summary, or npm run bench -- [${benches.map(({ name }) => name).join('|')} ...] [--quick] [--json] [--cpu-prof=FOLDER]`;
+const usage = `npm run bench -- summary, or npm run bench -- [${benches.map(({ name }) => name).join('|')} ...] [--quick] [--json] [--scale=N] [--cpu-prof=FOLDER]`;
 
 const { positionals, values } = parseArgs({
   allowPositionals: true,
   options: {
     quick: { type: 'boolean', default: false },
     json: { type: 'boolean', default: false },
+    scale: { type: 'string', default: '0.1' },
     'cpu-prof': { type: 'string' },
   },
 });
@@ -96,6 +99,7 @@ const context: BenchContext = {
   profileFolder: values['cpu-prof'],
   quick: values.quick || isSummary,
   summary: isSummary,
+  scale: Number(values.scale),
 };
 
 const machine = {
