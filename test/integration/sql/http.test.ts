@@ -176,7 +176,7 @@ describe('SQL over HTTP', function () {
   it('shows a client only its tables, rows and columns, until it loses the right', async () => {
     const as = { as: 'eu' };
     const own = await ask(`table "${orders}"`, as);
-    expect(own.rows).to.have.length(1);
+    expect(own.rows, JSON.stringify(own)).to.have.length(1);
     expect(JSON.stringify(own)).not.to.match(/secret|us:2/);
     expect(await rows("select tablename from pg_tables where schemaname = 'public'", as)).to.deep.equal([[orders]]);
     const [hidden, missing] = [people, 'nothing'].map(async (name) =>
