@@ -48,13 +48,16 @@ export class Duck {
   readonly #options: DuckOptions;
   readonly #copies: Promise<Copies>;
   readonly #dialect: Promise<Dialect>;
+  #hasStarted = false;
 
   constructor(options: DuckOptions) {
     this.#options = options;
     const starting = startInstance(options.bytesMax);
     this.#copies = starting.then((instance) => new Copies(instance));
     this.#dialect = Promise.all([options.postgres, starting]).then((parts) => Dialect.start(...parts));
-    this.started = this.#dialect;
+    this.started = this.#dialect.then(() => {
+      this.#hasStarted = true;
+    });
   }
 
   async shapes(names: readonly string[], task: Task): Promise<TableShape[]> {
@@ -64,10 +67,17 @@ export class Duck {
   /** The result is freed when the task ends. */
   async run({ statement, tables, key, definer }: DuckRun, task: Task): Promise<DuckResult> {
     const copies = await this.#copies;
-    const open = await copies.open(tables, askFor(task, tables), key, task.signal).catch((error: unknown) => {
-      if (isOutOfMemory(error)) this.#options.onUnwell('full');
-      return this.#fail(error);
-    });
+    const openTables = (): Promise<OpenTables> =>
+      copies.open(tables, askFor(task, tables), key, task.signal).catch((error: unknown) => {
+        if (isOutOfMemory(error)) this.#options.onUnwell('full');
+        return this.#fail(error);
+      });
+    // Copying may overlap the start, but a transaction does not see the functions that the dialect registers after it has begun.
+    if (!this.#hasStarted) {
+      (await openTables()).close();
+      await this.started;
+    }
+    const open = await openTables();
     const running = Promise.all([this.#dialect, definer]).then(([dialect, define]) => {
       task.signal.throwIfAborted();
       // Another statement may need other columns, so nothing is awaited before the dialect has analysed this one.
