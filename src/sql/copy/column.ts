@@ -1,5 +1,5 @@
 import type { DeclaredFields, DeclaredType } from '../../formats/declared.ts';
-import { backslash, type Document, openBrace, quote, skipString } from '../../formats/json/bytes.ts';
+import { type Document, openBrace, quote, skipString } from '../../formats/json/bytes.ts';
 import { replaceTokens } from '../../formats/json/text.ts';
 import { openedColumn } from '../../formats/kept/json-columns.ts';
 import { fitsFloat, plainNumber } from '../../formats/numbers.ts';
@@ -113,7 +113,7 @@ export class Column {
     this.#schema = schema;
     if (type === this.#declared) return;
     this.#declared = type;
-    if (type === 'long' || typeof type === 'object') this.#numbers.declare(type);
+    if (type === 'long' || type === 'number' || typeof type === 'object') this.#numbers.declare(type);
     this.#retype();
   }
 
@@ -222,8 +222,9 @@ export class Column {
       return form === 'huge' ? kinds.hugeNumber : kinds.number;
     }
     if (bytes[start + 1]! <= timeForms.length) return this.#timeKindOf(bytes, start, end);
-    for (let at = start + 1; at < end && this.#text === undefined; at += 1)
-      if (bytes[at] === backslash) this.#text = JSON.parse(bytes.toString('utf8', start, end)) as string;
+    let backslashAt = start + 1;
+    while (backslashAt < end && bytes[backslashAt] !== 0x5c) backslashAt += 1;
+    if (backslashAt < end) this.#text = JSON.parse(bytes.toString('utf8', start, end)) as string;
     if (this.#text !== undefined && /[\0\p{Surrogate}]/u.test(this.#text)) return kinds.oddText;
     if (declared !== 'uuid' && declared !== 'bytes') return kinds.text;
     const text = this.#text ?? bytes.toString('latin1', start + 1, end - 1);

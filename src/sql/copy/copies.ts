@@ -1,5 +1,6 @@
 import type { DuckDBConnection, DuckDBInstance } from '@duckdb/node-api';
 import { getOrAdd } from '../../runtime/maps.ts';
+import { SqlError } from '../sql-error.ts';
 import { Copy, type OpenedFeed } from './copy.ts';
 import type { Ask } from './messages.ts';
 import type { CopiedTable, TableShape } from './shape.ts';
@@ -50,7 +51,9 @@ export class Copies {
       return { ...opening, notices: opening.notices.slice(0, noticesMax), connection, close };
     } catch (error) {
       close();
-      throw error;
+      throw isOutOfMemory(error)
+        ? new SqlError({ state: '53200', message: 'The tables do not fit into memory.' })
+        : error;
     }
   }
 
@@ -63,16 +66,16 @@ export class Copies {
     });
   }
 
-  /** If memory is short, the copies of other tables make room. */
+  /** If memory is short, it tries once more: without the copies of other tables, and without the deleted rows of the copy that failed. */
   async #openAll(names: readonly string[], ask: Ask, signal: AbortSignal | undefined, connection: DuckDBConnection) {
+    const hadRows = names.some((name) => this.#copies.get(name)?.relation !== undefined);
     for (let mayDrop = true; ; ) {
       try {
         const opening = await this.#tryToOpen(names, ask, signal, connection);
         if (opening !== undefined) return opening;
       } catch (error) {
         const others = [...this.#copies.values()].filter((copy) => copy.isDroppable && !names.includes(copy.name));
-        if (!mayDrop || others.length === 0 || !/Out of Memory|failed to (allocate|pin)/i.test(String(error)))
-          throw error;
+        if (!mayDrop || (others.length === 0 && !hadRows) || !isOutOfMemory(error)) throw error;
         mayDrop = false;
         await Promise.all(others.map((copy) => copy.dropRows()));
       }
@@ -98,7 +101,7 @@ export class Copies {
     return locking(copies, signal, async () => {
       for (const [i, copy] of copies.entries())
         if (!(hasSeveral && copy.isWhole(feeds[i]!)) && !(await refresh(copy, i))) return undefined;
-      for (const copy of copies) await copy.write();
+      for (const copy of copies) await copy.flush(true);
       // A transaction takes its snapshot only when it first uses the database.
       await connection.run('begin; select txid_current()');
       return {
@@ -129,6 +132,11 @@ export class Copies {
   #copy(name: string): Copy {
     return getOrAdd(this.#copies, name, () => new Copy(name, this.#instance));
   }
+}
+
+/** DuckDB gives this error another kind if it happens during a commit. */
+function isOutOfMemory(error: unknown): boolean {
+  return /Out of Memory|(failed to|could not) (allocate|pin)/i.test(String(error));
 }
 
 async function openFeed(table: string, ask: Ask): Promise<OpenedFeed> {

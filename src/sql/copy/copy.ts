@@ -14,12 +14,6 @@ import { StoredRows } from './stored-rows.ts';
 
 export type OpenedFeed = NonNullable<FeedReply['opened']>;
 
-/** The state of an id has these bits. A record can have both. */
-const isRow = 1;
-const isUndecoded = 2;
-
-/** Changes go to DuckDB when they have so many bytes, or when a statement needs them. */
-const waitingBytesMax = 8 * 1024 * 1024;
 /** If cells are lost within so many batches, the copy begins again at once. Later, it first learns the types of the other rows. */
 const earlyBatches = 4;
 
@@ -38,8 +32,8 @@ export class Copy {
   /** The serial of the last batch, and how many have come since all rows were asked for. */
   #received = 0;
   #batchCount = 0;
-  #waitingBytes = 0;
-  #states = new Uint8Array(0);
+  /** Has 1 for each id whose value cannot be decoded. */
+  #undecoded = new Uint8Array(0);
   #undecodedCount = 0;
   /** Has the time at which each id expires, or 0. */
   #expiriesMs = new Float64Array(0);
@@ -125,11 +119,6 @@ export class Copy {
     }
   }
 
-  /** Makes DuckDB have all that the copy has. */
-  async write(): Promise<void> {
-    await this.#flush(true);
-  }
-
   /** Puts the rows with this key into a temporary view. Returns their moment, or undefined if the feed has ended. */
   async find(key: string, ask: Ask, connection: DuckDBConnection, relation: string): Promise<Moment | undefined> {
     const { found } = await ask({ kind: 'find', table: this.name, feed: this.#opened!.feed, key });
@@ -162,7 +151,6 @@ export class Copy {
   async dropRows(): Promise<void> {
     const stored = this.#stored;
     this.#stored = undefined;
-    this.#waitingBytes = 0;
     for (const { cells } of this.#reader.columns) cells.clear();
     // If DuckDB cannot even drop them, the next statement fails too and tells why.
     await stored?.drop().catch(() => {});
@@ -171,7 +159,7 @@ export class Copy {
   /** Asks for all rows again. */
   #restart(): void {
     [this.#received, this.#batchCount, this.#undecodedCount] = [0, 0, 0];
-    this.#states = new Uint8Array(0);
+    this.#undecoded = new Uint8Array(0);
     this.#expiriesMs = new Float64Array(0);
     this.#reader.forgetRows();
   }
@@ -196,7 +184,7 @@ export class Copy {
       // The node makes the next batch while this one is read.
       if (pulled.moment === undefined) reply = pull(pulled.serial, false);
       this.#apply(pulled);
-      if (this.#waitingBytes > waitingBytesMax) await this.#flush(false);
+      if (this.#stored?.needsFlush) await this.flush(false);
       if (needsRows && this.#stored === undefined && this.#batchCount <= earlyBatches) return true;
       this.moment = pulled.moment;
       if (this.moment !== undefined) return true;
@@ -212,11 +200,12 @@ export class Copy {
       const id = rows.ids[i]!;
       this.#remove(id);
       const isRead = reader.read(rows, bytes, i, stored === undefined || reader.hasLostCells ? -1 : stored.nextRow);
-      if (isRead) stored?.add(id);
-      const state = !isRead ? isUndecoded : rows.forms[i] === 'partial' ? isRow | isUndecoded : isRow;
-      this.#states = withRoomFor(id, this.#states);
-      this.#states[id] = state;
-      if (state & isUndecoded) this.#undecodedCount += 1;
+      if (isRead) stored?.add(id, rows.valueEnds[i]! - (i === 0 ? 0 : rows.valueEnds[i - 1]!) + reader.emptyRowBytes);
+      if (!isRead || rows.forms[i] === 'partial') {
+        this.#undecoded = withRoomFor(id, this.#undecoded);
+        this.#undecoded[id] = 1;
+        this.#undecodedCount += 1;
+      }
       const expiryMs = rows.expiriesMs[i]!;
       if (!Number.isFinite(expiryMs)) continue;
       this.#expiriesMs = withRoomFor(id, this.#expiriesMs);
@@ -224,7 +213,6 @@ export class Copy {
       this.#nextExpiryMs = Math.min(expiryMs, this.#nextExpiryMs);
     }
     if (moment !== undefined && moment.nowMs >= this.#nextExpiryMs) this.#expire(moment.nowMs);
-    if (stored !== undefined) this.#waitingBytes += bytes.length + (rows.ids.length + removedIds.length) * 64;
     this.#received = serial;
     this.#batchCount += 1;
     reader.endBatch();
@@ -233,12 +221,11 @@ export class Copy {
 
   #remove(id: number): void {
     this.#reader.forget(id);
-    if (id >= this.#states.length) return;
-    const state = this.#states[id]!;
-    if (state & isRow) this.#stored?.remove(id);
-    if (state & isUndecoded) this.#undecodedCount -= 1;
-    this.#states[id] = 0;
+    this.#stored?.remove(id);
     if (id < this.#expiriesMs.length) this.#expiriesMs[id] = 0;
+    if (id >= this.#undecoded.length) return;
+    this.#undecodedCount -= this.#undecoded[id]!;
+    this.#undecoded[id] = 0;
   }
 
   #expire(nowMs: number): void {
@@ -252,9 +239,9 @@ export class Copy {
     this.#nextExpiryMs = nextMs;
   }
 
-  async #flush(waits: boolean): Promise<void> {
+  /** Hands the changes that wait to DuckDB. With `waits`, it resolves only when DuckDB has all that the copy has. */
+  async flush(waits: boolean): Promise<void> {
     const stored = this.#stored!;
-    this.#waitingBytes = 0;
     try {
       await stored.flush(this.#reader.columns);
       if (waits) await stored.written();

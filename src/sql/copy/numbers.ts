@@ -39,9 +39,10 @@ export class Numbers {
     return `numeric(${Math.max(1, whole + scale, Math.min(this.#declaredDigits + scale, digitsMax))},${scale})`;
   }
 
-  declare(type: 'long' | DeclaredDecimal): void {
-    this.#widen(type === 'long' ? 64 : 128, 0, type === 'long' ? 0 : type.scale, 0);
-    if (type === 'long') return;
+  /** A JSON Schema's `number` is no integer even while all values are whole, or else a division would drop its remainder. */
+  declare(type: 'long' | 'number' | DeclaredDecimal): void {
+    this.#widen(type === 'long' ? 64 : 128, 0, typeof type === 'string' ? 0 : type.scale, 0);
+    if (typeof type === 'string') return;
     this.#areDecimals = true;
     this.#declaredDigits = Math.max(this.#declaredDigits, type.precision - type.scale);
   }

@@ -5,13 +5,16 @@ import {
   type DuckDBPreparedStatement,
   type DuckDBValue,
 } from '@duckdb/node-api';
+import { withRoomFor } from '../../runtime/with-room.ts';
 import { Cells, cellsSql, valueSql } from './cells.ts';
 import { isExact } from './column.ts';
 import type { ReadColumn } from './row-reader.ts';
 import { type ColumnType, storedType } from './shape.ts';
 
-/** DuckDB keeps deleted rows, so a table is made again once they outnumber the others by so many. */
-const deletedRowsSlack = 50_000;
+/** DuckDB keeps deleted rows, so a table is made again once they are larger than the others by so much. */
+const deletedBytesSlack = 8 * 1024 * 1024;
+/** Changes go to DuckDB when they have so many bytes, or when a statement needs them. */
+const waitingBytesMax = 8 * 1024 * 1024;
 
 let relationCount = 0;
 
@@ -28,10 +31,14 @@ export class StoredRows {
   #types: Map<string, ColumnType> | undefined;
   /** The ids of the rows that wait, by their numbers. An id is -1 if its row has changed again. */
   #addedIds: number[] = [];
-  readonly #addedRows = new Map<number, number>();
+  /** Has the number that each id last had among those rows. */
+  #addedRows = new Int32Array(0);
   #removedIds: number[] = [];
-  #rowCount = 0;
-  #deletedCount = 0;
+  /** Has the size of each id's row, or 0 if it has none. */
+  #sizes = new Int32Array(0);
+  #liveBytes = 0;
+  #deletedBytes = 0;
+  #waitingBytes = 0;
   readonly #prepared = new Map<Write[1], { readonly sql: string; readonly statement: DuckDBPreparedStatement }>();
   #writing: Promise<void> = Promise.resolve();
 
@@ -44,17 +51,32 @@ export class StoredRows {
     return this.#addedIds.length;
   }
 
-  /** The row `nextRow` has got its cells. */
-  add(id: number): void {
-    this.#addedRows.set(id, this.#addedIds.push(id) - 1);
+  get needsFlush(): boolean {
+    return this.#waitingBytes + 64 * this.#removedIds.length > waitingBytesMax;
   }
 
-  /** The id must have a row. */
+  /** The row `nextRow` has got its cells, which take about so many bytes. The id must have no other row. */
+  add(id: number, bytes: number): void {
+    this.#addedRows = withRoomFor(id, this.#addedRows);
+    this.#addedRows[id] = this.#addedIds.push(id) - 1;
+    this.#sizes = withRoomFor(id, this.#sizes);
+    this.#sizes[id] = bytes;
+    this.#liveBytes += bytes;
+    this.#waitingBytes += bytes;
+  }
+
+  /** Removes the id's row, if it has one. */
   remove(id: number): void {
-    const row = this.#addedRows.get(id);
-    if (row === undefined) this.#removedIds.push(id);
-    else this.#addedIds[row] = -1;
-    this.#addedRows.delete(id);
+    const bytes = id < this.#sizes.length ? this.#sizes[id]! : 0;
+    if (bytes === 0) return;
+    this.#sizes[id] = 0;
+    this.#liveBytes -= bytes;
+    const row = this.#addedRows[id]!;
+    if (this.#addedIds[row] === id) this.#addedIds[row] = -1;
+    else {
+      this.#removedIds.push(id);
+      this.#deletedBytes += bytes;
+    }
   }
 
   /** Waits for the previous write, and begins one with all changes that wait. */
@@ -111,11 +133,9 @@ export class StoredRows {
         [blobValue(cellsOf(removed).take(removed.length))],
       ]);
     }
-    this.#rowCount -= removed.length;
-    this.#deletedCount += removed.length;
-    if (this.#deletedCount > this.#rowCount + deletedRowsSlack) {
+    if (this.#deletedBytes > this.#liveBytes + deletedBytesSlack) {
       statements.push([`create or replace table ${table} as from ${table}`]);
-      this.#deletedCount = 0;
+      this.#deletedBytes = 0;
     }
     if (added.length > 0) {
       const all: ReadColumn[] = [...columns, { name: '', storedName: 'id', type: 'integer', cells: cellsOf(added) }];
@@ -126,9 +146,7 @@ export class StoredRows {
       const sql = `insert into ${table} (${names}) select ${values} from (${cells}) where ${valueSql('id', 'integer')} is not null`;
       statements.push([sql, 'insert', all.map((column) => blobValue(column.cells.take(added.length)))]);
     }
-    this.#rowCount += this.#addedRows.size;
-    [this.#addedIds, this.#removedIds] = [[], []];
-    this.#addedRows.clear();
+    [this.#addedIds, this.#removedIds, this.#waitingBytes] = [[], [], 0];
     return statements;
   }
 
@@ -156,6 +174,6 @@ export class StoredRows {
 
 function cellsOf(ids: readonly number[]): Cells {
   const cells = new Cells();
-  for (const [row, id] of ids.entries()) if (id >= 0) cells.putIntegers(row, id);
+  for (let row = 0; row < ids.length; row += 1) if (ids[row]! >= 0) cells.putIntegers(row, ids[row]!);
   return cells;
 }

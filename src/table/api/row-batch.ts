@@ -15,7 +15,7 @@ import type { EntryCursor } from '../../store/entry-layout.ts';
  * - `text`, `bytes`: they are a value of that format which is no JSON object.
  * - `undecoded`: there are none, because the value cannot be decoded.
  */
-export type RowForm = 'stored' | 'typed' | 'partial' | 'text' | 'bytes' | 'undecoded';
+type RowForm = 'stored' | 'typed' | 'partial' | 'text' | 'bytes' | 'undecoded';
 
 /** Holds rows as plain data, with one item for each row in each list. */
 export interface RowBatch {

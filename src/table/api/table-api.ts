@@ -21,7 +21,7 @@ export type { WatchFilter } from '../watch/watch-filter.ts';
 export { noRecordNames, type PlainWrite, type Write } from './encoding.ts';
 export type { FeedBatch, FeedFacts, Moment, RowFeed } from './feeds.ts';
 export type { EachFound, Found, FoundIncluding } from './reads.ts';
-export type { RowBatch, RowForm } from './row-batch.ts';
+export type { RowBatch } from './row-batch.ts';
 export type { RangeScan } from './scans.ts';
 export type { NextChanges } from './watches.ts';
 export type { Failed } from './writes.ts';

@@ -303,6 +303,39 @@ describe('the copy of a table for SQL', () => {
     for (const name of [...names, 'a']) expect((await rig.see(undefined, name)).rows).to.have.length(400);
   });
 
+  it('frees the former values of a few large rows that change often', async () => {
+    const topic = await rig.add();
+    for (let n = 0; n < 12; n += 1) {
+      for (let i = 0; i < 5; i += 1) topic.write(`k${i}`, JSON.stringify({ n, pad }));
+      expect((await rig.see()).rows.map((row) => row.n)).to.deep.equal(Array(5).fill(`${n}`));
+    }
+    const connection = await rig.instance.connect();
+    // This size counts deleted rows too.
+    const sizes = await connection.runAndReadAll('select estimated_size::integer from duckdb_tables()');
+    connection.closeSync();
+    expect(sizes.getRows()[0]![0]).to.be.within(5, 40);
+  });
+
+  it('is made again if its deleted rows fill the memory, and is refused only if its own rows do [nightly]', async () => {
+    await rig.stop();
+    rig = await CopyRig.start({ memory_limit: '64MB', temp_directory: '' });
+    const topic = await rig.add();
+    const write = (from: number, to: number): void => {
+      for (let i = from; i < to; i += 1) topic.write(`k${i}`, JSON.stringify({ pad: pad.slice(0, 100_000) }));
+    };
+    write(0, 300);
+    for (let round = 0; round < 25; round += 1) {
+      write(0, 20);
+      expect((await rig.see()).rows).to.have.length(300);
+    }
+    let outcome: unknown;
+    for (let end = 300; end < 700 && !(outcome instanceof Error); end += 20) {
+      write(end, end + 20);
+      outcome = await failureOf(rig.see());
+    }
+    expect(outcome).to.have.nested.property('fault.state', '53200');
+  });
+
   it('lets go of the table when the child or the table ends', async () => {
     const [first, second] = [await rig.add(), await rig.add([], {}, 'u')];
     const counts = (): number[] => [first, second].map(({ table }) => table.store.listeners.all.size - usual);

@@ -342,6 +342,14 @@ describe('the columns of a table in SQL', () => {
       expect(fieldsOf(seen)).to.deep.equal([{ orderId: '0', big: '18446744073709551615', d: '0.0', b: '', r: '[]' }]);
     });
 
+    it("take a JSON Schema's types, whose number is no integer although all rows are whole", async () => {
+      const properties = { i: { type: 'integer' }, n: { type: 'number' }, day: { type: 'string', format: 'date' } };
+      server.answers['schemas/ids/1'] = registered({ type: 'object', properties }, { schemaType: 'JSON' });
+      await rig.add([framed(1, Buffer.from('{"i":1,"n":15,"more":1}'))], { registry });
+      const types = { i: 'bigint', n: 'numeric(2,0)', day: 'date', more: 'integer' };
+      expect((await rig.see()).types).to.deep.equal({ ...types, ...own });
+    });
+
     it('come with a schema that is registered late, and change with it', async () => {
       const value = avro(1, { a: 'int' })({ a: 1 });
       delete server.answers['schemas/ids/1'];
