@@ -183,20 +183,22 @@ export class Copy {
       if (pulled === undefined) return false;
       // The node makes the next batch while this one is read.
       if (pulled.moment === undefined) reply = pull(pulled.serial, false);
-      this.#apply(pulled);
-      if (this.#stored?.needsFlush) await this.flush(false);
+      await this.#apply(pulled);
       if (needsRows && this.#stored === undefined && this.#batchCount <= earlyBatches) return true;
       this.moment = pulled.moment;
       if (this.moment !== undefined) return true;
     }
   }
 
-  #apply({ serial, rows, removedIds, moment }: FeedBatch): void {
+  /** If it rejects, the batch comes again. */
+  async #apply({ serial, rows, removedIds, moment }: FeedBatch): Promise<void> {
     const reader = this.#reader;
     const stored = this.#stored;
     const bytes = bufferOf(rows);
     for (const id of removedIds) this.#remove(id);
     for (let i = 0; i < rows.ids.length; i += 1) {
+      // A batch of sparse rows has millions of cells, which DuckDB cannot split at once.
+      if (stored?.needsFlush && !reader.hasLostCells) await this.flush(false);
       const id = rows.ids[i]!;
       this.#remove(id);
       const isRead = reader.read(rows, bytes, i, stored === undefined || reader.hasLostCells ? -1 : stored.nextRow);

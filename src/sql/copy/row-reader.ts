@@ -102,7 +102,7 @@ export class RowReader implements ColumnListener {
 
   /** The cells of a row take about so many bytes besides its key and value, because a NULL takes room too. */
   get emptyRowBytes(): number {
-    return 64 + 2 * this.#fields.size;
+    return 64 + 4 * this.#fields.size;
   }
 
   /** Tells of columns that have another name or type than users expect. */

@@ -52,7 +52,7 @@ export class StoredRows {
   }
 
   get needsFlush(): boolean {
-    return this.#waitingBytes + 64 * this.#removedIds.length > waitingBytesMax;
+    return this.#waitingBytes > waitingBytesMax;
   }
 
   /** The row `nextRow` has got its cells, which take about so many bytes. The id must have no other row. */

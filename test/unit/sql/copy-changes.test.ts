@@ -2,6 +2,7 @@ import { expect } from 'chai';
 import { parseQuery, type QueryTexts } from '../../../src/formats/query/query.ts';
 import { deferred } from '../../../src/runtime/promises.ts';
 import type { Ask, FeedReply } from '../../../src/sql/copy/messages.ts';
+import { StoredRows } from '../../../src/sql/copy/stored-rows.ts';
 import { BatchWriter } from '../../../src/table/api/row-batch.ts';
 import { TableApi } from '../../../src/table/api/table-api.ts';
 import { linearizable, local } from '../../../src/table/consistency.ts';
@@ -334,6 +335,18 @@ describe('the copy of a table for SQL', () => {
       outcome = await failureOf(rig.see());
     }
     expect(outcome).to.have.nested.property('fault.state', '53200');
+  });
+
+  it('hands a batch of sparse rows to DuckDB in parts', async () => {
+    await rig.add(Array.from({ length: 8_000 }, (_, n) => `{"f${n % 300}":${n}}`));
+    const counter = new TurnCounter(0);
+    counter.count(StoredRows.prototype, 'flush');
+    const open = await rig.copies.open(['t'], rig.ask).finally(() => counter.stop());
+    const isRight = 'c300::text = substr(c301, 2)';
+    const counts = `select count(*), count(c300), count(*) filter (${isRight}) from ${open.tables[0]!.relation}`;
+    expect((await open.connection.runAndReadAll(counts)).getRows()).to.deep.equal([[8_000n, 26n, 26n]]);
+    open.close();
+    expect(counter.steps).to.equal(2);
   });
 
   it('lets go of the table when the child or the table ends', async () => {
