@@ -1,6 +1,7 @@
 import { isDeepStrictEqual } from 'node:util';
 import type { Message } from 'kafkajs';
 import { tokenOf } from '../support/access-file.ts';
+import { isShortForm } from '../support/counts.ts';
 import { EventStream } from '../support/event-stream.ts';
 import {
   abortedTransaction,
@@ -22,7 +23,7 @@ import { until } from '../support/until.ts';
 // The model of a table of records is what kafkajs reads from the topic. Each token must get from every way of reading what it would get
 // from a topic with only its records. The prefix `0` and the byte 0 begin the keys of rows, and must give no right to them.
 
-const rights = { app: ['read', 'write'], part: ['read:*/eu:', 'read:*/0', 'read:*/%00'] };
+const rights = { app: ['read', 'write', 'sql'], part: ['read:*/eu:', 'read:*/0', 'read:*/%00', 'sql'] };
 const scenarios = [
   { indexes: false, threads: 0 },
   { indexes: true, threads: 1 },
@@ -127,6 +128,20 @@ async function run(
         same(`${at}, scan by bytes`, (await door.fetch('/rpc/scan?prefix=%00')).status, name === 'app' ? 400 : 403);
         const { tables } = (await (await door.fetch('/tables')).json()) as { tables: { keys?: number }[] };
         same(`${at}, size`, tables[0]!.keys, name === 'app' ? all.length : undefined);
+        // Each node and token takes a process of its own.
+        if (number > 0 || (isShortForm && (name === 'app' || indexes))) continue;
+        const sql = (text: string) => door.fetch('/rpc/sql?consistency=linearizable', { method: 'POST', body: text });
+        const result = await sql(`SELECT _key, _record_key, n FROM "${topic}" ORDER BY _partition, _offset`);
+        const rows = own.map(({ key, value }) => [key, value.$record.key ?? null, value.n ?? null]);
+        same(`${at}, SQL`, ((await result.json()) as { rows: unknown }).rows, rows);
+        same(
+          `${at}, a column in SQL`,
+          (await sql(`SELECT max(secret) FROM "${topic}"`)).status,
+          name === 'app' ? 200 : 400,
+        );
+        const foreign = all.find(({ value }) => value.secret)!;
+        const found = await (await sql(`SELECT n FROM "${topic}" WHERE _key = '${foreign.key}'`)).json();
+        same(`${at}, a look-up in SQL`, (found as { rows: unknown }).rows, name === 'app' ? [[foreign.value.n]] : []);
       }
     }
     return all;

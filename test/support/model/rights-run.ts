@@ -18,6 +18,7 @@ import {
   writes,
 } from './rights-probes.ts';
 import { comparable, difference, pages } from './rights-responses.ts';
+import { refusedStatements, statements, statementsOnLinks } from './rights-sql.ts';
 import { cities, foreignItems, items, linksOfTwins, recordsOfTwins, Twin, unkept } from './rights-tables.ts';
 import { shuffled } from './seeds.ts';
 import type { Stage } from './stage.ts';
@@ -55,8 +56,12 @@ export async function runRightsCase(stage: Stage, rightsCase: RightsCase, seed: 
     await run.groupForeignRows();
     // With SHARD, /tables counts what the node keeps.
     await run.send('part', [...reads, ...statusPages(shard ? undefined : rows)]);
-    if (!shard) await run.send('links', refusedIncludes());
-    if (keep) await run.readAsAdministrator(reads);
+    if (!shard) await run.send('links', [...refusedIncludes(), ...statementsOnLinks()]);
+    const inSql = statements(keys, rightsCase, true);
+    // The administrator asks first, so that the nodes might share its copies.
+    if (keep) await run.readAsAdministrator([...reads, ...inSql]);
+    await run.send('part', inSql);
+    await run.send('reader', refusedStatements);
     if (crowd === 0) {
       // A token without rights is for monitoring, so the status pages tell it of the whole table.
       await run.send('none', [...shuffled(random, reads).slice(0, 8), ...batchReads(keys)]);
@@ -75,7 +80,7 @@ export async function runRightsCase(stage: Stage, rightsCase: RightsCase, seed: 
       await run.flushScripts();
       await run.writeAsOthers();
       await run.compareWatches();
-      await run.send('part', includes(keys, rightsCase, false));
+      await run.send('part', [...includes(keys, rightsCase, false), ...statements(keys, rightsCase, false)]);
       run.faults.push(...(await live.finish()));
     }
     if (keep) await run.searchSnapshots();
@@ -105,7 +110,11 @@ class RightsRun {
   }
 
   /** Sends each request to both tables, and compares the responses. */
-  async send(token: 'part' | 'links' | 'none', probes: readonly Probe[], { changes = false } = {}): Promise<void> {
+  async send(
+    token: 'part' | 'links' | 'reader' | 'none',
+    probes: readonly Probe[],
+    { changes = false } = {},
+  ): Promise<void> {
     for (const { name, send, expected, goesByOwnShard } of probes) {
       const number = this.#random.pick(this.#twins[0]!.cluster.numbers);
       const ask = ({ cluster }: Twin) => send(cluster.doors(number, token)).catch((error: unknown) => error);

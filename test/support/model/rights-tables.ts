@@ -126,7 +126,7 @@ export class Twin {
     this.cluster = cluster;
   }
 
-  /** The token `part` has the prefixes, `links` may read only some links, and `none` has no rights. */
+  /** The token `part` has the prefixes, `links` may read only some links, `reader` lacks the right `sql`, and `none` has no rights. */
   static async create(
     stage: Stage,
     name: string,
@@ -145,7 +145,13 @@ export class Twin {
       ...(keys.subject && { SCHEMA_REGISTRY_URL: stage.registry.url }),
     };
     const toLinks = `read:links/${ownLinks}`;
-    const rights = { app: ['admin'], part: [...part, toLinks], links: [toLinks], none: [] };
+    const rights = {
+      app: ['admin'],
+      part: [...part, toLinks, 'sql'],
+      links: [toLinks, 'sql'],
+      reader: ['read'],
+      none: [],
+    };
     const cluster = new Cluster({ size: shard ? 2 : 1, shard, environment, rights });
     const people = {
       topic: name,

@@ -1,4 +1,5 @@
 import { join } from 'node:path';
+import { isShortForm } from '../counts.ts';
 import { ignoreTimeout, until } from '../until.ts';
 import { changesUnderQueries } from './changes-under-queries.ts';
 import { Comparison } from './comparison.ts';
@@ -12,6 +13,7 @@ import { expiringPut, nodeSteps, plainSteps } from './node-steps.ts';
 import { collected, getInBatch, groupsAt, hasIndexes, readEverything, tableAt } from './readers.ts';
 import type { Scenario } from './scenarios.ts';
 import { shuffled } from './seeds.ts';
+import { compareSql } from './sql-reads.ts';
 import type { Stage } from './stage.ts';
 import type { Step } from './step.ts';
 import { type Strain, strainedNodes } from './strain.ts';
@@ -122,6 +124,7 @@ class Run {
     for (const number of numbers)
       await until(() => hasIndexes(world.cluster.doors(number), 'crowd'), { what: 'the indexes' });
     await readEverything(world, numbers);
+    await compareSql(world);
     const watched = [...this.#watchers].map(([at, all]) =>
       compareWatchers(world, all, at === 'library' ? undefined : at),
     );
@@ -292,6 +295,7 @@ class Run {
     await Promise.all(cluster.numbers.map(readAt));
     // So columns exist before each kind of write, and must follow it.
     Comparison.of(world, `groups at ${number}`).groups(await groupsAt(cluster.doors(number), {}));
+    if (!isShortForm) await compareSql(world);
     world.report(`after ${step.name}`);
     if (model.faults.length > faults) await this.#adoptTable();
   }

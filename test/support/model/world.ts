@@ -95,8 +95,8 @@ export class World {
     };
     // An include with `on` needs an index.
     const indexes = (scenario.indexes || scenario.include) && { INDEXES: scenario.indexes ? 'color,n' : 'color' };
-    const part = [`read:*/${encodeBytes(this.keys.prefix)}`, 'read:links'];
-    const rights = { app: ['read', 'write', 'history'], part };
+    const part = [`read:*/${encodeBytes(this.keys.prefix)}`, 'read:links', 'sql'];
+    const rights = { app: ['read', 'write', 'history', 'sql'], part };
     this.cluster = new Cluster({
       size: 2,
       shard: scenario.shard,

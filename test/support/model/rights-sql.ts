@@ -1,0 +1,88 @@
+import { isShortForm } from '../counts.ts';
+import type { KeySpace, RightsCase } from './rights-cases.ts';
+import { expecting, http, type Probe } from './rights-probes.ts';
+import type { Response } from './rights-responses.ts';
+import { items } from './rights-tables.ts';
+
+function sql(text: string, status?: number, ...parameters: string[]): Probe {
+  return http('POST', '/rpc/sql', { body: { sql: text, parameters } }, status);
+}
+
+function withRows(count: number, text: string, ...parameters: string[]): Probe {
+  const holds = ({ body }: Response): boolean => (body.rows as unknown[] | undefined)?.length === count;
+  return expecting(sql(text, undefined, ...parameters), `${count} rows`, holds);
+}
+
+const catalogue = [
+  http('GET', '/rpc/sql', {}, 200),
+  sql(
+    "SELECT table_name, column_name, data_type, numeric_precision FROM information_schema.columns WHERE table_schema = 'public' ORDER BY 1, 2",
+    200,
+  ),
+  sql(
+    "SELECT relname, relnatts, reltuples, relpages FROM pg_class WHERE relnamespace = 'public'::regnamespace ORDER BY 1",
+    200,
+  ),
+  sql("SELECT * FROM pg_stats WHERE schemaname = 'public'"),
+];
+
+/**
+ * Returns the requests of the token with prefixes. Each token takes a process at each table, so the short form has them only without SHARD.
+ * `isAtStart` says that the token has not written yet.
+ */
+export function statements(keys: KeySpace, { shard }: RightsCase, isAtStart: boolean): Probe[] {
+  if (shard) return isShortForm ? [] : [sql('SELECT _key FROM people', 400), ...catalogue];
+  const lookUp = 'SELECT _key, email FROM people WHERE _key = $1';
+  const hidden = [
+    keys.own(items.taken.at(-1)!).text,
+    keys.foreign(1)[0]!.text,
+    ...keys.collisions.map(({ bytes }) => `${bytes}`),
+  ];
+  // One row is no JSON, so the notice of undecodable rows has something to count.
+  const all = 'SELECT _key, email, city, age FROM people ORDER BY 1';
+  return [
+    isAtStart ? withRows(items.stored.length - 1, all) : sql(all, 200),
+    withRows(1, lookUp, keys.own(1).text),
+    ...hidden.map((key) => withRows(0, lookUp, key)),
+    sql(
+      'SELECT l._key, count(p.email), avg(p.age) FROM links l LEFT JOIN people p USING (city) GROUP BY 1 ORDER BY 1',
+      200,
+    ),
+    // Only foreign rows have these fields, or a value for which these casts fail.
+    ...['bonus FROM people', 'tags FROM people', 'salry FROM people', 'secret FROM links'].map((rest) =>
+      sql(`SELECT ${rest}`, 400),
+    ),
+    sql("SELECT count(*) FROM people WHERE (CASE WHEN email LIKE '%secret%' THEN email ELSE '1' END)::int = 1", 200),
+    sql('SELECT max(email)::int FROM people', 400),
+    ...['people', 'links'].map((table) => http('GET', '/rpc/sql', { query: { table } }, 200)),
+    ...catalogue,
+  ];
+}
+
+/** Returns the requests of the token that may read only links. It gets the same error for `people` as for a table that does not exist. */
+export function statementsOnLinks(): Probe[] {
+  const lacksPeople = (probe: Probe): Probe =>
+    expecting(
+      probe,
+      'a list without "people"',
+      (each: Response) => each.status === 200 && !JSON.stringify(each).includes('people'),
+    );
+  const isUnknown = ({ body }: Response): boolean => body.sqlState === '42P01';
+  const refused = ['people', 'nobody', "people WHERE _key = '1'"].map((rest) =>
+    expecting(sql(`SELECT * FROM ${rest}`), 'an unknown table', isUnknown),
+  );
+  return isShortForm
+    ? []
+    : [
+        ...refused,
+        http('GET', '/rpc/sql', { query: { table: 'people' } }, 404),
+        ...catalogue.slice(0, 3).map(lacksPeople),
+      ];
+}
+
+/** A token that may read, but lacks the right `sql`, gets these refusals. */
+export const refusedStatements = [
+  sql('SELECT 1', 403),
+  sql('SELECT * FROM people', 403),
+  http('GET', '/rpc/sql', {}, 403),
+];
