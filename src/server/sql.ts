@@ -1,5 +1,6 @@
 import { maySql, sqlRightsOf } from '../runtime/access.ts';
 import { BitacoraError } from '../runtime/errors.ts';
+import { withCommas } from '../runtime/with-commas.ts';
 import { type SqlClient, SqlService, type SqlServiceOptions } from '../sql/service.ts';
 import type { MemoryBudget } from '../table/memory/memory-budget.ts';
 import type { Config } from './config.ts';
@@ -40,6 +41,13 @@ export function sqlClientOf(login: ClientTables, tables: Tables): SqlClient {
     async tables() {
       const names = new Set([...tables.all.map(({ name }) => name), ...((await unopened?.names()) ?? [])]);
       return [...names].filter(allows).map((name) => ({ name, isOpen: isOpen(name) }));
+    },
+    noticesOf(name) {
+      const doubts = (unopened?.doubtsOf(name) ?? []).map((doubt) => `"${name}": ${doubt}`);
+      const hidden = tables.all.find((table) => table.name === name)?.status().hiddenOffsets;
+      if (hidden === undefined) return doubts;
+      const records = hidden === 1 ? '1 record' : `up to ${withCommas(hidden)} records`;
+      return [...doubts, `An open transaction hides ${records} of "${name}" until it ends.`];
     },
     async table(name, signal) {
       if (allows(name)) await unopened?.open(name, signal);

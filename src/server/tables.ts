@@ -22,6 +22,8 @@ export interface Unopened {
   names(): Promise<readonly string[]>;
   /** Opens the topic unless it is open, and resolves when it has been read. */
   open(name: string, signal: AbortSignal): Promise<void>;
+  /** Returns what is in doubt about the way in which an open topic is read. */
+  doubtsOf(name: string): readonly string[];
 }
 
 /** How far a table has come in changing its topic. docs/API.md describes the members. */

@@ -115,7 +115,8 @@ export class SqlService {
       if (isOver) job.close();
       return batch?.length ? batch : undefined;
     };
-    return { columns, tables, notices, next: () => next().catch(fail), close: () => job.close() };
+    const all = [...notices, ...tables.flatMap(({ name }) => client.noticesOf?.(name) ?? [])];
+    return { columns, tables, notices: all, next: () => next().catch(fail), close: () => job.close() };
   }
 
   async stop(): Promise<void> {

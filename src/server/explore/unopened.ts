@@ -31,6 +31,7 @@ export function unopenedTopics({ topics, open, kafka, clock }: UnopenedParts): U
       listed = { names, untilMs: clock.monotonicMs() + namesLastMs };
       return names;
     },
+    doubtsOf: (name) => open.about(name)?.notes ?? [],
     async open(name, signal) {
       if (!/^[\w.-]{1,249}$/.test(name)) return;
       await topics.keepOpen(name);

@@ -15,6 +15,8 @@ export interface SqlClient {
   tables(): Promise<readonly ListedTable[]>;
   /** Rejects with `table_unknown` unless the table is one of `tables`. */
   table(name: string, signal: AbortSignal): Promise<TableApi>;
+  /** Returns further notices for a result that has read the table. */
+  noticesOf?(name: string): readonly string[];
 }
 
 export interface RunOptions {
