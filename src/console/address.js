@@ -6,7 +6,7 @@ import { translated } from './where.js';
 export const settingNames = /** @type {const} */ (['keyFormat', 'valueFormat', 'rows', 'since', 'types']);
 const names = /** @type {const} */ ([
   ...['prefix', 'search', 'filter', 'time', 'from', 'to', 'split', 'every', 'sort', 'columns', 'fields'],
-  ...['after', 'key', 'tab', 'zone'],
+  ...['after', 'key', 'tab', 'zone', 'sql'],
   ...settingNames,
 ]);
 

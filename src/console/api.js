@@ -22,9 +22,11 @@ import { pause } from './dom.js';
 
 /** The node's refusal, in its words. */
 export class ApiError extends Error {
-  /** @param {number} status @param {{ title?: string, detail?: string, code?: string }} problem */
-  constructor(status, { title = `The node responded with status ${status}`, detail = '', code = '' }) {
+  /** @param {number} status @param {{ title?: string, detail?: string, code?: string, position?: number, hint?: string }} problem */
+  constructor(status, problem) {
+    const { title = `The node responded with status ${status}`, detail = '', code = '' } = problem;
     super(`${title}. ${detail}`.trim());
+    this.problem = problem;
     this.status = status;
     this.code = /** @type {import('../web/error.ts').ErrorCode | ''} */ (code);
     this.detail = detail || title;

@@ -8,7 +8,7 @@ import { KeysPage } from './keys.js';
 import { keysView } from './keys-view.js';
 import { lacksKafka, overview, stateOf } from './overview.js';
 import { newestFirst } from './query.js';
-import { may, readablePrefix } from './rights.js';
+import { may, maySql, readablePrefix } from './rights.js';
 import { viewButtons, zoneStorageName } from './share.js';
 import { Queries, refreshQueries } from './slow-queries.js';
 import { utc, Zone } from './time.js';
@@ -37,6 +37,8 @@ export class Session {
   /** A table that is closed must not give way to another one, which may have the same keys. @type {Set<string>} */
   seen = new Set();
   queries = new Queries();
+  /** @type {import('./sql.js').SqlPage | undefined} */
+  sql;
 }
 
 /** The pages with keys and changes get this from the app. It has the choices that last until the login changes. */
@@ -80,8 +82,8 @@ function route() {
   const { page: name, place } = readAddress(location.hash);
   const { table } = place;
   const first = status?.tables.find((each) => may(each, 'read')) ?? status?.tables[0];
-  const known = app.explore || seen.has(table) ? table : (first?.table ?? '');
-  const isList = app.explore && (table === '' || !['keys', 'changes'].includes(name));
+  const known = app.explore || name === 'sql' || seen.has(table) ? table : (first?.table ?? '');
+  const isList = app.explore && name !== 'sql' && (table === '' || !['keys', 'changes'].includes(name));
   const about = status?.tables.find((each) => each.table === known);
   const sort = place.sort || (about?.rows === 'records' ? newestFirst(place) : '');
   const zone = encodeURIComponent(app.host.zone.name);
@@ -166,6 +168,17 @@ function open() {
     if (hasTable && name === 'changes') session.page = new ChangesPage(app.host, place);
   }
   if (session.page instanceof KeysPage) session.page.visit(place);
+  if (name === 'sql') void openSql(session);
+  else session.sql?.cancel();
+  render();
+}
+
+/** @param {Session} session */
+async function openSql(session) {
+  const { SqlPage } = await import('./sql.js');
+  if (session !== app.session || session.name !== 'sql') return;
+  session.sql ??= new SqlPage(app.host);
+  session.sql.visit(route().place);
   render();
 }
 
@@ -177,14 +190,11 @@ function needsLogin() {
 function render(withMain = true) {
   const { status, name: page, queries } = app.session;
   const { explore, problem } = app;
-  show(part('view'), status && app.session.shown !== '' && viewButtons(app.host, explore));
+  show(part('view'), status && (app.session.shown !== '' || page === 'sql') && viewButtons(app.host, explore));
   const message = problem?.message ?? zoneNotice();
   if (explore) return explore.render(app.session, { message, needsLogin: needsLogin(), withMain, pageView });
-  const titles = /** @type {const} */ ([
-    ['', 'Overview'],
-    ['keys', 'Keys'],
-    ['changes', 'Changes'],
-  ]);
+  const hasSql = status?.tables.some(maySql);
+  const titles = Object.entries({ '': 'Overview', keys: 'Keys', changes: 'Changes', ...(hasSql && { sql: 'SQL' }) });
   const title = titles.find(([name]) => name === page)?.[1] ?? 'Overview';
   const self = status?.members.find((member) => member.self);
   document.title = self === undefined ? 'bitacora' : `${title} · ${self.id} · bitacora`;
@@ -210,9 +220,10 @@ function render(withMain = true) {
   else show(part('main'), pageView() ?? overview(status, { traffic: app.traffic, queries, render }));
 }
 
-/** Returns undefined unless the page with keys or changes is open. */
+/** Returns undefined unless the page with keys, changes or SQL is open. */
 function pageView() {
-  const { page } = app.session;
+  const { page, name, sql } = app.session;
+  if (name === 'sql') return sql?.view() ?? [h('p.hint', 'Loading …')];
   return page instanceof KeysPage ? keysView(page) : page && changesView(page);
 }
 
@@ -289,6 +300,7 @@ function loginForm() {
 function begin(user) {
   setLogin(user);
   app.session.page?.close();
+  app.session.sql?.cancel();
   clearTimeout(app.host.prefixTimer);
   app.session = new Session();
   app.host = new Host();

@@ -170,7 +170,7 @@ function point(traffic, next) {
 }
 
 /** To 1, 2 or 5 times a power of ten, so that the scale seldom changes. @param {number} value */
-function roundUp(value) {
+export function roundUp(value) {
   if (value === 0) return 1;
   const power = 10 ** Math.floor(Math.log10(value));
   return power * /** @type {number} */ ([1, 2, 5, 10].find((step) => step * power >= value * 0.999));

@@ -57,16 +57,16 @@ export function csvOf(rows, chosen) {
 }
 
 /** @param {string} [json] */
-function cell(json = 'null') {
+export function cell(json = 'null') {
   return json === 'null' ? '' : json.startsWith('"') ? guarded(JSON.parse(json)) : json;
 }
 
 /** An apostrophe keeps a spreadsheet from running text as a formula, as in `bitacora dump`. @param {string} text */
-function guarded(text) {
+export function guarded(text) {
   return /^(?:[=+\-@'\s]|$)/.test(text) ? `'${text}` : text;
 }
 
 /** A spreadsheet may split at semicolons and tabs too. @param {string[]} cells */
-function line(cells) {
+export function line(cells) {
   return `${cells.map((each) => (/[",;\t\r\n]/.test(each) ? `"${each.replaceAll('"', '""')}"` : each)).join()}\n`;
 }

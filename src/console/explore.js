@@ -66,13 +66,14 @@ export class Explore {
       localStorage.setItem(tokenName, this.token ?? '');
     }
     if (isNewLogin || (name === 'topics' && this.page !== name)) void loadTopics(this.list, this.host.render);
-    if (isNewLogin || name === 'topics' || table !== this.topic) {
+    const isOfTopic = name !== 'topics' && name !== 'sql';
+    if (isNewLogin || !isOfTopic || table !== this.topic) {
       // The table stays open in the node.
       this.opened?.leave.abort();
       this.opened = undefined;
     }
     this.page = name;
-    if (name === 'topics') return false;
+    if (!isOfTopic) return false;
     this.topic = table;
     const isOpen = this.tables.some((each) => each.table === table);
     this.opened ??= openTopic(table, isOpen, this.host);
@@ -103,6 +104,8 @@ export class Explore {
         h('h3', 'On another machine'),
         h('pre.value', { tabindex: 0, role: 'region', 'aria-label': 'Command' }, words.join(' ')),
         h('div.actions', copyButton('Copy the command'), h('span.hint', note)),
+        address.startsWith('#/sql') &&
+          h('p.hint', 'The command guesses anew how to read each topic. It does not have the settings that you chose.'),
         /[?&]since=/.test(address) &&
           h('p.hint', '“Since” counts from when the command runs, so it may leave out rows that you see.'),
       ];
@@ -117,7 +120,7 @@ export class Explore {
 
   /** Whether each poll may change the page. */
   showsStatus() {
-    return this.page === 'topics' || this.opened?.phase !== 'ready';
+    return this.page === 'topics' || (this.page !== 'sql' && this.opened?.phase !== 'ready');
   }
 
   isLoading() {
@@ -130,7 +133,8 @@ export class Explore {
    */
   render({ status, lastKeys }, { message, needsLogin, withMain, pageView }) {
     const isList = this.page === 'topics';
-    document.title = status ? `${isList ? 'Topics' : this.topic} · bitacora` : 'bitacora';
+    const isSql = this.page === 'sql';
+    document.title = status ? `${isList ? 'Topics' : isSql ? 'SQL' : this.topic} · bitacora` : 'bitacora';
     show(part('nav'), status && this.navigation(lastKeys));
     show(part('node'), status && corner(this.list.listed?.kafka));
     const notice = message ?? (this.tables.some(lacksKafka) ? withoutKafka : undefined);
@@ -138,7 +142,7 @@ export class Explore {
     if (!withMain) return;
     if (!status) show(part('main'), needsLogin ? withoutToken() : h('p.hint', 'Loading …'));
     else if (isList) show(part('main'), topicsPage(this.list, this.tables, this.host));
-    else show(part('main'), topicPage(this.opened, pageView()));
+    else show(part('main'), isSql ? pageView() : topicPage(this.opened, pageView()));
   }
 
   /** @param {{ table: string, hash: string }} lastKeys the last address of the page with keys */
@@ -146,11 +150,12 @@ export class Explore {
     const { page, topic, tables } = this;
     const link = (/** @type {string} */ name, /** @type {string} */ text, /** @type {string} */ href) =>
       h('a', { href, 'aria-current': name === page ? 'page' : undefined }, text);
-    const hasTopic = page !== 'topics' || tables.some(({ table }) => table === topic);
+    const hasTopic = this.opened !== undefined || tables.some(({ table }) => table === topic);
     return [
       link('topics', 'Topics', '#/'),
       hasTopic && link('keys', 'Rows', lastKeys.table === topic ? lastKeys.hash : `#/keys/${topic}`),
       hasTopic && link('changes', 'Changes', `#/changes/${topic}`),
+      link('sql', 'SQL', '#/sql'),
     ];
   }
 }

@@ -1,6 +1,6 @@
 // Draws the page with keys: a page of keys or rows, and one of them in detail.
 import { aboutTable, completeNote, costNote, coverageNote, hiddenNote, keepNote } from './about.js';
-import { unfiltered } from './address.js';
+import { addressOf, unfiltered } from './address.js';
 import { keyParameter, keyText } from './api.js';
 import { cardId, cardList, toggledColumns } from './cards.js';
 import { columnChooser } from './chooser.js';
@@ -12,7 +12,7 @@ import { keyDetail } from './key-view.js';
 import { follow, load } from './keys.js';
 import { entryTable, toolbar } from './list.js';
 import { buildingNote, isQuery, midnightNote, undecodedNote } from './query.js';
-import { may, noRightNote } from './rights.js';
+import { may, maySql, noRightNote } from './rights.js';
 import { rowTable } from './rows.js';
 import { searchBox } from './search.js';
 import { curlView } from './terminal.js';
@@ -144,6 +144,7 @@ function rowsView(page, table, list, all) {
     void load(page);
     host.render();
   };
+  const openInSql = () => location.assign(addressOf('sql', { ...place, every: page.timeline.chart?.step.text ?? '' }));
   // The histogram's hints repeat those of the rows if both are about one field.
   const fields = hints.map(({ field }) => field);
   const ofChart = page.timeline.hints.find(({ field }) => field && !fields.includes(field));
@@ -190,6 +191,7 @@ function rowsView(page, table, list, all) {
           h('span', 'Download '),
           'CSV',
         ),
+        maySql(table) && button('Open in SQL', openInSql),
       ),
     ),
     h(

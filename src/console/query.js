@@ -74,7 +74,7 @@ export function searchFilters(text) {
   return [...new Set(words)].map((word) => JSON.stringify({ $search: word }));
 }
 
-/** The filters for the range of time. Throws if it is wrong. @param {Search} search @param {Options} options */
+/** The filters for the range of time. Throws if it is wrong. @param {Search} search @param {import('./time.js').Context} context */
 function rangeFilters(search, { table, zone }) {
   const field = timeFieldOf(search, table);
   return Object.entries({ $gte: keyText(search.from), $lt: keyText(search.to) }).flatMap(([name, text]) => {
@@ -146,12 +146,16 @@ export function undecodedNote(hints) {
   return hints?.find(({ code }) => code === 'values_undecoded')?.message;
 }
 
+/** Returns the filters of an address, which must all hold. @param {Search} search @param {import('./time.js').Context} context */
+export function filtersOf(search, context) {
+  return [whereOf(search, context), ...rangeFilters(search, context), ...searchFilters(keyText(search.search))];
+}
+
 /** @param {Search} search @param {object} members @param {Options} options @param {string} [also] */
 async function query(search, members, options, also) {
   const { signal, onBuilding } = options;
   const path = `/rpc/query?table=${search.table}${search.prefix && `&prefix=${search.prefix}`}`;
-  const own = [whereOf(search, options), ...rangeFilters(search, options), ...searchFilters(keyText(search.search))];
-  const filters = [...own, also ?? '{}'].filter((each) => each !== '{}');
+  const filters = [...filtersOf(search, options), also ?? '{}'].filter((each) => each !== '{}');
   const where = filters.length > 1 ? `{"$and":[${filters}]}` : (filters[0] ?? '{}');
   // The filter stays text, so that its numbers keep their digits.
   const body = `{"where":${where},${JSON.stringify(members).slice(1)}`;

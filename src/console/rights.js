@@ -1,6 +1,6 @@
 // What the user's token may do with a table, so that the page offers nothing that the node would refuse. The node decides in any case.
 
-/** @typedef {'read' | 'write' | 'history' | 'admin'} Right */
+/** @typedef {'read' | 'write' | 'history' | 'sql' | 'admin'} Right */
 
 /** The prefixes to which the token has the right, percent-encoded. @param {import('./api.js').Table | undefined} table @param {Right} right */
 export function prefixesOf(table, right) {
@@ -22,6 +22,11 @@ export function may(table, right, key) {
   return prefixesOf(table, right).some(
     (prefix) => key === undefined || !isText || prefix.startsWith('%00') || beginsWith(key, prefix),
   );
+}
+
+/** `admin` with a prefix does not include `sql`. @param {import('./api.js').Table} table */
+export function maySql(table) {
+  return prefixesOf(table, 'sql').includes('') && may(table, 'read');
 }
 
 /**

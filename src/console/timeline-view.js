@@ -254,7 +254,7 @@ function spanOf(bars) {
 }
 
 /** @param {number} ms @param {import('./time-counts.js').Step} step @param {import('./time.js').Zone} zone */
-function tickText(ms, { unit, ms: stepMs }, zone) {
+export function tickText(ms, { unit, ms: stepMs }, zone) {
   const [date = '', time = ''] = zone.parts(ms);
   if (unit === 'y' || unit === 'mo') return date.slice(0, unit === 'y' ? 4 : 7);
   if (stepMs >= dayMs || time === '00:00:00') return dayFormat.format(zone.wall(ms));

@@ -20,7 +20,7 @@ export class Explored {
   private constructor(process: CliProcess, link: URL) {
     this.process = process;
     this.port = Number(link.port);
-    this.token = link.hash.slice('#token='.length);
+    this.token = link.hash.slice('#token='.length).split('&')[0]!;
   }
 
   static async start(argv: readonly string[], environment: Record<string, string> = {}): Promise<Explored> {

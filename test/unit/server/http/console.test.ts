@@ -25,7 +25,7 @@ describe('the console', () => {
   });
 
   it('consists of small files that a browser loads again only when they have changed', async () => {
-    let bytes = 0;
+    let [bytes, sqlBytes] = [0, 0];
     for (const path of [
       '/',
       ...readdirSync(folder).flatMap((name) => (/\.(html|ts)$/.test(name) ? [] : `/console/${name}`)),
@@ -33,14 +33,16 @@ describe('the console', () => {
       const packed = { ...html, 'Accept-Encoding': 'gzip' };
       const { status, headers, body } = await ask(node, 'GET', path, { headers: packed });
       expect([status, headers['cache-control']]).to.deep.equal([200, 'no-cache']);
-      // A node's console never loads these.
-      if (!path.startsWith('/console/explore')) bytes += body.length;
+      // A node's console loads the first only for the SQL page, and the second never.
+      if (path.startsWith('/console/sql')) sqlBytes += body.length;
+      else if (!path.startsWith('/console/explore')) bytes += body.length;
       expect(gunzipSync(body).equals((await ask(node, 'GET', path, { headers: html })).body)).to.equal(true);
       const again = { ...packed, 'If-None-Match': String(headers.etag) };
       const second = await ask(node, 'GET', path, { headers: again });
       expect([second.status, second.body.length]).to.deep.equal([304, 0]);
     }
     expect(bytes).to.be.lessThan(118_000);
+    expect(sqlBytes).to.be.lessThan(20_000);
   });
 
   it('may load and ask only its own node, stands in no other page, and makes no HTML out of text', async () => {

@@ -1,0 +1,289 @@
+import { readFile } from 'node:fs/promises';
+import { expect } from 'chai';
+import type { Browser, Page } from 'playwright-core';
+import { AccessFile, tokenOf } from '../support/access-file.ts';
+import { expectAccessible } from '../support/accessible.ts';
+import { startBrowser } from '../support/browser.ts';
+import { ConfiguredNodes } from '../support/configured-nodes.ts';
+import { Explored } from '../support/explored.ts';
+import { InProcessNode } from '../support/in-process-node.ts';
+import { kafkaName, type OwnKafka, orSkip, ownKafka } from '../support/kafka/kafka.ts';
+import { createTopic, openTransaction, produceRaw } from '../support/kafka/topics.ts';
+import { until } from '../support/until.ts';
+
+const markup = '<img src=x onerror=alert(1)>';
+const orders = Array.from({ length: 40 }, (_, i) => ({
+  key: `${i % 2 === 0 ? 'a_' : 'ab'}${i}`,
+  value: JSON.stringify({
+    at: new Date(Date.UTC(2026, 2, 27) + i * 9_000_000).toISOString(),
+    status: ['open', 'paid', "it's 100%", null, undefined][i % 5],
+    price: i % 7 === 0 ? undefined : (i % 11) * 2.5 - 5,
+    zip: String(41_000 + (i % 3)),
+    order: i % 3 === 0,
+    [markup]: i === 0 ? markup : 'Amélie',
+    tags: [[], ['new'], ['new', 'sale'], 'sale', null, [null]][i % 7],
+    ship: i % 6 === 0 ? undefined : { city: ['Cádiz', 'Vigo', null][i % 3], boxes: [{ kg: i % 4 }, { kg: 2 }] },
+  }),
+}));
+
+describe(`the console's SQL page, on ${kafkaName}`, function () {
+  this.timeout(120_000);
+  const errors: string[] = [];
+  const requests: string[] = [];
+  let kafka: OwnKafka;
+  let access: AccessFile;
+  let nodes: ConfiguredNodes<InProcessNode>;
+  let node: InProcessNode;
+  let browser: Browser;
+  let page: Page;
+
+  before(async function () {
+    kafka = await ownKafka(this);
+    browser = await orSkip(this, startBrowser({ hosts: [] }));
+    await createTopic(kafka, 'orders', { config: { 'cleanup.policy': 'compact' } });
+    await createTopic(kafka, 'shop.events');
+    for (const topic of ['orders', 'shop.events']) await produceRaw(kafka, topic, orders);
+    access = new AccessFile({ ana: ['read', 'sql'], bo: ['read'] });
+    nodes = new ConfiguredNodes(kafka, InProcessNode);
+    const both = { valueFormat: 'json', types: { at: 'time' } };
+    node = await nodes.start(
+      { orders: both, 'shop.events': { ...both, rows: 'records' } },
+      { ACCESS_FILE: access.path },
+    );
+    node.token = tokenOf('ana');
+    await node.ready();
+  });
+  beforeEach(async () => {
+    page = await browser.newPage();
+    page.setDefaultTimeout(60_000);
+    page.on('pageerror', ({ message }) => errors.push(message));
+    page.on('request', (request) => requests.push(`${request.method()} ${new URL(request.url()).pathname}`));
+    requests.length = 0;
+  });
+  afterEach(async () => {
+    await page.close();
+    expect(errors.splice(0)).to.deep.equal([]);
+  });
+  after(async () => {
+    await browser?.close();
+    await nodes?.stop();
+    await kafka?.stop();
+    access?.remove();
+  });
+
+  const button = (name: string) => page.getByRole('button', { name, exact: true });
+  const editor = () => page.getByRole('textbox', { name: 'Statement' });
+  const cells = () => page.locator('#sql td').allTextContents();
+  async function hasRows(text: string): Promise<void> {
+    await page.locator('#result strong').getByText(text, { exact: true }).or(page.getByRole('alert')).waitFor();
+    expect(await page.getByRole('alert').allTextContents()).to.deep.equal([]);
+  }
+  async function enter(hash: string, name = 'ana'): Promise<void> {
+    const login = JSON.stringify({ name, token: tokenOf(name) });
+    await page.addInitScript(`sessionStorage.setItem('bitacora-login', ${JSON.stringify(login)})`);
+    await page.goto(`${node.url}/#/${hash}`);
+  }
+  async function run(sql: string): Promise<void> {
+    await editor().fill(sql);
+    await editor().press('Control+Enter');
+  }
+  async function rowsOf(sql: string, zone = 'UTC'): Promise<Record<string, unknown>[]> {
+    const response = await node.fetch('/rpc/sql', { method: 'POST', body: JSON.stringify({ sql, zone }) });
+    const { columns, rows, detail } = (await response.json()) as {
+      columns: { name: string }[];
+      rows: unknown[][];
+      detail?: string;
+    };
+    expect(detail, sql).to.equal(undefined);
+    return rows.map((row) => Object.fromEntries(columns.map(({ name }, at) => [name, row[at]])));
+  }
+  /** Returns the keys that the page with rows finds for an address, and the statements that "Open in SQL" makes of it. */
+  function translate(table: string, view: Record<string, string>) {
+    const query = Object.entries(view).map(([name, value]) => `${name}=${encodeURIComponent(value)}`);
+    return page.evaluate<{ keys: string[]; offers: { sql: string; notes: string[] }[] }>(`(async () => {
+      const names = ['address', 'api', 'query', 'time', 'sql-api', 'sql-filter'];
+      const all = Object.assign({}, ...(await Promise.all(names.map((name) => import('/console/' + name + '.js')))));
+      const { place } = all.readAddress(${JSON.stringify(`#/sql/${table}?${query.join('&')}`)});
+      const table = (await all.json('/tables')).tables.find((each) => each.table === place.table);
+      const context = { table, zone: new all.Zone(decodeURIComponent(place.zone) || 'UTC') };
+      const offers = all.translations(place, await all.readColumns(place.table), context);
+      return { keys: (await all.readPage(place, 100, context)).rows.map(({ key }) => key), offers };
+    })()`);
+  }
+
+  it('is offered only with the right, and loads its files only when it is opened', async () => {
+    await enter('keys/orders', 'bo');
+    await hasRows('40 rows');
+    expect(await page.getByText(/SQL/).count()).to.equal(0);
+    await enter('');
+    await page.reload();
+    await page.getByRole('link', { name: 'SQL' }).waitFor();
+    expect(requests.filter((request) => request.includes('sql'))).to.deep.equal([]);
+  });
+
+  it('runs a link only when asked, draws the result in the zone of the page, and marks an error', async () => {
+    const sql =
+      "select date_trunc('day', at) as day, sum(price) + 12345678901234567890 as sum from orders group by 1 order by 1";
+    await enter(`sql/?zone=Europe%2FMadrid&sql=${encodeURIComponent(sql)}`);
+    await button('orders').waitFor();
+    expect(await editor().inputValue()).to.equal(sql);
+    expect(requests).not.to.include('POST /rpc/sql');
+    await button('Run').click();
+    await hasRows('5 rows');
+    expect((await cells()).slice(0, 2)).to.deep.equal(['2026-03-27 00:00:00+01:00', '12345678901234567945.0']);
+    await page.getByRole('img', { name: 'sum by day' }).waitFor();
+    await button('Columns of orders').click();
+    await button('status').waitFor();
+    await expectAccessible(page);
+
+    await run("select '😀',\n  prize from orders");
+    expect(await page.getByRole('alert').textContent())
+      .to.include('Line 2:')
+      .and.include('"orders.price"');
+    expect(await page.getByRole('alert').locator('mark').textContent()).to.equal('prize');
+    await page.keyboard.type('price');
+    expect(await editor().inputValue()).to.equal("select '😀',\n  price from orders");
+    await button('Share').click();
+    expect(await page.getByRole('region', { name: 'Link' }).textContent()).to.include('price%20from%20orders');
+  });
+
+  it('inserts names with their quotes, keeps text as text, and downloads more rows than it shows', async () => {
+    await enter('sql');
+    await button('Columns of shop.events').click();
+    await editor().fill('select');
+    await button(markup).click();
+    await page.keyboard.type(',');
+    await button('order').click();
+    await page.keyboard.type(', n from generate_series(1, 30) n,');
+    await button('shop.events').click();
+    await page.keyboard.type(' order by 1, 3');
+    await page.keyboard.press('Control+Enter');
+    await hasRows('The first 1,000 rows');
+    expect(await page.locator('#sql td').first().textContent()).to.equal(markup);
+    expect(await page.locator('main img').count()).to.equal(0);
+    const [download] = await Promise.all([page.waitForEvent('download'), button('Download CSV').click()]);
+    const lines = (await readFile(await download.path(), 'utf8')).trimEnd().split('\n');
+    expect([lines.length, lines[0], lines.at(-1)]).to.deep.equal([1_201, `\ufeff${markup},order,n`, 'Amélie,true,30']);
+  });
+
+  it('cancels a statement, and shows notices and an error after the first rows', async () => {
+    await enter('sql');
+    await run(
+      'select sum(a.price + f.price) from orders a, orders b, orders c, orders d, orders e, orders f, orders g where a.price + b.price + c.price + d.price + e.price <> f.price + g.price',
+    );
+    await Promise.all([page.waitForEvent('requestfailed'), button('Cancel').click()]);
+    await page.getByText('Cancelled.').waitFor();
+    const head = '{"columns":[{"name":"n","type":"integer"}],"notices":["It lacks <b>rows</b>."],"rows":[\n[1]\n';
+    for (const [end, text] of [
+      [']}\n', 'It lacks <b>rows</b>.'],
+      ['],"error":{"detail":"division by zero"}}\n', 'division by zero'],
+      ['', 'The connection broke'],
+    ]) {
+      await page.route('**/rpc/sql', (route) => route.fulfill({ body: head + end }), { times: 1 });
+      await run('select n');
+      await page.getByText(text!).waitFor();
+      expect(await cells()).to.deep.equal(end === ']}\n' ? ['1'] : []);
+    }
+  });
+
+  it('turns a view into a statement that finds the same rows in the same order', async () => {
+    await enter('sql');
+    const filters = [
+      ...['status=open price>=2.5', 'status!=open', 'status=null or (order=true price<0)', 'status=["paid",null]'],
+      ...[
+        'zip=41001',
+        'zip>41000 or zip>"41001"',
+        'price!=[0,2.5]',
+        'status^="it\'s 100%"',
+        'status^=% or order=false',
+      ],
+      ...['tags=sale', 'tags!=new', 'tags=null', 'ship.city^=V', 'at>now-1mo or at<2026-03-28'],
+      ...['{"price":{"$not":{"$gt":5}},"zip":"41000"}', 'at<now-1d price=0', 'at=2026-03-27 03:30'],
+    ];
+    const views: [string, Record<string, string>][] = [
+      ...filters.map((q): (typeof views)[0] => ['orders', { q, zone: 'Europe/Madrid' }]),
+      ['orders', { prefix: 'a_', sort: '-price', fields: 'price,ship.city' }],
+      ['orders', { from: '2026-03-29', to: '2026-03-30', zone: 'Asia/Tokyo', sort: 'status,-at' }],
+      ['shop.events', { q: '$record.key^=ab $record.offset>8', sort: '-$record.time,-$record.offset' }],
+    ];
+    for (const [table, view] of views) {
+      const { keys, offers } = await translate(table, view);
+      const { sql, notes } = offers[0]!;
+      expect(keys.length, sql).to.be.within(1, 39);
+      expect(notes, sql).to.deep.equal([]);
+      expect(
+        (await rowsOf(sql, view.zone)).map(({ _key }) => _key),
+        sql,
+      ).to.deep.equal(keys);
+    }
+  });
+
+  it('says so where SQL means something else, also in the statement', async () => {
+    await enter('sql');
+    for (const [view, note, isSame] of [
+      [{ search: 'VIGO "s 100%"' }, 'ILIKE tells accents apart', true],
+      [{ search: 'amelie' }, 'ILIKE tells accents apart', false],
+      [{ q: 'status~=PAI' }, 'ILIKE tells accents apart', true],
+      [{ q: '{"status":{"$exists":true}}' }, 'does not tell a missing “status”', false],
+      [{ q: 'zip=41001 (tags.1=sale or order=true)' }, 'leaves out the condition {"$or"', false],
+      [{ q: '"a\\nb"=1' }, 'the table has no column', false],
+      [{ q: 'ship.boxes.kg>2' }, 'takes each dot in “ship.boxes.kg” as a step', true],
+      [{ sort: '-ship.city' }, 'may come in another order', true],
+      [{ sort: 'tags' }, 'may come in another order', false],
+    ] as const) {
+      const { keys, offers } = await translate('orders', view);
+      const { sql, notes } = offers[0]!;
+      expect(notes.join()).to.include(note);
+      expect(sql.split('\nselect')[0]).to.include(note);
+      expect((await rowsOf(sql)).map(({ _key }) => _key).join() === keys.join(), sql).to.equal(isSame);
+    }
+  });
+
+  it("opens the histogram's groups in SQL, and offers the rows too [nightly]", async () => {
+    await enter('keys/orders?q=price%3E0&split=status&every=6h&zone=Europe%2FMadrid');
+    await page.locator('#plot').waitFor();
+    await button('Open in SQL').click();
+    await button('Histogram').waitFor();
+    const group = {
+      by: [{ field: 'at', every: '6h', zone: 'Europe/Madrid' }, 'status'],
+      values: { count: { $count: {} } },
+    };
+    const body = JSON.stringify({ where: { price: { $gt: 0 } }, group });
+    const { groups } = (await (await node.fetch('/rpc/query?table=orders', { method: 'POST', body })).json()) as {
+      groups: object[];
+    };
+    const rows = await rowsOf(await editor().inputValue(), 'Europe/Madrid');
+    expect(rows.map((row) => ({ ...row, at: new Date(row.at as string).toISOString() }))).to.have.deep.members(groups);
+    await button('Rows').click();
+    await page.keyboard.press('Control+Enter');
+    await hasRows(`${orders.filter(({ value }) => JSON.parse(value).price > 0).length} rows`);
+  });
+
+  it('opens the topics that a statement names under explore [nightly]', async () => {
+    const view = `#/sql/?sql=${encodeURIComponent('select count(*) from orders join "shop.events" using (at)')}`;
+    const explored = await Explored.start([kafka.brokerList, '--port', '0', '--open', view]);
+    try {
+      await page.goto(explored.process.stdout.trim());
+      await button('shop.events').waitFor();
+      expect(await explored.tables()).to.deep.equal([]);
+      await button('Run').click();
+      await hasRows('1 row');
+      expect(await cells()).to.deep.equal(['40']);
+      const transaction = await openTransaction(kafka, 'orders', orders.slice(0, 1));
+      await until(async () => (await explored.ask('GET', '/tables')).text.includes('hiddenOffsets'));
+      await createTopic(kafka, 'empty');
+      await run('select from orders, empty');
+      await page.getByText('An open transaction hides 1 record of "orders"').waitFor();
+      await page.getByText('"empty": The topic has no records, so its formats are unknown').waitFor();
+      await transaction.abort();
+      await page.getByRole('link', { name: 'Topics' }).click();
+      await page.getByRole('link', { name: 'orders' }).click();
+      await button('Open in SQL').click();
+      await page.waitForURL(/sql=select%20\*/);
+      await button('Run').click();
+      await hasRows('40 rows');
+    } finally {
+      await explored.stop();
+    }
+  });
+});
