@@ -18,6 +18,7 @@ import { queryCommand } from './query-command.ts';
 import { rehomeCommand } from './rehome-command.ts';
 import { snapshotCommands } from './snapshot-commands.ts';
 import { snapshotLoadCommand } from './snapshot-load.ts';
+import { sqlCommand } from './sql-command.ts';
 import { startCommand } from './start-command.ts';
 import { statusCommand } from './status-command.ts';
 import { streamCommand } from './stream-command.ts';
@@ -36,6 +37,7 @@ const tools: readonly Command[] = [
   rehomeCommand,
   ...dataCommands,
   queryCommand,
+  sqlCommand,
   historyCommand,
   loadCommand,
   dumpCommand,

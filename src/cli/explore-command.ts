@@ -3,9 +3,9 @@ import { existsSync, statSync } from 'node:fs';
 import { kafkaOptions } from '../kafka/settings/kafka-options.ts';
 import { withRenewal } from '../kafka/settings/renewal.ts';
 import { systemClock } from '../runtime/clock.ts';
-import { createLogger } from '../runtime/logger.ts';
+import { createLogger, type Logger } from '../runtime/logger.ts';
 import { integer, type OptionType } from '../runtime/options/option-types.ts';
-import { readOptions, UsageError } from '../runtime/options/read-options.ts';
+import { readOptions, UsageError, type ValuesOf } from '../runtime/options/read-options.ts';
 import { withCommas } from '../runtime/with-commas.ts';
 import { nodeConfig } from '../server/config.ts';
 import { schemaPathOption } from '../server/format-options.ts';
@@ -26,11 +26,11 @@ const viewAddress: OptionType<string> = {
   placeholder: 'ADDRESS',
   // The address goes into a link and into the header of a redirect, which take only printable ASCII.
   parse: (text) =>
-    /^#?(\/(?:keys|changes)\/.+)$/s.exec(text)?.[1]?.replace(/[^!-~]+/g, (other) => percentEncoded(other)),
+    /^#?(\/(?:keys|changes|sql)\/.+)$/s.exec(text)?.[1]?.replace(/[^!-~]+/g, (other) => percentEncoded(other)),
 };
 
-/** These mean the same as for a node. */
-const nodeOptions = {
+/** These say how to read topics without a node, and mean the same as for a node. */
+export const readerOptions = {
   ...kafkaOptions,
   kafkaClientId: { ...kafkaOptions.kafkaClientId, defaultNote: 'bitacora-explore' },
   ...schemaPathOption,
@@ -40,13 +40,17 @@ const nodeOptions = {
     defaultNote: 'a quarter of what the container or machine allows',
     help: 'Memory for all open tables. When it is short, the least used table is closed. A table of records takes at most half.',
   },
+  sqlTimeoutMs: options.sqlTimeoutMs,
+  sqlMemoryMax: { ...options.sqlMemoryMax, defaultNote: 'a quarter of the machine or container' },
+  logLevel: { ...options.logLevel, default: 'error' },
+} as const;
+
+const nodeOptions = {
+  ...readerOptions,
   sqlPort: {
     ...options.sqlPort,
     help: 'Port for clients of PostgreSQL, on 127.0.0.1. Their password is the token of the link. See docs/SQL.md.',
   },
-  sqlTimeoutMs: options.sqlTimeoutMs,
-  sqlMemoryMax: { ...options.sqlMemoryMax, defaultNote: 'a quarter of the machine or container' },
-  logLevel: { ...options.logLevel, default: 'error' },
 } as const;
 
 export const exploreCommand = command({
@@ -78,28 +82,13 @@ export const exploreCommand = command({
   ],
   async run({ flags, positionals: [kafka], sources }, context) {
     const { values, variables: environment } = readWith(kafka, sources, context);
-    const { brokerPort } = readOptions({ brokerPort: options.brokerPort }, [], environment).values;
-    const kafkaClientId = values.kafkaClientId ?? 'bitacora-explore';
-    const all = { ...readOptions(options, [], {}).values, ...values, brokerPort, kafkaClientId, readTimeoutMs };
-    // The suggested file names the client only if the user has.
-    const config = { ...nodeConfig(all), kafkaClientId: values.kafkaClientId };
-    for (const problem of config.schemaFiles?.check() ?? []) context.note(`bitacora: warning: ${problem}`);
     const { isTTY: terminal } = process.stdout;
-    const logger = createLogger(config.logLevel, { terminal });
-    const connection = withRenewal(config.kafka, environment, logger, systemClock);
-    const registry = config.schemaRegistry && renewedRegistry(environment, logger);
+    const setUp = readerSetUp(values, { ...context, environment }, createLogger(values.logLevel, { terminal }));
+    const { connection } = setUp;
     const { startExplorer } = await import('../server/explore/explorer.ts');
-    const explorer = await startExplorer({
-      config,
-      connection,
-      registry,
-      port: flags.port,
-      view: flags.open,
-      defaultPort,
-      logger,
-    }).catch(async (error: Error) => {
-      throw (await loginFault(error.cause, 'list the topics', connection)) ?? error;
-    });
+    const explorer = await startExplorer({ ...setUp, port: flags.port, view: flags.open, defaultPort }).catch(
+      setUp.explain,
+    );
     try {
       const signal = context.interrupted();
       const topics = `${withCommas(explorer.topicCount)} topic${explorer.topicCount === 1 ? '' : 's'}`;
@@ -114,6 +103,22 @@ export const exploreCommand = command({
     }
   },
 });
+
+/** Returns what reading topics needs, and a function that throws an error of the start with advice about the login. */
+export function readerSetUp(values: ValuesOf<typeof readerOptions>, { environment, note }: CliContext, logger: Logger) {
+  const { brokerPort } = readOptions({ brokerPort: options.brokerPort }, [], environment).values;
+  const kafkaClientId = values.kafkaClientId ?? 'bitacora-explore';
+  const all = { ...readOptions(options, [], {}).values, ...values, brokerPort, kafkaClientId, readTimeoutMs };
+  // The suggested file names the client only if the user has.
+  const config = { ...nodeConfig(all), kafkaClientId: values.kafkaClientId };
+  for (const problem of config.schemaFiles?.check() ?? []) note(`bitacora: warning: ${problem}`);
+  const connection = withRenewal(config.kafka, environment, logger, systemClock);
+  const registry = config.schemaRegistry && renewedRegistry(environment, logger);
+  const explain = async (error: Error): Promise<never> => {
+    throw (await loginFault(error.cause, 'list the topics', connection)) ?? error;
+  };
+  return { config, connection, registry, logger, explain };
+}
 
 /** Reads the options again, with the argument as the flag that it stands for. The environment has the other flags by now. */
 function readWith(kafka: string | undefined, sources: ReadonlyMap<string, string> | undefined, context: CliContext) {

@@ -23,6 +23,8 @@ export const nodeFlags = {
 
 export interface NodeRequest {
   readonly method?: 'PUT' | 'POST' | 'DELETE';
+  /** The request changes nothing, although it has a `method`. */
+  readonly isRead?: boolean;
   /** Below `/rpc`. */
   readonly path?: string;
   /** A status page, in place of `path`. */
@@ -45,13 +47,16 @@ export class NodeError extends FatalError {
   readonly code: string | undefined;
   /** Whether the same request may succeed later. */
   readonly isPassing: boolean;
+  /** The problem document of the response, if it had one. */
+  readonly problem: object | undefined;
 
   constructor(
     message: string,
-    { code, status = 503, cause }: { code?: string; status?: number; cause?: unknown } = {},
+    { code, status = 503, problem, cause }: { code?: string; status?: number; problem?: object; cause?: unknown } = {},
   ) {
     super(message, { cause });
     this.code = code;
+    this.problem = problem;
     this.isPassing = status >= 502;
     // Scripts must not take a node that is down for a key that does not exist.
     this.exitCode = code === 'key_not_found' || code === 'condition_failed' ? 1 : 3;
@@ -69,7 +74,7 @@ export async function openResponse(
   { node, table, token }: ValuesOf<typeof nodeFlags>,
   request: NodeRequest,
 ): Promise<Response> {
-  const { path = '', page = `/rpc${path}`, query, headers, ...init } = request;
+  const { path = '', page = `/rpc${path}`, query, headers, isRead: _, ...init } = request;
   const parameters = Object.entries({ ...query, table }).flatMap(([name, value]) =>
     value === undefined ? [] : `${name}=${percentEncoded(value)}`,
   );
@@ -93,10 +98,10 @@ export function percentEncoded(value: string | Uint8Array): string {
     .replace(/../g, '%$&');
 }
 
-function fail(node: string, error: Error, { method }: NodeRequest): never {
+function fail(node: string, error: Error, { method, isRead }: NodeRequest): never {
   const code = (error.cause as NodeJS.ErrnoException | undefined)?.code ?? '';
   const [reason] = rootMessage(error).split('\n');
-  const message = `no response from ${node} (${reason}); ${adviceFor(code, method)}`;
+  const message = `no response from ${node} (${reason}); ${adviceFor(code, isRead ? undefined : method)}`;
   throw new NodeError(message, { cause: error });
 }
 
@@ -122,5 +127,5 @@ function errorOf(node: string, status: number, body: string): NodeError {
     return new NodeError(`${node} is not the HTTP API of a node: it returned ${status} ${said}`, { status });
   }
   const advice = code === 'login_required' ? ' Set BITACORA_TOKEN to a token of its ACCESS_FILE.' : '';
-  return new NodeError(`${detail}${advice}`, { code, status });
+  return new NodeError(`${detail}${advice}`, { code, status, problem: problem! });
 }

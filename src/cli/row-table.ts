@@ -37,7 +37,12 @@ export function rowTable(entries: readonly string[], { fields, isTerminal }: Row
 /** Groups of the HTTP API as a table, with a column for each of the names. */
 export function groupTable(groups: readonly string[], names: readonly string[], isTerminal: boolean): string[] {
   const rows = groups.map((group) => memberCells(group, names));
-  return linesOf(columnsOf(names, rows), isTerminal);
+  return cellTable(names, rows, isTerminal);
+}
+
+/** Returns a line with the headings, and one for each row. */
+export function cellTable(headings: readonly string[], rows: readonly Cells[], isTerminal: boolean): string[] {
+  return headings.length === 0 ? [] : linesOf(columnsOf(headings, rows), isTerminal);
 }
 
 function columnsOf(headings: readonly string[], rows: readonly Cells[]): string[][] {
@@ -97,7 +102,7 @@ export function cut(text: string, width: number): string {
 }
 
 /** The columns that the text takes on a terminal. The result for a very long text is too low, but beyond every limit here. */
-function widthOf(text: string): number {
+export function widthOf(text: string): number {
   if (ascii.test(text)) return text.length;
   return charactersOf(text).reduce((sum, character) => sum + (wide.test(character) ? 2 : 1), 0);
 }

@@ -52,7 +52,8 @@ describe('the commands of', function () {
   afterEach(() => reader?.close());
 
   for (const page of ['README.md', 'docs/QUICKSTART.md']) {
-    it(page, () => reader.follow(stepsOf(page).filter(({ command }) => !command.endsWith('npm test'))));
+    // security.test.ts runs the statement, with a login that only reads.
+    it(page, () => reader.follow(stepsOf(page).filter(({ command }) => !/npm test$|bitacora sql/.test(command))));
   }
 
   for (const page of ['docs/RECIPES.md', 'docs/CLI.md', 'docs/OPERATIONS.md', 'docs/UPGRADING.md']) {

@@ -6,11 +6,13 @@ import { promisify } from 'node:util';
 import { expect } from 'chai';
 import kafkajs from 'kafkajs';
 import { runCli } from '../support/cli-process.ts';
+import { stepsOf } from '../support/code-blocks.ts';
 import { type OwnKafka, onKafkaOnly, ownKafka } from '../support/kafka/kafka.ts';
 import { freePort } from '../support/kafka/ports.ts';
 import { createTopic, freshTopicName, produceRaw, rawRecords, withAdmin } from '../support/kafka/topics.ts';
 import { NodeProcess } from '../support/node-process.ts';
 import { createKey, oldKeysOf, problemsAbout } from '../support/owners.ts';
+import { Reader } from '../support/reader.ts';
 import { current } from '../support/release.ts';
 
 const { AclOperationTypes, AclPermissionTypes, AclResourceTypes, ResourcePatternTypes } = kafkajs;
@@ -122,6 +124,37 @@ describe('a Kafka that asks for TLS and a login', () => {
     await node.until(async () => node.output.includes('this node works alone'));
     expect(node.output.match(/this node works alone/g)).to.have.length(1);
     expect(await problemsAbout(kafka, topic, node)).to.deep.equal([]);
+  });
+
+  it("has two topics joined by README.md's command, for a user who may only read them [nightly]", async function () {
+    this.timeout(120_000);
+    const topics = {
+      customers: ['{"id":1,"name":"Anna"}', '{"id":1,"name":"Ana"}'].map((value) => ({ key: '1', value })),
+      orders: ['19.99', '5.01'].map((total) => ({ key: total, value: `{"customer_id":1,"total":${total}}` })),
+    };
+    for (const [topic, records] of Object.entries(topics)) {
+      await createTopic(kafka, topic, { config: { 'cleanup.policy': 'compact' } });
+      await produceRaw(kafka, topic, records);
+      const bob = { resourceType: AclResourceTypes.TOPIC, resourceName: topic, principal: 'User:bob', host: '*' };
+      const rule = { resourcePatternType: ResourcePatternTypes.LITERAL, permissionType: AclPermissionTypes.ALLOW };
+      const acl = [{ ...bob, ...rule, operation: AclOperationTypes.READ }];
+      await withAdmin(kafka, (admin) => admin.createAcls({ acl }));
+    }
+    const { BROKER_LIST, ...login } = {
+      ...secure,
+      KAFKA_SASL_USERNAME: 'bob',
+      KAFKA_SASL_PASSWORD: 'just looking',
+    } as typeof secure;
+    const variables = Object.entries(login).map(([name, value]) => `${name}='${value}'`);
+    const reader = await Reader.start({ 'kafka-1:9092': BROKER_LIST!, npx: `${variables.join(' ')} npx` });
+    try {
+      const { command } = stepsOf('README.md').find((step) => step.command.includes('bitacora sql'))!;
+      await reader.do({ command: `${command} 2> notes`, output: 'name    sum\nAna   25.00' });
+      // This login cannot tell that a topic is compacted, and the command names the kind of only one.
+      expect(await readFile(join(reader.folder, 'notes'), 'utf8')).to.match(/"orders".*DescribeConfigs/);
+    } finally {
+      await reader.close();
+    }
   });
 
   it('is served to a user who has the rights that docs/YOUR-KAFKA.md lists', async () => {

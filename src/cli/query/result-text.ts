@@ -42,7 +42,7 @@ export function csvOf({ kind, columns }: Question, items: readonly string[]): st
   return [resultLine([keyColumn, ...names.map(guarded), ...(hasOthers ? [valueColumn] : [])]), ...rows];
 }
 
-function textsOf(cells: Cells): string[] {
+export function textsOf(cells: Cells): string[] {
   return cells.map((json = 'null') => {
     if (json.startsWith('"')) return textCell(JSON.parse(json) as string);
     return json === 'null' ? '' : compact(json);

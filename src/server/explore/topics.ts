@@ -12,7 +12,8 @@ import type { OpenTables } from './open-tables.ts';
 
 /** The settings that a user has chosen. The others are guessed. */
 export interface Wishes extends Partial<Pick<TableSettings, 'keyFormat' | 'valueFormat' | 'rows' | 'types'>> {
-  readonly since?: { readonly text: string; readonly ms: number };
+  /** With `isOnlyForRecords`, a table of keys opens without this limit, and is not refused. */
+  readonly since?: { readonly text: string; readonly ms: number; readonly isOnlyForRecords?: boolean };
 }
 
 /** How a topic was opened. */
@@ -28,6 +29,8 @@ export interface TopicsOptions {
   readonly open: OpenTables<Opening>;
   /** The share of memory that one table of records may take. */
   readonly recordsBytesMax: number;
+  /** Returns the settings for a topic that a statement opens. By default, all are guessed. */
+  readonly wishesFor?: ((topic: string) => Wishes) | undefined;
 }
 
 export interface ShownTopic extends Pick<ListedTopic, 'name' | 'partitions' | 'records' | 'bytes' | 'problem'> {
@@ -68,9 +71,10 @@ export class Topics {
     return this.#inTurn(topic, () => this.#open(topic, wishes));
   }
 
-  /** Opens the topic with guessed settings, unless it is open. */
+  /** Opens the topic for a statement, unless it is open. */
   keepOpen(topic: string): Promise<Opening> {
-    return this.#inTurn(topic, async () => this.#options.open.about(topic) ?? this.#open(topic, {}));
+    const { open, wishesFor } = this.#options;
+    return this.#inTurn(topic, async () => open.about(topic) ?? this.#open(topic, wishesFor?.(topic) ?? {}));
   }
 
   close(topic: string): Promise<void> {
@@ -115,8 +119,8 @@ export class Topics {
     if (listed === undefined) throw new BitacoraError('table_unknown', `The topic "${topic}" does not exist.`);
     if (!listed.isReadable) throw new BitacoraError('topic_unreadable', listed.problem!);
     const guess = await guessTopic({ kafka, topic, registry, schemaFiles, settings: chosen });
-    if (since !== undefined && guess.settings.rows !== 'records') {
-      throw invalid('"since" limits a table of records. Send "rows":"records" too, or leave it out.');
+    if (since !== undefined && !since.isOnlyForRecords && guess.settings.rows !== 'records') {
+      throw invalid('"since" limits a table of records. Set "rows" to "records" too, or leave it out.');
     }
     return { ...guess, since };
   }

@@ -103,6 +103,8 @@ const doors: Readonly<Record<string, readonly string[]>> = {
     'node.ts',
     'explore/explorer.ts',
     'explore/hint.ts',
+    'explore/local-sql.ts',
+    'type-settings.ts',
     'guess/',
     'config.ts',
     'config-file.ts',

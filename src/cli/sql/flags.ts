@@ -1,0 +1,42 @@
+import { eachTopic, oneOf, text } from '../../runtime/options/option-types.ts';
+import type { ValuesOf } from '../../runtime/options/read-options.ts';
+import { keyFormatType, valueFormatType } from '../../server/format-options.ts';
+import { options } from '../../server/options.ts';
+import { readerOptions } from '../explore-command.ts';
+import { nodeFlags } from '../node-request.ts';
+import { anyText } from '../value-types.ts';
+
+/** These flags overrule the guess of how to read a topic. They take no variables, which are meant for the tables of a node. */
+export const wishFlags = {
+  rows: {
+    type: eachTopic(oneOf('keys', 'records')),
+    help: 'With a broker: keys for the last value of each key, or records for a row for each record. Default: keys for a compacted topic and for Debezium.',
+  },
+  keyFormat: { type: eachTopic(keyFormatType), help: 'With a broker: how keys are written. Default: a guess.' },
+  valueFormat: { type: eachTopic(valueFormatType), help: 'With a broker: how values are written. Default: a guess.' },
+  types: {
+    type: options.types.type,
+    help: 'With a broker: types for fields that have no schema, such as orders:created=epoch_ms. They replace all that are guessed for the topic.',
+  },
+  since: {
+    type: eachTopic(options.since.type),
+    help: 'With a broker: how far back a table of records reaches, such as 24h. Default: as far as memory allows.',
+  },
+} as const;
+
+export const sqlFlags = {
+  param: { type: anyText, many: true, help: 'The value of $1, then of $2, and so on.' },
+  zone: {
+    // PostgreSQL would take +02:00 for a zone west of Greenwich.
+    type: text(/^[A-Za-z_]+(\/[\w+-]+)*$/, 'the name of a time zone, such as Europe/Madrid', 'ZONE'),
+    help: 'The time zone in which days begin, times are printed, and times without an offset are read. Default: UTC.',
+  },
+  csv: { help: 'Print CSV with a header.' },
+  json: nodeFlags.json,
+  node: nodeFlags.node,
+  token: nodeFlags.token,
+  ...wishFlags,
+  ...readerOptions,
+} as const;
+
+export type SqlFlags = ValuesOf<typeof sqlFlags>;

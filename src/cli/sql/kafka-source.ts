@@ -1,0 +1,95 @@
+import { jsonLogger } from '../../runtime/logger.ts';
+import { suggestion, UsageError } from '../../runtime/options/read-options.ts';
+import { withCommas } from '../../runtime/with-commas.ts';
+import { type Opening, startLocalSql, type Wishes } from '../../server/explore/local-sql.ts';
+import { typesFor } from '../../server/type-settings.ts';
+import type { CliContext } from '../command.ts';
+import { readerSetUp } from '../explore-command.ts';
+import { progressTo } from '../output.ts';
+import type { SqlFlags } from './flags.ts';
+import { type Source, StatementError } from './source.ts';
+
+const lookEveryMs = 250;
+
+/** Reads the topics that statements name, as `bitacora explore` does, and tells on stderr how it reads them. */
+export async function kafkaSource(flags: SqlFlags, context: CliContext): Promise<Source> {
+  const { note } = context;
+  // Standard output has only results.
+  const logger = jsonLogger(flags.logLevel, (json) => note(`bitacora: ${JSON.parse(json).msg}`));
+  // A node's options of these names have other types.
+  const { rows: _rows, keyFormat: _key, valueFormat: _value, types: _types, since: _since, ...values } = flags;
+  const setUp = readerSetUp(values, context, logger);
+  const local = await startLocalSql({ ...setUp, wishesFor: (topic) => wishesFor(flags, topic) }).catch(setUp.explain);
+  const stray = namedTopics(flags).find((topic) => !local.topicNames.includes(topic));
+  if (stray !== undefined) {
+    await local.stop();
+    throw new UsageError(
+      `a flag names the topic "${stray}", which Kafka does not list${suggestion(stray, local.topicNames)}`,
+    );
+  }
+
+  const told = new Set<Opening>();
+  const progress = progressTo(note);
+  const tell = (): void => {
+    const untold = local.opened().filter(({ about }) => !told.has(about));
+    for (const { table, about } of untold.filter(({ table }) => table.isReadyHere)) {
+      told.add(about);
+      const { rows, keyFormat, valueFormat, types = {} } = about.settings;
+      const typed = Object.entries(types).map(([field, type]) => `${field}=${type}`);
+      const words = `--rows ${rows} --key-format ${keyFormat} --value-format ${valueFormat}`;
+      note(`Read "${table.name}" as with ${words}${typed.length > 0 ? ` --types ${typed}` : ''}.`);
+      for (const line of about.notes) note(`"${table.name}": ${line}`);
+    }
+    const reading = untold.flatMap(({ table }) => {
+      const { offsetsDone = 0, offsetsTotal } = table.status().progress ?? {};
+      if (table.isReadyHere || offsetsTotal === undefined) return [];
+      return `"${table.name}": ${withCommas(offsetsDone)} of ${withCommas(offsetsTotal)} records`;
+    });
+    if (reading.length > 0) progress(`Reading ${reading.join(', ')}`);
+  };
+  /** Tells of the topics until the first answer is there. */
+  const telling = async <T>(answer: Promise<T>): Promise<T> => {
+    const timer = setInterval(tell, lookEveryMs);
+    try {
+      return await answer;
+    } catch (error) {
+      const problem = local.problemOf(error);
+      throw problem === undefined ? error : new StatementError(JSON.parse(problem));
+    } finally {
+      clearInterval(timer);
+      tell();
+    }
+  };
+  return {
+    async *run(text, signal) {
+      const settings = flags.zone === undefined ? undefined : { timezone: flags.zone };
+      const pieces = local.run({ text, parameters: flags.param, settings }, signal);
+      try {
+        yield (await telling(pieces.next())).value;
+        yield* pieces;
+      } finally {
+        await pieces.return(undefined);
+      }
+    },
+    tables: (name, signal) => telling(local.tables(name, signal)),
+    hasTold: (notice) => [...told].some(({ notes }) => notes.some((line) => notice.includes(line))),
+    stop: local.stop,
+  };
+}
+
+function wishesFor({ rows, keyFormat, valueFormat, types = [], since }: SqlFlags, topic: string): Wishes {
+  const chosen = <T>(values: ReadonlyMap<string, T> | undefined): T | undefined =>
+    values?.get(topic) ?? values?.get('');
+  const [ms, own] = [chosen(since), typesFor(types, topic)];
+  const wishes = {
+    ...{ rows: chosen(rows), keyFormat: chosen(keyFormat), valueFormat: chosen(valueFormat) },
+    types: Object.keys(own).length > 0 ? own : undefined,
+    since: ms && { text: `${ms}ms`, ms, isOnlyForRecords: !since!.has(topic) },
+  };
+  return Object.fromEntries(Object.entries(wishes).filter(([, value]) => value !== undefined));
+}
+
+function namedTopics({ rows, keyFormat, valueFormat, types = [], since }: SqlFlags): string[] {
+  const names = [rows, keyFormat, valueFormat, since].flatMap((values) => [...(values?.keys() ?? [])]);
+  return [...names, ...types.map(({ table = '' }) => table)].filter((name) => name !== '');
+}

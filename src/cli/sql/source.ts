@@ -1,0 +1,58 @@
+import { FatalError, rootMessage } from '../../runtime/errors.ts';
+import { askNode, NodeError, olderNode, openResponse } from '../node-request.ts';
+import type { SqlFlags } from './flags.ts';
+
+/** Answers with the JSON of /rpc/sql. Its methods reject with a `FatalError`. */
+export interface Source {
+  /** Yields the result in pieces. */
+  run(sql: string, signal: AbortSignal): AsyncIterable<string>;
+  /** Returns all tables, or one with its columns. */
+  tables(name: string | undefined, signal: AbortSignal): Promise<string>;
+  /** Whether the user has been told this already. */
+  hasTold?(notice: string): boolean;
+  stop?(): Promise<void>;
+}
+
+/** Holds the members of a problem document that the command shows. */
+export interface Problem {
+  readonly detail: string;
+  readonly hint?: string;
+  /** It counts the code points of the statement, from 1. */
+  readonly position?: number;
+}
+
+/** The statement has failed, or is refused. */
+export class StatementError extends FatalError {
+  readonly position: number | undefined;
+
+  constructor({ detail, hint, position }: Problem) {
+    const sentences = [...detail.split('\n'), ...(hint === undefined ? [] : [hint])];
+    super(sentences.reduce((all, next) => `${all}${/[.?!]$/.test(all) ? '' : '.'} ${next}`));
+    this.position = position;
+  }
+}
+
+export function nodeSource({ node, token, param, zone }: SqlFlags): Source {
+  const flags = { node, token, table: undefined, json: false };
+  const fail = (error: unknown): never => {
+    if (!(error instanceof NodeError)) throw error;
+    if (error.code === 'path_not_found') throw olderNode(flags, 'SQL', error);
+    const isOfStatement = /^sql_(invalid|unsupported|limit_exceeded)$/.test(error.code ?? '');
+    throw isOfStatement ? new StatementError(error.problem as Problem) : error;
+  };
+  return {
+    async *run(sql, signal) {
+      const body = Buffer.from(JSON.stringify({ sql, parameters: param, zone }));
+      const request = { path: '/sql', query: {}, headers: { 'content-type': 'application/json' }, body, signal };
+      const response = await openResponse(flags, { method: 'POST', isRead: true, ...request }).catch(fail);
+      try {
+        yield* response.body!.pipeThrough(new TextDecoderStream());
+      } catch (cause) {
+        throw new NodeError(`the result is incomplete: the connection to ${node} broke (${rootMessage(cause)})`, {
+          cause,
+        });
+      }
+    },
+    tables: (table, signal) => askNode({ ...flags, table }, { path: '/sql', query: {}, signal }).catch(fail),
+  };
+}

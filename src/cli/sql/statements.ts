@@ -1,0 +1,57 @@
+/** Holds one statement of a script, with its indentation. */
+export interface Piece {
+  readonly text: string;
+  /** The number of its first line in the script. */
+  readonly line: number;
+}
+
+/** Matches what may hide a semicolon, as PostgreSQL reads it. A quote that is not closed reaches to the end. */
+const token =
+  /--[^\r\n]*|\/\*|[eE]'(?:[^'\\]+|\\.|'')*'?|'[^']*'?|"[^"]*"?|(\$(?:[a-zA-Z_\P{ASCII}][\w\P{ASCII}]*)?\$).*?(?:\1|$)|[\w\P{ASCII}][\w$\P{ASCII}]*|\S/gsu;
+
+/** Yields the tokens of a text, without comments. A comment that is not closed is a token. */
+function* tokensOf(text: string): Generator<{ readonly word: string; readonly at: number }> {
+  const pattern = new RegExp(token);
+  for (let found = pattern.exec(text); found !== null; found = pattern.exec(text)) {
+    const { 0: word, index: at } = found;
+    let depth = word === '/*' ? 1 : 0;
+    // Comments nest.
+    for (const mark of depth === 0 ? [] : text.slice(at + 2).matchAll(/\/\*|\*\//g)) {
+      depth += mark[0] === '/*' ? 1 : -1;
+      pattern.lastIndex = at + mark.index + 4;
+      if (depth === 0) break;
+    }
+    if (depth > 0) return yield { word: text.slice(at), at };
+    if (!/^(--|\/\*)/.test(word)) yield { word, at };
+  }
+}
+
+/** Returns the statements that end with a semicolon, and the `rest` if a further one has begun. */
+export function splitStatements(script: string): { readonly whole: Piece[]; readonly rest: Piece | undefined } {
+  const whole: Piece[] = [];
+  let [counted, line] = [0, 1];
+  let start: number | undefined;
+  const piece = (from: number, to: number): Piece => {
+    const before = script.slice(counted, from).split('\n');
+    [counted, line] = [from, line + before.length - 1];
+    return { text: /[ \t]*$/.exec(before.at(-1)!.slice(-200))![0] + script.slice(from, to), line };
+  };
+  for (const { word, at } of tokensOf(script)) {
+    if (word !== ';') start ??= at;
+    else if (start !== undefined) {
+      whole.push(piece(start, at));
+      start = undefined;
+    }
+  }
+  return { whole, rest: start === undefined ? undefined : piece(start, script.length) };
+}
+
+/** Returns the text on one line and without comments, or undefined if a quote has a line end in it. */
+export function onOneLine(text: string): string | undefined {
+  let [line, end] = ['', 0];
+  for (const { word, at } of tokensOf(text)) {
+    line += at > end && line !== '' ? ` ${word}` : word;
+    end = at + word.length;
+  }
+  return line.includes('\n') ? undefined : line;
+}

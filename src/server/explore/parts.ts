@@ -1,0 +1,62 @@
+import { type RegistryConnection, SchemaRegistry } from '../../formats/registry.ts';
+import { KafkaClient } from '../../kafka/client.ts';
+import { asLogError, WireClientError } from '../../kafka/connection/client-error.ts';
+import type { KafkaConnection } from '../../kafka/options.ts';
+import { systemClock } from '../../runtime/clock.ts';
+import { FatalError } from '../../runtime/errors.ts';
+import type { Logger } from '../../runtime/logger.ts';
+import { Metrics } from '../../runtime/metrics.ts';
+import { defaultMemoryMax, MemoryBudget } from '../../table/memory/memory-budget.ts';
+import type { Config } from '../config.ts';
+import { sqlServiceOf } from '../sql.ts';
+import { tableOpener } from '../tables/opener.ts';
+import { OpenTables } from './open-tables.ts';
+import { type Opening, Topics, type TopicsOptions } from './topics.ts';
+import { unopenedTopics } from './unopened.ts';
+
+export interface PartsOptions extends Pick<TopicsOptions, 'wishesFor'> {
+  /** Says how to reach Kafka and the registry. Its ports, its tables and its cluster do not count. */
+  readonly config: Config;
+  readonly connection: KafkaConnection;
+  readonly registry: RegistryConnection | undefined;
+  readonly logger: Logger;
+}
+
+/** Unlike a node, this shares its machine with a browser and whatever else its user runs. */
+const shareOfNode = 1 / 3;
+
+/** Makes all parts of `explore` but its ports. They change nothing in Kafka, since their client refuses to send such requests. */
+export function explorerParts(options: PartsOptions) {
+  const { connection, logger, wishesFor } = options;
+  const clock = systemClock;
+  const [first] = options.config.tables;
+  const config: Config = { ...options.config, snapshotIntervalMs: 0, tables: [{ ...first, readOnly: true }] };
+  const metrics = new Metrics();
+  const kafka = new KafkaClient({ connection, isReadOnly: true, writeTimeoutMs: config.writeTimeoutMs, clock, logger });
+  kafka.register(metrics);
+  const registry = options.registry && new SchemaRegistry(options.registry, { clock, logger });
+  const memory = new MemoryBudget(config.memoryMax ?? Math.floor(defaultMemoryMax() * shareOfNode));
+  memory.register(metrics);
+  const parts = { config, kafka, registry, memory, clock, logger, metrics };
+  const opener = tableOpener({ ...parts, broker: undefined, cluster: undefined });
+  const open = new OpenTables<Opening>({ open: opener, memory, logger });
+  const topics = new Topics({ ...parts, open, wishesFor, recordsBytesMax: Math.floor(memory.bytesMax / 2) });
+  open.tables.unopened = unopenedTopics({ topics, open, kafka, clock });
+  // There is only one set of rights, so its process gets all of SQL's memory.
+  const sql = sqlServiceOf({ ...parts, config: { ...config, sqlProcessesMax: 1 } });
+  /** Rejects with a `FatalError`. If no Kafka responds, that shows the `usage` of the command. */
+  const topicNames = (usage: string): Promise<readonly string[]> =>
+    kafka.topicNames().catch((error: unknown) => {
+      const { code, detail } = asLogError(error, `list the topics at ${connection.brokers.join(',')}`);
+      const hasResponded = code === 'log_rejected' || (error instanceof WireClientError && error.kind === 'too-large');
+      const advice = hasResponded ? '' : `. Name a broker or a client.properties: ${usage}`;
+      throw new FatalError(detail + advice, { cause: error });
+    });
+  const stop = async (): Promise<void> => {
+    await sql.stop();
+    await open.stop();
+    registry?.stop();
+    await kafka.stop();
+  };
+  return { ...parts, open, topics, sql, topicNames, stop };
+}
