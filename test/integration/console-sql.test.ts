@@ -229,7 +229,7 @@ describe(`the console's SQL page, on ${kafkaName}`, function () {
       [{ q: '"a\\nb"=1' }, 'the table has no column', false],
       [{ q: 'ship.boxes.kg>2' }, 'takes each dot in “ship.boxes.kg” as a step', true],
       [{ sort: '-ship.city' }, 'may come in another order', true],
-      [{ sort: 'tags' }, 'may come in another order', false],
+      [{ sort: 'ship.boxes.kg' }, 'may come in another order', false],
     ] as const) {
       const { keys, offers } = await translate('orders', view);
       const { sql, notes } = offers[0]!;
