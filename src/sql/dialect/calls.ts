@@ -87,7 +87,10 @@ export function callFunction(
     isAscii && textTypes.includes(value.type) ? ' collate "C"' : '',
   ];
   const slow = (values: readonly Value[]): Value => {
-    const parts = [`${identifier(schema)}.${identifier(name)}(`, ...separated(values.map(argument)), ')'];
+    const items = values.map(argument);
+    const parts = operator
+      ? [...items.slice(0, -1).flat(), ` operator(pg_catalog.${operator}) `, ...items.at(-1)!]
+      : [`${identifier(schema)}.${identifier(name)}(`, ...separated(items), ')'];
     if (!set) return remote(session, type, parts, volatility === 'v');
     if (set.declared.length > 0) {
       const columns = set.declared.map((field) => `${identifier(field.name)} ${field.sql}`);

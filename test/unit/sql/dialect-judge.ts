@@ -43,8 +43,8 @@ const customers: Columns = {
   credit: ['numeric(6,3)', '0.001', '2.675', '100.000', '-1.500'],
 };
 
-/** These values are at the edges of their types. */
-export const edges: Columns = {
+/** These values are at the edges of their types. Each type has a table such as `int4s`, with the columns `id` and `v`. */
+const edges: Columns = {
   bool: ['boolean', 'true', 'false'],
   int4: ['integer', 0, 1, -1, 2, 7, -7, 2147483647, -2147483648],
   int8: ['bigint', 0, -1, 3, 300, '9007199254740993', '9223372036854775807', '-9223372036854775808'],
@@ -147,7 +147,9 @@ export class Judge {
     this.dialect = await Dialect.start(this.postgres, this.#instance);
     await this.#add('orders', orders, 12);
     await this.#add('customers', customers, 4);
-    for (const [name, column] of Object.entries(edges)) await this.#add(`${name}s`, { v: column }, column.length);
+    for (const [name, column] of Object.entries(edges)) {
+      await this.#add(`${name}s`, { id: ['integer', ...column.keys()], v: column }, column.length);
+    }
   }
 
   close(): void {

@@ -4,11 +4,11 @@ const lines = (text: string) => text.trim().split('\n');
 export const statements: Readonly<Record<string, readonly string[]>> = {
   'the texts of all types': lines(String.raw`
 select * from orders order by id
-select v, v::text, array[v], row(v, 1) from float8s order by v
+select v, v::text, array[v], row(v, 1) from float8s order by id
 select v, array[v, null], row(v), to_json(v) from texts order by v desc
 select v, to_json(v), v - interval '3000 years' from timestamps order by v
-select v, v::text, to_json(v) from timestamptzs order by v
-select v, to_json(v), v::text from dates order by v
+select v, v::text, to_json(v) from timestamptzs order by 1
+select v, to_json(v), v::text from dates order by 1
 select b.v, array[b.v], length(b.v), t.v, u.v from byteas b, times t, uuids u order by u.v, b.v, t.v
 select at - '2024-05-01', count * interval '1 mon -1 day 1.5 sec', justify_days(id * interval '100 days'), weight::real from orders
 select from customers
@@ -85,7 +85,7 @@ select id / count from orders
 select weight / count from orders
 select v + v from int4s`),
   expressions: lines(String.raw`
-select case when count <> 0 then 10 / count end, case when id < 0 then 'x'::text::int end, case customer when 1 then 'a' when 2 then note end, coalesce(id, 1 / (id - id)) from orders
+select case when count <> 0 then 10 / count end, case when id < 0 then (note || 'x')::int end, case customer when 1 then 'a' when 2 then note end, coalesce(id, 1 / (id - id)) from orders
 select case when note ~ '^\d+$' then note::int end, paid is not true, customer is distinct from count, not paid or count > 0 from orders
 select id from orders where note ~ '^\d+$' and note::int > 5
 select note::int from orders

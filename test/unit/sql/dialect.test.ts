@@ -1,0 +1,91 @@
+import { expect } from 'chai';
+import { natives } from '../../../src/sql/dialect/natives.ts';
+import type { SqlError } from '../../../src/sql/sql-error.ts';
+import type { Statement } from '../../../src/sql/statement.ts';
+import { until } from '../../support/until.ts';
+import { Judge } from './dialect-judge.ts';
+import { nativeDifferences } from './dialect-natives.ts';
+import { refusals, statements } from './dialect-statements.ts';
+
+describe('the dialect of SQL', () => {
+  const judge = new Judge();
+  before(() => judge.start());
+  after(() => judge.close());
+
+  async function expectEqual(list: readonly Statement[]): Promise<void> {
+    const differences: (string | undefined)[] = [];
+    for (const statement of list) differences.push(await judge.difference(statement));
+    expect(differences.filter(Boolean).join('\n')).to.equal('');
+  }
+
+  const faultOf = async (statement: Statement) => ((await judge.actual(statement)) as SqlError).fault;
+
+  for (const [subject, texts] of Object.entries(statements)) {
+    it(`gives PostgreSQL's results for ${subject}`, () => expectEqual(texts.map((text) => ({ text }))));
+  }
+
+  it("computes and prints times in the session's zone, whether or not DuckDB knows it", async () => {
+    const text = `select at, at::date, date_trunc('day', at), date_trunc('hour', at), at + interval '1 day', at > day,
+      extract(hour from at), to_char(at, 'YYYY-MM-DD HH24:MI'), at at time zone 'Asia/Tokyo' from orders`;
+    await expectEqual(['europe/madrid', 'America/St_Johns', '<+03>-3'].map((timezone) => ({ text, settings: { timezone } })));
+  });
+
+  it('takes parameters as texts and as bytes, and remembers none of them', async () => {
+    const text = 'select id, $2::text, $3::int + 1 from orders where customer = any ($1) order by id limit $3';
+    await expectEqual([
+      { text, parameters: ['{1,2}', "'); drop table copy_orders; --", '2'] },
+      { text, parameters: ['{3}', null, Uint8Array.of(0, 0, 0, 5)] },
+      { text, parameters: ['{3}', null, 'x'] },
+      { text, parameters: [] },
+    ]);
+  });
+
+  it('analyses a repeated statement once, and reads the clock each time', async () => {
+    const { postgres } = judge;
+    const analyse = postgres.analyse.bind(postgres);
+    let count = 0;
+    postgres.analyse = (statement) => {
+      count += 1;
+      return analyse(statement);
+    };
+    const timeOf = async (clock: string) => `${await judge.actual({ text: `select ${clock} from orders limit 1` })}`;
+    const first = await timeOf('now()');
+    await until(async () => (await timeOf('now()')) > first);
+    expect(count).to.equal(1);
+    const literal = await timeOf(`timestamptz 'now'`);
+    await until(async () => (await timeOf(`timestamptz 'now'`)) > literal);
+  });
+
+  it('refuses what it cannot translate, and says what to do', async () => {
+    for (const [text, words] of refusals) {
+      const fault = await faultOf({ text });
+      expect(fault?.message, text).to.include(words);
+      expect(fault.state, text).to.equal('0A000');
+      expect(fault.hint, text).to.be.a('string');
+    }
+    const settings = { datestyle: 'German' };
+    expect(await faultOf({ text: 'select day from orders', settings })).to.include({ hint: 'Run RESET datestyle.' });
+  });
+
+  it('counts the position of a refusal in characters', async () => {
+    expect(await faultOf({ text: `select 'é👍', ctid from orders` })).to.include({ position: 14 });
+  });
+
+  it("keeps PostgreSQL's message for an error of the fallback", async () => {
+    const fault = await faultOf({ text: 'select note::uuid from orders where id = 1' });
+    expect(fault).to.deep.equal({ state: '22P02', message: 'invalid input syntax for type uuid: "a b"' });
+  });
+
+  it('[nightly] fails, and does not end early, if a row fails after many have been read', async () => {
+    const text = `select 1 / (i * 1000 + j - 2900000), repeat('x', 20) from generate_series(1, 3000) i, lateral generate_series(1, 1000 + i * 0) j`;
+    expect(await faultOf({ text })).to.include({ state: '22012' });
+  });
+
+  describe('[nightly] each native', () => {
+    for (const signature of natives.keys()) {
+      it(`gives PostgreSQL's results for ${signature}`, async () => {
+        expect((await nativeDifferences(judge, signature)).join('\n')).to.equal('');
+      });
+    }
+  });
+});
