@@ -61,8 +61,8 @@ export class Copies {
     return this.#with(name, ask, signal, async (copy): Promise<Opening | undefined> => {
       const relation = 'found';
       const moment = await copy.find(key, ask, connection, relation);
-      const { shape, notices } = copy;
-      return moment && { tables: [{ ...shape, relation }], positions: { [name]: moment.positions }, notices };
+      const { shape, storedNames, notices } = copy;
+      return moment && { tables: [{ ...shape, relation, storedNames }], positions: { [name]: moment.positions }, notices };
     });
   }
 
@@ -105,7 +105,10 @@ export class Copies {
       // A transaction takes its snapshot only when it first uses the database.
       await connection.run('begin; select txid_current()');
       return {
-        tables: names.map((name) => ({ ...this.#copy(name).shape, relation: this.#copy(name).relation! })),
+        tables: names.map((name) => {
+              const { shape, relation, storedNames } = this.#copy(name);
+              return { ...shape, relation: relation!, storedNames };
+            }),
         positions: Object.fromEntries(copies.map(({ name, moment }) => [name, moment!.positions])),
         notices: copies.flatMap(({ notices }) => notices),
       };

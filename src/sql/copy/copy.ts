@@ -50,6 +50,10 @@ export class Copy {
     return { name: this.name, columns: this.#reader.columns.map(({ name, type }) => ({ name, type })) };
   }
 
+  get storedNames(): string[] {
+    return this.#reader.columns.map(({ storedName }) => storedName);
+  }
+
   /** Returns undefined if the copy has no rows. */
   get relation(): string | undefined {
     return this.#stored?.relation;
@@ -141,7 +145,7 @@ export class Copy {
       literalsSql(cells.take(rows.length || 1), cellType),
     );
     for (const restore of restorers) restore();
-    const selects = values[0]!.map((_, row) => `select ${values.map((all, i) => `${all[row]} c${i + 1}`)}`);
+    const selects = values[0]!.map((_, row) => `select ${values.map((all, i) => `${all[row]} ${columns[i]!.storedName}`)}`);
     const sql = `${selects.join(' union all ')}${rows.length === 0 ? ' where false' : ''}`;
     await connection.run(`create or replace temp view ${relation} as ${sql}`);
     return found.moment;

@@ -20,10 +20,11 @@ export interface TableShape {
   readonly columns: readonly { readonly name: string; readonly type: ColumnType }[];
 }
 
-/** A table with rows in DuckDB. Its columns there are `c1`, `c2` and so on, in the order of `columns`. */
+/** A table with rows in DuckDB. Its names there need no quotes. */
 export interface CopiedTable extends TableShape {
-  /** The name of the table in DuckDB. It needs no quotes. */
   readonly relation: string;
+  /** The names of `columns` in DuckDB. */
+  readonly storedNames: readonly string[];
 }
 
 /** Returns the type in which DuckDB holds a column. JSON is held as its text. */

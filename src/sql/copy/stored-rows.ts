@@ -23,9 +23,7 @@ type Write = readonly [sql: string, purpose?: 'delete' | 'insert', parameters?: 
 
 /** Keeps the rows of one table in DuckDB. Changes wait until `flush`. */
 export class StoredRows {
-  /** Names a view with the columns `c1`, `c2` and so on. */
   readonly relation = `copy${++relationCount}`;
-  readonly #table = `${this.relation}_rows`;
   readonly #connection: Promise<DuckDBConnection>;
   /** The types that DuckDB has by the stored names, or will have after the writes that are under way. */
   #types: Map<string, ColumnType> | undefined;
@@ -97,7 +95,7 @@ export class StoredRows {
     await this.#writing.catch(() => {});
     const connection = await this.#connection;
     try {
-      await connection.run(`drop view if exists ${this.relation}; drop table if exists ${this.#table}`);
+      await connection.run(`drop table if exists ${this.relation}`);
     } finally {
       connection.closeSync();
     }
@@ -122,7 +120,7 @@ export class StoredRows {
   }
 
   #statements(columns: readonly ReadColumn[]): Write[] {
-    const table = this.#table;
+    const table = this.relation;
     const [added, removed] = [this.#addedIds, this.#removedIds];
     const statements = this.#reshaping(columns).map((sql): Write => [sql]);
     if (removed.length > 0) {
@@ -152,14 +150,13 @@ export class StoredRows {
 
   /** Returns the statements that give the table these columns. A column changes its type only if it is a number or all NULL. */
   #reshaping(columns: readonly ReadColumn[]): string[] {
-    const table = this.#table;
+    const table = this.relation;
     const types = this.#types;
     const definition = ({ storedName, type }: ReadColumn): string => `${storedName} ${storedType(type)}`;
     const changed = columns.filter(({ storedName, type }) => types?.get(storedName) !== type);
     if (changed.length === 0) return [];
     this.#types = new Map(columns.map(({ storedName, type }) => [storedName, type]));
-    const view = `create or replace view ${this.relation} as select ${columns.map(({ storedName }, i) => `${storedName} c${i + 1}`)} from ${table}`;
-    if (types === undefined) return [`create table ${table} (id integer, ${columns.map(definition)})`, view];
+    if (types === undefined) return [`create table ${table} (id integer, ${columns.map(definition)})`];
     const alter = (column: ReadColumn): string => {
       const { storedName: name, type } = column;
       const before = types.get(name);
@@ -168,7 +165,7 @@ export class StoredRows {
       const value = !isExact(before) ? 'null' : isExact(type) ? name : `${name}::text`;
       return `alter table ${table} alter ${name} type ${storedType(type)} using (${value})::${storedType(type)}`;
     };
-    return [...changed.map(alter), view];
+    return changed.map(alter);
   }
 }
 

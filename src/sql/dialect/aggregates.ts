@@ -1,6 +1,6 @@
 import { flatten, remote } from './fallback.ts';
 import { equalityKey, oneOf, sortKey } from './keys.ts';
-import { arithmetic, asNumeric, decimal, multiplied } from './numerics.ts';
+import { arithmetic, asNumeric, decimal, multiplied, typed } from './numerics.ts';
 import { orderBy, type Sort } from './scope.ts';
 import { constant, numericText, spelled } from './texts.ts';
 import {
@@ -53,24 +53,25 @@ const count: Aggregate = (call, value?: Value) => {
 
 /** DuckDB adds the numerics that fit a DECIMAL, and PostgreSQL adds the others to that. */
 function sumOfTexts(call: Aggregation, { sql }: Value): Value {
-  const usual = (body: (text: string) => string, otherwise = 'null') =>
+  const usual = (body: (text: string) => string, not = '') =>
     bindSql(
       sql,
       (text) =>
-        `case when regexp_full_match(${text}, '-?\\d{1,11}(\\.\\d{1,20})?') then ${body(text)} else ${otherwise} end`,
+        `case when ${not} regexp_full_match(${text}, '-?\\d{1,11}(\\.\\d{1,20})?') then ${body(text)} end`,
     );
   const total = call.apply(`sum(${usual((text) => `${text}::decimal(38,20)`)})`);
   const scale = call.apply(`max(${usual((text) => `length(split_part(${text}, '.', 2))`)})`);
-  const others = call.apply(`list(${sql})`, `${sql} is not null and ${usual(() => 'false', 'true')}`);
+  const others = call.apply(`string_agg(${usual((text) => text, 'not')}, ',')`);
   const text = `rtrim(left(${total}::varchar, length(${total}::varchar) - 20 + ${scale}), '.')`;
-  const all = { type: '_numeric', sql: `list_append(${others}, ${text})` };
-  const slow = remote(call.session, 'numeric', ['(select sum(item) from unnest(', all, ') item)']);
+  const all = { type: 'text', sql: `('{' || concat_ws(',', ${others}, ${text}) || '}')` };
+  const slow = remote(call.session, 'numeric', ['(select sum(item) from unnest(', all, '::numeric[]) item)']);
   return { type: 'numeric', sql: `(case when ${others} is null then ${text} else ${slow.sql} end)` };
 }
 
 function exactSum(call: Aggregation, value: Value): Value | undefined {
   if (value.type === 'numeric' && !value.digits) return call.isDistinct ? undefined : sumOfTexts(call, value);
-  return decimal(call.apply(`sum(${distinct(call)}${value.sql})`), 38, value.digits?.scale ?? 0);
+  const sql = call.apply(`sum(${distinct(call)}${value.sql})`);
+  return value.digits ? typed(sql, 38, value.digits.scale) : decimal(sql, 38, 0);
 }
 
 const sum: Aggregate = (call, value) =>
@@ -79,8 +80,7 @@ const sum: Aggregate = (call, value) =>
 const average: Aggregate = (call, value) => {
   if (!isExact(value)) return plain('avg', ['float8'])(call, value);
   const total = exactSum(call, value);
-  const quotient = total && arithmetic(call.session, '/', total, decimal(count(call, value) as string, 19, 0));
-  return quotient && at(quotient, quotient.sql);
+  return total && arithmetic(call.session, '/', total, { type: 'numeric', sql: `${count(call, value)}::varchar` });
 };
 
 function extreme(name: string): Aggregate {

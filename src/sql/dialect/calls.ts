@@ -19,6 +19,8 @@ import {
 export const asciiCollations: readonly number[] = [950, 951];
 
 function nativeOr(signature: string, call: Call): Value {
+  // DuckDB may forget the type of an expression that it folds to null.
+  if (call.args.some((arg) => arg.constant === null)) return call.slow(call.args);
   const result = natives.get(signature)?.(call, ...call.args.map((arg) => arg.sql)) ?? call.slow(call.args);
   return typeof result === 'string' ? { type: call.type, sql: `(${result})` } : result;
 }

@@ -25,13 +25,14 @@ export const duckSettings: Readonly<Record<string, string>> = { TimeZone: 'UTC',
 
 interface Analysed extends Description, Remembered {
   readonly tree: Node;
-  readonly size: number;
+  /** The characters of the tree, or of DuckDB's statement if that is longer. */
+  size: number;
   /** DuckDB's statement and the relations that it reads, if it is the same for each run. */
   kept?: { readonly sql: string; readonly relations: string };
 }
 
 /** The remembered trees may have this many characters together. */
-const treeCharactersMax = 4_000_000;
+const treeCharactersMax = 2_000_000;
 /** PostgreSQL reads these words in a literal as times while it analyses the statement. */
 const relativeTimes = /\b(now(?!\s*\()|today|tomorrow|yesterday)\b/i;
 /** Values pass between PostgreSQL and DuckDB as texts, which other values of these settings would change. */
@@ -53,7 +54,9 @@ export class Dialect {
   static async start(postgres: Postgres, instance: DuckDBInstance): Promise<Dialect> {
     const connection = await instance.connect();
     for (const scalar of fallbackFunctions(postgres)) connection.registerScalarFunction(scalar);
-    const zones = await connection.runAndReadAll(`select name from pg_timezone_names() where contains(name, '/')`);
+    // PostgreSQL has other rules for Havana than DuckDB. A test compares all zones.
+    const names = `select name from pg_timezone_names() where contains(name, '/') and name <> 'America/Havana'`;
+    const zones = await connection.runAndReadAll(names);
     connection.closeSync();
     return new Dialect(postgres, new Map(zones.getRows().map(([name]) => [`${name}`.toLowerCase(), `${name}`])));
   }
@@ -69,8 +72,9 @@ export class Dialect {
     const fail = (error: unknown): never => {
       throw sqlErrorOf(error);
     };
-    const { sql, columns } = this.translate(statement, tables);
-    const result = await connection.stream(sql).catch(fail);
+    const { sql, columns } = await (async () => this.translate(statement, tables))().catch(fail);
+    // DuckDB would plan the statement when it is prepared and again when it runs. As a parameter it is planned once.
+ const result = await connection.stream('from query($1)', [sql]).catch(fail);
     return {
       columns,
       async next() {
@@ -86,18 +90,14 @@ export class Dialect {
     const session = this.#session(statement.settings ?? {});
     const analysed = this.#analyse(statement, tables);
     const parameters = this.#parameters(statement, analysed);
-    const relations = tables.map((table) => table.relation).join();
+    const relations = tables.map((table) => [table.relation, table.storedNames]).join();
     if (analysed.kept?.relations === relations) return { sql: analysed.kept.sql, columns: analysed.columns };
-    const translation = new Translation(this.#postgres, this.#definitions, {
-      session,
-      remembered: analysed,
-      tables,
-      parameters,
-    });
+    const translation = new Translation(this.#postgres, this.#definitions, { session, tree: analysed.tree, remembered: analysed, tables, parameters });
     try {
       const source = translate(translation, analysed.tree);
       const texts = source.columns.map((value) => printed(session, value));
       const sql = `select to_json([${texts.join(', ')}])::varchar from ${source.sql}`;
+      analysed.size = Math.max(analysed.size, sql.length);
       if (!translation.varies) analysed.kept = { sql, relations };
       return { sql, columns: analysed.columns };
     } catch (error) {

@@ -185,9 +185,22 @@ const rowComparison: Translator = (scope, node) => {
   );
 };
 
+function hasVolatile({ sql }: Value): boolean {
+  return /random\(|volatile\(/.test(sql);
+}
+
+const coalesce: Translator = (scope, node) => {
+  const args = expressions(scope, node);
+  // DuckDB computes a repeated part of a statement for all rows, where it may fail, unless it stands in a CASE.
+  const needsCase = !args.slice(1).every(isSimple) && !hasVolatile(args[0]!);
+  return oneOf(args, ([first, ...rest]) =>
+    needsCase ? `(case when ${first} is null then coalesce(${rest.join(', ')}) else ${first} end)` : `coalesce(${[first, ...rest].join(', ')})`,
+  );
+};
+
 const caseExpression: Translator = (scope, node) => {
   const subject = node.has('arg') ? expression(scope, node.child('arg')) : undefined;
-  const isVolatile = subject && /random\(|volatile\(/.test(subject.sql);
+  const isVolatile = subject && hasVolatile(subject);
   const testValue = isVolatile ? at(subject, freshName('v')) : subject;
   const branches = node.list('args');
   const tests = within(scope, { testValue }, () =>
@@ -237,11 +250,12 @@ const subLinkKinds = ['exists', 'all', 'any', 'row', 'scalar', 'several', 'array
 
 const subLink: Translator = (scope, node) => {
   const { translation } = scope;
-  const { sql: from, columns, order } = scope.subquery(node.child('subselect'));
   const kind = subLinkKinds[node.number('subLinkType')];
-  if (kind === 'exists') return condition(`exists (select 1 from ${from})`);
+  const { sql: from, columns, order, bare } = scope.subquery(node.child('subselect'), kind === 'exists');
+  const select = (sql: string) => (sql === columns[0]?.sql && bare) || `(select ${sql} from ${from})`;
+  if (kind === 'exists') return condition(`exists ${bare ?? select('1')}`);
   const first = columns[0]!;
-  if (kind === 'scalar') return oneOf([first], ([sql]) => `(select ${sql} from ${from})`);
+  if (kind === 'scalar') return oneOf([first], ([sql]) => select(sql!));
   if (kind === 'array') {
     if (elementType(first.type)) throw unsupported('An array of arrays', 'Use json_agg instead.');
     const sql = `(select coalesce(list(${spelled(first).sql}${orderBy(order)}), []) from ${from})`;
@@ -255,7 +269,7 @@ const subLink: Translator = (scope, node) => {
       comparisonKeys(translation, test.number('opno'), expressions(scope, test));
     if (keys)
       return condition(
-        `${keys[0]} ${translation.definitions.operator(test.number('opno')).name} ${kind} (select ${keys[1]} from ${from})`,
+        `${keys[0]} ${translation.definitions.operator(test.number('opno')).name} ${kind} ${select(keys[1]!)}`,
       );
     const { sql } = expression(scope, test);
     if (kind === 'row') return condition(`select ${sql} from ${from}`);
@@ -349,7 +363,7 @@ const translators: Readonly<Record<string, Translator>> = {
   PARAM: (scope, node) => scope.testColumns![node.number('paramid') - 1]!,
   OPEXPR: (scope, node) => operate(scope.translation, node.number('opno'), expressions(scope, node), node),
   COERCEVIAIO: (scope, node, type) => cast(scope.translation.session, expression(scope, node.child('arg')), type, true),
-  COALESCEEXPR: (scope, node) => oneOf(expressions(scope, node), (sqls) => `coalesce(${sqls.join(', ')})`),
+  COALESCEEXPR: coalesce,
   ROWEXPR: (scope, node) => row(expressions(scope, node), node.names('colnames')),
   BOOLEANTEST: (scope, node) =>
     condition(`${expression(scope, node.child('arg')).sql} is ${booleanTests[node.number('booltesttype')]}`),

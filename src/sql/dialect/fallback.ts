@@ -64,7 +64,7 @@ export function flatten(parts: readonly Part[], prefix: string): Flattened {
 }
 
 function taskCall(task: Task, inputs: string, isVolatile = false): string {
-  return `${isVolatile ? 'postgres_volatile' : 'postgres'}(${quoted(JSON.stringify(task))}, to_json(${inputs})::varchar)`;
+  return `${isVolatile ? 'postgres_volatile' : 'postgres'}(${quoted(JSON.stringify(task))}, to_json(${inputs}))`;
 }
 
 /** Returns the SQL for PostgreSQL's text of an expression, as `fromText` reads it for the type. */

@@ -123,11 +123,13 @@ function like(not: string, ignoresCase: boolean): Native {
   };
 }
 
-const substring: Native = (call) =>
-  guarded(call, (text, start, count) => [
+const substring: Native = (call, ...args) => {
+  if (call.args.slice(1).every((arg) => Number(arg.constant) > 0)) return `substring(${args.join(', ')})`;
+  return guarded(call, (text, start, count) => [
     count ? `${start} > 0 and ${count} >= 0` : `${start} > 0`,
     `substring(${text}, ${start}${count ? `, ${count}` : ''})`,
   ]);
+};
 
 const texts: Entry[] = [
   ['~~(text,text)', like('', false)],

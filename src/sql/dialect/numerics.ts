@@ -5,9 +5,13 @@ import { at, bind, bindSql, type Digits, type Session, type Value } from './valu
 
 const integerDigits: Readonly<Record<string, number>> = { int2: 5, int4: 10, int8: 19 };
 
+/** Describes SQL to which DuckDB itself gives a DECIMAL with these digits. */
+export function typed(sql: string, precision: number, scale: number): Value {
+  return { type: 'numeric', sql, digits: { precision: Math.min(precision, 38), scale } };
+}
+
 export function decimal(sql: string, precision: number, scale: number): Value {
-  const digits = { precision: Math.max(1, Math.min(precision, 38)), scale };
-  return { type: 'numeric', sql: `${sql}::${decimalType(digits)}`, digits };
+  return typed(`${sql}::${decimalType({ precision: Math.min(precision, 38), scale })}`, precision, scale);
 }
 
 /** Turns an integer into a numeric. A numeric stays as it is. */
@@ -23,7 +27,8 @@ export function commonDigits(values: readonly Value[]): Digits {
   return { precision: Math.min(38, most((digits) => digits.precision - digits.scale) + scale), scale };
 }
 
-export function widened({ sql, digits }: Value, to: Digits): string {
+export function widened({ sql, digits, constant }: Value, to: Digits): string {
+  if (constant) return `'${constant}'::${decimalType(to)}`;
   return digits!.precision === to.precision && digits!.scale === to.scale ? sql : `${sql}::${decimalType(to)}`;
 }
 
@@ -40,16 +45,16 @@ export function arithmetic(session: Session, operator: Operator, a: Value, b: Va
 
 function added(operator: Operator, a: Value, b: Value): Value {
   const digits = commonDigits([a, b]);
-  return decimal(`(${widened(a, digits)} ${operator} ${widened(b, digits)})`, digits.precision + 1, digits.scale);
+  return typed(`(${widened(a, digits)} ${operator} ${widened(b, digits)})`, digits.precision + 1, digits.scale);
 }
 
 export function multiplied(a: Value, b: Value): Value | undefined {
-  const precision = a.digits!.precision + b.digits!.precision;
-  const scale = a.digits!.scale + b.digits!.scale;
+  const [left, right] = [a.digits!, b.digits!];
+  const scale = left.scale + right.scale;
   if (scale > scaleMax) return undefined;
   // DuckDB multiplies two short DECIMALs in 18 digits, even if the product needs more.
-  const left = precision > 18 ? widened(a, { ...a.digits!, precision: Math.max(19, a.digits!.precision) }) : a.sql;
-  return decimal(`(${left} * ${b.sql})`, precision, scale);
+  const precision = left.precision + right.precision > 18 ? Math.max(19, left.precision) : left.precision;
+  return typed(`(${widened(a, { ...left, precision })} * ${b.sql})`, precision + right.precision, scale);
 }
 
 /** Returns the exact reciprocal of a constant such as 100.0 or 8, or undefined if it has none with few digits. */
@@ -73,7 +78,7 @@ export function cut(value: Value, scale: number, beyond = (text: string): string
     });
   const [dividend, divisor] = value.quotient ?? [];
   const shifted = dividend && scale <= 9 && multiplied(dividend, constant('numeric', `${10 ** scale}`));
-  if (!shifted) return decimal(ofText(value.sql), 38, scale + 1);
+  if (!shifted) return typed(ofText(value.sql), 38, scale + 1);
   const digits = commonDigits([shifted, divisor!]);
   const sql = bind([shifted, divisor!], (a, b) => {
     const exact = bindSql(`(${widened(a, digits)} % ${widened(b, digits)})`, (rest) => {
@@ -84,7 +89,7 @@ export function cut(value: Value, scale: number, beyond = (text: string): string
     const isSmall = `abs(${a.sql}::double) < 1e13 * abs(${b.sql}::double)`;
     return `case when ${isSmall} then ${exact}::${type} end`;
   });
-  return decimal(`coalesce(${sql}, ${ofText(value.sql)})`, 38, scale + 1);
+  return typed(`coalesce(${sql}, ${ofText(value.sql)})`, 38, scale + 1);
 }
 
 /** Makes a native of round, trunc, floor or ceil, whose second argument is the number of places. */

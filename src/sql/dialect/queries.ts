@@ -7,7 +7,7 @@ import { levelsUp, orderBy, type Scope, type Sort, type Source, sortOf, targetIn
 import { spelled } from './texts.ts';
 import type { Translation } from './translation.ts';
 import type { Node } from './tree.ts';
-import { at, elementAt, freshName, typeName, type Value } from './value.ts';
+import { at, duckType, elementAt, freshName, integerTypes, typeName, type Value } from './value.ts';
 
 /** These fields of queries, of their range tables and of WITH change the meaning, and have no translation. */
 const refusedFields: Readonly<Record<string, string>> = {
@@ -31,9 +31,12 @@ function check(node: Node): Node {
 }
 
 /** A query that has no alias yet. Its columns are bare names. */
-type Relation = Source;
+interface Relation extends Source {
+  /** It is true if the query has exactly one column in DuckDB. */
+  readonly isScalar?: boolean;
+}
 
-function aliased({ sql, columns, order, presence }: Relation): Source {
+function aliased({ sql, columns, order, presence, isScalar }: Relation): Source {
   const alias = freshName('t');
   const qualified = (value: Value) => ({
     ...at(value, `${alias}.${value.sql}`),
@@ -44,11 +47,12 @@ function aliased({ sql, columns, order, presence }: Relation): Source {
     columns: columns.map(qualified),
     order: order.map((sort) => ({ ...sort, value: qualified(sort.value) })),
     presence: presence && `${alias}.${presence}`,
+    bare: isScalar ? sql : undefined,
   };
 }
 
 /** Makes a query of the values. `wrap` puts the other clauses around the list of columns. DuckDB drops the unused ones. */
-function select(values: readonly Value[], order: readonly Sort[], wrap: (list: string) => string): Relation {
+function select({ translation }: Scope, values: readonly Value[], order: readonly Sort[], wrap: (list: string) => string): Relation {
   const items: string[] = [];
   const named = (sql: string) => {
     const name = freshName('c');
@@ -63,8 +67,9 @@ function select(values: readonly Value[], order: readonly Sort[], wrap: (list: s
     value: columns[values.indexOf(value)] ?? at(value, named(value.sql)),
     direction,
   }));
-  const presence = named('true');
-  return { sql: `(${wrap(items.join(', '))})`, columns, order: sorts, presence };
+  const presence = translation.hasWholeRow || items.length === 0 ? named('true') : undefined;
+ const sql = `(${wrap(items.join(', '))})`;
+  return { sql, columns, order: sorts, presence, isScalar: items.length === 1 };
 }
 
 /** Gives the values of each column the same form. */
@@ -91,6 +96,9 @@ function setOperation(scope: Scope, node: Node, isRecursive = false): Relation {
     (isRecursive ? spelled : (same: Value) => same)(cast(session, value, types[index]!));
   const rows = unifiedRows(sides.map(({ columns }) => columns.map(converted)));
   const operator = `${setOperators[node.number('op')]}${node.has('all') ? ' all' : ''}`;
+  if (operator !== 'union all' && types.includes('bpchar')) {
+    throw unsupported(`${operator.toUpperCase()} of the type character`, 'Cast the column to text.');
+  }
   const selects = sides.map(({ sql }, side) => {
     const items = rows[side]!.map(
       (value, index) => `${operator === 'union all' ? value.sql : requiredKey(value, equalityKey)} as c${index + 1}`,
@@ -120,14 +128,24 @@ function functionScan(scope: Scope, entry: Node): Relation {
     { type: 'int8', sql: `unnest(generate_series(1, ${count}))` },
   ];
   const from = `(select ${lists.map(({ sql, name }) => `${sql} as ${name}`).join(', ')})`;
-  const { sql, columns } = aliased(select(elements, [], (list) => `select ${list} from ${from}`));
+  const { sql, columns } = aliased(select(scope, elements, [], (list) => `select ${list} from ${from}`));
   const number = columns.at(-1)!;
   const values = columns.slice(0, -1).flatMap((value) => (value.type === 'record' && value.fields) || value);
-  return select([...values, number], [{ value: number, direction: 'asc' }], (list) => `select ${list} from ${sql}`);
+  return select(scope, [...values, number], [{ value: number, direction: 'asc' }], (list) => `select ${list} from ${sql}`);
 }
 
-function hasWholeRow(node: Node): boolean {
-  return node.kind === 'VAR' ? !node.has('varattno') : node.children().some(hasWholeRow);
+/** Returns undefined unless the item is a series of integers with constant bounds, which DuckDB streams and can estimate. */
+function seriesScan(scope: Scope, entry: Node): Relation | undefined {
+  const { translation } = scope;
+  const [call, ...others] = entry.list('functions').map((item) => item.child('funcexpr')) as [Node, ...Node[]];
+  if (others.length > 0 || entry.has('funcordinality') || !call.has('funcretset')) return undefined;
+  const type = translation.typeOf(call);
+  const isSeries = translation.callable(call.number('funcid')).name === 'generate_series';
+  const args = call.list('args').map((arg) => translation.fold(arg)?.constant);
+  if (!isSeries || !integerTypes.includes(type) || !args.every(Boolean) || args[2] === '0') return undefined;
+  const value = { type, sql: `generate_series::${duckType(type)}` };
+  const direction = args[2]?.startsWith('-') ? 'desc' : 'asc';
+  return select(scope, [value], [{ value, direction }], (list) => `select ${list} from generate_series(${args})`);
 }
 
 function entrySource(scope: Scope, entry: Node): Source {
@@ -135,15 +153,15 @@ function entrySource(scope: Scope, entry: Node): Source {
   switch (entryKinds[check(entry).number('rtekind')]) {
     case 'table': {
       const table = translation.table(entry.number('relid'));
-      const columns = table.columns.map(({ type }) => columnOf(type));
-      const presence = hasWholeRow(scope.query) ? 'present' : undefined;
+      const columns = table.columns.map(({ type }, index) => columnOf(type, table.storedNames[index]!));
+      const presence = translation.hasWholeRow ? 'present' : undefined;
       const sql = presence ? `(select *, true as ${presence} from ${table.relation})` : table.relation;
-      return aliased({ sql, columns: numbered(columns), order: [], presence });
+      return aliased({ sql, columns, order: [], presence });
     }
     case 'subquery':
       return scope.subquery(entry.child('subquery'));
     case 'function':
-      return aliased(functionScan(scope, entry));
+      return aliased(seriesScan(scope, entry) ?? functionScan(scope, entry));
     case 'common table':
       return levelsUp(scope, entry.number('ctelevelsup')).commonTables.get(entry.name('ctename'))!();
     case 'values': {
@@ -172,10 +190,10 @@ const columnTypes: Readonly<Record<string, string>> = {
   'double precision': 'float8',
 };
 
-function columnOf(type: string): Value {
+function columnOf(type: string, sql: string): Value {
   const [, precision, scale] = /^numeric\((\d+),(\d+)\)$/.exec(type) ?? [];
-  if (precision) return { type: 'numeric', sql: '', digits: { precision: Number(precision), scale: Number(scale) } };
-  return { type: columnTypes[type] ?? type, sql: '' };
+  if (precision) return { type: 'numeric', sql, digits: { precision: Number(precision), scale: Number(scale) } };
+  return { type: columnTypes[type] ?? type, sql };
 }
 
 function fromItem(scope: Scope, node: Node): string {
@@ -217,7 +235,7 @@ function commonTables(scope: Scope): string {
 }
 
 function scopeOf(translation: Translation, query: Node, parent: Scope | undefined): Scope {
-  const subquery = (node: Node) => aliased(relation(translation, node, scope));
+  const subquery = (node: Node, isExists?: boolean) => aliased(relation(translation, node, scope, isExists));
   const scope: Scope = {
     translation,
     query: check(query),
@@ -254,14 +272,13 @@ function arranged(scope: Scope, rows: Relation): Relation {
   if (hasTies && distinct) throw unsupported('WITH TIES together with DISTINCT', 'Put the DISTINCT into a subquery.');
   const ties = hasTies ? ` qualify ${limit} > 0 and rank() over (${orderBy(order)}) <= ${limit} + ${offset ?? 0}` : '';
   const rest = `${ties}${orderBy(order)}${limit && !hasTies ? ` limit ${limit}` : ''}${offset ? ` offset ${offset}` : ''}`;
-  return select(
-    shown,
+  return select(scope, shown,
     order.length > 0 || distinct ? order : inputOrder,
     (list) => `select ${distinct}${list} from ${from}${rest}`,
   );
 }
 
-function relation(translation: Translation, query: Node, parent?: Scope): Relation {
+function relation(translation: Translation, query: Node, parent?: Scope, isExists = false): Relation {
   const scope = scopeOf(translation, query, parent);
   const prefix = commonTables(scope);
   const targets = query.list('targetList');
@@ -279,14 +296,14 @@ function relation(translation: Translation, query: Node, parent?: Scope): Relati
   const where = whereOf(joins, 'quals');
   const grouped =
     ['hasAggs', 'groupClause', 'groupingSets', 'havingQual'].some((field) => query.has(field)) && group(scope);
-  const values = targets.map((target) => expression(scope, target.child('expr')));
+  const isArranged = ['sortClause', 'distinctClause', 'limitCount', 'limitOffset'].some((field) => query.has(field));
+  const needsValues = !isExists || isArranged || query.has('hasTargetSRFs');
+  const values = needsValues ? targets.map((target) => expression(scope, target.child('expr'))) : [];
   const having = whereOf(query, 'havingQual');
-  const rows = select(
-    values,
+  const rows = select(scope, values,
     grouped ? [] : scope.order,
     (list) => `select ${list} from ${grouped ? grouped(from, where) + having : from + where}`,
   );
-  const isArranged = ['sortClause', 'distinctClause', 'limitCount', 'limitOffset'].some((field) => query.has(field));
   const result = isArranged
     ? arranged(scope, rows)
     : { ...rows, columns: rows.columns.filter((_, index) => !targets[index]!.has('resjunk')) };

@@ -17,6 +17,8 @@ export interface Source {
   readonly columns: readonly Value[];
   /** PostgreSQL gives the rows in this order, on which aggregates such as `json_agg` rely. */
   readonly order: readonly Sort[];
+  /** The query without its alias, if it has exactly one column. DuckDB plans faster with fewer levels. */
+  readonly bare?: string | undefined;
   /** The SQL for a column that is null only where an outer join has found no row. */
   readonly presence?: string | undefined;
 }
@@ -30,8 +32,8 @@ export interface Scope {
   readonly sources: Map<number, Source>;
   /** Each function makes a new reference to a query of WITH. */
   readonly commonTables: Map<string, () => Source>;
-  /** Translates a subquery. */
-  subquery(query: Node): Source;
+  /** Translates a subquery. With `isExists`, its columns may be left out. */
+  subquery(query: Node, isExists?: boolean): Source;
   /** The order of the rows of FROM. */
   order: readonly Sort[];
   /** It is set while expressions above GROUP BY are translated. */

@@ -79,9 +79,8 @@ export function numericText({ sql, digits, spelling, constant }: Value): string 
   if (digits === undefined) return sql;
   if (typeof constant === 'string') return `${quoted(constant)}::varchar`;
   // DuckDB prints the zero before the point only if the type has room for it.
-  const precision = Math.max(digits.precision, digits.scale + 1);
-  if (precision > 38) return `regexp_replace(${sql}::varchar, '^(-?)\\.', '\\10.')`;
-  return spelling ?? `${sql}::${decimalType({ precision, scale: digits.scale })}::varchar`;
+  const text = `${sql}::varchar`;
+  return spelling ?? (digits.precision > digits.scale ? text : `regexp_replace(${text}, '^(-?)\\.', '\\10.')`);
 }
 
 /** Turns a DECIMAL into a numeric that is held as its text. Other values stay as they are. */
@@ -109,5 +108,6 @@ export function inputText(value: Value): string {
   if (value.type.endsWith('record')) throw unsupported('This use of an array of rows', 'Use json_agg() instead.');
   if (elementType(value.type)) return arrayText(value, inputText);
   if (value.type === 'bytea') return `('\\x' || lower(hex(${value.sql})))`;
-  return value.digits ? numericText(value) : `${value.sql}::varchar`;
+  if (value.type === 'numeric') return numericText(value);
+  return duckType(value.type) === 'varchar' ? value.sql : `${value.sql}::varchar`;
 }

@@ -26,10 +26,16 @@ const nowFunctions = /^(now|transaction_timestamp|statement_timestamp)$/;
 /** The tree names current_date, current_time, current_timestamp, localtime and localtimestamp by numbers below this. */
 const clockOperationsEnd = 9;
 
+function hasWholeRow(node: Node): boolean {
+  return node.kind === 'VAR' ? !node.has('varattno') : node.children().some(hasWholeRow);
+}
+
 /** Holds what one run of a statement knows, and asks PostgreSQL about the parts of its tree. */
 export class Translation {
   readonly session: Session;
   readonly definitions: Definitions;
+  /** Says whether the statement uses a whole row as a value. */
+  readonly hasWholeRow: boolean;
   readonly #postgres: Postgres;
   readonly #remembered: Remembered;
   readonly #tables: readonly CopiedTable[];
@@ -41,8 +47,7 @@ export class Translation {
     postgres: Postgres,
     definitions: Definitions,
     run: {
-      session: Session;
-      remembered: Remembered;
+      session: Session; tree: Node; remembered: Remembered;
       tables: readonly CopiedTable[];
       parameters: readonly (string | null)[];
     },
@@ -50,6 +55,7 @@ export class Translation {
     this.#postgres = postgres;
     this.definitions = definitions;
     this.session = run.session;
+    this.hasWholeRow = hasWholeRow(run.tree);
     this.#remembered = run.remembered;
     this.#tables = run.tables;
     this.#parameters = run.parameters;

@@ -217,6 +217,7 @@ export class Judge {
       insert into ${name} values ${values}; grant select on ${name} to reader`);
     await this.#connection.run(`create table ${relation} (${entries.map(([, [type]], index) => `c${index + 1} ${storedType(type)}`).join()});
       insert into ${relation} values ${values}`);
-    this.tables.push({ name, relation, columns: entries.map(([column, [type]]) => ({ name: column, type })) });
+    const storedNames = entries.map((_, index) => `c${index + 1}`);
+ this.tables.push({ name, relation, storedNames, columns: entries.map(([column, [type]]) => ({ name: column, type })) });
   }
 }

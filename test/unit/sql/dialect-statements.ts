@@ -89,11 +89,16 @@ select case when count <> 0 then 10 / count end, case when id < 0 then (note || 
 select case when note ~ '^\d+$' then note::int end, paid is not true, customer is distinct from count, not paid or count > 0 from orders
 select id from orders where note ~ '^\d+$' and note::int > 5
 select note::int from orders
+select count(*) from customers, generate_series(0, 30000) i where id = 1 and i % 999 <> 0 and 1000 / (i % 999) > 500
+select coalesce(id, 1 / (id - id)), coalesce(id + 1, 1 / (id - id)), string_agg('a', '' order by 'b'::text) from orders group by id
+select count(distinct span) from orders, unnest(array[interval '1 day -1 hour', '23 hours', '1 mon -1 day', '29 days', '-1 mon 31 days', '24 hours']) span
 select customer in (1, 2, null), price not in (2.67, 100), note like any (array['a%', '%s']), id = any (array[customer, count]), id > all ('{}'::int[]), id = any (null::int[]), customer in (count, 1) from orders
+select body #> '{tags,0}', body #>> '{in,s}', body::jsonb #>> '{in,n}', body::jsonb @? '$.n', 'x' = 'x' || note, ~ count from orders
 select format('%s-%L', id, note), concat(note, price, paid), initcap(note), note || id || paid, regexp_replace(note, '\w', '$1', 'g'), note similar to '(a|i)%', make_interval(days => count), to_char(price, '999G990D0') from orders
 select body::jsonb @> '{"n":1.1}', body::jsonb || '{"z":1}', (body::jsonb)['in']['n'], jsonb_build_object('id', id, 'at', at), row_to_json(o), int4range(count, 5) @> 2, to_tsvector('simple', note) from orders o
 select (array[id, count])[2], (array[id])[count], (string_to_array(note, ' '))[1:1], array[price]::text[], cardinality(array[[id, 1], [2, 3]]), array[id, 1] < array[3::int8], (o).note from orders o
 select json_value(body::jsonb, '$.n' returning numeric), json_object('a': id, 'b': body), note is json, json_exists(body, '$.tags[$i]' passing count as i) from orders
+select upper(note || 'ß') = upper(note) || 'ß', initcap('ß' || note), lower(note || 'Ⓐ') = lower(note) || lower('Ⓐ') from orders
 select upper(note collate "C"), note collate "C" < 'b', note::varchar(2), note::char(3) = 'a', at >= day, (day, day + 1) overlaps (day, day) from orders
 select count(distinct gen_random_uuid()), bool_and(case floor(random() * 2) when 0 then true when 1 then true else false end), bool_and(now() = current_timestamp and at < now() - interval '1 day') from orders`),
   'functions that return sets': lines(`
@@ -102,6 +107,9 @@ select id, key, value from orders left join lateral jsonb_each(body::jsonb) on t
 select id, unnest(array[price, 1]), generate_series(1, count) from orders
 select d, count(id) from generate_series(timestamptz '2024-03-29', '2024-04-01', '1 day') d left join orders on date_trunc('day', at) = d group by 1 order by 1
 select id, r.* from orders, json_to_record(body) r(n numeric(8,1), tags text[])
+select id, e from customers left join lateral json_array_elements_text(null) e on true
+select id, (select array_agg(i) from generate_series(5, 1, -2) i), n from customers, generate_series(1, 2) n
+select a, b from customers, generate_series(1, 100000) a, generate_series(1, 100000) b where a = b and a < 3
 select id, x.* from customers, unnest(array[1, 2], array[name]) x, upper(name) u
 select id, regexp_matches(note, '(.)(.)', 'g'), (json_each_text(body)).key from orders
 select id, (select string_agg(t, '+') from json_array_elements_text(body->'tags') t) from orders`),
@@ -121,6 +129,7 @@ export const refusals: readonly (readonly [text: string, words: string])[] = [
   ['select id from orders order by note collate pg_c_utf8', 'collation'],
   ['select id from orders order by note using ~<~', 'operator ~<~'],
   ['select array[[id], [id]] from orders', 'several dimensions'],
+  ['select note::char(3) from orders union select null', 'UNION of the type character'],
   ['select lag(id) ignore nulls over () from orders', 'IGNORE NULLS'],
   ['select v::numeric * v * v from int8s', '38 digits'],
   [`select v - '2024-01-01' from timestamps`, 'infinite interval'],

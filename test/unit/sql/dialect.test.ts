@@ -30,6 +30,11 @@ describe('the dialect of SQL', () => {
     await expectEqual(['europe/madrid', 'America/St_Johns', '<+03>-3'].map((timezone) => ({ text, settings: { timezone } })));
   });
 
+  it('keeps ß in upper case, as PostgreSQL does on Linux', async () => {
+    const text = `select upper(name || 'ß'), upper('ß') from customers where id = 1`;
+    expect(await judge.actual({ text })).to.deep.equal([['ANAß', 'ß']]);
+  });
+
   it('takes parameters as texts and as bytes, and remembers none of them', async () => {
     const text = 'select id, $2::text, $3::int + 1 from orders where customer = any ($1) order by id limit $3';
     await expectEqual([
@@ -77,8 +82,15 @@ describe('the dialect of SQL', () => {
   });
 
   it('[nightly] fails, and does not end early, if a row fails after many have been read', async () => {
-    const text = `select 1 / (i * 1000 + j - 2900000), repeat('x', 20) from generate_series(1, 3000) i, lateral generate_series(1, 1000 + i * 0) j`;
+    const text = `select 1 / (i - 900000), md5(i::text) from generate_series(1, 1000000) i`;
     expect(await faultOf({ text })).to.include({ state: '22012' });
+  });
+
+  it('[nightly] knows the same offsets as PostgreSQL in each time zone', async function () {
+    this.timeout(600_000);
+    const zones = judge.postgres.rows({ text: `select name from pg_timezone_names where name ~ '/'` }).flat();
+    const text = 'select to_timestamp(315600000 + i * 2000003.0) from bools, generate_series(0, 900) i where id = 0';
+    await expectEqual(zones.map((zone) => ({ text, settings: { timezone: zone as string } })));
   });
 
   describe('[nightly] each native', () => {
