@@ -13,7 +13,7 @@ const checksumBytes = 4;
 export async function cacheFile(): Promise<string> {
   const pglite = join(createRequire(packageFile('package.json')).resolve('@electric-sql/pglite'), '../..');
   const { version } = JSON.parse(await readFile(join(pglite, 'package.json'), 'utf8')) as { version: string };
-  return join(pglite, '../../.cache/bitacora', `pglite-${version}.data`);
+  return join(pglite, '../../.cache/bitacora', `pglite-${version}-builtin.data`);
 }
 
 /** Returns undefined if the file is missing or damaged. */

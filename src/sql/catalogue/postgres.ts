@@ -22,6 +22,8 @@ interface Reply {
 }
 
 const { serialize } = protocol;
+/** The C library of PGlite would turn ß into a capital, which that of Linux does not. */
+const initDbStartParams = ['--locale-provider=builtin', '--builtin-locale=C.UTF-8'];
 const rowsMax = 100_000;
 const replyBytesMax = 64 * 1024 * 1024;
 /** Nothing is logged, because the log would have the statements of clients. */
@@ -93,7 +95,11 @@ export class Postgres {
     const file = await cacheFile();
     const kept = await readCache(file);
     const startParams = [...PGlite.defaultStartParams, ...serverSettings.flatMap((setting) => ['-c', setting])];
-    const database = await PGlite.create({ startParams, ...(kept && { loadDataDir: new Blob([kept]) }) });
+    const database = await PGlite.create({
+      startParams,
+      initDbStartParams,
+      ...(kept && { loadDataDir: new Blob([kept]) }),
+    });
     if (kept === undefined) await writeCache(file, () => database.dumpDataDir('none'));
     await database.exec(setUp);
     return new Postgres(database, onBroken);

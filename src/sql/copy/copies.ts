@@ -62,7 +62,9 @@ export class Copies {
       const relation = 'found';
       const moment = await copy.find(key, ask, connection, relation);
       const { shape, storedNames, notices } = copy;
-      return moment && { tables: [{ ...shape, relation, storedNames }], positions: { [name]: moment.positions }, notices };
+      return (
+        moment && { tables: [{ ...shape, relation, storedNames }], positions: { [name]: moment.positions }, notices }
+      );
     });
   }
 
@@ -106,9 +108,9 @@ export class Copies {
       await connection.run('begin; select txid_current()');
       return {
         tables: names.map((name) => {
-              const { shape, relation, storedNames } = this.#copy(name);
-              return { ...shape, relation: relation!, storedNames };
-            }),
+          const { shape, relation, storedNames } = this.#copy(name);
+          return { ...shape, relation: relation!, storedNames };
+        }),
         positions: Object.fromEntries(copies.map(({ name, moment }) => [name, moment!.positions])),
         notices: copies.flatMap(({ notices }) => notices),
       };

@@ -145,7 +145,9 @@ export class Copy {
       literalsSql(cells.take(rows.length || 1), cellType),
     );
     for (const restore of restorers) restore();
-    const selects = values[0]!.map((_, row) => `select ${values.map((all, i) => `${all[row]} ${columns[i]!.storedName}`)}`);
+    const selects = values[0]!.map(
+      (_, row) => `select ${values.map((all, i) => `${all[row]} ${columns[i]!.storedName}`)}`,
+    );
     const sql = `${selects.join(' union all ')}${rows.length === 0 ? ' where false' : ''}`;
     await connection.run(`create or replace temp view ${relation} as ${sql}`);
     return found.moment;

@@ -56,8 +56,7 @@ function sumOfTexts(call: Aggregation, { sql }: Value): Value {
   const usual = (body: (text: string) => string, not = '') =>
     bindSql(
       sql,
-      (text) =>
-        `case when ${not} regexp_full_match(${text}, '-?\\d{1,11}(\\.\\d{1,20})?') then ${body(text)} end`,
+      (text) => `case when ${not} regexp_full_match(${text}, '-?\\d{1,11}(\\.\\d{1,20})?') then ${body(text)} end`,
     );
   const total = call.apply(`sum(${usual((text) => `${text}::decimal(38,20)`)})`);
   const scale = call.apply(`max(${usual((text) => `length(split_part(${text}, '.', 2))`)})`);

@@ -74,7 +74,7 @@ export class Dialect {
     };
     const { sql, columns } = await (async () => this.translate(statement, tables))().catch(fail);
     // DuckDB would plan the statement when it is prepared and again when it runs. As a parameter it is planned once.
- const result = await connection.stream('from query($1)', [sql]).catch(fail);
+    const result = await connection.stream('from query($1)', [sql]).catch(fail);
     return {
       columns,
       async next() {
@@ -92,7 +92,13 @@ export class Dialect {
     const parameters = this.#parameters(statement, analysed);
     const relations = tables.map((table) => [table.relation, table.storedNames]).join();
     if (analysed.kept?.relations === relations) return { sql: analysed.kept.sql, columns: analysed.columns };
-    const translation = new Translation(this.#postgres, this.#definitions, { session, tree: analysed.tree, remembered: analysed, tables, parameters });
+    const translation = new Translation(this.#postgres, this.#definitions, {
+      session,
+      tree: analysed.tree,
+      remembered: analysed,
+      tables,
+      parameters,
+    });
     try {
       const source = translate(translation, analysed.tree);
       const texts = source.columns.map((value) => printed(session, value));

@@ -82,8 +82,8 @@ const variable: Translator = (scope, node) => {
     if (!source?.presence) throw unsupported('This whole row in an outer join', 'Name its columns.');
     return { ...whole, sql: `(case when ${source.presence} is not null then ${whole.sql} end)` };
   });
-  // PostgreSQL allows a column that is not grouped if the table's primary key is.
-  return level.groups && !entry.has('groupexprs') ? at(value, level.groups.aggregate(`first(${value.sql})`)) : value;
+  // PostgreSQL allows a column that is not grouped if `_key` is. Two keys may have one text, so the column is grouped too.
+  return level.groups && !entry.has('groupexprs') ? at(value, level.groups.addKey(value.sql)) : value;
 };
 
 /** Returns all rows of a function as an array. `declared` are the columns that the statement declares for it. */
@@ -194,7 +194,9 @@ const coalesce: Translator = (scope, node) => {
   // DuckDB computes a repeated part of a statement for all rows, where it may fail, unless it stands in a CASE.
   const needsCase = !args.slice(1).every(isSimple) && !hasVolatile(args[0]!);
   return oneOf(args, ([first, ...rest]) =>
-    needsCase ? `(case when ${first} is null then coalesce(${rest.join(', ')}) else ${first} end)` : `coalesce(${[first, ...rest].join(', ')})`,
+    needsCase
+      ? `(case when ${first} is null then coalesce(${rest.join(', ')}) else ${first} end)`
+      : `coalesce(${[first, ...rest].join(', ')})`,
   );
 };
 

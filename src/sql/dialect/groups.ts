@@ -28,10 +28,12 @@ export function group(scope: Scope): (from: string, where: string) => string {
   const { query } = scope;
   const alias = freshName('t');
   const aggregates = new Map<string, string>();
+  const addedKeys = new Map<string, string>();
   const references = query.list('groupClause').map((clause) => clause.number('tleSortGroupRef'));
   const names = references.map(() => freshName('g'));
   const groups: Groups = {
     aggregate: (sql) => `${alias}.${getOrAdd(aggregates, sql, () => freshName('a'))}`,
+    addKey: (sql) => `${alias}.${getOrAdd(addedKeys, sql, () => freshName('g'))}`,
     keyName: (reference) => names[references.indexOf(reference)]!,
   };
   const lists = new Map<string, string>();
@@ -58,10 +60,10 @@ export function group(scope: Scope): (from: string, where: string) => string {
     if (aggregates.size === 0 && keys.length === 0) groups.aggregate('count(*)');
     const items = [
       ...keys.map((key, place) => `${key} as ${names[place]}`),
-      ...[...aggregates].map(([sql, name]) => `${sql} as ${name}`),
+      ...[...addedKeys, ...aggregates].map(([sql, name]) => `${sql} as ${name}`),
     ];
     const unnested = [...lists].map(([list, name]) => `unnest(${list}) as ${name}`).join(', ');
     const rows = `${from}${unnested && `, (select ${unnested})`}${where}`;
-    return `(select ${items.join(', ')} from ${rows}${clause && ` group by ${clause}`}) ${alias}`;
+    return `(select ${items.join(', ')} from ${rows}${clause && ` group by ${[clause, ...addedKeys.values()].join(', ')}`}) ${alias}`;
   };
 }

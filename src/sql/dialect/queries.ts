@@ -52,7 +52,12 @@ function aliased({ sql, columns, order, presence, isScalar }: Relation): Source 
 }
 
 /** Makes a query of the values. `wrap` puts the other clauses around the list of columns. DuckDB drops the unused ones. */
-function select({ translation }: Scope, values: readonly Value[], order: readonly Sort[], wrap: (list: string) => string): Relation {
+function select(
+  { translation }: Scope,
+  values: readonly Value[],
+  order: readonly Sort[],
+  wrap: (list: string) => string,
+): Relation {
   const items: string[] = [];
   const named = (sql: string) => {
     const name = freshName('c');
@@ -68,7 +73,7 @@ function select({ translation }: Scope, values: readonly Value[], order: readonl
     direction,
   }));
   const presence = translation.hasWholeRow || items.length === 0 ? named('true') : undefined;
- const sql = `(${wrap(items.join(', '))})`;
+  const sql = `(${wrap(items.join(', '))})`;
   return { sql, columns, order: sorts, presence, isScalar: items.length === 1 };
 }
 
@@ -131,7 +136,12 @@ function functionScan(scope: Scope, entry: Node): Relation {
   const { sql, columns } = aliased(select(scope, elements, [], (list) => `select ${list} from ${from}`));
   const number = columns.at(-1)!;
   const values = columns.slice(0, -1).flatMap((value) => (value.type === 'record' && value.fields) || value);
-  return select(scope, [...values, number], [{ value: number, direction: 'asc' }], (list) => `select ${list} from ${sql}`);
+  return select(
+    scope,
+    [...values, number],
+    [{ value: number, direction: 'asc' }],
+    (list) => `select ${list} from ${sql}`,
+  );
 }
 
 /** Returns undefined unless the item is a series of integers with constant bounds, which DuckDB streams and can estimate. */
@@ -272,7 +282,9 @@ function arranged(scope: Scope, rows: Relation): Relation {
   if (hasTies && distinct) throw unsupported('WITH TIES together with DISTINCT', 'Put the DISTINCT into a subquery.');
   const ties = hasTies ? ` qualify ${limit} > 0 and rank() over (${orderBy(order)}) <= ${limit} + ${offset ?? 0}` : '';
   const rest = `${ties}${orderBy(order)}${limit && !hasTies ? ` limit ${limit}` : ''}${offset ? ` offset ${offset}` : ''}`;
-  return select(scope, shown,
+  return select(
+    scope,
+    shown,
     order.length > 0 || distinct ? order : inputOrder,
     (list) => `select ${distinct}${list} from ${from}${rest}`,
   );
@@ -300,7 +312,9 @@ function relation(translation: Translation, query: Node, parent?: Scope, isExist
   const needsValues = !isExists || isArranged || query.has('hasTargetSRFs');
   const values = needsValues ? targets.map((target) => expression(scope, target.child('expr'))) : [];
   const having = whereOf(query, 'havingQual');
-  const rows = select(scope, values,
+  const rows = select(
+    scope,
+    values,
     grouped ? [] : scope.order,
     (list) => `select ${list} from ${grouped ? grouped(from, where) + having : from + where}`,
   );

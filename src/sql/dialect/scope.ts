@@ -49,6 +49,8 @@ export interface Scope {
 export interface Groups {
   /** Adds an aggregate to the query, and returns its column. */
   aggregate(sql: string): string;
+  /** Adds a key to all sets of GROUP BY, and returns its column. */
+  addKey(sql: string): string;
   /** Returns the name of the key that a reference of GROUP BY stands for. */
   keyName(reference: number): string;
 }

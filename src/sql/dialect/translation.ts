@@ -47,7 +47,9 @@ export class Translation {
     postgres: Postgres,
     definitions: Definitions,
     run: {
-      session: Session; tree: Node; remembered: Remembered;
+      session: Session;
+      tree: Node;
+      remembered: Remembered;
       tables: readonly CopiedTable[];
       parameters: readonly (string | null)[];
     },

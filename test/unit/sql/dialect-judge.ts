@@ -147,6 +147,7 @@ export class Judge {
     this.dialect = await Dialect.start(this.postgres, this.#instance);
     await this.#add('orders', orders, 12);
     await this.#add('customers', customers, 4);
+    this.postgres.define('alter table customers add primary key (id)');
     for (const [name, column] of Object.entries(edges)) {
       await this.#add(`${name}s`, { id: ['integer', ...column.keys()], v: column }, column.length);
     }
@@ -218,6 +219,11 @@ export class Judge {
     await this.#connection.run(`create table ${relation} (${entries.map(([, [type]], index) => `c${index + 1} ${storedType(type)}`).join()});
       insert into ${relation} values ${values}`);
     const storedNames = entries.map((_, index) => `c${index + 1}`);
- this.tables.push({ name, relation, storedNames, columns: entries.map(([column, [type]]) => ({ name: column, type })) });
+    this.tables.push({
+      name,
+      relation,
+      storedNames,
+      columns: entries.map(([column, [type]]) => ({ name: column, type })),
+    });
   }
 }

@@ -14,7 +14,11 @@ const spans = quote('1 mon,-1 day,90 minutes,7 days,1 year -2 days 1 sec', ',').
 const byType: Readonly<Record<string, readonly Argument[]>> = {
   int2: [['int4s', '(v % 32768)::int2']],
   float4: [['numerics', 'v::float4']],
-  numeric: [['numerics', 'v'], ['float8s', 'v::numeric'], ['numerics', '(v / -7)']],
+  numeric: [
+    ['numerics', 'v'],
+    ['float8s', 'v::numeric'],
+    ['numerics', '(v / -7)'],
+  ],
   interval: [['int4s', `(v % 100 * interval '1 mon -1 day 1.5 sec')`], ['int4s', `(v * interval '0.5 sec')`], ...spans],
   anyarray: [['int4s', 'case when v <> 0 then array[v, null] when v = 0 then array[1] end']],
   _text: quote('{a} {a,b} {b,a} {a,b,0} {}'),
@@ -43,7 +47,12 @@ function callOf(name: string, args: readonly string[]): string {
 }
 
 /** Compares one call for all combinations of edge values. A combination that fails is compared alone, for it would hide the others. */
-async function callDifferences(judge: Judge, call: string, tables: readonly string[], settings: Settings): Promise<string[]> {
+async function callDifferences(
+  judge: Judge,
+  call: string,
+  tables: readonly string[],
+  settings: Settings,
+): Promise<string[]> {
   const id = tables.map((table) => `${table.split(' ')[1]}.id * ${100 ** tables.indexOf(table)}`).join(' + ') || '0';
   const from = tables.join(', ') || 'bools';
   const statementOf = (ids?: readonly unknown[]) => {
@@ -67,7 +76,8 @@ async function callDifferences(judge: Judge, call: string, tables: readonly stri
   };
   const errors = errorOf() ? ids.map((each) => errorOf([each])) : [];
   const differences = await compare(ids.filter((_, index) => !errors[index]));
-  for (const error of new Set(errors.filter(Boolean))) differences.push(...(await compare([ids[errors.indexOf(error)]])));
+  for (const error of new Set(errors.filter(Boolean)))
+    differences.push(...(await compare([ids[errors.indexOf(error)]])));
   return differences;
 }
 
@@ -76,8 +86,13 @@ export async function nativeDifferences(judge: Judge, signature: string): Promis
   const [, name, list] = /^(.+)\((.*)\)$/.exec(signature)!;
   const types = list!.split(',').filter(Boolean);
   const special = bySignature.find(([pattern]) => pattern.test(signature))?.[1] ?? {};
-  const choices = types.map((type, index): readonly Argument[] => special[index] ?? byType[type] ?? [[`${type}s`, 'v']]);
-  const combinations = choices.reduce<Argument[][]>((all, next) => all.flatMap((args) => next.map((arg) => [...args, arg])), [[]]);
+  const choices = types.map(
+    (type, index): readonly Argument[] => special[index] ?? byType[type] ?? [[`${type}s`, 'v']],
+  );
+  const combinations = choices.reduce<Argument[][]>(
+    (all, next) => all.flatMap((args) => next.map((arg) => [...args, arg])),
+    [[]],
+  );
   const differences: string[] = [];
   for (const timezone of signature.includes('timestamptz') ? ['UTC', 'Europe/Madrid', 'America/Sao_Paulo'] : ['UTC']) {
     for (const args of combinations) {

@@ -57,6 +57,7 @@ select customer, count(*) from orders group by distinct rollup (customer), rollu
 select sum(10 / count) filter (where count <> 0), sum(distinct customer), avg(distinct price), array_agg(id) filter (where false) from orders
 select count(*), sum(price), avg(id), string_agg(note, ','), json_agg(id), stddev(id), percentile_cont(0.5) within group (order by id) from orders where false
 select 1 from orders having true
+select c.*, count(*), (select c.credit) from customers c join orders on customer = c.id group by c.id
 select string_agg(note, '|' order by id desc), string_agg(distinct note, ''), string_agg(note, note order by id), array_agg(distinct price), array_agg(at order by id) from orders
 select jsonb_agg(body order by id), json_object_agg(id, price order by id), jsonb_agg(distinct customer), bit_or(count), sum(at - '2024-01-01'), array_agg(o order by id) from orders o
 select percentile_cont(0.3) within group (order by price), percentile_disc(0.5) within group (order by note desc), percentile_cont(array[0.1, 0.9]) within group (order by weight), mode() within group (order by customer), rank(3) within group (order by count) from orders

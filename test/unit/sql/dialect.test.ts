@@ -27,7 +27,9 @@ describe('the dialect of SQL', () => {
   it("computes and prints times in the session's zone, whether or not DuckDB knows it", async () => {
     const text = `select at, at::date, date_trunc('day', at), date_trunc('hour', at), at + interval '1 day', at > day,
       extract(hour from at), to_char(at, 'YYYY-MM-DD HH24:MI'), at at time zone 'Asia/Tokyo' from orders`;
-    await expectEqual(['europe/madrid', 'America/St_Johns', '<+03>-3'].map((timezone) => ({ text, settings: { timezone } })));
+    await expectEqual(
+      ['europe/madrid', 'America/St_Johns', '<+03>-3'].map((timezone) => ({ text, settings: { timezone } })),
+    );
   });
 
   it('keeps ß in upper case, as PostgreSQL does on Linux', async () => {
