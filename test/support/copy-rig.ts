@@ -133,12 +133,12 @@ export class CopyRig {
 
 /** Returns the rows in the order of their keys. A long text is cut, and a time with a zone is in UTC. */
 export async function seenIn({ connection, tables, notices, positions }: OpenTables, index = 0): Promise<Seen> {
-  const { name, relation, columns } = tables[index]!;
+  const { name, relation, columns, storedNames } = tables[index]!;
   const cells = columns.map(
-    ({ type }, i) => `left((c${i + 1}${type === 'timestamptz' ? " at time zone 'UTC'" : ''})::text, 200)`,
+    ({ type }, i) => `left((${storedNames[i]}${type === 'timestamptz' ? " at time zone 'UTC'" : ''})::text, 200)`,
   );
-  const key = columns.findIndex((column) => column.name === '_key') + 1;
-  const result = await connection.runAndReadAll(`select ${cells} from ${relation} order by c${key}`);
+  const key = storedNames[columns.findIndex((column) => column.name === '_key')];
+  const result = await connection.runAndReadAll(`select ${cells} from ${relation} order by ${key}`);
   const rowOf = (row: unknown[]) => columns.flatMap((column, i) => (row[i] === null ? [] : [[column.name, row[i]]]));
   return {
     types: Object.fromEntries(columns.map((column) => [column.name, column.type])),

@@ -343,7 +343,9 @@ describe('the copy of a table for SQL', () => {
     counter.count(StoredRows.prototype, 'flush');
     const open = await rig.copies.open(['t'], rig.ask).finally(() => counter.stop());
     const isRight = 'c300::text = substr(c301, 2)';
-    const counts = `select count(*), count(c300), count(*) filter (${isRight}) from ${open.tables[0]!.relation}`;
+    const { relation, storedNames } = open.tables[0]!;
+    const numbered = `select ${storedNames.map((name, i) => `${name} c${i + 1}`)} from ${relation}`;
+    const counts = `select count(*), count(c300), count(*) filter (${isRight}) from (${numbered})`;
     expect((await open.connection.runAndReadAll(counts)).getRows()).to.deep.equal([[8_000n, 26n, 26n]]);
     open.close();
     expect(counter.steps).to.equal(2);
