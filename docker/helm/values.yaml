@@ -46,6 +46,9 @@ rackFromZone: false
 # Port for clients of Redis (docs/REDIS.md), usually 6379. 0: none.
 redisPort: 0
 
+# Port for clients of PostgreSQL (docs/SQL.md), usually 5432. 0: none. SQL needs a `memory` of at least 4Gi.
+sqlPort: 0
+
 # The identity of the nodes, for example for an IAM role. By default, it is the default account of the namespace.
 serviceAccount:
   # Create the account. Otherwise `name` is one that exists.

@@ -96,11 +96,11 @@ describe('the Helm chart', function () {
     expect(JSON.stringify(all.objects)).to.include('{"name":"VALUE_BYTES_MAX","value":"16777216"}');
   });
 
-  it('gives the pods their account, place and Redis port', async () => {
+  it('gives the pods their account, place, Redis port and SQL port', async () => {
     const annotations = { 'eks.amazonaws.com/role-arn': 'arn:aws:iam::123456789012:role/db' };
     const tolerations = [{ key: 'memory', operator: 'Exists', effect: 'NoSchedule' }];
     const pod = { podAnnotations: { scrape: 'true' }, podLabels: { team: 'shop' }, nodeSelector: { disk: 'ssd' } };
-    const values = { ...pod, tolerations, brokers: 'kafka:9092', redisPort: 6379, rackFromZone: true };
+    const values = { ...pod, tolerations, brokers: 'kafka:9092', redisPort: 6379, sqlPort: 5432, rackFromZone: true };
     const { objects, notes } = await render({ ...values, serviceAccount: { create: true, annotations } });
     const ofKind = (kind: string, from = objects) => from.filter((each) => each.kind === kind);
     expect(ofKind('ServiceAccount')[0]).to.deep.nested.include({
@@ -115,16 +115,20 @@ describe('the Helm chart', function () {
       'spec.nodeSelector': pod.nodeSelector,
       'spec.tolerations': tolerations,
       'spec.containers[0].ports[2]': { name: 'redis', containerPort: 6379 },
+      'spec.containers[0].ports[3]': { name: 'sql', containerPort: 5432 },
     });
     expect(template.spec.containers[0].env).to.deep.include.members([
       { name: 'REDIS_PORT', value: '6379' },
+      { name: 'BITACORA_SQL_PORT', value: '5432' },
       { name: 'KAFKA_RACK', valueFrom: { fieldRef: { fieldPath: "metadata.labels['topology.kubernetes.io/zone']" } } },
     ]);
     for (const service of ofKind('Service')) {
       expect(service).to.deep.nested.include({ 'spec.ports[2]': { name: 'redis', port: 6379, targetPort: 'redis' } });
+      expect(service).to.deep.nested.include({ 'spec.ports[3]': { name: 'sql', port: 5432, targetPort: 'sql' } });
     }
     expect(ofKind('NetworkPolicy')[0]).to.nested.include({ 'spec.ingress[0].ports[2].port': 'redis' });
-    expect(notes).to.include('db.data.svc:6379');
+    expect(ofKind('NetworkPolicy')[0]).to.nested.include({ 'spec.ingress[0].ports[3].port': 'sql' });
+    expect(notes).to.include('db.data.svc:6379').and.include('db.data.svc:5432');
 
     const existing = (await render({ brokers: 'kafka:9092', serviceAccount: { name: 'own' } })).objects;
     expect(kindsOf(existing)).to.have.members(always);

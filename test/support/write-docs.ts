@@ -38,6 +38,7 @@ const notInChart: ReadonlySet<string> = new Set([
     'API_PORT',
     'AVRO_PORT',
     'REDIS_PORT',
+    'BITACORA_SQL_PORT',
     'API_TLS_CERT_FILE',
     'API_TLS_KEY_FILE',
     'ACCESS_FILE',

@@ -19,3 +19,6 @@ spec:
         {{- if .Values.redisPort }}
         - port: redis
         {{- end }}
+        {{- if .Values.sqlPort }}
+        - port: sql
+        {{- end }}

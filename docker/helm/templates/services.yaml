@@ -18,6 +18,11 @@ spec:
       port: {{ . }}
       targetPort: redis
     {{- end }}
+    {{- with .Values.sqlPort }}
+    - name: sql
+      port: {{ . }}
+      targetPort: sql
+    {{- end }}
 ---
 # For nodes and Prometheus: each node by its own name, ready or not.
 apiVersion: v1
@@ -42,4 +47,9 @@ spec:
     - name: redis
       port: {{ . }}
       targetPort: redis
+    {{- end }}
+    {{- with .Values.sqlPort }}
+    - name: sql
+      port: {{ . }}
+      targetPort: sql
     {{- end }}

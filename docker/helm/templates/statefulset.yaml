@@ -93,6 +93,10 @@ spec:
             - name: REDIS_PORT
               value: {{ . | quote }}
             {{- end }}
+            {{- with .Values.sqlPort }}
+            - name: BITACORA_SQL_PORT
+              value: {{ . | quote }}
+            {{- end }}
             {{- if .Values.rackFromZone }}
             - name: KAFKA_RACK
               valueFrom:
@@ -139,6 +143,10 @@ spec:
               containerPort: 8182
             {{- with .Values.redisPort }}
             - name: redis
+              containerPort: {{ . }}
+            {{- end }}
+            {{- with .Values.sqlPort }}
+            - name: sql
               containerPort: {{ . }}
             {{- end }}
           readinessProbe:
