@@ -99,7 +99,7 @@ export class Catalogue {
       }
       const [, name] = /^permission denied for function (\w+)$/.exec(message) ?? [];
       if (state !== '42501' || name === undefined) throw error;
-      throw unsupported(`The function ${name}`, name === 'set_config' ? 'Use SET.' : 'SQL only reads tables here.');
+      throw unsupported(`The function ${name}`, 'SQL only reads tables here.');
     }
   }
 

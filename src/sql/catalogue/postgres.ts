@@ -27,7 +27,7 @@ const initDbStartParams = ['--locale-provider=builtin', '--builtin-locale=C.UTF-
 const rowsMax = 100_000;
 const replyBytesMax = 64 * 1024 * 1024;
 /** Nothing is logged, because the log would have the statements of clients. */
-const serverSettings = ['log_min_messages=panic', 'log_min_error_statement=panic', 'temp_file_limit=64MB'];
+const serverSettings = ['log_min_messages=panic', 'log_min_error_statement=panic', 'temp_file_limit=64MB', 'jit=off'];
 /** A reader may call no other volatile function: those change the session or the database, wait, or run further statements. */
 const harmlessVolatile =
   '^(random(_normal)?|array_(sample|shuffle)|gen_random_uuid|uuidv[47]|clock_timestamp|timeofday|pg_is_in_recovery|pg_lock_status|pg_stat_get_.*|pg_partition_(tree|ancestors)|pg_sequence_last_value|pg_(\\w*collation|database_collation)_actual_version|pg_jit_available|pg_advisory_unlock_all)$';
@@ -47,6 +47,12 @@ const sizeFunctions = [
     'tablespace_size(oid)',
   ],
 ];
+/** asyncpg and pgAdmin begin by giving these two settings the only values that they can have. */
+const setConfig = `alter function set_config rename to real_set_config;
+  create function pg_catalog.set_config(text, text, boolean) returns text language plpgsql as $$ begin
+    if ($1, $2) in (('jit', 'off'), ('bytea_output', 'hex')) then return $2; end if;
+    raise feature_not_supported using message = 'The function set_config is not supported.', hint = 'Use SET.';
+  end $$;`;
 /** psql 15 and 16 read two columns that were renamed since, and PostgreSQL takes `d.name` for `name(d)` if there is no such column. */
 const setUp = `create role reader;
   create function pg_catalog.deparse(text, oid) returns text language internal strict as 'pg_get_expr';
@@ -55,6 +61,7 @@ const setUp = `create role reader;
   update pg_database set datname = 'bitacora' where datname = current_database();
   update pg_proc set proacl = '{postgres=X/postgres}' where proname in ('pg_prepared_statement', 'pg_cursor')
     or provolatile = 'v' and proname !~ '${harmlessVolatile}';
+  ${setConfig}
   ${sizeFunctions
     .map(
       (each) => `alter function pg_${each} rename to real_${each.split('(')[0]};
@@ -166,7 +173,7 @@ export class Postgres {
     if (state === this.#state) return;
     this.#state = '';
     this.#send([], serialize.query('reset all; reset role'));
-    this.#run('select set_config(key, value, false) from json_each_text($1)', [], [state], []);
+    this.#run('select real_set_config(key, value, false) from json_each_text($1)', [], [state], []);
     this.#state = state;
   }
 

@@ -61,9 +61,9 @@ export function refusalOf({ node, text }: Tree): SqlError {
   const [kind = ''] = Object.keys(node);
   const word = /^(Insert|Update|Delete|Merge)/.exec(kind)?.[0] ?? /^[a-z]+/i.exec(text)?.[0] ?? 'This statement';
   const isWrite = writes.test(kind) || ('CopyStmt' in node && node.CopyStmt.is_from);
-  return isWrite
-    ? readOnly(word.toUpperCase())
-    : unsupported(`${word.toUpperCase()} in this form or place`, 'Send a SELECT.');
+  if (isWrite) return readOnly(word.toUpperCase());
+  if ('CopyStmt' in node) return unsupported('COPY', 'Send the SELECT alone. For a file, run psql --csv -o FILE.');
+  return unsupported(`${word.toUpperCase()} in this form or place`, 'Send a SELECT.');
 }
 
 export function parsedOf(tree: Tree): Parsed {
@@ -115,10 +115,16 @@ function setOf({
   if (kind === 'VAR_RESET' || kind === 'VAR_SET_DEFAULT') return { kind: 'set', name, value: undefined, isLocal };
   if (name === 'transaction') return { kind: 'setTransaction', modes: modesOf(args) };
   if (name === 'session characteristics') return { kind: 'setSessionTransactions', modes: modesOf(args) };
-  const values = args.map(constantOf);
+  const values = args.map((arg) => constantOf(arg) ?? zoneIntervalOf(arg));
   if (kind !== 'VAR_SET_VALUE' || values.includes(undefined)) return undefined;
   const item = (value = ''): string => (name !== 'search_path' || /^[a-z_]+$/.test(value) ? value : quoted(value));
   return { kind: 'set', name, value: values.map((value) => item(value)).join(', '), isLocal };
+}
+
+/** Reads the value of `SET TIME ZONE INTERVAL '+01:00' HOUR TO MINUTE`, with which Sequelize begins. No other SET takes a cast. */
+function zoneIntervalOf(node: Node): string | undefined {
+  const text = 'TypeCast' in node ? constantOf(node.TypeCast.arg!) : undefined;
+  return /^[+-]?\d+:\d+$/.test(text ?? '') ? `interval '${text}'` : undefined;
 }
 
 function transactionOf({
