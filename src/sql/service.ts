@@ -22,7 +22,7 @@ export type { ReadTable, RunOptions, SqlClient };
 /** The rows of one statement. Close it, unless `next` has returned undefined or has rejected. */
 export interface SqlResult extends Omit<ResultHead, 'positions'> {
   readonly tables: readonly ReadTable[];
-  /** Returns undefined after the last batch. A batch is never empty. A text stays a string in binary form, which has the same bytes. */
+  /** Returns undefined after the last batch. A batch is never empty. A type of `binaryForms` may stay text although its binary form was asked for. */
   next(): Promise<Cell[][] | undefined>;
   /** Also cancels a call of `next` that is under way. */
   close(): void;

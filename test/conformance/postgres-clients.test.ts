@@ -48,10 +48,18 @@ const conversations: Record<string, (string | Buffer[])[]> = {
       'begin; select 1 / 0; commit',
     ],
     'rollback',
+    'begin read write; select count(*) from orders; commit',
   ],
   'what pools send to reset a connection': [
     'select pg_advisory_unlock_all(); close all; unlisten *; reset all',
     'set session authorization default; discard sequences; discard temp',
+  ],
+  'what asyncpg, pgAdmin and Sequelize send first': [
+    "select current_setting('jit') <> '', set_config('jit', 'off', false)",
+    "select set_config('bytea_output', 'hex', false) from pg_show_all_settings() where name = 'bytea_output'",
+    "SET client_min_messages TO warning; SET TIME ZONE INTERVAL '+00:00' HOUR TO MINUTE;",
+    'select min(placed) from orders',
+    "set time zone interval '-03:00' hour to minute; select min(placed), min(placed)::date from orders",
   ],
   settings: [
     ...["set time zone 'europe/madrid'", 'select min(placed) from orders', "set timezone = 'nowhere'"],
@@ -98,6 +106,24 @@ const conversations: Record<string, (string | Buffer[])[]> = {
       sync,
     ],
     ...[[parse('select 1', 'two'), sync], 'deallocate two', 'deallocate two', 'discard all', [ask('S', 'two'), sync]],
+  ],
+  'binary forms': [
+    [
+      parse(`select ${columns}, -amount, amount * 0, placed::timestamp from orders order by id`),
+      bind({ formats: [1] }),
+      execute(),
+      sync,
+    ],
+    "set timezone = 'America/St_Johns'",
+    ...Object.entries({
+      numeric: 'NaN,Infinity,-Infinity,0,0.000,-0.00001,10000,-12345.678900,1e40,1e-40,0.5,100000000.00000001',
+      float8: 'NaN,Infinity,-Infinity,-0,1e-320,1.7976931348623157e308,0.1',
+      bigint: '-9223372036854775808,9223372036854775807',
+      date: 'infinity,-infinity,4713-01-01 BC,0001-02-29 BC,0099-12-31,1900-03-01,5874897-12-31',
+      timestamp: 'infinity,-infinity,0044-03-15 12:00:01.5 BC,1999-12-31 23:59:59.999999,294276-12-31 23:59:59.000001',
+      timestamptz: '0044-03-15 12:00Z BC,1800-01-01Z,2026-07-01 01:02:03.04Z',
+      interval: '1 day,NULL',
+    }).map(([type, values]) => `declare c binary cursor for select unnest('{${values}}'::${type}[]); fetch all c`),
   ],
   cursors: [
     ...[
@@ -310,15 +336,26 @@ describe('clients of PostgreSQL, beside a real one with the same rows', function
       ['create temporary table t (a int)', '25006', 'use WITH'],
       ['begin isolation level repeatable read', '0A000', 'READ COMMITTED'],
       ["set default_transaction_isolation = 'serializable'", '0A000', 'READ COMMITTED'],
-      ['begin read write', '0A000', 'only reads'],
       ['declare c scroll cursor with hold for select 1', '0A000', 'forward'],
       ["set bitacora.consistency = 'session'", '0A000', 'linearizable'],
       ["set client_encoding = 'latin1'", '0A000', 'UTF8'],
+      ['copy (select 1) to stdout', '0A000', '--csv'],
+      ["select set_config('timezone', 'CET', false)", '0A000', 'Use SET'],
+      ["select real_set_config('role', 'none', false)", '0A000', 'only reads'],
       ["set work_mem = '1GB'", '55P02', 'statement_timeout'],
     ]) {
       expect(await client.query(text!), text).to.deep.equal([`E ERROR ${state}`, 'Z I']);
       expect(client.fault.H, text).to.include(hint);
     }
+    // A driver that got no parameters for a write would complain of their number, and never show the advice.
+    const write = parse('insert into orders (id) values ($1)');
+    expect(await client.ask(write, ask('S'), sync)).to.deep.equal(['E ERROR 25006', 'Z I']);
+    expect(await client.query(`set search_path = '${'x'.repeat(1_001)}'`)).to.deep.equal(['E ERROR 54000', 'Z I']);
+    expect(await client.query('begin read write; delete from orders')).to.deep.equal([
+      'C BEGIN',
+      'E ERROR 25006',
+      'Z E',
+    ]);
   });
 
   it('never decode rows by the types from before a column has widened', async () => {

@@ -19,22 +19,24 @@ export class Channel {
   #isClosed = false;
   readonly #socket: Socket;
   readonly #clock: Clock;
-  readonly #onInput: () => void;
+  readonly #onChange: () => void;
 
-  constructor(socket: Socket, clock: Clock, onInput: () => void) {
+  /** `onChange` is called when `heldBytes` may have changed. */
+  constructor(socket: Socket, clock: Clock, onChange: () => void) {
     this.#socket = socket;
     this.#clock = clock;
-    this.#onInput = onInput;
+    this.#onChange = onChange;
     socket.on('data', this.#take);
-    socket.on('drain', () => this.#wake?.());
+    socket.on('drain', onChange).on('drain', () => this.#wake?.());
     socket.on('error', () => socket.destroy());
     // No client of PostgreSQL waits for a response after it has closed its side.
     socket.on('end', () => socket.destroy());
     socket.on('close', () => this.close());
   }
 
-  get unreadBytes(): number {
-    return this.#inputBytes;
+  /** Counts the input that nobody has read, and the output that the client has not taken. */
+  get heldBytes(): number {
+    return this.#isClosed ? 0 : this.#inputBytes + this.#socket.writableLength;
   }
 
   /** Returns how long the task has been waiting for the client. */
@@ -70,7 +72,9 @@ export class Channel {
   flush(): void {
     const parts = this.#output.splice(0);
     this.#outputBytes = 0;
-    if (parts.length > 0 && !this.#isClosed) this.#socket.write(parts.length > 1 ? Buffer.concat(parts) : parts[0]!);
+    if (parts.length === 0 || this.#isClosed) return;
+    this.#socket.write(parts.length > 1 ? Buffer.concat(parts) : parts[0]!);
+    this.#onChange();
   }
 
   /** Resolves when the client has taken most of what was written. */
@@ -99,7 +103,7 @@ export class Channel {
     this.#input.push(chunk);
     this.#inputBytes += chunk.length;
     if (this.#inputBytes >= bufferBytes) this.#socket.pause();
-    this.#onInput();
+    this.#onChange();
     this.#wake?.();
   };
 

@@ -90,7 +90,7 @@ export class Connection implements ServedConnection {
       if (nowMs - this.#endedMs > lingerMs) this.destroy();
     } else if (transaction === undefined) {
       if (nowMs - this.#openedMs > loginTimeoutMs) this.destroy();
-    } else if (this.#channel.unreadBytes > 0 || this.#options.socket.writableLength > 0) {
+    } else if (this.#channel.heldBytes > 0) {
       if (silentMs > stallTimeoutMs) this.destroy();
     } else if (this.#isIdle && transaction.status !== 'I') {
       const timeoutMs = millisecondsOf(transaction.own('idle_in_transaction_session_timeout'));
@@ -153,7 +153,7 @@ export class Connection implements ServedConnection {
       }
       asked.add(code);
       const isAccepted = code === requests.tls && secure !== undefined;
-      if (isAccepted && channel.unreadBytes > 0) throw violation('received unencrypted data after SSL request');
+      if (isAccepted && channel.heldBytes > 0) throw violation('received unencrypted data after SSL request');
       channel.put(Buffer.from(isAccepted ? 'S' : 'N'));
       if (isAccepted) return startTls();
       channel.flush();
@@ -173,7 +173,7 @@ export class Connection implements ServedConnection {
     return parameters;
   }
 
-  /** The user must be the name of the token or certificate. The node has only the hashes of tokens, so it cannot offer SCRAM. */
+  /** The user is the name of the token or certificate. The node has only the hashes of tokens, so it cannot offer SCRAM. */
   async #logIn(name: string): Promise<ClientTables> {
     const { access, socket } = this.#options;
     const certificate = certificateOf(socket);
@@ -182,7 +182,8 @@ export class Connection implements ServedConnection {
       this.#channel.put(message('R', authentication.password));
       this.#channel.flush();
       if ((await this.#channel.read(1)).toString() !== 'p') throw violation('Send the token as a password.');
-      this.#credentials = { name, key: hashOf((await this.#readBeforeLogin()).text()) };
+      // Clients suggest this user, which stands for no name as `default` does on the Redis port.
+      this.#credentials = { key: hashOf((await this.#readBeforeLogin()).text()), ...(name !== 'postgres' && { name }) };
     }
     return this.#enter();
   }
@@ -260,8 +261,9 @@ export class Connection implements ServedConnection {
       return { state: 'XX000', message: 'An internal error has occurred.', hint: 'See the log of the node.' };
     }
     const state = states[error.code] ?? (errorTable[error.code].status < 500 ? '0A000' : '55000');
-    const hint = hasCode(error, 'login_required') ? 'The password is a token, and the user is its name.' : undefined;
-    return { state, message: error.message, hint };
+    // Many drivers show no hint.
+    const advice = ' The password is a token, and the user is its name or "postgres".';
+    return { state, message: error.message + (hasCode(error, 'login_required') ? advice : '') };
   }
 
   /** Closes the connection after the responses so far, and after the error if there is one. */
@@ -277,7 +279,7 @@ export class Connection implements ServedConnection {
 
   #hold(): void {
     const { held, connections, logger } = this.#options;
-    const bytes = this.#channel.unreadBytes + (this.#conversation?.session.heldBytes ?? 0);
+    const bytes = this.#channel.heldBytes + (this.#conversation?.session.heldBytes ?? 0);
     const hasGrown = bytes > this.#heldBytes;
     held.bytes += bytes - this.#heldBytes;
     this.#heldBytes = bytes;

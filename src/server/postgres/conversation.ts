@@ -191,7 +191,7 @@ export class Conversation {
       const tag = parsed.kind === 'show' ? 'SHOW' : `${parsed.kind === 'fetch' ? 'FETCH' : 'SELECT'} ${sent}`;
       if (batch.length === 0) return channel.put(message('C', tag));
       sent += batch.length;
-      channel.put(dataRows(batch));
+      channel.put(dataRows(batch, rows.columns, portal.binary));
       await channel.room();
     }
     channel.put(message('s'));

@@ -1,5 +1,6 @@
 // Reads and writes the messages of PostgreSQL's protocol 3.0.
 import { isUtf8 } from 'node:buffer';
+import { binaryForms } from '../../sql/binary-forms.ts';
 import { SqlError, type SqlFault } from '../../sql/sql-error.ts';
 import type { Cell, ResultColumn } from '../../sql/statement.ts';
 
@@ -107,7 +108,12 @@ export function rowDescription(columns: readonly ResultColumn[] | undefined, for
   return message('T', int16(columns.length), ...fields);
 }
 
-export function dataRows(rows: readonly (readonly Cell[])[]): Buffer {
+/** Converts, in place, the cells that the client wants in binary form and that are still text. */
+export function dataRows(rows: Cell[][], columns: readonly ResultColumn[], formats: readonly boolean[]): Buffer {
+  for (const [index, { typeOid }] of columns.entries()) {
+    const convert = isBinaryAt(formats, index) && binaryForms.get(typeOid);
+    if (convert) for (const row of rows) if (typeof row[index] === 'string') row[index] = convert(row[index]);
+  }
   let size = 0;
   for (const row of rows) {
     size += 7 + 4 * row.length;

@@ -4,7 +4,7 @@ import { SocketServer, type SocketServerOptions } from '../socket-server.ts';
 import { Connection, type ConnectionOptions } from './connection.ts';
 import type { Sql } from './session.ts';
 
-/** Limits the messages, prepared statements and cursors of all connections together. */
+/** Limits the messages, unsent rows, prepared statements and cursors of all connections together. */
 const heldBytesMax = 256 * 1024 * 1024;
 /** HTTP is offered so that a client that has mixed up the ports gets advice. */
 const ALPNProtocols = ['postgresql', 'http/1.1'];

@@ -13,14 +13,20 @@ export class Rows {
   readonly columns: readonly ResultColumn[];
   /** Counts the rows that were taken. */
   position = 0;
-  /** The size of the batch that it holds. */
-  heldBytes = 0;
   readonly #source: RowSource;
-  #batch: Cell[][] = [];
+  #batch: Cell[][];
+  #batchBytes: number | undefined;
 
-  constructor(source: RowSource) {
+  constructor(source: RowSource, first: Cell[][] = []) {
     this.#source = source;
+    this.#batch = first;
     this.columns = source.columns;
+  }
+
+  get heldBytes(): number {
+    if (this.#batch.length === 0) return 0;
+    this.#batchBytes ??= this.#batch.reduce((sum, row) => sum + sizeOf(row), 0);
+    return this.#batchBytes;
   }
 
   /** Returns up to `count` rows. It returns none only at the end, or if `count` is 0. */
@@ -28,7 +34,7 @@ export class Rows {
     signal.throwIfAborted();
     if (this.#batch.length === 0 && count > 0) {
       this.#batch = (await this.#source.next(signal)) ?? [];
-      this.heldBytes = this.#batch.length > count ? sizeOf(this.#batch.flat()) : 0;
+      this.#batchBytes = undefined;
     }
     const rows = this.#batch.splice(0, count);
     this.position += rows.length;
@@ -48,7 +54,7 @@ export class Rows {
 }
 
 export function sizeOf(cells: readonly Cell[]): number {
-  return cells.reduce((sum, cell) => sum + 8 + (cell?.length ?? 0), 0);
+  return cells.reduce((sum, cell) => sum + 32 + (cell?.length ?? 0), 0);
 }
 
 /** Moves the position of an error from a part of a text into the whole text. */

@@ -1,4 +1,5 @@
 import { withCommas } from '../../runtime/with-commas.ts';
+import { binaryForms } from '../../sql/binary-forms.ts';
 import {
   type Excerpt,
   type Parsed,
@@ -9,7 +10,7 @@ import {
 } from '../../sql/service.ts';
 import { SqlError, unsupported } from '../../sql/sql-error.ts';
 import type { Cell, Description, ResultColumn, Settings, Statement } from '../../sql/statement.ts';
-import { failure } from './messages.ts';
+import { failure, isBinaryAt } from './messages.ts';
 import { Rows, shifted, sizeOf } from './rows.ts';
 import { ownSettings, ownValueOf, sharedOf } from './settings.ts';
 import { Transaction } from './transaction.ts';
@@ -44,6 +45,8 @@ export interface Portal {
   readonly step: number;
   readonly cursor?: { readonly isHeld: boolean; readonly isBinary: boolean };
   rows?: Rows | undefined;
+  /** The client had these rights when the rows were read. */
+  rights?: string;
   /** The client has asked for the portal's columns. */
   isDescribed?: boolean;
   /** The portal has a command without rows, which has run. */
@@ -57,8 +60,8 @@ const statementsMax = 2_000;
 const portalsMax = 32;
 const convertedCellsMax = 1_000;
 const textColumn = { typeOid: 25, typeSize: -1, typeModifier: -1 };
-/** These are the OIDs of text, json and varchar, whose binary form is their text. */
-const textTypes = [25, 114, 1043];
+/** The description of a column takes about this much memory. */
+const columnBytes = 200;
 
 /** Holds the prepared statements, portals and transaction of one client, and runs its statements. Its methods throw a `SqlError`. */
 export class Session {
@@ -68,7 +71,6 @@ export class Session {
   readonly #options: SessionOptions;
   readonly #statements = new Map<string, Prepared>();
   readonly #portals = new Map<string, Portal>();
-  #statementBytes = 0;
   #areSettingsChecked = false;
 
   constructor(options: SessionOptions) {
@@ -77,19 +79,24 @@ export class Session {
   }
 
   get heldBytes(): number {
-    let bytes = this.#statementBytes;
-    for (const portal of this.#portals.values()) bytes += portal.bytes + (portal.rows?.heldBytes ?? 0);
-    return bytes;
+    let sum = this.transaction.heldBytes;
+    for (const { bytes, told = [] } of this.#statements.values()) sum += bytes + told.length * columnBytes;
+    for (const { bytes, rows } of this.#portals.values()) {
+      sum += bytes + (rows === undefined ? 0 : rows.heldBytes + rows.columns.length * columnBytes);
+    }
+    return sum;
   }
 
   async split(text: string, signal: AbortSignal): Promise<Parsed[]> {
     return withoutParser(text) ?? this.#options.sql.split(this.#options.client, text, signal);
   }
 
-  /** Throws if the transaction has failed, unless the statement ends that. */
+  /** Throws if the statement is refused, or if the transaction has failed and the statement does not end that. */
   checkUsable(parsed: Parsed | undefined): void {
-    if (this.transaction.status !== 'E' || /^(commit|rollback|rollbackTo)$/.test(parsed?.kind ?? 'commit')) return;
-    throw failure('25P02', 'current transaction is aborted, commands ignored until end of transaction block');
+    if (this.transaction.status === 'E' && !/^(commit|rollback|rollbackTo)$/.test(parsed?.kind ?? 'commit')) {
+      throw failure('25P02', 'current transaction is aborted, commands ignored until end of transaction block');
+    }
+    if (parsed?.kind === 'refused') throw shifted(new SqlError(parsed.fault), parsed.offset);
   }
 
   keep(name: string, prepared: Prepared): void {
@@ -98,7 +105,6 @@ export class Session {
       throw failure('54000', `A connection may have ${withCommas(statementsMax)} prepared statements.`, 'Close some.');
     }
     this.#statements.set(name, prepared);
-    this.#statementBytes += prepared.bytes;
   }
 
   statement(name: string): Prepared {
@@ -108,7 +114,6 @@ export class Session {
   }
 
   closeStatement(name: string): void {
-    this.#statementBytes -= this.#statements.get(name)?.bytes ?? 0;
     this.#statements.delete(name);
   }
 
@@ -165,16 +170,19 @@ export class Session {
 
   /** Starts the portal's statement, unless it runs already. Returns undefined, and does nothing, if the statement has no result. */
   async open(portal: Portal, signal: AbortSignal): Promise<Rows | undefined> {
-    if (portal.rows !== undefined) return portal.rows;
     const { prepared, parameters, binary } = portal;
     const { parsed, parameterTypes } = prepared;
-    if (parsed?.kind === 'fetch') portal.rows = await this.#fetch(parsed, binary, signal);
-    else if (parsed?.kind === 'show' && ownSettings.has(parsed.name)) {
-      const batches = [[[this.transaction.own(parsed.name)]]];
-      portal.rows = new Rows({ columns: [{ name: parsed.name, ...textColumn }], next: async () => batches.pop() });
-    } else if (parsed?.kind === 'query' || parsed?.kind === 'show') {
-      portal.rows = await this.#run(parsed, { parameterTypes, parameters, binary }, signal);
-    }
+    if (parsed?.kind !== 'query' && parsed?.kind !== 'show' && parsed?.kind !== 'fetch') return undefined;
+    // The service checks the rights for each batch, but a portal may hold one for long.
+    const rights = this.#options.client.rights();
+    portal.rights ??= rights;
+    if (portal.rights !== rights)
+      throw failure('42501', 'The rights of the token have changed. Run the statement again.');
+    if (parsed.kind === 'fetch') portal.rows ??= await this.#fetch(parsed, binary, signal);
+    else if (parsed.kind === 'show' && ownSettings.has(parsed.name)) {
+      const columns = [{ name: parsed.name, ...textColumn }];
+      portal.rows ??= new Rows({ columns, next: async () => undefined }, [[this.transaction.own(parsed.name)]]);
+    } else portal.rows ??= await this.#run(parsed, { parameterTypes, parameters, binary }, signal);
     return portal.rows;
   }
 
@@ -252,10 +260,8 @@ export class Session {
       // Pools send it to reset a connection.
       case 'unlisten':
         return 'UNLISTEN';
-      case 'refused':
-        throw shifted(new SqlError(parsed.fault), parsed.offset);
       default:
-        throw new Error(`a statement of the kind ${parsed.kind} has a result`);
+        throw new Error(`a statement of the kind ${parsed.kind} is no command`);
     }
   }
 
@@ -274,12 +280,16 @@ export class Session {
         .finally(() => current.removeEventListener('abort', abort));
     };
     const options = { consistency: () => ({ level }), signal: ending.signal };
-    const { columns, notices, tables, next, close } = await during(signal, () => sql.run(client, statement, options));
+    const { columns, notices, tables, next, close, first } = await during(signal, async () => {
+      const result = await sql.run(client, statement, options);
+      // The first batch is in the node already, and must count as the connection's memory.
+      return { ...result, first: await result.next() };
+    });
     for (const notice of notices) notify('NOTICE', '00000', notice);
     for (const { name, staleMs } of tables) {
       if (staleMs !== undefined) this.#warn('01000', `The rows of "${name}" are ${withCommas(staleMs)} ms old.`);
     }
-    return new Rows({ columns, next: (current) => during(current, next), close });
+    return new Rows({ columns, next: (current) => during(current, next), close }, first);
   }
 
   /** Returns the settings for a statement. PostgreSQL checks those of the start-up only now, so that a mere connection starts no process. */
@@ -315,7 +325,7 @@ export class Session {
     const next = async (current: AbortSignal): Promise<Cell[][]> => {
       const batch = await rows.take(Math.min(end - rows.position, convertedCellsMax), current);
       for (const [index, { typeOid }] of columns.entries()) {
-        if ((binary[index] ?? binary[0]) && !textTypes.includes(typeOid)) {
+        if (isBinaryAt(binary, index) && !binaryForms.has(typeOid)) {
           await this.#toBinary(batch, index, typeOid, current);
         }
       }

@@ -1,3 +1,4 @@
+import { withCommas } from '../../runtime/with-commas.ts';
 import { changeableSettings, checkSetting } from '../../sql/service.ts';
 import { unsupported } from '../../sql/sql-error.ts';
 import type { Settings } from '../../sql/statement.ts';
@@ -11,6 +12,8 @@ interface OwnSetting {
 
 const unitsMs: Readonly<Record<string, number>> = { d: 86_400_000, h: 3_600_000, min: 60_000, s: 1_000, ms: 1 };
 const applicationNameMax = 63;
+/** Each savepoint keeps the values of all settings. */
+const valueLengthMax = 1_000;
 
 /** Returns NaN if the text is no duration. */
 export function millisecondsOf(text: string): number {
@@ -72,18 +75,9 @@ export const ownSettings: ReadonlyMap<string, OwnSetting> = new Map<string, OwnS
   ['idle_in_transaction_session_timeout', duration],
   ['transaction_isolation', isolation],
   ['default_transaction_isolation', isolation],
-  // These two behave as on a standby server of PostgreSQL.
+  // Some drivers ask for READ WRITE although they only read. Each write is refused anyway, as for a user without the right.
   ['default_transaction_read_only', { initial: 'on', read: onOrOff }],
-  [
-    'transaction_read_only',
-    {
-      initial: 'on',
-      read(value) {
-        if (onOrOff(value) !== 'off') return onOrOff(value);
-        throw unsupported('A transaction that is READ WRITE', 'SQL only reads here. Leave READ WRITE out.');
-      },
-    },
-  ],
+  ['transaction_read_only', { initial: 'on', read: onOrOff }],
 ]);
 
 /** The client hears of these settings at its start, and whenever they change. The version must be that of PGlite. */
@@ -113,6 +107,9 @@ export function sharedOf(values: Settings): Settings {
 
 /** Returns the value as SHOW gives it, or undefined if the setting is one of those that only PostgreSQL can check. Throws a `SqlError`. */
 export function ownValueOf(name: string, value: string): string | undefined {
+  if (value.length > valueLengthMax) {
+    throw failure('54000', `The value of a setting may have ${withCommas(valueLengthMax)} characters.`);
+  }
   const setting = ownSettings.get(name);
   if (setting === undefined && changeableSettings.has(name)) return undefined;
   if (setting === undefined) {

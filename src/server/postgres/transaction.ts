@@ -15,6 +15,8 @@ interface Mark {
 }
 
 const savepointsMax = 10_000;
+/** A mark takes at most about this much memory, with the values of its settings. */
+const markBytes = 4_096;
 
 /** Keeps a session's settings and savepoints. Nothing is written, so they and the open cursors are all that a transaction has. */
 export class Transaction {
@@ -30,6 +32,10 @@ export class Transaction {
 
   constructor(initial: Settings) {
     this.initial = initial;
+  }
+
+  get heldBytes(): number {
+    return this.#marks.length * markBytes;
   }
 
   get settings(): Settings {

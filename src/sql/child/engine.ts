@@ -1,6 +1,7 @@
 import { loadModule } from 'libpg-query';
 import { BitacoraError, hasCode } from '../../runtime/errors.ts';
 import { getOrAdd } from '../../runtime/maps.ts';
+import { binaryForms } from '../binary-forms.ts';
 import { Catalogue } from '../catalogue/catalogue.ts';
 import { Postgres } from '../catalogue/postgres.ts';
 import type { Parsed } from '../command.ts';
@@ -21,8 +22,6 @@ interface Parts {
 
 const cachedTextsMax = 256;
 const cachedLengthMax = 16 * 1024;
-/** These are the OIDs of name, text, json, character and varchar, whose binary form is their text. */
-const textTypes = new Set([19, 25, 114, 1042, 1043]);
 /** PostgreSQL gives these SQLSTATEs to the name of a table without its quotes. */
 const quotingStates = new Set(['42601', '42P01']);
 
@@ -183,10 +182,10 @@ function cached<T>(cache: Map<string, T>, text: string, make: () => T): T {
   return value;
 }
 
-/** Has PGlite convert the cells of the columns that the client wants in binary form. */
+/** Has PGlite convert the cells of the columns that the client wants in binary form, unless the door can. */
 function toBinary(rows: Cell[][], columns: readonly ResultColumn[], binary: readonly boolean[], parts: Parts): void {
   for (const [index, { typeOid }] of columns.entries()) {
-    if (!(binary[index] ?? binary[0]) || textTypes.has(typeOid) || rows.length === 0) continue;
+    if (!(binary[index] ?? binary[0]) || binaryForms.has(typeOid) || rows.length === 0) continue;
     const converted = parts.postgres.rows({
       text: `select value::${parts.catalogue.typeName(typeOid)} from json_array_elements_text($1)`,
       parameters: [JSON.stringify(rows.map((row) => row[index]))],

@@ -91,10 +91,10 @@ describe('the guards of SQL', function () {
     expect(await failure(sql.setting(client, 'timezone', 'Mars', signal))).to.match(/^22023/);
     expect(await failure(sql.setting(client, 'datestyle', 'German', signal))).to.match(/^0A000/);
     expect(await failure(run('select 1', { settings: { role: 'none' } }))).to.match(/^55P02/);
-    const [row] = (await rows('select n::int, n, nullif(n, 7), _key from t where n = 7', {
+    const [row] = (await rows('select n::smallint, n, nullif(n, 7)::smallint, _key from t where n = 7', {
       binary: [true, false, true, true],
     }))!;
-    expect(row).to.deep.equal([Buffer.from([0, 0, 0, 7]), '7', null, 'k7']);
+    expect(row).to.deep.equal([Buffer.from([0, 7]), '7', null, 'k7']);
   });
 
   it('keep the catalogue of other tables if one is not ready', async () => {

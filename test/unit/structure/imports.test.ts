@@ -95,7 +95,7 @@ const doors: Readonly<Record<string, readonly string[]>> = {
     'signature.ts',
     'membership/',
   ],
-  sql: ['service.ts', 'limits.ts', 'sql-error.ts', 'statement.ts'],
+  sql: ['service.ts', 'limits.ts', 'sql-error.ts', 'statement.ts', 'binary-forms.ts'],
   embed: ['embed.ts'],
   console: ['where.js'],
   web: ['types.ts'],

@@ -20,7 +20,10 @@ const { start, password, query, parse, bind, execute, sync } = wire;
 const columns = [{ name: 'n', typeOid: 25, typeSize: -1, typeModifier: -1, typeName: 'text' }];
 const oneRow = ['T n:25', 'D 1', 'C SELECT 1', 'Z I'];
 
-/** Knows three statements: `endless` has rows without end, `slow` waits until `finish` is called, and any other has one row. */
+const wide = Array.from({ length: 1_500 }, () => columns[0]!);
+const results: Record<string, string[][]> = { two: [['1'], ['2']], large: [['x'.repeat(12_000_000)]] };
+
+/** `endless` has rows without end, `slow` waits until `finish` is called, and `wide` has many columns. Any other statement has its `results`, or one row. */
 class ScriptedSql implements Sql {
   calls = 0;
   batches = 0;
@@ -30,7 +33,10 @@ class ScriptedSql implements Sql {
 
   check: Sql['check'] = (client) => void client.rights();
   setting: Sql['setting'] = async (_client, _name, value) => `checked ${value}`;
-  describe: Sql['describe'] = async () => ({ parameterTypes: [], columns });
+  describe: Sql['describe'] = async (_client, { text }) => ({
+    parameterTypes: [],
+    columns: text === 'wide' ? wide : columns,
+  });
 
   split: Sql['split'] = async (_client, text) => {
     this.calls += 1;
@@ -48,7 +54,7 @@ class ScriptedSql implements Sql {
       });
     }
     this.open += 1;
-    const batches = [[['1']]];
+    const batches = [[...(results[text] ?? [['1']])]];
     const next = async () => {
       this.batches += 1;
       return text === 'endless' ? [['x'.repeat(100_000)]] : batches.pop();
@@ -150,6 +156,7 @@ describe('a connection to the SQL port', () => {
     expect(await logIn('ada', 'guess')).to.deep.equal(['E FATAL 28P01', 'closed']);
     expect(lines.join()).to.include('refused a request with a wrong token').and.not.include('guess');
     expect(await logIn('bob', tokenOf('ada'))).to.deep.equal(['E FATAL 28P01', 'closed']);
+    expect(await logIn('postgres', tokenOf('ada'))).to.include('R 0');
     expect(await logIn('bob', tokenOf('bob'))).to.deep.equal(['E FATAL 42501', 'closed']);
     const client = fresh();
     await logIn('ada', tokenOf('ada'), client);
@@ -159,6 +166,18 @@ describe('a connection to the SQL port', () => {
     await until(() => lines.join().includes('loaded ACCESS_FILE again'), passing);
     expect(await client.ask(execute('p', 1), sync)).to.deep.equal(['E FATAL 28P01', 'closed']);
     expect(sql.open).to.equal(0);
+  });
+
+  it('gives no further row of an open result once the rights of the token have changed', async () => {
+    const file = new AccessFile({ ada: ['read', 'sql'] });
+    await serve({ file });
+    const client = await started({ user: 'ada' });
+    await client.ask(password(tokenOf('ada')));
+    await client.query('begin');
+    expect(await client.ask(parse('two'), bind({ portal: 'p' }), execute('p', 1), sync)).to.include('D 1');
+    file.write(linesOf({ ada: ['read', 'sql:other'] }));
+    await until(() => lines.join().includes('loaded ACCESS_FILE again'), passing);
+    expect(await client.ask(execute('p', 1), sync)).to.deep.equal(['E ERROR 42501', 'Z E']);
   });
 
   it('allows only small messages, no statement and one minute before the login', async () => {
@@ -289,6 +308,28 @@ describe('a connection to the SQL port', () => {
     for (let count = 0; count < 4; count += 1) await hoard(1_700_000);
     expect(await greedy.ask()).to.deep.equal(['E FATAL 53200', 'closed']);
   });
+
+  const holdings: Record<string, Buffer[]> = {
+    'the first rows of a portal': [parse('large'), bind({ portal: 'p' }), wire.describe('P', 'p')],
+    'rows that the client does not take': [query('large')],
+    'the columns of prepared statements': Array.from({ length: 100 }, (_, index) => parse('wide', `n${index}`)),
+  };
+  for (const [what, messages] of Object.entries(holdings)) {
+    it(`counts ${what} as memory`, async () => {
+      await serve();
+      const greedy = [await started(), await started(), await started(), await started()];
+      const portals = Array.from({ length: 32 }, (_, index) => bind({ portal: `p${index}` }));
+      for (const client of greedy) {
+        await client.query('begin');
+        expect((await client.ask(parse('x'.repeat(2_000_000)), ...portals, sync)).at(-1)).to.equal('Z T');
+      }
+      expect(lines).to.deep.equal([]);
+      const { socket } = await started();
+      socket.pause().write(Buffer.concat(messages));
+      await until(() => lines.join().includes('take too much memory'));
+      socket.destroy();
+    });
+  }
 
   it('ends a transaction that is idle for longer than the client has allowed', async () => {
     await serve();
