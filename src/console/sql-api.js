@@ -45,9 +45,9 @@ export function hasZone({ type }) {
   return /^timestamp(tz|.* with time zone)$/.test(type);
 }
 
-/** @returns {Promise<string[]>} */
+/** Sorts the names, because `explore` lists a table first once it is open. @returns {Promise<string[]>} */
 export async function readTables() {
-  return (await json('/rpc/sql')).tables.map((/** @type {Column} */ { name }) => name);
+  return (await json('/rpc/sql')).tables.map((/** @type {Column} */ { name }) => name).sort();
 }
 
 /** @param {string} table @returns {Promise<Column[]>} */

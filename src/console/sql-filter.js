@@ -168,7 +168,8 @@ class Writer {
   oneOf(source, all) {
     if (source.type === 'json') return all.length === 0 ? 'false' : this.inJson(source, all, '==');
     // The filter bar writes each number also as text.
-    const own = all.filter((json) => json !== 'null' && !(source.type !== 'text' && all.includes(json.slice(1, -1))));
+    const isTwin = (/** @type {string} */ json) => json.startsWith('"') && all.includes(json.slice(1, -1));
+    const own = all.filter((json) => json !== 'null' && (source.type === 'text' || !isTwin(json)));
     const constants = [...new Set(own.flatMap((json) => this.constant(source, json) ?? []))];
     const list = constants.length === 1 ? `= ${constants[0]}` : `in (${constants.join(', ')})`;
     const tests = [constants.length > 0 && list, all.includes('null') && 'is null'].filter(Boolean);
@@ -239,11 +240,12 @@ class Writer {
     if (constants.includes('null') && path.length > 0)
       this.notes.add(`In SQL, “${field}” is null only if it has no value in any item of an array.`);
     const steps = path.map((part) => `.${/^[a-z_]\w*$/i.test(part) ? part : JSON.stringify(part)}`).join('');
-    const exists = (/** @type {string} */ test) =>
-      `jsonb_path_exists(${sql}::jsonb, ${literal(`$${steps} ? (${test})`)})`;
-    const found = exists(constants.map((json) => `@ ${sign} ${json}`).join(' || '));
+    // A path of the form `$ ? (@ == 1)` would also look into the arrays inside an array.
+    const matches = (/** @type {string[]} */ tests) =>
+      `jsonb_path_match(${sql}::jsonb, ${literal(tests.map((test) => `$${steps} ${test}`).join(' || '))})`;
+    const found = matches(constants.map((json) => `${sign} ${json}`));
     if (!constants.includes('null')) return found;
-    return `(${found} or ${path.length === 0 ? `${sql} is null` : opposite(exists('@ != null'))})`;
+    return `(${found} or ${path.length === 0 ? `${sql} is null` : opposite(matches(['!= null']))})`;
   }
 
   /** Returns the field as one value, which is text if it is in JSON. @param {Source} source */

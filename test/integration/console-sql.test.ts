@@ -20,6 +20,8 @@ const orders = Array.from({ length: 40 }, (_, i) => ({
     price: i % 7 === 0 ? undefined : (i % 11) * 2.5 - 5,
     zip: String(41_000 + (i % 3)),
     order: i % 3 === 0,
+    size: i * 10,
+    grid: [1, [1], [[1]], [[2], 'x', 1]][i % 4],
     [markup]: i === 0 ? markup : 'Amélie',
     tags: [[], ['new'], ['new', 'sale'], 'sale', null, [null]][i % 7],
     ship: i % 6 === 0 ? undefined : { city: ['Cádiz', 'Vigo', null][i % 3], boxes: [{ kg: i % 4 }, { kg: 2 }] },
@@ -199,6 +201,7 @@ describe(`the console's SQL page, on ${kafkaName}`, function () {
       ],
       ...['tags=sale', 'tags!=new', 'tags=null', 'ship.city^=V', 'at>now-1mo or at<2026-03-28'],
       ...['{"price":{"$not":{"$gt":5}},"zip":"41000"}', 'at<now-1d price=0', 'at=2026-03-27 03:30'],
+      ...['size=[0,100,2,120]', 'size!=[5,150]', 'grid=1', 'grid!=1', 'grid>1 or size=0', 'ship.city!=Vigo'],
     ];
     const views: [string, Record<string, string>][] = [
       ...filters.map((q): (typeof views)[0] => ['orders', { q, zone: 'Europe/Madrid' }]),
@@ -229,6 +232,8 @@ describe(`the console's SQL page, on ${kafkaName}`, function () {
       [{ q: '"a\\nb"=1' }, 'the table has no column', false],
       [{ q: 'ship.boxes.kg>2' }, 'takes each dot in “ship.boxes.kg” as a step', true],
       [{ sort: '-ship.city' }, 'may come in another order', true],
+      [{ q: 'ship.city=null' }, 'is null only if it has no value in any item', true],
+      [{ sort: 'tags' }, 'may come in another order', false],
       [{ sort: 'ship.boxes.kg' }, 'may come in another order', false],
     ] as const) {
       const { keys, offers } = await translate('orders', view);
@@ -282,6 +287,8 @@ describe(`the console's SQL page, on ${kafkaName}`, function () {
       await page.waitForURL(/sql=select%20\*/);
       await button('Run').click();
       await hasRows('40 rows');
+      const names = await page.locator('#schema > ul > li > .name').allTextContents();
+      expect(names).to.include('orders').and.deep.equal(names.toSorted());
     } finally {
       await explored.stop();
     }
