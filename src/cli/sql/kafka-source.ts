@@ -10,6 +10,8 @@ import type { SqlFlags } from './flags.ts';
 import { type Source, StatementError } from './source.ts';
 
 const lookEveryMs = 250;
+/** A statement that answers within this time gets no line about its progress. */
+const quietMs = 2_000;
 
 /** Reads the topics that statements name, as `bitacora explore` does, and tells on stderr how it reads them. */
 export async function kafkaSource(flags: SqlFlags, context: CliContext): Promise<Source> {
@@ -30,7 +32,7 @@ export async function kafkaSource(flags: SqlFlags, context: CliContext): Promise
 
   const told = new Set<Opening>();
   const progress = progressTo(note);
-  const tell = (): void => {
+  const tell = (waitedMs = 0): void => {
     const untold = local.opened().filter(({ about }) => !told.has(about));
     for (const { table, about } of untold.filter(({ table }) => table.isReadyHere)) {
       told.add(about);
@@ -46,10 +48,12 @@ export async function kafkaSource(flags: SqlFlags, context: CliContext): Promise
       return `"${table.name}": ${withCommas(offsetsDone)} of ${withCommas(offsetsTotal)} records`;
     });
     if (reading.length > 0) progress(`Reading ${reading.join(', ')}`);
+    else if (waitedMs >= quietMs) progress(`Running for ${Math.floor(waitedMs / 1000)} s`);
   };
   /** Tells of the topics until the first answer is there. */
   const telling = async <T>(answer: Promise<T>): Promise<T> => {
-    const timer = setInterval(tell, lookEveryMs);
+    const startMs = performance.now();
+    const timer = setInterval(() => tell(performance.now() - startMs), lookEveryMs);
     try {
       return await answer;
     } catch (error) {
