@@ -64,7 +64,7 @@ podLabels: {}
 nodeSelector: {}
 tolerations: []
 
-# Memory of each node. Keys and values may take three quarters of it.
+# Memory of each node. Keys and values may take three quarters of it. SQL needs 4Gi, or a lower options.MEMORY_MAX (docs/SQL.md).
 memory: 2Gi
 # Processors that each node is sure to get. It may use more.
 cpu: 500m

@@ -1,2 +1,2 @@
-/** A SQL process needs this much memory. DuckDB and PGlite take most of it before the first row. */
-export const processBytesMin = 640 * 2 ** 20;
+/** A SQL process needs this much memory. It takes about 500 MiB before the first row, and 730 MiB to start without the cache of PGlite's files. */
+export const processBytesMin = 768 * 2 ** 20;

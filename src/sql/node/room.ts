@@ -40,7 +40,9 @@ export function roomFor(
   const setting = `give the container more memory, or lower MEMORY_MAX${bytesMax > processBytesMin ? ' or BITACORA_SQL_MEMORY_MAX' : ''}`;
   if (fitting > 0) return { processesMax: fitting, bytesMax, setting };
   const [needed, free] = [bytesMax, Math.max(0, freeBytes)].map((bytes) => Math.round(bytes / mebibyte));
-  const detail = `SQL needs ${needed} MiB, and this container has ${free} MiB besides the node and its MEMORY_MAX: ${setting}.`;
+  const tablesMax = Math.floor((containerBytes - nodeBytes - bytesMax) / mebibyte);
+  const enough = tablesMax > 0 ? ` MEMORY_MAX=${tablesMax}MiB would leave enough.` : '';
+  const detail = `SQL needs ${needed} MiB, and this container has ${free} MiB besides the node and its MEMORY_MAX: ${setting}.${enough}`;
   throw new BitacoraError('sql_disabled', detail);
 }
 

@@ -50,9 +50,9 @@ describe('the memory of SQL processes', () => {
   it('is only what a container has besides MEMORY_MAX', () => {
     expect(roomFor(usual, 64 * GiB, 8 * GiB)).to.include({ processesMax: 1, bytesMax: GiB });
     expect(roomFor(usual, 64 * GiB, 7 * GiB).bytesMax).to.be.within(GiB / 2, GiB - 1);
-    expect(() => roomFor(usual, 64 * GiB, 6.5 * GiB)).to.throw(
-      /^sql_disabled: SQL needs 640 MiB.* lower MEMORY_MAX\.$/,
-    );
+    const inChart = (tablesBytesMax: number) => roomFor({ ...usual, tablesBytesMax }, 64 * GiB, 2 * GiB);
+    expect(() => inChart(1.5 * GiB)).to.throw(/^sql_disabled: SQL needs 768 MiB.* MEMORY_MAX=1088MiB would leave/);
+    expect(inChart(1088 * 2 ** 20).processesMax).to.equal(1);
     expect(() => roomFor({ ...usual, bytesMax: 2 * GiB }, 64 * GiB, 8 * GiB)).to.throw('or BITACORA_SQL_MEMORY_MAX');
     expect(() => roomFor({ ...usual, processesMax: 0 })).to.throw('SQL is turned off');
   });
