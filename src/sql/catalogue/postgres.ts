@@ -31,22 +31,12 @@ const serverSettings = ['log_min_messages=panic', 'log_min_error_statement=panic
 /** A reader may call no other volatile function: those change the session or the database, wait, or run further statements. */
 const harmlessVolatile =
   '^(random(_normal)?|array_(sample|shuffle)|gen_random_uuid|uuidv[47]|clock_timestamp|timeofday|pg_is_in_recovery|pg_lock_status|pg_stat_get_.*|pg_partition_(tree|ancestors)|pg_sequence_last_value|pg_(\\w*collation|database_collation)_actual_version|pg_jit_available|pg_advisory_unlock_all)$';
-/** These would give the sizes of our empty tables. */
-const sizeFunctions = [
-  ...[
-    'relation_size(regclass)',
-    'relation_size(regclass, text)',
-    'total_relation_size(regclass)',
-    'table_size(regclass)',
-  ],
-  ...[
-    'indexes_size(regclass)',
-    'database_size(name)',
-    'database_size(oid)',
-    'tablespace_size(name)',
-    'tablespace_size(oid)',
-  ],
-];
+/** These would give the sizes of our empty tables, and so return NULL. The planner inlines their new bodies, also in views. */
+const sizeFunctions =
+  `relation_size(regclass) relation_size(regclass,text) total_relation_size(regclass) table_size(regclass)
+  indexes_size(regclass) database_size(name) database_size(oid) tablespace_size(name) tablespace_size(oid) stat_get_live_tuples(oid)`
+    .split(/\s+/)
+    .map((each) => `create or replace function pg_catalog.pg_${each} returns bigint stable return null::bigint;`);
 /** asyncpg and pgAdmin begin by giving these two settings the only values that they can have. */
 const setConfig = `alter function set_config rename to real_set_config;
   create function pg_catalog.set_config(text, text, boolean) returns text language plpgsql as $$ begin
@@ -58,16 +48,11 @@ const setUp = `create role reader;
   create function pg_catalog.deparse(text, oid) returns text language internal strict as 'pg_get_expr';
   create function pg_catalog.daticulocale(pg_database) returns text immutable return $1.datlocale;
   create function pg_catalog.colliculocale(pg_collation) returns text immutable return $1.colllocale;
+  ${sizeFunctions.join('')}
   update pg_database set datname = 'bitacora' where datname = current_database();
   update pg_proc set proacl = '{postgres=X/postgres}' where proname in ('pg_prepared_statement', 'pg_cursor')
     or provolatile = 'v' and proname !~ '${harmlessVolatile}';
-  ${setConfig}
-  ${sizeFunctions
-    .map(
-      (each) => `alter function pg_${each} rename to real_${each.split('(')[0]};
-        create function pg_catalog.pg_${each} returns bigint stable return null::bigint;`,
-    )
-    .join('')}`;
+  ${setConfig}`;
 
 /**
  * PostgreSQL inside this process, with empty tables. All calls are synchronous, so statements that run at the same time cannot

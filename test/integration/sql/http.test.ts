@@ -118,6 +118,16 @@ describe('SQL over HTTP', function () {
     expect(await ask(`select '${'x'.repeat(2 ** 20)}'`)).to.include({ code: 'body_too_large' });
   });
 
+  it('tells of an error after the first rows', async () => {
+    const sql = "select n, repeat('x', case n when 20000 then 9000000 else 20 end) from generate_series(1, 20000) n";
+    const reply = await ask(sql);
+    expect(reply.rows.length).to.be.within(1, 19_999);
+    expect(reply.error).to.include({ code: 'sql_limit_exceeded', sqlState: '54000' });
+    const csv = await post(sql, { query: '?format=csv' });
+    expect(csv.status).to.equal(200);
+    expect(await csv.text().catch(() => 'cut')).to.equal('cut');
+  });
+
   it('never answers from the empty tables of the catalogue, and lets no statement change the session', async () => {
     const refused = [
       `select table_to_xml('"${people}"', true, true, '')`,
@@ -133,7 +143,8 @@ describe('SQL over HTTP', function () {
       ],
     ];
     for (const text of refused) expect(await ask(text), text).to.include({ sqlState: '0A000' });
-    expect(await rows(`select pg_table_size('"${people}"')`)).to.deep.equal([[null]]);
+    const sizes = `select pg_table_size(relid), pg_relation_size(relid), pg_database_size('bitacora'), n_live_tup from pg_stat_user_tables where relname = '${people}'`;
+    expect(await rows(sizes)).to.deep.equal([[null, null, null, null]]);
     await rows({ sql: 'select 1', zone: 'Asia/Tokyo' });
     expect(await rows('show timezone')).to.deep.equal([['UTC']]);
   });
