@@ -3,7 +3,16 @@ import { Postgres } from './catalogue/postgres.ts';
 import type { Task } from './child/duck.ts';
 import { Engine } from './child/engine.ts';
 import { startWatchdog } from './child/watchdog.ts';
-import { canceled, errorOf, type Outcome, outcomeOf, type Question, type ToChild, type ToNode } from './link.ts';
+import {
+  canceled,
+  errorOf,
+  type Outcome,
+  outcomeOf,
+  type Phase,
+  type Question,
+  type ToChild,
+  type ToNode,
+} from './link.ts';
 
 /** One job of the node, in this process. */
 class ChildJob implements Task {
@@ -29,6 +38,10 @@ class ChildJob implements Task {
       );
       send({ kind: 'question', job: this.#id, id, question });
     });
+  }
+
+  enter(phase: Phase): void {
+    send({ kind: 'phase', job: this.#id, phase });
   }
 
   answer(id: number, outcome: Outcome): void {

@@ -69,8 +69,12 @@ export type ToChild =
 /** The node ends a broken process at once. It ends a full one after its last job, to free the copies that nobody needs. */
 export type Health = 'well' | 'full' | 'broken';
 
+/** A call is `copying` also while it waits for another call's copy. It is `blocking` while PGlite runs it, which stops all other calls. */
+export type Phase = 'copying' | 'working' | 'blocking';
+
 export type ToNode =
   | { readonly kind: 'ready' }
+  | { readonly kind: 'phase'; readonly job: number; readonly phase: Phase }
   | { readonly kind: 'reply'; readonly job: number; readonly outcome: Outcome; readonly health: Health }
   | { readonly kind: 'question'; readonly job: number; readonly id: number; readonly question: Question };
 

@@ -5,7 +5,7 @@ import type { Cell } from '../statement.ts';
 
 /** The node handles a batch in one turn, so a batch ends at this size. */
 const batchSizeMax = 256 * 1024;
-export const rowSizeMax = 8 * 1024 * 1024;
+const rowSizeMax = 8 * 1024 * 1024;
 /** A cell costs the node about as much time as this many characters. */
 const cellSize = 16;
 

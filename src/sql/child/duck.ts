@@ -4,7 +4,7 @@ import { Copies, type OpenTables } from '../copy/copies.ts';
 import type { Ask } from '../copy/messages.ts';
 import type { TableShape } from '../copy/shape.ts';
 import { Dialect, duckSettings, type Rows } from '../dialect/dialect.ts';
-import { type Health, outOfMemory, type Question, type ResultHead } from '../link.ts';
+import { type Health, outOfMemory, type Phase, type Question, type ResultHead } from '../link.ts';
 import { shortName } from '../routing/names.ts';
 import { SqlError } from '../sql-error.ts';
 import type { Statement } from '../statement.ts';
@@ -14,6 +14,7 @@ export interface Task {
   /** Aborts when the node closes the job. */
   readonly signal: AbortSignal;
   ask<T>(question: Question): Promise<T>;
+  enter(phase: Phase): void;
 }
 
 export interface DuckOptions {
@@ -61,14 +62,15 @@ export class Duck {
   }
 
   async shapes(names: readonly string[], task: Task): Promise<TableShape[]> {
-    return (await this.#copies).shapes(names, askFor(task, []), task.signal).catch(this.#fail);
+    const copies = await this.#copies;
+    return copying(task, [], (ask) => copies.shapes(names, ask, task.signal)).catch(this.#fail);
   }
 
   /** The result is freed when the task ends. */
   async run({ statement, tables, key, definer }: DuckRun, task: Task): Promise<DuckResult> {
     const copies = await this.#copies;
     const openTables = (): Promise<OpenTables> =>
-      copies.open(tables, askFor(task, tables), key, task.signal).catch((error: unknown) => {
+      copying(task, tables, (ask) => copies.open(tables, ask, key, task.signal)).catch((error: unknown) => {
         if (isOutOfMemory(error)) this.#options.onUnwell('full');
         return this.#fail(error);
       });
@@ -130,9 +132,10 @@ async function startInstance(bytesMax: number): Promise<DuckDBInstance> {
   return instance;
 }
 
-/** `tables` are those for which the statement's consistency counts. */
-function askFor(task: Task, tables: readonly string[]): Ask {
-  return (request) => task.ask({ kind: 'feed', tables, request });
+/** Does the work outside the statement's limit of time. `tables` are those for which the statement's consistency counts. */
+function copying<T>(task: Task, tables: readonly string[], work: (ask: Ask) => Promise<T>): Promise<T> {
+  task.enter('copying');
+  return work((request) => task.ask({ kind: 'feed', tables, request })).finally(() => task.enter('working'));
 }
 
 /** Interrupts the work if it is under way, and then frees the result and its transaction. */

@@ -155,6 +155,7 @@ export class Engine {
       }
     }
     task.signal.throwIfAborted();
+    task.enter('blocking');
     const { columns, rows } = catalogue.answer(statement);
     const chunks = [rows];
     const batches = new Batches(async () => chunks.pop());

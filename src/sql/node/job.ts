@@ -55,7 +55,7 @@ export class Job implements JobEvents {
   #pending: { resolve(value: never): void; reject(error: Error): void } | undefined;
   #topics: Promise<string[]> | undefined;
   #isRunning = false;
-  #questions = 0;
+  #isCopying = false;
   #usedMs = 0;
   #stopTimer: () => void = () => {};
 
@@ -98,6 +98,11 @@ export class Job implements JobEvents {
     this.#setTimer();
   }
 
+  onCopying(isCopying: boolean): void {
+    this.#isCopying = isCopying;
+    this.#setTimer();
+  }
+
   onReply(outcome: Outcome): void {
     if (!('value' in outcome)) {
       this.onEnd(errorOf(outcome));
@@ -111,19 +116,10 @@ export class Job implements JobEvents {
 
   async onQuestion(question: Question): Promise<unknown> {
     this.checkRights();
-    this.#questions += 1;
-    this.#setTimer();
-    try {
-      const answer = await (question.kind === 'tables' ? this.#options.client.tables() : this.#feed(question));
-      // Rows that were read with other rights must not reach the process.
-      this.checkRights();
-      return answer;
-    } finally {
-      this.#questions -= 1;
-      // The size of a table bounds the time of its copy, so the statement's time begins after that.
-      this.#usedMs = 0;
-      this.#setTimer();
-    }
+    const answer = await (question.kind === 'tables' ? this.#options.client.tables() : this.#feed(question));
+    // Rows that were read with other rights must not reach the process.
+    this.checkRights();
+    return answer;
   }
 
   onEnd(error: Error): void {
@@ -163,7 +159,7 @@ export class Job implements JobEvents {
     if (this.#ending.signal.aborted) return;
     if (this.#pending === undefined) {
       this.#stopTimer = clock.after(idleMs, () => this.onEnd(unread(idleMs)));
-    } else if (this.#isRunning && this.#questions === 0) {
+    } else if (this.#isRunning && !this.#isCopying) {
       const sinceMs = clock.monotonicMs();
       const cancel = clock.after(Math.max(0, timeoutMs - this.#usedMs), () => this.onEnd(tooSlow(timeoutMs)));
       this.#stopTimer = () => {

@@ -22,6 +22,7 @@ export type EndReason = 'idle' | 'room' | 'time' | 'memory' | 'crash' | 'stop';
 export interface JobEvents {
   /** The job's call has its turn, and the process has started. */
   onRunning(): void;
+  onCopying(isCopying: boolean): void;
   onReply(outcome: Outcome): void;
   onQuestion(question: Question): Promise<unknown>;
   onEnd(error: Error): void;
@@ -55,6 +56,8 @@ export class SqlProcess {
   /** Holds the calls that the child works on, by job. That of a closed job has a timer that ends the child. */
   readonly #sent = new Map<number, { readonly takesTurn: boolean; cancelKill?: () => void }>();
   #lastJob = 0;
+  /** PGlite runs the statement of this job, so the child takes no message. It is 0 if there is none. */
+  #blockingJob = 0;
   #errorOutput = '';
   #isReady = false;
   #isFull = false;
@@ -160,7 +163,10 @@ export class SqlProcess {
     }
     const { job } = message;
     const events = this.#jobs.get(job);
-    if (message.kind === 'reply') {
+    this.#blockingJob = message.kind === 'phase' && message.phase === 'blocking' ? job : 0;
+    if (message.kind === 'phase') {
+      events?.onCopying(message.phase === 'copying');
+    } else if (message.kind === 'reply') {
       this.#sent.get(job)?.cancelKill?.();
       this.#sent.delete(job);
       this.#isFull = message.health === 'full';
@@ -178,6 +184,8 @@ export class SqlProcess {
     const sent = this.#sent.get(job);
     if (sent === undefined) return;
     sent.cancelKill = this.#options.clock.after(graceMs, () => {
+      // The child has not heard of the cancellation yet, and the statement that blocks it has a limit of its own.
+      if (this.#jobs.has(this.#blockingJob)) return this.#limitStopping(job);
       const message =
         'The SQL process was ended, because a statement went on after it was canceled or had passed BITACORA_SQL_TIMEOUT_MS.';
       this.#options.logger.warn(message);

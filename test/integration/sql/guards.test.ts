@@ -1,11 +1,13 @@
 import { expect } from 'chai';
 import { BitacoraError } from '../../../src/runtime/errors.ts';
 import { Metrics } from '../../../src/runtime/metrics.ts';
+import { deferred } from '../../../src/runtime/promises.ts';
 import { processBytesMin } from '../../../src/sql/limits.ts';
 import { graceMs } from '../../../src/sql/node/process.ts';
 import { type SqlClient, type SqlResult, SqlService, type SqlServiceOptions } from '../../../src/sql/service.ts';
 import { SqlError } from '../../../src/sql/sql-error.ts';
 import type { Statement } from '../../../src/sql/statement.ts';
+import { RowFeed } from '../../../src/table/api/feeds.ts';
 import { TableApi } from '../../../src/table/api/table-api.ts';
 import { linearizable } from '../../../src/table/consistency.ts';
 import { type CopiedTopic, CopyRig } from '../../support/copy-rig.ts';
@@ -21,7 +23,7 @@ describe('the guards of SQL', function () {
   const { signal } = new AbortController();
   const endless = 'select sum(a.n + b.n + c.n + d.n + e.n) from t a, t b, t c, t d, t e';
   const manyRows = 'select a.n from t a, t b';
-  const endlessInPostgres = 'with recursive r(n) as (select 1 union all select n from r) select count(*) from r';
+  const endlessInPostgres = 'select count(*) from (select generate_series(1, 1e15::bigint)) n';
   let rig: CopyRig;
   let topic: CopiedTopic;
   let sql: SqlService;
@@ -48,14 +50,17 @@ describe('the guards of SQL', function () {
       () => 'no failure',
       (error: Error) => `${error instanceof SqlError ? error.fault.state : ''} ${error.message}`,
     );
-  /** Waits until the process works on the statement. Then it lets time pass until the statement fails, which leaves its grace period to come. */
-  async function outlast(work: Promise<unknown>): Promise<string> {
-    let failed: string | undefined;
-    void failure(work).then((text) => (failed = text));
+  async function untilBusy(): Promise<void> {
     const [child] = sqlProcessesOf(process.pid);
     const ticks = (): number => Number(procFile(child!, 'stat').split(') ')[1]!.split(' ')[11]);
     const before = ticks();
     await until(() => ticks() > before + 20);
+  }
+  /** Waits until the process works on the statement. Then it lets time pass until the statement fails, which leaves its grace period to come. */
+  async function outlast(work: Promise<unknown>): Promise<string> {
+    let failed: string | undefined;
+    void failure(work).then((text) => (failed = text));
+    await untilBusy();
     return until(async () => failed ?? void (await clock.pass(timeoutMs)));
   }
 
@@ -84,6 +89,33 @@ describe('the guards of SQL', function () {
       );
     }
     expect(sqlProcessesOf(process.pid)).to.deep.equal(before);
+  });
+
+  it('count no time while a statement waits for the copy that another one makes', async () => {
+    const { pull } = RowFeed.prototype;
+    const copying = deferred();
+    RowFeed.prototype.pull = function (...asked) {
+      return copying.promise.then(() => pull.apply(this, asked));
+    };
+    try {
+      const both = [1, 2].map(() => failure(rows('select count(*) from t')));
+      // Calls are taken in order, so both statements have begun after these.
+      for (const _ of both) await rows('select 1');
+      await clock.pass(2 * timeoutMs);
+      copying.resolve();
+      expect(await Promise.all(both)).to.deep.equal(['no failure', 'no failure']);
+    } finally {
+      RowFeed.prototype.pull = pull;
+    }
+  });
+
+  it('let the statements of a dashboard wait for their turn', async () => {
+    const panels = Array.from({ length: 20 }, (_, n) => n);
+    const counts = panels.map(async (n) => {
+      const statement = { text: 'select count(*) from t where n < $1', parameters: [`${n}`] };
+      return Number(await (await sql.run(client, statement, { signal: new AbortController().signal })).next());
+    });
+    expect(await Promise.all(counts)).to.deep.equal(panels);
   });
 
   it('check settings, and convert cells to their binary form', async () => {
@@ -167,10 +199,28 @@ describe('the guards of SQL', function () {
     expect(sqlProcessesOf(process.pid)).to.have.length(1).and.not.include(first);
   });
 
+  it('spare a statement that keeps PGlite busy when another one is canceled [nightly]', async () => {
+    await sql.stop();
+    sql = serviceWith({ timeoutMs: 10 * graceMs });
+    await rows('select 1');
+    const busy = failure(run(endlessInPostgres));
+    await untilBusy();
+    const leaving = new AbortController();
+    const canceled = failure(sql.run(client, { text: 'select 2' }, { signal: leaving.signal }));
+    await clock.pass(1);
+    leaving.abort();
+    expect(await canceled).to.match(/^57014/);
+    await clock.pass(10 * graceMs);
+    expect(await busy).to.match(/^57014 The statement was canceled after/);
+    await clock.pass(graceMs);
+    await until(() => sqlProcessesOf(process.pid).length === 0);
+  });
+
   it('name the setting if DuckDB or PGlite takes too much memory [nightly]', async () => {
     await sql.stop();
     sql = serviceWith({ bytesMax: processBytesMin });
-    const tooMuch = /^53200 .* 640 MiB \(BITACORA_SQL_MEMORY_MAX\)/;
+    expect(await rows('select count(*) from t')).to.deep.equal([['1000']]);
+    const tooMuch = /^53200 .* 768 MiB \(BITACORA_SQL_MEMORY_MAX\)/;
     expect(await failure(run('select count(distinct a._key || b._key || c._key) from t a, t b, t c'))).to.match(
       tooMuch,
     );
