@@ -138,6 +138,8 @@ export class Engine {
   }
 
   async #runInPostgres(statement: Statement, route: Route, task: Task): Promise<Replies['run']> {
+    // The node keeps no time until it hears that the process has started, and a statement here would hold that message back.
+    await this.started;
     const { catalogue } = await this.#parts;
     const needs = catalogue.needsOf(route);
     const notices: string[] = [];
