@@ -6,6 +6,7 @@ import type { Translation } from './translation.ts';
 import type { Node } from './tree.ts';
 import {
   type Field,
+  freshName,
   identifier,
   type Part,
   type Session,
@@ -103,7 +104,9 @@ export function callFunction(
   };
   const isPlain = !isAscii && args.length === argumentTypes.length && nodes.every((arg) => arg.kind !== 'NAMEDARGEXPR');
   const signature = isPlain && schema === 'pg_catalog' ? `${operator ?? name}(${argumentTypes.join()})` : '';
-  return nativeOr(signature, { session, type: set ? `_${type}` : type, args, slow });
+  const result = nativeOr(signature, { session, type: set ? `_${type}` : type, args, slow });
+  // Equal pieces of SQL may be computed only once, so each call of a volatile function gets a text of its own.
+  return volatility === 'v' ? { ...result, sql: `(${result.sql} /* ${freshName('c')} */)` } : result;
 }
 
 /** Gives a value another type with the same representation, as from varchar to text. */

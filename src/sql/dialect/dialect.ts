@@ -54,8 +54,8 @@ export class Dialect {
   static async start(postgres: Postgres, instance: DuckDBInstance): Promise<Dialect> {
     const connection = await instance.connect();
     for (const scalar of fallbackFunctions(postgres)) connection.registerScalarFunction(scalar);
-    // PostgreSQL has other rules for Havana than DuckDB. A test compares all zones.
-    const names = `select name from pg_timezone_names() where contains(name, '/') and name <> 'America/Havana'`;
+    // PostgreSQL has other rules for Havana and the zones of System V than DuckDB. A test compares all zones.
+    const names = `select name from pg_timezone_names() where contains(name, '/') and not regexp_matches(name, 'Havana|SystemV')`;
     const zones = await connection.runAndReadAll(names);
     connection.closeSync();
     return new Dialect(postgres, new Map(zones.getRows().map(([name]) => [`${name}`.toLowerCase(), `${name}`])));

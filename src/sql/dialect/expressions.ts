@@ -39,7 +39,9 @@ export function expression(scope: Scope, node: Node): Value {
     const translator = translators[node.kind];
     if (!translator)
       throw unsupported(`An expression of the kind ${node.kind}`, 'Write it with functions and operators.');
-    return translator(scope, node, scope.translation.typeOf(node));
+    const result = translator(scope, node, scope.translation.typeOf(node));
+    // A DECIMAL and its spelling are computed apart, and would get different random numbers.
+    return result.spelling && hasVolatile(result) ? spelled(result) : result;
   } catch (error) {
     if (!(error instanceof SqlError) || error.fault.position || !(node.number('location') >= 0)) throw error;
     throw new SqlError({ ...error.fault, position: node.number('location') + 1 });
@@ -289,7 +291,10 @@ function filtered(
   node: Node,
   args: readonly Node[],
 ): { values: Value[]; suffix(extra?: string): string } {
-  const filter = node.has('aggfilter') ? expression(scope, node.child('aggfilter')).sql : undefined;
+  // Only in a CASE does DuckDB skip the second operand of AND or OR if the first one decides.
+  const filter = node.has('aggfilter')
+    ? `(case when ${expression(scope, node.child('aggfilter')).sql} then true end)`
+    : undefined;
   const values = args.map((arg) => {
     const value = expression(scope, arg);
     return filter && !isSimple(value) ? oneOf([value], ([sql]) => `(case when ${filter} then ${sql} end)`) : value;

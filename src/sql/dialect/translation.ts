@@ -19,7 +19,8 @@ export interface Remembered {
 const typeFields = `consttype vartype paramtype funcresulttype opresulttype resulttype casetype coalescetype minmaxtype
   array_typeid row_typeid refrestype aggtype wintype typeId type typid`.split(/\s+/);
 const varyingKinds = new Set(['VAR', 'AGGREF', 'WINDOWFUNC', 'GROUPINGFUNC', 'SUBLINK', 'COLLATEEXPR']);
-const volatileFunctions = /^(random|random_normal|gen_random_uuid|uuidv[47]|clock_timestamp)$/;
+const volatileFunctions =
+  /^(random|random_normal|gen_random_uuid|uuidv[47]|clock_timestamp|timeofday|array_shuffle|array_sample)$/;
 /** These functions read tables or the state of the server. */
 const serverFunctions = /^(pg_(?!typeof|size_|input_)|txid_|ts_rewrite)|_to_xml/;
 const nowFunctions = /^(now|transaction_timestamp|statement_timestamp)$/;

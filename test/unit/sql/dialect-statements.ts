@@ -101,6 +101,9 @@ select (array[id, count])[2], (array[id])[count], (string_to_array(note, ' '))[1
 select json_value(body::jsonb, '$.n' returning numeric), json_object('a': id, 'b': body), note is json, json_exists(body, '$.tags[$i]' passing count as i) from orders
 select upper(note || 'ß') = upper(note) || 'ß', initcap('ß' || note), lower(note || 'Ⓐ') = lower(note) || lower('Ⓐ') from orders
 select upper(note collate "C"), note collate "C" < 'b', note::varchar(2), note::char(3) = 'a', at >= day, (day, day + 1) overlaps (day, day) from orders
+select count(*) filter (where count <> 0 and 10 / count > 1), sum(id) filter (where count = 0 or 10 / count > 1) from orders
+select concat(gen_random_uuid(), gen_random_uuid()) ~ '^(.{36})\1$', array_shuffle(array[id]), at at time zone 'SystemV/EST5EDT' from orders
+select x = x::text::numeric, y = y::text::numeric from (select (random() * 100)::int / 10.0 x, case when random() < 0.5 then 1.0 else 2 end y from orders, customers) s
 select count(distinct gen_random_uuid()), bool_and(case floor(random() * 2) when 0 then true when 1 then true else false end), bool_and(now() = current_timestamp and at < now() - interval '1 day') from orders`),
   'functions that return sets': lines(`
 select id, e.* from orders, json_array_elements(body->'tags') with ordinality e
