@@ -33,6 +33,8 @@ interface Analysed extends Description, Remembered {
 
 /** The remembered trees may have this many characters together. */
 const treeCharactersMax = 2_000_000;
+/** A statement of PostgreSQL may have this many columns. */
+const columnsMax = 1664;
 /** PostgreSQL reads these words in a literal as times while it analyses the statement. */
 const relativeTimes = /\b(now(?!\s*\()|today|tomorrow|yesterday)\b/i;
 /** Values pass between PostgreSQL and DuckDB as texts, which other values of these settings would change. */
@@ -143,8 +145,13 @@ export class Dialect {
 
   /** Returns the texts of the parameters, as PostgreSQL prints them. */
   #parameters({ parameters = [], settings }: Statement, { parameterTypes }: Description): (string | null)[] {
-    if (parameters.length === 0 && parameterTypes.length === 0) return [];
-    const text = `select ${parameterTypes.map((_, index) => `$${index + 1}`).join(', ')}`;
-    return this.#postgres.rows({ text, parameterTypes, parameters, settings })[0] as (string | null)[];
+    const texts: (string | null)[] = [];
+    for (let start = 0; start < Math.max(parameters.length, parameterTypes.length); start += columnsMax) {
+      const types = parameterTypes.slice(start, start + columnsMax);
+      const text = `select ${types.map((_, index) => `$${index + 1}`).join(', ')}`;
+      const part = { text, parameterTypes: types, parameters: parameters.slice(start, start + columnsMax), settings };
+      texts.push(...(this.#postgres.rows(part)[0] as (string | null)[]));
+    }
+    return texts;
   }
 }

@@ -1,5 +1,7 @@
 import { SqlError, type SqlFault, unsupported } from '../sql-error.ts';
 
+const unknownForm = unsupported('This form of statement', 'Split it into simpler subqueries.').fault;
+
 /** The first entry that matches DuckDB's message gives the error. */
 const faults: readonly (readonly [RegExp, SqlFault])[] = [
   [/^INTERRUPT/i, { state: '57014', message: 'canceling statement due to user request' }],
@@ -30,9 +32,14 @@ const faults: readonly (readonly [RegExp, SqlFault])[] = [
   [/^(Conversion|Out of Range).*DECIMAL\([\d,]+\)!?$/, { state: '22003', message: 'numeric field overflow' }],
   [/^(Conversion|Out of Range)/, { state: '22003', message: 'number out of range', hint: 'Cast it to a wider type.' }],
   [
-    /^(Binder|Parser|Not implemented)/,
-    unsupported('This form of statement', 'Split it into simpler subqueries.').fault,
+    /^Binder Error: Correlated columns not supported in LIMIT/,
+    unsupported('A column of an outer query in LIMIT or OFFSET', 'Compare row_number() with the column.').fault,
   ],
+  [
+    /^Binder Error: Nested UNNEST/,
+    unsupported('A function that returns a set inside another such function', 'Call the inner one in FROM.').fault,
+  ],
+  [/^(Binder|Parser|Not implemented)/, unknownForm],
 ];
 
 /** Turns an error of DuckDB into PostgreSQL's error for the same cause. */
@@ -45,5 +52,8 @@ export function sqlErrorOf(error: unknown): SqlError {
   if (carried) return new SqlError(JSON.parse(carried));
   const [, fault = { state: 'XX000', message: 'The statement has failed.' }] =
     faults.find(([pattern]) => pattern.test(detail)) ?? [];
-  return new SqlError({ ...fault, detail: /^(0A|XX|2200)/.test(fault.state) ? detail : undefined });
+  return new SqlError({
+    ...fault,
+    detail: fault === unknownForm || /^(XX|2200)/.test(fault.state) ? detail : undefined,
+  });
 }

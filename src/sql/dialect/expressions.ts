@@ -187,7 +187,7 @@ const rowComparison: Translator = (scope, node) => {
   );
 };
 
-function hasVolatile({ sql }: Value): boolean {
+export function hasVolatile({ sql }: Value): boolean {
   return /random\(|volatile\(/.test(sql);
 }
 

@@ -1,5 +1,5 @@
 import { getOrAdd } from '../../runtime/maps.ts';
-import { expression, within } from './expressions.ts';
+import { expression, hasVolatile, within } from './expressions.ts';
 import { equalityKey, requiredKey } from './keys.ts';
 import type { Groups, Scope } from './scope.ts';
 import type { Node } from './tree.ts';
@@ -44,7 +44,8 @@ export function group(scope: Scope): (from: string, where: string) => string {
   const keys = values.map((value) => requiredKey(value, equalityKey));
   const columns = values.map((value, place) => {
     const sample = (sql: string) => groups.aggregate(`case when grouping(${names[place]}) = 0 then first(${sql}) end`);
-    const column = at(value, keys[place] === value.sql ? `${alias}.${names[place]}` : sample(value.sql));
+    const isKey = keys[place] === value.sql || hasVolatile(value);
+    const column = at(value, isKey ? `${alias}.${names[place]}` : sample(value.sql));
     return { ...column, spelling: value.spelling && sample(value.spelling) };
   });
   scope.sources.set(index + 1, { sql: alias, columns, order: [] });

@@ -1,6 +1,6 @@
 import { SqlError, unsupported } from '../sql-error.ts';
 import { cast } from './calls.ts';
-import { expression, functionRows } from './expressions.ts';
+import { expression, functionRows, hasVolatile, within } from './expressions.ts';
 import { group } from './groups.ts';
 import { equalityKey, requiredKey, unified } from './keys.ts';
 import { levelsUp, orderBy, type Scope, type Sort, type Source, sortOf, targetIndex } from './scope.ts';
@@ -23,6 +23,17 @@ const refusedFields: Readonly<Record<string, string>> = {
 const entryKinds = ['table', 'subquery', 'join', 'function', 'table function', 'values', 'common table'] as const;
 const joinKinds = ['inner', 'left', 'full', 'right'];
 const setOperators = ['', 'union', 'intersect', 'except'];
+/**
+ * DuckDB would take 1.5 and 1.50 for different texts, so these conditions pick the rows of a set operation on such values.
+ * `place` numbers equal rows, those of the left side first, and `rights` counts those of the right side.
+ */
+const keptRows: Readonly<Record<string, string>> = {
+  union: 'place = 1',
+  intersect: 'side = 0 and place = 1 and rights > 0',
+  'intersect all': 'side = 0 and place <= rights',
+  except: 'place = 1 and rights = 0',
+  'except all': 'side = 0 and place > rights',
+};
 
 function check(node: Node): Node {
   const field = Object.keys(refusedFields).find((name) => node.has(name));
@@ -87,6 +98,12 @@ function numbered(values: readonly Value[]): Value[] {
   return values.map((value, index) => at(value, `c${index + 1}`));
 }
 
+/** Says whether a query refers to an outer one. DuckDB turns such a query into a join, which loses the order of its rows. */
+function isCorrelated(node: Node, depth = -1): boolean {
+  if (node.kind === 'VAR') return node.number('varlevelsup') > depth;
+  return node.children().some((child) => isCorrelated(child, depth + Number(node.kind === 'QUERY')));
+}
+
 function setOperation(scope: Scope, node: Node, isRecursive = false): Relation {
   if (node.kind === 'RANGETBLREF')
     return relation(
@@ -101,16 +118,32 @@ function setOperation(scope: Scope, node: Node, isRecursive = false): Relation {
     (isRecursive ? spelled : (same: Value) => same)(cast(session, value, types[index]!));
   const rows = unifiedRows(sides.map(({ columns }) => columns.map(converted)));
   const operator = `${setOperators[node.number('op')]}${node.has('all') ? ' all' : ''}`;
-  if (operator !== 'union all' && types.includes('bpchar')) {
-    throw unsupported(`${operator.toUpperCase()} of the type character`, 'Cast the column to text.');
-  }
-  const selects = sides.map(({ sql }, side) => {
-    const items = rows[side]!.map(
-      (value, index) => `${operator === 'union all' ? value.sql : requiredKey(value, equalityKey)} as c${index + 1}`,
+  const columns = numbered(rows[0]!);
+  const keys = columns.map((column) => (operator === 'union all' ? column.sql : requiredKey(column, equalityKey)));
+  const selectOf = (side: number, form: (value: Value) => string, ...more: string[]) => {
+    const items = [...rows[side]!.map((value, index) => `${form(value)} as c${index + 1}`), ...more];
+    return `select ${items.join(', ') || '1'} from ${sides[side]!.sql}`;
+  };
+  const plain = (value: Value) => value.sql;
+  if (operator === 'union all' && !isRecursive && isCorrelated(scope.query)) {
+    const selects = sides.map(({ order }, side) =>
+      selectOf(side, plain, `${side} as side`, `row_number() over (${orderBy(order)}) as place`),
     );
-    return `select ${items.join(', ') || '1'} from ${sql}`;
-  });
-  return { sql: `(${selects.join(` ${operator} `)})`, columns: numbered(rows[0]!), order: [] };
+    const order = ['side', 'place'].map((sql) => ({ value: { type: 'int8', sql }, direction: 'asc' }));
+    return { sql: `(${selects.join(' union all ')})`, columns, order };
+  }
+  const areKeys = keys.every((key, index) => key === columns[index]!.sql);
+  if (areKeys || isRecursive) {
+    if (!areKeys && types.includes('bpchar')) {
+      throw unsupported('A recursive UNION of the type character', 'Cast the column to text.');
+    }
+    const form = areKeys ? plain : (value: Value) => requiredKey(value, equalityKey);
+    return { sql: `(${selectOf(0, form)} ${operator} ${selectOf(1, form)})`, columns, order: [] };
+  }
+  const both = [0, 1].map((side) => selectOf(side, plain, `${side} as side`)).join(' union all ');
+  const equals = `partition by ${keys.join(', ')}`;
+  const counts = `row_number() over (${equals} order by side) as place, sum(side) over (${equals}) as rights`;
+  return { sql: `(from (select *, ${counts} from (${both})) where ${keptRows[operator]})`, columns, order: [] };
 }
 
 function functionScan(scope: Scope, entry: Node): Relation {
@@ -127,6 +160,9 @@ function functionScan(scope: Scope, entry: Node): Relation {
     });
     return { ...functionRows(scope, call.child('funcexpr'), declared), name: freshName('l') };
   });
+  if (lists.some(({ fields }) => fields?.length === 0)) {
+    throw unsupported("A function that returns a table's row", 'Use json_to_record, and list the columns after AS.');
+  }
   const count = `greatest(${lists.map(({ name }) => `len(${name})`).join(', ')})`;
   const elements = [
     ...lists.map((list) => elementAt(list, `unnest(${list.name})`)),
@@ -278,16 +314,43 @@ function arranged(scope: Scope, rows: Relation): Relation {
     keys.length === 0 ? '' : isWhole && !query.has('hasDistinctOn') ? 'distinct ' : `distinct on (${keys.join(', ')}) `;
   const limit = countOf(scope, 'limitCount', 'LIMIT', '2201W');
   const offset = countOf(scope, 'limitOffset', 'OFFSET', '2201X');
-  const hasTies = query.number('limitOption') === 1;
+  const hasTies = query.number('limitOption') === 1 && limit !== undefined;
   if (hasTies && distinct) throw unsupported('WITH TIES together with DISTINCT', 'Put the DISTINCT into a subquery.');
   const ties = hasTies ? ` qualify ${limit} > 0 and rank() over (${orderBy(order)}) <= ${limit} + ${offset ?? 0}` : '';
-  const rest = `${ties}${orderBy(order)}${limit && !hasTies ? ` limit ${limit}` : ''}${offset ? ` offset ${offset}` : ''}`;
+  // PostgreSQL sorts before it calls the functions that return sets, so their rows stay together and in order.
+  const keepsInputOrder = order.length > 0 ? query.has('hasTargetSRFs') : isCorrelated(query);
+  const sorts = keepsInputOrder && !distinct ? [...order, ...inputOrder] : order;
+  const rest = `${ties}${orderBy(sorts)}${limit && !hasTies ? ` limit ${limit}` : ''}${offset ? ` offset ${offset}` : ''}`;
   return select(
     scope,
     shown,
-    order.length > 0 || distinct ? order : inputOrder,
+    order.length > 0 || distinct ? sorts : inputOrder,
     (list) => `select ${distinct}${list} from ${from}${rest}`,
   );
+}
+
+/** Translates the target list. If the rows get sorted, `order` keeps the elements of its set-returning functions in order. */
+function targetValues(scope: Scope, targets: readonly Node[]): { values: Value[]; order: Sort[] } {
+  const { query } = scope;
+  const keyTargets = query.list('distinctClause').map((clause) => targets[targetIndex(targets, clause)]);
+  const lengths: string[] = [];
+  const values = targets.map((target) => {
+    const unnest = (list: string) => {
+      if (query.has('hasDistinctOn') && !keyTargets.includes(target)) {
+        throw unsupported('DISTINCT ON beside a function that returns a set', 'Call the function in FROM.');
+      }
+      lengths.push(`len(${list})`);
+      return `unnest(${list})`;
+    };
+    return within(scope, { unnest }, () => expression(scope, target.child('expr')));
+  });
+  const numbers = ['row_number() over ()', `unnest(generate_series(1, greatest(${lengths.join(', ')})))`];
+  const order = numbers.map((sql) => ({ value: { type: 'int8', sql }, direction: 'asc' }));
+  const isSorted = query.has('sortClause') || scope.order.length > 0 || isCorrelated(query);
+  return {
+    values,
+    order: isSorted && lengths.length > 0 && !order.some(({ value }) => hasVolatile(value)) ? order : [],
+  };
 }
 
 function relation(translation: Translation, query: Node, parent?: Scope, isExists = false): Relation {
@@ -300,6 +363,7 @@ function relation(translation: Translation, query: Node, parent?: Scope, isExist
     const source = aliased(setOperation(scope, query.child('setOperations')));
     // The targets of a set operation refer to its first query.
     scope.sources.set(targets[0]?.child('expr').number('varno') ?? 0, source);
+    scope.order = source.order;
     items.push(source.sql);
   }
   const from = items.join(', ') || '(select 1)';
@@ -310,12 +374,12 @@ function relation(translation: Translation, query: Node, parent?: Scope, isExist
     ['hasAggs', 'groupClause', 'groupingSets', 'havingQual'].some((field) => query.has(field)) && group(scope);
   const isArranged = ['sortClause', 'distinctClause', 'limitCount', 'limitOffset'].some((field) => query.has(field));
   const needsValues = !isExists || isArranged || query.has('hasTargetSRFs');
-  const values = needsValues ? targets.map((target) => expression(scope, target.child('expr'))) : [];
+  const { values, order } = targetValues(scope, needsValues ? targets : []);
   const having = whereOf(query, 'havingQual');
   const rows = select(
     scope,
     values,
-    grouped ? [] : scope.order,
+    [...(grouped ? [] : scope.order), ...order],
     (list) => `select ${list} from ${grouped ? grouped(from, where) + having : from + where}`,
   );
   const result = isArranged

@@ -38,7 +38,7 @@ export interface Scope {
   order: readonly Sort[];
   /** It is set while expressions above GROUP BY are translated. */
   groups?: Groups | undefined;
-  /** It is set while GROUP BY is translated, and returns the column with the elements of a list. */
+  /** It is set while GROUP BY or the target list is translated, and returns the SQL for the elements of a list. */
   unnest?: ((list: string) => string) | undefined;
   /** The value that a simple CASE compares. */
   testValue?: Value | undefined;

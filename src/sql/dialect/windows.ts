@@ -15,6 +15,8 @@ const exclusions = { 'exclude current row': 0x8000, 'exclude group': 0x10000, 'e
 export interface Window {
   /** The clauses PARTITION BY and ORDER BY. */
   readonly rows: string;
+  /** These clauses also keep the order in which equal rows arrive. */
+  readonly stableRows: string;
   readonly frame: string;
 }
 
@@ -49,11 +51,11 @@ export function windowOf(scope: Scope, reference: number, translate: (node: Node
   let sorts: Sort[] = window.list('orderClause').map((clause) => sortOf(scope, clause, targetOf(clause)));
   const fields = ['startOffset', 'endOffset'].filter((field) => window.has(field));
   const offsets = fields.map((field) => translate(window.child(field)));
-  if (offsets.some(({ constant }) => !constant || /-|N|I/.test(constant))) {
-    throw new SqlError({
-      state: '22013',
-      message: 'The offset of a frame must be a finite constant that is not negative.',
-    });
+  if (offsets.some(({ constant }) => constant === null || /^-(?!.*\+)|NaN/.test(constant ?? ''))) {
+    throw new SqlError({ state: '22013', message: 'The offset of a frame must not be null or negative.' });
+  }
+  if (offsets.some(({ constant }) => !constant || /(?<!e)-|inf/i.test(constant))) {
+    throw unsupported('This offset of a frame', 'Use a finite constant that has no negative part.');
   }
   let sqls = offsets.map(({ sql }) => sql);
   if (chosen(modes) === 'range' && offsets.length > 0) {
@@ -63,14 +65,18 @@ export function windowOf(scope: Scope, reference: number, translate: (node: Node
     sqls = rest;
   }
   const [start, end] = ['startOffset', 'endOffset'].map((field) => sqls[fields.indexOf(field)] ?? '');
+  const partitionBy = partition.length > 0 ? `partition by ${partition.join(', ')}` : '';
+  const inputOrder = scope.groups ? [] : scope.order;
   return {
-    rows: `${partition.length > 0 ? `partition by ${partition.join(', ')}` : ''}${orderBy(sorts)}`,
+    rows: partitionBy + orderBy(sorts),
+    stableRows: partitionBy + orderBy([...sorts, ...inputOrder]),
     frame: `${chosen(modes)} between ${start} ${chosen(starts)} and ${end} ${chosen(ends)} ${chosen(exclusions) ?? ''}`,
   };
 }
 
 /** Translates a window function that is no aggregate. */
-export function windowFunction(name: string, type: string, args: readonly Value[], { rows, frame }: Window): Value {
+export function windowFunction(name: string, type: string, args: readonly Value[], window: Window): Value {
+  const rows = /^(row_number|ntile|lag|lead)$/.test(name) ? window.stableRows : window.rows;
   const [value, count, otherwise] = args;
   const number = name === 'ntile' ? value : count;
   if (number && !(/^(lag|lead)$/.test(name) ? number.constant !== null : Number(number.constant) > 0)) {
@@ -78,7 +84,7 @@ export function windowFunction(name: string, type: string, args: readonly Value[
   }
   if (!value || name === 'ntile')
     return { type, sql: `(${name}(${value?.sql ?? ''}) over (${rows}))::${duckType(type)}` };
-  const over = name.endsWith('value') ? `${rows} ${frame}` : rows;
+  const over = name.endsWith('value') ? `${rows} ${window.frame}` : rows;
   return oneOf(otherwise ? [value, otherwise] : [value], ([first, ...rest]) => {
     const sql = `(${name}(${[first, ...(count ? [count.sql] : []), ...rest].join(', ')}) over (${over}))`;
     return count && !count.constant ? `(case when ${count.sql} is not null then ${sql} end)` : sql;

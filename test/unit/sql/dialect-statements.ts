@@ -27,6 +27,9 @@ select id, id in (select customer from orders), id not in (select boss from cust
 select id, (id, boss) in (select customer, count from orders where id > c.id), (id, boss) not in (select 1, 4), (id, boss) < (select 2, 1) from customers c
 select id, array(select price from orders where customer = c.id order by id desc), name like any (select note from orders) from customers c
 select (select id from orders) from customers
+select count(*) from customers, generate_series(1, 2000) i where (select x from unnest(array[i, -id, 0]) x limit 1) <> i or (select unnest(array[i, -id, 0]) limit 1) <> i
+select count(*) from customers, generate_series(1, 200) i where (select j from (select j from generate_series(1, 30) j where j > i % 9 + id order by j desc) s limit 1) <> 30
+select id, (select name where id > 1 union all select 'z' limit 1), array(select id union all (select customer from orders order by id) union all select boss) from customers
 select customer, (select sum(o.price) + c.id from customers c where id = 1) from orders o group by customer
 select id, (select json_agg(x) from (select id, price, at from orders where customer = c.id order by id desc) x) from customers c
 select id from orders o where price < (select 0.2 * avg(price) from orders where customer = o.customer)
@@ -37,6 +40,12 @@ with recursive n(i) as (select min(id) from customers union select i % 5 + 1 fro
 select price from orders union all select credit from customers union all select id from customers order by 1 nulls first limit 3
 select customer from orders intersect all select boss from customers except select 3::int8
 select day from orders union select at from orders order by 1
+select price, note::char(4) from orders union select 7, null
+select body::jsonb from orders where id = 1 union select '{"a":2.50}'
+select price from orders except select 2.670
+select price from orders except all select 2.670
+select price from orders intersect select unnest(array[100.00, 100.00, 5.5, null])
+select count(*) from (select price from orders intersect all select unnest(array[2.670, 2.67, 2.67, 100, 5])) x
 select note, null from orders union select name::varchar, id from customers
 select * from (values (1, 1.5, 'a'), (2, 2.25, null)) v(id, x, y) join customers using (id)`),
   'DISTINCT, ORDER BY and LIMIT': lines(`
@@ -72,6 +81,9 @@ select id, row_number() over w, rank() over (order by customer), ntile(3) over w
 select id, lag(price) over w, lead(price, 2, 0) over w, lag(note, count) over w, first_value(at) over w, nth_value(id, 2) over w from orders window w as (partition by customer order by id)
 select id, sum(price) over (order by id rows between 2 preceding and 1 following exclude current row), avg(count) over (order by customer groups 1 preceding), count(*) filter (where paid) over () from orders
 select id, count(*) over (order by at range interval '1 day' preceding), count(*) over (order by price desc range between 0.005 preceding and 20 following), count(*) over (order by day range '1 mon' preceding), sum(id) over (order by count range 2 preceding) from orders
+select id, x, row_number() over (partition by id), lag(x) over (partition by id) from orders, unnest(array[id, 50, 30]) x
+select id, count(*) over (order by weight range 1e-5 preceding) from orders
+select id, count(*) over (order by weight range -1 preceding) from orders
 select customer, sum(price) / sum(sum(price)) over (), rank() over (order by avg(price)) from orders group by 1
 select id, json_agg(id) over w, array_agg(note) over w, stddev(price) over w, sum((body->>'n')::numeric) over w from orders window w as (order by id rows 1 preceding)`),
   numerics: lines(`
@@ -104,10 +116,14 @@ select upper(note collate "C"), note collate "C" < 'b', note::varchar(2), note::
 select count(*) filter (where count <> 0 and 10 / count > 1), sum(id) filter (where count = 0 or 10 / count > 1) from orders
 select concat(gen_random_uuid(), gen_random_uuid()) ~ '^(.{36})\1$', array_shuffle(array[id]), at at time zone 'SystemV/EST5EDT' from orders
 select x = x::text::numeric, y = y::text::numeric from (select (random() * 100)::int / 10.0 x, case when random() < 0.5 then 1.0 else 2 end y from orders, customers) s
+select count(distinct k) = count(*) from (select round((random() * 30)::numeric) k from generate_series(1, 50), customers group by 1) s
 select count(distinct gen_random_uuid()), bool_and(case floor(random() * 2) when 0 then true when 1 then true else false end), bool_and(now() = current_timestamp and at < now() - interval '1 day') from orders`),
   'functions that return sets': lines(`
 select id, e.* from orders, json_array_elements(body->'tags') with ordinality e
 select id, key, value from orders left join lateral jsonb_each(body::jsonb) on true
+select customer, generate_series(1, 30) from orders order by id desc
+select array_agg(x) from (select generate_series(1, 40 + id) x from orders order by id desc) s
+select array_agg(x) from (select generate_series(1, 40 + i) x from customers, generate_series(9, 1, -1) i where id = 1) s
 select id, unnest(array[price, 1]), generate_series(1, count) from orders
 select d, count(id) from generate_series(timestamptz '2024-03-29', '2024-04-01', '1 day') d left join orders on date_trunc('day', at) = d group by 1 order by 1
 select id, r.* from orders, json_to_record(body) r(n numeric(8,1), tags text[])
@@ -133,7 +149,12 @@ export const refusals: readonly (readonly [text: string, words: string])[] = [
   ['select id from orders order by note collate pg_c_utf8', 'collation'],
   ['select id from orders order by note using ~<~', 'operator ~<~'],
   ['select array[[id], [id]] from orders', 'several dimensions'],
-  ['select note::char(3) from orders union select null', 'UNION of the type character'],
+  ['with recursive r(c) as (select note::char(3) from orders union table r) table r', 'UNION of the type character'],
+  ['select distinct on (id) id, generate_series(1, 3) from orders order by id', 'DISTINCT ON beside'],
+  ['select generate_series(1, generate_series(1, id)) from orders', 'inside another'],
+  ['select (select 1 from orders limit c.id) from customers c', 'outer query in LIMIT'],
+  ['select count(*) over (order by id rows (select 1) preceding) from orders', 'offset of a frame'],
+  ['select r.id from orders, json_populate_record(null::customers, body) r', "a table's row"],
   ['select lag(id) ignore nulls over () from orders', 'IGNORE NULLS'],
   ['select v::numeric * v * v from int8s', '38 digits'],
   [`select v - '2024-01-01' from timestamps`, 'infinite interval'],

@@ -47,6 +47,15 @@ describe('the dialect of SQL', () => {
     ]);
   });
 
+  it('takes more parameters than PostgreSQL allows columns', () => {
+    const parameters = Array.from({ length: 1700 }, (_, index) => `${1700 - index}`);
+    const text = `select id from orders where id in (${parameters.map((_, index) => `$${index + 1}`)})`;
+    return expectEqual([{ text, parameters }]);
+  });
+
+  it('takes a null count in FETCH WITH TIES for no limit', () =>
+    expectEqual([{ text: 'select id from orders order by id fetch first $1 rows with ties', parameters: [null] }]));
+
   it('analyses a repeated statement once, and reads the clock each time', async () => {
     const { postgres } = judge;
     const analyse = postgres.analyse.bind(postgres);
