@@ -42,6 +42,10 @@ const [boolOid, timestamptzOid] = [16, 1184];
 const numberOids = [20, 21, 23, 700, 701, 1700];
 const jsonOids = [114, 3802];
 const timeOids = [1114, timestamptzOid];
+/** These SQLSTATEs refuse a statement or its values. Any other error, such as a crash or a timeout, is a wrong result. */
+const refusal = /^(0A000|2[12]\w{3}) /;
+/** A statement that PostgreSQL rejects may also have a fault of syntax, names or types. */
+const faultOfStatement = /^(0A000|(2[12]|42)\w{3}) /;
 
 /** Turns PostgreSQL's text of a value into the JSON that the HTTP API promises. */
 function asJson(text: string | null, oid: number): unknown {
@@ -166,6 +170,8 @@ export class Judge {
     const [ours, theirs] = (await Promise.all(
       [this.ours(question), this.theirs(sql, parameters)].map((each) => each.catch((error: Error) => error)),
     )) as [string | Error, Awaited<ReturnType<PgClient['query']>> | Error];
+    if (ours instanceof Error && !(theirs instanceof Error ? faultOfStatement : refusal).test(ours.message))
+      return { outcome: 'wrong', reason: ours.message };
     if (theirs instanceof Error)
       return { outcome: ours instanceof Error ? 'both fail' : 'only PostgreSQL fails', reason: theirs.message };
     if (ours instanceof Error) return { outcome: 'refused', reason: ours.message };
