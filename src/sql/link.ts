@@ -52,7 +52,7 @@ export interface Replies {
 export type Question =
   | { readonly kind: 'tables' }
   /** The statement's consistency counts for `tables`. The catalogue names none. */
-  | { readonly kind: 'feed'; readonly tables: readonly string[]; readonly request: FeedRequest };
+  | { readonly kind: 'feed'; readonly tables: readonly string[]; readonly requests: readonly FeedRequest[] };
 
 export type Outcome =
   | { readonly value: unknown }
@@ -69,8 +69,11 @@ export type ToChild =
 /** The node ends a broken process at once. It ends a full one after its last job, to free the copies that nobody needs. */
 export type Health = 'well' | 'full' | 'broken';
 
-/** A call is `copying` also while it waits for another call's copy. It is `blocking` while PGlite runs it, which stops all other calls. */
-export type Phase = 'copying' | 'working' | 'blocking';
+/**
+ * From a question for rows until it is `working` again, a call copies tables or waits for another call's copy. It is `blocking` while
+ * PGlite runs it, which stops all other calls.
+ */
+export type Phase = 'working' | 'blocking';
 
 export type ToNode =
   | { readonly kind: 'ready' }

@@ -1,7 +1,7 @@
 import { DuckDBInstance } from '@duckdb/node-api';
 import type { Postgres } from '../catalogue/postgres.ts';
 import { Copies, type OpenTables } from '../copy/copies.ts';
-import type { Ask } from '../copy/messages.ts';
+import type { Ask, FeedReply, FeedRequest } from '../copy/messages.ts';
 import type { TableShape } from '../copy/shape.ts';
 import { Dialect, duckSettings, type Rows } from '../dialect/dialect.ts';
 import { type Health, outOfMemory, type Phase, type Question, type ResultHead } from '../link.ts';
@@ -134,8 +134,15 @@ async function startInstance(bytesMax: number): Promise<DuckDBInstance> {
 
 /** Does the work outside the statement's limit of time. `tables` are those for which the statement's consistency counts. */
 function copying<T>(task: Task, tables: readonly string[], work: (ask: Ask) => Promise<T>): Promise<T> {
-  task.enter('copying');
-  return work((request) => task.ask({ kind: 'feed', tables, request })).finally(() => task.enter('working'));
+  // The requests of one turn share a message, so opening all tables of a statement takes one round trip.
+  const waiting: FeedRequest[] = [];
+  let replies: Promise<FeedReply[]>;
+  const ask: Ask = async (request) => {
+    const index = waiting.push(request) - 1;
+    if (index === 0) replies = Promise.resolve().then(() => task.ask({ kind: 'feed', tables, requests: waiting.splice(0) }));
+    return (await replies)[index]!;
+  };
+  return work(ask).finally(() => task.enter('working'));
 }
 
 /** Interrupts the work if it is under way, and then frees the result and its transaction. */

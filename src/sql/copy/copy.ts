@@ -116,7 +116,7 @@ export class Copy {
         this.#stored = new StoredRows(this.#instance);
         this.#restart();
       }
-      if (!(await this.#pass(ask, needsRows))) return false;
+      if (!this.#skipPass(opened) && !(await this.#pass(ask, needsRows))) return false;
       if (mayNarrow && this.moment !== undefined) this.#reader.narrow();
       this.#checkCells();
       if (!needsRows || this.#stored !== undefined) return true;
@@ -175,6 +175,17 @@ export class Copy {
     this.#reader.hasLostCells = false;
   }
 
+  /** Moves on to the moment at which the feed was opened, if no row has changed until then. Returns whether it has. */
+  #skipPass({ unchanged }: OpenedFeed): boolean {
+    if (this.moment === undefined || unchanged?.serial !== this.#received) return false;
+    const { moment } = unchanged;
+    // A later statement may have had its turn first.
+    if (this.moment.positions.some((position, i) => position > moment.positions[i]!)) return false;
+    this.#expire(moment.nowMs);
+    this.moment = moment;
+    return true;
+  }
+
   /** Returns false if the feed has ended. It leaves `moment` undefined if it ends early for lack of the rows. */
   async #pass(ask: Ask, needsRows: boolean): Promise<boolean> {
     const pull = (received: number, beginsPass: boolean): Promise<FeedReply> => {
@@ -220,7 +231,7 @@ export class Copy {
       this.#expiriesMs[id] = expiryMs;
       this.#nextExpiryMs = Math.min(expiryMs, this.#nextExpiryMs);
     }
-    if (moment !== undefined && moment.nowMs >= this.#nextExpiryMs) this.#expire(moment.nowMs);
+    if (moment !== undefined) this.#expire(moment.nowMs);
     this.#received = serial;
     this.#batchCount += 1;
     reader.endBatch();
@@ -237,6 +248,7 @@ export class Copy {
   }
 
   #expire(nowMs: number): void {
+    if (nowMs < this.#nextExpiryMs) return;
     const expiriesMs = this.#expiriesMs;
     let nextMs = Number.POSITIVE_INFINITY;
     for (let id = 0; id < expiriesMs.length; id += 1) {

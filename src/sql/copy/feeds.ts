@@ -54,6 +54,6 @@ export class Feeds {
       feed = { number: ++this.#count, rows, lastCall: Promise.resolve() };
       this.#feeds.set(name, feed);
     }
-    return { opened: { ...facts, feed: feed.number } };
+    return { opened: { ...facts, feed: feed.number, unchanged: rows.unchanged() } };
   }
 }

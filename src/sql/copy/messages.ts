@@ -1,4 +1,4 @@
-import type { FeedBatch, FeedFacts, Moment, RowBatch } from '../../table/api/table-api.ts';
+import type { FeedBatch, FeedFacts, Moment, RowBatch, RowFeed } from '../../table/api/table-api.ts';
 
 /** The child asks for rows. `open` waits for the statement's consistency, and names the feed for the other requests. */
 export type FeedRequest = { readonly table: string } & (
@@ -10,7 +10,7 @@ export type FeedRequest = { readonly table: string } & (
 /** Has a member for each kind of request. That is undefined if the feed has ended, and the child has to open another. */
 export interface FeedReply {
   /** A later feed of a table has a higher number. */
-  readonly opened?: (FeedFacts & { readonly feed: number }) | undefined;
+  readonly opened?: (FeedFacts & { readonly feed: number; readonly unchanged: ReturnType<RowFeed['unchanged']> }) | undefined;
   readonly pulled?: FeedBatch | undefined;
   readonly found?: { readonly rows: RowBatch; readonly moment: Moment } | undefined;
 }

@@ -4,6 +4,7 @@ import { withCommas } from '../../runtime/with-commas.ts';
 import type { TableApi } from '../../table/api/table-api.ts';
 import { type Consistency, local } from '../../table/consistency.ts';
 import { type Call, canceled, errorOf, type ListedTable, type Outcome, type Question, type Replies } from '../link.ts';
+import type { FeedReply, FeedRequest } from '../copy/messages.ts';
 import { SqlError } from '../sql-error.ts';
 import type { JobEvents, SqlProcess } from './process.ts';
 
@@ -98,8 +99,8 @@ export class Job implements JobEvents {
     this.#setTimer();
   }
 
-  onCopying(isCopying: boolean): void {
-    this.#isCopying = isCopying;
+  onWorking(): void {
+    this.#isCopying = false;
     this.#setTimer();
   }
 
@@ -131,7 +132,13 @@ export class Job implements JobEvents {
     this.#pending?.reject(error);
   }
 
-  #feed({ tables, request }: Extract<Question, { kind: 'feed' }>): Promise<unknown> {
+  #feed({ tables, requests }: Extract<Question, { kind: 'feed' }>): Promise<FeedReply[]> {
+    this.#isCopying = true;
+    this.#setTimer();
+    return Promise.all(requests.map((request) => this.#answer(request, tables)));
+  }
+
+  #answer(request: FeedRequest, tables: readonly string[]): Promise<FeedReply> {
     const { process, client, consistency } = this.#options;
     const find = (name: string): Promise<TableApi> => client.table(name, this.#ending.signal);
     let asked: Consistency = local;

@@ -22,7 +22,8 @@ export type EndReason = 'idle' | 'room' | 'time' | 'memory' | 'crash' | 'stop';
 export interface JobEvents {
   /** The job's call has its turn, and the process has started. */
   onRunning(): void;
-  onCopying(isCopying: boolean): void;
+  /** The call has its copies of tables. */
+  onWorking(): void;
   onReply(outcome: Outcome): void;
   onQuestion(question: Question): Promise<unknown>;
   onEnd(error: Error): void;
@@ -165,7 +166,7 @@ export class SqlProcess {
     const events = this.#jobs.get(job);
     this.#blockingJob = message.kind === 'phase' && message.phase === 'blocking' ? job : 0;
     if (message.kind === 'phase') {
-      events?.onCopying(message.phase === 'copying');
+      events?.onWorking();
     } else if (message.kind === 'reply') {
       this.#sent.get(job)?.cancelKill?.();
       this.#sent.delete(job);

@@ -105,6 +105,7 @@ export class RowFeed {
   readonly #hadMixedKeys: boolean | undefined;
   /** The ids that have changed since the pass began. */
   readonly #changed = new IdSet();
+  #hasChanged = false;
   /** The ids that the pass has yet to look at. None is below `#next`. */
   readonly #due = new IdSet();
   #next = 0;
@@ -127,6 +128,7 @@ export class RowFeed {
       rowChanging: (id) => void (this.#due.delete(id) && this.#save(id, this.#rowOf(id))),
       rowChanged: (id) => {
         this.#changed.add(id);
+        this.#hasChanged = true;
         // The id is that of a new key.
         if (this.#due.delete(id)) this.#save(id, undefined);
       },
@@ -138,6 +140,12 @@ export class RowFeed {
 
   serves(table: Table, view: View): boolean {
     return this.#isOpen() && table === this.#table && view.name === this.#view.name;
+  }
+
+  /** Returns the serial of the last batch and the present moment, if a reader who has that batch would get nothing from another pass. */
+  unchanged(): { readonly serial: number; readonly moment: Moment } | undefined {
+    const isCurrent = this.#moment !== undefined && !this.#hasChanged && this.#isDone() && !this.#lacksKeys;
+    return isCurrent ? { serial: this.#last.serial, moment: this.#now() } : undefined;
   }
 
   close(): void {
@@ -238,11 +246,16 @@ export class RowFeed {
   }
 
   /** Without all keys in their index, nobody knows which spelling of a key is current. */
+  get #lacksKeys(): boolean {
+    const finder = this.#table?.keys.finder;
+    return Boolean(finder?.haveSpellings && !finder.isWhole);
+  }
+
   async #awaitKeys(): Promise<void> {
     if (this.#table === undefined) return;
     const { keys } = this.#table;
     const { deadline } = timed(local, this.#table);
-    while (this.#table && keys.finder?.haveSpellings && !keys.finder.isWhole) await keys.whole(deadline);
+    while (this.#lacksKeys) await keys.whole(deadline);
   }
 
   async #beginPass(): Promise<void> {
@@ -250,6 +263,7 @@ export class RowFeed {
     await this.#awaitKeys();
     if (!this.#isOpen()) return;
     this.#due.takeAll(this.#changed);
+    this.#hasChanged = false;
     this.#next = 0;
     this.#moment = this.#now();
   }
