@@ -88,7 +88,8 @@ export class Duck {
       return dialect.run(statement, named, open.connection);
     });
     let work: Promise<unknown> = running;
-    const end = (): void => void closeAfter(work, running, open);
+    let isRead = false;
+    const end = (): void => void closeAfter(work, running, open, isRead);
     if (task.signal.aborted) end();
     else task.signal.addEventListener('abort', end);
     const rows = await running.catch(this.#fail);
@@ -96,7 +97,9 @@ export class Duck {
       task.signal.throwIfAborted();
       const chunk = rows.next();
       work = chunk;
-      return chunk.catch(this.#fail);
+      const batch = await chunk.catch(this.#fail);
+      isRead = batch === undefined;
+      return batch;
     };
     return { columns: rows.columns, positions: open.positions, notices: open.notices, next };
   }
@@ -139,21 +142,27 @@ function copying<T>(task: Task, tables: readonly string[], work: (ask: Ask) => P
   let replies: Promise<FeedReply[]>;
   const ask: Ask = async (request) => {
     const index = waiting.push(request) - 1;
-    if (index === 0) replies = Promise.resolve().then(() => task.ask({ kind: 'feed', tables, requests: waiting.splice(0) }));
+    if (index === 0)
+      replies = Promise.resolve().then(() => task.ask({ kind: 'feed', tables, requests: waiting.splice(0) }));
     return (await replies)[index]!;
   };
   return work(ask).finally(() => task.enter('working'));
 }
 
 /** Interrupts the work if it is under way, and then frees the result and its transaction. */
-async function closeAfter(work: Promise<unknown>, running: Promise<Rows>, open: OpenTables): Promise<void> {
+async function closeAfter(
+  work: Promise<unknown>,
+  running: Promise<Rows>,
+  open: OpenTables,
+  isRead: boolean,
+): Promise<void> {
   const timer = setInterval(() => open.connection.interrupt(), interruptEveryMs);
   const [, rows] = await Promise.allSettled([work, running]);
   clearInterval(timer);
   // DuckDB's threads may still work on a streaming result, and closing it would block this thread until they have finished.
   open.connection.interrupt();
   if (rows.status === 'fulfilled') rows.value.close();
-  open.close();
+  open.close(isRead);
 }
 
 function isOutOfMemory(error: unknown): boolean {

@@ -1,30 +1,27 @@
-import type { DuckDBConnection, DuckDBInstance } from '@duckdb/node-api';
+import type { DuckDBInstance } from '@duckdb/node-api';
 import { getOrAdd } from '../../runtime/maps.ts';
 import { SqlError } from '../sql-error.ts';
 import { Copy, type OpenedFeed } from './copy.ts';
 import type { Ask } from './messages.ts';
 import type { CopiedTable, TableShape } from './shape.ts';
+import { disconnect, type Snapshot, Snapshots } from './snapshots.ts';
 
-export interface OpenTables {
-  /** It is in a transaction that sees these tables as they are now, whatever later statements change. */
-  readonly connection: DuckDBConnection;
+/** The connection sees these tables as they are now, whatever later statements change. */
+export interface OpenTables extends Snapshot {
   readonly tables: readonly CopiedTable[];
   readonly positions: Readonly<Record<string, readonly number[]>>;
   readonly notices: readonly string[];
-  close(): void;
 }
-
-type Opening = Omit<OpenTables, 'connection' | 'close'>;
 
 const noticesMax = 20;
 
 /** Keeps the copies of tables that the statements of one child share. `signal` ends a wait for the copying that another statement does. */
 export class Copies {
-  readonly #instance: DuckDBInstance;
+  readonly #snapshots: Snapshots;
   readonly #copies = new Map<string, Copy>();
 
   constructor(instance: DuckDBInstance) {
-    this.#instance = instance;
+    this.#snapshots = new Snapshots(instance);
   }
 
   /** Returns the columns of the tables. It reads the rows of a table that is not copied yet, but keeps none. */
@@ -36,44 +33,39 @@ export class Copies {
 
   /** Brings the tables up to date for one statement. With `key`, the one table has only the rows with that `_key`, and is not copied. */
   async open(names: readonly string[], ask: Ask, key?: string, signal?: AbortSignal): Promise<OpenTables> {
-    const connection = await this.#instance.connect();
-    // A result that was not read to its end would keep the transaction open.
-    const close = (): void => {
-      const disconnect = (): void => connection.closeSync();
-      Promise.resolve()
-        .then(() => connection.run('rollback'))
-        .then(disconnect, disconnect);
-    };
     try {
-      const opening = await (key === undefined
-        ? this.#openAll(names, ask, signal, connection)
-        : this.#openRow(names[0]!, key, ask, signal, connection));
-      return { ...opening, notices: opening.notices.slice(0, noticesMax), connection, close };
+      const open = await (key === undefined
+        ? this.#openAll(names, ask, signal)
+        : this.#openRow(names[0]!, key, ask, signal));
+      return { ...open, notices: open.notices.slice(0, noticesMax) };
     } catch (error) {
-      close();
       throw isOutOfMemory(error)
         ? new SqlError({ state: '53200', message: 'The tables do not fit into memory.' })
         : error;
     }
   }
 
-  #openRow(name: string, key: string, ask: Ask, signal: AbortSignal | undefined, connection: DuckDBConnection) {
-    return this.#with(name, ask, signal, async (copy): Promise<Opening | undefined> => {
+  async #openRow(name: string, key: string, ask: Ask, signal: AbortSignal | undefined): Promise<OpenTables> {
+    const connection = await this.#snapshots.instance.connect();
+    const close = (): void => void disconnect(connection);
+    return this.#with(name, ask, signal, async (copy) => {
       const relation = 'found';
       const moment = await copy.find(key, ask, connection, relation);
       const { shape, storedNames, notices } = copy;
-      return (
-        moment && { tables: [{ ...shape, relation, storedNames }], positions: { [name]: moment.positions }, notices }
-      );
+      const tables = [{ ...shape, relation, storedNames }];
+      return moment && { tables, positions: { [name]: moment.positions }, notices, connection, close };
+    }).catch((error: unknown) => {
+      close();
+      throw error;
     });
   }
 
   /** If memory is short, it tries once more: without the copies of other tables, and without the deleted rows of the copy that failed. */
-  async #openAll(names: readonly string[], ask: Ask, signal: AbortSignal | undefined, connection: DuckDBConnection) {
+  async #openAll(names: readonly string[], ask: Ask, signal: AbortSignal | undefined): Promise<OpenTables> {
     const hadRows = names.some((name) => this.#copies.get(name)?.relation !== undefined);
     for (let mayDrop = true; ; ) {
       try {
-        const opening = await this.#tryToOpen(names, ask, signal, connection);
+        const opening = await this.#tryToOpen(names, ask, signal);
         if (opening !== undefined) return opening;
       } catch (error) {
         const others = [...this.#copies.values()].filter((copy) => copy.isDroppable && !names.includes(copy.name));
@@ -89,8 +81,7 @@ export class Copies {
     names: readonly string[],
     ask: Ask,
     signal: AbortSignal | undefined,
-    connection: DuckDBConnection,
-  ): Promise<Opening | undefined> {
+  ): Promise<OpenTables | undefined> {
     // All statements lock in this order.
     const sorted = [...new Set(names)].sort();
     const feeds = await Promise.all(sorted.map((name) => openFeed(name, ask)));
@@ -104,9 +95,8 @@ export class Copies {
       for (const [i, copy] of copies.entries())
         if (!(hasSeveral && copy.isWhole(feeds[i]!)) && !(await refresh(copy, i))) return undefined;
       for (const copy of copies) await copy.flush(true);
-      // A transaction takes its snapshot only when it first uses the database.
-      await connection.run('begin; select txid_current()');
       return {
+        ...(await this.#snapshots.take()),
         tables: names.map((name) => {
           const { shape, relation, storedNames } = this.#copy(name);
           return { ...shape, relation: relation!, storedNames };
@@ -135,7 +125,7 @@ export class Copies {
   }
 
   #copy(name: string): Copy {
-    return getOrAdd(this.#copies, name, () => new Copy(name, this.#instance));
+    return getOrAdd(this.#copies, name, () => new Copy(name, this.#snapshots));
   }
 }
 

@@ -1,4 +1,4 @@
-import type { DuckDBConnection, DuckDBInstance } from '@duckdb/node-api';
+import type { DuckDBConnection } from '@duckdb/node-api';
 import { shown } from '../../formats/query/path.ts';
 import { unavailableAdvice } from '../../formats/query/placeholders.ts';
 import { unlessAborted } from '../../runtime/clock.ts';
@@ -10,6 +10,7 @@ import { literalsSql } from './cells.ts';
 import type { Ask, FeedReply } from './messages.ts';
 import { RowReader } from './row-reader.ts';
 import type { TableShape } from './shape.ts';
+import type { Snapshots } from './snapshots.ts';
 import { StoredRows } from './stored-rows.ts';
 
 export type OpenedFeed = NonNullable<FeedReply['opened']>;
@@ -25,7 +26,7 @@ export class Copy {
   readonly name: string;
   /** It is undefined during a pass, and after one that has failed. */
   moment: Moment | undefined;
-  readonly #instance: DuckDBInstance;
+  readonly #snapshots: Snapshots;
   #opened: OpenedFeed | undefined;
   #reader!: RowReader;
   #stored: StoredRows | undefined;
@@ -41,9 +42,9 @@ export class Copy {
   #lockCount = 0;
   #unlocked: Promise<void> = Promise.resolve();
 
-  constructor(name: string, instance: DuckDBInstance) {
+  constructor(name: string, snapshots: Snapshots) {
     this.name = name;
-    this.#instance = instance;
+    this.#snapshots = snapshots;
   }
 
   get shape(): TableShape {
@@ -113,7 +114,7 @@ export class Copy {
     // Types only widen after the first pass, so the passes come to an end.
     for (let mayNarrow = true; ; mayNarrow = false) {
       if (needsRows && this.#stored === undefined) {
-        this.#stored = new StoredRows(this.#instance);
+        this.#stored = new StoredRows(this.#snapshots);
         this.#restart();
       }
       if (!this.#skipPass(opened) && !(await this.#pass(ask, needsRows))) return false;

@@ -10,7 +10,9 @@ export type FeedRequest = { readonly table: string } & (
 /** Has a member for each kind of request. That is undefined if the feed has ended, and the child has to open another. */
 export interface FeedReply {
   /** A later feed of a table has a higher number. */
-  readonly opened?: (FeedFacts & { readonly feed: number; readonly unchanged: ReturnType<RowFeed['unchanged']> }) | undefined;
+  readonly opened?:
+    | (FeedFacts & { readonly feed: number; readonly unchanged: ReturnType<RowFeed['unchanged']> })
+    | undefined;
   readonly pulled?: FeedBatch | undefined;
   readonly found?: { readonly rows: RowBatch; readonly moment: Moment } | undefined;
 }

@@ -1,15 +1,10 @@
-import {
-  blobValue,
-  type DuckDBConnection,
-  type DuckDBInstance,
-  type DuckDBPreparedStatement,
-  type DuckDBValue,
-} from '@duckdb/node-api';
+import { blobValue, type DuckDBConnection, type DuckDBPreparedStatement, type DuckDBValue } from '@duckdb/node-api';
 import { withRoomFor } from '../../runtime/with-room.ts';
 import { Cells, cellsSql, valueSql } from './cells.ts';
 import { isExact } from './column.ts';
 import type { ReadColumn } from './row-reader.ts';
 import { type ColumnType, storedType } from './shape.ts';
+import type { Snapshots } from './snapshots.ts';
 
 /** DuckDB keeps deleted rows, so a table is made again once they are larger than the others by so much. */
 const deletedBytesSlack = 8 * 1024 * 1024;
@@ -24,6 +19,7 @@ type Write = readonly [sql: string, purpose?: 'delete' | 'insert', parameters?: 
 /** Keeps the rows of one table in DuckDB. Changes wait until `flush`. */
 export class StoredRows {
   readonly relation = `copy${++relationCount}`;
+  readonly #snapshots: Snapshots;
   readonly #connection: Promise<DuckDBConnection>;
   /** The types that DuckDB has by the stored names, or will have after the writes that are under way. */
   #types: Map<string, ColumnType> | undefined;
@@ -40,8 +36,9 @@ export class StoredRows {
   readonly #prepared = new Map<Write[1], { readonly sql: string; readonly statement: DuckDBPreparedStatement }>();
   #writing: Promise<void> = Promise.resolve();
 
-  constructor(instance: DuckDBInstance) {
-    this.#connection = instance.connect();
+  constructor(snapshots: Snapshots) {
+    this.#snapshots = snapshots;
+    this.#connection = snapshots.instance.connect();
   }
 
   /** The number of the next row, for its cells. */
@@ -80,7 +77,9 @@ export class StoredRows {
   /** Waits for the previous write, and begins one with all changes that wait. */
   async flush(columns: readonly ReadColumn[]): Promise<void> {
     await this.written();
-    this.#writing = this.#write(this.#statements(columns));
+    const writes = this.#statements(columns);
+    if (writes.length === 0) return;
+    this.#writing = this.#snapshots.changing(() => this.#write(writes));
     // The next call of `written` gets the error.
     this.#writing.catch(() => {});
   }
@@ -95,7 +94,7 @@ export class StoredRows {
     await this.#writing.catch(() => {});
     const connection = await this.#connection;
     try {
-      await connection.run(`drop table if exists ${this.relation}`);
+      await this.#snapshots.changing(() => connection.run(`drop table if exists ${this.relation}`));
     } finally {
       connection.closeSync();
     }

@@ -1,4 +1,5 @@
-import type { DuckDBConnection, DuckDBInstance } from '@duckdb/node-api';
+import type { DuckDBConnection, DuckDBInstance, DuckDBPreparedStatement, DuckDBResult } from '@duckdb/node-api';
+import { getOrAdd } from '../../runtime/maps.ts';
 import type { Postgres } from '../catalogue/postgres.ts';
 import type { CopiedTable } from '../copy/shape.ts';
 import { SqlError, unsupported } from '../sql-error.ts';
@@ -35,6 +36,9 @@ interface Analysed extends Description, Remembered {
 const treeCharactersMax = 2_000_000;
 /** A statement of PostgreSQL may have this many columns. */
 const columnsMax = 1664;
+/** A connection remembers this many statements, each with at most so many characters. */
+const preparedMax = 64;
+const preparedLengthMax = 16 * 1024;
 /** PostgreSQL reads these words in a literal as times while it analyses the statement. */
 const relativeTimes = /\b(now(?!\s*\()|today|tomorrow|yesterday)\b/i;
 /** Values pass between PostgreSQL and DuckDB as texts, which other values of these settings would change. */
@@ -52,6 +56,8 @@ export class Dialect {
   readonly #zones: Session['zones'];
   /** The statement that was used last is the last entry. */
   readonly #analysed = new Map<string, Analysed>();
+  /** Holds the statements that each connection has run. One that has run only once is not prepared yet. */
+  readonly #prepared = new WeakMap<DuckDBConnection, Map<string, DuckDBPreparedStatement | undefined>>();
 
   static async start(postgres: Postgres, instance: DuckDBInstance): Promise<Dialect> {
     const connection = await instance.connect();
@@ -75,8 +81,7 @@ export class Dialect {
       throw sqlErrorOf(error);
     };
     const { sql, columns } = await (async () => this.translate(statement, tables))().catch(fail);
-    // DuckDB would plan the statement when it is prepared and again when it runs. As a parameter it is planned once.
-    const result = await connection.stream('from query($1)', [sql]).catch(fail);
+    const result = await this.#stream(sql, connection).catch(fail);
     return {
       columns,
       async next() {
@@ -113,6 +118,24 @@ export class Dialect {
       const before = Buffer.from(statement.text).toString('utf8', 0, (fault.position ?? 1) - 1);
       throw new SqlError({ ...fault, position: fault.position && [...before].length + 1 });
     }
+  }
+
+  /** Preparing spares later runs the parsing. It pays only for a statement that comes again, because DuckDB still plans each run. */
+  async #stream(sql: string, connection: DuckDBConnection): Promise<DuckDBResult> {
+    const known = getOrAdd(this.#prepared, connection, () => new Map());
+    if (known.has(sql)) {
+      const prepared: DuckDBPreparedStatement = known.get(sql) ?? (await connection.prepare(sql));
+      known.set(sql, prepared);
+      return prepared.stream();
+    }
+    if (sql.length <= preparedLengthMax) known.set(sql, undefined);
+    for (const [oldest, prepared] of known) {
+      if (known.size <= preparedMax) break;
+      prepared?.destroySync();
+      known.delete(oldest);
+    }
+    // As a parameter, the statement is planned only once.
+    return connection.stream('from query($1)', [sql]);
   }
 
   #session(settings: Settings): Session {

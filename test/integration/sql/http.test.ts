@@ -164,6 +164,16 @@ describe('SQL over HTTP', function () {
     expect(tables[0]!.columns).to.deep.include({ name: 'name', type: 'text' });
   });
 
+  it('answers a repeated statement from the present rows, also after one that has failed', async () => {
+    const oldest = `select max(age) from "${people}" where age > 50`;
+    for (const age of [60, 70]) {
+      await put(people, 'c', { name: 'Cy', age });
+      for (let run = 0; run < 3; run += 1) expect(await rows(oldest)).to.deep.equal([[age]]);
+      expect(await ask(`select 1 / (age - ${age}) from "${people}"`)).to.include({ sqlState: '22012' });
+      expect(await rows(oldest)).to.deep.equal([[age]]);
+    }
+  });
+
   it('finds a table by a name of more than 63 bytes, and by the one that the catalogue shows', async () => {
     const [[shown]] = (await rows("select tablename from pg_tables where tablename like '%xxxxxx%'")) as [[string]];
     for (const name of [long, shown]) {

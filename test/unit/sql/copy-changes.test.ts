@@ -230,6 +230,40 @@ describe('the copy of a table for SQL', () => {
     }
   });
 
+  it('needs no pass while no row changes, and still drops the rows that expire', async () => {
+    const topic = await rig.add(['{"n":1}']);
+    topic.write('brief', '{"n":2}', 0, topic.nowMs + 10);
+    expect(keysOf(await rig.see())).to.deep.equal(['brief', 'k0']);
+    const kinds: string[] = [];
+    rig.onReply = (_, { kind }) => kinds.push(kind);
+    topic.nowMs += 20;
+    expect([keysOf(await rig.see()), kinds]).to.deep.equal([['k0'], ['open']]);
+  });
+
+  it('hands a clean transaction to the next statement, unless any copy has changed since it began', async () => {
+    const [topic] = [await rig.add(['{"n":1}']), await rig.add(['{"n":1}'], {}, 'other')];
+    const open = (name = 't') => rig.copies.open([name], rig.ask);
+    await rig.see(undefined, 'other');
+    const first = await open();
+    first.close(true);
+    const second = await open('other');
+    expect(second.connection).to.equal(first.connection);
+    // The first change comes while a transaction is in use, and the second while one is kept.
+    let earlier = second;
+    for (const n of ['2', '3']) {
+      topic.write('k0', `{"n":${n}}`);
+      await rig.see();
+      if (earlier === second) earlier.close(true);
+      earlier = await open();
+      expect((await seenIn(earlier)).rows[0]!.n).to.equal(n);
+      earlier.close(true);
+    }
+    (await open()).close();
+    const last = await open();
+    last.close();
+    expect(last.connection).not.to.equal(earlier.connection);
+  });
+
   it('lets a cancelled statement leave while another one copies', async () => {
     await rig.add(['{"n":1}']);
     const [pulling, released] = [deferred(), deferred()];

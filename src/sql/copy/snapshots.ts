@@ -1,0 +1,63 @@
+import type { DuckDBConnection, DuckDBInstance } from '@duckdb/node-api';
+
+/** A connection in a transaction that sees the copies as they were at its beginning. */
+export interface Snapshot {
+  readonly connection: DuckDBConnection;
+  /** With `isClean`, a later statement may get the connection: its last result was read to the end without an error, and is closed. */
+  close(isClean?: boolean): void;
+}
+
+/** Begins the transactions of statements. While no copy changes, it keeps one for the next statement, with what is prepared there. */
+export class Snapshots {
+  readonly instance: DuckDBInstance;
+  #spare: Snapshot | undefined;
+  #changeCount = 0;
+
+  constructor(instance: DuckDBInstance) {
+    this.instance = instance;
+  }
+
+  async take(): Promise<Snapshot> {
+    const spare = this.#spare;
+    this.#spare = undefined;
+    if (spare !== undefined) return spare;
+    const changeCount = this.#changeCount;
+    const connection = await this.instance.connect();
+    const snapshot: Snapshot = {
+      connection,
+      close: (isClean) => {
+        if (isClean && changeCount === this.#changeCount && this.#spare === undefined) this.#spare = snapshot;
+        else void disconnect(connection);
+      },
+    };
+    // A transaction takes its snapshot only when it first uses the database.
+    await connection.run('begin; select txid_current()').catch((error: unknown) => {
+      snapshot.close();
+      throw error;
+    });
+    return snapshot;
+  }
+
+  /** Every change of a copy must run through this. A kept transaction would miss it, and would hold the old rows in memory. */
+  async changing(change: () => Promise<unknown>): Promise<void> {
+    await this.#outdate();
+    try {
+      await change();
+    } finally {
+      await this.#outdate();
+    }
+  }
+
+  async #outdate(): Promise<void> {
+    const spare = this.#spare;
+    this.#spare = undefined;
+    this.#changeCount += 1;
+    if (spare !== undefined) await disconnect(spare.connection);
+  }
+}
+
+/** Never rejects. Without the rollback, a result that was not read to its end would keep the transaction open. */
+export async function disconnect(connection: DuckDBConnection): Promise<void> {
+  await connection.run('rollback').catch(() => {});
+  connection.closeSync();
+}
