@@ -94,6 +94,8 @@ describe('the guards of SQL', function () {
   it('count no time while a statement waits for the copy that another one makes', async () => {
     const { pull } = RowFeed.prototype;
     const copying = deferred();
+    // A table without changes needs no pass.
+    topic.write('k0', '{"n":0}');
     RowFeed.prototype.pull = function (...asked) {
       return copying.promise.then(() => pull.apply(this, asked));
     };
