@@ -29,12 +29,12 @@ const codes: readonly (readonly [RegExp, ErrorCode])[] = [
 export async function* resultJson(result: SqlResult): AsyncGenerator<string> {
   const { columns, notices } = result;
   const head = JSON.stringify({ columns: columns.map(columnJson), positions: positionsOf(result), notices });
-  const line = (row: Cell[]): string => `\n[${row.map((cell, i) => jsonOf(cell, columns[i]!))}]`;
+  const writers = columns.map(jsonWriterOf);
   const batches = batchesOf(result);
   const { value: first = [] } = await batches.next();
-  yield `${head.slice(0, -1)},"rows":[${first.map(line)}`;
+  yield `${head.slice(0, -1)},"rows":[${jsonLines(first, writers)}`;
   try {
-    for await (const rows of batches) yield `,${rows.map(line)}`;
+    for await (const rows of batches) yield `,${jsonLines(rows, writers)}`;
     yield '\n]}\n';
   } catch (error) {
     const { body } = sqlProblem(error) ?? problemOf('internal', 'See the log of the node.');
@@ -91,14 +91,27 @@ function columnJson({ name, typeName }: NamedColumn): object {
   return { name, type: typeName };
 }
 
-function jsonOf(cell: Cell, { typeOid }: NamedColumn): string {
-  if (cell === null) return 'null';
+/** These loops take a third of the time of `map` and `join`. */
+function jsonLines(rows: readonly Cell[][], writers: readonly ((cell: string) => string)[]): string {
+  let text = '';
+  for (const row of rows) {
+    text += text === '' ? '\n[' : ',\n[';
+    for (let i = 0; i < row.length; i += 1) {
+      const cell = row[i] as Cell;
+      text += (i === 0 ? '' : ',') + (cell === null ? 'null' : writers[i]!(cell));
+    }
+    text += ']';
+  }
+  return text;
+}
+
+function jsonWriterOf({ typeOid }: NamedColumn): (cell: string) => string {
   const kind = kinds[typeOid];
-  if (kind === 'boolean') return String(cell === 't');
+  if (kind === 'boolean') return (cell) => String(cell === 't');
   // JSON has line ends only between its tokens.
-  if (kind === 'json') return cell.replace(/[\r\n]/g, ' ');
-  if (kind === 'number' && /\d$/.test(cell)) return cell;
-  return JSON.stringify(kind === 'time' ? isoTime(cell) : cell);
+  if (kind === 'json') return (cell) => cell.replace(/[\r\n]/g, ' ');
+  if (kind === 'number') return (cell) => (/\d$/.test(cell) ? cell : JSON.stringify(cell));
+  return kind === 'time' ? (cell) => JSON.stringify(isoTime(cell)) : JSON.stringify;
 }
 
 function csvOf(cell: Cell, { typeOid }: NamedColumn): string {
