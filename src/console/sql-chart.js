@@ -65,7 +65,10 @@ function barsView(points) {
   const bars = shown.map(({ label, json, value }) => {
     const bar = { x: share(Math.min(0, value) - low), width: share(Math.abs(value)), height: '100%', rx: 4 };
     const shape = svg('svg', { 'aria-hidden': 'true' }, svg('rect', bar));
-    return h('li', shape, h('span.label', label), ' ', h('span', fieldView(json)));
+    // The table below the chart has all digits.
+    const rounded = Math.abs(value) < 1 ? value.toPrecision(3) : value.toFixed(2);
+    const number = h('span', { title: json }, fieldView(/\.\d{5}/.test(json) ? rounded : json));
+    return h('li', shape, h('span.label', label), ' ', number);
   });
   return [h('ul.bars', bars), h('p.hint', points.length > barsMax && `The first ${barsMax} rows.`)];
 }

@@ -1,4 +1,4 @@
-import { maySql, sqlRightsOf } from '../runtime/access.ts';
+import { maySql, prefixesOf, sqlRightsOf } from '../runtime/access.ts';
 import { BitacoraError } from '../runtime/errors.ts';
 import { withCommas } from '../runtime/with-commas.ts';
 import { type SqlClient, SqlService, type SqlServiceOptions } from '../sql/service.ts';
@@ -58,6 +58,12 @@ export function sqlClientOf(login: ClientTables, tables: Tables): SqlClient {
         );
       }
       if (isOpen(name)) client!.audit('sql', name);
+      // Only a client that may read the table may know of it.
+      if (isOpen(name) && prefixesOf(client!.latestEntry(), 'read', name).length > 0)
+        throw new BitacoraError(
+          'access_denied',
+          `"${client!.entry.name}" lacks the right "sql:${name}", which SQL needs besides "read".`,
+        );
       throw new BitacoraError(
         'table_unknown',
         `There is no table ${JSON.stringify(name.slice(0, 250))} that you may read with SQL.`,

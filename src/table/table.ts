@@ -271,6 +271,10 @@ export class Table implements Service {
     return this.#parts.window?.completeSince;
   }
 
+  get isCutByAge(): boolean {
+    return this.#parts.window?.isCutByAge ?? false;
+  }
+
   status(): ReplicaStatus {
     const status = this.replica.status();
     const building = this.columns?.isPreparing ? 'the node is building columns' : undefined;

@@ -138,6 +138,10 @@ describe(`the console's SQL page, on ${kafkaName}`, function () {
     await button('status').waitFor();
     await expectAccessible(page);
 
+    await run("values ('a', 20.1042128603), ('b', 0.00123456)");
+    await page.locator('.bars').getByText('20.10', { exact: true }).waitFor();
+    await page.locator('.bars').getByText('0.00123', { exact: true }).waitFor();
+
     await run("select '😀',\n  prize from orders");
     expect(await page.getByRole('alert').textContent())
       .to.include('Line 2:')

@@ -31,7 +31,9 @@ export const sqlFlags = {
     type: text(/^[A-Za-z_]+(\/[\w+-]+)*$/, 'the name of a time zone, such as Europe/Madrid', 'ZONE'),
     help: 'The time zone in which days begin, times are printed, and times without an offset are read. Default: UTC.',
   },
-  csv: { help: 'Print CSV with a header.' },
+  csv: {
+    help: 'Print CSV with a header. As with "bitacora query", an apostrophe precedes a text that is empty, or begins with =, +, -, @, an apostrophe or white space and is no number. The JSON lines of --json are the exact form.',
+  },
   json: nodeFlags.json,
   node: nodeFlags.node,
   token: nodeFlags.token,

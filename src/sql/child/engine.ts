@@ -5,6 +5,7 @@ import { binaryForms } from '../binary-forms.ts';
 import { Catalogue } from '../catalogue/catalogue.ts';
 import { Postgres } from '../catalogue/postgres.ts';
 import type { Parsed } from '../command.ts';
+import type { TableShape } from '../copy/shape.ts';
 import type { Batch, Call, Health, ListedTable, NamedDescription, Replies, ResultHead } from '../link.ts';
 import { quotingHint, shortName, unknownHint } from '../routing/names.ts';
 import { keyOf, positionOf, type Relation, type Route, routeOf } from '../routing/route.ts';
@@ -12,6 +13,7 @@ import { parsedOf, treesOf } from '../routing/split.ts';
 import { checkSetting } from '../settings.ts';
 import { SqlError, unsupported } from '../sql-error.ts';
 import type { Cell, ResultColumn, Statement } from '../statement.ts';
+import { typeHint } from './advice.ts';
 import { Batches } from './batches.ts';
 import { Duck, type Task } from './duck.ts';
 
@@ -115,14 +117,27 @@ export class Engine {
     // The parser resolves constants such as 'orders'::regclass.
     if (tables.length === 0 && catalogue.needsOf(route) !== 'nothing') catalogue.list(await tablesFor(task));
     for (const shape of shapes) catalogue.define(shape);
-    const { parameterTypes, columns } = postgres.describe(statement);
-    return { parameterTypes, columns: catalogue.named(columns) };
+    try {
+      const { parameterTypes, columns } = postgres.describe(statement);
+      return { parameterTypes, columns: catalogue.named(columns) };
+    } catch (error) {
+      throw advised(error, route, shapes);
+    }
   }
 
   async #run(statement: Statement, route: Route, tables: string[], task: Task): Promise<Replies['run']> {
     if (tables.length === 0) return this.#runInPostgres(statement, route, task);
-    const definer = this.#parts.then(({ catalogue }) => catalogue.define.bind(catalogue));
-    const rows = await this.#duck.run({ statement, tables, key: keyOf(route, statement), definer }, task);
+    if (route.hasBrokenName) throw unsupported('An alias with a line break', 'Choose a name on one line.');
+    const shapes: TableShape[] = [];
+    const definer = this.#parts.then(({ catalogue }) => (shape: TableShape) => {
+      shapes.push(shape);
+      catalogue.define(shape);
+    });
+    const rows = await this.#duck
+      .run({ statement, tables, key: keyOf(route, statement), definer }, task)
+      .catch((error: unknown) => {
+        throw advised(error, route, shapes);
+      });
     const parts = await this.#parts;
     const batches = new Batches(() => rows.next());
     const next = async (): Promise<Batch> => {
@@ -168,6 +183,11 @@ export class Engine {
     this.#results.set(task, next);
     return { ...head, ...(await next()) };
   }
+}
+
+function advised(error: unknown, { words }: Route, shapes: readonly TableShape[]): unknown {
+  if (!(error instanceof SqlError)) return error;
+  return new SqlError({ ...error.fault, hint: typeHint(error.fault, words, shapes) ?? error.fault.hint });
 }
 
 function tablesFor(task: Task): Promise<readonly ListedTable[]> {

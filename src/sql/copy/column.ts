@@ -8,7 +8,7 @@ import { readableText, timeForms } from '../../formats/times/time.ts';
 import { addToCount } from '../../runtime/maps.ts';
 import { Cells } from './cells.ts';
 import { Numbers } from './numbers.ts';
-import type { ColumnType } from './shape.ts';
+import type { ColumnType, WidenedColumn } from './shape.ts';
 
 /** Has a bit for each kind of value. */
 const kinds = {
@@ -37,6 +37,7 @@ const numberKinds = kinds.number | kinds.float;
 const textKinds = kinds.text | kinds.uuid | kinds.bytes;
 const dayKinds = kinds.date | kinds.local | kinds.zoned;
 const timeKinds = dayKinds | kinds.clock | kinds.fineTime | kinds.oddTime;
+const families = { number: numberKinds, time: dayKinds, string: textKinds, boolean: kinds.boolean } as const;
 
 /** Has the kind of value for each type of a schema that is no decimal. */
 const declaredKinds: Readonly<Record<Extract<DeclaredType, string>, number>> = {
@@ -106,6 +107,19 @@ export class Column {
     if (this.#setting !== undefined) return 'not all of its values are numbers';
     const isMisfit = has(kinds.text) && (this.#declared === 'uuid' || this.#declared === 'bytes');
     return isMisfit ? `not all of its values fit the type ${this.#declared}` : undefined;
+  }
+
+  /** Describes a column that has widened, with the bits of its unusual kinds. Returns undefined for any other column. */
+  get widening(): (Pick<WidenedColumn, 'why' | 'usual'> & { readonly oddKinds: number }) | undefined {
+    const why = this.whyWidened ?? (this.type === 'json' ? 'its values are of several kinds' : undefined);
+    if (why === undefined || this.#kinds === kinds.nested) return undefined;
+    const countOf = (family: keyof typeof families): number =>
+      [...this.#rareCounts].reduce((sum, [kind, count]) => sum + (kind & families[family] ? count : 0), 0);
+    const names = Object.keys(families) as (keyof typeof families)[];
+    const expected = this.#hasTimes(this.#kinds) ? 'time' : this.#setting && 'number';
+    const family = expected ?? names.reduce((most, name) => (countOf(name) > countOf(most) ? name : most));
+    if (this.type === 'text' && expected === undefined) return undefined;
+    return { why, usual: expected === 'number' ? 'numeral' : family, oddKinds: ~families[family] };
   }
 
   /** The values of rows with this schema have this type. */

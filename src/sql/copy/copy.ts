@@ -12,11 +12,13 @@ import { RowReader } from './row-reader.ts';
 import type { TableShape } from './shape.ts';
 import type { Snapshots } from './snapshots.ts';
 import { StoredRows } from './stored-rows.ts';
+import { aboutUndecoded } from './undecoded.ts';
 
 export type OpenedFeed = NonNullable<FeedReply['opened']>;
 
 /** If cells are lost within so many batches, the copy begins again at once. Later, it first learns the types of the other rows. */
 const earlyBatches = 4;
+const examplesMax = 20;
 
 /**
  * Follows one table for all statements of a child. It always knows the columns, for which it reads every row. It keeps the rows only
@@ -36,6 +38,8 @@ export class Copy {
   /** Has 1 for each id whose value cannot be decoded. */
   #undecoded = new Uint8Array(0);
   #undecodedCount = 0;
+  /** Describes some of those rows, by their ids. */
+  readonly #examples = new Map<number, string>();
   /** Has the time at which each id expires, or 0. */
   #expiriesMs = new Float64Array(0);
   #nextExpiryMs = Number.POSITIVE_INFINITY;
@@ -48,7 +52,8 @@ export class Copy {
   }
 
   get shape(): TableShape {
-    return { name: this.name, columns: this.#reader.columns.map(({ name, type }) => ({ name, type })) };
+    const { columns, widened } = this.#reader;
+    return { name: this.name, columns: columns.map(({ name, type }) => ({ name, type })), widened };
   }
 
   get storedNames(): string[] {
@@ -62,16 +67,22 @@ export class Copy {
 
   get notices(): string[] {
     const { name } = this;
-    const { hasRecords, completeSince = 'beginning', unavailable } = this.#opened!;
+    const { hasRecords, completeSince = 'beginning', isCutByAge, unavailable } = this.#opened!;
     const count = this.#undecodedCount;
     const notices = this.#reader.noticesFor(name);
     if (count > 0) {
       const subject = `${withCommas(count)} ${hasRecords ? 'record' : 'row'}${count === 1 ? '' : 's'} of "${name}"`;
       const fate = hasRecords ? 'no fields' : 'left out';
       const verb = hasRecords ? (count === 1 ? 'has' : 'have') : count === 1 ? 'is' : 'are';
-      notices.unshift(`${subject} cannot be decoded, and ${verb} ${fate}. Check the table's valueFormat.`);
+      notices.unshift(
+        [`${subject} cannot be decoded, and ${verb} ${fate}.`, ...this.#examples.values()].slice(0, 2).join(' '),
+      );
     }
-    if (completeSince !== 'beginning') notices.push(`"${name}" lacks records from before ${completeSince}.`);
+    const cause = isCutByAge
+      ? "--since or the table's setting since leaves them out"
+      : "they do not fit into memory. Raise --memory-max or the table's memoryMax, or choose a shorter time with --since";
+    if (completeSince !== 'beginning')
+      notices.push(`"${name}" lacks records from before ${completeSince}, because ${cause}.`);
     for (const field of unavailable)
       notices.push(`The field ${shown(field)} of "${name}" is null in rows that lack its value. ${unavailableAdvice}`);
     return notices;
@@ -167,6 +178,7 @@ export class Copy {
   #restart(): void {
     [this.#received, this.#batchCount, this.#undecodedCount] = [0, 0, 0];
     this.#undecoded = new Uint8Array(0);
+    this.#examples.clear();
     this.#expiriesMs = new Float64Array(0);
     this.#reader.forgetRows();
   }
@@ -225,6 +237,7 @@ export class Copy {
         this.#undecoded = withRoomFor(id, this.#undecoded);
         this.#undecoded[id] = 1;
         this.#undecodedCount += 1;
+        if (this.#examples.size < examplesMax) this.#examples.set(id, aboutUndecoded(rows, bytes, i));
       }
       const expiryMs = rows.expiriesMs[i]!;
       if (!Number.isFinite(expiryMs)) continue;
@@ -246,6 +259,7 @@ export class Copy {
     if (id >= this.#undecoded.length) return;
     this.#undecodedCount -= this.#undecoded[id]!;
     this.#undecoded[id] = 0;
+    this.#examples.delete(id);
   }
 
   #expire(nowMs: number): void {

@@ -19,7 +19,7 @@ import type { FeedFacts, RowBatch } from '../../table/api/table-api.ts';
 import { Cells, type CellType } from './cells.ts';
 import { Column, type ColumnListener, jsonOf } from './column.ts';
 import { columnNames } from './names.ts';
-import type { ColumnType } from './shape.ts';
+import type { ColumnType, WidenedColumn } from './shape.ts';
 
 /** A column as DuckDB gets it. */
 export interface ReadColumn {
@@ -68,6 +68,8 @@ export class RowReader implements ColumnListener {
   /** Has the fields without a column, once there are too many. */
   #rest: Cells | undefined;
   readonly #rareKinds = new Map<number, [column: Column, kind: number][]>();
+  /** Has the beginning of the key for each id in `#rareKinds`. */
+  readonly #rareKeys = new Map<number, string>();
   /** Caches the names of the columns by their fields. */
   #names: Map<string, string> | undefined;
   #first: Column | undefined;
@@ -103,6 +105,23 @@ export class RowReader implements ColumnListener {
   /** The cells of a row take about so many bytes besides its key and value, because a NULL takes room too. */
   get emptyRowBytes(): number {
     return 64 + 4 * this.#fields.size;
+  }
+
+  get widened(): WidenedColumn[] {
+    let names: Map<string, string> | undefined;
+    return this.#all.flatMap((column) => {
+      const { widening, type, storedName } = column;
+      if (widening === undefined) return [];
+      const { why, usual, oddKinds } = widening;
+      names ??= new Map(this.columns.map((each) => [each.storedName, each.name]));
+      const name = names.get(storedName)!;
+      const findKey = (): string | undefined => {
+        for (const [id, found] of this.#rareKinds)
+          if (found.some(([each, kind]) => each === column && kind & oddKinds)) return this.#rareKeys.get(id);
+        return undefined;
+      };
+      return { name, type, why, usual, oddKey: findKey };
+    });
   }
 
   /** Tells of columns that have another name or type than users expect. */
@@ -145,6 +164,7 @@ export class RowReader implements ColumnListener {
     const root = rootOf(document);
     if (root.bytes[root.start] === openBrace) this.#readFields(root, schema, row);
     else this.#member('value').take(root, root.start, skipValue(root.bytes, root.start, root.end), schema, row);
+    if (this.#rareKeys.size < this.#rareKinds.size) this.#rareKeys.set(this.#id, keyIn(batch, bytes, i));
     if (row < 0) return true;
     const timeMs = batch.timestampsMs[i]!;
     this.#key.put(row, bytes, i === 0 ? 0 : batch.valueEnds[i - 1]!, start);
@@ -181,10 +201,12 @@ export class RowReader implements ColumnListener {
     if (found === undefined) return;
     for (const [column, kind] of found) column.forget(kind);
     this.#rareKinds.delete(id);
+    this.#rareKeys.delete(id);
   }
 
   forgetRows(): void {
     this.#rareKinds.clear();
+    this.#rareKeys.clear();
     for (const column of this.#all) column.forgetRows();
   }
 
@@ -273,6 +295,12 @@ export class RowReader implements ColumnListener {
     this.#names = undefined;
     return new Column(field, `f${++this.#columnCount}`, setting, this);
   }
+}
+
+/** Returns as much of the key of the batch's row `i` as a message shows. */
+export function keyIn({ keyEnds, valueEnds }: RowBatch, bytes: Buffer, i: number): string {
+  const start = valueEnds[i - 1] ?? 0;
+  return bytes.toString('utf8', start, Math.min(keyEnds[i]!, start + 400));
 }
 
 function beginsWith(bytes: Buffer, start: number, prefix: Buffer): boolean {

@@ -18,6 +18,18 @@ export type ColumnType =
 export interface TableShape {
   readonly name: string;
   readonly columns: readonly { readonly name: string; readonly type: ColumnType }[];
+  /** Lists the columns that are `json` or `text` because their values fit no narrower type. */
+  readonly widened?: readonly WidenedColumn[];
+}
+
+export interface WidenedColumn {
+  readonly name: string;
+  readonly type: ColumnType;
+  readonly why: string;
+  /** Most values are of this kind. A `numeral` is a number that may be written as a text. */
+  readonly usual: 'number' | 'numeral' | 'boolean' | 'string' | 'time';
+  /** Returns the key of a row with a value of another kind, or undefined if there are too many to track. */
+  oddKey(): string | undefined;
 }
 
 /** A table with rows in DuckDB. Its names there need no quotes. */

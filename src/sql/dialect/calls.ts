@@ -1,3 +1,4 @@
+import { unsupported } from '../sql-error.ts';
 import { type Call, remote, remoteSet } from './fallback.ts';
 import { comparable } from './keys.ts';
 import { natives } from './natives.ts';
@@ -81,6 +82,8 @@ export function callFunction(
 ): Value {
   const { session } = translation;
   const { name, schema, argumentTypes, volatility, outputs } = translation.callable(oid);
+  if (name === 'pg_typeof' && args[0]!.type.endsWith('record'))
+    throw unsupported('pg_typeof of a row', 'Ask for the type of a column.');
   const nodes = node?.kind === 'FUNCEXPR' ? node.list('args') : [];
   const isAscii = asciiCollations.includes(node?.number('inputcollid') ?? 0);
   const argument = (value: Value, index: number): Part[] => [

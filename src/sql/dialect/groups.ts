@@ -1,4 +1,5 @@
 import { getOrAdd } from '../../runtime/maps.ts';
+import { unsupported } from '../sql-error.ts';
 import { expression, hasVolatile, within } from './expressions.ts';
 import { equalityKey, requiredKey } from './keys.ts';
 import type { Groups, Scope } from './scope.ts';
@@ -24,7 +25,7 @@ function setsOf(node: Node): Sets {
  * Makes the scope's further expressions refer to groups. Returns a function that wraps the clauses FROM and WHERE in the
  * subquery that computes the groups. Call it when all aggregates are known.
  */
-export function group(scope: Scope): (from: string, where: string) => string {
+export function group(scope: Scope, isCorrelated: () => boolean): (from: string, where: string) => string {
   const { query } = scope;
   const alias = freshName('t');
   const aggregates = new Map<string, string>();
@@ -55,6 +56,12 @@ export function group(scope: Scope): (from: string, where: string) => string {
     const sets = product(query.list('groupingSets').map(setsOf)).map(
       (set) => `(${[...new Set(set)].sort().map(groups.keyName).join(', ')})`,
     );
+    // Without rows, DuckDB would give only one of these groups.
+    if (!query.has('groupDistinct') && sets.indexOf('()') !== sets.lastIndexOf('()') && isCorrelated())
+      throw unsupported(
+        'A repeated empty grouping set in a correlated subquery',
+        'Write GROUP BY DISTINCT, or UNION ALL.',
+      );
     clause = `grouping sets (${(query.has('groupDistinct') ? [...new Set(sets)] : sets).join(', ')})`;
   }
   return (from, where) => {

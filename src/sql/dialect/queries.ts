@@ -371,7 +371,8 @@ function relation(translation: Translation, query: Node, parent?: Scope, isExist
     node.has(field) ? ` where ${expression(scope, node.child(field)).sql}` : '';
   const where = whereOf(joins, 'quals');
   const grouped =
-    ['hasAggs', 'groupClause', 'groupingSets', 'havingQual'].some((field) => query.has(field)) && group(scope);
+    ['hasAggs', 'groupClause', 'groupingSets', 'havingQual'].some((field) => query.has(field)) &&
+    group(scope, () => isCorrelated(query));
   const isArranged = ['sortClause', 'distinctClause', 'limitCount', 'limitOffset'].some((field) => query.has(field));
   const needsValues = !isExists || isArranged || query.has('hasTargetSRFs');
   const { values, order } = targetValues(scope, needsValues ? targets : []);

@@ -59,6 +59,9 @@ export class Translation {
     this.definitions = definitions;
     this.session = run.session;
     this.hasWholeRow = hasWholeRow(run.tree);
+    // The tree has a space in place of a line break.
+    if (this.hasWholeRow && run.tables.some(({ columns }) => columns.some(({ name }) => name.includes('\n'))))
+      throw unsupported('A whole row beside a column with a line break in its name', 'Name the columns of the row.');
     this.#remembered = run.remembered;
     this.#tables = run.tables;
     this.#parameters = run.parameters;

@@ -14,7 +14,7 @@ export interface SqlClient {
   rights(): string;
   /** Lists the tables that the client may use in SQL. */
   tables(): Promise<readonly ListedTable[]>;
-  /** Rejects with `table_unknown` unless the table is one of `tables`. */
+  /** Rejects with `table_unknown` or `access_denied` unless the table is one of `tables`. */
   table(name: string, signal: AbortSignal): Promise<TableApi>;
   /** Returns further notices for a result that has read the table. */
   noticesOf?(name: string): readonly string[];

@@ -22,12 +22,15 @@ export interface Route {
   /** Holds the names of all relations, columns, functions and types. */
   readonly words: ReadonlySet<string>;
   readonly constants: readonly string[];
+  /** An alias has a line break, which PostgreSQL's analysed tree does not tell from a space. */
+  readonly hasBrokenName: boolean;
   /** The statement reads only the row whose `_key` is this text, or the parameter with this number. */
   readonly key: string | number | undefined;
 }
 
 /** These are the OIDs of no type, text, unknown and varchar. */
 const textTypes = [0, 25, 705, 1043];
+const namingMembers = new Set(['name', 'ctename', 'colname', 'alias', 'aliascolnames']);
 const writingNodes = new Set(['InsertStmt', 'UpdateStmt', 'DeleteStmt', 'MergeStmt']);
 
 /** Throws a `SqlError` unless the text is one SELECT, VALUES, TABLE or SHOW that only reads. */
@@ -45,7 +48,7 @@ export function routeOf(text: string): Route {
   } catch (error) {
     throw error instanceof RangeError ? tooDeep() : error;
   }
-  const { relations, words, constants, parameters } = survey;
+  const { relations, words, constants, parameters, hasBrokenName } = survey;
   const shortened = withShortNames(text, relations);
   if (shortened !== text) return routeOf(shortened);
   const key = 'SelectStmt' in node && relations.length === 1 ? keyIn(node.SelectStmt) : undefined;
@@ -55,6 +58,7 @@ export function routeOf(text: string): Route {
     relations,
     words,
     constants,
+    hasBrokenName,
     key: typeof key === 'number' && parameters.get(key)! > 1 ? undefined : key,
   };
 }
@@ -78,6 +82,7 @@ class Survey {
   readonly constants: string[] = [];
   /** Counts the uses of each parameter. */
   readonly parameters = new Map<number, number>();
+  hasBrokenName = false;
 
   /** `queries` has the names that WITH has defined for this part. */
   visit(part: unknown, outer: ReadonlySet<string>): void {
@@ -87,6 +92,7 @@ class Survey {
       if (writingNodes.has(name)) throw readOnly(name.replace('Stmt', '').toUpperCase());
       if (name === 'intoClause') throw readOnly('SELECT INTO');
       if (name === 'lockingClause') throw readOnly('Locking rows with FOR UPDATE or FOR SHARE');
+      if (namingMembers.has(name) && hasLineBreak(member)) this.hasBrokenName = true;
       if (name === 'RangeVar') this.#addRelation(member, queries);
       else if (name === 'String') this.words.add(member.sval);
       else if (name === 'A_Const') this.constants.push(constantOf(part as Node) ?? '');
@@ -106,12 +112,20 @@ class Survey {
     return names;
   }
 
-  #addRelation({ catalogname, schemaname, relname, location = 0 }: RangeVar, queries: ReadonlySet<string>): void {
+  #addRelation(
+    { catalogname, schemaname, relname, alias, location = 0 }: RangeVar,
+    queries: ReadonlySet<string>,
+  ): void {
+    this.hasBrokenName ||= hasLineBreak(alias);
     if (schemaname === undefined && queries.has(relname!)) return;
     const schema = (catalogname ?? 'bitacora') === 'bitacora' ? schemaname : `${catalogname}.${schemaname}`;
     this.relations.push({ schema, name: relname!, location });
     this.words.add(relname!);
   }
+}
+
+function hasLineBreak(part: unknown): boolean {
+  return typeof part === 'string' ? part.includes('\n') : Object.values(part ?? {}).some(hasLineBreak);
 }
 
 /** The parser has cut long names, and several topics may begin alike. Spaces fill the rest, so that errors keep their positions. */

@@ -8,6 +8,8 @@ const statementsMax = 1_000;
 /** These are bits of `DeclareCursorStmt.options`. */
 const cursorOptions = { binary: 0x1, scroll: 0x2, hold: 0x20 };
 const writes = /^(Insert|Update|Delete|Merge|Truncate|Create|Alter|Drop|Rename|Index|View|Grant|Comment|Refresh)/;
+/** Some forms of these statements work over PostgreSQL's protocol. */
+const sessionKinds = /^(Variable|Transaction|ClosePortal|Deallocate|Unlisten|Discard|Fetch|DeclareCursor)/;
 
 export interface Tree extends Excerpt {
   /** Its locations count the bytes of the whole text. */
@@ -63,7 +65,8 @@ export function refusalOf({ node, text }: Tree): SqlError {
   const isWrite = writes.test(kind) || ('CopyStmt' in node && node.CopyStmt.is_from);
   if (isWrite) return readOnly(word.toUpperCase());
   if ('CopyStmt' in node) return unsupported('COPY', 'Send the SELECT alone. For a file, run psql --csv -o FILE.');
-  return unsupported(`${word.toUpperCase()} in this form or place`, 'Send a SELECT.');
+  const limit = sessionKinds.test(kind) ? ' in this form or place' : '';
+  return unsupported(`${word.toUpperCase()}${limit}`, 'Send a SELECT.');
 }
 
 export function parsedOf(tree: Tree): Parsed {

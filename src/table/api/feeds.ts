@@ -23,6 +23,7 @@ export interface FeedFacts {
   readonly expectedFields: DeclaredFields | undefined;
   /** See `RecordWindow.completeSince`. */
   readonly completeSince: string | undefined;
+  readonly isCutByAge: boolean;
   /** Lists the fields that have had Debezium's placeholder. */
   readonly unavailable: readonly string[];
 }
@@ -80,7 +81,7 @@ export class FeedApi extends ApiGroup {
   }
 
   async facts(): Promise<FeedFacts> {
-    const { kind, format, completeSince, replica, rowCount } = this.table;
+    const { kind, format, completeSince, isCutByAge, replica, rowCount } = this.table;
     // A client with prefixes must learn nothing of other rows.
     const { isPrivate } = this.rights.view('read');
     return {
@@ -88,6 +89,7 @@ export class FeedApi extends ApiGroup {
       types: typeListOf(format.value.types) ?? {},
       expectedFields: isPrivate || rowCount > 0 ? undefined : await format.value.latestFields?.(),
       completeSince,
+      isCutByAge,
       unavailable: isPrivate ? [] : Object.keys(replica.unavailable.counts ?? {}),
     };
   }

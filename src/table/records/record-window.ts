@@ -59,6 +59,11 @@ export class RecordWindow {
     return isCut ? new Date(Math.min(Math.max(0, this.#completeMs), 8.64e15)).toISOString() : 'beginning';
   }
 
+  /** Whether `since` decides `completeSince`, and not memory. */
+  get isCutByAge(): boolean {
+    return this.#aged !== undefined && this.#completeMs <= Math.max(0, this.#aged.atMs - this.#options.sinceMs!);
+  }
+
   /** Whether the follower should ask for the ends now. */
   get wantsToSkip(): boolean {
     return this.#fitting !== undefined;

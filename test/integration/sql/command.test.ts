@@ -61,7 +61,7 @@ describe(`bitacora sql, on ${kafkaName}`, function () {
     expect(stderr)
       .to.match(/^Read "shop.orders" as with --rows records .* --value-format json --types at=time\.$/m)
       .and.include('Read "customers" as with --rows keys')
-      .and.include('"shop.orders" lacks records from before')
+      .and.match(/"shop.orders" lacks records from before \S+, because --since/)
       .and.include(
         `LINE 3: select nme from customers\n${' '.repeat(15)}^\nbitacora: column "nme" does not exist. Perhaps`,
       );

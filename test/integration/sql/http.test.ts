@@ -18,7 +18,12 @@ describe('SQL over HTTP', function () {
   this.timeout(120_000);
   const fresh = (name: string): string => freshTopicName(name).slice(0, -24);
   const [orders, people, long] = [fresh('shop.Orders'), fresh('people'), fresh('x'.repeat(70))];
-  const rights = { ana: ['admin'], eu: ['sql', `read:${orders}/eu:`], plain: ['read'] };
+  const rights = {
+    ana: ['admin'],
+    eu: ['sql', `read:${orders}/eu:`],
+    plain: ['read'],
+    part: ['read', `sql:${orders}`],
+  };
   let kafka: Kafka;
   let file: AccessFile;
   let node: InProcessNode;
@@ -208,6 +213,46 @@ describe('SQL over HTTP', function () {
     expect(await node.metric('bitacora_sql_processes')).to.equal(2);
     file.write(linesOf({ ...rights, eu: ['read'] }));
     await until(async () => (await ask('select 1', as)).code === 'access_denied');
+  });
+
+  it('names the missing right to a client that may read the table', async () => {
+    const reply = await ask(`table "${people}"`, { as: 'part' });
+    expect(reply).to.include({ status: 403, code: 'access_denied' });
+    expect(reply.detail).to.include(`"sql:${people}"`);
+  });
+
+  it('names a column of several kinds in an error, with an odd row and an expression that works', async () => {
+    const values = [
+      { Delay: 1, on: true, s: 'a' },
+      { Delay: 'NA', on: 'y', s: 7 },
+      { Delay: 2, on: true, s: 'a' },
+    ];
+    for (const [i, value] of values.entries()) await put(long, `m${i}`, value);
+    for (const [column, form, result] of [
+      ['"Delay"', 'avg(?)', 1.5],
+      ['"Delay"', 'max(?::int)', 2],
+      ['"on"', 'bool_and(?)', true],
+      ['"s"', 'max(upper(?))', 'A'],
+    ] as const) {
+      const select = (value: string): string => `select ${form.replace('?', value)} from "${long}"`;
+      const hint = String((await ask(select(column))).hint);
+      expect(hint).to.include(`The column ${column} of`).and.include('_key "m1"');
+      expect(hint.match(/The column/g)).to.have.length(1);
+      expect(await rows(select(/case when .* end/.exec(hint)![0]))).to.deep.equal([[result]]);
+    }
+    expect((await ask(`select median(n) from "${long}"`)).hint).to.include('percentile_cont(0.5)');
+  });
+
+  it('refuses a name with a line break where it could become a space', async () => {
+    await put(long, 'broken', { 'a\nb': 1 });
+    for (const sql of [
+      `select to_json(s) from (select name as "a\nb" from "${people}") s`,
+      `select to_json(s) from "${people}" s(U&"a\\000Ab")`,
+      `with "a\nb" as (select 1), "a b" as (select 2) select * from "a\nb", "${people}"`,
+      `select to_json(t) from "${long}" t`,
+    ])
+      expect((await ask(sql)).detail, sql).to.include('line break');
+    expect(await rows(`select max("a\nb") from "${long}"`)).to.deep.equal([[1]]);
   });
 
   it('cancels the statement of a client that hangs up', async () => {

@@ -142,7 +142,12 @@ describe('the copy of a table for SQL', () => {
           if (random.below(2) === 0) continue;
           await change(2);
           const key = JSON.parse(random.pick([...found.lines, '["none"]']))[0] as string;
-          const [one, all] = [await rig.see(key), await rig.see()];
+          // A notice may name any of the rows that cannot be decoded.
+          const plain = (each: Seen): Seen => ({
+            ...each,
+            notices: each.notices.map((text) => text.replace(/_key ".*?"\. /, '')),
+          });
+          const [one, all] = [plain(await rig.see(key)), plain(await rig.see())];
           expect(one, `step ${step}`).to.deep.equal({ ...all, rows: all.rows.filter(({ _key }) => _key === key) });
         }
       });
@@ -326,7 +331,7 @@ describe('the copy of a table for SQL', () => {
     await until(() => topic.table.rowCount < 30);
     const seen = await rig.see();
     expect(keysOf(seen)).to.include('0:64').and.not.include('0:0');
-    expect(seen.notices.join()).to.include('"t" lacks records from before');
+    expect(seen.notices.join()).to.match(/"t" lacks records from before .* memory.*--memory-max/);
   });
 
   it('makes room for a table by dropping the copies of others [nightly]', async () => {

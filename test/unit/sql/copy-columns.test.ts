@@ -47,6 +47,18 @@ describe('the columns of a table in SQL', () => {
     }
   }
 
+  it('lack a value that is no JSON, and a notice says where it is and why', async () => {
+    for (const value of ['auto', 'json'] as const) {
+      for (const table of [{}, { records: { sinceMs: undefined, bytesMax: undefined } }]) {
+        await rig.add(['{"a":1}', '{"a":NaN}'], { value, table });
+        const [notice] = (await rig.see()).notices;
+        expect(notice)
+          .to.match(/One has the _key "(k1|0:1)".*NaN/)
+          .and.not.include('valueFormat');
+      }
+    }
+  });
+
   it('widen so that no number is rounded', () =>
     check([
       [['1', '-2147483648', '2147483647'], 'integer'],
@@ -355,7 +367,7 @@ describe('the columns of a table in SQL', () => {
       delete server.answers['schemas/ids/1'];
       const { table } = await rig.add([value], { registry });
       expect((await rig.see()).notices).to.deep.equal([
-        `1 row of "t" cannot be decoded, and is left out. Check the table's valueFormat.`,
+        `1 row of "t" cannot be decoded, and is left out. One has the _key "k0". Check the table's valueFormat.`,
       ]);
       const [path] = Object.keys(JSON.parse(table.format.value.schemas!.toText()).fingerprints);
       for (const name of ['a', 'b']) {

@@ -140,6 +140,11 @@ export const refusals: readonly (readonly [text: string, words: string])[] = [
   ['select id from orders for update', 'Locking rows'],
   ['select id from orders tablesample system (5)', 'TABLESAMPLE'],
   ['select id from orders, pg_class', 'catalogue'],
+  ['select pg_typeof(o) from orders o', 'pg_typeof'],
+  [
+    'select (select count(*) from (select 1 from orders where id = -c.id group by grouping sets ((), ())) s) from customers c',
+    'empty grouping set',
+  ],
   ['select ctid from orders', 'system column'],
   ['select pg_sleep(id) from orders', 'pg_sleep'],
   [`select set_config('role', 'none', false) from orders`, 'set_config'],

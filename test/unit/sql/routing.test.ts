@@ -72,6 +72,7 @@ describe('the routing of SQL', () => {
     for (const text of ['explain table a', 'do $$ $$', 'set role postgres', 'begin']) {
       expect(faultOf(text).state, text).to.equal('0A000');
     }
+    expect(faultOf('explain table a').message).to.equal('EXPLAIN is not supported.');
     expect(faultOf('select 1; select 2')).to.include({ state: '42601', position: 11 });
     expect(faultOf('select 1\0; drop table a').state).to.equal('22021');
     expect(faultOf(`select 1${'+1'.repeat(20_000)}`).state).to.equal('54001');

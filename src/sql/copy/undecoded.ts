@@ -1,0 +1,24 @@
+import { shown } from '../../formats/query/path.ts';
+import type { RowBatch } from '../../table/api/table-api.ts';
+import { keyIn } from './row-reader.ts';
+
+/** Returns sentences that tell where the batch's row `i` is, and why it cannot be decoded. */
+export function aboutUndecoded(batch: RowBatch, bytes: Buffer, i: number): string {
+  const place = `One has the _key ${shown(keyIn(batch, bytes, i))}.`;
+  let text = bytes.toString('utf8', batch.keyEnds[i], batch.valueEnds[i]);
+  try {
+    if (batch.forms[i] === 'partial') {
+      // A time of a schema begins with a control character, which JSON does not allow.
+      const { value, encoding } = JSON.parse(text.replace(/\p{Cc}/gu, ' ')).$record;
+      text = typeof value !== 'string' ? '' : Buffer.from(value, encoding === 'base64' ? 'base64' : 'utf8').toString();
+    }
+    if (beginsAsJson(text)) JSON.parse(text);
+  } catch (error) {
+    return `${place} It is not valid JSON: ${(error as Error).message.replace(/ is not valid JSON$/, '').replace(/\p{Cc}/gu, ' ')}.`;
+  }
+  return `${place} Check the table's valueFormat.`;
+}
+
+function beginsAsJson(text: string): boolean {
+  return /^\s*(\{|\[\s*[{["\d])/.test(text);
+}
