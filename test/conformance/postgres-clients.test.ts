@@ -200,6 +200,8 @@ describe('clients of PostgreSQL, beside a real one with the same rows', function
     const settings = { BITACORA_SQL_PORT: String(port), BITACORA_SQL_TIMEOUT_MS: '600000', READ_TIMEOUT_MS: '60000' };
     node = await InProcessNode.start({ BROKER_LIST: kafka.brokerList, CONFIG_FILE, DATA_DIR: folder, ...settings });
     await node.ready();
+    // The start of the SQL process must not count against a client's limit of time.
+    expect(await (await node.fetch('/rpc/sql', { method: 'POST', body: 'select 1' })).text()).to.include('[1]');
   });
 
   afterEach(() => {

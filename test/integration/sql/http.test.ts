@@ -46,7 +46,7 @@ describe('SQL over HTTP', function () {
     kafka = await sharedKafka(this);
     file = new AccessFile(rights);
     const tables = { KAFKA_TOPIC: [orders, people, long].join(), ACCESS_FILE: file.path };
-    node = await InProcessNode.start({ BROKER_LIST: kafka.brokerList, ...tables });
+    node = await InProcessNode.start({ BROKER_LIST: kafka.brokerList, READ_TIMEOUT_MS: '60000', ...tables });
     node.token = tokenOf('ana');
     await node.ready();
     await put(orders, 'eu:1', { buyer: 'a', items: 2 });

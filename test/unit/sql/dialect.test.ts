@@ -7,7 +7,9 @@ import { Judge } from './dialect-judge.ts';
 import { nativeDifferences } from './dialect-natives.ts';
 import { refusals, statements } from './dialect-statements.ts';
 
-describe('the dialect of SQL', () => {
+describe('the dialect of SQL', function () {
+  // In a fresh clone, PGlite first has to make its database, beside the other suites.
+  this.timeout(300_000);
   const judge = new Judge();
   before(() => judge.start());
   after(() => judge.close());
