@@ -29,7 +29,7 @@ const viewAddress: OptionType<string> = {
     /^#?(\/(?:keys|changes|sql)\/.+)$/s.exec(text)?.[1]?.replace(/[^!-~]+/g, (other) => percentEncoded(other)),
 };
 
-/** These say how to read topics without a node, and mean the same as for a node. */
+/** These options say how to read topics without a node, and mean the same as for a node. */
 export const readerOptions = {
   ...kafkaOptions,
   kafkaClientId: { ...kafkaOptions.kafkaClientId, defaultNote: 'bitacora-explore' },
@@ -104,7 +104,7 @@ export const exploreCommand = command({
   },
 });
 
-/** Returns what reading topics needs, and a function that throws an error of the start with advice about the login. */
+/** Returns the settings and connections for reading topics. `explain` throws an error again, with advice if the login has caused it. */
 export function readerSetUp(values: ValuesOf<typeof readerOptions>, { environment, note }: CliContext, logger: Logger) {
   const { brokerPort } = readOptions({ brokerPort: options.brokerPort }, [], environment).values;
   const kafkaClientId = values.kafkaClientId ?? 'bitacora-explore';

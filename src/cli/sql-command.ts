@@ -65,7 +65,7 @@ function statementsIn(script: string): Piece[] {
   return rest === undefined ? whole : [...whole, rest];
 }
 
-/** Throws if a flag is meant for the other way. */
+/** Throws if the flags for a node are mixed with those for Kafka. */
 function choosesKafka(sources: ReadonlyMap<string, string>, flags: Readonly<Record<string, unknown>>): boolean {
   const isFlag = (name: string): boolean => sources.get(name)?.startsWith('--') === true;
   const brokers = ['brokerList', 'kafkaConfigFile'];

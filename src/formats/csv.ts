@@ -1,4 +1,4 @@
-// How the program writes CSV.
+// Writes the cells and lines of CSV.
 
 /** Also matches decimals and longs, which a schema shows as text. */
 export const numeric = /^-?\d+(?:\.\d+)?(?:[eE][-+]?\d+)?$/;

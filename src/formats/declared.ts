@@ -4,7 +4,7 @@ export type DeclaredType =
   | ('date' | 'local' | 'zoned' | 'clock' | 'zonedClock')
   | DeclaredDecimal;
 
-/** Its numbers are 0 where the schema leaves them open. */
+/** The precision and the scale are 0 where the schema leaves them open. */
 export interface DeclaredDecimal {
   readonly precision: number;
   readonly scale: number;

@@ -245,7 +245,7 @@ export class KeyValues {
     [this.#hasStrings, this.#hasOthers] = [false, false];
   }
 
-  /** Whether keys are strings and other values, so that `members` shows some strings with their quotes. */
+  /** Says whether some keys are strings and others are not. `members` then shows some strings with their quotes. */
   get isMixed(): boolean {
     return this.#hasStrings && this.#hasOthers && !this.#spellings.quotesStrings;
   }

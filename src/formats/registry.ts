@@ -59,7 +59,7 @@ export const missingMs = 10 * 60_000;
 /** Somebody may register a newer schema, or grant a right, at any time. */
 export const latestMs = 30_000;
 const foreverMs = Number.POSITIVE_INFINITY;
-/** The node remembers so many answers, including those about missing schemas, besides the ones that tables use. */
+/** The node remembers this many answers, including those about missing schemas, besides the ones that tables use. */
 const knownMax = 10_000;
 
 const unasked: NoSchema = { problem: 'The node has not fetched the schema yet.', isFinal: false };

@@ -123,7 +123,7 @@ function includes(grant: Grant, right: Right): boolean {
   return grant.right === right || (grant.right === 'admin' && (right !== 'sql' || grant.prefix === ''));
 }
 
-/** Whether the entry may use the table in SQL. It sees the rows that it may read. */
+/** Returns whether the entry may use the table in SQL. It sees the rows that it may read. */
 export function maySql(entry: Entry, table: string): boolean {
   return prefixesOf(entry, 'sql', table).length > 0 && prefixesOf(entry, 'read', table).length > 0;
 }

@@ -1,4 +1,4 @@
-// The program of a SQL process. Without a node as its parent, it only prepares PGlite's files, as the image's build does.
+// This is the program of a SQL process. Without a node as its parent, it only prepares PGlite's files, as the image's build does.
 import { Postgres } from './catalogue/postgres.ts';
 import type { Task } from './child/duck.ts';
 import { Engine } from './child/engine.ts';

@@ -4,7 +4,7 @@ import type { FeedRequest } from './copy/messages.ts';
 import { SqlError, type SqlFault } from './sql-error.ts';
 import type { Cell, Description, ResultColumn, Statement } from './statement.ts';
 
-// The messages between a node and its SQL process. They are plain data, for V8's serializer.
+// The messages between a node and its SQL process are plain data, for V8's serializer.
 
 export interface NamedColumn extends ResultColumn {
   /** PostgreSQL's name of the type, such as `numeric(12,2)`. */
@@ -70,8 +70,8 @@ export type ToChild =
 export type Health = 'well' | 'full' | 'broken';
 
 /**
- * From a question for rows until it is `working` again, a call copies tables or waits for another call's copy. It is `blocking` while
- * PGlite runs it, which stops all other calls.
+ * A call reports `working` when it has the copies of its tables. The time since it asked for rows does not count against its limit.
+ * It reports `blocking` before PGlite runs it, which stops all other calls.
  */
 export type Phase = 'working' | 'blocking';
 

@@ -7,7 +7,7 @@ export type Cell = string | Uint8Array | null;
 export interface ResultColumn {
   readonly name: string;
   readonly typeOid: number;
-  /** It is -1 if the type has none. */
+  /** The modifier is -1 if the type has none. */
   readonly typeModifier: number;
   /** It is -1 if the size of the values varies. */
   readonly typeSize: number;

@@ -12,7 +12,7 @@ import type { SqlFlags } from './flags.ts';
 import { type Problem, type Source, StatementError } from './source.ts';
 import type { Piece } from './statements.ts';
 
-/** Holds what printing needs. */
+/** Holds the source of results, and says where and how to print them. */
 export interface Session extends Pick<CliContext, 'output' | 'note'> {
   readonly source: Source;
   readonly flags: Pick<SqlFlags, 'csv' | 'json'>;
@@ -61,7 +61,7 @@ export async function printStatement(session: Session, piece: Piece, signal: Abo
       placeLines(piece, error.position).forEach(note);
     throw error;
   } finally {
-    // After the rows, they do not scroll out of sight.
+    // Notices come after the rows, so that they do not scroll out of sight.
     for (const notice of head?.notices ?? []) if (!source.hasTold?.(notice)) note(notice);
   }
 }

@@ -7,7 +7,7 @@ import { onOneLine, splitStatements } from './statements.ts';
 
 export interface Terminal {
   readonly input: Readable;
-  /** It gets the prompts and the echo, so that standard output has only results. */
+  /** This stream gets the prompts and the echo, so that standard output has only results. */
   readonly output: Writable;
   /** Without a file, the history lasts only until the prompt ends. */
   readonly historyFile: string | undefined;

@@ -8,7 +8,7 @@ export interface Source {
   run(sql: string, signal: AbortSignal): AsyncIterable<string>;
   /** Returns all tables, or one with its columns. */
   tables(name: string | undefined, signal: AbortSignal): Promise<string>;
-  /** Whether the user has been told this already. */
+  /** Says whether the user has seen this notice already. */
   hasTold?(notice: string): boolean;
   stop?(): Promise<void>;
 }

@@ -106,7 +106,7 @@ export class Access implements Service {
     return this.#options.tables.for({ entry, latestEntry: () => entry, audit: () => {} });
   }
 
-  /** Whether `enter` would let the client in. It logs nothing. */
+  /** Returns whether `enter` would let the client in. It logs nothing. */
   knows(credentials: Credentials | undefined): boolean {
     return this.#entryOf(credentials) !== undefined;
   }

@@ -22,7 +22,7 @@ export interface PartsOptions extends Pick<TopicsOptions, 'wishesFor'> {
   readonly logger: Logger;
 }
 
-/** Unlike a node, this shares its machine with a browser and whatever else its user runs. */
+/** Unlike a node, `explore` shares its machine with a browser and whatever else its user runs. */
 const shareOfNode = 1 / 3;
 
 /** Makes all parts of `explore` but its ports. They change nothing in Kafka, since their client refuses to send such requests. */
@@ -44,7 +44,7 @@ export function explorerParts(options: PartsOptions) {
   open.tables.unopened = unopenedTopics({ topics, open, kafka, clock });
   // There is only one set of rights, so its process gets all of SQL's memory.
   const sql = sqlServiceOf({ ...parts, config: { ...config, sqlProcessesMax: 1 } });
-  /** Rejects with a `FatalError`. If no Kafka responds, that shows the `usage` of the command. */
+  /** Rejects with a `FatalError`. If no Kafka responds, the error shows the `usage` of the command. */
   const topicNames = (usage: string): Promise<readonly string[]> =>
     kafka.topicNames().catch((error: unknown) => {
       const { code, detail } = asLogError(error, `list the topics at ${connection.brokers.join(',')}`);

@@ -61,7 +61,7 @@ export interface ExploreMode {
 export interface HttpServerOptions {
   readonly tables: Tables;
   readonly explore?: ExploreMode;
-  /** Without it, SQL is refused. */
+  /** SQL is refused if this service is absent. */
   readonly sql?: SqlService;
   readonly cluster: Pick<Cluster, 'members' | 'objection' | 'ownUrl'> & { readonly isThrottled?: boolean };
   /** undefined: no TLS. */

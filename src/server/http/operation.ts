@@ -94,7 +94,7 @@ export interface Operation {
   readonly isForPeers?: boolean;
   /** It covers all tables, so its handler checks `needs` for each. */
   readonly isForAllTables?: boolean;
-  /** Its handler finds the tables, and checks `needs`. */
+  /** The operation's handler finds the tables itself, and checks `needs`. */
   readonly findsTables?: boolean;
   readonly query: Query;
   readonly body?: 'value' | 'patch' | 'batch' | 'groups' | 'question' | 'query' | 'queries' | 'sql';

@@ -6,7 +6,7 @@ import { namedTopic } from '../other-topic.ts';
 import { type Problem, problemOf } from './problem.ts';
 import { formatAllPositions } from './session-position.ts';
 
-// The texts of /rpc/sql. They need no HTTP connection.
+// Writes the responses of /rpc/sql as text. Nothing here needs an HTTP connection.
 
 type Cell = string | null;
 

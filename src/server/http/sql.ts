@@ -49,7 +49,7 @@ const json: FieldText = 'Content-Type: application/json; charset=utf-8\r\n';
 const jsonTypes = [114, 3802];
 const noticesInHeadersMax = 8;
 
-/** `GET /rpc/sql`. */
+/** Serves `GET /rpc/sql`. */
 export function listSqlTables(call: Call<{ readonly table: string | undefined }>): Promise<void> {
   return asking(call, async ({ sql, client, signal }) => {
     const body = await tablesJson(sql, client, call.values.table, signal);
@@ -57,7 +57,7 @@ export function listSqlTables(call: Call<{ readonly table: string | undefined }>
   });
 }
 
-/** `POST /rpc/sql`. */
+/** Serves `POST /rpc/sql`. */
 export function runSql(call: Call<SqlValues>): Promise<void> {
   return asking(call, async (asked) => {
     const { api, values, request, response } = call;

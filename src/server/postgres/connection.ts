@@ -36,7 +36,7 @@ const authentication = { ok: 0, password: 3 };
 const tlsHandshake = 0x16;
 const loginBytesMax = 10_000;
 const loginTimeoutMs = 60_000;
-/** It leaves room for the formats, types and lengths of parameters. */
+/** This limit leaves room for the formats, types and lengths of parameters. */
 const messageBytesMax = 2 * statementBytesMax;
 /** Limits the time for which a client may send no more of a message, or take no more of its responses. */
 const stallTimeoutMs = 600_000;
@@ -182,7 +182,7 @@ export class Connection implements ServedConnection {
       this.#channel.put(message('R', authentication.password));
       this.#channel.flush();
       if ((await this.#channel.read(1)).toString() !== 'p') throw violation('Send the token as a password.');
-      // Clients suggest this user, which stands for no name as `default` does on the Redis port.
+      // Clients suggest the user "postgres", so it works with any token, as "default" does on the Redis port.
       this.#credentials = { key: hashOf((await this.#readBeforeLogin()).text()), ...(name !== 'postgres' && { name }) };
     }
     return this.#enter();

@@ -31,7 +31,7 @@ export interface Prepared {
   parameterTypes: readonly number[];
   /** The client decodes rows by these columns. */
   told?: readonly ResultColumn[] | undefined;
-  /** The client has asked for the statement's description, and may rely on it for good. */
+  /** The client has asked for the statement's description, and may rely on it in all later runs. */
   isDescribed?: boolean;
 }
 
@@ -102,7 +102,11 @@ export class Session {
   keep(name: string, prepared: Prepared): void {
     if (this.#statements.has(name)) throw failure('42P05', `prepared statement "${name}" already exists`);
     if (name !== '' && this.#statements.size >= statementsMax) {
-      throw failure('54000', `A connection may have ${withCommas(statementsMax)} prepared statements.`, 'Close some.');
+      throw failure(
+        '54000',
+        `A connection may have ${withCommas(statementsMax)} prepared statements.`,
+        'Close some of them.',
+      );
     }
     this.#statements.set(name, prepared);
   }
@@ -121,7 +125,7 @@ export class Session {
     if (name === '') this.closePortal(name);
     if (this.#portals.has(name)) throw failure('42P03', `cursor "${name}" already exists`);
     if (name !== '' && this.#portals.size - Number(this.#portals.has('')) >= portalsMax) {
-      throw failure('54000', `A connection may have ${portalsMax} cursors and portals.`, 'Close some.');
+      throw failure('54000', `A connection may have ${portalsMax} cursors and portals.`, 'Close some of them.');
     }
     const bytes = name.length + given.prepared.bytes + sizeOf(given.parameters);
     const portal = { ...given, bytes, step: this.transaction.step };

@@ -72,7 +72,11 @@ export class Transaction {
 
   savepoint(name: string): void {
     if (this.#marks.length > savepointsMax) {
-      throw failure('54000', `A transaction may have ${withCommas(savepointsMax)} savepoints.`, 'Release some.');
+      throw failure(
+        '54000',
+        `A transaction may have ${withCommas(savepointsMax)} savepoints.`,
+        'Release some of them.',
+      );
     }
     this.#marks.push({ ...this.#mark(), name });
   }

@@ -31,7 +31,7 @@ export class Catalogue {
     this.#systemNames = new Set(postgres.rows({ text }).flat());
   }
 
-  /** Whether the relation is one of PostgreSQL's own. */
+  /** Returns whether the relation is one of PostgreSQL's own. */
   has({ schema, name }: Relation): boolean {
     return schema === undefined ? this.#systemNames.has(name) : /^(pg_catalog|information_schema)$/.test(schema);
   }

@@ -31,7 +31,7 @@ const serverSettings = ['log_min_messages=panic', 'log_min_error_statement=panic
 /** A reader may call no other volatile function: those change the session or the database, wait, or run further statements. */
 const harmlessVolatile =
   '^(random(_normal)?|array_(sample|shuffle)|gen_random_uuid|uuidv[47]|clock_timestamp|timeofday|pg_is_in_recovery|pg_lock_status|pg_stat_get_.*|pg_partition_(tree|ancestors)|pg_sequence_last_value|pg_(\\w*collation|database_collation)_actual_version|pg_jit_available|pg_advisory_unlock_all)$';
-/** These would give the sizes of our empty tables, and so return NULL. The planner inlines their new bodies, also in views. */
+/** These functions would give the sizes of our empty tables, so they are changed to return NULL. The planner inlines their new bodies, also in views. */
 const sizeFunctions =
   `relation_size(regclass) relation_size(regclass,text) total_relation_size(regclass) table_size(regclass)
   indexes_size(regclass) database_size(name) database_size(oid) tablespace_size(name) tablespace_size(oid) stat_get_live_tuples(oid)`

@@ -21,7 +21,7 @@ export interface DuckOptions {
   /** The whole process may have this much memory. */
   readonly bytesMax: number;
   readonly postgres: Promise<Postgres>;
-  /** Called if a table does not fit beside the copies that are there, or DuckDB has given up. */
+  /** This is called if a table does not fit beside the copies that are there, or DuckDB has given up. */
   onUnwell(health: Health): void;
 }
 

@@ -41,7 +41,7 @@ export class Cells {
     this.#finish(second === undefined ? end : writeDigits(second, this.#bytes, end + 1));
   }
 
-  /** Returns the cells of so many rows for `cellsSql`, and begins again. */
+  /** Returns the cells of this many rows for `cellsSql`, and begins again. */
   take(rows: number): Buffer {
     const end = this.#begin(rows, 0);
     const taken = this.#bytes.subarray(0, Math.max(0, end - 1));

@@ -46,13 +46,13 @@ const declaredKinds: Readonly<Record<Extract<DeclaredType, string>, number>> = {
   ...{ jsonText: kinds.nested, zonedClock: kinds.oddTime },
 };
 
-/** A column tracks up to so many rows of each kind, and forgets a kind once they are all gone. */
+/** A column tracks up to this many rows of each kind, and forgets a kind once they are all gone. */
 const rareRowsMax = 100;
 const uuidText = /^[\da-f]{8}(-[\da-f]{4}){3}-[\da-f]{12}$/i;
 const base64Text = /^[A-Za-z\d+/]*={0,2}$/;
 const notFinite = /^(?:"(NaN|-?Infinity)"|(-?)1e99999)$/;
 
-/** Hears what the values of a row do to its columns. */
+/** A column reports to its listener how the values of a row affect it. */
 export interface ColumnListener {
   /** The row is one of the few with this kind of value. Call `column.forget` with it when the row is gone. */
   foundRare(column: Column, kind: number): void;
@@ -80,7 +80,7 @@ export class Column {
   #schema: DeclaredFields | undefined;
   #declared: DeclaredType | undefined;
   #kinds = 0;
-  /** The kinds that too many rows have had to track them, and the number of rows for each other kind. */
+  /** A kind is common once too many rows have had it to track them. The rows of each other kind are counted. */
   #commonKinds = 0;
   readonly #rareCounts = new Map<number, number>();
   /** `#kindOf` leaves the text of a cell here if that is not simply in the JSON. */
@@ -270,12 +270,12 @@ export class Column {
   }
 }
 
-/** Whether the type is an integer or a decimal. */
+/** Returns whether the type is an integer or a decimal. */
 export function isExact(type: ColumnType): boolean {
   return type === 'integer' || type === 'bigint' || type.startsWith('numeric');
 }
 
-/** Whether `jsonOf` surely leaves the value as it is. */
+/** Returns whether `jsonOf` surely leaves the value as it is. */
 function isTight(bytes: Buffer, start: number, end: number, isTyped: boolean): boolean {
   for (let at = start; at < end; at += 1) {
     const byte = bytes[at]!;

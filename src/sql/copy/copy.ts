@@ -16,7 +16,7 @@ import { aboutUndecoded } from './undecoded.ts';
 
 export type OpenedFeed = NonNullable<FeedReply['opened']>;
 
-/** If cells are lost within so many batches, the copy begins again at once. Later, it first learns the types of the other rows. */
+/** If cells are lost within this many batches, the copy begins again at once. Later, it first learns the types of the other rows. */
 const earlyBatches = 4;
 const examplesMax = 20;
 
@@ -79,7 +79,7 @@ export class Copy {
       );
     }
     const cause = isCutByAge
-      ? "--since or the table's setting since leaves them out"
+      ? '--since, or the setting "since" of the table, leaves them out'
       : "they do not fit into memory. Raise --memory-max or the table's memoryMax, or choose a shorter time with --since";
     if (completeSince !== 'beginning')
       notices.push(`"${name}" lacks records from before ${completeSince}, because ${cause}.`);
@@ -88,12 +88,12 @@ export class Copy {
     return notices;
   }
 
-  /** Whether it has rows, and no statement holds its lock or waits for that. */
+  /** Says whether the copy has rows, and no statement holds its lock or waits for that. */
   get isDroppable(): boolean {
     return this.#stored !== undefined && this.#lockCount === 0;
   }
 
-  /** Whether it has all rows of this feed, as they were at one moment. */
+  /** Returns whether the copy has all rows of this feed, as they were at one moment. */
   isWhole({ feed }: OpenedFeed): boolean {
     return feed === this.#opened?.feed && this.moment !== undefined && this.#stored !== undefined;
   }
@@ -165,7 +165,7 @@ export class Copy {
     return found.moment;
   }
 
-  /** The promise tells when DuckDB has dropped them too. It never rejects. */
+  /** Drops the copy's rows, and resolves when DuckDB has dropped them too. Never rejects. */
   async dropRows(): Promise<void> {
     const stored = this.#stored;
     this.#stored = undefined;
@@ -188,7 +188,7 @@ export class Copy {
     this.#reader.hasLostCells = false;
   }
 
-  /** Moves on to the moment at which the feed was opened, if no row has changed until then. Returns whether it has. */
+  /** Moves on to the moment at which the feed was opened. Returns false, and does nothing, if a row may have changed. */
   #skipPass({ unchanged }: OpenedFeed): boolean {
     if (this.moment === undefined || unchanged?.serial !== this.#received) return false;
     const { moment } = unchanged;
@@ -220,7 +220,7 @@ export class Copy {
     }
   }
 
-  /** If it rejects, the batch comes again. */
+  /** Applies one batch to the copy. If this rejects, the node sends the batch again. */
   async #apply({ serial, rows, removedIds, moment }: FeedBatch): Promise<void> {
     const reader = this.#reader;
     const stored = this.#stored;

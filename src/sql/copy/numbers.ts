@@ -4,7 +4,7 @@ import type { ColumnType } from './shape.ts';
 
 /** DuckDB's decimals have no more digits. */
 const digitsMax = 38;
-/** A double keeps every number with so many digits. */
+/** A double keeps every number with up to this many digits. */
 const doubleDigits = 15;
 /** A number with more digits after the point is likely to be a float, and no amount. */
 const amountScaleMax = 9;
@@ -23,7 +23,7 @@ export class Numbers {
   #areDoubles = true;
   #areDecimals = false;
 
-  /** Whether the shortest text of a double is each of the numbers. */
+  /** Says whether each number is the shortest text of a double. */
   get areDoubles(): boolean {
     return this.#areDoubles;
   }

@@ -33,9 +33,9 @@ export interface ReadColumn {
 
 /** PostgreSQL allows 1,600 columns. */
 const fieldsMax = 1_500;
-/** Within a batch, more fields may compete for them. */
+/** Within a batch, more fields may compete for the columns. */
 const candidatesMax = 20_000;
-/** With too many fields, only those keep their columns that this share of the rows has. */
+/** If there are too many fields, a field keeps its column only if this share of the rows has it. */
 const commonShare = 0.01;
 const yearTenThousandMs = 253_402_300_800_000;
 const recordName = Buffer.from('"$record"');
@@ -102,7 +102,7 @@ export class RowReader implements ColumnListener {
     ];
   }
 
-  /** The cells of a row take about so many bytes besides its key and value, because a NULL takes room too. */
+  /** The cells of a row take about this many bytes besides its key and value, because a NULL takes room too. */
   get emptyRowBytes(): number {
     return 64 + 4 * this.#fields.size;
   }

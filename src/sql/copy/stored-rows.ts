@@ -6,14 +6,14 @@ import type { ReadColumn } from './row-reader.ts';
 import { type ColumnType, storedType } from './shape.ts';
 import type { Snapshots } from './snapshots.ts';
 
-/** DuckDB keeps deleted rows, so a table is made again once they are larger than the others by so much. */
+/** DuckDB keeps deleted rows, so a table is made again once they are larger than the others by this much. */
 const deletedBytesSlack = 8 * 1024 * 1024;
-/** Changes go to DuckDB when they have so many bytes, or when a statement needs them. */
+/** Changes go to DuckDB when they have this many bytes, or when a statement needs them. */
 const waitingBytesMax = 8 * 1024 * 1024;
 
 let relationCount = 0;
 
-/** A statement with parameters has a purpose, under which it stays prepared: DuckDB plans longer than it takes for a thousand rows. */
+/** A statement with parameters stays prepared under its purpose, because planning it takes longer than writing a thousand rows. */
 type Write = readonly [sql: string, purpose?: 'delete' | 'insert', parameters?: DuckDBValue[]];
 
 /** Keeps the rows of one table in DuckDB. Changes wait until `flush`. */
@@ -50,7 +50,7 @@ export class StoredRows {
     return this.#waitingBytes > waitingBytesMax;
   }
 
-  /** The row `nextRow` has got its cells, which take about so many bytes. The id must have no other row. */
+  /** Adds the row `nextRow`, whose cells are made and take about `bytes`. The id must have no other row. */
   add(id: number, bytes: number): void {
     this.#addedRows = withRoomFor(id, this.#addedRows);
     this.#addedRows[id] = this.#addedIds.push(id) - 1;

@@ -37,7 +37,7 @@ export function cast(session: Session, value: Value, type: string, isByText = fa
   return nativeOr(`${isByText ? '::' : ''}${type}(${value.type})`, { session, type, args: [value], slow });
 }
 
-/** Returns keys by which DuckDB compares the first value with the others, or undefined if the operator is not such a one. */
+/** Returns keys by which DuckDB compares the first value with the others, or undefined if DuckDB cannot compare them by this operator. */
 export function comparisonKeys(
   translation: Translation,
   operator: number,

@@ -36,7 +36,7 @@ interface Analysed extends Description, Remembered {
 const treeCharactersMax = 2_000_000;
 /** A statement of PostgreSQL may have this many columns. */
 const columnsMax = 1664;
-/** A connection remembers this many statements, each with at most so many characters. */
+/** A connection remembers this many statements, and only those with at most `preparedLengthMax` characters. */
 const preparedMax = 64;
 const preparedLengthMax = 16 * 1024;
 /** PostgreSQL reads these words in a literal as times while it analyses the statement. */

@@ -59,7 +59,7 @@ export class Translation {
     this.definitions = definitions;
     this.session = run.session;
     this.hasWholeRow = hasWholeRow(run.tree);
-    // The tree has a space in place of a line break.
+    // PostgreSQL's tree has a space in place of a line break, so the row's field would get a wrong name.
     if (this.hasWholeRow && run.tables.some(({ columns }) => columns.some(({ name }) => name.includes('\n'))))
       throw unsupported('A whole row beside a column with a line break in its name', 'Name the columns of the row.');
     this.#remembered = run.remembered;
@@ -109,7 +109,7 @@ export class Translation {
     return definition;
   }
 
-  /** Returns the value of an expression that is the same in all rows, or undefined if the expression is not such a one. */
+  /** Returns the value of an expression that is the same in all rows, or undefined if it may differ between rows. */
   fold(node: Node): Value | undefined {
     const known = this.#remembered.constants.get(node);
     if (known) return known;

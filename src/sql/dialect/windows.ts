@@ -60,7 +60,7 @@ export function windowOf(scope: Scope, reference: number, translate: (node: Node
   let sqls = offsets.map(({ sql }) => sql);
   if (chosen(modes) === 'range' && offsets.length > 0) {
     const [key, ...rest] = ranged(scope, sorts[0]!.value, offsets);
-    // The key needs no further conversion, which the type says.
+    // This type tells the caller that the key needs no further conversion.
     sorts = [{ ...sorts[0]!, value: { type: 'int8', sql: key! } }];
     sqls = rest;
   }

@@ -54,7 +54,7 @@ export class SqlProcess {
   readonly #jobs = new Map<number, JobEvents>();
   /** Holds the calls that wait for their turn, by job, the oldest first. */
   readonly #waiting = new Map<number, Call>();
-  /** Holds the calls that the child works on, by job. That of a closed job has a timer that ends the child. */
+  /** Holds the calls that the child works on, by job. The call of a closed job has a timer that ends the child. */
   readonly #sent = new Map<number, { readonly takesTurn: boolean; cancelKill?: () => void }>();
   #lastJob = 0;
   /** PGlite runs the statement of this job, so the child takes no message. It is 0 if there is none. */

@@ -7,10 +7,10 @@ import { codePointsIn, constantOf, readOnly, refusalOf, tooDeep, treesOf } from 
 
 /** A table or view that a statement names. */
 export interface Relation {
-  /** It has the database too, unless that is ours. */
+  /** The schema's name begins with that of the database, unless that is ours. */
   readonly schema: string | undefined;
   readonly name: string;
-  /** Counts bytes. */
+  /** The location counts bytes. */
   readonly location: number;
 }
 

@@ -59,7 +59,7 @@ export class RecordWindow {
     return isCut ? new Date(Math.min(Math.max(0, this.#completeMs), 8.64e15)).toISOString() : 'beginning';
   }
 
-  /** Whether `since` decides `completeSince`, and not memory. */
+  /** Says whether the setting `since`, and not the limit of memory, has decided `completeSince`. */
   get isCutByAge(): boolean {
     return this.#aged !== undefined && this.#completeMs <= Math.max(0, this.#aged.atMs - this.#options.sinceMs!);
   }
