@@ -24,3 +24,9 @@ export class SqlError extends Error {
 export function unsupported(what: string, hint?: string, position?: number): SqlError {
   return new SqlError({ state: '0A000', message: `${what} is not supported.`, hint, position });
 }
+
+/** DuckDB has several wordings for a lack of memory, for example during a commit. */
+export function isOutOfMemory(error: unknown): boolean {
+  if (error instanceof SqlError) return error.fault.state === '53200';
+  return /Out of Memory|(failed to|could not) (allocate|pin)/i.test(String(error));
+}

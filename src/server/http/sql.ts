@@ -1,5 +1,6 @@
 import { itemsOf } from '../../formats/json/text.ts';
 import { BitacoraError } from '../../runtime/errors.ts';
+import { firstNotices } from '../../sql/limits.ts';
 import {
   type RunOptions,
   type SqlClient,
@@ -114,7 +115,7 @@ function fieldsOf(result: SqlResult, isCsv: boolean): FieldText {
   if (!isCsv) return json + common;
   const noticeField = (notice: string): FieldText =>
     `Bitacora-Notice: ${notice.slice(0, 500).replace(/[^ -~]/g, '?')}\r\n`;
-  return `Content-Type: text/csv; charset=utf-8\r\n${common}${notices.slice(0, noticesInHeadersMax).map(noticeField).join('')}`;
+  return `Content-Type: text/csv; charset=utf-8\r\n${common}${firstNotices(notices, noticesInHeadersMax).map(noticeField).join('')}`;
 }
 
 /** Any body that is no JSON object is the statement itself, because curl labels every body as a form. */

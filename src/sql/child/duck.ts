@@ -6,7 +6,7 @@ import type { TableShape } from '../copy/shape.ts';
 import { Dialect, duckSettings, type Rows } from '../dialect/dialect.ts';
 import { type Health, outOfMemory, type Phase, type Question, type ResultHead } from '../link.ts';
 import { shortName } from '../routing/names.ts';
-import { SqlError } from '../sql-error.ts';
+import { isOutOfMemory, SqlError } from '../sql-error.ts';
 import type { Statement } from '../statement.ts';
 
 /** One job of the node, as the process works on it. */
@@ -163,10 +163,4 @@ async function closeAfter(
   open.connection.interrupt();
   if (rows.status === 'fulfilled') rows.value.close();
   open.close(isRead);
-}
-
-function isOutOfMemory(error: unknown): boolean {
-  return error instanceof SqlError
-    ? error.fault.state === '53200'
-    : /Out of Memory|failed to (allocate|pin)/.test(String(error));
 }

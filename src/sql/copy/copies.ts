@@ -1,6 +1,7 @@
 import type { DuckDBInstance } from '@duckdb/node-api';
 import { getOrAdd } from '../../runtime/maps.ts';
-import { SqlError } from '../sql-error.ts';
+import { firstNotices } from '../limits.ts';
+import { isOutOfMemory, SqlError } from '../sql-error.ts';
 import { Copy, type OpenedFeed } from './copy.ts';
 import type { Ask } from './messages.ts';
 import type { CopiedTable, TableShape } from './shape.ts';
@@ -34,10 +35,7 @@ export class Copies {
   /** Brings the tables up to date for one statement. With `key`, the one table has only the rows with that `_key`, and is not copied. */
   async open(names: readonly string[], ask: Ask, key?: string, signal?: AbortSignal): Promise<OpenTables> {
     try {
-      const open = await (key === undefined
-        ? this.#openAll(names, ask, signal)
-        : this.#openRow(names[0]!, key, ask, signal));
-      return { ...open, notices: open.notices.slice(0, noticesMax) };
+      return await (key === undefined ? this.#openAll(names, ask, signal) : this.#openRow(names[0]!, key, ask, signal));
     } catch (error) {
       throw isOutOfMemory(error)
         ? new SqlError({ state: '53200', message: 'The tables do not fit into memory.' })
@@ -51,7 +49,8 @@ export class Copies {
     return this.#with(name, ask, signal, async (copy) => {
       const relation = 'found';
       const moment = await copy.find(key, ask, connection, relation);
-      const { shape, storedNames, notices } = copy;
+      const { shape, storedNames } = copy;
+      const notices = noticesOf([copy]);
       const tables = [{ ...shape, relation, storedNames }];
       return moment && { tables, positions: { [name]: moment.positions }, notices, connection, close };
     }).catch((error: unknown) => {
@@ -102,7 +101,7 @@ export class Copies {
           return { ...shape, relation: relation!, storedNames };
         }),
         positions: Object.fromEntries(copies.map(({ name, moment }) => [name, moment!.positions])),
-        notices: copies.flatMap(({ notices }) => notices),
+        notices: noticesOf(copies),
       };
     });
   }
@@ -129,9 +128,10 @@ export class Copies {
   }
 }
 
-/** DuckDB gives this error another kind if it happens during a commit. */
-function isOutOfMemory(error: unknown): boolean {
-  return /Out of Memory|(failed to|could not) (allocate|pin)/i.test(String(error));
+/** The notices of missing rows and values come first, so that those of columns cannot push them out. */
+function noticesOf(copies: readonly Copy[]): readonly string[] {
+  const all = [...copies.flatMap((copy) => copy.gapNotices), ...copies.flatMap((copy) => copy.columnNotices)];
+  return firstNotices(all, noticesMax);
 }
 
 async function openFeed(table: string, ask: Ask): Promise<OpenedFeed> {

@@ -65,16 +65,21 @@ export class Copy {
     return this.#stored?.relation;
   }
 
-  get notices(): string[] {
+  get columnNotices(): string[] {
+    return this.#reader.noticesFor(this.name);
+  }
+
+  /** Tells of the rows and values that the copy lacks. */
+  get gapNotices(): string[] {
     const { name } = this;
     const { hasRecords, completeSince = 'beginning', isCutByAge, unavailable } = this.#opened!;
     const count = this.#undecodedCount;
-    const notices = this.#reader.noticesFor(name);
+    const notices: string[] = [];
     if (count > 0) {
       const subject = `${withCommas(count)} ${hasRecords ? 'record' : 'row'}${count === 1 ? '' : 's'} of "${name}"`;
       const fate = hasRecords ? 'no fields' : 'left out';
       const verb = hasRecords ? (count === 1 ? 'has' : 'have') : count === 1 ? 'is' : 'are';
-      notices.unshift(
+      notices.push(
         [`${subject} cannot be decoded, and ${verb} ${fate}.`, ...this.#examples.values()].slice(0, 2).join(' '),
       );
     }

@@ -134,7 +134,7 @@ export class Dialect {
       prepared?.destroySync();
       known.delete(oldest);
     }
-    // As a parameter, the statement is planned only once.
+    // DuckDB plans the statement only once if it gets the text as a parameter of its function `query`.
     return connection.stream('from query($1)', [sql]);
   }
 

@@ -1,26 +1,46 @@
 import { existsSync, readFileSync } from 'node:fs';
 import { createRequire } from 'node:module';
+import { dirname, join } from 'node:path';
+import { attempt } from '../../formats/codec.ts';
 import { BitacoraError } from '../../runtime/errors.ts';
 import { packageFile } from '../../runtime/package-file.ts';
 
+interface Manifest {
+  readonly name?: string;
+  readonly version?: string;
+  readonly dependencies?: Readonly<Record<string, string>>;
+  readonly devDependencies?: Readonly<Record<string, string>>;
+}
+
 const names = ['@duckdb/node-api', '@electric-sql/pglite', 'libpg-query'];
 
-/** Throws `sql_disabled`, with the command that installs them, if the optional packages are missing. It loads none of them. */
+/**
+ * Throws `sql_disabled`, with the command that installs them, unless the optional packages are there in the tested versions. It loads none
+ * of them. As peers they may have any version, because npm would otherwise refuse to install bitacora in a project that has another.
+ */
 export function checkPackages(manifest: URL = packageFile('package.json')): void {
-  const require = createRequire(manifest);
-  try {
-    for (const name of names) require.resolve(name);
-  } catch {
-    const { peerDependencies } = JSON.parse(readFileSync(manifest, 'utf8')) as {
-      peerDependencies: Record<string, string>;
-    };
-    const packages = names.map((name) => `${name}@${peerDependencies[name]}`).join(' ');
-    const isGlobal =
-      new URL('..', manifest).pathname.endsWith('/node_modules/') &&
-      !existsSync(new URL('../../package.json', manifest));
-    const command = isGlobal
-      ? `: npm install --global ${packages}`
-      : ` in the project that has bitacora: npm install ${packages}`;
-    throw new BitacoraError('sql_disabled', `SQL needs three optional packages. Install them${command}`);
-  }
+  const { resolve } = createRequire(manifest);
+  const { dependencies, devDependencies } = read(manifest);
+  // The image has them among its dependencies.
+  const tested = { ...dependencies, ...devDependencies };
+  if (names.every((name) => attempt(() => versionOf(name, resolve(name))) === tested[name])) return;
+  const packages = names.map((name) => `${name}@${tested[name]}`).join(' ');
+  const isGlobal =
+    new URL('..', manifest).pathname.endsWith('/node_modules/') && !existsSync(new URL('../../package.json', manifest));
+  const command = isGlobal
+    ? `: npm install --global ${packages}`
+    : ` in the project that has bitacora: npm install ${packages}`;
+  const detail = `SQL needs three optional packages, in exactly these versions. Install them${command}`;
+  throw new BitacoraError('sql_disabled', detail);
+}
+
+function read(file: string | URL): Manifest {
+  return JSON.parse(readFileSync(file, 'utf8')) as Manifest;
+}
+
+/** Returns the version of the package to which the path belongs. */
+function versionOf(name: string, path: string): string | undefined {
+  const folder = dirname(path);
+  const found = attempt(() => read(join(folder, 'package.json')));
+  return found?.name === name ? found.version : folder === path ? undefined : versionOf(name, folder);
 }

@@ -207,6 +207,15 @@ describe('the columns of a table in SQL', () => {
     }
   });
 
+  it('tell first of what a result lacks, and count the notices that are left out', async () => {
+    const odd = Array.from({ length: 25 }, (_, n) => `"f${n}":"\\u0000"`);
+    await rig.add([`{${odd}}`, '{"a":']);
+    const { notices } = await rig.see();
+    expect(notices).to.have.length(20);
+    expect(notices[0]).to.include('1 row of "t" cannot be decoded');
+    expect(notices[19]).to.equal('7 more notices are left out.');
+  });
+
   it('have the parts of each record in a table of records', async () => {
     const topic = await rig.add(['{"a":1,"_offset":7}', '{"a":'], {
       table: { records: { sinceMs: undefined, bytesMax: undefined } },

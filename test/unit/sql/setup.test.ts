@@ -97,4 +97,23 @@ describe('the files of SQL', () => {
     writeFileSync(join(folder, 'package.json'), '{}');
     expect(check).to.throw(': npm install @duckdb/node-api@');
   });
+
+  it('may have any version in a project, which can then install bitacora but not run SQL', () => {
+    const { peerDependencies, devDependencies } = JSON.parse(readFileSync('package.json', 'utf8'));
+    const checkWith = (version: (name: string) => string) => {
+      const modules = join(mkdtempSync(join(folder, 'project')), 'node_modules');
+      for (const name of ['@duckdb/node-api', '@electric-sql/pglite', 'libpg-query']) {
+        expect(peerDependencies[name]).to.equal('*');
+        mkdirSync(join(modules, name), { recursive: true });
+        writeFileSync(join(modules, name, 'package.json'), JSON.stringify({ name, version: version(name) }));
+        writeFileSync(join(modules, name, 'index.js'), '');
+      }
+      const manifest = join(modules, 'bitacora-db/package.json');
+      mkdirSync(join(manifest, '..'));
+      writeFileSync(manifest, readFileSync('package.json'));
+      return () => checkPackages(pathToFileURL(manifest));
+    };
+    expect(checkWith((name) => devDependencies[name])).not.to.throw();
+    expect(checkWith(() => '0.0.1')).to.throw('in exactly these versions');
+  });
 });
