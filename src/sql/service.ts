@@ -2,6 +2,7 @@ import type { Clock } from '../runtime/clock.ts';
 import { BitacoraError } from '../runtime/errors.ts';
 import type { Logger } from '../runtime/logger.ts';
 import type { Metrics } from '../runtime/metrics.ts';
+import { onDemand } from '../runtime/on-demand.ts';
 import { withCommas } from '../runtime/with-commas.ts';
 import type { Parsed } from './command.ts';
 import type { Call, NamedDescription, Replies, ResultHead } from './link.ts';
@@ -49,6 +50,11 @@ export class SqlService {
   readonly #processes = new Map<string, SqlProcess>();
   readonly #statements = { started: 0, failed: 0 };
   readonly #ends = { idle: 0, room: 0, time: 0, memory: 0, crash: 0, stop: 0 };
+  /** Reads the packages' versions only until they have been right once. */
+  readonly #checkPackages = onDemand(() => {
+    checkPackages();
+    return true;
+  });
   #isStopped = false;
 
   constructor(options: SqlServiceOptions) {
@@ -75,7 +81,7 @@ export class SqlService {
   check(client: SqlClient): void {
     client.rights();
     roomFor(this.#options);
-    checkPackages();
+    this.#checkPackages();
   }
 
   /** Returns the statements of a text, without empty ones. It rejects for a syntax error. A write is an item of the kind `refused`. */
@@ -114,7 +120,7 @@ export class SqlService {
       if (isOver) job.close();
       return batch?.length ? batch : undefined;
     };
-    const all = [...notices, ...tables.flatMap(({ name }) => client.noticesOf?.(name) ?? [])];
+    const all = [...tables.flatMap(({ name }) => client.noticesOf?.(name) ?? []), ...notices];
     return { columns, tables, notices: all, next: () => next().catch(fail), close: () => job.close() };
   }
 
@@ -142,7 +148,7 @@ export class SqlService {
   #start(rights: string): SqlProcess {
     const { idleMs, clock, logger } = this.#options;
     const room = roomFor(this.#options);
-    checkPackages();
+    this.#checkPackages();
     if (this.#processes.size >= room.processesMax) this.#makeRoom(room);
     const onEnd = (reason: EndReason): void => {
       this.#processes.delete(rights);

@@ -16,7 +16,7 @@ const names = ['@duckdb/node-api', '@electric-sql/pglite', 'libpg-query'];
 
 /**
  * Throws `sql_disabled`, with the command that installs them, unless the optional packages are there in the tested versions. It loads none
- * of them. As peers they may have any version, because npm would otherwise refuse to install bitacora in a project that has another.
+ * of them. package.json accepts any version of them, because npm would otherwise refuse to install bitacora in a project that has another.
  */
 export function checkPackages(manifest: URL = packageFile('package.json')): void {
   const { resolve } = createRequire(manifest);

@@ -207,13 +207,13 @@ describe('the columns of a table in SQL', () => {
     }
   });
 
-  it('tell first of what a result lacks, and count the notices that are left out', async () => {
+  it('tell first of what a result lacks, and say that notices are left out', async () => {
     const odd = Array.from({ length: 25 }, (_, n) => `"f${n}":"\\u0000"`);
     await rig.add([`{${odd}}`, '{"a":']);
     const { notices } = await rig.see();
     expect(notices).to.have.length(20);
     expect(notices[0]).to.include('1 row of "t" cannot be decoded');
-    expect(notices[19]).to.equal('7 more notices are left out.');
+    expect(notices[19]).to.equal('Further notices are left out.');
   });
 
   it('have the parts of each record in a table of records', async () => {
