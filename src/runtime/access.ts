@@ -1,4 +1,5 @@
 import { createHash, randomBytes } from 'node:crypto';
+import type { Claims } from './claims.ts';
 import type { Clock } from './clock.ts';
 import { FatalError } from './errors.ts';
 import { WatchedFiles } from './file-watch.ts';
@@ -22,6 +23,16 @@ export interface Entry {
   /** What the client shows: `hashOf` its token, or `certificateKey` of its certificate. */
   readonly key: string;
   readonly grants: readonly Grant[];
+  /** It is set if the client has shown a JWT. The entry then has the rights of all lines that its claims match. */
+  readonly login?: Login;
+}
+
+/** What a verified JWT says. */
+export interface Login {
+  /** The name of the issuer in the configuration file. */
+  readonly issuer: string;
+  readonly claims: Claims;
+  readonly expiresAtMs: number;
 }
 
 /** The suffix of the topic through which nodes find each other. Whoever may write to this topic can mislead them. */

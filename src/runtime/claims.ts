@@ -1,0 +1,25 @@
+/** The payload of a JWT that has been verified. */
+export type Claims = Readonly<Record<string, unknown>>;
+
+/** A value of a claim that rights and views can use. */
+export type ClaimValue = string | number | boolean;
+
+/**
+ * Returns the claim of this name, or undefined. Dots lead into objects, as in `realm_access.roles`. A name may also have dots of its own, as
+ * in `https://example.com/company`, and the longest one that exists counts.
+ */
+export function claimOf(claims: unknown, name: string): unknown {
+  if (typeof claims !== 'object' || claims === null || Array.isArray(claims)) return undefined;
+  for (let end = name.length; end > 0; end = name.lastIndexOf('.', end - 1)) {
+    if (!Object.hasOwn(claims, name.slice(0, end))) continue;
+    const value = (claims as Claims)[name.slice(0, end)];
+    return end === name.length ? value : claimOf(value, name.slice(end + 1));
+  }
+  return undefined;
+}
+
+/** A number beyond 2^53 has been rounded when the token was parsed, and could now be the id of somebody else. */
+export function isClaimValue(value: unknown): value is ClaimValue {
+  if (typeof value === 'number') return Math.abs(value) <= Number.MAX_SAFE_INTEGER;
+  return typeof value === 'string' || typeof value === 'boolean';
+}
