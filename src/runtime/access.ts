@@ -7,7 +7,7 @@ import type { Service } from './lifecycle.ts';
 import type { Logger } from './logger.ts';
 
 /** What a client may do with keys. `admin` includes the others, and what only operators may do. */
-export type Right = 'read' | 'write' | 'history' | 'sql' | 'admin';
+export type Right = 'read' | 'write' | 'history' | 'sql' | 'status' | 'admin';
 
 export interface Grant {
   readonly right: Right;
@@ -15,6 +15,8 @@ export interface Grant {
   readonly table: string | undefined;
   /** What keys must begin with, one character for each byte. */
   readonly prefix: string;
+  /** In a `JwtLine`, the prefix goes on with these claims, each followed by the bytes `after`. */
+  readonly claims?: readonly { readonly name: string; readonly after: string }[];
 }
 
 /** One line of the access file. A name may have several, to replace its token without an interruption. */
@@ -25,6 +27,20 @@ export interface Entry {
   readonly grants: readonly Grant[];
   /** It is set if the client has shown a JWT. The entry then has the rights of all lines that its claims match. */
   readonly login?: Login;
+  /** Says why a JWT has fewer rights than its user may expect. Refusals end with this sentence. */
+  readonly lack?: string | undefined;
+}
+
+/** A line that gives its rights to each JWT that meets the condition. No token has its key. */
+export interface JwtLine extends Entry {
+  readonly condition: Condition;
+}
+
+/** Stands for `jwt:ISSUER/CLAIM` or `jwt:ISSUER/CLAIM=VALUE`. */
+export interface Condition {
+  readonly issuer: string;
+  readonly claim: string;
+  readonly value: string | undefined;
 }
 
 /** What a verified JWT says. */
@@ -39,7 +55,7 @@ export interface Login {
 export const membersSuffix = '-members';
 
 export const grantForm =
-  'RIGHT, RIGHT:TABLE or RIGHT:TABLE/PREFIX, where RIGHT is read, write, history or admin; or sql or sql:TABLE';
+  'RIGHT, RIGHT:TABLE or RIGHT:TABLE/PREFIX, where RIGHT is read, write, history or admin; or sql, sql:TABLE or status';
 
 /** No colon, which ends the user name in HTTP's Basic authentication. */
 const names = /^[\w.@-]{1,64}$/;
@@ -75,7 +91,7 @@ export function parseAccessFile(text: string): ReadonlyMap<string, Entry> {
   for (const [index, line] of text.split(/\r\n?|\n/).entries()) {
     if (/^\s*(#|$)/.test(line)) continue;
     try {
-      const entry = entryOf(line);
+      const entry = entryOf(line, index);
       if (entries.has(entry.key)) throw new FatalError('another line has the same token or certificate');
       entries.set(entry.key, entry);
     } catch (error) {
@@ -85,21 +101,58 @@ export function parseAccessFile(text: string): ReadonlyMap<string, Entry> {
   return entries;
 }
 
-function entryOf(line: string): Entry {
+function entryOf(line: string, index = 0): Entry | JwtLine {
   if (line.includes('\ufffd')) throw new FatalError('it is not UTF-8: save the file as UTF-8');
   const [name = '', written = '', ...grants] = line.trim().split(/\s+/);
   const key = written.toLowerCase();
   if (!names.test(name)) {
     throw new FatalError(`${JSON.stringify(name)} is not a name: use up to 64 letters, digits and . _ - @`);
   }
+  if (key.startsWith('jwt:')) {
+    return { name, key: `jwt:${index}`, condition: conditionOf(written), grants: grants.map(jwtGrantOf) };
+  }
   if (key !== 'certificate' && !/^sha256:[0-9a-f]{64}$/.test(key)) {
     // It may be the token itself, so it is not shown.
-    throw new FatalError(`after "${name}", expected sha256: and the 64 digits of the hash, or certificate`);
+    throw new FatalError(
+      `after "${name}", expected sha256: and the 64 digits of the hash, certificate, or jwt:ISSUER/CLAIM`,
+    );
   }
-  return { name, key: key === 'certificate' ? certificateKey(name) : key, grants: grants.map(grantOf) };
+  return { name, key: key === 'certificate' ? certificateKey(name) : key, grants: grants.map((text) => grantOf(text)) };
 }
 
-function grantOf(text: string): Grant {
+function conditionOf(text: string): Condition {
+  const [, issuer, claim, value] = /^jwt:([\w.-]+)\/([^=]+)(?:=(.+))?$/i.exec(text) ?? [];
+  // The text may be a token, so it is not shown.
+  if (issuer === undefined) throw new FatalError('expected jwt:ISSUER/CLAIM or jwt:ISSUER/CLAIM=VALUE');
+  return { issuer, claim: decoded(claim!), value: value && decoded(value) };
+}
+
+function decoded(text: string): string {
+  try {
+    return decodeURIComponent(text);
+  } catch {
+    throw new FatalError(`${JSON.stringify(text)} is not percent-encoded UTF-8: write a percent sign as %25`);
+  }
+}
+
+function jwtGrantOf(text: string): Grant {
+  return grantOf(text, (written) => {
+    const [start, ...rest] = written.split(/\{([^{}]+)\}/) as [string, ...string[]];
+    const claims = rest.flatMap((name, i) => (i % 2 === 0 ? [{ name: decoded(name), after: rest[i + 1]! }] : []));
+    const fault = (cure: string): FatalError => new FatalError(`${JSON.stringify(text)} is not a right: ${cure}`);
+    if (/[{}]/.test(start + rest.join(''))) throw fault('write a claim as {NAME}, and other braces as %7B and %7D');
+    if (claims.some(({ after }) => after === '')) {
+      throw fault('put a separator after each claim, as in {sub}:, or user 1 would get the keys of user 12');
+    }
+    return { prefix: bytesOf(start), claims: claims.map(({ name, after }) => ({ name, after: bytesOf(after) })) };
+  });
+}
+
+function grantOf(
+  text: string,
+  prefixOf = (written: string): Pick<Grant, 'prefix' | 'claims'> => ({ prefix: bytesOf(written) }),
+): Grant {
+  if (text.toLowerCase() === 'status') return { right: 'status', table: undefined, prefix: '' };
   const [, right, table, prefix = ''] =
     /^(read|write|history|sql|admin)(?::([\w.-]+|\*)(?:\/(.+))?)?$/i.exec(text) ?? [];
   if (right === undefined || /%(?![0-9a-f]{2})/i.test(prefix)) {
@@ -108,7 +161,7 @@ function grantOf(text: string): Grant {
   if (right.toLowerCase() === 'sql' && prefix !== '') {
     throw new FatalError(`${JSON.stringify(text)} is not a right: give the prefix to "read", which limits SQL too`);
   }
-  return { right: right.toLowerCase() as Right, table: table === '*' ? undefined : table, prefix: bytesOf(prefix) };
+  return { right: right.toLowerCase() as Right, table: table === '*' ? undefined : table, ...prefixOf(prefix) };
 }
 
 /** Percent-encoding carries any byte, as in a URL. */
@@ -132,6 +185,19 @@ export function prefixesOf({ grants }: Pick<Entry, 'grants'>, right: Right, topi
 /** SQL uses the resources of the whole node, so the administrator of a prefix does not get it. */
 function includes(grant: Grant, right: Right): boolean {
   return grant.right === right || (grant.right === 'admin' && (right !== 'sql' || grant.prefix === ''));
+}
+
+/** Returns whether the client may see how the node is. A JWT needs a right for that, because it may belong to an end user. */
+export function seesStatus(entry: Entry | undefined): boolean {
+  if (entry?.login === undefined) return true;
+  return entry.grants.some(
+    ({ right, table, prefix }) => (right === 'status' || right === 'admin') && table === undefined && prefix === '',
+  );
+}
+
+/** Returns whether lists of tables and views have this name for the client. */
+export function knowsOf(entry: Entry | undefined, name: string): boolean {
+  return seesStatus(entry) || entry!.grants.some(({ table = name }) => table === name);
 }
 
 /** Returns whether the entry may use the table in SQL. It sees the rows that it may read. */
@@ -160,7 +226,9 @@ export class AccessList implements Service {
   readonly name = 'access control';
   readonly #options: AccessListOptions;
   readonly #file: WatchedFiles;
-  #entries: ReadonlyMap<string, Entry>;
+  #entries: ReadonlyMap<string, Entry> = new Map();
+  /** This is another array after each change of the file. */
+  jwtLines: readonly JwtLine[] = [];
 
   /** Throws a `FatalError` if the file cannot be used. */
   constructor(options: AccessListOptions) {
@@ -168,14 +236,15 @@ export class AccessList implements Service {
     const { path } = options;
     this.#file = new WatchedFiles({ ACCESS_FILE: path }, { mayBeEmpty: true });
     try {
-      this.#entries = parseAccessFile(this.#file.texts[0]!);
+      this.#parse();
     } catch (error) {
       throw new FatalError(`ACCESS_FILE ${JSON.stringify(path)}, ${(error as Error).message}`);
     }
   }
 
-  async run(): Promise<void> {
-    this.#file.watch(this.#options.clock, { changed: () => this.#reload(), failed: (error) => this.#keep(error) });
+  async run(onChange?: () => void): Promise<void> {
+    const changed = (): void => this.#reload(onChange);
+    this.#file.watch(this.#options.clock, { changed, failed: (error) => this.#keep(error) });
   }
 
   async stop(): Promise<void> {
@@ -188,9 +257,15 @@ export class AccessList implements Service {
     return name === undefined || name === entry?.name ? entry : undefined;
   }
 
-  #reload(): void {
+  #parse(): void {
+    this.#entries = parseAccessFile(this.#file.texts[0]!);
+    this.jwtLines = [...this.#entries.values()].filter((entry): entry is JwtLine => 'condition' in entry);
+  }
+
+  #reload(onChange: (() => void) | undefined): void {
     try {
-      this.#entries = parseAccessFile(this.#file.texts[0]!);
+      this.#parse();
+      onChange?.();
       this.#options.logger.info({ audit: true }, `loaded ACCESS_FILE again: ${this.#entries.size} tokens`);
     } catch (error) {
       this.#keep(error as Error);

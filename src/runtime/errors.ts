@@ -325,6 +325,11 @@ export const errorTable = {
     title: 'This node did not reach the requested position in time',
     cure: 'Try again or ask another node. If it persists, check the lag in `/health/ready`.',
   },
+  issuer_unavailable: {
+    status: 503,
+    title: 'The node cannot read the keys of the identity provider',
+    cure: 'Try again. If it persists, see the log of the node.',
+  },
   shutting_down: { status: 503, title: 'This node is shutting down', cure: 'Send the request to another node.' },
   memory_full: {
     status: 507,

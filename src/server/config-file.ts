@@ -3,6 +3,7 @@ import { brokerOptions } from '../broker/options.ts';
 import { membersSuffix } from '../runtime/access.ts';
 import { FatalError } from '../runtime/errors.ts';
 import { WatchedFiles } from '../runtime/file-watch.ts';
+import { readIssuers } from '../runtime/logins/settings.ts';
 import { byFileName, fileNameOf, nameSuggestion, variableOf } from '../runtime/options/file-options.ts';
 import { type Option, topicName } from '../runtime/options/option-types.ts';
 import {
@@ -27,6 +28,9 @@ const { configFile: _, ...nodeOptions } = options;
 /** What may stand at the top of the file, besides `tables`. */
 export const fileOptions = byFileName([...Object.values<Option>(nodeOptions), ...Object.values<Option>(brokerOptions)]);
 
+/** These names at the top of the file are no options. */
+const sections = ['tables', 'issuers'];
+
 /** CONFIG_FILE as it was at the start. */
 export interface ConfigFile extends FileContent {
   readonly path: string;
@@ -50,7 +54,7 @@ export function readWithFile<const O extends Options>(
   const watched = new WatchedFiles({ [env]: path });
   const text = watched.texts[0]!;
   // A file that is missing stops the start, because it may be ours, and name the ACCESS_FILE.
-  if (named.source === env && isForeignFile(text, [...fileOptions.keys(), 'tables'])) {
+  if (named.source === env && isForeignFile(text, [...fileOptions.keys(), ...sections])) {
     const read = readOwn(flags, argv, { ...environment, [env]: undefined }, undefined);
     const warning = foreignWarning(env, `${path} has none of bitacora's options`);
     return { ...read, warnings: [warning, ...read.warnings], file: undefined };
@@ -80,23 +84,24 @@ export function parseConfigFile(path: string, text: string): FileContent {
   const named = (name: string): YamlValue | undefined => entries.find((entry) => entry.name === name);
   for (const entry of entries) {
     const { name } = entry;
-    if (name === 'tables' || name === '$schema') continue;
+    if (sections.includes(name) || name === '$schema') continue;
     const option = fileOptions.get(name);
     if (option === undefined) {
-      const hint = nameSuggestion(name, [...fileOptions.keys(), 'tables']) || '; see docs/CONFIGURATION.md';
+      const hint = nameSuggestion(name, [...fileOptions.keys(), ...sections]) || '; see docs/CONFIGURATION.md';
       throw entry.fault(`unknown option ${JSON.stringify(name)}${hint}`);
     }
     if (option.secret && named(`${name}File`)) throw entry.fault(`${name} and ${name}File are both set: remove one`);
     variables.set(option.env!, variableOf(option, entry, dirname(path)));
   }
+  const issuers = readIssuers(named('issuers'), dirname(path));
   const listed = named('tables');
-  if (listed === undefined) return { variables, tables: undefined };
+  if (listed === undefined) return { variables, issuers, tables: undefined };
   const { env } = options.kafkaTopic;
   const rival = named(fileNameOf(env));
   if (rival !== undefined) throw rival.fault(`${rival.name} and tables both say what to serve: remove one`);
   const tables = tablesIn(listed);
   variables.set(env, { source: `${listed.place}: tables`, text: tables.map(({ topic }) => topic).join() });
-  return { variables, tables };
+  return { variables, issuers, tables };
 }
 
 function tablesIn(listed: YamlValue): FileTable[] {

@@ -5,8 +5,10 @@ import { fileNameOf } from '../runtime/options/file-options.ts';
 import { type ConfigFile, type FileContent, parseConfigFile } from './config-file.ts';
 import type { TableList, TableSource } from './table-settings.ts';
 
-/** Follows the `tables` of CONFIG_FILE, and logs the changes that need a restart. */
+/** Follows the `tables` and `issuers` of CONFIG_FILE, and logs the changes that need a restart. */
 export class ConfigWatch implements TableSource {
+  /** Gets the issuers after each change of the file. It may refuse the file with a `FatalError`. */
+  onIssuers: ((issuers: FileContent['issuers']) => void) | undefined;
   readonly #file: ConfigFile;
   readonly #resolve: (content: FileContent) => TableList;
   /** The last text that was accepted. */
@@ -50,6 +52,7 @@ export class ConfigWatch implements TableSource {
     }
     const before = this.#tables;
     const tables = this.#resolve(content);
+    this.onIssuers?.(content.issuers);
     if (JSON.stringify(tables) !== JSON.stringify(before)) change(tables);
     this.#tables = tables;
     if (tables[0].name !== before[0].name) {

@@ -15,7 +15,7 @@ import { schemaFilesOf } from './format-options.ts';
 import type { options } from './options.ts';
 import { registryConnection } from './registry-options.ts';
 import { tableList } from './table-list.ts';
-import type { TableList, TableSettings, TableSource } from './table-settings.ts';
+import type { TableList, TableSettings } from './table-settings.ts';
 
 export { formatOf } from './table-settings.ts';
 
@@ -38,7 +38,9 @@ export type Config = Omit<
   /** Whether they come from `tables` in CONFIG_FILE, and not from KAFKA_TOPIC. */
   readonly hasTablesFromFile: boolean;
   /** Absent: the tables never change. */
-  readonly tableSource?: TableSource | undefined;
+  readonly tableSource?: ConfigWatch | undefined;
+  /** The issuers at the start. */
+  readonly issuers?: ConfigFile['issuers'] | undefined;
   readonly kafka: KafkaConnection;
   /** undefined: no schema registry. */
   readonly schemaRegistry: RegistryConnection | undefined;
@@ -73,6 +75,9 @@ export function nodeConfig(values: Values, file?: ConfigFile): Config {
   }
   if (values.allowAnonymous && values.accessFile !== undefined) {
     throw new FatalError('ACCESS_FILE and ALLOW_ANONYMOUS=true contradict each other: unset one');
+  }
+  if (file?.issuers.length && values.accessFile === undefined) {
+    throw new FatalError(`${file.path} has issuers, but ACCESS_FILE gives their tokens rights: set ACCESS_FILE too`);
   }
   if (values.recordAuthor && values.accessFile === undefined) {
     throw new FatalError('RECORD_AUTHOR=true needs the names of tokens: set ACCESS_FILE too, or unset RECORD_AUTHOR');
@@ -135,6 +140,7 @@ export function nodeConfig(values: Values, file?: ConfigFile): Config {
     ...values,
     topics: topicsOf(tables),
     tables,
+    issuers: file?.issuers,
     hasTablesFromFile: file?.tables !== undefined,
     tableSource:
       file &&

@@ -1,3 +1,4 @@
+import type { IssuerSettings } from '../runtime/logins/settings.ts';
 import type { FileVariable } from '../runtime/options/read-options.ts';
 import type { TableSettings } from './table-settings.ts';
 
@@ -18,4 +19,5 @@ export interface FileContent {
   readonly variables: ReadonlyMap<string, FileVariable>;
   /** In the order of the file. undefined: the file has no `tables`. */
   readonly tables: readonly FileTable[] | undefined;
+  readonly issuers: readonly IssuerSettings[];
 }

@@ -109,9 +109,12 @@ export function createNode(
     ...{ cluster, memory, clock, logger, onFatal },
   });
   const { tables } = keeper;
-  const { accessFile: path, allowAnonymous } = config;
+  const { accessFile: path, allowAnonymous, issuers, tableSource } = config;
   const access =
-    path === undefined ? undefined : new Access({ path, clusterSecret, nodeId: self.id, tables, clock, logger });
+    path === undefined
+      ? undefined
+      : new Access({ path, clusterSecret, nodeId: self.id, tables, issuers, clock, logger });
+  if (tableSource !== undefined) tableSource.onIssuers = (changed) => access?.logins.changeIssuers(changed);
   const tls = config.tls && new ServerTls({ ...config.tls, clock, logger });
   const guard = { anyHost: allowAnonymous || access !== undefined, allowedOrigins: config.allowedOrigins ?? [] };
   const sql = sqlServiceOf({ config, memory, clock, logger, metrics });

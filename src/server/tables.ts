@@ -1,4 +1,4 @@
-import type { Right } from '../runtime/access.ts';
+import { knowsOf, type Right } from '../runtime/access.ts';
 import { BitacoraError } from '../runtime/errors.ts';
 import { type Client, TableApi } from '../table/api/table-api.ts';
 import type { Table } from '../table/table.ts';
@@ -103,19 +103,20 @@ export class Tables implements ClientTables {
   /** The tables with the rights of one client. */
   for(client: Client): ClientTables {
     const named: ClientTables['named'] = (name, need, mayBeTopic = false) => {
-      const table = new TableApi(this.find(name, mayBeTopic), client, this);
-      if (need !== 'login' && need !== 'nothing') table.rights.checkAny(need);
+      const table = new TableApi(this.find(name, mayBeTopic, client), client, this);
+      // `Access.enter` checks `status`, which is no right to a table.
+      if (need !== 'login' && need !== 'nothing' && need !== 'status') table.rights.checkAny(need);
       return table;
     };
     return { named, client };
   }
 
   /** Throws `table_unknown`. */
-  find(name: string | null | undefined, mayBeTopic = false): Table {
+  find(name: string | null | undefined, mayBeTopic = false, client?: Client): Table {
     if (name === undefined || name === null) return this.first;
     const table = (mayBeTopic ? this.#byTopic.get(name) : undefined) ?? this.#byName.get(name);
     if (table !== undefined) return table;
-    const known = [...this.#byName.keys()].join(', ') || 'none';
+    const known = [...this.#byName.keys()].filter((each) => knowsOf(client?.entry, each)).join(', ') || 'none';
     const detail = `There is no table ${JSON.stringify(name.slice(0, 200))} here. This node serves: ${known}.`;
     throw new BitacoraError('table_unknown', detail);
   }

@@ -10,6 +10,8 @@ export interface Client {
   readonly isNode?: boolean;
   /** Returns the client's current rights, for requests that last. */
   latestEntry(): Entry;
+  /** Only a JWT has this. It calls `onEnd` when the token expires or is no longer trusted, unless the returned function was called. */
+  readonly whenLoginEnds?: ((onEnd: (error: BitacoraError) => void) => () => void) | undefined;
   /** Logs a refusal. */
   audit(right: Right, table: string): void;
 }
@@ -82,9 +84,10 @@ export class Rights {
     for (const key of writes) this.check('write', key);
   }
 
-  /** The rows that the status pages may tell of. Monitoring, whose token has no rights, is told of all. */
+  /** The rows that the status pages may tell of. Monitoring is told of all: it has the right `status`, or no rights and no JWT. */
   get shown(): View {
-    if (!this.#entry?.grants.length) return View.all;
+    const { grants = [], login } = this.#entry ?? {};
+    if (grants.length === 0 ? login === undefined : grants.some(({ right }) => right === 'status')) return View.all;
     return this.table.kind.viewOf([...this.#prefixes('read'), ...this.#prefixes('write')]);
   }
 
@@ -102,6 +105,9 @@ export class Rights {
 
   /** It names no key, so it is the same for all that the client lacks the right to. */
   refusal(right: Right): BitacoraError {
+    if (this.client!.entry.login !== undefined && this.#entry!.login === undefined) {
+      return new BitacoraError('login_required', 'The token is no longer valid. Log in with a new one.');
+    }
     const { name } = this.table;
     if (!this.#hasRefused) this.client!.audit(right, name);
     this.#hasRefused = true;
@@ -109,7 +115,8 @@ export class Rights {
     const what = shown.length === 0 ? 'nothing' : `only keys that begin with ${shown.join(' or ')}`;
     const cure = right === 'read' && this.view(right).recordKeys?.length ? ' A query finds those records.' : '';
     const detail = `In table "${name}", "${this.#entry!.name}" may ${right === 'history' ? 'see the history of' : right} ${what}.${cure}`;
-    return new BitacoraError('access_denied', detail);
+    const { lack } = this.#entry!;
+    return new BitacoraError('access_denied', lack === undefined ? detail : `${detail} ${lack}`);
   }
 
   #prefixes(right: Right): Buffer[] {

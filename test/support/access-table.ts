@@ -29,7 +29,8 @@ export const avroRows: readonly Row[] = [databaseMessages(systemClock, 1), origi
 export function verdict(role: Role, needs: Need): Verdict {
   if (needs === 'nothing') return 'yes';
   if (role === 'no token') return '401';
-  return needs === 'login' || role === needs || role === 'admin' ? 'yes' : '403';
+  // Only a JWT needs the right `status`.
+  return needs === 'login' || needs === 'status' || role === needs || role === 'admin' ? 'yes' : '403';
 }
 
 /** What the embedded broker does with a request: `closed` ends the connection, the others name what the client has no right to. */

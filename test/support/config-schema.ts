@@ -1,3 +1,4 @@
+import { issuersSchema } from '../../src/runtime/logins/settings.ts';
 import { takesList, takesPairs } from '../../src/runtime/options/file-options.ts';
 import { type OptionType, topicPattern } from '../../src/runtime/options/option-types.ts';
 import { fileOptions } from '../../src/server/config-file.ts';
@@ -23,6 +24,7 @@ export function configSchema(): object {
     properties: {
       $schema: { type: 'string' },
       tables: { ...tablesSchema(['object', 'null'], scalar), minProperties: 1 },
+      issuers: issuersSchema,
       ...Object.fromEntries(properties),
     },
   };

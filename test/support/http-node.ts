@@ -5,6 +5,7 @@ import { type Partitioner, partitioners } from '../../src/kafka/partitioner.ts';
 import { type Clock, systemClock } from '../../src/runtime/clock.ts';
 import { Services } from '../../src/runtime/lifecycle.ts';
 import type { Logger } from '../../src/runtime/logger.ts';
+import type { IssuerSettings } from '../../src/runtime/logins/settings.ts';
 import { Metrics } from '../../src/runtime/metrics.ts';
 import { Access } from '../../src/server/access/access.ts';
 import { HttpServer } from '../../src/server/http/http-server.ts';
@@ -114,6 +115,8 @@ export interface NodeOptions {
   anyHost?: boolean;
   allowedOrigins?: readonly string[];
   accessFile?: string;
+  /** Give the `TestIssuer` the time of the node's clock. */
+  issuers?: readonly IssuerSettings[];
   tls?: ServerTls;
   clusterSecret?: string;
   /** 0, any free port, but for a test of a port that is taken. */
@@ -173,8 +176,9 @@ export async function startNode(options: NodeOptions = {}): Promise<TestNode> {
   const { memory = new MemoryBudget(2 ** 30) } = options;
   const facts = { version, settings: { PARTITIONER: 'murmur2' }, maxMessageBytes: valueBytesMax, memory };
   const parts = { tables, cluster, identity: self, facts, clock, logger, metrics };
-  const { accessFile: path } = options;
-  const access = path === undefined ? undefined : new Access({ ...parts, path, clusterSecret, nodeId: self.id });
+  const { accessFile: path, issuers } = options;
+  const access =
+    path === undefined ? undefined : new Access({ ...parts, path, issuers, clusterSecret, nodeId: self.id });
   const http = new HttpServer({ ...parts, access, tls: options.tls, host, port, anyHost, allowedOrigins });
   const peers = { name: 'peers', run: async () => {}, stop: () => cluster.stop() };
   const services = new Services([table, peers, ...(access === undefined ? [] : [access]), http], logger);

@@ -1,7 +1,8 @@
 import { isSigned } from '../../cluster/signature.ts';
-import { AccessList, type AccessListOptions, type Entry, type Right } from '../../runtime/access.ts';
+import { AccessList, type Entry, type Right, seesStatus } from '../../runtime/access.ts';
 import { BitacoraError } from '../../runtime/errors.ts';
 import type { Service } from '../../runtime/lifecycle.ts';
+import { Logins, type LoginsOptions, type Token } from '../../runtime/logins/logins.ts';
 import type { ClientTables, Need, Tables } from '../tables.ts';
 
 /** The entries are in a file, or there is only one, whose token counts under any name. */
@@ -9,7 +10,7 @@ type Entries = { readonly path: string } | { readonly only: Entry };
 
 export type AccessOptions = Entries & NodeParts;
 
-interface NodeParts extends Omit<AccessListOptions, 'path'> {
+interface NodeParts extends Omit<LoginsOptions, 'list'> {
   /** undefined: other nodes need a token like everybody else. */
   readonly clusterSecret: string | undefined;
   /** `host:port` under which other nodes reach this one. */
@@ -17,13 +18,8 @@ interface NodeParts extends Omit<AccessListOptions, 'path'> {
   readonly tables: Tables;
 }
 
-/**
- * What a client shows to log in: the key of an entry, with its name or without, or another node's signature of the path that it
- * requests.
- */
-export type Credentials =
-  | { readonly key: string; readonly name?: string }
-  | { readonly signature: string; readonly path: string };
+/** A client logs in with a token or a certificate. Another node shows its signature of the path that it requests. */
+export type Credentials = Token | { readonly signature: string; readonly path: string };
 
 export interface Entrance {
   readonly credentials: Credentials | undefined;
@@ -47,31 +43,41 @@ const nobody: Entry = { name: 'nobody', key: '', grants: [] };
 export class Access implements Service {
   readonly name = 'access control';
   readonly #options: AccessOptions;
-  readonly #list: Pick<AccessList, 'run' | 'stop' | 'find'>;
+  readonly logins: Logins;
 
   /** Throws a `FatalError` if the file cannot be used. */
   constructor(options: AccessOptions) {
     this.#options = options;
-    this.#list =
+    const list: LoginsOptions['list'] =
       'path' in options
         ? new AccessList(options)
         : {
             run: async () => {},
             stop: async () => {},
             find: (key) => (key === options.only.key ? options.only : undefined),
+            jwtLines: [],
           };
+    this.logins = new Logins({ ...options, list });
   }
 
   run(): Promise<void> {
-    return this.#list.run();
+    return this.logins.run();
   }
 
   stop(): Promise<void> {
-    return this.#list.stop();
+    return this.logins.stop();
   }
 
   /**
-   * The tables as the client may use them. Throws `login_required`. The rights are those of this moment, so call it for each request, also
+   * Await this before `enter`, with the same object. Returns undefined unless the credentials are a JWT that has to be verified. If the
+   * JWT is refused, `enter` throws the reason.
+   */
+  verify(credentials: Credentials | undefined): Promise<void> | undefined {
+    return credentials !== undefined && 'key' in credentials ? this.logins.verify(credentials) : undefined;
+  }
+
+  /**
+   * The tables as the client may use them. Throws `login_required`, or `issuer_unavailable`. The rights are those of this moment, so call it for each request, also
    * on a connection that stays open.
    */
   enter({ credentials, need, address }: Entrance): ClientTables {
@@ -79,6 +85,12 @@ export class Access implements Service {
     const entry = need === 'nothing' ? nobody : this.#entryOf(credentials);
     const note = (what: object, message: string): void =>
       logger.warn({ audit: true, client: address, ...what }, message);
+    const token = credentials !== undefined && 'key' in credentials ? credentials : undefined;
+    if (entry === undefined && token?.jwt !== undefined) {
+      const refusal = this.logins.refusalOf(token);
+      note({ reason: refusal.detail }, 'refused a request with a wrong token');
+      throw refusal;
+    }
     if (entry === undefined) {
       note(
         {},
@@ -89,12 +101,17 @@ export class Access implements Service {
     }
     const { name } = entry;
     if (need === 'admin') logger.info({ audit: true, client: address, name }, 'an administrator sent a request');
+    if (need === 'status' && !seesStatus(entry)) {
+      note({ name, right: need }, 'refused a request: the client lacks the right');
+      throw new BitacoraError('access_denied', `"${name}" lacks the right "status", which a JWT needs for this page.`);
+    }
     // A signature is valid for a moment only.
-    const isLasting = need !== 'nothing' && credentials !== undefined && 'key' in credentials;
+    const isLasting = need !== 'nothing' && token !== undefined;
     return tables.for({
       entry,
       isNode: entry === otherNode,
       latestEntry: () => (isLasting ? (this.#entryOf(credentials) ?? nobody) : entry),
+      whenLoginEnds: entry.login && ((onEnd) => this.logins.whenEnded(token!, onEnd)),
       audit: (right: Right, table: string) =>
         note({ name, right, table }, 'refused a request: the client lacks the right'),
     });
@@ -113,7 +130,7 @@ export class Access implements Service {
 
   #entryOf(credentials: Credentials | undefined): Entry | undefined {
     if (credentials === undefined) return undefined;
-    if ('key' in credentials) return this.#list.find(credentials.key, credentials.name);
+    if ('key' in credentials) return this.logins.find(credentials);
     const { clusterSecret, nodeId: to, clock } = this.#options;
     const { signature, path } = credentials;
     const isNode = clusterSecret !== undefined && isSigned(signature, clusterSecret, { to, path }, clock.nowMs());

@@ -1,6 +1,6 @@
 import type { IncomingMessage } from 'node:http';
 import { signatureScheme } from '../../cluster/signature.ts';
-import { hashOf } from '../../runtime/access.ts';
+import { tokenOf } from '../../runtime/logins/logins.ts';
 import type { Credentials } from '../access/access.ts';
 import { certificateOf } from '../tls.ts';
 
@@ -14,10 +14,10 @@ export function credentialsOf({
   const [, scheme = '', value = ''] = /^([\w-]+) +(\S+) *$/.exec(headers.authorization) ?? [];
   switch (scheme.toLowerCase()) {
     case 'bearer':
-      return { key: hashOf(value) };
+      return tokenOf(value);
     case 'basic': {
       const [name, ...rest] = Buffer.from(value, 'base64').toString().split(':');
-      return { name: name!, key: hashOf(rest.join(':')) };
+      return tokenOf(rest.join(':'), name);
     }
     case signatureScheme.toLowerCase():
       return { signature: value, path: url };

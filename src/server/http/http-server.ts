@@ -17,7 +17,7 @@ import { LiveResults, type TableApi } from '../../table/api/table-api.ts';
 import { keyBytesMax } from '../../table/table.ts';
 import type { Access } from '../access/access.ts';
 import { namedTopic, type TableNames } from '../other-topic.ts';
-import type { ClientTables, Need, Tables } from '../tables.ts';
+import type { ClientTables, Tables } from '../tables.ts';
 import { Tunnel } from '../threads/tunnel.ts';
 import type { ServerTls } from '../tls.ts';
 import { batchBodyLimit } from './batch-body.ts';
@@ -36,6 +36,7 @@ import type { ApiContext, Call, NodeIdentity, Operation, OwnFacts } from './oper
 import { groupsLimit } from './own.ts';
 import { type PlainQuery, type PlainRead, PlainReads, type Recalled } from './plain-reads.ts';
 import { basicChallenge, problemOf } from './problem.ts';
+import { bearerChallenge } from './protected-resource.ts';
 import { type QueryResponse, type QueryValues, queryBodyLimit, queryPath, responseAtOnce } from './query.ts';
 import { moreOf } from './read.ts';
 import { RequestBorder } from './request-border.ts';
@@ -134,6 +135,7 @@ export class HttpServer implements Service {
       liveResults: new LiveResults({ clock, logger, metrics }),
       sql: options.sql,
       openApi: onDemand(() => openApi(facts.version, valueBytesMax)),
+      issuers: () => options.access?.logins.issuers ?? [],
       isShuttingDown: () => this.#retiring,
     };
     this.#guard = new WebGuard({ nodeId: identity.id, anyHost, allowedOrigins });
@@ -389,9 +391,24 @@ export class HttpServer implements Service {
     if (this.#guard.admit(request, response) === 'preflight') {
       return this.#api.responses.send(request, response, 204, '', undefined);
     }
+    const { access, tables } = this.#options;
+    if (access === undefined) return this.#dispatch({ url, path }, route, tables, request, response);
+    const need = this.#isPrivate(path) ? 'login' : (operationOf(route, request.method)?.needs ?? 'login');
+    const entrance = { credentials: credentialsOf(request), need, address: request.socket.remoteAddress };
+    // The login comes before all other errors, so that strangers learn nothing from them.
+    const enter = () => this.#dispatch({ url, path }, route, access.enter(entrance), request, response);
+    const verifying = need === 'nothing' ? undefined : access.verify(entrance.credentials);
+    return verifying === undefined ? enter() : verifying.then(() => (request.socket.destroyed ? undefined : enter()));
+  }
+
+  #dispatch(
+    { url, path }: Target,
+    route: Route | undefined,
+    tables: ClientTables,
+    request: IncomingMessage,
+    response: ServerResponse,
+  ): void | Promise<void> {
     const operation = operationOf(route, request.method);
-    // Before all other errors, so that strangers learn nothing from them.
-    const tables = this.#enter(this.#isPrivate(path) ? 'login' : (operation?.needs ?? 'login'), request);
     if (route === undefined) {
       throw new BitacoraError('path_not_found', `Nothing is served at ${JSON.stringify(path.slice(0, 200))}.`);
     }
@@ -432,12 +449,6 @@ export class HttpServer implements Service {
     return this.#options.explore !== undefined && path.startsWith('/health/');
   }
 
-  #enter(need: Need, request: IncomingMessage): ClientTables {
-    const { access, tables } = this.#options;
-    if (access === undefined) return tables;
-    return access.enter({ credentials: credentialsOf(request), need, address: request.socket.remoteAddress });
-  }
-
   #sendError(error: unknown, request: IncomingMessage, response: ServerResponse, moreFields: FieldText = ''): void {
     const known = error instanceof BitacoraError ? error : undefined;
     if (known === undefined) {
@@ -460,7 +471,8 @@ export class HttpServer implements Service {
     // A script, such as the console's, asks the user itself.
     const isScript = /^(cors|same-origin)$/.test(String(request.headers['sec-fetch-mode']));
     const login = status === 401 && !isScript ? basicChallenge : '';
-    this.#api.responses.send(request, response, status, login + fields + moreFields, body);
+    const own = status === 401 ? fields.replace('Bearer', () => bearerChallenge(this.#api, request)) : fields;
+    this.#api.responses.send(request, response, status, login + own + moreFields, body);
   }
 }
 

@@ -3,6 +3,7 @@ import type { Cluster } from '../../cluster/cluster.ts';
 import type { NodeFacts } from '../../cluster/node-facts.ts';
 import type { Clock } from '../../runtime/clock.ts';
 import type { ErrorCode } from '../../runtime/errors.ts';
+import type { IssuerSettings } from '../../runtime/logins/settings.ts';
 import type { Metrics } from '../../runtime/metrics.ts';
 import type { SqlService } from '../../sql/service.ts';
 import type { LiveResults, TableApi } from '../../table/api/table-api.ts';
@@ -43,6 +44,7 @@ export interface ApiContext {
   readonly sql?: SqlService | undefined;
   /** The OpenAPI document. */
   openApi(): object;
+  issuers(): readonly IssuerSettings[];
   isShuttingDown(): boolean;
 }
 

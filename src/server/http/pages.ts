@@ -3,6 +3,7 @@ import { writeProtocol } from '../../cluster/owner-calls.ts';
 import { envelopeRatio } from '../../formats/formats.ts';
 import { typeListOf } from '../../formats/query/types/types.ts';
 import { retentionEffect } from '../../kafka/follow/retention.ts';
+import { knowsOf, seesStatus } from '../../runtime/access.ts';
 import { unlessAborted } from '../../runtime/clock.ts';
 import { paced } from '../../runtime/turns.ts';
 import type { Ownership, Table } from '../../table/table.ts';
@@ -11,6 +12,7 @@ import type { ClientTables, Need } from '../tables.ts';
 import { consoleFiles, consolePath, showConsole } from './console-files.ts';
 import type { ApiContext, NodeFacts, Operation, PageResult } from './operation.ts';
 import { Query } from './parameters.ts';
+import { resourceMetadata, resourcePath } from './protected-resource.ts';
 
 type Show = (api: ApiContext, response: ServerResponse, client: ClientTables) => void | Promise<void>;
 
@@ -48,11 +50,17 @@ export const pages = {
     'Version, settings and memory of the node, for “bitacora doctor”.',
     showNode,
   ),
-  ...page('/metrics', 'metrics', 'login', 'Metrics in Prometheus’ text format.', showMetrics, {
+  ...page('/metrics', 'metrics', 'status', 'Metrics in Prometheus’ text format.', showMetrics, {
     mediaType: 'text/plain',
   }),
   ...page('/tables', 'tables', 'login', 'The tables of this node: state, size, and how current they are.', showTables),
-  ...page('/cluster', 'cluster', 'login', 'The nodes of the cluster, as this one knows them.', showCluster),
+  ...page('/cluster', 'cluster', 'status', 'The nodes of the cluster, as this one knows them.', showCluster),
+  ...page(resourcePath, 'logins', 'nothing', 'The identity providers of this node (RFC 9728).', (api, response) => {
+    sendJson(response, resourceMetadata(api, response.req, ''));
+  }),
+  ...page(`${resourcePath}/mcp`, 'agentLogins', 'nothing', 'The identity providers for agents.', (api, response) => {
+    sendJson(response, resourceMetadata(api, response.req, '/mcp'));
+  }),
   ...page('/openapi.json', 'openapi', 'nothing', 'This document.', ({ openApi }, response) => {
     sendJson(response, openApi());
   }),
@@ -170,9 +178,18 @@ function shardOf({ all, announced }: ApiContext['tables']) {
   return { shard: String(shard), replicas: shard.replicas, keysAtHome: announced.every((table) => table.areHomesKept) };
 }
 
+/** Removes the members of a table that tell of the node and of Kafka. */
+const withoutStatus = Object.fromEntries(
+  ['topic', 'reason', 'lagMs', 'logAnswers', 'progress', 'ownership', 'hiddenOffsets', 'retention', 'swap'].map(
+    (name) => [name, undefined],
+  ),
+);
+
 async function showTables({ tables, mode }: ApiContext, response: ServerResponse, client: ClientTables): Promise<void> {
   const pace = paced();
-  const shown = tables.all.map(async (table) => {
+  const { entry } = client.client ?? {};
+  const known = tables.all.filter(({ name }) => knowsOf(entry, name));
+  const shown = known.map(async (table) => {
     const own = client.named(table.name, 'login');
     const status = table.status();
     const { state, ready, reason, lagMs, logAnswers, splitKeys, startedFrom, progress, retention, skipped } = status;
@@ -182,7 +199,7 @@ async function showTables({ tables, mode }: ApiContext, response: ServerResponse
       complete: isBuilt,
       bytes,
     }));
-    const isPartial = own.rights.shown.isPrivate;
+    const isPartial = own.rights.shown.isPrivate || !seesStatus(entry);
     const indexes = table.indexes?.all.length ? table.indexes.status : undefined;
     const keys = await own.scans.rowCount();
     // The samples for `timeFields` of many tables must not add up to one stall.
@@ -210,12 +227,14 @@ async function showTables({ tables, mode }: ApiContext, response: ServerResponse
       rights: own.rights.summary,
       swap: tables.changes.swapOf(table.name),
       betterFormats: isPartial ? undefined : table.samples.betterFormats,
+      ...(!seesStatus(entry) && withoutStatus),
     });
     // Relations are JSON already, and parsing would round the numbers in their filters.
     const { relations } = own.queries;
     return relations ? `${json.slice(0, -1)},"relations":${relations}}` : json;
   });
-  sendJson(response, `{${mode ? `"mode":"${mode}",` : ''}"tables":[${await Promise.all(shown)}]}`);
+  const head = (mode ? `"mode":"${mode}",` : '') + (seesStatus(entry) ? '' : '"status":false,');
+  sendJson(response, `{${head}"tables":[${await Promise.all(shown)}]}`);
 }
 
 function showCluster(

@@ -95,6 +95,7 @@ async function asking(call: Call, work: (asked: Asking) => Promise<void>): Promi
   try {
     await work(asked);
   } catch (error) {
+    if (leaving.signal.reason instanceof BitacoraError) throw leaving.signal.reason;
     if (leaving.signal.aborted) return void response.destroy();
     const isOfTable = error instanceof BitacoraError && asked.onlyTable !== undefined;
     const problem = isOfTable ? tableProblem(error, request, asked.onlyTable) : sqlProblem(error);

@@ -32,14 +32,21 @@ export function openStream({ request, response }: Call, contentType: string, mor
   response.flushHeaders();
 }
 
-/** Call the returned function at the end of the stream. */
-export function abortWhenClientLeaves({ request: { socket }, response }: Call, stream: AbortController): () => void {
+/** Also aborts when the client's JWT expires, with that error as the reason. Call the returned function at the end of the stream. */
+export function abortWhenClientLeaves(
+  { request: { socket }, response, tables }: Call,
+  stream: AbortController,
+): () => void {
+  const stopWaiting = tables.client?.whenLoginEnds?.((error) => stream.abort(error));
   const abort = () => stream.abort();
   response.once('close', abort);
   // TCP does not tell a client that has left from one that has only finished sending, so the stream ends for both.
   if (socket.readable) socket.once('end', abort);
   else abort();
-  return () => socket.off('end', abort);
+  return () => {
+    stopWaiting?.();
+    socket.off('end', abort);
+  };
 }
 
 export function endStream(response: ServerResponse): void {

@@ -79,6 +79,7 @@ function description(found: Served | undefined): Reply {
     write: 'write',
     history: undefined,
     sql: undefined,
+    status: undefined,
     admin: 'write',
     login: undefined,
     nothing: 'no_auth',

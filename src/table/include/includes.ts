@@ -3,14 +3,14 @@ import { type PlannedInclude, planIncludes } from '../../formats/query/include-p
 import { invalid, shown } from '../../formats/query/path.ts';
 import { orError } from '../../runtime/errors.ts';
 import type { Consistency } from '../consistency.ts';
-import { Rights } from '../rights.ts';
+import { type Client, Rights } from '../rights.ts';
 import type { Table } from '../table.ts';
 import { Source } from './source.ts';
 
 /** The other tables of a node. */
 export interface OtherTables {
   /** Throws `table_unknown`. */
-  find(name: string): Table;
+  find(name: string, mayBeTopic?: boolean, client?: Client): Table;
 }
 
 /** The includes of one request, with the tables and the rights that it has at its start. See docs/adr/0036-includes.md. */
@@ -33,7 +33,10 @@ export class Includes {
     this.plan = planIncludes(parseIncludes(text), this.own, (name) => {
       const known = sources.find((source) => source.name === name);
       if (known !== undefined) return known;
-      const source = name === this.own.name ? this.own : new Source(new Rights(others.find(name), own.client, isQuiet));
+      const source =
+        name === this.own.name
+          ? this.own
+          : new Source(new Rights(others.find(name, false, own.client), own.client, isQuiet));
       source.rights.checkAny('read');
       sources.push(source);
       return source;

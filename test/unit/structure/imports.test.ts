@@ -143,6 +143,7 @@ const packages: Readonly<Record<string, readonly string[]>> = {
   '@cfworker/json-schema': ['src/formats/json-schema.ts'],
   '@msgpack/msgpack': ['src/formats/encodings/msgpack.ts'],
   cborg: ['src/formats/encodings/cbor.ts'],
+  jose: ['src/runtime/logins/verify.ts'],
   papaparse: ['src/cli/rows/csv-parsers.ts'],
   pino: ['src/runtime/logger.ts'],
   'pino-pretty': ['src/runtime/logger.ts'],
@@ -365,6 +366,7 @@ describe('imports in src', () => {
     expect([...packagesLoaded]).to.include('pino');
     expect([...packagesLoaded]).not.to.include.oneOf([
       ...['express', 'accepts', 'avsc', 'prom-client'],
+      'jose',
       'kafkajs',
       'undici',
       'papaparse',

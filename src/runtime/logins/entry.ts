@@ -1,0 +1,42 @@
+import type { Condition, Entry, Grant, JwtLine, Login } from '../access.ts';
+import { type Claims, claimOf, isClaimValue } from '../claims.ts';
+
+/** Matches the first character of UTF-8 bytes, or else the first byte. */
+const firstCharacter = /^(?:[\xc2-\xdf][\x80-\xbf]|[\xe0-\xef][\x80-\xbf]{2}|[\xf0-\xf4][\x80-\xbf]{3}|.)/s;
+
+/** Returns the entry of a JWT, which has the rights of all lines that its claims match. */
+export function entryOfLogin(key: string, login: Login, lines: readonly JwtLine[]): Entry {
+  const { issuer, claims } = login;
+  const matching = lines.filter(({ condition }) => condition.issuer === issuer && matches(claims, condition));
+  let lack = matching.length === 0 ? 'No line of ACCESS_FILE matches the claims of the token.' : undefined;
+  const grants = matching.flatMap((line) =>
+    line.grants.flatMap(({ right, table, prefix, claims: parts = [] }): Grant[] => {
+      const texts = parts.map(({ name, after }) => prefixPartOf(claimOf(claims, name), after));
+      if (!texts.includes(undefined)) return [{ right, table, prefix: prefix + texts.join('') }];
+      const { name } = parts[texts.indexOf(undefined)]!;
+      lack = `A right of "${line.name}" needs the claim "${name}" as a text or an integer, without the separator that follows it.`;
+      return [];
+    }),
+  );
+  // The name of a line has no slash, so a user cannot pass for one.
+  return { name: `${issuer}/${claims.sub}`, key, grants, login, lack };
+}
+
+function matches(claims: Claims, { claim, value }: Condition): boolean {
+  const found = claimOf(claims, claim);
+  const items = typeof found === 'string' && /^(scope|scp)$/.test(claim) ? found.split(' ') : [found].flat();
+  return items
+    .filter(isClaimValue)
+    .some((item) => (value === undefined ? item !== false && item !== '' : String(item) === value));
+}
+
+/** Returns the bytes of the value and of what follows it. Returns undefined if they could begin the keys of another value. */
+function prefixPartOf(value: unknown, after: string): string | undefined {
+  const text = Number.isSafeInteger(value) ? String(value) : value;
+  // All lone surrogates have the same bytes in UTF-8.
+  if (typeof text !== 'string' || text === '' || /\p{Cs}/u.test(text)) return undefined;
+  const bytes = Buffer.from(text).toString('latin1');
+  const [separator] = firstCharacter.exec(after)!;
+  // In a key that is JSON, a backslash would turn the closing quote into a part of the text.
+  return bytes.includes(separator) || (separator === '"' && bytes.includes('\\')) ? undefined : bytes + after;
+}

@@ -1,0 +1,143 @@
+import { createPublicKey, type JsonWebKey } from 'node:crypto';
+import type { Clock } from '../clock.ts';
+import { FatalError, rootMessage } from '../errors.ts';
+import { WatchedFiles } from '../file-watch.ts';
+import { sendWithin } from '../http-request.ts';
+import type { Logger } from '../logger.ts';
+import { SharedWork } from '../promises.ts';
+import { type IssuerSettings, maySupplyKeys } from './settings.ts';
+
+export type PublicKey = Readonly<JsonWebKey & { kid?: string }>;
+
+/** A key that the issuer has withdrawn works for this long at most, while the issuer answers. */
+const refreshEveryMs = 5 * 60_000;
+/** Tokens with unknown keys cause at most one fetch in this time. */
+const cooldownMs = 5_000;
+const fetchTimeoutMs = 5_000;
+const responseBytesMax = 256 * 1024;
+
+/** The public keys of one issuer, from its file or by OIDC discovery. They stay while the issuer is down. */
+export class IssuerKeys {
+  /** Holds the keys by their JSON, which stays the same when they are read again. */
+  all: ReadonlyMap<string, PublicKey> = new Map();
+  /** The last fetch has failed, so the issuer may have keys that `all` lacks. */
+  hasFailed = false;
+  readonly #settings: IssuerSettings;
+  readonly #clock: Clock;
+  readonly #logger: Logger;
+  readonly #file: WatchedFiles | undefined;
+  readonly #fetching = new SharedWork();
+  #coolUntilMs = Number.NEGATIVE_INFINITY;
+  #cancelRefresh: (() => void) | undefined;
+
+  /** Throws a `FatalError` if the file of keys cannot be used. */
+  constructor(settings: IssuerSettings, { clock, logger }: { readonly clock: Clock; readonly logger: Logger }) {
+    this.#settings = settings;
+    this.#clock = clock;
+    this.#logger = logger;
+    if (settings.keysFile === undefined) return;
+    const option = `keysFile of issuer "${settings.name}"`;
+    this.#file = new WatchedFiles({ [option]: settings.keysFile });
+    try {
+      this.all = keysIn(this.#file.texts[0]!);
+    } catch (error) {
+      throw new FatalError(`${option} cannot be used: ${rootMessage(error)}`);
+    }
+  }
+
+  run(): void {
+    const file = this.#file;
+    if (file === undefined) {
+      this.#cancelRefresh = this.#clock.after(refreshEveryMs, () => this.run());
+      void this.#fetch();
+      return;
+    }
+    const failed = (error: unknown): void => this.#complain(error);
+    const changed = (): void => {
+      try {
+        this.all = keysIn(file.texts[0]!);
+      } catch (error) {
+        failed(error);
+      }
+    };
+    file.watch(this.#clock, { changed, failed });
+  }
+
+  stop(): void {
+    this.#file?.stop();
+    this.#cancelRefresh?.();
+  }
+
+  /** Resolves when the fetch that is under way has ended. */
+  get fetched(): Promise<void> | undefined {
+    return this.#fetching.running;
+  }
+
+  /** Fetches the keys because of a token that none of them fits, unless another such token has just done so. Never rejects. */
+  async lookForNew(): Promise<void> {
+    if (this.#file !== undefined || this.#clock.monotonicMs() < this.#coolUntilMs) return this.fetched;
+    await this.#fetch();
+    this.#coolUntilMs = this.#clock.monotonicMs() + cooldownMs;
+  }
+
+  #fetch(): Promise<void> {
+    return this.#fetching.join(async () => {
+      try {
+        this.all = keysIn(await this.#get(await this.#discover()));
+        if (this.hasFailed) this.#logger.info(`the keys of issuer "${this.#settings.name}" can be read again`);
+        this.hasFailed = false;
+      } catch (error) {
+        if (!this.hasFailed) this.#complain(error);
+        this.hasFailed = true;
+      }
+    });
+  }
+
+  /** Returns the address of the keys. */
+  async #discover(): Promise<string> {
+    const { url } = this.#settings;
+    const found = JSON.parse(await this.#get(`${url.replace(/\/$/, '')}/.well-known/openid-configuration`));
+    if (found.issuer !== url) throw new Error(`it calls itself ${JSON.stringify(found.issuer)}: set "url" to that`);
+    if (maySupplyKeys(String(found.jwks_uri), this.#settings)) return String(found.jwks_uri);
+    throw new Error(`its jwks_uri is ${JSON.stringify(found.jwks_uri)}, which is no https: address`);
+  }
+
+  async #get(url: string): Promise<string> {
+    const request = { agent: false, headers: { accept: 'application/json' }, responseBytesMax };
+    const { status, body } = await sendWithin(url, request, fetchTimeoutMs, this.#clock);
+    if (status !== 200) throw new Error(`${url} returned status ${status}`);
+    if (body === undefined) throw new Error(`${url} returned more than ${responseBytesMax} bytes`);
+    return body.toString();
+  }
+
+  #complain(error: unknown): void {
+    const effect = this.all.size === 0 ? 'its tokens cannot log in' : 'the known ones stay';
+    this.#logger.error(`cannot read the keys of issuer "${this.#settings.name}", so ${effect}: ${rootMessage(error)}`);
+  }
+}
+
+/** Reads a JWKS, or public keys and certificates in PEM format. */
+function keysIn(text: string): Map<string, PublicKey> {
+  const keys = text.trimStart().startsWith('{')
+    ? keysOfSet(text)
+    : text.match(/-----BEGIN [^-]+-----[^-]+-----END [^-]+-----/g)?.map((pem) => publicPartOf(pem));
+  if (keys === undefined) throw new Error('expected a JWKS with public keys, or public keys in PEM format');
+  return new Map(keys.map((key) => [JSON.stringify(key), key]));
+}
+
+/** Leaves out secrets and keys of unknown types, as RFC 7517 asks. Returns undefined if the text has nothing else, or is no JWKS. */
+function keysOfSet(text: string): PublicKey[] | undefined {
+  try {
+    const listed = JSON.parse(text).keys as JsonWebKey[];
+    const usable = listed.filter(({ kty, use = 'sig' }) => use === 'sig' && ['RSA', 'EC', 'OKP'].includes(kty!));
+    if (usable.length === 0 && listed.length > 0) return undefined;
+    return usable.map(({ kty, kid, alg, n, e, crv, x, y }) => ({ kty, kid, alg, n, e, crv, x, y }) as PublicKey);
+  } catch {
+    // The parser's message would quote the text, which may have a private key.
+    return undefined;
+  }
+}
+
+function publicPartOf(pem: string): PublicKey {
+  return createPublicKey(pem).export({ format: 'jwk' });
+}

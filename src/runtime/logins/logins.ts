@@ -1,0 +1,177 @@
+import { type AccessList, type Entry, hashOf, type JwtLine } from '../access.ts';
+import type { Clock } from '../clock.ts';
+import { BitacoraError, knownError } from '../errors.ts';
+import type { Logger } from '../logger.ts';
+import { getOrAdd } from '../maps.ts';
+import { entryOfLogin } from './entry.ts';
+import { IssuerKeys } from './keys.ts';
+import type { IssuerSettings } from './settings.ts';
+import { expiredToken, type Issuer, invalidToken, jwtBytesMax, type Signed, verifyJwt } from './verify.ts';
+
+/** A token or a certificate that a client has shown. A connection keeps this object, and with it the outcome of `verify`. */
+export interface Token {
+  /** The key of its entry in the access file, if it has one. */
+  readonly key: string;
+  /** If it is set, the entry must have this name. A JWT works under any name. */
+  readonly name?: string | undefined;
+  /** Holds the token itself, if it may be a JWT. */
+  readonly jwt?: string;
+}
+
+export interface LoginsOptions {
+  readonly list: Pick<AccessList, 'run' | 'stop' | 'find' | 'jwtLines'>;
+  readonly issuers?: readonly IssuerSettings[] | undefined;
+  readonly cacheBytesMax?: number;
+  readonly clock: Clock;
+  readonly logger: Logger;
+}
+
+interface Verified extends Signed {
+  readonly bytes: number;
+  /** Caches the entry until the lines of the access file change. */
+  made?: { readonly lines: readonly JwtLine[]; readonly entry: Entry };
+}
+
+/** This is room for about 18,000 tokens of 1 KiB. */
+const cacheBytesPreset = 64 * 1024 * 1024;
+const bytesBesideClaims = 1_500;
+const checkEveryMs = 1_000;
+
+export function tokenOf(secret: string | Buffer, name?: string): Token {
+  const key = hashOf(secret);
+  const text = typeof secret === 'string' ? secret : secret.toString('latin1', 0, jwtBytesMax + 1);
+  // In base64, every JSON object begins with this letter.
+  return text.startsWith('e') && text.includes('.') ? { key, name, jwt: text } : { key, name };
+}
+
+/** Finds the entry of a token: its own line of the access file, or else the lines that match it as a JWT. */
+export class Logins {
+  readonly #options: LoginsOptions;
+  #issuers: readonly Issuer[];
+  /** Holds verified JWTs by their hashes, the oldest first. */
+  readonly #cache = new Map<string, Verified>();
+  #cacheBytes = 0;
+  readonly #verifying = new Map<string, Promise<Verified | BitacoraError>>();
+  /** A connection or a stream keeps its login here when the cache drops it. */
+  readonly #outcomes = new WeakMap<Token, Verified | BitacoraError>();
+
+  /** Throws a `FatalError` if a file of keys cannot be used. */
+  constructor(options: LoginsOptions) {
+    this.#options = options;
+    this.#issuers = (options.issuers ?? []).map((each) => ({ ...each, keys: new IssuerKeys(each, options) }));
+  }
+
+  get issuers(): readonly IssuerSettings[] {
+    return this.#issuers;
+  }
+
+  async run(): Promise<void> {
+    await this.#options.list.run(() => this.#warnOfIdleLines());
+    for (const { keys } of this.#issuers) keys.run();
+    this.#warnOfIdleLines();
+  }
+
+  async stop(): Promise<void> {
+    for (const { keys } of this.#issuers) keys.stop();
+    await this.#options.list.stop();
+  }
+
+  /** Ends the logins of issuers that have left or changed. Throws a `FatalError`, and changes nothing, if a file of keys cannot be used. */
+  changeIssuers(settings: readonly IssuerSettings[]): void {
+    const trustOf = ({ name, url, audience, keysFile, allowHttp }: IssuerSettings): string =>
+      JSON.stringify([name, url, audience, keysFile, allowHttp]);
+    const before = new Map(this.#issuers.map((each) => [trustOf(each), each.keys]));
+    this.#issuers = settings.map((each) => ({
+      ...each,
+      keys: before.get(trustOf(each)) ?? new IssuerKeys(each, this.#options),
+    }));
+    for (const each of this.#issuers) if (!before.delete(trustOf(each))) each.keys.run();
+    for (const keys of before.values()) keys.stop();
+    this.#warnOfIdleLines();
+  }
+
+  /** Await this before `find`. Returns undefined unless the token is a JWT that has to be verified. `refusalOf` tells of a failure. */
+  verify(token: Token): Promise<void> | undefined {
+    const { key, jwt } = token;
+    if (jwt === undefined || this.#issuers.length === 0 || this.find(token) !== undefined) return undefined;
+    const verifying = getOrAdd(this.#verifying, key, () =>
+      verifyJwt(jwt, this.#issuers, this.#options.clock)
+        .then((signed) => this.#remember(key, { ...signed, bytes: 2 * jwt.length + bytesBesideClaims }), knownError)
+        .finally(() => this.#verifying.delete(key)),
+    );
+    return verifying.then((outcome) => void this.#outcomes.set(token, outcome));
+  }
+
+  /** Looks up the current rights, so call it for each request, even on a connection that stays open. */
+  find(token: Token): Entry | undefined {
+    const { list } = this.#options;
+    const listed = list.find(token.key, token.name);
+    if (listed !== undefined || token.jwt === undefined) return listed;
+    let verified = this.#outcomes.get(token);
+    if (!this.#isValid(verified)) {
+      verified = this.#cache.get(token.key);
+      if (!this.#isValid(verified)) return undefined;
+      this.#outcomes.set(token, verified);
+    }
+    const lines = list.jwtLines;
+    if (verified.made?.lines !== lines)
+      verified.made = { lines, entry: entryOfLogin(token.key, verified.login, lines) };
+    return verified.made.entry;
+  }
+
+  /** Says why `find` has no entry for the token. */
+  refusalOf(token: Token): BitacoraError {
+    const outcome = this.#outcomes.get(token);
+    if (outcome === undefined) return new BitacoraError('login_required', 'The token is not valid.');
+    if (outcome instanceof BitacoraError) return outcome;
+    const hasExpired = this.#options.clock.nowMs() >= outcome.login.expiresAtMs;
+    return hasExpired ? expiredToken() : invalidToken('This node no longer trusts its issuer or its key.');
+  }
+
+  /** Calls `onEnd` when the JWT expires or loses its issuer or key, but never at once. The returned function cancels that. */
+  whenEnded(token: Token, onEnd: (error: BitacoraError) => void): () => void {
+    const { clock } = this.#options;
+    let cancel: () => void;
+    // A single timer would miss a step of the system's clock.
+    const checkLater = (entry: Entry | undefined): void => {
+      const leftMs = entry === undefined ? 0 : (entry.login?.expiresAtMs ?? Number.POSITIVE_INFINITY) - clock.nowMs();
+      cancel = clock.after(Math.max(1, Math.min(checkEveryMs, leftMs)), () => {
+        const latest = this.find(token);
+        if (latest === undefined) onEnd(this.refusalOf(token));
+        else checkLater(latest);
+      });
+    };
+    checkLater(this.find(token));
+    return () => cancel();
+  }
+
+  #isValid(outcome: Verified | BitacoraError | undefined): outcome is Verified {
+    if (outcome === undefined || outcome instanceof BitacoraError) return false;
+    const { login, keys, signer } = outcome;
+    const isTrusted = keys.all.has(signer) && this.#issuers.some((issuer) => issuer.keys === keys);
+    return isTrusted && this.#options.clock.nowMs() < login.expiresAtMs;
+  }
+
+  #remember(key: string, verified: Verified): Verified {
+    const { cacheBytesMax = cacheBytesPreset } = this.#options;
+    this.#cacheBytes += verified.bytes - (this.#cache.get(key)?.bytes ?? 0);
+    this.#cache.set(key, verified);
+    for (const [oldKey, old] of this.#cache) {
+      if (this.#cacheBytes <= cacheBytesMax && this.#isValid(old)) break;
+      this.#cacheBytes -= old.bytes;
+      this.#cache.delete(oldKey);
+    }
+    return verified;
+  }
+
+  /** The two files change one after the other, so a line without its issuer cannot be refused. */
+  #warnOfIdleLines(): void {
+    const { list, logger } = this.#options;
+    for (const issuer of new Set(list.jwtLines.map(({ condition }) => condition.issuer))) {
+      if (this.#issuers.some(({ name }) => name === issuer)) continue;
+      logger.warn(
+        `ACCESS_FILE has lines for issuer "${issuer}", which grant nothing: add it to "issuers" in CONFIG_FILE`,
+      );
+    }
+  }
+}

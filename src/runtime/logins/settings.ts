@@ -1,0 +1,80 @@
+import { resolve } from 'node:path';
+import { isLoopback } from '../host-port.ts';
+import { nameSuggestion, valueIn } from '../options/file-options.ts';
+import { boolean } from '../options/option-types.ts';
+import type { YamlValue } from '../options/yaml-file.ts';
+
+/** An entry of `issuers` in CONFIG_FILE. It is plain data, so that it can be sent to the broker's thread. */
+export interface IssuerSettings {
+  readonly name: string;
+  readonly url: string;
+  readonly audience: string;
+  readonly keysFile?: string | undefined;
+  readonly consoleClient?: string | undefined;
+  readonly allowHttp?: boolean | undefined;
+}
+
+const namePattern = '^[\\w.-]{1,64}$';
+const text = (description: string): object => ({ description, type: ['string', 'number'] });
+const properties = {
+  url: text('The claim "iss" of the tokens, letter for letter. The node finds the keys there by OIDC discovery.'),
+  audience: text('The claim "aud" of a token must have this value.'),
+  keysFile: text('A file with the public keys, as JWKS or PEM. The node then never connects to the issuer.'),
+  consoleClient: text('The id of the public client with which the console logs in.'),
+  allowHttp: { description: 'Allows http: for an issuer on another machine.', enum: [true, false, 'on', 'off'] },
+};
+
+export const issuersSchema: object = {
+  description: 'The identity providers whose JWTs log in, by their names. See docs/ACCESS.md.',
+  type: 'object',
+  propertyNames: { pattern: namePattern },
+  additionalProperties: { type: 'object', required: ['url', 'audience'], additionalProperties: false, properties },
+};
+
+/** Throws a `FatalError` that names the line. A relative path starts at `folder`. */
+export function readIssuers(listed: YamlValue | undefined, folder: string): IssuerSettings[] {
+  const issuers: IssuerSettings[] = [];
+  for (const entry of listed === undefined || listed.kind === 'nothing' ? [] : listed.entries()) {
+    const issuer = issuerIn(entry, folder);
+    const twin = issuers.find(({ url }) => url === issuer.url);
+    if (twin !== undefined) throw entry.fault(`issuer "${issuer.name}" has the url of "${twin.name}": remove one`);
+    issuers.push(issuer);
+  }
+  return issuers;
+}
+
+function issuerIn(entry: YamlValue, folder: string): IssuerSettings {
+  const { name } = entry;
+  if (!new RegExp(namePattern).test(name)) {
+    throw entry.fault(`an issuer cannot be named ${JSON.stringify(name)}: use 1 to 64 of A-Z a-z 0-9 . _ -`);
+  }
+  const known = Object.keys(properties);
+  const own = new Map(entry.entries().map((each) => [each.name, each]));
+  for (const [setting, value] of own) {
+    const hint = nameSuggestion(setting, known) || `; expected ${known.join(', ')}`;
+    if (!known.includes(setting)) {
+      throw value.fault(`issuer "${name}" has the unknown setting ${JSON.stringify(setting)}${hint}`);
+    }
+    if (value.text() === '') throw value.fault(`${setting} is empty: fill it, or remove it`);
+  }
+  const [url, audience, keysFile, consoleClient] = known.map((setting) => own.get(setting)?.text());
+  if (url === undefined) throw entry.fault(`issuer "${name}" needs "url": the claim "iss" of its tokens`);
+  if (audience === undefined) {
+    throw entry.fault(`issuer "${name}" needs "audience", or tokens for other applications would log in here`);
+  }
+  const allowHttp = own.has('allowHttp') && valueIn(own.get('allowHttp')!, boolean);
+  const isContacted = keysFile === undefined || consoleClient !== undefined;
+  if (isContacted && (!maySupplyKeys(url, { url, allowHttp }) || /[?#@]/.test(url))) {
+    const expected = 'an https: address without user, query or fragment';
+    throw own.get('url')!.fault(`url must be ${expected}; http: needs localhost or "allowHttp: true"`);
+  }
+  return { name, url, audience, keysFile: keysFile && resolve(folder, keysFile), consoleClient, allowHttp };
+}
+
+/** Without TLS, whoever is on the network could supply keys of their own. */
+export function maySupplyKeys(address: string, { url, allowHttp }: Pick<IssuerSettings, 'url' | 'allowHttp'>): boolean {
+  if (!URL.canParse(address)) return false;
+  const { protocol, hostname } = new URL(address);
+  const isLocal = /^http:/i.test(url) && isLoopback(hostname.replace(/^\[|\]$/g, ''));
+  return protocol === 'https:' || (protocol === 'http:' && (allowHttp === true || isLocal));
+}

@@ -1,0 +1,95 @@
+import type { Login } from '../access.ts';
+import type { Claims } from '../claims.ts';
+import type { Clock } from '../clock.ts';
+import { BitacoraError } from '../errors.ts';
+import { withCommas } from '../with-commas.ts';
+import type { IssuerKeys } from './keys.ts';
+import type { IssuerSettings } from './settings.ts';
+
+/** Every port has room for a JWT of this size. */
+export const jwtBytesMax = 16 * 1024;
+/** The issuer's clock may be ahead by this much. */
+const skewMs = 60_000;
+/** With a symmetric algorithm, everybody who knows a public key could sign. */
+const algorithms = [
+  ...['RS', 'PS', 'ES'].flatMap((kind) => [256, 384, 512].map((bits) => kind + bits)),
+  'EdDSA',
+  'Ed25519',
+];
+
+export interface Issuer extends IssuerSettings {
+  readonly keys: IssuerKeys;
+}
+
+export interface Signed {
+  readonly login: Login;
+  readonly keys: IssuerKeys;
+  /** The name in `keys.all` of the key that has signed the token. */
+  readonly signer: string;
+}
+
+/** Rejects with `login_required` or `issuer_unavailable`. No error quotes the token. */
+export async function verifyJwt(jwt: string, issuers: readonly Issuer[], clock: Clock): Promise<Signed> {
+  if (jwt.length > jwtBytesMax) throw invalidToken(`A JWT may have up to ${withCommas(jwtBytesMax)} bytes.`);
+  const jose = await import('jose');
+  let header: { readonly alg?: string; readonly kid?: string };
+  let claims: Claims;
+  try {
+    [header, claims] = [jose.decodeProtectedHeader(jwt), jose.decodeJwt(jwt)];
+  } catch {
+    throw invalidToken('It is not a signed JWT.');
+  }
+  // With "b64", the signature would cover other claims than those that were decoded here.
+  if (!algorithms.includes(header.alg!) || 'crit' in header) {
+    throw invalidToken(`A JWT must have no "crit", and be signed with one of ${algorithms.join(', ')}.`);
+  }
+  const issuer = issuers.find(({ url }) => url === claims.iss);
+  if (issuer === undefined) throw invalidToken('Its claim "iss" is not the url of an issuer of this node.');
+  // These checks come first, so that old tokens and those of other applications cause no fetch.
+  const login = loginOf(claims, issuer, clock.nowMs());
+  const { keys } = issuer;
+  const tried = new Set<string>();
+  const findSigner = async (): Promise<string | undefined> => {
+    for (const [name, key] of keys.all) {
+      if (tried.has(name) || (key.kid !== undefined && header.kid !== undefined && key.kid !== header.kid)) continue;
+      tried.add(name);
+      if (await jose.compactVerify(jwt, key as object, { algorithms }).catch(() => false)) return name;
+    }
+    return undefined;
+  };
+  // A fetch that is under way may have begun before the issuer had the key.
+  const signer =
+    (await findSigner()) ?? (await keys.fetched?.then(findSigner)) ?? (await keys.lookForNew().then(findSigner));
+  if (signer !== undefined) return { login, keys, signer };
+  if (tried.size > 0 || !keys.hasFailed) throw invalidToken('No key of its issuer has signed it.');
+  const detail = `The node cannot read the keys of issuer "${issuer.name}", and its log says why. Try again.`;
+  throw new BitacoraError('issuer_unavailable', detail);
+}
+
+function loginOf(claims: Claims, { name, audience }: IssuerSettings, nowMs: number): Login {
+  const { aud, exp, nbf = 0, iat = 0, sub } = claims;
+  if (![aud].flat().includes(audience)) {
+    throw invalidToken(`Its claim "aud" lacks the audience that this node has for issuer "${name}".`);
+  }
+  if (![exp, nbf, iat].every(Number.isFinite)) {
+    throw invalidToken('It needs the claim "exp". That claim, "nbf" and "iat" must be numbers.');
+  }
+  // The subject becomes a part of log lines, errors and the headers of records.
+  if (typeof sub !== 'string' || !/^[^\p{Cc}\p{Cs}]{1,255}$/u.test(sub)) {
+    throw invalidToken('Its claim "sub" must be a text of 1 to 255 printable characters.');
+  }
+  const expiresAtMs = (exp as number) * 1_000;
+  if (nowMs >= expiresAtMs) throw expiredToken();
+  if (Math.max(nbf as number, iat as number) * 1_000 > nowMs + skewMs) {
+    throw invalidToken('Its time has not come yet. Check the clocks of the node and the issuer.');
+  }
+  return { issuer: name, claims, expiresAtMs };
+}
+
+export function invalidToken(reason: string): BitacoraError {
+  return new BitacoraError('login_required', `The token is not valid. ${reason}`);
+}
+
+export function expiredToken(): BitacoraError {
+  return new BitacoraError('login_required', 'The token has expired. Log in with a new one.');
+}

@@ -1,0 +1,102 @@
+import { Agent } from 'node:http';
+import { expect } from 'chai';
+import { AccessFile, basic, linesOf, tokenOf } from '../../../support/access-file.ts';
+import { ask } from '../../../support/http-client.ts';
+import { startReadyNode, type TestNode } from '../../../support/http-node.ts';
+import { bearer, signingKey, TestIssuer } from '../../../support/issuer.ts';
+
+describe('a JWT over HTTP', () => {
+  let issuer: TestIssuer;
+  let file: AccessFile;
+  let other: TestNode;
+  let node: TestNode;
+  const as = (claims: object) => ({ headers: bearer(issuer.token(claims)) });
+
+  before(async () => {
+    issuer = await TestIssuer.start();
+    file = new AccessFile({});
+    const lines = ['users jwt:acme/company read:test/{sub}: write:test/{sub}:', 'ops jwt:acme/roles=ops status'];
+    file.write(`${linesOf({ monitor: [] })}${lines.join('\n')}\nroot jwt:acme/roles=root admin`);
+    other = await startReadyNode({ name: 'salaries' });
+    const issuers = [{ ...issuer.settings(), consoleClient: 'console' }];
+    node = await startReadyNode({ accessFile: file.path, issuers, otherTables: [other.table] });
+    issuer.nowMs = () => node.clock.nowMs();
+  });
+  after(async () => {
+    await Promise.all([node.stop(), other.stop(), issuer.stop()]);
+    file.remove();
+  });
+
+  it('reads and writes the keys of its user, as Bearer or as the password of any name', async () => {
+    const token = issuer.token({ company: 7 });
+    expect((await ask(node, 'PUT', '/rpc?key=ana:1', { headers: bearer(token), body: 'v' })).status).to.equal(200);
+    expect((await ask(node, 'GET', '/rpc?key=ana:1', { headers: basic('whoever', token) })).text).to.include('"v"');
+    const refused = await ask(node, 'GET', '/rpc?key=ana:1', as({ company: 7, sub: 'bob' }));
+    expect(refused.status).to.equal(403);
+    expect(refused.text).to.include('acme/bob');
+  });
+
+  it('is told why it has no rights', async () => {
+    const { status, text } = await ask(node, 'GET', '/rpc?key=ana:1', as({}));
+    expect(status).to.equal(403);
+    expect(text).to.include('No line of ACCESS_FILE matches');
+  });
+
+  it('stops working at its expiry, also on a connection whose reads skip node:http', async () => {
+    const agent = new Agent({ keepAlive: true, maxSockets: 1 });
+    const parts = { ...as({ company: 7 }), agent };
+    await ask(node, 'PUT', '/rpc?key=ana:2', { ...parts, body: 'v' });
+    for (let i = 0; i < 3; i += 1) expect((await ask(node, 'GET', '/rpc?key=ana:2', parts)).status).to.equal(200);
+    node.clock.wallMs += 3_600_000;
+    const { status, text } = await ask(node, 'GET', '/rpc?key=ana:2', parts);
+    agent.destroy();
+    expect(status).to.equal(401);
+    expect(text).to.include('has expired');
+  });
+
+  it('sees the status pages only with the right status or admin, unlike a token of the file', async () => {
+    for (const path of ['/metrics', '/cluster']) {
+      const clients = [as({}), as({ company: 7 }), as({ roles: ['ops'] }), as({ roles: ['root'] })];
+      const answers = [...clients, { headers: bearer(tokenOf('monitor')) }].map((parts) =>
+        ask(node, 'GET', path, parts),
+      );
+      expect((await Promise.all(answers)).map(({ status }) => status)).to.deep.equal([403, 403, 200, 200, 200]);
+    }
+  });
+
+  it('is told only of its own tables, and nothing of the node, without the right status', async () => {
+    const tablesOf = async (claims: object) => JSON.parse((await ask(node, 'GET', '/tables', as(claims))).text).tables;
+    expect((await ask(node, 'GET', '/tables', as({}))).json()).to.deep.equal({ status: false, tables: [] });
+    const [own, ...more] = await tablesOf({ company: 7, sub: 'new' });
+    expect(more).to.deep.equal([]);
+    expect(own).to.have.keys('table', 'format', 'state', 'ready', 'keys', 'timeFields', 'rights');
+    expect(own).to.include({ table: 'test', keys: 0 });
+    expect((await tablesOf({ roles: 'ops' }))[1]).to.include.keys('memoryBytes', 'lagMs');
+    expect((await ask(node, 'GET', '/rpc?key=k&table=none', as({ company: 7 }))).text).to.include('serves: test.');
+  });
+
+  it('finds its issuer by the challenge of a 401', async () => {
+    const headers = { Host: 'db.test', 'X-Forwarded-Proto': 'https', 'Sec-Fetch-Mode': 'cors' };
+    const path = '/.well-known/oauth-protected-resource';
+    const challengeAt = async (asked: string) =>
+      (await ask(node, 'GET', asked, { headers })).headers['www-authenticate'];
+    expect(await challengeAt('/tables')).to.equal(`Bearer resource_metadata="https://db.test${path}"`);
+    expect(await challengeAt('/mcp')).to.equal(`Bearer resource_metadata="https://db.test${path}/mcp"`);
+    expect(JSON.parse((await ask(node, 'GET', `${path}/mcp`, { headers })).text)).to.deep.equal({
+      resource: 'https://db.test/mcp',
+      authorization_servers: [issuer.url],
+      bearer_methods_supported: ['header'],
+      bitacora_console_clients: [{ name: 'acme', issuer: issuer.url, client_id: 'console' }],
+    });
+  });
+
+  it('gets 503 if its key is unknown and the issuer is down, and is never logged', async () => {
+    issuer.isDown = true;
+    const token = issuer.token({ company: 7 }, signingKey('new'));
+    const { status, text } = await ask(node, 'GET', '/rpc?key=ana:1', { headers: bearer(token) });
+    issuer.isDown = false;
+    expect(status).to.equal(503);
+    expect(text).to.include('issuer_unavailable');
+    expect(node.complaints.join()).to.include('cannot read the keys of issuer "acme"').and.not.include('eyJ');
+  });
+});
