@@ -13,6 +13,7 @@ import { groupCommands } from './group-commands.ts';
 import { historyCommand } from './history-command.ts';
 import { importCommand } from './import-command.ts';
 import { loadCommand } from './load-command.ts';
+import { mcpCommand } from './mcp-command.ts';
 import { produceCommand } from './produce-command.ts';
 import { queryCommand } from './query-command.ts';
 import { rehomeCommand } from './rehome-command.ts';
@@ -29,6 +30,7 @@ import { transactionCommands } from './transaction-commands.ts';
 const tools: readonly Command[] = [
   startCommand,
   exploreCommand,
+  mcpCommand,
   brokerCommand,
   statusCommand,
   doctorCommand,

@@ -3,9 +3,9 @@ import { existsSync, statSync } from 'node:fs';
 import { kafkaOptions } from '../kafka/settings/kafka-options.ts';
 import { withRenewal } from '../kafka/settings/renewal.ts';
 import { systemClock } from '../runtime/clock.ts';
-import { createLogger, type Logger } from '../runtime/logger.ts';
+import { createLogger, jsonLogger, type Logger } from '../runtime/logger.ts';
 import { integer, type OptionType } from '../runtime/options/option-types.ts';
-import { readOptions, UsageError, type ValuesOf } from '../runtime/options/read-options.ts';
+import { type Options, readOptions, UsageError, type ValuesOf } from '../runtime/options/read-options.ts';
 import { withCommas } from '../runtime/with-commas.ts';
 import { nodeConfig } from '../server/config.ts';
 import { schemaPathOption } from '../server/format-options.ts';
@@ -81,7 +81,7 @@ export const exploreCommand = command({
     'bitacora explore kafka-1:9092 --schema-path ./schemas',
   ],
   async run({ flags, positionals: [kafka], sources }, context) {
-    const { values, variables: environment } = readWith(kafka, sources, context);
+    const { values, variables: environment } = readWith(nodeOptions, kafka, sources, context);
     const { isTTY: terminal } = process.stdout;
     const setUp = readerSetUp(values, { ...context, environment }, createLogger(values.logLevel, { terminal }));
     const { connection } = setUp;
@@ -104,6 +104,11 @@ export const exploreCommand = command({
   },
 });
 
+/** Returns a logger for a command whose standard output has only results. */
+export function noteLogger(level: Parameters<typeof jsonLogger>[0], note: CliContext['note']): Logger {
+  return jsonLogger(level, (json) => note(`bitacora: ${JSON.parse(json).msg}`));
+}
+
 /** Returns the settings and connections for reading topics. `explain` throws an error again, with advice if the login has caused it. */
 export function readerSetUp(values: ValuesOf<typeof readerOptions>, { environment, note }: CliContext, logger: Logger) {
   const { brokerPort } = readOptions({ brokerPort: options.brokerPort }, [], environment).values;
@@ -121,13 +126,18 @@ export function readerSetUp(values: ValuesOf<typeof readerOptions>, { environmen
 }
 
 /** Reads the options again, with the argument as the flag that it stands for. The environment has the other flags by now. */
-function readWith(kafka: string | undefined, sources: ReadonlyMap<string, string> | undefined, context: CliContext) {
-  if (kafka === undefined) return readOptions(nodeOptions, [], context.environment);
+export function readWith<O extends Options>(
+  known: O,
+  kafka: string | undefined,
+  sources: ReadonlyMap<string, string> | undefined,
+  context: CliContext,
+) {
+  if (kafka === undefined) return readOptions(known, [], context.environment);
   // `statSync` alone throws for a list of brokers that is too long for the name of a file.
   const isFile = /\.(properties|conf|config)$/.test(kafka) || (existsSync(kafka) && statSync(kafka).isFile());
   const [name, flag] = isFile ? ['kafkaConfigFile', '--kafka-config-file'] : ['brokerList', '--broker-list'];
   if (sources?.get(name)?.startsWith('--')) throw new UsageError(`"${kafka}" and ${flag} say the same: remove one`);
-  const read = readOptions(nodeOptions, [`${flag}=${kafka}`], context.environment);
+  const read = readOptions(known, [`${flag}=${kafka}`], context.environment);
   if (isFile) for (const warning of read.warnings) context.note(`bitacora: warning: ${warning}`);
   return read;
 }

@@ -6,10 +6,13 @@ import type { KeyCopy } from '../store/store.ts';
 export class Deadline {
   readonly clock: Clock;
   readonly timeoutMs: number;
+  /** It aborts when the client has left, which ends a running query. */
+  readonly signal: AbortSignal | undefined;
   readonly #endMs: number;
 
-  constructor(clock: Clock, timeoutMs: number) {
+  constructor(clock: Clock, timeoutMs: number, signal?: AbortSignal) {
     this.clock = clock;
+    this.signal = signal;
     this.timeoutMs = timeoutMs;
     this.#endMs = workMs(clock) + timeoutMs;
   }
@@ -30,20 +33,20 @@ export function waitMsOf(deadline: Deadline | undefined, readTimeoutMs: number):
  * - `session`: at least as new as the positions that the client has seen.
  * - `linearizable`: with everything that was in the topic when the request came.
  *
- * Whatever a read waits for ends at `deadline`.
+ * Whatever a read waits for ends at `deadline`. `timed` gives `signal` to the deadline that it makes.
  */
 export type Consistency = (
   | { readonly level: 'local' }
   | { readonly level: 'session'; readonly positions: ReadonlyMap<number, number> }
   | { readonly level: 'linearizable' }
-) & { readonly deadline?: Deadline | undefined };
+) & { readonly deadline?: Deadline | undefined; readonly signal?: AbortSignal };
 
 export type Timed = Consistency & { readonly deadline: Deadline };
 
 /** Starts the time of a request that may wait more than once, unless it has a deadline already. */
 export function timed(asked: Consistency, limit: { readonly clock: Clock; readonly readTimeoutMs: number }): Timed {
   if (asked.deadline !== undefined) return asked as Timed;
-  const deadline = new Deadline(limit.clock, limit.readTimeoutMs);
+  const deadline = new Deadline(limit.clock, limit.readTimeoutMs, asked.signal);
   const { level } = asked;
   return level === 'session' ? { level, positions: asked.positions, deadline } : { level, deadline };
 }

@@ -1,7 +1,9 @@
 import { eachTopic, oneOf, text } from '../../runtime/options/option-types.ts';
-import type { ValuesOf } from '../../runtime/options/read-options.ts';
+import { suggestion, UsageError, type ValuesOf } from '../../runtime/options/read-options.ts';
+import type { Wishes } from '../../server/explore/local-sql.ts';
 import { keyFormatType, valueFormatType } from '../../server/format-options.ts';
 import { options } from '../../server/options.ts';
+import { typesFor } from '../../server/type-settings.ts';
 import { readerOptions } from '../explore-command.ts';
 import { nodeFlags } from '../node-request.ts';
 import { anyText } from '../value-types.ts';
@@ -42,3 +44,27 @@ export const sqlFlags = {
 } as const;
 
 export type SqlFlags = ValuesOf<typeof sqlFlags>;
+type WishFlags = ValuesOf<typeof wishFlags>;
+
+export function wishesFor({ rows, keyFormat, valueFormat, types = [], since }: WishFlags, topic: string): Wishes {
+  const chosen = <T>(values: ReadonlyMap<string, T> | undefined): T | undefined =>
+    values?.get(topic) ?? values?.get('');
+  const [ms, own] = [chosen(since), typesFor(types, topic)];
+  const wishes = {
+    ...{ rows: chosen(rows), keyFormat: chosen(keyFormat), valueFormat: chosen(valueFormat) },
+    types: Object.keys(own).length > 0 ? own : undefined,
+    since: ms && { text: `${ms}ms`, ms, isOnlyForRecords: !since!.has(topic) },
+  };
+  return Object.fromEntries(Object.entries(wishes).filter(([, value]) => value !== undefined));
+}
+
+/** Throws if a flag names a topic that is not among the `listed` ones. */
+export function checkNamedTopics(flags: WishFlags, listed: readonly string[]): void {
+  const { rows, keyFormat, valueFormat, types = [], since } = flags;
+  const names = [rows, keyFormat, valueFormat, since].flatMap((values) => [...(values?.keys() ?? [])]);
+  const stray = [...names, ...types.map(({ table = '' }) => table)].find(
+    (name) => name !== '' && !listed.includes(name),
+  );
+  if (stray !== undefined)
+    throw new UsageError(`a flag names the topic "${stray}", which Kafka does not list${suggestion(stray, listed)}`);
+}

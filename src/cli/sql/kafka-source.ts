@@ -1,12 +1,9 @@
-import { jsonLogger } from '../../runtime/logger.ts';
-import { suggestion, UsageError } from '../../runtime/options/read-options.ts';
 import { withCommas } from '../../runtime/with-commas.ts';
-import { type Opening, startLocalSql, type Wishes } from '../../server/explore/local-sql.ts';
-import { typesFor } from '../../server/type-settings.ts';
+import { type Opening, startLocalSql } from '../../server/explore/local-sql.ts';
 import type { CliContext } from '../command.ts';
-import { readerSetUp } from '../explore-command.ts';
+import { noteLogger, readerSetUp } from '../explore-command.ts';
 import { progressTo } from '../output.ts';
-import type { SqlFlags } from './flags.ts';
+import { checkNamedTopics, type SqlFlags, wishesFor } from './flags.ts';
 import { type Source, StatementError } from './source.ts';
 
 const lookEveryMs = 250;
@@ -16,18 +13,15 @@ const quietMs = 2_000;
 /** Reads the topics that statements name, as `bitacora explore` does, and tells on stderr how it reads them. */
 export async function kafkaSource(flags: SqlFlags, context: CliContext): Promise<Source> {
   const { note } = context;
-  // Standard output has only results.
-  const logger = jsonLogger(flags.logLevel, (json) => note(`bitacora: ${JSON.parse(json).msg}`));
   // A node's options of these names have other types.
   const { rows: _rows, keyFormat: _key, valueFormat: _value, types: _types, since: _since, ...values } = flags;
-  const setUp = readerSetUp(values, context, logger);
+  const setUp = readerSetUp(values, context, noteLogger(flags.logLevel, note));
   const local = await startLocalSql({ ...setUp, wishesFor: (topic) => wishesFor(flags, topic) }).catch(setUp.explain);
-  const stray = namedTopics(flags).find((topic) => !local.topicNames.includes(topic));
-  if (stray !== undefined) {
+  try {
+    checkNamedTopics(flags, local.topicNames);
+  } catch (error) {
     await local.stop();
-    throw new UsageError(
-      `a flag names the topic "${stray}", which Kafka does not list${suggestion(stray, local.topicNames)}`,
-    );
+    throw error;
   }
 
   const told = new Set<Opening>();
@@ -79,21 +73,4 @@ export async function kafkaSource(flags: SqlFlags, context: CliContext): Promise
     hasTold: (notice) => [...told].some(({ notes }) => notes.some((line) => notice.includes(line))),
     stop: local.stop,
   };
-}
-
-function wishesFor({ rows, keyFormat, valueFormat, types = [], since }: SqlFlags, topic: string): Wishes {
-  const chosen = <T>(values: ReadonlyMap<string, T> | undefined): T | undefined =>
-    values?.get(topic) ?? values?.get('');
-  const [ms, own] = [chosen(since), typesFor(types, topic)];
-  const wishes = {
-    ...{ rows: chosen(rows), keyFormat: chosen(keyFormat), valueFormat: chosen(valueFormat) },
-    types: Object.keys(own).length > 0 ? own : undefined,
-    since: ms && { text: `${ms}ms`, ms, isOnlyForRecords: !since!.has(topic) },
-  };
-  return Object.fromEntries(Object.entries(wishes).filter(([, value]) => value !== undefined));
-}
-
-function namedTopics({ rows, keyFormat, valueFormat, types = [], since }: SqlFlags): string[] {
-  const names = [rows, keyFormat, valueFormat, since].flatMap((values) => [...(values?.keys() ?? [])]);
-  return [...names, ...types.map(({ table = '' }) => table)].filter((name) => name !== '');
 }

@@ -1,6 +1,6 @@
 import type { TableFormat } from '../../formats/format.ts';
 import { shownType } from '../../formats/kept/row-note.ts';
-import type { KeyVersion } from '../../table/api/table-api.ts';
+import type { KeyVersion, TableApi } from '../../table/api/table-api.ts';
 import { namedTopic } from '../other-topic.ts';
 import { topicMember } from './json.ts';
 import { LongResponse } from './long-response.ts';
@@ -19,7 +19,14 @@ const compactedNote =
 
 /** `GET /rpc/history`. */
 export async function showHistory(call: Call<HistoryValues>): Promise<void> {
-  const { table, values } = call;
+  const { versions, jsonOf, closing } = await historyOf(call.table, call.values);
+  const json = new LongResponse(call, '', '{"versions":[');
+  await json.add(versions, jsonOf);
+  json.send(closing);
+}
+
+/** Reads a page of versions. `closing` is the JSON that follows the last of them. */
+export async function historyOf(table: TableApi, values: HistoryValues) {
   const { format } = table;
   const { key, versions, ...rest } = await table.reads.history({
     text: values.key,
@@ -32,10 +39,12 @@ export async function showHistory(call: Call<HistoryValues>): Promise<void> {
       value && format.value.prepare?.(value.toString('latin1'), contentType),
     ]),
   );
-  const json = new LongResponse(call, '', '{"versions":[');
-  await json.add(versions, (version) => versionJson(format, version, key, values.bytes));
   const members = membersOf({ ...rest, note: rest.mayBeCompacted ? compactedNote : undefined });
-  json.send(`]${members}${topicMember(namedTopic(table))}}\n`);
+  return {
+    versions,
+    jsonOf: (version: KeyVersion): string => versionJson(format, version, key, values.bytes),
+    closing: `]${members}${topicMember(namedTopic(table))}}\n`,
+  };
 }
 
 function versionJson(format: TableFormat, version: KeyVersion, counting: Buffer, withBytes: boolean): string {

@@ -31,6 +31,7 @@ import {
   valueLimit,
 } from './body.ts';
 import { credentialsOf } from './credentials.ts';
+import { mcpBodyLimit } from './mcp.ts';
 import { openApi } from './openapi.ts';
 import type { ApiContext, Call, NodeIdentity, Operation, OwnFacts } from './operation.ts';
 import { groupsLimit } from './own.ts';
@@ -129,6 +130,7 @@ export class HttpServer implements Service {
       identity,
       facts,
       clock,
+      logger,
       metrics,
       responses: new ResponseWriter({ clock, keepAliveTimeoutMs }),
       watchers: new Watchers(metrics),
@@ -149,6 +151,7 @@ export class HttpServer implements Service {
       query: queryBodyLimit,
       queries: queryBodyLimit,
       sql: sqlBodyLimit,
+      mcp: mcpBodyLimit,
     };
     this.#requests = new RequestMetrics(metrics);
     this.#plainReads = new PlainReads({

@@ -39,6 +39,7 @@ export function openApi(version: string, valueBytesMax: number): Json {
       description: 'The statement. A body of text is the statement alone.',
       content: jsonContent('SqlStatement'),
     },
+    mcp: { required: true, description: 'One message of JSON-RPC.', content: anyObject },
     question: { required: true, description: 'Keys or a range of keys.', content: anyObject },
   };
   const describe = (operationId: string, operation: Operation): Json => {

@@ -3,6 +3,7 @@ import type { Cluster } from '../../cluster/cluster.ts';
 import type { NodeFacts } from '../../cluster/node-facts.ts';
 import type { Clock } from '../../runtime/clock.ts';
 import type { ErrorCode } from '../../runtime/errors.ts';
+import type { Logger } from '../../runtime/logger.ts';
 import type { IssuerSettings } from '../../runtime/logins/settings.ts';
 import type { Metrics } from '../../runtime/metrics.ts';
 import type { SqlService } from '../../sql/service.ts';
@@ -37,6 +38,7 @@ export interface ApiContext {
   readonly identity: NodeIdentity;
   readonly facts: OwnFacts;
   readonly clock: Clock;
+  readonly logger: Logger;
   readonly metrics: Metrics;
   readonly responses: ResponseWriter;
   readonly watchers: Watchers;
@@ -99,7 +101,7 @@ export interface Operation {
   /** The operation's handler finds the tables itself, and checks `needs`. */
   readonly findsTables?: boolean;
   readonly query: Query;
-  readonly body?: 'value' | 'patch' | 'batch' | 'groups' | 'question' | 'query' | 'queries' | 'sql';
+  readonly body?: 'value' | 'patch' | 'batch' | 'groups' | 'question' | 'query' | 'queries' | 'sql' | 'mcp';
   /** What a success looks like: named in openapi.ts, or a page. */
   readonly returns: ResultName | PageResult;
   readonly errors: readonly ErrorCode[];

@@ -2,6 +2,7 @@ import { runBatch } from './batch.ts';
 import { consolePath } from './console-files.ts';
 import { showHistory } from './history.ts';
 import { streamResults } from './live.ts';
+import { serveMcp } from './mcp.ts';
 import type { Call, Operation } from './operation.ts';
 import { holdKeys, writeAsOwner } from './own.ts';
 import { pages } from './pages.ts';
@@ -337,6 +338,23 @@ export const routes: Readonly<Record<string, Route>> = {
         'write_outcome_unknown',
       ],
       handle: rehomeKeys,
+    }),
+  },
+  '/mcp': {
+    POST: operation({
+      id: 'mcp',
+      summary: 'Answers a message of the Model Context Protocol, whose tools read tables.',
+      // Each tool needs the right to its own table.
+      needs: 'login',
+      findsTables: true,
+      query: new Query({}),
+      body: 'mcp',
+      returns: {
+        mediaType: 'application/json',
+        statuses: { 200: 'The response, or one server-sent event with it.', 202: 'The message needs no response.' },
+      },
+      errors: ['request_malformed', 'body_too_large'],
+      handle: serveMcp,
     }),
   },
   '/queries/slow': {

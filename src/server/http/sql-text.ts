@@ -87,12 +87,12 @@ export function positionsOf({ tables }: SqlResult): Record<string, string> {
   );
 }
 
-function columnJson({ name, typeName }: NamedColumn): object {
+export function columnJson({ name, typeName }: NamedColumn): object {
   return { name, type: typeName };
 }
 
 /** These loops take a third of the time of `map` and `join`. */
-function jsonLines(rows: readonly Cell[][], writers: readonly ((cell: string) => string)[]): string {
+export function jsonLines(rows: readonly Cell[][], writers: readonly ((cell: string) => string)[]): string {
   let text = '';
   for (const row of rows) {
     text += text === '' ? '\n[' : ',\n[';
@@ -105,7 +105,7 @@ function jsonLines(rows: readonly Cell[][], writers: readonly ((cell: string) =>
   return text;
 }
 
-function jsonWriterOf({ typeOid }: NamedColumn): (cell: string) => string {
+export function jsonWriterOf({ typeOid }: NamedColumn): (cell: string) => string {
   const kind = kinds[typeOid];
   if (kind === 'boolean') return (cell) => String(cell === 't');
   // JSON has line ends only between its tokens.

@@ -157,6 +157,7 @@ class Run<Result> implements Search {
     if (offer.index === undefined) this.#sieve = Sieve.of(this.query.filter);
     let stopListening: (() => void) | undefined;
     const pause = async (): Promise<void> => {
+      if (deadline.signal?.aborted) throw new BitacoraError('request_timeout', 'The client has left.');
       if (deadline.leftMs < 0) throw this.tooSlow(deadline);
       await (this.#lacking === undefined ? nextQueryTurn() : awaitSchema(this.parts.format, this.#lacking));
       this.#lacking = undefined;

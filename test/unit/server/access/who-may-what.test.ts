@@ -55,9 +55,12 @@ describe('access control', () => {
           query: '{}',
           queries,
           sql: 'select 1',
+          mcp: '{"jsonrpc":"2.0","id":1,"method":"tools/list"}',
         };
         const target = `${path}${'key' in query.parameters ? '?key=k' : ''}${'sha256' in query.parameters ? `?sha256=${sha256(Buffer.from(bodies[body!]))}` : ''}`;
-        const type: Record<string, string> = body === 'batch' ? { 'Content-Type': 'application/json' } : {};
+        const type: Record<string, string> =
+          body === 'batch' || body === 'mcp' ? { 'Content-Type': 'application/json' } : {};
+        if (body === 'mcp') type.Accept = 'application/json, text/event-stream';
         for (const role of roles) {
           for (const each of method === 'GET' ? ['GET', 'HEAD'] : [method]) {
             // The position is of another topic, or a watch would not end.

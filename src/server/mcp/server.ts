@@ -1,0 +1,87 @@
+import { createMcpHandler, ProtocolError, ProtocolErrorCode, Server } from '@modelcontextprotocol/server';
+import { membersOf } from '../../formats/json/text.ts';
+import type { ErrorCode } from '../../runtime/errors.ts';
+import type { Logger } from '../../runtime/logger.ts';
+import { packageVersion } from '../../runtime/version.ts';
+import { memberTexts } from '../http/json-members.ts';
+import { problemOf } from '../http/problem.ts';
+import { sqlProblem } from '../http/sql-text.ts';
+import { type Answer, contentOf } from './answers.ts';
+import { descriptions, instructions, type ToolName } from './descriptions.ts';
+import { type Agent, tools } from './tools.ts';
+
+const identity = { name: 'bitacora', version: packageVersion() };
+const annotations = { readOnlyHint: true, openWorldHint: false };
+
+/** The details of these errors speak to operators, so an agent gets advice that it can follow itself. */
+const advice: Partial<Record<ErrorCode, string>> = {
+  table_unknown: 'Call list_tables for the names.',
+  access_denied: 'Do not repeat the call. Tell the user which right is missing.',
+  query_too_slow: 'Narrow the filter, or try again later.',
+  not_caught_up: 'Repeat the call in a few seconds.',
+};
+
+/**
+ * Parses a message, and leaves the arguments of a tool as text in their member `json`. The SDK would round their numbers, and a filter
+ * would then find the wrong row. Throws a `SyntaxError`.
+ */
+export function messageOf(json: string): unknown {
+  const message = JSON.parse(json);
+  const given: unknown = message?.params?.arguments;
+  if (message?.method !== 'tools/call' || typeof given !== 'object' || given === null || Array.isArray(given))
+    return message;
+  const member = (object: string, name: string): string => new Map(membersOf(object)).get(name)!;
+  message.params.arguments = { json: member(member(json, 'params'), 'arguments') };
+  return message;
+}
+
+/** Returns a server for messages from `messageOf`. If `leaving` is given, it cancels the calls in place of the protocol. */
+export function mcpServer(agent: Agent, logger: Logger, leaving?: AbortSignal): Server {
+  const server = new Server(identity, { capabilities: { tools: {} }, instructions });
+  const names = Object.keys(descriptions) as ToolName[];
+  server.setRequestHandler('tools/list', () => ({
+    tools: names
+      .filter((name) => tools[name].isFor(agent))
+      .map((name) => {
+        const { description, ...schema } = descriptions[name];
+        const inputSchema = { type: 'object', ...schema, additionalProperties: false } as const;
+        return { name, description, inputSchema, annotations };
+      }),
+  }));
+  server.setRequestHandler('tools/call', async ({ params }, { mcpReq }) => {
+    const name = names.find((each) => each === params.name);
+    if (name === undefined)
+      throw new ProtocolError(ProtocolErrorCode.InvalidParams, 'There is no such tool. List the tools again.');
+    const signal = leaving ?? mcpReq.signal;
+    try {
+      const known = Object.keys(descriptions[name].properties);
+      const members = memberTexts(String(params.arguments?.json ?? '{}'), known, 'the arguments');
+      // Some models send null for each argument that they do not use.
+      const given = new Map([...members].filter(([, json]) => json !== 'null'));
+      return { content: contentOf(await tools[name].run({ ...agent, given, signal })) };
+    } catch (error) {
+      const problem = sqlProblem(error);
+      if (problem === undefined && !signal.aborted) logger.error({ err: error, tool: name }, 'a tool of MCP failed');
+      return { content: contentOf(failure((problem ?? problemOf('internal', 'See the log.')).body)), isError: true };
+    }
+  });
+  return server;
+}
+
+/** The detail of an error is data, because it may quote a row. */
+function failure(problem: string): Answer {
+  const { type: _type, status: _status, title, ...rest } = JSON.parse(problem);
+  const cure = advice[rest.code as ErrorCode] ?? 'The "detail" in the data says what is wrong.';
+  return { words: [`The call has failed. ${title}.`, cure], json: JSON.stringify(rest) };
+}
+
+/** Answers one request of MCP over HTTP, and keeps nothing of it. `request` has only the headers. */
+export function mcpResponse(
+  agent: Agent,
+  logger: Logger,
+  request: Request,
+  body: string,
+  leaving: AbortSignal,
+): Promise<Response> {
+  return createMcpHandler(() => mcpServer(agent, logger, leaving)).fetch(request, { parsedBody: messageOf(body) });
+}

@@ -1,0 +1,54 @@
+import { Readable, Writable } from 'node:stream';
+import { StdioServerTransport, serveStdio } from '@modelcontextprotocol/server/stdio';
+import { attempt } from '../../formats/codec.ts';
+import { unlessAborted } from '../../runtime/clock.ts';
+import { deferred } from '../../runtime/promises.ts';
+import { explorerParts, type PartsOptions } from '../explore/parts.ts';
+import { mcpServer, messageOf } from './server.ts';
+
+export interface StdioOptions extends PartsOptions {
+  readonly input: Readable;
+  write(text: string): Promise<void>;
+  readonly signal: AbortSignal;
+  /** It is called with the topics of Kafka before the first message is read, and may throw. */
+  onTopics(names: readonly string[]): void;
+}
+
+/** Serves every topic of a Kafka until the input ends or the signal aborts. Rejects with a `FatalError` if Kafka does not list its topics. */
+export async function serveTopics(options: StdioOptions): Promise<void> {
+  const { input, logger, signal } = options;
+  const { open, sql, clock, topicNames, stop } = explorerParts(options);
+  try {
+    options.onTopics(await topicNames('bitacora mcp HOST:PORT'));
+    const output = new Writable({
+      decodeStrings: false,
+      write: (text: string, _encoding, done) => void options.write(text).then(() => done(), done),
+    });
+    const transport = new StdioServerTransport(Readable.from(messagesIn(input)), output);
+    const agent = { tables: open.tables, login: open.tables, sql, clock };
+    const onerror = ({ message }: Error): void => logger.warn(`a message of MCP was refused: ${message}`);
+    const served = serveStdio(() => mcpServer(agent, logger), { transport, onerror });
+    const closed = deferred();
+    const { onclose } = transport;
+    transport.onclose = () => {
+      onclose?.();
+      closed.resolve();
+    };
+    await unlessAborted(closed.promise, signal);
+    await served.close();
+  } finally {
+    input.destroy();
+    await stop();
+  }
+}
+
+/** Yields each line as `messageOf` has changed it. A line that is no JSON is left out, as the SDK would do. */
+async function* messagesIn(input: Readable): AsyncGenerator<string> {
+  let rest = '';
+  // `readline` would also end a line at U+2028, which JSON allows in a string.
+  for await (const chunk of input.setEncoding('utf8')) {
+    const lines = (rest + chunk).split('\n');
+    rest = lines.pop()!;
+    for (const line of lines) yield `${attempt(() => JSON.stringify(messageOf(line))) ?? ''}\n`;
+  }
+}
