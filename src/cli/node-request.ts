@@ -57,7 +57,7 @@ export class NodeError extends FatalError {
     super(message, { cause });
     this.code = code;
     this.problem = problem;
-    this.isPassing = status >= 502;
+    this.isPassing = status >= 502 || status === 429;
     // Scripts must not take a node that is down for a key that does not exist.
     this.exitCode = code === 'key_not_found' || code === 'condition_failed' ? 1 : 3;
   }

@@ -158,7 +158,7 @@ export class Watches {
 /** Whether another node, or the same one later, may continue the watch. */
 function isPassing(error: unknown): boolean {
   const { status, code } = error as DatabaseError;
-  return status === 503 || code === 'unavailable' || code === 'timeout';
+  return status === 503 || status === 429 || code === 'unavailable' || code === 'timeout';
 }
 
 function changeOf({

@@ -5,6 +5,7 @@ import { FatalError } from './errors.ts';
 import { WatchedFiles } from './file-watch.ts';
 import type { Service } from './lifecycle.ts';
 import type { Logger } from './logger.ts';
+import { isLimit, type Limits, parseLimits } from './user-limits.ts';
 
 /** What a client may do with keys. `admin` includes the others, and what only operators may do. */
 export type Right = 'read' | 'write' | 'history' | 'sql' | 'status' | 'admin';
@@ -25,6 +26,7 @@ export interface Entry {
   /** What the client shows: `hashOf` its token, or `certificateKey` of its certificate. */
   readonly key: string;
   readonly grants: readonly Grant[];
+  readonly limits?: Limits;
   /** It is set if the client has shown a JWT. The entry then has the rights of all lines that its claims match. */
   readonly login?: Login;
   /** Says why a JWT has fewer rights than its user may expect. Refusals end with this sentence. */
@@ -103,13 +105,15 @@ export function parseAccessFile(text: string): ReadonlyMap<string, Entry> {
 
 function entryOf(line: string, index = 0): Entry | JwtLine {
   if (line.includes('\ufffd')) throw new FatalError('it is not UTF-8: save the file as UTF-8');
-  const [name = '', written = '', ...grants] = line.trim().split(/\s+/);
+  const [name = '', written = '', ...words] = line.trim().split(/\s+/);
+  const grants = words.filter((word) => !isLimit(word));
+  const common = { name, ...(grants.length < words.length && { limits: parseLimits(words) }) };
   const key = written.toLowerCase();
   if (!names.test(name)) {
     throw new FatalError(`${JSON.stringify(name)} is not a name: use up to 64 letters, digits and . _ - @`);
   }
   if (key.startsWith('jwt:')) {
-    return { name, key: `jwt:${index}`, condition: conditionOf(written), grants: grants.map(jwtGrantOf) };
+    return { ...common, key: `jwt:${index}`, condition: conditionOf(written), grants: grants.map(jwtGrantOf) };
   }
   if (key !== 'certificate' && !/^sha256:[0-9a-f]{64}$/.test(key)) {
     // It may be the token itself, so it is not shown.
@@ -117,7 +121,11 @@ function entryOf(line: string, index = 0): Entry | JwtLine {
       `after "${name}", expected sha256: and the 64 digits of the hash, certificate, or jwt:ISSUER/CLAIM`,
     );
   }
-  return { name, key: key === 'certificate' ? certificateKey(name) : key, grants: grants.map((text) => grantOf(text)) };
+  return {
+    ...common,
+    key: key === 'certificate' ? certificateKey(name) : key,
+    grants: grants.map((text) => grantOf(text)),
+  };
 }
 
 function conditionOf(text: string): Condition {

@@ -185,6 +185,11 @@ export const errorTable = {
     title: 'The value does not fit the format of the table',
     cure: 'Correct what `detail` names, or send `application/octet-stream` to store the bytes as they are.',
   },
+  too_many_requests: {
+    status: 429,
+    title: 'The user has reached a limit; nothing was done',
+    cure: 'Try again after `Retry-After`, or raise the [limit](ACCESS.md#limits-for-each-user) that `detail` names.',
+  },
   headers_too_large: {
     status: 431,
     title: 'The request headers are too large',

@@ -38,6 +38,7 @@ export function sqlClientOf(login: ClientTables, tables: Tables): SqlClient {
         `"${client!.entry.name}" lacks the right "sql", which SQL needs besides "read".`,
       );
     },
+    hold: () => client?.hold?.('queries'),
     async tables() {
       const names = new Set([...tables.all.map(({ name }) => name), ...((await unopened?.names()) ?? [])]);
       return [...names].filter(allows).map((name) => ({ name, isOpen: isOpen(name) }));

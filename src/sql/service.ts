@@ -100,13 +100,16 @@ export class SqlService {
 
   /** Runs one SELECT, VALUES, TABLE or SHOW. The result is pulled, so a slow reader holds only one batch in the node. */
   async run(client: SqlClient, statement: Statement, options: RunOptions): Promise<SqlResult> {
+    const release = client.hold?.();
     const fail = (error: unknown): never => {
+      release?.();
       this.#statements.failed += 1;
       throw error;
     };
     this.#statements.started += 1;
     const call = { kind: 'run', statement } as const;
     const job = await this.#job(client, call, options).catch(fail);
+    if (release !== undefined) job.ended.addEventListener('abort', release);
     const { rows, isLast, positions, columns, notices } = await job.call(call).catch(fail);
     const tables = Object.entries(positions).map(([name, own]) => ({ ...job.tables.get(name)!, positions: own }));
     let first: Cell[][] | undefined = rows;

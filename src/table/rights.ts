@@ -1,5 +1,6 @@
 import { type Entry, prefixesOf, type Right } from '../runtime/access.ts';
 import { BitacoraError } from '../runtime/errors.ts';
+import type { Place } from '../runtime/user-limits.ts';
 import type { Table } from './table.ts';
 import { View, withoutOverlap } from './view.ts';
 
@@ -12,6 +13,8 @@ export interface Client {
   latestEntry(): Entry;
   /** Only a JWT has this. It calls `onEnd` when the token expires or is no longer trusted, unless the returned function was called. */
   readonly whenLoginEnds?: ((onEnd: (error: BitacoraError) => void) => () => void) | undefined;
+  /** Takes one of the user's places, as `UserLimits.hold` does. */
+  hold?(place: Place): (() => void) | undefined;
   /** Logs a refusal. */
   audit(right: Right, table: string): void;
 }

@@ -15,7 +15,7 @@ import { NodeProcess } from '../support/node-process.ts';
 
 describe(`a node with reader threads, on ${kafkaName}`, () => {
   const folder = mkdtempSync(join(tmpdir(), 'bitacora-threads-'));
-  const rights = { all: ['read', 'write'], some: ['read:*/a'] };
+  const rights = { all: ['read', 'write'], some: ['read:*/a'], counted: ['read', 'limit:requests=1000'] };
   let file: AccessFile;
   let node: NodeProcess;
   let redisPort: number;
@@ -75,6 +75,15 @@ describe(`a node with reader threads, on ${kafkaName}`, () => {
     socket.destroy();
     // The main thread may say a moment too late that it has responded.
     expect((await early('http')) - before).to.be.within(50, 100);
+  });
+
+  it('leaves the reads of a user with a limit to the main thread, which counts them', async () => {
+    const socket = await open();
+    await send(socket, 'PUT', '/rpc?key=a6&value=v', 'all');
+    const before = await early('http');
+    for (let i = 0; i < 20; i += 1) expect((await send(socket, 'GET', '/rpc?key=a6', 'counted')).value).to.equal('v');
+    socket.destroy();
+    expect(await early('http')).to.equal(before);
   });
 
   it('responds to a client that has finished sending', async () => {

@@ -10,6 +10,7 @@ export const passingCodes: ReadonlySet<string> = new Set([
   'log_unavailable',
   'write_outcome_unknown',
   'overloaded',
+  'too_many_requests',
   'quota_exceeded',
   'owner_changed',
   'not_caught_up',

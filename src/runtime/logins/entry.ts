@@ -1,5 +1,6 @@
 import type { Condition, Entry, Grant, JwtLine, Login } from '../access.ts';
 import { type Claims, claimOf, isClaimValue } from '../claims.ts';
+import { highestLimits } from '../user-limits.ts';
 
 /** Matches the first character of UTF-8 bytes, or else the first byte. */
 const firstCharacter = /^(?:[\xc2-\xdf][\x80-\xbf]|[\xe0-\xef][\x80-\xbf]{2}|[\xf0-\xf4][\x80-\xbf]{3}|.)/s;
@@ -19,7 +20,7 @@ export function entryOfLogin(key: string, login: Login, lines: readonly JwtLine[
     }),
   );
   // The name of a line has no slash, so a user cannot pass for one.
-  return { name: `${issuer}/${claims.sub}`, key, grants, login, lack };
+  return { name: `${issuer}/${claims.sub}`, key, grants, limits: highestLimits(matching), login, lack };
 }
 
 function matches(claims: Claims, { claim, value }: Condition): boolean {

@@ -3,6 +3,7 @@ import { AccessList, type Entry, type Right, seesStatus } from '../../runtime/ac
 import { BitacoraError } from '../../runtime/errors.ts';
 import type { Service } from '../../runtime/lifecycle.ts';
 import { Logins, type LoginsOptions, type Token } from '../../runtime/logins/logins.ts';
+import { limitOf, UserLimits } from '../../runtime/user-limits.ts';
 import type { ClientTables, Need, Tables } from '../tables.ts';
 
 /** The entries are in a file, or there is only one, whose token counts under any name. */
@@ -26,6 +27,8 @@ export interface Entrance {
   readonly need: Need;
   /** The IP address of the client. */
   readonly address: string | undefined;
+  /** This call does not count among the user's requests. The door may call `count` itself. */
+  readonly isFree?: boolean;
 }
 
 const all = { table: undefined, prefix: '' };
@@ -44,6 +47,7 @@ export class Access implements Service {
   readonly name = 'access control';
   readonly #options: AccessOptions;
   readonly logins: Logins;
+  readonly #limits: UserLimits;
 
   /** Throws a `FatalError` if the file cannot be used. */
   constructor(options: AccessOptions) {
@@ -57,6 +61,7 @@ export class Access implements Service {
             find: (key) => (key === options.only.key ? options.only : undefined),
             jwtLines: [],
           };
+    this.#limits = new UserLimits(options);
     this.logins = new Logins({ ...options, list });
   }
 
@@ -65,6 +70,7 @@ export class Access implements Service {
   }
 
   stop(): Promise<void> {
+    this.#limits.stop();
     return this.logins.stop();
   }
 
@@ -77,10 +83,10 @@ export class Access implements Service {
   }
 
   /**
-   * The tables as the client may use them. Throws `login_required`, or `issuer_unavailable`. The rights are those of this moment, so call it for each request, also
-   * on a connection that stays open.
+   * The tables as the client may use them. Throws `login_required`, `issuer_unavailable` or `too_many_requests`. The rights are those of this
+   * moment, so call it once for each request, also on a connection that stays open.
    */
-  enter({ credentials, need, address }: Entrance): ClientTables {
+  enter({ credentials, need, address, isFree }: Entrance): ClientTables {
     const { tables, logger } = this.#options;
     const entry = need === 'nothing' ? nobody : this.#entryOf(credentials);
     const note = (what: object, message: string): void =>
@@ -99,6 +105,7 @@ export class Access implements Service {
       const detail = credentials === undefined ? 'Log in with a token.' : 'The token is not valid.';
       throw new BitacoraError('login_required', detail);
     }
+    if (!isFree) this.#limits.count(entry);
     const { name } = entry;
     if (need === 'admin') logger.info({ audit: true, client: address, name }, 'an administrator sent a request');
     if (need === 'status' && !seesStatus(entry)) {
@@ -107,20 +114,35 @@ export class Access implements Service {
     }
     // A signature is valid for a moment only.
     const isLasting = need !== 'nothing' && token !== undefined;
+    const latestEntry = (): Entry => (isLasting ? (this.#entryOf(credentials) ?? nobody) : entry);
     return tables.for({
       entry,
       isNode: entry === otherNode,
-      latestEntry: () => (isLasting ? (this.#entryOf(credentials) ?? nobody) : entry),
+      latestEntry,
+      hold: (place) => this.#limits.hold(latestEntry(), place),
       whenLoginEnds: entry.login && ((onEnd) => this.logins.whenEnded(token!, onEnd)),
       audit: (right: Right, table: string) =>
         note({ name, right, table }, 'refused a request: the client lacks the right'),
     });
   }
 
-  /** The same for requests that the whole server repeats if they fail, so it logs nothing. A wrong token has no rights. */
+  /**
+   * Like `enter`, for requests that the whole server repeats if they fail, so it logs and counts nothing. A wrong token has no rights, and
+   * neither has a user at a limit. Call `count` if the request succeeds.
+   */
   enterQuietly(credentials: Credentials | undefined): ClientTables {
-    const entry = this.#entryOf(credentials) ?? nobody;
+    const found = this.#entryOf(credentials);
+    const entry = found !== undefined && this.#limits.hasRoom(found) ? found : nobody;
     return this.#options.tables.for({ entry, latestEntry: () => entry, audit: () => {} });
+  }
+
+  /** Counts one request of a client that has entered without being counted. Throws `too_many_requests`. */
+  count(credentials: Credentials | undefined): void {
+    this.#limits.count(this.#entryOf(credentials) ?? nobody);
+  }
+
+  limitsRequests(credentials: Credentials | undefined): boolean {
+    return limitOf(this.#entryOf(credentials) ?? nobody, 'requests') !== undefined;
   }
 
   /** Returns whether `enter` would let the client in. It logs nothing. */

@@ -352,7 +352,9 @@ export class Connection {
   #enter(need: Need): ClientTables {
     const { access, tables, socket } = this.#options;
     if (access === undefined) return tables;
-    return access.enter({ credentials: this.#credentials, need, address: socket.remoteAddress });
+    // Only a ping needs no right. Its refusal would fail the whole connection.
+    const isFree = need === 'login';
+    return access.enter({ credentials: this.#credentials, need, address: socket.remoteAddress, isFree });
   }
 
   /** Returns the handshake's response, which precedes that of the first call. Returns undefined if there is no call to answer. */

@@ -52,10 +52,10 @@ export class Watches {
     const topic = namedTopic(table);
     const page = await next({ after, limit, waitMs: 0 });
     if (page.changes.length > 0 || !page.isCurrent || after === 'now' || waitMs === 0) return { ...page, topic };
-    return new LongPoll(async (signal) => ({
-      ...(await next({ after: page.position, limit, waitMs, signal })),
-      topic,
-    }));
+    return new LongPoll(async (signal) => {
+      const release = table.watches.hold();
+      return { ...(await next({ after: page.position, limit, waitMs, signal }).finally(release)), topic };
+    });
   }
 
   #filtered(changes: NextChanges, where: string, table: TableApi): NextChanges {

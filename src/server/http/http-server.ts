@@ -159,6 +159,7 @@ export class HttpServer implements Service {
       responses: this.#api.responses,
       recall: (read) => this.#recall(read),
       query: (query) => this.#answerPlain(query),
+      count: (credentials) => options.access?.count(credentials),
     });
     this.#stalled = new StalledConnections(this.#sockets, clock);
     this.#turns = new RequestTurns(clock);

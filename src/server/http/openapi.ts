@@ -93,7 +93,7 @@ function withoutBodies(operation: Json): Json {
 
 /** Those that follow from what an operation takes. */
 function commonErrors({ needs, query: { parameters }, body, returns }: Operation): ErrorCode[] {
-  const login = needs === 'nothing' ? [] : (['login_required', 'issuer_unavailable'] as const);
+  const login = needs === 'nothing' ? [] : (['too_many_requests', 'login_required', 'issuer_unavailable'] as const);
   if (typeof returns !== 'string') return needs === 'status' ? [...login, 'access_denied'] : [...login];
   const makesValue = body === 'value' || body === 'patch';
   return [

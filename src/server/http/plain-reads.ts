@@ -53,6 +53,8 @@ export interface PlainReadsOptions {
   recall(read: PlainRead): Recalled | undefined;
   /** The same for a query. Absent: the whole server responds to all of them. */
   query?(query: PlainQuery): QueryResponse | undefined;
+  /** Counts a request among those of its user, just before the response is sent. */
+  count?(credentials: Credentials | undefined): void;
 }
 
 /** The header fields of a request, as far as they matter to a plain read. */
@@ -134,6 +136,7 @@ export class PlainReads {
     const fields = fieldsOf(head.slice(line[0].length));
     const response = fields && query({ url: line[2]!, body, credentials: fields.credentials });
     if (response === undefined) return undefined;
+    this.#options.count?.(fields!.credentials);
     if (!isTurnDue()) holdUntilTurnEnds(socket);
     responses.sendTo(socket, 200, response.fields, response.body);
     return body === undefined ? answeredGet : answeredPost;
@@ -156,6 +159,7 @@ export class PlainReads {
       topic,
       more,
     );
+    this.#options.count?.(credentials);
     responses.sendTo(socket, 200, fields, body);
     return true;
   }

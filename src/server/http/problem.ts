@@ -10,6 +10,7 @@ export interface Problem {
 /** What HTTP demands of every response with this status. */
 const statusFields: Readonly<Record<number, FieldText>> = {
   401: 'WWW-Authenticate: Bearer\r\n',
+  429: 'Retry-After: 1\r\n',
   503: 'Retry-After: 1\r\n',
 };
 

@@ -99,7 +99,9 @@ export async function watchKeys(call: Call<WatchValues>): Promise<void> {
   const stopListening = abortWhenClientLeaves(call, watcher);
   const query = parsed && table.watches.filter(parsed.filter, signal);
   let last: WatchPosition | undefined;
+  let release: (() => void) | undefined;
   try {
+    release = table.watches.hold();
     const changes = await watchOf(values, table);
     const next = (after: WatchRequest['after'], waitMs: number): Promise<ChangePage> => {
       if (typeof after === 'object') last = after;
@@ -128,6 +130,7 @@ export async function watchKeys(call: Call<WatchValues>): Promise<void> {
     );
   } finally {
     stopListening();
+    release?.();
     api.watchers.remove(watcher);
     if (query !== undefined) watcher.abort();
   }

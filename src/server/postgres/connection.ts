@@ -50,6 +50,7 @@ const states: Partial<Record<ErrorCode, string>> = {
   table_unknown: '42P01',
   shutting_down: '57P01',
   memory_full: '53200',
+  too_many_requests: '53400',
 };
 
 /** Serves one client of PostgreSQL: its start-up, its login, and the order of its messages. */
@@ -66,6 +67,7 @@ export class Connection implements ServedConnection {
   #isDraining = false;
   #endedMs: number | undefined;
   #heldBytes = 0;
+  #lastCounted = '';
 
   constructor(options: ConnectionOptions) {
     const { socket, clock } = options;
@@ -191,7 +193,8 @@ export class Connection implements ServedConnection {
   /** Throws `login_required`, also once the token is revoked. */
   #enter(): ClientTables {
     const { access, tables, socket } = this.#options;
-    return access?.enter({ credentials: this.#credentials, need: 'login', address: socket.remoteAddress }) ?? tables;
+    const entrance = { credentials: this.#credentials, address: socket.remoteAddress, isFree: true };
+    return access?.enter({ ...entrance, need: 'login' }) ?? tables;
   }
 
   async #readBeforeLogin(): Promise<Fields> {
@@ -241,6 +244,7 @@ export class Connection implements ServedConnection {
   async #answer(conversation: Conversation, kind: string, body: Buffer | undefined): Promise<boolean> {
     this.#enter();
     try {
+      this.#count(kind);
       if (kind === 'F') throw failure('0A000', 'The message FunctionCall is not supported.', 'Send a SELECT.');
       if (body === undefined) throw failure('54000', `A message may have ${withCommas(messageBytesMax)} bytes.`);
       await conversation.answer(kind, new Fields(body));
@@ -252,6 +256,13 @@ export class Connection implements ServedConnection {
       this.#channel.flush();
       return false;
     }
+  }
+
+  /** Counts Query, Parse and Bind as requests. Most statements come as a Parse and a Bind, which count as one. */
+  #count(kind: string): void {
+    if (!'QPB'.includes(kind)) return;
+    if (kind !== 'B' || this.#lastCounted !== 'P') this.#options.access?.count(this.#credentials);
+    this.#lastCounted = kind;
   }
 
   #faultOf(error: unknown): SqlFault {

@@ -20,6 +20,8 @@ export interface Session extends CachingClient {
   login(token: Buffer, name: string): ErrorReply | undefined;
   /** Throws `login_required` if the client has to log in first. */
   requireLogin(): void;
+  /** Counts a request of the client's user. Throws `too_many_requests`. */
+  countRequest(): void;
   /** Runs a command as if the client had sent it now. Never rejects. */
   runNow(request: Request): Promise<Reply>;
   /** What the client is told of an error. */
@@ -75,6 +77,14 @@ const none: readonly Buffer[] = [];
 /** Whether a command may have this many arguments, without its name. */
 export function fits({ arity }: Command, { length }: readonly Buffer[]): boolean {
   return arity < 0 ? length + 1 >= -arity : length + 1 === arity;
+}
+
+/**
+ * Returns whether a command outside of a transaction counts as a request before it runs. Clients send MULTI and CLIENT CACHING together
+ * with the commands that they apply to, which must not run without them. WATCH and EXEC count when they run.
+ */
+export function isCounted({ name, needs, isAtOnce }: Command): boolean {
+  return needs !== 'nothing' && !isAtOnce && name !== 'client';
 }
 
 export function wrongCount(name: string): ErrorReply {

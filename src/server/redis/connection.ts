@@ -1,7 +1,7 @@
 import type { Socket } from 'node:net';
 import { hashOf } from '../../runtime/access.ts';
 import type { Clock } from '../../runtime/clock.ts';
-import { BitacoraError, type ErrorCode } from '../../runtime/errors.ts';
+import { BitacoraError, type ErrorCode, hasCode } from '../../runtime/errors.ts';
 import type { Logger } from '../../runtime/logger.ts';
 import { isTracing, tracedCall } from '../../runtime/tracing.ts';
 import { nextTurn } from '../../runtime/turns.ts';
@@ -12,7 +12,7 @@ import type { ClientTables, Need } from '../tables.ts';
 import { Tunnel } from '../threads/tunnel.ts';
 import { certificateOf } from '../tls.ts';
 import { httpRefusal } from '../wrong-port.ts';
-import { fits, keysReadBy, ok, type Request, type Session, wrongCount } from './command.ts';
+import { fits, isCounted, keysReadBy, ok, type Request, type Session, wrongCount } from './command.ts';
 import { findCommand, type Served } from './commands.ts';
 import { Refusal } from './data/keyspace.ts';
 import { refused } from './operations.ts';
@@ -184,7 +184,11 @@ export class Connection implements Session {
 
   #enter(need: Need, credentials = this.#credentials): ClientTables {
     const { access, tables, socket } = this.#options;
-    return access === undefined ? tables : access.enter({ credentials, need, address: socket.remoteAddress });
+    return access?.enter({ credentials, need, address: socket.remoteAddress, isFree: true }) ?? tables;
+  }
+
+  countRequest(): void {
+    this.#options.access?.count(this.#credentials);
   }
 
   #tableFor(need: Need): TableApi {
@@ -310,6 +314,7 @@ export class Connection implements Session {
   #addSet({ command, index, plainWriteOf }: Served, key: number, args: readonly Buffer[]): boolean {
     if (plainWriteOf === undefined || this.pending.queue !== undefined || isTracing()) return false;
     if (this.#sets === undefined && !this.#options.tables.named(undefined, 'nothing').writes.setsQuickly) return false;
+    if (this.#sets === undefined && this.#options.access?.limitsRequests(this.#credentials)) return false;
     const isWhole = this.#reader.excess === undefined && fits(command, args);
     const write = isWhole ? plainWriteOf(args, this.#options.shared.clock) : undefined;
     if (write === undefined) return false;
@@ -366,7 +371,7 @@ export class Connection implements Session {
     const { command, index } = found;
     this.#options.counts[index]! += 1;
     if (!fits(command, args)) return this.#notQueued(wrongCount(command.name));
-    if (this.pending.queue === undefined || command.isAtOnce) return this.#run(found, args);
+    if (this.pending.queue === undefined || command.isAtOnce) return this.#run(found, args, isCounted(command));
     try {
       this.#enter(command.needs).named(undefined, command.needs);
     } catch (error) {
@@ -381,10 +386,11 @@ export class Connection implements Session {
     return reply;
   }
 
-  #run(found: Served, args: readonly Buffer[]): Reply | ValueView | Promise<Reply> {
+  #run(found: Served, args: readonly Buffer[], counts = false): Reply | ValueView | Promise<Reply> {
     const { command, run } = found;
     const { tracking } = this;
     try {
+      if (counts) this.countRequest();
       const table = this.#tableFor(command.needs);
       // CLIENT CACHING before MULTI counts for the whole transaction.
       if (!command.isAtOnce) tracking?.begins(keysReadBy({ command, args }));
@@ -403,6 +409,8 @@ export class Connection implements Session {
   }
 
   #failureOf({ command }: Served, args: readonly Buffer[], error: unknown): ErrorReply {
+    // CLIENT CACHING was meant for the refused command, and must not count for the next one.
+    if (hasCode(error, 'too_many_requests')) this.tracking?.begins([]);
     // A client must not hear of keys that it may not read.
     if (error instanceof BitacoraError && error.code === 'access_denied') {
       this.tracking?.forget(keysReadBy({ command, args }));

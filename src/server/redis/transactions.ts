@@ -71,12 +71,14 @@ function discard({ session: { pending } }: Call): Reply {
   return pending.queue === undefined ? new ErrorReply('ERR DISCARD without MULTI') : pending.clear();
 }
 
-async function watch({ args, table, session: { pending } }: Call): Promise<Reply> {
+async function watch({ args, table, session }: Call): Promise<Reply> {
+  const { pending } = session;
   if (pending.queue !== undefined) return new ErrorReply('ERR WATCH inside MULTI is not allowed');
   // Many clients send WATCH, MULTI and EXEC at once, so a WATCH that fails has to stop the EXEC.
   const wasSound = !pending.isWatching || pending.topic === table.topic;
   pending.isWatching = true;
   pending.topic = undefined;
+  session.countRequest();
   const keys = args.filter((key) => !pending.watched.has(key.toString('latin1')));
   const bytes = keys.reduce((sum, { length }) => sum + 2 * length + argumentBytes, 0);
   if (pending.watched.size + keys.length > togetherMax || pending.bytes + bytes > resultBytesMax) {
@@ -106,6 +108,7 @@ async function exec(call: Call): Promise<Reply> {
   session.pending.clear();
   if (isSpoiled) return new ErrorReply('EXECABORT Transaction discarded because of previous errors.');
   if (isWatching && topic !== table.topic) return aborted[session.version];
+  session.countRequest();
   const read = queue.flatMap(keysReadBy);
   // A client must not hear of keys that it may not read.
   if (session.tracking !== undefined) for (const key of read) table.reads.view(key);

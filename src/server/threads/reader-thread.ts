@@ -9,6 +9,7 @@ import { collectGarbageSoon } from '../../runtime/garbage.ts';
 import { loggerTo } from '../../runtime/logger.ts';
 import { listen } from '../../runtime/port.ts';
 import { tuneThread } from '../../runtime/tune-thread.ts';
+import { limitOf } from '../../runtime/user-limits.ts';
 import type { EntryCursor } from '../../store/entry-layout.ts';
 import { SharedReader } from '../../store/shared-reader.ts';
 import type { Credentials } from '../access/access.ts';
@@ -69,7 +70,8 @@ function mayRead(credentials: Credentials | undefined, name: string, key: Buffer
   if (accessList === undefined) return true;
   if (credentials === undefined || !('key' in credentials)) return false;
   const entry = accessList.find(credentials.key, credentials.name);
-  return entry !== undefined && allows(entry, 'read', name, key);
+  // Only the main thread counts the requests of a user.
+  return entry !== undefined && limitOf(entry, 'requests') === undefined && allows(entry, 'read', name, key);
 }
 
 const nowMs = () => clock.nowMs();

@@ -18,6 +18,8 @@ export interface SqlClient {
   table(name: string, signal: AbortSignal): Promise<TableApi>;
   /** Returns further notices for a result that has read the table. */
   noticesOf?(name: string): readonly string[];
+  /** Counts a statement among the user's running queries, until the returned function is called. Throws `too_many_requests`. */
+  hold?(): (() => void) | undefined;
 }
 
 export interface RunOptions {
@@ -88,6 +90,11 @@ export class Job implements JobEvents {
       this.onEnd(error as Error);
       throw error;
     }
+  }
+
+  /** Aborts when the job has ended, for whatever reason. */
+  get ended(): AbortSignal {
+    return this.#ending.signal;
   }
 
   close(): void {

@@ -13,4 +13,10 @@ export class ApiGroup {
     this.table = rights.table;
     this.others = others;
   }
+
+  /** Does the work as one of the user's running queries. Throws `too_many_requests`. */
+  protected running<T>(work: () => Promise<T>): Promise<T> {
+    const release = this.rights.client?.hold?.('queries');
+    return release === undefined ? work() : (async () => work())().finally(release);
+  }
 }

@@ -22,7 +22,7 @@ export class QueryApi extends ApiGroup {
   /** The matches with their stored bytes. */
   async result(query: Query, consistency: Consistency): Promise<QueryResult> {
     const within = this.#readable(query);
-    return this.table.queryLog.measure(within, false, () => this.table.query(within, consistency));
+    return this.running(() => this.table.queryLog.measure(within, false, () => this.table.query(within, consistency)));
   }
 
   /** The matches with their stored bytes, and the hints that a page would have. */
@@ -38,14 +38,15 @@ export class QueryApi extends ApiGroup {
     const { table } = this;
     const within = this.#readable(query);
     const includes = this.#includes(query.texts.include);
-    return table.queryLog.measure(within, false, async () => {
+    const run = async (): Promise<QueryPage> => {
       const consistency = timed(asked, table);
       const { deadline } = consistency;
       const [result] = await Promise.all([table.query(within, consistency), includes?.reach(consistency)]);
       return inSteps(
         cutPage(table, within, result, { ...options, deadline }, includes && new Inclusion(includes, deadline)),
       );
-    });
+    };
+    return this.running(() => table.queryLog.measure(within, false, run));
   }
 
   /** A local query that takes little work and no wait. It logs no refusal. undefined: `page` knows more. */
@@ -68,7 +69,18 @@ export class QueryApi extends ApiGroup {
   async live(results: LiveResults, request: Omit<LiveRequest, 'query'> & { query: Query }): Promise<Subscription> {
     const query = this.#readable(request.query);
     const includes = this.#includes(query.texts.include);
-    return results.subscribe(this.rights, { ...request, query }, includes);
+    const release = this.rights.client?.hold?.('live');
+    try {
+      const { take, close } = await results.subscribe(this.rights, { ...request, query }, includes);
+      const leave = (): void => {
+        release?.();
+        close();
+      };
+      return { take, close: leave };
+    } catch (error) {
+      release?.();
+      throw error;
+    }
   }
 
   /** The slowest recent queries of all clients. undefined: this client is no admin of the whole table. It logs no refusal. */

@@ -59,7 +59,7 @@ export class ReadApi extends ApiGroup {
     const [read, latest] = [found.reading.found, this.recall(text)?.reading.found];
     const isLatest = latest !== undefined && latest.partition === read?.partition && latest.offset === read.offset;
     const inclusion = new Inclusion(includes, consistency.deadline);
-    return inSteps(including(found, inclusion, isLatest ? [...replica.positions] : before));
+    return this.running(async () => inSteps(including(found, inclusion, isLatest ? [...replica.positions] : before)));
   }
 
   /** A row in memory that the client may read, with the rows that `include` asks for. It logs no refusal. undefined: `get` knows more. */
@@ -140,7 +140,7 @@ export class ReadApi extends ApiGroup {
       if (!isWithin(view, row!)) throw rights.refusal('history');
       return row!;
     };
-    const page = await table.history.page({ ...request, consistency }, find, view);
+    const page = await this.running(() => table.history.page({ ...request, consistency }, find, view));
     return { ...page, mayWrite: !table.writes.isReadOnly && rights.allow('write', page.key) };
   }
 

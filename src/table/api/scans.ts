@@ -4,6 +4,7 @@ import type { KeyRange, ScanPage } from '../../store/store.ts';
 import { type Consistency, type Deadline, local, timed } from '../consistency.ts';
 import type { QueryPage } from '../query-page.ts';
 import { checkLimit, type Scan, scanLimitMax } from '../read/scan.ts';
+import type { Rights } from '../rights.ts';
 import { errorAsAnswer } from '../slices.ts';
 import type { Table } from '../table.ts';
 import { ApiGroup } from './api-group.ts';
@@ -23,7 +24,16 @@ export interface RowRange extends Range {
 /** A scan of one range that the client may read. Its methods throw as those of `Scan` do. */
 export type RangeScan = ReturnType<typeof rangeScan>;
 
-function rangeScan(scan: Scan, range: KeyRange, deadline?: Deadline) {
+/** A scan counts among the user's running queries while its pages are read. */
+function rangeScan({ client }: Rights, scan: Scan, range: KeyRange, deadline?: Deadline) {
+  async function* running<T>(pages: AsyncIterable<T>): AsyncGenerator<T, void, undefined> {
+    const release = client?.hold?.('queries');
+    try {
+      yield* pages;
+    } finally {
+      release?.();
+    }
+  }
   return {
     range,
     get positions(): readonly number[] {
@@ -31,12 +41,17 @@ function rangeScan(scan: Scan, range: KeyRange, deadline?: Deadline) {
     },
     /** Gets the first page. The returned function reads it, so that it need not wait in memory. */
     async first(): Promise<() => ScanPage> {
-      await scan.fetch(range, deadline);
+      const release = client?.hold?.('queries');
+      try {
+        await scan.fetch(range, deadline);
+      } finally {
+        release?.();
+      }
       return () => scan.page(range);
     },
     /** Returns the pages of one response. */
-    pages: () => scan.pages(range, deadline),
-    all: () => scan.all(range),
+    pages: () => running(scan.pages(range, deadline)),
+    all: () => running(scan.all(range)),
   };
 }
 
@@ -50,7 +65,7 @@ export class ScanApi extends ApiGroup {
   /** Lists the keys that the store has. */
   async bytes(range: Range, consistency: Consistency): Promise<RangeScan> {
     const checked = this.#checked(range);
-    return rangeScan(await this.table.scan(consistency), checked);
+    return rangeScan(this.rights, await this.table.scan(consistency), checked);
   }
 
   /** Lists each row once. */
@@ -64,7 +79,7 @@ export class ScanApi extends ApiGroup {
     const [from, to] = await Promise.all(
       [range.from, range.to].map((key) => (byValue ? key : key && table.keys.boundOf(key))),
     );
-    return rangeScan(scan, { ...checked, from, to, byValue }, first.deadline);
+    return rangeScan(this.rights, scan, { ...checked, from, to, byValue }, first.deadline);
   }
 
   /** Lists the rows that match a filter, with their stored bytes. */

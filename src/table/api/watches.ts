@@ -23,6 +23,11 @@ export class WatchApi extends ApiGroup {
     return new WatchFilter(filter.fixedFor('A watch').typed(format.value.types), format, signal);
   }
 
+  /** Counts a stream or a long poll among the user's watches, until the returned function is called. Throws `too_many_requests`. */
+  hold(): (() => void) | undefined {
+    return this.rights.client?.hold?.('live');
+  }
+
   /** Watches the keys that the store has. */
   bytes(watched: { readonly key: Buffer } | Prefix): NextChanges {
     return this.#watch(watched, undefined);
@@ -42,7 +47,12 @@ export class WatchApi extends ApiGroup {
     const rights = this.rights;
     if (rights.client === undefined) return this.table.listen(prefix, listener);
     rights.check('read', prefix);
-    const stop = this.table.listen(prefix, {
+    const release = this.hold();
+    const stop = (): void => {
+      release?.();
+      stopListening();
+    };
+    const stopListening = this.table.listen(prefix, {
       changed: (key, record) => {
         if (rights.renew().allow('read', prefix)) return listener.changed(key, record);
         // It logs the refusal.

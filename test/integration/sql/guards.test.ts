@@ -2,6 +2,7 @@ import { expect } from 'chai';
 import { BitacoraError } from '../../../src/runtime/errors.ts';
 import { Metrics } from '../../../src/runtime/metrics.ts';
 import { deferred } from '../../../src/runtime/promises.ts';
+import { UserLimits } from '../../../src/runtime/user-limits.ts';
 import { processBytesMin } from '../../../src/sql/limits.ts';
 import { graceMs } from '../../../src/sql/node/process.ts';
 import { type SqlClient, type SqlResult, SqlService, type SqlServiceOptions } from '../../../src/sql/service.ts';
@@ -75,6 +76,19 @@ describe('the guards of SQL', function () {
   after(async () => {
     await sql?.stop();
     await rig?.stop();
+  });
+
+  it('count a statement among the running queries of its user until it ends, fails or is closed', async () => {
+    const limits = new UserLimits({ clock, logger: silentLogger });
+    const entry = { name: 'ana', key: '', grants: [], limits: { queries: 1 } };
+    const ana = { ...client, hold: () => limits.hold(entry, 'queries') };
+    const open = await run(manyRows, {}, ana);
+    expect(await failure(run('select 1', {}, ana))).to.include('limit:queries=1');
+    open.close();
+    expect(await failure(run('select nothing from t', {}, ana))).to.include('42703');
+    expect(await failure(run(' '.repeat(2 ** 21), {}, ana))).to.include('54000');
+    for (let i = 0; i < 2; i += 1) expect(await rows('select count(*) from t', {}, ana)).to.deep.equal([['1000']]);
+    limits.stop();
   });
 
   it('interrupt statements that take too long, and keep their process', async () => {

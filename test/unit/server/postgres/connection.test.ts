@@ -168,6 +168,21 @@ describe('a connection to the SQL port', () => {
     expect(sql.open).to.equal(0);
   });
 
+  it('counts each statement once among the requests of its user, and stays open after a refusal', async () => {
+    await serve({ file: new AccessFile({ ada: ['read', 'sql', 'limit:requests=3'] }) });
+    const client = await started({ user: 'ada' });
+    await client.ask(password(tokenOf('ada')));
+    const bound = [bind(), execute(), sync];
+    for (const messages of [[query('one')], [parse('one'), ...bound], bound]) {
+      expect(await client.ask(...messages)).to.include('D 1');
+    }
+    for (const messages of [bound, [parse('one'), ...bound], [query('one')]]) {
+      expect(await client.ask(...messages)).to.deep.equal(['E ERROR 53400', 'Z I']);
+    }
+    await clock.leap(1_000);
+    expect(await client.query('one')).to.deep.equal(oneRow);
+  });
+
   it('gives no further row of an open result once the rights of the token have changed', async () => {
     const file = new AccessFile({ ada: ['read', 'sql'] });
     await serve({ file });

@@ -1,0 +1,194 @@
+import { Agent } from 'node:http';
+import { expect } from 'chai';
+import { deferred } from '../../../../src/runtime/promises.ts';
+import { AccessFile, tokenOf } from '../../../support/access-file.ts';
+import { AvroRig, databaseProtocol } from '../../../support/avro/avro-rig.ts';
+import { ask, type RequestParts } from '../../../support/http-client.ts';
+import { startReadyNode, type TestNode } from '../../../support/http-node.ts';
+import { bearer, TestIssuer } from '../../../support/issuer.ts';
+import { LiveStream } from '../../../support/live-stream.ts';
+import { callMessage, McpClient } from '../../../support/mcp.ts';
+import { commandOf, type RedisClient, RedisRig } from '../../../support/redis/redis-rig.ts';
+import { until } from '../../../support/until.ts';
+
+describe('limits for each user', () => {
+  describe('over HTTP', () => {
+    const origin = 'https://shop.test';
+    let issuer: TestIssuer;
+    let file: AccessFile;
+    let node: TestNode;
+    const as = (sub: string, plan: string, more = {}) => ({ headers: bearer(issuer.token({ sub, plan, ...more })) });
+    const statusOf = async (path: string, parts: RequestParts) => (await ask(node, 'GET', path, parts)).status;
+
+    before(async () => {
+      issuer = await TestIssuer.start();
+      file = new AccessFile({});
+      const plans = ['requests=4', 'queries=1', 'live=2'].map((limit) => `a jwt:acme/plan=${limit} limit:${limit}`);
+      file.write(['all jwt:acme/sub read write history', ...plans].join('\n'));
+      node = await startReadyNode({ accessFile: file.path, issuers: [issuer.settings()], allowedOrigins: [origin] });
+      issuer.nowMs = () => node.clock.nowMs();
+      await ask(node, 'PUT', '/rpc?key=k', { ...as('setup', ''), body: '{"n":1}' });
+      await until(async () => (await statusOf('/rpc/scan', as('setup', ''))) === 200);
+    });
+    afterEach(() => Reflect.deleteProperty(node.clock, 'monotonicMs'));
+    after(async () => {
+      await Promise.all([node.stop(), issuer.stop()]);
+      file.remove();
+    });
+
+    /** No time passes from now on, unless the returned function is called. */
+    function stopClock(): (passedMs: number) => void {
+      let nowMs = node.clock.monotonicMs();
+      node.clock.monotonicMs = () => nowMs;
+      return (passedMs) => {
+        nowMs += passedMs;
+      };
+    }
+
+    for (const [path, status] of Object.entries({ '/rpc?key=k': 200, '/rpc?key=none': 404, '/rpc/query': 200 })) {
+      it(`count each request for ${path} once, whichever part of the server responds`, async () => {
+        stopClock();
+        const parts = { ...as(path, 'requests=4'), agent: new Agent({ keepAlive: true }) };
+        const statuses: number[] = [];
+        for (let i = 0; i < 6; i += 1) statuses.push(await statusOf(path, parts));
+        parts.agent.destroy();
+        expect(statuses).to.deep.equal([status, status, status, status, 429, 429]);
+      });
+    }
+
+    it('refuse a whole batch, also with a new token, tell a page when to try again, and leave others alone', async () => {
+      const pass = stopClock();
+      const body = JSON.stringify({ writes: [1, 2, 3, 4, 5].map((n) => ({ key: `w${n}`, value: 'v' })) });
+      const write = (sub: string, jti: number) =>
+        ask(node, 'POST', '/rpc/batch', { headers: { ...as(sub, 'requests=4', { jti }).headers, origin }, body });
+      for (let jti = 0; jti < 4; jti += 1) expect((await write('ana', jti)).status).to.equal(200);
+      const { appends } = node.log;
+      const refused = await write('ana', 4);
+      expect(refused.json()).to.include({ status: 429, code: 'too_many_requests' });
+      expect(refused.headers).to.include({ 'retry-after': '1', 'access-control-expose-headers': '*' });
+      expect(node.log.appends).to.equal(appends);
+      expect(await statusOf('/health/live', as('ana', 'requests=4'))).to.equal(200);
+      expect((await write('bob', 0)).status).to.equal(200);
+      pass(1_000);
+      expect((await write('ana', 5)).status).to.equal(200);
+    });
+
+    it('count each call of a tool of MCP once', async () => {
+      stopClock();
+      const agent = new McpClient(node, issuer.token({ sub: 'agent', plan: 'requests=4' }));
+      for (let i = 0; i < 4; i += 1) expect((await agent.call('query', { table: 'test' })).isError).to.equal(false);
+      expect((await agent.post(callMessage('list_tables', {}))).status).to.equal(429);
+    });
+
+    it('count queries, also those of agents, scans and histories while they run', async () => {
+      const parts = as('eva', 'queries=1');
+      const [asked, answered] = [deferred(), deferred()];
+      node.log.endsInstead = async () => {
+        asked.resolve();
+        await answered.promise;
+        node.log.endsInstead = undefined;
+        return node.log.ends();
+      };
+      const waiting = statusOf('/rpc/query?consistency=linearizable', parts);
+      await asked.promise;
+      const paths = ['/rpc/query', '/rpc/scan', '/rpc/scan?where={}', '/rpc/history?key=k'];
+      for (const path of paths) expect(await statusOf(path, parts), path).to.equal(429);
+      const agent = new McpClient(node, issuer.token({ sub: 'eva', plan: 'queries=1' }));
+      expect((await agent.call('query', { table: 'test' })).text).to.include('limit:queries=1');
+      expect(await statusOf('/rpc?key=k', parts)).to.equal(200);
+      answered.resolve();
+      expect(await waiting).to.equal(200);
+      for (const path of [...paths, ...paths]) expect(await statusOf(path, parts), path).to.equal(200);
+    });
+
+    it('count live results and watches until their client leaves, and keep nothing of a refused stream', async () => {
+      const parts = as('leo', 'live=2');
+      const open = (queries: object) => LiveStream.open(node.port, queries, parts).catch(String);
+      expect(await open({ a: {}, b: {}, c: {} })).to.match(/429.*limit:live=2/);
+      const watch = await fetch(`http://127.0.0.1:${node.port}/rpc/watch`, parts);
+      const stream = await LiveStream.open(node.port, { a: {} }, parts);
+      await stream.until('a');
+      expect([watch.status, await statusOf('/rpc/watch', parts)]).to.deep.equal([200, 429]);
+      stream.close();
+      await watch.body!.cancel();
+      const again = await until(async () => {
+        const opened = await open({ a: {}, b: {} });
+        return opened instanceof LiveStream && opened;
+      });
+      again.close();
+    });
+  });
+
+  describe('on the Redis port', () => {
+    const refusal = /^-ERR too_many_requests/;
+    let file: AccessFile;
+    let rig: RedisRig;
+    let client: RedisClient;
+    async function pipeline(...commands: string[]): Promise<string[]> {
+      client.socket.write(Buffer.concat(commands.slice(0, -1).map((each) => commandOf(...each.split(' ')))));
+      const replies = await client.ask(...commands.at(-1)!.split(' '));
+      return replies.split('\r\n').map((reply) => (refusal.test(reply) ? 'refused' : reply));
+    }
+
+    beforeEach(async () => {
+      file = new AccessFile({ ana: ['read', 'write', 'limit:requests=2', 'limit:live=1'] });
+      rig = await RedisRig.start({ accessFile: file.path });
+      client = await rig.client();
+      await client.ask('HELLO', 3, 'AUTH', 'ana', tokenOf('ana'));
+    });
+    afterEach(async () => {
+      await rig.stop();
+      file.remove();
+    });
+
+    it('count each command of a pipeline', async () => {
+      expect(await pipeline('SET a 1', 'SET b 1', 'SET c 1', 'GET a')).to.deep.equal([
+        '+OK',
+        '+OK',
+        'refused',
+        'refused',
+      ]);
+      await rig.replica.clock.pass(1_000);
+      expect(await client.ask('EXISTS', 'a', 'b', 'c')).to.equal(':2');
+    });
+
+    it('count a transaction once, and refuse all of it', async () => {
+      const increments = ['MULTI', 'INCR n', 'INCR n', 'INCR n', 'EXEC'];
+      for (const last of [':3', ':6', 'refused']) expect((await pipeline(...increments)).at(-1)).to.equal(last);
+      expect(await client.ask('WATCH', 'n')).to.match(refusal);
+      await rig.replica.clock.pass(1_000);
+      expect((await pipeline(...increments)).at(-1)).to.equal('_');
+      expect(await pipeline('GET n')).to.deep.equal(['$1', '6']);
+    });
+
+    it('count a tracked prefix as a watch', async () => {
+      const tracking = 'CLIENT TRACKING ON BCAST PREFIX a';
+      const replies = await pipeline(`${tracking} PREFIX b`, tracking, 'CLIENT TRACKING OFF', tracking);
+      expect(replies).to.deep.equal(['refused', '+OK', '+OK', '+OK']);
+    });
+  });
+
+  it('count calls and long polls on the Avro port', async () => {
+    const file = new AccessFile({ ana: ['read', 'limit:requests=2'], bob: ['read', 'write', 'limit:live=1'] });
+    const rig = await AvroRig.start({ ordered: true, accessFile: file.path });
+    try {
+      const key = Buffer.from('k');
+      const ana = await rig.client(databaseProtocol, tokenOf('ana'));
+      for (let i = 0; i < 2; i += 1) await ana.value('get', { key });
+      expect(JSON.stringify(await ana.failure('get', { key }))).to.include('"too_many_requests","status":429');
+      const bob = await rig.client(databaseProtocol, tokenOf('bob'));
+      const watch = { prefix: key, key: null, initial: false, position: null, limit: 9, waitMs: 5_000, table: null };
+      await until(async () => (await bob.call('watch', watch)).error === undefined);
+      for (let round = 0; round < 2; round += 1) {
+        const { position } = (await bob.value('watch', watch)) as { position: string };
+        bob.send('watch', { ...watch, position });
+        expect(JSON.stringify(await bob.failure('watch', { ...watch, position }))).to.include('limit:live=1');
+        bob.send('put', { key, value: key });
+        expect([(await bob.next()).error, (await bob.next()).error]).to.deep.equal([undefined, undefined]);
+      }
+    } finally {
+      await rig.stop();
+      file.remove();
+    }
+  });
+});
