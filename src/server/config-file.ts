@@ -20,6 +20,7 @@ import type { FileContent, FileTable } from './file-content.ts';
 import { isForeignFile, withoutForeign } from './foreign-variables.ts';
 import { options } from './options.ts';
 import { type TableSettings, tableOptions } from './table-settings.ts';
+import { readViews } from './view-settings.ts';
 
 export type { FileContent, FileTable };
 
@@ -29,7 +30,7 @@ const { configFile: _, ...nodeOptions } = options;
 export const fileOptions = byFileName([...Object.values<Option>(nodeOptions), ...Object.values<Option>(brokerOptions)]);
 
 /** These names at the top of the file are no options. */
-const sections = ['tables', 'issuers'];
+const sections = ['tables', 'views', 'issuers'];
 
 /** CONFIG_FILE as it was at the start. */
 export interface ConfigFile extends FileContent {
@@ -95,13 +96,14 @@ export function parseConfigFile(path: string, text: string): FileContent {
   }
   const issuers = readIssuers(named('issuers'), dirname(path));
   const listed = named('tables');
-  if (listed === undefined) return { variables, issuers, tables: undefined };
+  const views = readViews(named('views'));
+  if (listed === undefined) return { variables, issuers, views, tables: undefined };
   const { env } = options.kafkaTopic;
   const rival = named(fileNameOf(env));
   if (rival !== undefined) throw rival.fault(`${rival.name} and tables both say what to serve: remove one`);
   const tables = tablesIn(listed);
   variables.set(env, { source: `${listed.place}: tables`, text: tables.map(({ topic }) => topic).join() });
-  return { variables, issuers, tables };
+  return { variables, issuers, views, tables };
 }
 
 function tablesIn(listed: YamlValue): FileTable[] {

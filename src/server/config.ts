@@ -16,6 +16,7 @@ import type { options } from './options.ts';
 import { registryConnection } from './registry-options.ts';
 import { tableList } from './table-list.ts';
 import type { TableList, TableSettings } from './table-settings.ts';
+import { withViews } from './view-settings.ts';
 
 export { formatOf } from './table-settings.ts';
 
@@ -114,10 +115,10 @@ export function nodeConfig(values: Values, file?: ConfigFile): Config {
     );
   }
   const schemaFiles = schemaFilesOf(values);
-  const checked = (tables: TableList): TableList => {
+  const checked = (tables: TableList, views = file?.views ?? []): TableList => {
     for (const table of tables) fingerprintsOf(table, schemaFiles);
     if (peers === undefined && zookeeperHost === undefined) checkTopicNames(tables, file);
-    return tables;
+    return withViews(tables, views, shard !== undefined);
   };
   const tables = checked(tableList(values, file));
   if (avroPort > 65_535) {
@@ -147,7 +148,7 @@ export function nodeConfig(values: Values, file?: ConfigFile): Config {
       new ConfigWatch(file, tables, (content) => {
         // A file with which the node could not start again is refused while there is time to correct it.
         nodeConfig(file.valuesWith(content), { ...file, ...content });
-        return file.tables === undefined ? tables : checked(tableList(values, file, content.tables));
+        return checked(file.tables === undefined ? tables : tableList(values, file, content.tables), content.views);
       }),
     kafka,
     schemaRegistry: registryConnection(values),

@@ -1,3 +1,4 @@
+import type { ViewSettings } from '../formats/query/named-view.ts';
 import type { IssuerSettings } from '../runtime/logins/settings.ts';
 import type { FileVariable } from '../runtime/options/read-options.ts';
 import type { TableSettings } from './table-settings.ts';
@@ -14,10 +15,18 @@ export interface FileTable {
   readonly places: Partial<Record<keyof TableSettings, string>>;
 }
 
+/** An entry of `views`. */
+export interface FileView {
+  readonly table: string;
+  readonly place: string;
+  readonly settings: ViewSettings;
+}
+
 export interface FileContent {
   /** The options, by their variables. With `tables`, KAFKA_TOPIC has their topics. */
   readonly variables: ReadonlyMap<string, FileVariable>;
   /** In the order of the file. undefined: the file has no `tables`. */
   readonly tables: readonly FileTable[] | undefined;
   readonly issuers: readonly IssuerSettings[];
+  readonly views: readonly FileView[];
 }

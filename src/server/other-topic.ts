@@ -4,16 +4,17 @@ import type { Condition, Table } from '../table/table.ts';
 // A swap gives a table another topic, in which the same offsets stand for other records. So a version or a position names its topic,
 // unless that is the name of the table.
 
-export type TableNames = Pick<Table, 'name' | 'topic'>;
+/** A view has the versions and positions of the table that `tableName` names. */
+export type TableNames = Pick<Table, 'name' | 'topic'> & { readonly tableName?: string };
 
 /** The topic that the table's versions and positions name, if they name one. */
-export function namedTopic({ name, topic }: TableNames): string | undefined {
-  return name === topic ? undefined : topic;
+export function namedTopic({ name, tableName = name, topic }: TableNames): string | undefined {
+  return tableName === topic ? undefined : topic;
 }
 
 /** `named` is what a client's version or position names, if anything. */
-export function isOtherTopic(named: string | undefined, { name, topic }: TableNames): boolean {
-  return (named ?? name) !== topic;
+export function isOtherTopic(named: string | undefined, { name, tableName = name, topic }: TableNames): boolean {
+  return (named ?? tableName) !== topic;
 }
 
 /** Stands for any position of another topic. No partition is that long, so the table refuses it and says where the partition ends. */

@@ -38,7 +38,7 @@ export function readRelations(entry: YamlValue): string | undefined {
 }
 
 /** `hasConstants`: the value is part of a filter. Elsewhere, `2024` is the name of a field or a table. */
-function jsonOf(value: YamlValue, hasConstants: boolean, depth: number): string {
+export function jsonOf(value: YamlValue, hasConstants: boolean, depth: number): string {
   if (depth > depthMax) throw value.fault(`${value.name} is nested too deeply`);
   if (value.kind === 'nothing') return 'null';
   if (value.kind === 'list') return `[${value.items().map((item) => jsonOf(item, hasConstants, depth + 1))}]`;

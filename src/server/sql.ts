@@ -27,7 +27,7 @@ export function sqlClientOf(login: ClientTables, tables: Tables): SqlClient {
   const { client } = login;
   const { unopened } = tables;
   const allows = (name: string): boolean => client === undefined || maySql(client.latestEntry(), name);
-  const isOpen = (name: string): boolean => tables.all.some((table) => table.name === name);
+  const isOpen = (name: string): boolean => tables.all.some((table) => table.name === name || table.views.has(name));
   return {
     rights() {
       const rights = client && sqlRightsOf(client.latestEntry());
@@ -40,7 +40,8 @@ export function sqlClientOf(login: ClientTables, tables: Tables): SqlClient {
     },
     hold: () => client?.hold?.('queries'),
     async tables() {
-      const names = new Set([...tables.all.map(({ name }) => name), ...((await unopened?.names()) ?? [])]);
+      const views = tables.views.filter((name) => !tables.named(name).view!.hasClaims);
+      const names = new Set([...tables.all.map(({ name }) => name), ...views, ...((await unopened?.names()) ?? [])]);
       return [...names].filter(allows).map((name) => ({ name, isOpen: isOpen(name) }));
     },
     noticesOf(name) {
@@ -55,7 +56,7 @@ export function sqlClientOf(login: ClientTables, tables: Tables): SqlClient {
       if (allows(name) && isOpen(name)) {
         return (client === undefined ? tables : tables.for({ ...client, entry: client.latestEntry() })).named(
           name,
-          'read',
+          'login',
         );
       }
       if (isOpen(name)) client!.audit('sql', name);

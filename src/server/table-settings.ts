@@ -1,4 +1,5 @@
 import type { FormatName } from '../formats/formats.ts';
+import type { ViewSettings } from '../formats/query/named-view.ts';
 import type { Clock } from '../runtime/clock.ts';
 import type { Logger } from '../runtime/logger.ts';
 import { valueIn } from '../runtime/options/file-options.ts';
@@ -117,6 +118,8 @@ export function formatOf(formats: ReadonlyMap<string, FormatName>, table: string
 export type TableSettings = {
   /** What clients and the access file call it. */
   readonly name: string;
+  /** The entries of `views` in CONFIG_FILE that name this table. It is absent if there are none. */
+  readonly views?: readonly ViewSettings[] | undefined;
 } & { readonly [Name in keyof typeof tableOptions]: ReturnType<(typeof tableOptions)[Name]['read']> };
 
 /** Names and topics are unique. The first serves requests that name no table. */

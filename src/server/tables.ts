@@ -64,6 +64,8 @@ export class Tables implements ClientTables {
   #beside: readonly Table[] = [];
   #byName: ReadonlyMap<string, Table> = new Map();
   #byTopic: ReadonlyMap<string, Table> = new Map();
+  /** The table of each view, by the name of the view. */
+  #byView: ReadonlyMap<string, Table> = new Map();
 
   constructor(tables: readonly Table[], changes = unchanging) {
     this.changes = changes;
@@ -87,6 +89,7 @@ export class Tables implements ClientTables {
     this.#beside = beside;
     this.#byName = new Map(tables.map((table) => [table.name, table]));
     this.#byTopic = new Map([...tables, ...beside].map((table) => [table.topic, table]));
+    this.#byView = new Map(tables.flatMap((table) => [...table.views.keys()].map((view) => [view, table])));
     this.onChange?.();
   }
 
@@ -95,15 +98,20 @@ export class Tables implements ClientTables {
     return [...this.all, ...this.#beside].filter((table) => !this.changes.isLate(table) || table.isReadyHere);
   }
 
+  /** The names of the views. `named` takes them, and `find` does not. */
+  get views(): string[] {
+    return [...this.#byView.keys()];
+  }
+
   /** With all rights. */
   named(name: string | null | undefined, _need?: Need, mayBeTopic = false): TableApi {
-    return new TableApi(this.find(name, mayBeTopic), undefined, this);
+    return this.#apiOf(name, mayBeTopic, undefined);
   }
 
   /** The tables with the rights of one client. */
   for(client: Client): ClientTables {
     const named: ClientTables['named'] = (name, need, mayBeTopic = false) => {
-      const table = new TableApi(this.find(name, mayBeTopic, client), client, this);
+      const table = this.#apiOf(name, mayBeTopic, client);
       // `Access.enter` checks `status`, which is no right to a table.
       if (need !== 'login' && need !== 'nothing' && need !== 'status') table.rights.checkAny(need);
       return table;
@@ -111,12 +119,25 @@ export class Tables implements ClientTables {
     return { named, client };
   }
 
+  #apiOf(name: string | null | undefined, mayBeTopic: boolean, client: Client | undefined): TableApi {
+    const viewed = name ? this.#byView.get(name) : undefined;
+    return new TableApi(
+      viewed ?? this.find(name, mayBeTopic, client),
+      client,
+      this,
+      undefined,
+      viewed?.views.get(name!),
+    );
+  }
+
   /** Throws `table_unknown`. */
   find(name: string | null | undefined, mayBeTopic = false, client?: Client): Table {
     if (name === undefined || name === null) return this.first;
     const table = (mayBeTopic ? this.#byTopic.get(name) : undefined) ?? this.#byName.get(name);
     if (table !== undefined) return table;
-    const known = [...this.#byName.keys()].filter((each) => knowsOf(client?.entry, each)).join(', ') || 'none';
+    const known =
+      [...this.#byName.keys(), ...this.#byView.keys()].filter((each) => knowsOf(client?.entry, each)).join(', ') ||
+      'none';
     const detail = `There is no table ${JSON.stringify(name.slice(0, 200))} here. This node serves: ${known}.`;
     throw new BitacoraError('table_unknown', detail);
   }

@@ -1,16 +1,18 @@
 import { shownJson } from '../formats/query/documents.ts';
 import type { Hint } from '../formats/query/hints/field-check.ts';
 import { passedOverHints } from '../formats/query/hints/passed-over.ts';
+import type { Place } from '../formats/query/order.ts';
 import { undecodedHint } from '../formats/records/undecoded.ts';
 import { hasCode } from '../runtime/errors.ts';
 import { paced } from '../runtime/turns.ts';
 import type { StoredValue } from '../store/store.ts';
-import type { Deadline } from './consistency.ts';
+import { type Deadline, local } from './consistency.ts';
 import type { Included, IncludedTables, Inclusion } from './include/inclusion.ts';
 import { hintsFor, needing } from './query/hints.ts';
-import type { QueryResult } from './query/result.ts';
+import { pageBytesMax, type QueryResult } from './query/result.ts';
 import { typeHints } from './query/typed-fields.ts';
-import type { Steps } from './steps.ts';
+import { ShownValue } from './shown-value.ts';
+import { awaited, type Steps } from './steps.ts';
 import type { Table } from './table.ts';
 import type { ViewedQuery } from './view.ts';
 
@@ -32,6 +34,8 @@ export interface QueryPage extends Omit<QueryResult, 'entries' | 'after' | 'hori
   readonly hints: readonly Hint[];
   /** Only with `include`. */
   readonly included?: IncludedTables | undefined;
+  /** A named view reports its matches as `examined`. This is the true number, for metrics and the log. */
+  readonly walked?: number;
 }
 
 export interface PageOptions {
@@ -59,8 +63,19 @@ export function* cutPage(
   const { lengthMax, showsKeys, isLive } = options;
   const pace = paced(table.clock);
   const entries: Match[] = [];
-  let length = 0;
-  for (const [key, stored] of result.entries) {
+  const isNamed = query.view.named !== undefined;
+  let [length, shownLength] = [0, 0];
+  let { entries: read, after } = result;
+  let last: Place | undefined;
+  let i = 0;
+  for (; shownLength < pageBytesMax; i += 1) {
+    // The size of hidden fields must not end a page, so a named view reads on where the stored bytes have cut its result.
+    while (isNamed && i === read.length && after !== undefined && !query.grouping && entries.length < query.limit) {
+      ({ entries: read, after } = yield* readOn(table, query, after, entries, options.deadline));
+      i = 0;
+    }
+    if (i === read.length) break;
+    const [key, stored, place] = read[i]!;
     const mayEnd = entries.length > 0 && !isLive;
     if (length >= lengthMax || (mayEnd && inclusion?.isLate)) break;
     const waiting = (showsKeys ? format.key.prepare?.(key.toString('latin1')) : undefined) ?? pace();
@@ -76,13 +91,15 @@ export function* cutPage(
       if (mayEnd && hasCode(error, 'query_too_slow')) break;
       throw error;
     }
-    entries.push({ key, stored, json, included });
+    entries.push({ key, stored: isNamed ? new ShownValue(stored, json) : stored, json, included });
+    last = place;
+    if (isNamed) shownLength += key.length + json.length;
     length += json.length + (included?.json.length ?? 0);
   }
-  const after = entries.length < result.entries.length ? result.entries[entries.length - 1]![2] : result.after;
+  if (i < read.length) after = last;
   const { count, groups, groupedRows, index, examined, notJson, positions } = result;
   const hints = yield* hintsOf(table, query, result, options, inclusion);
-  return {
+  const page = {
     entries,
     after: after && query.order.format(after),
     count,
@@ -95,6 +112,23 @@ export function* cutPage(
     hints,
     included: inclusion?.end(positions),
   };
+  return isNamed
+    ? Object.assign(page, { examined: count ?? groupedRows ?? entries.length, notJson: 0, walked: examined })
+    : page;
+}
+
+/** Returns further entries for a page, without the rows that have moved behind `after` since the page took them. */
+function* readOn(
+  table: Table,
+  query: ViewedQuery,
+  after: Place,
+  taken: readonly Match[],
+  deadline: Deadline | undefined,
+): Steps<Pick<QueryResult, 'entries' | 'after'>> {
+  const rest = { ...query, after, limit: query.limit - taken.length };
+  const result = yield* awaited(() => table.query(rest, deadline ? { level: 'local', deadline } : local));
+  const keys = new Set(taken.map(({ key }) => key.toString('latin1')));
+  return { entries: result.entries.filter(([key]) => !keys.has(key.toString('latin1'))), after: result.after };
 }
 
 /** Says why a result may be empty, incomplete, or not what was meant. */
@@ -115,7 +149,8 @@ export function* hintsOf(
   const unmatched = explains && inclusion && query.after === undefined ? yield* inclusion.hints() : [];
   const ofTypes = explains && query.after === undefined ? typeHints(table, query, result.examined) : [];
   const hints = [...sampled, ...passed, ...ofTypes, ...unmatched];
-  if (result.undecodedField !== undefined) hints.push(undecodedHint(result.undecodedField));
+  if (result.undecodedField !== undefined && query.view.named === undefined)
+    hints.push(undecodedHint(result.undecodedField));
   // The counts are those of all keys.
   if (query.after === undefined && !query.view.isPrivate) hints.push(...table.replica.unavailable.hints(query));
   return hints;

@@ -1,3 +1,4 @@
+import type { NamedView } from '../formats/query/named-view.ts';
 import { type Entry, prefixesOf, type Right } from '../runtime/access.ts';
 import { BitacoraError } from '../runtime/errors.ts';
 import type { Place } from '../runtime/user-limits.ts';
@@ -24,17 +25,22 @@ export type RightsSummary = { readonly name: string } & Partial<Record<Right, re
 const everyKey = Buffer.alloc(0);
 /** An entry of the access file never changes, so its views are made once for each table. */
 const views = new WeakMap<Table, WeakMap<Entry, Partial<Record<Right, View>>>>();
+/** The claims of an entry are put into a named view once. Clients without an entry have `everyKey` in its place. */
+const boundViews = new WeakMap<NamedView, WeakMap<object, View | BitacoraError | undefined>>();
 
 /** What one client may do with one table, for one request: it logs one refusal, however many keys it refuses. */
 export class Rights {
   readonly table: Table;
   /** undefined: there is no access file, so the client has all rights. */
   readonly client: Client | undefined;
+  /** With a named view, the rights are those to its name, and only `readable` leads to rows. */
+  readonly named: NamedView | undefined;
   #entry: Entry | undefined;
   #hasRefused: boolean;
 
   /** `isQuiet`: it logs no refusal. */
-  constructor(table: Table, client: Client | undefined, isQuiet = false) {
+  constructor(table: Table, client: Client | undefined, isQuiet = false, named?: NamedView) {
+    this.named = named;
     this.table = table;
     this.client = client;
     this.#entry = client?.entry;
@@ -52,9 +58,38 @@ export class Rights {
     return this;
   }
 
-  /** The rows that exist for a request with this right. */
+  /** The name of the table or the view, as the access file has it. */
+  get name(): string {
+    return this.named?.name ?? this.table.name;
+  }
+
+  /** The rows that exist for a request with this right. It refuses a named view, and so does every request that was not made for one. */
   view(right: Right): View {
+    this.checkIsTable();
     return viewOf(this.table, this.#entry, right);
+  }
+
+  /** Throws `parameter_invalid` for a named view. */
+  checkIsTable(): void {
+    if (this.named === undefined) return;
+    const detail = `"${this.name}" is a view, which serves only look-ups, queries and live results over HTTP. Use a query, or a table.`;
+    throw new BitacoraError('parameter_invalid', detail);
+  }
+
+  /** The rows that the client may read, for callers that apply `View.named`. Throws `access_denied` if it may not read the named view. */
+  get readable(): View {
+    if (this.named === undefined) return this.view('read');
+    const view = boundViewOf(this.table, this.named, this.#entry);
+    if (view instanceof View) return view;
+    // This logs the refusal.
+    const refusal = this.client && this.refusal('read');
+    throw view ?? refusal;
+  }
+
+  /** Whether the client may read any row. Logs nothing. */
+  get mayRead(): boolean {
+    if (this.named === undefined) return !this.view('read').isEmpty;
+    return boundViewOf(this.table, this.named, this.#entry) instanceof View;
   }
 
   /**
@@ -62,13 +97,17 @@ export class Rights {
    * because a live result goes on using them for other clients.
    */
   watch(): () => boolean {
-    const { name } = this.view('read');
-    return () => viewOf(this.table, this.client?.latestEntry(), 'read').name !== name;
+    const { table, client, named, readable } = this;
+    return () => {
+      if (named === undefined) return viewOf(table, client?.latestEntry(), 'read').name !== readable.name;
+      const latest = table.views.get(named.name);
+      return (latest && boundViewOf(table, latest, client?.latestEntry()))?.name !== readable.name;
+    };
   }
 
   /** Whether the client has the right to all keys that begin with `keys`. Logs nothing. */
   allow(right: Right, keys: Buffer = everyKey): boolean {
-    return this.#entry === undefined || this.view(right).grants(keys);
+    return (this.#entry === undefined && this.named === undefined) || this.view(right).grants(keys);
   }
 
   /** Throws `access_denied` unless the client has the right to all keys that begin with `keys`. */
@@ -78,7 +117,9 @@ export class Rights {
 
   /** Throws `access_denied` unless the client has one of the rights to some key. */
   checkAny(right: Right, other = right): void {
-    const has = (each: Right): boolean => this.allow(each) || this.#prefixes(each).length > 0;
+    if (this.named !== undefined && right === 'read') return void this.readable;
+    const has = (each: Right): boolean =>
+      (this.named === undefined ? this.allow(each) : this.#entry === undefined) || this.#prefixes(each).length > 0;
     if (!has(right) && !has(other)) throw this.refusal(right);
   }
 
@@ -111,24 +152,36 @@ export class Rights {
     if (this.client!.entry.login !== undefined && this.#entry!.login === undefined) {
       return new BitacoraError('login_required', 'The token is no longer valid. Log in with a new one.');
     }
-    const { name } = this.table;
+    const { name } = this;
     if (!this.#hasRefused) this.client!.audit(right, name);
     this.#hasRefused = true;
     const shown = this.#prefixes(right).map((prefix) => JSON.stringify(prefix.toString()));
     const what = shown.length === 0 ? 'nothing' : `only keys that begin with ${shown.join(' or ')}`;
-    const cure = right === 'read' && this.view(right).recordKeys?.length ? ' A query finds those records.' : '';
+    const cure =
+      right === 'read' && !this.named && this.view(right).recordKeys?.length ? ' A query finds those records.' : '';
     const detail = `In table "${name}", "${this.#entry!.name}" may ${right === 'history' ? 'see the history of' : right} ${what}.${cure}`;
     const { lack } = this.#entry!;
     return new BitacoraError('access_denied', lack === undefined ? detail : `${detail} ${lack}`);
   }
 
   #prefixes(right: Right): Buffer[] {
-    return prefixesIn(this.table, this.#entry!, right);
+    return prefixesIn(this, this.#entry!, right);
   }
 }
 
-function prefixesIn({ name }: Table, entry: Entry, right: Right): Buffer[] {
+function prefixesIn({ name }: Pick<Table, 'name'>, entry: Entry, right: Right): Buffer[] {
   return prefixesOf(entry, right, name).map((prefix) => Buffer.from(prefix, 'latin1'));
+}
+
+/** Returns undefined if the client has no right to the view, and an error if its claims do not fit. */
+function boundViewOf(table: Table, named: NamedView, entry: Entry | undefined): View | BitacoraError | undefined {
+  const byEntry = boundViews.get(named) ?? boundViews.set(named, new WeakMap()).get(named)!;
+  if (!byEntry.has(entry ?? everyKey)) {
+    const keys = entry === undefined ? View.all : table.kind.viewOf(prefixesIn(named, entry, 'read'));
+    const bound = keys.isEmpty ? undefined : named.bind(entry?.login?.claims, table.format.value.types);
+    byEntry.set(entry ?? everyKey, bound === undefined || bound instanceof BitacoraError ? bound : keys.through(bound));
+  }
+  return byEntry.get(entry ?? everyKey);
 }
 
 /** A writer also knows of the rows that it may only read. */

@@ -1,5 +1,6 @@
 import { plain, type TableFormat } from '../formats/format.ts';
 import { Relations } from '../formats/query/include-plan.ts';
+import type { NamedView } from '../formats/query/named-view.ts';
 import type { HeaderList } from '../kafka/log.ts';
 import type { Clock } from '../runtime/clock.ts';
 import { BitacoraError } from '../runtime/errors.ts';
@@ -108,6 +109,8 @@ export class Table implements Service {
   readonly queryLog: QueryLog;
   readonly readTimeoutMs: number;
   relations = new Relations();
+  /** The views of the configuration file on this table, by their names. Tables must not share these objects. */
+  views: ReadonlyMap<string, NamedView> = new Map();
   readonly #queryParts: QueryParts;
   readonly #parts: TableParts;
   readonly #lookups: Lookups | undefined;
@@ -242,11 +245,6 @@ export class Table implements Service {
   /** Whether a text may name a row under other bytes. */
   get hasKeysByValue(): boolean {
     return this.keys.finder?.isPlain === false;
-  }
-
-  /** For doors that serve keys and values as bytes. */
-  checkHasBytes(): void {
-    this.kind.refuse?.('bytes', this.name);
   }
 
   /** Whether this node can answer every kind of read from what it keeps, without a wait. */

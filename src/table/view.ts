@@ -1,3 +1,5 @@
+import type { BoundView } from '../formats/query/named-view.ts';
+import type { Path } from '../formats/query/path.ts';
 import type { Query } from '../formats/query/query.ts';
 import { hasRecordKey } from '../formats/records/record-row.ts';
 import type { EntryCursor } from '../store/entry-layout.ts';
@@ -6,11 +8,14 @@ import type { StoredValue } from '../store/store.ts';
 /** A query, and the rows that exist for it. Only `View.ask` makes one, so no query reaches a table without a view. */
 export interface ViewedQuery extends Query {
   readonly view: View;
+  /** In a named view, these paths lead into a shown field. Indexes and columns have them of whole rows, and so must not serve them. */
+  readonly inner: readonly Path[];
 }
 
 type Prefixes = readonly Buffer[];
 
 const everyKey = [Buffer.alloc(0)];
+const noPaths: readonly Path[] = [];
 
 /** The rows of a table that exist for a client, in reads, scans, queries, watches, history, includes and writes. */
 export class View {
@@ -22,6 +27,8 @@ export class View {
   /** In a table of records, the record's own key begins with one of these. */
   readonly recordKeys: Prefixes | undefined;
   readonly hasAllKeys: boolean;
+  /** It is set for a view of the configuration file. Only `ask` applies it: the other members of this class go by keys alone. */
+  readonly named: BoundView | undefined;
   /** With SHARD, another node may ask for the rows of some partitions only. */
   readonly #partitions: readonly number[] | undefined;
   #name: string | undefined;
@@ -39,7 +46,14 @@ export class View {
     return new View(granted.length === 0 ? [] : everyKey, [], withoutOverlap(granted));
   }
 
-  private constructor(prefixes: Prefixes, granted?: Prefixes, recordKeys?: Prefixes, partitions?: readonly number[]) {
+  private constructor(
+    prefixes: Prefixes,
+    granted?: Prefixes,
+    recordKeys?: Prefixes,
+    partitions?: readonly number[],
+    named?: BoundView,
+  ) {
+    this.named = named;
     this.prefixes = prefixes;
     this.granted = granted;
     this.recordKeys = recordKeys;
@@ -49,7 +63,7 @@ export class View {
 
   /** Whether the client must learn nothing of other rows, not even from `examined`, `index` or a hint. */
   get isPrivate(): boolean {
-    return this.granted !== undefined;
+    return this.granted !== undefined || this.named !== undefined;
   }
 
   get isEmpty(): boolean {
@@ -63,18 +77,46 @@ export class View {
   /** Views with equal names have the same rows. */
   get name(): string {
     const texts = (keys: Prefixes | undefined) => keys?.map((key) => key.toString('latin1'));
-    this.#name ??= JSON.stringify([texts(this.prefixes), this.isPrivate, texts(this.recordKeys), this.#partitions]);
+    this.#name ??= JSON.stringify([
+      texts(this.prefixes),
+      this.isPrivate,
+      texts(this.recordKeys),
+      this.#partitions,
+      this.named?.id,
+    ]);
     return this.#name;
   }
 
   inPartitions(partitions: readonly number[]): View {
-    return new View(this.prefixes, this.granted, this.recordKeys, partitions);
+    return new View(this.prefixes, this.granted, this.recordKeys, partitions, this.named);
   }
 
-  /** Puts the query into this view, narrowed to the query's own `prefix`. It names each member, because a spread is slow. */
-  ask({ texts, filter, grouping, order, fields, limit, after, isCount, index }: Query): ViewedQuery {
+  through(named: BoundView): View {
+    return new View(this.prefixes, this.granted, this.recordKeys, this.#partitions, named);
+  }
+
+  /**
+   * Puts the query into this view, narrowed to the query's own `prefix`. Throws as `BoundView.narrow` does. It names each member, because
+   * a spread is slow.
+   */
+  ask(query: Query): ViewedQuery {
+    const { texts, grouping, order, limit, after, isCount, index } = query;
+    const narrowed = this.named?.narrow(query);
+    const { filter, fields } = narrowed ?? query;
     const view = texts.prefix?.length ? this.within(texts.prefix) : this;
-    return { texts, filter, grouping, order, fields, limit, after, isCount, index, view };
+    return {
+      texts,
+      filter,
+      grouping,
+      order,
+      fields,
+      limit,
+      after,
+      isCount,
+      index,
+      view,
+      inner: narrowed?.inner ?? noPaths,
+    };
   }
 
   /** Whether a row with this key exists for the client. In a table of records, `seesRecord` has to agree. */
@@ -104,7 +146,7 @@ export class View {
     const both = this.prefixes.flatMap((each) =>
       beginsWith(prefix, each) ? [prefix] : beginsWith(each, prefix) ? [each] : [],
     );
-    return new View(both, this.granted, this.recordKeys, this.#partitions);
+    return new View(both, this.granted, this.recordKeys, this.#partitions, this.named);
   }
 }
 

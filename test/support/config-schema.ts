@@ -3,6 +3,7 @@ import { takesList, takesPairs } from '../../src/runtime/options/file-options.ts
 import { type OptionType, topicPattern } from '../../src/runtime/options/option-types.ts';
 import { fileOptions } from '../../src/server/config-file.ts';
 import { type TableOption, tableOptions } from '../../src/server/table-settings.ts';
+import { viewsSchema } from '../../src/server/view-settings.ts';
 
 /** Editors see `007` as a number, although the program takes it as text. */
 const scalar = ['string', 'number', 'boolean'];
@@ -25,6 +26,7 @@ export function configSchema(): object {
       $schema: { type: 'string' },
       tables: { ...tablesSchema(['object', 'null'], scalar), minProperties: 1 },
       issuers: issuersSchema,
+      views: viewsSchema,
       ...Object.fromEntries(properties),
     },
   };

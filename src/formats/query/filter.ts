@@ -87,16 +87,21 @@ export class Filter implements Clause {
   }
 
   static both(first: Filter, second: Filter): Filter {
-    return new Filter(`{"$and":[${first.json},${second.json}]}`, (filter) => {
-      const parts = [first.typed(filter.#types), second.typed(filter.#types)];
-      filter.fields.push(...parts.flatMap(({ fields }) => fields));
-      filter.#operators = first.#operators + second.#operators;
-      filter.#searches = first.#searches + second.#searches;
-      return joined(
-        'and',
-        parts.map(({ expr }) => expr),
-      );
-    });
+    return new Filter(
+      `{"$and":[${first.json},${second.json}]}`,
+      (filter) => {
+        const parts = [first, second].map((part) => part.typed(filter.#types).at(filter.nowMs));
+        filter.isRelative = first.isRelative || second.isRelative;
+        filter.fields.push(...parts.flatMap(({ fields }) => fields));
+        filter.#operators = first.#operators + second.#operators;
+        filter.#searches = first.#searches + second.#searches;
+        return joined(
+          'and',
+          parts.map(({ expr }) => expr),
+        );
+      },
+      Math.max(first.nowMs, second.nowMs),
+    );
   }
 
   private constructor(json: string, parse: (filter: Filter) => Expr, nowMs = 0, types?: FieldTypes) {

@@ -78,6 +78,14 @@ export function planIncludes<T extends Includable>(
   return includes.map((include) => plan(include, parent, 1));
 }
 
+/** Throws `parameter_invalid` if an include would show whole rows. The client of a view needs no right to their table. */
+export function checkHaveFields(plan: readonly PlannedInclude<unknown>[]): void {
+  for (const { name, fields, include } of plan) {
+    if (fields === undefined) throw invalid(`The relation ${shown(name)} needs "fields" before a view can include it.`);
+    checkHaveFields(include);
+  }
+}
+
 function refined(given: Include, { name: table, relations }: Includable): Include {
   const relation = relations.all.find(({ name }) => name === given.name);
   if (relation !== undefined) return merged(relation, given);

@@ -10,19 +10,28 @@ export class Projection {
   /** The fields map to true, and their beginnings to false. A member may have several parts of a path in its name. */
   readonly #kept = new Map<string, boolean>();
   readonly #isQueried: boolean;
+  readonly #within: Projection | undefined;
 
-  /** With `isQueried`, queries on the fields find in the result what they find in the whole JSON. Throws `parameter_invalid`. */
-  constructor(names: readonly string[], { isQueried = false } = {}) {
+  /**
+   * With `isQueried`, queries on the fields find in the result what they find in the whole JSON. With `within`, the result has nothing that
+   * this other projection leaves out. Throws `parameter_invalid`.
+   */
+  constructor(
+    names: readonly string[],
+    { isQueried = false, within }: { isQueried?: boolean; within?: Projection } = {},
+  ) {
     if (names.length > fieldsMax) throw invalid(`"fields" may have up to ${fieldsMax} fields.`);
     this.names = names;
     this.#isQueried = isQueried;
+    this.#within = names.every((name) => !name.includes('.') && within?.names.includes(name)) ? undefined : within;
     for (const { parts } of names.map((name) => Path.of(name)))
       for (let end = 1; end < parts.length; end += 1) this.#kept.set(parts.slice(0, end).join('.'), false);
     for (const name of names) this.#kept.set(name, true);
   }
 
-  /** `json` must be valid. The result is an object with the members in their order. `isTyped`: as in `Document`. */
-  of(json: string, isTyped = false): string {
+  /** `whole` must be valid JSON. The result is an object with the members in their order. `isTyped`: as in `Document`. */
+  of(whole: string, isTyped = false): string {
+    const json = this.#within?.of(whole, isTyped) ?? whole;
     const inner = isTyped ? jsonInText(json) : undefined;
     const reader = new JsonReader(inner ?? json);
     return reader.first === '{' ? this.#cut(reader, '', isTyped && inner === undefined)! : '{}';

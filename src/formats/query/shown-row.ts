@@ -1,10 +1,14 @@
 import { type Bytes, type Format, plain, type ShownPart, type TableFormat } from '../format.ts';
 import { type Document, documentOf, isValid, quote, skipSpace, skipString, skipValue } from '../json/bytes.ts';
 import { folded, hasPart, soughtLengthMax, stringAt } from './fold.ts';
+import type { Projection } from './projection.ts';
 import type { Sought } from './sought.ts';
 
 /** The formats by which a row is shown. */
-export type RowFormat = Pick<TableFormat, 'names' | 'key' | 'value'>;
+export interface RowFormat extends Pick<TableFormat, 'names' | 'key' | 'value'> {
+  /** In a named view, a search reads only the `shown` fields, and other conditions only the `compared` ones. */
+  readonly view?: { readonly shown: Projection; readonly compared: Projection } | undefined;
+}
 
 /** Where the key and the value of a row are in one buffer. */
 export interface RowBytes {
@@ -49,8 +53,7 @@ export class ShownRow {
 
   /** The value of the row. */
   get document(): Document {
-    const { chunk, valueStart, valueEnd } = this.#at;
-    this.#document ??= shownValue(this.#format.value, chunk.bytes, valueStart, valueEnd, this.#contentType).read();
+    this.#document ??= this.#value(this.#format.view?.compared).read();
     return this.#document ?? noFields;
   }
 
@@ -67,6 +70,7 @@ export class ShownRow {
   surelyLacks(sought: Sought): boolean {
     const { chunk, keyStart, keyEnd, valueStart, valueEnd } = this.#at;
     return (
+      this.#format.view === undefined &&
       hasVerbatimKeys(this.#format) &&
       showsStored(this.#format.value, valueStart < valueEnd ? chunk.bytes[valueStart]! : -1, this.#contentType) &&
       !sought.mayBeIn(chunk.bytes, keyStart, keyEnd) &&
@@ -97,13 +101,33 @@ export class ShownRow {
   }
 
   #allParts(): readonly ShownPart[] {
-    const { value } = this.#format;
+    const { value, view } = this.#format;
     const { chunk, keyStart, keyEnd, valueStart, valueEnd } = this.#at;
-    this.#parts ??= value.searchedParts?.(chunk.bytes, valueStart, valueEnd, this.#contentType) ?? [
-      shownKey(this.#format, chunk.bytes, keyStart, keyEnd),
-      shownValue(value, chunk.bytes, valueStart, valueEnd, this.#contentType),
-    ];
+    if (value.searchedParts === undefined)
+      this.#parts ??= [shownKey(this.#format, chunk.bytes, keyStart, keyEnd), this.#value(view?.shown)];
+    else if (view === undefined)
+      this.#parts ??= value.searchedParts(chunk.bytes, valueStart, valueEnd, this.#contentType);
+    else this.#parts ??= [this.#value(view.shown)];
     return this.#parts;
+  }
+
+  #value(fields: Projection | undefined): ShownPart {
+    const { value } = this.#format;
+    const { chunk, valueStart: start, valueEnd: end } = this.#at;
+    const { bytes } = chunk;
+    const whole = shownValue(value, bytes, start, end, this.#contentType);
+    if (fields === undefined) return whole;
+    const isTyped = value.documents?.isAsStored(start < end ? bytes[start]! : -1, this.#contentType) === false;
+    const read = (): Document | undefined => {
+      const document = whole.read();
+      if (document === undefined || !(isTyped || isValid(document))) return undefined;
+      return documentOf(
+        fields.of(document.bytes.toString('utf8', document.start, document.end), isTyped),
+        document.isTyped,
+      );
+    };
+    // A projection may open JSON in a text, whose stored bytes have other escapes.
+    return { bytes, start, end, isVerbatim: whole.isVerbatim && !isTyped, read };
   }
 
   #read(part: number): Document | undefined {

@@ -194,7 +194,7 @@ export class Connection implements Session {
   #tableFor(need: Need): TableApi {
     const { tracking } = this;
     const table = this.#enter(need).named(undefined, need);
-    if (need !== 'nothing') table.facts.checkHasBytes();
+    if (need !== 'nothing') table.checkHasBytes();
     return tracking?.options.noLoop ? table.telling((record) => tracking.wrote(record)) : table;
   }
 

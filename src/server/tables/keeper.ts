@@ -1,3 +1,4 @@
+import { NamedView } from '../../formats/query/named-view.ts';
 import { type Clock, pause } from '../../runtime/clock.ts';
 import { BitacoraError, FatalError } from '../../runtime/errors.ts';
 import type { Service } from '../../runtime/lifecycle.ts';
@@ -94,7 +95,7 @@ export class TableKeeper implements Service {
       publish: () => this.#publish(),
     });
     this.#slots = new Map(list.map((settings) => [settings.name, new Slot(this.#host, settings, 'start')]));
-    this.tables = new Tables(this.#served, {
+    this.tables = new Tables([], {
       isLate: (table) => this.#late.has(table),
       swapOf: (name) => this.#slots.get(name)?.status,
       whyNoWrites: (name) => this.#slots.get(name)?.whyNoWrites ?? this.#whyUninformed,
@@ -139,6 +140,10 @@ export class TableKeeper implements Service {
       if (user === name) continue;
       throw new FatalError(`table "${user}" still serves topic "${topic}": give it to table "${name}" after that swap`);
     }
+    // A removed table stays open while relations read it, and a right to the view would be one to that table.
+    const taken = list.flatMap(({ views = [] }) => views).find(({ name }) => this.#slots.has(name))?.name;
+    if (taken !== undefined)
+      throw new FatalError(`table "${taken}" is still open: remove it first, and add the view when it has closed`);
     const removed = [...this.#slots.values()].filter(({ name }) => !names.has(name));
     for (const slot of removed) {
       const { settings } = slot.serving;
@@ -197,7 +202,12 @@ export class TableKeeper implements Service {
   }
 
   #publish(): void {
-    for (const { name, serving } of this.#slots.values()) serving.table.relations = this.#changeover.relationsOf(name);
+    for (const { name, serving } of this.#slots.values()) {
+      serving.table.relations = this.#changeover.relationsOf(name);
+      // A changed view may take rights away, so it waits for no swap.
+      const views = this.#list.find((each) => each.name === name)?.views ?? [];
+      serving.table.views = new Map(views.map((view) => [view.name, new NamedView(view)]));
+    }
     const beside = [...this.#slots.values()].flatMap((slot) => slot.beside.map(({ table }) => table));
     this.tables.replace(this.#served, beside);
   }

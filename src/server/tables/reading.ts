@@ -32,8 +32,11 @@ export class Reading {
 
   /** Whether it can take the settings without reading the topic again. */
   fits(settings: TableSettings): boolean {
-    const { readOnly, indexes, columns, relations } = settings;
-    return isDeepStrictEqual({ ...this.settings, readOnly, indexes, columns, relations }, settings);
+    const { readOnly, indexes, columns, relations, views } = settings;
+    return isDeepStrictEqual(
+      { ...this.settings, readOnly, indexes, columns, relations, views },
+      { ...settings, views },
+    );
   }
 
   /** Indexes that the settings no longer have stay until `dropIndexes`, because includes may need them. */

@@ -80,6 +80,7 @@ export class RowReader implements ColumnListener {
 
   constructor(facts: FeedFacts) {
     this.#facts = facts;
+    for (const member of facts.members ?? []) this.#field(member);
     for (const [member, [, type]] of facts.hasRecords ? recordColumns : [])
       if (type !== undefined) this.#member(member).declare(new Map(), type);
   }

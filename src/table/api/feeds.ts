@@ -1,7 +1,9 @@
 import { attempt } from '../../formats/codec.ts';
 import type { DeclaredFields } from '../../formats/declared.ts';
 import { awaitSchema } from '../../formats/query/documents.ts';
+import { Path } from '../../formats/query/path.ts';
 import { type TypeList, typeListOf } from '../../formats/query/types/types.ts';
+import { isValueField } from '../../formats/records/undecoded.ts';
 import { BitacoraError } from '../../runtime/errors.ts';
 import { nextQueryTurn, WorkBudget } from '../../runtime/turns.ts';
 import type { EntryCursor } from '../../store/entry-layout.ts';
@@ -21,6 +23,8 @@ export interface FeedFacts {
   readonly types: TypeList;
   /** Has the fields of the latest schema if the table is empty. */
   readonly expectedFields: DeclaredFields | undefined;
+  /** Lists the members of a named view's rows. Each has a column, in this order, whichever rows there are. */
+  readonly members?: readonly string[] | undefined;
   /** See `RecordWindow.completeSince`. */
   readonly completeSince: string | undefined;
   readonly isCutByAge: boolean;
@@ -61,6 +65,7 @@ export class FeedApi extends ApiGroup {
   /** Waits until memory is as `asked`. Rejects as a query does. */
   async reach(asked: Consistency): Promise<void> {
     const { table } = this;
+    this.#view();
     this.rights.checkAny('read');
     if (table.shard !== undefined) {
       const detail = `SQL needs all rows of "${table.name}" on one node, but this node has SHARD and keeps only a part of them. Ask a node without SHARD, or use a query.`;
@@ -74,7 +79,7 @@ export class FeedApi extends ApiGroup {
   /** Returns `earlier` if that can go on, and else a new feed, which the caller has to close. Call `reach` first. */
   open(earlier: RowFeed | undefined): RowFeed {
     const { table } = this;
-    const view = this.rights.view('read');
+    const view = this.#view();
     // Memory may have been cleared since the wait.
     table.keys.scan().check();
     return earlier?.serves(table, view) ? earlier : new RowFeed(table, view);
@@ -83,15 +88,27 @@ export class FeedApi extends ApiGroup {
   async facts(): Promise<FeedFacts> {
     const { kind, format, completeSince, isCutByAge, replica, rowCount } = this.table;
     // A client with prefixes must learn nothing of other rows.
-    const { isPrivate } = this.rights.view('read');
+    const { isPrivate, named } = this.#view();
+    const types = Object.entries(typeListOf(format.value.types) ?? {});
     return {
       hasRecords: kind.hasRecords ?? false,
-      types: typeListOf(format.value.types) ?? {},
+      types: Object.fromEntries(types.filter(([field]) => named?.definition.shows(field) ?? true)),
       expectedFields: isPrivate || rowCount > 0 ? undefined : await format.value.latestFields?.(),
+      members: named?.definition.shown.names
+        .map(Path.of)
+        .filter(isValueField)
+        .map(({ parts }) => parts[0]!),
       completeSince,
       isCutByAge,
       unavailable: isPrivate ? [] : Object.keys(replica.unavailable.counts ?? {}),
     };
+  }
+
+  /** Clients with equal rights share a copy, whatever their claims are. */
+  #view(): View {
+    if (!this.rights.named?.hasClaims) return this.rights.readable;
+    const detail = `The view "${this.rights.name}" depends on the claims of a token, so SQL cannot read it. Use a query, or a view without claims.`;
+    throw new BitacoraError('parameter_invalid', detail);
   }
 }
 
@@ -173,7 +190,7 @@ export class RowFeed {
     if (beginsPass || !isInStep || (this.#moment === undefined && this.#isDone())) await this.#beginPass();
     if (!this.#isOpen()) return undefined;
     const { format, clock } = this.#table!;
-    const writer = new BatchWriter(format);
+    const writer = new BatchWriter(format, this.#view.named);
     const removedIds: number[] = [];
     const hasRoom = (): boolean => writer.byteLength < batchBytesMax && ids.length < batchIdsMax && !this.#isDone();
     for (let slices = 0; slices < batchSlicesMax; slices += 1) {
@@ -183,7 +200,7 @@ export class RowFeed {
         const before = writer.byteLength;
         lacking = this.#step(writer, removedIds);
         // A look at the clock takes longer than passing over an id without a row.
-        if (writer.byteLength > before || this.#next % 256 === 0)
+        if (writer.byteLength > before || this.#next % 256 === 0 || this.#view.named !== undefined)
           goesOn = budget.spend(256 + writer.byteLength - before);
       }
       if (lacking === undefined && !hasRoom()) break;
@@ -199,14 +216,15 @@ export class RowFeed {
     for (await this.#awaitKeys(); this.#isOpen(); await this.#awaitKeys()) {
       const { store, format } = this.#table!;
       const moment = this.#now();
-      const writer = new BatchWriter(format);
+      const writer = new BatchWriter(format, this.#view.named);
       const ids = this.#keysMeantBy(text).flatMap((key) => store.keysWithHash(store.hashOf(key, 0, key.length), 0));
       let lacking: Lacking | undefined;
       for (const id of new Set(ids.map((each) => each.id))) {
         const entry = rowOf(store.rows!, this.#view, id, moment.nowMs);
         if (entry === undefined || shownKey(format.key, entry.keyText) !== text) continue;
-        this.#sent.add(id);
-        lacking ??= writer.add(id, entry, typeOf(entry));
+        const added = writer.add(id, entry, typeOf(entry));
+        if (added === true) this.#sent.add(id);
+        else if (added !== false) lacking ??= added;
       }
       if (lacking === undefined) return { rows: writer.batch, moment };
       await awaitSchema(...lacking);
@@ -307,12 +325,13 @@ export class RowFeed {
     const id = saved?.[0] ?? this.#next;
     const entry = saved === undefined ? this.#rowOf(id) : undefined;
     const row = entry ?? saved?.[1];
-    const lacking = row && writer.add(id, row, entry ? typeOf(entry) : saved![2]);
+    const added = row !== undefined && writer.add(id, row, entry ? typeOf(entry) : saved![2]);
+    if (typeof added === 'object') return added;
     // Decoding ends the feed if it shows that a schema has changed.
-    if (lacking !== undefined || this.#table === undefined) return lacking;
+    if (this.#table === undefined) return undefined;
     if (saved === undefined) this.#due.delete(id);
     else this.#savedBytes -= bytesOf(this.#saved.pop()!);
-    if (row !== undefined) this.#sent.add(id);
+    if (added) this.#sent.add(id);
     else if (this.#sent.delete(id)) removedIds.push(id);
     else return undefined;
     this.#last.ids.push(id);

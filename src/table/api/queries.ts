@@ -1,14 +1,15 @@
 import { membersOf } from '../../formats/json/text.ts';
+import { parseIncludes } from '../../formats/query/include.ts';
 import { type Query, queryAt, typedQuery } from '../../formats/query/query.ts';
 import { BitacoraError, orError } from '../../runtime/errors.ts';
-import { type Consistency, timed } from '../consistency.ts';
+import { type Consistency, local, timed } from '../consistency.ts';
 import { Includes } from '../include/includes.ts';
 import { Inclusion } from '../include/inclusion.ts';
 import type { LiveResults } from '../live/live-results.ts';
 import type { LiveRequest, Subscription } from '../live/shared-query.ts';
 import type { SlowQuery } from '../query/query-log.ts';
 import type { QueryResult } from '../query/result.ts';
-import { type TimeFields, timeFieldsOf } from '../query/typed-fields.ts';
+import { type TimeFields, timeFieldsOf, timeFieldsOfView } from '../query/typed-fields.ts';
 import { cutPage, hintsOf, type PageOptions, type QueryPage } from '../query-page.ts';
 import { atOnce, inSteps } from '../steps.ts';
 import type { ViewedQuery } from '../view.ts';
@@ -21,6 +22,7 @@ const atOnceBytesMax = 128 * 1024;
 export class QueryApi extends ApiGroup {
   /** The matches with their stored bytes. */
   async result(query: Query, consistency: Consistency): Promise<QueryResult> {
+    this.rights.checkIsTable();
     const within = this.#readable(query);
     return this.running(() => this.table.queryLog.measure(within, false, () => this.table.query(within, consistency)));
   }
@@ -52,7 +54,7 @@ export class QueryApi extends ApiGroup {
   /** A local query that takes little work and no wait. It logs no refusal. undefined: `page` knows more. */
   pageAtOnce(query: Query, options: PageOptions): QueryPage | undefined {
     const { table } = this;
-    table.kind.checkQuery?.(query);
+    if (!this.rights.mayRead) return undefined;
     const startMs = table.clock.monotonicMs();
     const within = this.#viewed(query);
     const result = within.view.isEmpty || table.kind.hasRecords ? undefined : table.queryAtOnce(within);
@@ -61,7 +63,7 @@ export class QueryApi extends ApiGroup {
     if (result === undefined || bytes > atOnceBytesMax) return undefined;
     const includes = this.#includes(query.texts.include, true);
     const page = atOnce(cutPage(table, within, result, options, includes && new Inclusion(includes)));
-    if (page !== undefined) table.queryLog.note(query, false, startMs, page);
+    if (page !== undefined) table.queryLog.note(within, false, startMs, page);
     return page;
   }
 
@@ -93,8 +95,14 @@ export class QueryApi extends ApiGroup {
     return timeFieldsOf(this.table, this.rights.view('read'));
   }
 
+  /** Returns the `timeFields` of a named view, as far as its first rows show. Rejects as a query does. */
+  async timeFieldsOfView(): Promise<TimeFields> {
+    return timeFieldsOfView(this.table, this.rights.readable, timed(local, this.table));
+  }
+
   /** The JSON of the relations of whose tables the client may read something. undefined: there is none. It logs no refusal. */
   get relations(): string | undefined {
+    if (this.rights.named !== undefined) return namesOf(this.rights.named.settings.relations);
     const { json } = this.table.relations;
     if (json === undefined || this.rights.client === undefined) return json;
     if (this.rights.view('read').isEmpty) return undefined;
@@ -109,7 +117,6 @@ export class QueryApi extends ApiGroup {
   /** Narrows the query to the rows that the client may read. */
   #readable(query: Query): ViewedQuery {
     const { kind, name } = this.table;
-    kind.checkQuery?.(query);
     if (query.texts.prefix?.length) kind.refuse?.('prefix', name);
     const within = this.#viewed(query);
     if (within.view.isEmpty) throw this.rights.refusal('read');
@@ -118,12 +125,22 @@ export class QueryApi extends ApiGroup {
 
   /** Puts the query into the client's view, and counts its relative constants from now. */
   #viewed(query: Query): ViewedQuery {
-    return this.rights
-      .view('read')
-      .ask(queryAt(typedQuery(query, this.table.format.value.types), this.table.clock.nowMs()));
+    const view = this.rights.readable;
+    // The error for a field that is not kept would list hidden ones.
+    if (view.named === undefined) this.table.kind.checkQuery?.(query);
+    return view.ask(queryAt(typedQuery(query, this.table.format.value.types), this.table.clock.nowMs()));
   }
 
   #includes(text: string | undefined, isQuiet = false): Includes | undefined {
     return text === undefined ? undefined : new Includes(text, this.rights, this.others, isQuiet);
   }
+}
+
+/** Returns the JSON of a view's relations, which has only their names. */
+function namesOf(relations: readonly string[]): string | undefined {
+  const members = parseIncludes(JSON.stringify(relations)).map(({ name, include = [] }) => [
+    name,
+    include.length === 0 ? {} : { include: include.map((each) => each.name) },
+  ]);
+  return members.length === 0 ? undefined : JSON.stringify(Object.fromEntries(members));
 }

@@ -120,11 +120,13 @@ export class ReadApi extends ApiGroup {
 
   /** See `Keys.recallOrAbsent`. */
   keyAtOnce(text: Buffer): Buffer | undefined {
+    this.rights.checkIsTable();
     return this.table.keys.recallOrAbsent(text);
   }
 
   /** For a value that a read has returned. See `Table.headersOf`. */
   async headersOf({ key, reading: { found } }: Found): Promise<HeaderList | undefined> {
+    this.rights.checkIsTable();
     return found === undefined ? [] : this.table.headersOf(key, found);
   }
 
@@ -171,7 +173,7 @@ function withoutValue<T extends Reading | BitacoraError>(reading: T): T {
   return reading instanceof BitacoraError ? reading : { ...reading, found: undefined };
 }
 
-function* including({ key, reading }: Found, inclusion: Inclusion, positions: number[]): Steps<FoundIncluding> {
+export function* including({ key, reading }: Found, inclusion: Inclusion, positions: number[]): Steps<FoundIncluding> {
   if (reading.found === undefined) return { key, reading };
   const included = yield* inclusion.of(reading.found);
   return { key, reading, included, hints: yield* inclusion.hints(), tables: inclusion.end(positions) };

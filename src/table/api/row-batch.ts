@@ -3,6 +3,8 @@ import type { DeclaredFields } from '../../formats/declared.ts';
 import type { Bytes, Format, TableFormat } from '../../formats/format.ts';
 import { type Document, documentOf, openBrace } from '../../formats/json/bytes.ts';
 import { DocumentReader, isJson } from '../../formats/query/documents.ts';
+import { type BoundView, cutDocument } from '../../formats/query/named-view.ts';
+import { ShownRow } from '../../formats/query/shown-row.ts';
 import { isUndecoded } from '../../formats/records/undecoded.ts';
 import type { EntryCursor } from '../../store/entry-layout.ts';
 
@@ -49,6 +51,7 @@ const keyOpening = '"key":"';
 export class BatchWriter {
   readonly #format: TableFormat;
   readonly #reader: DocumentReader;
+  readonly #view: BoundView | undefined;
   readonly #lists: Omit<RowBatch, 'bytes'> = {
     ...{ ids: [], forms: [], schemas: [], partitions: [], offsets: [] },
     ...{ timestampsMs: [], expiriesMs: [], keyEnds: [], valueEnds: [] },
@@ -56,7 +59,8 @@ export class BatchWriter {
   #bytes = noBytes;
   #end = 0;
 
-  constructor(format: TableFormat) {
+  constructor(format: TableFormat, view?: BoundView) {
+    this.#view = view;
     this.#format = format;
     this.#reader = new DocumentReader(format.value);
   }
@@ -69,8 +73,8 @@ export class BatchWriter {
     return { ...this.#lists, bytes: this.#bytes.subarray(0, this.#end) };
   }
 
-  /** Adds the row, unless it returns bytes whose schema is missing. */
-  add(id: number, row: StoredRow, contentType: string | undefined): Lacking | undefined {
+  /** Returns whether it has added the row, which a named view may hide, or else the bytes whose schema is missing. */
+  add(id: number, row: StoredRow, contentType: string | undefined): Lacking | boolean {
     const { key: keys, value: values, names } = this.#format;
     const { keyText, valueStart: start, valueEnd: end } = row;
     const { bytes } = row.chunk;
@@ -79,9 +83,16 @@ export class BatchWriter {
     const read = this.#reader.read(bytes, start, end, contentType);
     if (read === 'lacking') return [values, copy()];
     let document: Document | undefined = read === 'not JSON' ? undefined : read;
+    const view = this.#view;
+    if (view !== undefined) {
+      const shown = view.filter.needsShownRow ? ShownRow.of(this.#format, keyText, copy()) : undefined;
+      if (document === undefined || !view.filter.matches(document, shown) || !isJson(document)) return false;
+      document = cutDocument(document, view.definition.shown);
+    }
     let form: RowForm = document === undefined ? 'undecoded' : document.isTyped ? 'typed' : 'stored';
-    if (document?.isTyped && isUndecoded(values, document, { copy })) form = 'partial';
-    const isRaw = values.documents === undefined && (names.value === 'string' || names.value === 'bytes');
+    if (view === undefined && document?.isTyped && isUndecoded(values, document, { copy })) form = 'partial';
+    const isRaw =
+      view === undefined && values.documents === undefined && (names.value === 'string' || names.value === 'bytes');
     if (isRaw && !(document && bytes[document.start] === openBrace && isJson(document))) {
       const value = bytes.subarray(start, end);
       form = names.value === 'bytes' ? 'bytes' : isUtf8(value) ? 'text' : 'undecoded';
@@ -90,7 +101,8 @@ export class BatchWriter {
     const lists = this.#lists;
     lists.ids.push(id);
     lists.forms.push(form);
-    lists.schemas.push(form === 'typed' ? values.fieldsOf?.(bytes.subarray(start, end), contentType) : undefined);
+    const schema = form === 'typed' ? values.fieldsOf?.(bytes.subarray(start, end), contentType) : undefined;
+    lists.schemas.push(schema && (view?.definition.declared(schema) ?? schema));
     lists.partitions.push(row.partition);
     lists.offsets.push(row.offset);
     lists.timestampsMs.push(row.timestampMs);
@@ -106,7 +118,7 @@ export class BatchWriter {
     lists.keyEnds.push(this.#end);
     this.#end += document?.bytes.copy(this.#bytes, this.#end, document.start, document.end) ?? 0;
     lists.valueEnds.push(this.#end);
-    return undefined;
+    return true;
   }
 }
 

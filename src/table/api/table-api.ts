@@ -1,12 +1,16 @@
 import type { TableFormat } from '../../formats/format.ts';
+import type { NamedView } from '../../formats/query/named-view.ts';
+import { BitacoraError } from '../../runtime/errors.ts';
 import type { OtherTables } from '../include/includes.ts';
 import { type Client, Rights } from '../rights.ts';
+import { formatOfViews } from '../shown-value.ts';
 import type { Table } from '../table.ts';
 import { FeedApi } from './feeds.ts';
 import { PeerApi } from './peer-api.ts';
 import { QueryApi } from './queries.ts';
 import { ReadApi } from './reads.ts';
 import { ScanApi } from './scans.ts';
+import { ViewReadApi } from './view-reads.ts';
 import { WatchApi } from './watches.ts';
 import { type OnWritten, WriteApi } from './writes.ts';
 
@@ -30,7 +34,7 @@ export type { Client };
 /** Facts about a table that tell nothing of its keys. */
 export type TableFacts = Pick<
   Table,
-  'shard' | 'staleMs' | 'completeSince' | 'areHomesKept' | 'hasOwners' | 'homeOf' | 'hasKeysByValue' | 'checkHasBytes'
+  'shard' | 'staleMs' | 'completeSince' | 'areHomesKept' | 'hasOwners' | 'homeOf' | 'hasKeysByValue'
 >;
 
 /**
@@ -40,31 +44,38 @@ export type TableFacts = Pick<
  */
 export class TableApi {
   readonly name: string;
+  /** It differs from `name` only for a view. */
+  readonly tableName: string;
+  /** It is set if `name` is that of a view. Doors then get only the shown fields of its rows, as JSON. */
+  readonly view: NamedView | undefined;
   readonly topic: string;
   readonly format: TableFormat;
   readonly facts: TableFacts;
-  readonly rights: Pick<Rights, 'checkAny' | 'summary' | 'shown'>;
+  readonly rights: Pick<Rights, 'checkAny' | 'mayRead' | 'summary' | 'shown'>;
   readonly #rights: Rights;
   readonly #others: OtherTables | undefined;
   readonly #onWritten: OnWritten | undefined;
 
   /** Without a client, it has all rights. Without `others`, it refuses includes. */
-  constructor(table: Table, client?: Client, others?: OtherTables, onWritten?: OnWritten) {
-    this.name = table.name;
+  constructor(table: Table, client?: Client, others?: OtherTables, onWritten?: OnWritten, view?: NamedView) {
+    this.name = view?.name ?? table.name;
+    this.tableName = table.name;
+    this.view = view;
     this.topic = table.topic;
-    this.format = table.format;
+    this.format = view === undefined ? table.format : formatOfViews(table.format);
     this.facts = table;
-    this.#rights = new Rights(table, client);
+    this.#rights = new Rights(table, client, false, view);
     this.rights = this.#rights;
     this.#others = others;
     this.#onWritten = onWritten;
   }
 
   get reads(): ReadApi {
-    return new ReadApi(this.#rights, this.#others);
+    return new (this.view === undefined ? ReadApi : ViewReadApi)(this.#rights, this.#others);
   }
 
   get scans(): ScanApi {
+    this.#rights.checkIsTable();
     return new ScanApi(this.#rights);
   }
 
@@ -73,6 +84,7 @@ export class TableApi {
   }
 
   get watches(): WatchApi {
+    this.#rights.checkIsTable();
     return new WatchApi(this.#rights);
   }
 
@@ -81,16 +93,23 @@ export class TableApi {
   }
 
   get writes(): WriteApi {
+    if (this.view !== undefined) throw new BitacoraError('read_only', `"${this.name}" is a view, and takes no writes.`);
     return new WriteApi(this.#rights, this.#onWritten);
   }
 
   get peers(): PeerApi {
-    this.facts.checkHasBytes();
+    this.checkHasBytes();
     return new PeerApi(this.#rights);
+  }
+
+  /** Doors that serve keys and values as they are stored call this first. Throws `parameter_invalid`. */
+  checkHasBytes(): void {
+    this.#rights.checkIsTable();
+    this.#rights.table.kind.refuse?.('bytes', this.name);
   }
 
   /** The same table, which also tells of each record that it has written for a request. */
   telling(onWritten: OnWritten): TableApi {
-    return new TableApi(this.#rights.table, this.#rights.client, this.#others, onWritten);
+    return new TableApi(this.#rights.table, this.#rights.client, this.#others, onWritten, this.view);
   }
 }

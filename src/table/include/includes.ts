@@ -1,5 +1,5 @@
 import { parseIncludes } from '../../formats/query/include.ts';
-import { type PlannedInclude, planIncludes } from '../../formats/query/include-plan.ts';
+import { checkHaveFields, type PlannedInclude, planIncludes } from '../../formats/query/include-plan.ts';
 import { invalid, shown } from '../../formats/query/path.ts';
 import { orError } from '../../runtime/errors.ts';
 import type { Consistency } from '../consistency.ts';
@@ -30,18 +30,23 @@ export class Includes {
     this.sources = sources;
     this.#text = text;
     this.#others = others;
-    this.plan = planIncludes(parseIncludes(text), this.own, (name) => {
+    const { named, client } = own;
+    const asked = parseIncludes(text);
+    named?.checkIncludes(asked);
+    this.plan = planIncludes(asked, this.own, (name) => {
       const known = sources.find((source) => source.name === name);
       if (known !== undefined) return known;
+      // A view's list of relations takes the place of rights to their tables.
       const source =
-        name === this.own.name
+        name === this.own.name && named === undefined
           ? this.own
-          : new Source(new Rights(others.find(name, false, own.client), own.client, isQuiet));
+          : new Source(new Rights(others.find(name, false, client), named ? undefined : client, isQuiet));
       source.rights.checkAny('read');
       sources.push(source);
       return source;
     });
-    this.plan.forEach(checkKeyParts);
+    if (named === undefined) this.plan.forEach(checkKeyParts);
+    else checkHaveFields(this.plan);
   }
 
   get tables(): readonly Table[] {

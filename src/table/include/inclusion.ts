@@ -31,7 +31,10 @@ export interface Included {
 
 /** How far this node had read the tables of a response, its own first. */
 export interface IncludedTables {
-  readonly tables: readonly (Pick<Table, 'name' | 'topic'> & { readonly positions: readonly number[] })[];
+  readonly tables: readonly (Pick<Table, 'name' | 'topic'> & {
+    readonly tableName: string;
+    readonly positions: readonly number[];
+  })[];
   /** The highest `Table.staleMs` of them. */
   readonly staleMs: number | undefined;
 }
@@ -97,6 +100,8 @@ export class Inclusion {
   /** Says which includes cannot match. Call it after all entries. */
   *hints(): Steps<Hint[]> {
     const hints: Hint[] = [];
+    // The samples would have rows and fields outside of a named view.
+    if (this.#includes.own.view.named !== undefined) return hints;
     for (const mismatch of this.#mismatches.values()) hints.push(...(yield* mismatch.hints(this.#deadline)));
     return hints;
   }
@@ -108,9 +113,14 @@ export class Inclusion {
     for (const source of sources) source.checkWhole();
     let staleMs: number | undefined;
     const tables = [own, ...sources.filter((source) => source !== own)].map((source) => {
-      const { name, topic, staleMs: ms } = source.table;
+      const { name: tableName, topic, staleMs: ms } = source.table;
       if (ms !== undefined) staleMs = Math.max(ms, staleMs ?? 0);
-      return { name, topic, positions: source === own ? ownPositions : this.#positions[sources.indexOf(source)]! };
+      return {
+        name: source.rights.name,
+        tableName,
+        topic,
+        positions: source === own ? ownPositions : this.#positions[sources.indexOf(source)]!,
+      };
     });
     return { tables, staleMs };
   }
@@ -141,7 +151,8 @@ export class Inclusion {
     if (entry === undefined) return 'null';
     const [key, stored] = entry;
     const document = yield* documentOf(source, stored);
-    if (document === undefined) return this.#counted(source, stored, withoutJson(include, stored));
+    if (document === undefined)
+      return this.#counted(source, stored, withoutJson(include, stored, this.#includes.own.view.named !== undefined));
     const matches = where?.matchesInTurns(document, where.rowOf(format, key, stored)) ?? true;
     if (!(matches instanceof Promise ? yield* awaited(() => matches) : matches)) return 'null';
     return yield* this.#row(include, stored, document, place);
@@ -217,11 +228,17 @@ function* documentOf(source: Source, stored: StoredValue): Steps<Document | unde
   return yield* documentOf(source, stored);
 }
 
-/** Text has no fields, and matches no filter. A row that cannot be decoded must not pass for a missing one. */
-function withoutJson({ source, where, fields }: Planned, { latin1, contentType }: StoredValue): string {
+/** Text has no fields, and matches no filter. A row that cannot be decoded must not pass for a missing one. The reason may quote the row. */
+function withoutJson(
+  { source, where, fields }: Planned,
+  { latin1, contentType }: StoredValue,
+  hidesReason: boolean,
+): string {
   const members = source.table.format.value.members(latin1, contentType);
   const { value, encoding, decodeError } = JSON.parse(`{${members}}`) as Record<string, unknown>;
   if (decodeError !== undefined || encoding !== undefined)
-    return JSON.stringify({ $decodeError: decodeError ?? 'It is neither JSON nor text.' });
+    return JSON.stringify({
+      $decodeError: hidesReason ? 'It cannot be decoded.' : (decodeError ?? 'It is neither JSON nor text.'),
+    });
   return where !== undefined ? 'null' : fields !== undefined ? '{}' : JSON.stringify(value);
 }

@@ -29,7 +29,7 @@ export class Source implements Includable {
   constructor(rights: Rights) {
     const { table } = rights;
     this.rights = rights;
-    this.view = rights.view('read');
+    this.view = rights.readable;
     this.table = table;
     this.name = table.name;
     this.relations = table.relations;

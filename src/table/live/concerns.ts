@@ -1,5 +1,6 @@
 import type { Document } from '../../formats/json/bytes.ts';
 import { DocumentReader } from '../../formats/query/documents.ts';
+import type { Filter } from '../../formats/query/filter.ts';
 import type { Place } from '../../formats/query/order.ts';
 import type { ShownRow } from '../../formats/query/shown-row.ts';
 import { isUndecoded, isValueField, mayBe } from '../../formats/records/undecoded.ts';
@@ -71,7 +72,7 @@ export class Concerns {
   }
 
   add(kept: Kept): void {
-    this.#entered.set(kept, this.#constants.enter(kept.query.filter));
+    this.#entered.set(kept, this.#constants.enter(coarseFilterOf(kept.query) ?? kept.query.filter));
   }
 
   remove(kept: Kept): void {
@@ -150,6 +151,7 @@ export class Concerns {
       const { filter, view } = kept.query;
       if (
         kept.tellsOfUndecoded ||
+        view.named !== undefined ||
         !view.sees(entry) ||
         !(filter.hasSearch || filter.fields.some(({ path }) => isValueField(path)))
       )
@@ -166,8 +168,10 @@ export class Concerns {
 
   #try(queries: ReadonlySet<Kept>, entry: EntryCursor, document: Document): void {
     for (const kept of queries) {
-      const { filter, order, view } = kept.query;
-      const { horizon } = kept;
+      const { order, view } = kept.query;
+      const coarse = coarseFilterOf(kept.query);
+      const filter = coarse ?? kept.query.filter;
+      const horizon = coarse === undefined ? kept.horizon : undefined;
       if (!view.sees(entry)) continue;
       this.#bytesLeft -=
         (filter.passes + sortPasses * order.fields.length) * Math.max(passBytesMin, document.end - document.start);
@@ -176,4 +180,9 @@ export class Concerns {
       if (this.#bytesLeft < 0 || (filter.matches(document, this.#rowFor(kept, entry)) && isInSight())) kept.outdate();
     }
   }
+}
+
+/** Returns the filter of the query's named view if the query cannot be judged on a whole row. Any row of the view may then concern it. */
+function coarseFilterOf({ view, inner, filter }: ViewedQuery): Filter | undefined {
+  return inner.length > 0 || filter.hasSearch ? view.named?.filter : undefined;
 }

@@ -192,8 +192,10 @@ export class SharedQuery implements Kept {
     this.#hasWithheld = isShort && this.#isOutdated && !this.#hasWithheld;
     if (this.#hasWithheld) return undefined;
     const inclusion = await includes?.begin(deadline);
-    const page = await inSteps(cutPage(table, query, result, { ...options, explains: false, isLive: true }, inclusion));
-    const digest = digestOf(table, page, options);
+    const page = await inSteps(
+      cutPage(table, query, result, { ...options, explains: false, isLive: true, deadline }, inclusion),
+    );
+    const digest = digestOf(table, query, page, options);
     if (digest === this.#outcome?.digest && !renews) return this.#outcome;
     // A sample takes longer than many a query, so its hints are only made for a result that is sent.
     if (!options.explains) return { digest, page };
@@ -251,7 +253,12 @@ export class SharedQuery implements Kept {
 }
 
 /** Covers only what the client's own rows decide. Positions and the like also tell of rows outside of its prefixes. */
-function digestOf({ keys, format }: Table, page: QueryPage, { showsKeys, explains }: PageOptions): string {
+function digestOf(
+  { keys, format }: Table,
+  { view }: ViewedQuery,
+  page: QueryPage,
+  { showsKeys, explains }: PageOptions,
+): string {
   const { entries, groups, count, after, hints } = page;
   // A message may have a count that grows while the result stays the same.
   const hinted = explains ? JSON.stringify(hints.map(({ code, field }) => [code, field])) : '';
@@ -259,7 +266,9 @@ function digestOf({ keys, format }: Table, page: QueryPage, { showsKeys, explain
   for (const { key, stored, json, included } of entries) {
     // A partition and an offset stand for one key, but a schema may show it in another way.
     const name = showsKeys && !keys.areBytes ? format.key.members(key.toString('latin1')) : key.toString('latin1');
-    text += `\n${stored.partition} ${stored.offset} ${stored.timestampMs} ${name.length} ${json.length} ${name}${json}`;
+    // A write to a hidden field gives the row a new version too.
+    const version = view.named ? stored.expiresAtMs : `${stored.partition} ${stored.offset} ${stored.timestampMs}`;
+    text += `\n${version} ${name.length} ${json.length} ${name}${json}`;
     if (included !== undefined) text += ` ${included.cut.join()} ${included.json.length} ${included.json}`;
   }
   return createHash('sha256').update(text).digest('base64');

@@ -84,6 +84,8 @@ export function needing(field: string): FieldFilter {
 
 /** The store may change between two ids. Ids depend on all keys, so those within prefixes come in the order of their keys. */
 export function* idsOf(rows: Rows, view: View): Generator<number, void> {
+  // Keys do not tell which rows a named view has, so it gets no sample.
+  if (view.named !== undefined) return;
   if (view.hasAllKeys) {
     for (let i = 0, { idEnd } = rows, id = 0; i < idEnd; i += 1, id = (id + idStep) % idEnd) yield id;
     return;

@@ -38,6 +38,8 @@ export function walkOf(offer: Offer, search: Search): Walk {
 export function pays(offer: Offer, search: Search): boolean {
   const { examined, query, parts, best } = search;
   if (offer.expectedRows === undefined || examined < costs.triedRows) return true;
+  // A named view keeps its index, since all counts tell of other rows.
+  if (query.view.named !== undefined && offer.index !== undefined) return true;
   if (mayEstimate(search))
     return offer.expectedRows(examined) < parts.rows.idEnd / (search.hasColumns ? keyCostWithColumns : keyCost);
   if (best !== undefined || query.view.hasAllKeys) return true;
@@ -45,7 +47,8 @@ export function pays(offer: Offer, search: Search): boolean {
 }
 
 function mayEstimate({ query: { view } }: Search): boolean {
-  return view.hasAllKeys && !view.isPrivate;
+  // A named view does not report how many rows a walk has examined.
+  return view.hasAllKeys && view.granted === undefined;
 }
 
 /** The index has to give all its entries, and a walk by key only as many rows as have a page of matches. */

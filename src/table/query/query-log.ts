@@ -32,7 +32,10 @@ export interface SlowQuery {
   readonly advice: string;
 }
 
-type Result = Pick<QueryResult, 'index' | 'examined' | 'count' | 'groupedRows'> & { readonly after: unknown };
+type Result = Pick<QueryResult, 'index' | 'examined' | 'count' | 'groupedRows'> & {
+  readonly after: unknown;
+  readonly walked?: number;
+};
 
 /** It keeps neither the query nor the text of its error, since both may have constants. */
 interface Run extends Pick<SlowQuery, 'durationMs' | 'error' | 'index' | 'examined'> {
@@ -81,7 +84,8 @@ export class QueryLog {
   }
 
   /** Notes a run that began at `startMs` of the monotonic clock, and has ended now. */
-  note(query: Query, isLive: boolean, startMs: number, end: Result | ErrorCode): void {
+  note(query: Query, isLive: boolean, startMs: number, given: Result | ErrorCode): void {
+    const end = typeof given === 'string' || given.walked === undefined ? given : { ...given, examined: given.walked };
     const atMs = this.#parts.clock.monotonicMs();
     const durationMs = atMs - startMs;
     const isSlow = durationMs >= slowLimits.slowMs;

@@ -135,7 +135,7 @@ class Run<Result> implements Search {
     this.#sink = sink;
     this.#reader = new DocumentReader(parts.format);
     const { names, key } = parts.keyFormat ?? plain;
-    this.#rowFormat = { names, key, value: parts.format };
+    this.#rowFormat = { names, key, value: parts.format, view: query.view.named?.definition };
     this.#sought = soughtByAll(query.filter.expr);
     this.#passes = query.filter.passes + (query.grouping === undefined ? 0 : groupPasses);
     this.#moment =
@@ -201,7 +201,7 @@ class Run<Result> implements Search {
   }
 
   useColumns(): ColumnScan | undefined {
-    if (this.#hasAskedForColumns) return this.#scan;
+    if (this.#hasAskedForColumns || this.query.inner.length > 0) return this.#scan;
     this.#hasAskedForColumns = true;
     const { filter, grouping } = this.query;
     const tested = filter.fields.map(({ path }) => path);
@@ -234,6 +234,11 @@ class Run<Result> implements Search {
   }
 
   tooSlow({ timeoutMs }: Deadline): BitacoraError {
+    if (this.query.view.named !== undefined) {
+      // The usual advice may name hidden fields.
+      const detail = `The query did not end within ${timeoutMs} ms. Narrow it, or ask the node's administrator for an index.`;
+      return new BitacoraError('query_too_slow', detail);
+    }
     const cure = indexAdvice(wantedIndexes(this.query), this.parts.indexes.all).advice;
     const name = this.#offer?.index;
     const how = name === undefined ? 'without an index' : `with the index on ${name}`;
@@ -328,9 +333,14 @@ class Run<Result> implements Search {
   }
 
   /** Applies the filter, and keeps a match. */
-  #judge(id: number, read: Document | NoDocument, entry: Pick<EntryCursor, 'keyText' | 'copy'>, row?: ShownRow): void {
-    const { filter } = this.query;
+  #judge(id: number, whole: Document | NoDocument, entry: Pick<EntryCursor, 'keyText' | 'copy'>, row?: ShownRow): void {
+    const { filter, view, inner } = this.query;
     const { format } = this.parts;
+    let read = whole;
+    if (inner.length > 0 && typeof whole === 'object') {
+      if (!view.named!.filter.matches(whole, row)) return;
+      read = view.named!.withoutDotted(whole, inner);
+    }
     const searchedBytes = filter.hasSearch && typeof read === 'object' ? row!.bytes : 0;
     // A document may lack parts of a record that a search reads.
     const unread = row?.hasUnread ? entry.copy() : undefined;

@@ -2,13 +2,17 @@ import type { Document } from '../../formats/json/bytes.ts';
 import { DocumentReader } from '../../formats/query/documents.ts';
 import type { Hint } from '../../formats/query/hints/field-check.ts';
 import { type TypeCheck, textTimeCheck, unfitCheck } from '../../formats/query/hints/type-checks.ts';
+import { cutDocument } from '../../formats/query/named-view.ts';
 import type { Path } from '../../formats/query/path.ts';
+import { parseQuery } from '../../formats/query/query.ts';
 import { visitLeaves } from '../../formats/query/types/leaves.ts';
 import { timeMarkAt } from '../../formats/query/value-text.ts';
 import { isClock, timeForms } from '../../formats/times/time.ts';
+import type { Consistency } from '../consistency.ts';
 import type { ReplicaParts } from '../replica/replica.ts';
 import type { View, ViewedQuery } from '../view.ts';
 import { idsOf } from './hints.ts';
+import type { QueryResult } from './result.ts';
 import { rowOf } from './search.ts';
 
 type Sampled = Pick<ReplicaParts, 'store' | 'format' | 'clock' | 'replica'>;
@@ -33,10 +37,14 @@ export interface TimeFields {
 }
 
 /** Returns the fields that queries compare as points in time, as far as a few rows of the view show. */
-export function timeFieldsOf(table: Sampled, view: View): TimeFields {
+export function timeFieldsOf(
+  table: Sampled,
+  view: View,
+  rows: Iterable<Document> = sampleOf(table, view, limits.timeRows),
+): TimeFields {
   const { types } = table.format.value;
   const hasOnlyDates = new Map<string, boolean>();
-  for (const row of sampleOf(table, view, limits.timeRows)) {
+  for (const row of rows) {
     visitLeaves(row, (field, document, at) => {
       const converted = types?.get(field)?.convert(document, at);
       const mark = converted === undefined ? timeMarkAt(document, at) : timeMarkAt(converted, 0);
@@ -45,13 +53,40 @@ export function timeFieldsOf(table: Sampled, view: View): TimeFields {
         hasOnlyDates.set(field, form === 'date' && hasOnlyDates.get(field) !== false);
     });
   }
-  if (table.format.hasRecords && !view.isEmpty) {
+  if (table.format.hasRecords && !view.isEmpty && view.named?.definition.shows(recordTime) !== false) {
     hasOnlyDates.delete(recordTime);
     hasOnlyDates.set(recordTime, false);
   }
   const timeFields = [...hasOnlyDates.keys()];
   const dateFields = timeFields.filter((field) => hasOnlyDates.get(field));
   return { timeFields, ...(dateFields.length > 0 && { dateFields }) };
+}
+
+/** A query finds the first rows of a named view, because a sample would have to pass over the rows of others. */
+export async function timeFieldsOfView(
+  table: Sampled & { query(query: ViewedQuery, consistency: Consistency): Promise<QueryResult> },
+  view: View,
+  consistency: Consistency,
+): Promise<TimeFields> {
+  const reader = new DocumentReader(table.format.value);
+  const rows: (Document | undefined)[] = [];
+  let after: QueryResult['after'];
+  do {
+    const result = await table.query(
+      { ...view.ask(parseQuery({ limit: limits.timeRows - rows.length })), after },
+      consistency,
+    );
+    for (const [, stored] of result.entries) {
+      const row = reader.of(stored);
+      rows.push(typeof row === 'string' ? undefined : cutDocument(row, view.named!.definition.shown));
+    }
+    ({ after } = result);
+  } while (after !== undefined && rows.length < limits.timeRows);
+  return timeFieldsOf(
+    table,
+    view,
+    rows.flatMap((row) => (row !== undefined && row.end <= limits.valueBytes ? row : [])),
+  );
 }
 
 /** Tells of fields of the query whose values do not fit their type, or need one, as far as a sample of its view shows. */

@@ -101,7 +101,7 @@ export interface ConnectionRigOptions {
   readonly served?: readonly [ServedProtocol, ...ServedProtocol[]];
 }
 
-const noTables: ClientTables = { named: () => ({ facts: { checkHasBytes: () => {} } }) as TableApi };
+const noTables: ClientTables = { named: () => ({ checkHasBytes: () => {} }) as TableApi };
 
 /** Connections of one server without a network, with small limits. */
 export class ConnectionRig {

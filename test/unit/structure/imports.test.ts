@@ -123,7 +123,7 @@ const doors: Readonly<Record<string, readonly string[]>> = {
 /** The files and folders of src/table, lowest first. Each may import only those before it. docs/ARCHITECTURE.md has the same order. */
 const tableParts = [
   ...['key-limits.ts', 'slices.ts', 'steps.ts', 'consistency.ts', 'view.ts', 'kind.ts', 'shard.ts', 'split-keys.ts'],
-  ...['memory', 'protocol', 'homes.ts', 'peers.ts', 'parts.ts', 'samples.ts'],
+  ...['memory', 'protocol', 'homes.ts', 'peers.ts', 'parts.ts', 'samples.ts', 'shown-value.ts'],
   ...['index', 'watch', 'records', 'replica', 'read', 'write', 'keys', 'columns', 'query', 'history'],
   ...['table.ts', 'shard', 'open-table.ts', 'rights.ts', 'include', 'query-page.ts', 'live', 'api'],
 ];

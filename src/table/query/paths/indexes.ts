@@ -1,3 +1,4 @@
+import type { NamedView } from '../../../formats/query/named-view.ts';
 import { successor } from '../../../formats/query/value-text.ts';
 import { shortText } from '../../../formats/sort-text.ts';
 import type { Visited } from '../../../store/sorted-texts.ts';
@@ -14,11 +15,22 @@ export const throughIndexes: AccessPath = (search) => {
   const { query } = search;
   const { format, indexes } = search.parts;
   const { all } = indexes;
-  const usable = query.index === undefined ? all : all.filter(({ name }) => name === query.index);
-  const stretches = stretchesOf(query, format, usable, query.view.isPrivate ? ownCostsOf(search) : undefined);
+  const { view, inner } = query;
+  let usable = query.index === undefined ? all : all.filter(({ name }) => name === query.index);
+  if (inner.length > 0) usable = usable.filter(({ fields }) => !inner.some(({ name }) => fields.includes(name)));
+  const costsOf = view.named ? costsByRule(view.named.definition) : view.isPrivate ? ownCostsOf(search) : undefined;
+  const stretches = stretchesOf(query, format, usable, costsOf);
   const names = stretches && indexesOf(stretches).map(({ name }) => name);
   return stretches && new IndexOffer(stretches, search, names!.join(' or '));
 };
+
+/** A named view looks at no row. It prefers an index that leads to the client's own rows, then more fixed fields, and then the order of the sort. */
+function costsByRule({ hasClaims, tested }: NamedView): (choices: readonly Stretches[]) => number[] {
+  const meritOf = ({ index, fixed }: Stretch): number =>
+    2 * fixed + (hasClaims && index.fields.slice(0, fixed || 1).some((name) => tested.includes(name)) ? 100 : 0);
+  return (choices) =>
+    choices.map((each) => -each.reduce((least, one) => Math.min(least, meritOf(one)), 1_000) - Number(isSorted(each)));
+}
 
 /** Without an index in the order of the sort, each further page would pass over all matches again. Clients need not know of this index. */
 export const throughPagingIndex: AccessPath = (search, costToBeat) => {

@@ -9,6 +9,8 @@ export interface Stretch {
   readonly index: FieldIndex;
   readonly from: string;
   readonly to: string;
+  /** The filter fixes this many of the index's first fields. */
+  readonly fixed: number;
   /** Set if they are in the order of the query's first sort field, whose text follows this beginning. */
   readonly sortedAfter: string | undefined;
   /** Each entry is that of a match, unless its value is not JSON or has changed since it was indexed. */
@@ -113,7 +115,7 @@ function stretchesIn(
   const endsWithSort = isInOrder && fixed + 1 === index.paths.length;
   const stretches: Stretch[] = [];
   const push = (from: string, to: string, sortedAfter: string | undefined, isSingle: boolean): void => {
-    stretches.push({ index, from, to, sortedAfter, hasOnlyMatches: isSingle && hasOnlyMatches, endsWithSort });
+    stretches.push({ index, from, to, fixed, sortedAfter, hasOnlyMatches: isSingle && hasOnlyMatches, endsWithSort });
   };
   const add = (section: string, ranges: readonly TextRange[] | undefined): void => {
     const isSingle = section === sections.single;

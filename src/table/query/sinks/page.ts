@@ -79,7 +79,11 @@ export class PageSink implements Sink<QueryResult> {
     this.best.remove(id);
   }
 
-  result({ index, examined, notJson, undecodedField, positions }: QueryFacts, bytesMax = pageBytesMax): QueryResult {
+  /** A named view shows only a part of the stored bytes, so it reads more of them at a time. */
+  result(
+    { index, examined, notJson, undecodedField, positions }: QueryFacts,
+    bytesMax = (this.#query.view.named ? 4 : 1) * pageBytesMax,
+  ): QueryResult {
     const entries: QueryResult['entries'][number][] = [];
     const sorted = this.best.sorted();
     let after = this.best.bound;

@@ -142,7 +142,7 @@ describe('an access file that changes', () => {
   const clock = new FakeClock();
   const lines: string[] = [];
   const optionsOf = (path: string) => {
-    const tables = new Tables([{ name: 'test', topic: 'test', kind: kindOf(plain) } as never]);
+    const tables = new Tables([{ name: 'test', topic: 'test', kind: kindOf(plain), views: new Map() } as never]);
     return { path, clusterSecret: undefined, nodeId: self.id, tables, clock, logger: keepingLogger(lines) };
   };
   beforeEach(async () => {

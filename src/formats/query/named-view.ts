@@ -1,0 +1,197 @@
+import { createHash } from 'node:crypto';
+import { type Claims, claimOf, isClaimValue } from '../../runtime/claims.ts';
+import { BitacoraError, orError } from '../../runtime/errors.ts';
+import type { DeclaredFields } from '../declared.ts';
+import type { Bytes, TableFormat } from '../format.ts';
+import { backslash, type Document, documentOf } from '../json/bytes.ts';
+import { itemsOf, membersOf } from '../json/text.ts';
+import { unkeptField } from '../kept/kept-fields.ts';
+import { DocumentReader, isJson } from './documents.ts';
+import { Filter } from './filter.ts';
+import { folded } from './fold.ts';
+import type { Include } from './include.ts';
+import { invalid, Path, shown } from './path.ts';
+import { Projection } from './projection.ts';
+import type { Query } from './query.ts';
+import type { FieldTypes } from './types/types.ts';
+
+/** One entry of `views` in the configuration file. */
+export interface ViewSettings {
+  readonly name: string;
+  /** The JSON of a filter, in which `{"$claim":NAME}` may stand for a constant. */
+  readonly where: string;
+  readonly fields: readonly string[];
+  /** Lists the relations that clients may include, such as `lines` and `lines.product`. */
+  readonly relations: readonly string[];
+}
+
+/** A view of the configuration file, before the claims of a client are put into it. See docs/adr/0046-views.md. */
+export class NamedView {
+  readonly settings: ViewSettings;
+  readonly name: string;
+  readonly hasClaims: boolean;
+  /** The fields that the view's own filter names. */
+  readonly tested: readonly string[];
+  /** Cuts a row to the fields that clients see. */
+  readonly shown: Projection;
+  /** Cuts a row to the shown and the tested fields. */
+  readonly compared: Projection;
+  readonly #declared = new WeakMap<DeclaredFields, DeclaredFields>();
+
+  /** Throws `parameter_invalid`. */
+  constructor(settings: ViewSettings) {
+    let hasClaims = false;
+    const example = withClaims(settings.where, (_, operator) => {
+      hasClaims = true;
+      return takesList(operator) ? '["?"]' : '"?"';
+    });
+    const filter = Filter.parse(example).fixedFor('A view');
+    if (filter.hasSearch) throw invalid('The filter of a view cannot have $search. Name a field, and use $contains.');
+    this.settings = settings;
+    this.name = settings.name;
+    this.hasClaims = hasClaims;
+    this.tested = filter.fields.map(({ path }) => path.name);
+    this.shown = new Projection(settings.fields, { isQueried: true });
+    this.compared = new Projection([...new Set([...settings.fields, ...this.tested])], { isQueried: true });
+  }
+
+  /** Returns the view for a client with these claims, or the error `access_denied` if they do not fit. */
+  bind(claims: Claims | undefined, types: FieldTypes | undefined): BoundView | BitacoraError {
+    const refusal = (need: string): BitacoraError =>
+      new BitacoraError('access_denied', `The view "${this.name}" needs a JWT ${need}.`);
+    const where = orError(() =>
+      withClaims(this.settings.where, (name, operator) => {
+        const claim = claimOf(claims, name);
+        const items = takesList(operator) && Array.isArray(claim) ? claim : [claim];
+        const isText = operator === '$prefix' || operator === '$contains';
+        // Every text begins with an empty one.
+        if (isText ? typeof claim === 'string' && folded(claim) !== '' : items.every(isClaimValue))
+          return JSON.stringify(takesList(operator) ? items : claim);
+        const kind = isText ? 'a text that is not empty' : 'a text, a number or a boolean';
+        throw refusal(`whose claim ${shown(name)} is ${kind}${takesList(operator) ? ', or a list of these' : ''}`);
+      }),
+    );
+    if (where instanceof BitacoraError) return where;
+    const filter = orError(() => Filter.parse(where).typed(types));
+    // The error of the filter may name hidden fields.
+    if (filter instanceof BitacoraError) return refusal('whose claims are valid text, within the limits of a filter');
+    return new BoundView(this, filter);
+  }
+
+  /** Returns whether the path is a shown field, or lies inside one. */
+  shows(name: string): boolean {
+    return unkeptField(this.shown.names, [name]) === undefined;
+  }
+
+  /** Returns the types that a schema gives the members of a shown row. Equal schemas get the same object. */
+  declared(schema: DeclaredFields): DeclaredFields {
+    if (!this.#declared.has(schema)) {
+      const { names } = this.shown;
+      const isCut = (member: string): boolean => names.some((name) => name.startsWith(`${member}.`));
+      const members = [...schema].filter(([member]) => names.includes(member) || isCut(member));
+      this.#declared.set(
+        schema,
+        new Map(members.map(([member, type]) => [member, names.includes(member) ? type : 'nested'])),
+      );
+    }
+    return this.#declared.get(schema)!;
+  }
+
+  /** Throws `parameter_invalid` unless each include is only the name of a relation that the view lists. */
+  checkIncludes(includes: readonly Include[], parent = ''): void {
+    const { relations } = this.settings;
+    for (const { name, include = [], ...settings } of includes) {
+      const path = parent + name;
+      const isListed = relations.some((each) => each === path || each.startsWith(`${path}.`));
+      if (!isListed || Object.values(settings).some((each) => each !== undefined)) {
+        const listed = relations.join(', ') || 'none';
+        throw invalid(`The view "${this.name}" takes includes by name alone, and only these: ${listed}.`);
+      }
+      this.checkIncludes(include, `${path}.`);
+    }
+  }
+}
+
+/** A view with the claims of one client in its filter. */
+export class BoundView {
+  readonly definition: NamedView;
+  readonly filter: Filter;
+  /** It is equal only for views that show the same of a table under the same name. */
+  readonly id: string;
+
+  constructor(definition: NamedView, filter: Filter) {
+    this.definition = definition;
+    this.filter = filter;
+    this.id = createHash('sha256')
+      .update(JSON.stringify([definition.settings, filter.json]))
+      .digest('base64');
+  }
+
+  /**
+   * Returns the filter and the fields with which the table answers a client's query. `inner` lists the query's paths that lead into a
+   * shown field. Throws `parameter_invalid` if the query names any other field.
+   */
+  narrow({ filter, grouping, order, fields }: Query): Pick<Query, 'filter' | 'fields'> & { inner: readonly Path[] } {
+    const { definition } = this;
+    const { names } = definition.shown;
+    const paths = [
+      ...filter.fields.map(({ path }) => path),
+      ...(grouping?.paths ?? order.fields.map(({ path }) => path)),
+    ];
+    const inner = paths.filter(({ name }) => !names.includes(name));
+    const innerFields = fields?.names.filter((name) => !names.includes(name)) ?? [];
+    // A name such as `a..b` is one member, and does not lie inside `a`.
+    const hidden = [...inner, ...innerFields.map(Path.of)].find(
+      ({ name, parts }) => parts.length === 1 || !definition.shows(name),
+    );
+    if (hidden !== undefined) {
+      const listed = `${names.slice(0, 20).map(shown).join(', ')}${names.length > 20 ? ' and others' : ''}`;
+      throw invalid(`The view "${definition.name}" has no field ${shown(hidden.name)}. It has ${listed}.`);
+    }
+    return {
+      filter: filter.fields.length === 0 && !filter.hasSearch ? this.filter : Filter.both(this.filter, filter),
+      fields: fields === undefined ? definition.shown : new Projection(fields.names, { within: definition.shown }),
+      inner,
+    };
+  }
+
+  /** Returns whether the view has the row. Returns `lacking` if the value's schema has to be fetched first. */
+  has(format: TableFormat, key: Buffer, value: Bytes): boolean | 'lacking' {
+    const document = new DocumentReader(format.value).of(value);
+    if (typeof document === 'string') return document === 'lacking' && document;
+    return this.filter.matches(document, this.filter.rowOf(format, key, value));
+  }
+
+  /**
+   * Returns the document in which a query's `inner` paths may search. In the whole row, the path `address.zip` would also find a hidden
+   * member with that very name.
+   */
+  withoutDotted(document: Document, inner: readonly Path[]): Document {
+    const bytes = document.bytes.subarray(document.start, document.end);
+    const mayFind = ({ parts }: Path): boolean => parts.slice(0, -1).some((part) => bytes.includes(`${part}.`));
+    const needsCut = (bytes.includes(backslash) || inner.some(mayFind)) && isJson(document);
+    return needsCut ? cutDocument(document, this.definition.compared) : document;
+  }
+}
+
+/** The document must be valid. */
+export function cutDocument({ bytes, start, end, isTyped, types }: Document, fields: Projection): Document {
+  return { ...documentOf(fields.of(bytes.toString('utf8', start, end), isTyped), isTyped), types };
+}
+
+function takesList(operator: string): boolean {
+  return operator === '$in' || operator === '$nin';
+}
+
+/** Replaces each `{"$claim":NAME}` with the JSON that `constantOf` returns. `operator` is the name of the member that has the JSON. */
+function withClaims(json: string, constantOf: (claim: string, operator: string) => string, operator = ''): string {
+  if (json.startsWith('[')) return `[${itemsOf(json).map((item) => withClaims(item, constantOf))}]`;
+  if (!json.startsWith('{')) return json;
+  const members = membersOf(json);
+  const claim = members.find(([name]) => name === '$claim')?.[1];
+  if (claim === undefined)
+    return `{${members.map(([name, value]) => `${JSON.stringify(name)}:${withClaims(value, constantOf, name)}`)}}`;
+  if (members.length > 1 || !/^"[^"]/.test(claim))
+    throw invalid('$claim stands alone in place of a constant, and takes a name, as in { $claim: company }.');
+  return constantOf(JSON.parse(claim) as string, operator);
+}

@@ -1,0 +1,126 @@
+import { awaitSchema, shownJson } from '../../formats/query/documents.ts';
+import { BitacoraError, hasCode, orThrow } from '../../runtime/errors.ts';
+import { paced } from '../../runtime/turns.ts';
+import type { StoredValue } from '../../store/store.ts';
+import { type Consistency, timed } from '../consistency.ts';
+import { Includes } from '../include/includes.ts';
+import { Inclusion } from '../include/inclusion.ts';
+import { checkKey } from '../key-limits.ts';
+import { countingKey, isWithin, type Key } from '../keys/row.ts';
+import { notCaughtUp, readingOf } from '../read/lookup.ts';
+import { ValueRoom } from '../read/value-room.ts';
+import { ShownValue } from '../shown-value.ts';
+import { errorAsAnswer, inSlices } from '../slices.ts';
+import { atOnce, inSteps, type Steps } from '../steps.ts';
+import { type EachFound, type FoundIncluding, including, ReadApi } from './reads.ts';
+
+/** A batch copies this many stored bytes at one moment. */
+const copiedBytesMax = 4 * 1024 * 1024;
+
+/** Reads keys through a named view. It never asks peers and waits for the whole topic, because only a missing row would need either. */
+export class ViewReadApi extends ReadApi {
+  override get(text: Buffer, consistency: Consistency): FoundIncluding | Promise<FoundIncluding> {
+    return (consistency.level === 'local' ? this.recall(text) : undefined) ?? this.#find(text, undefined, consistency);
+  }
+
+  override async getIncluding(text: Buffer, include: string, consistency: Consistency): Promise<FoundIncluding> {
+    return this.#find(text, new Includes(include, this.rights, this.others), consistency);
+  }
+
+  override recall(text: Buffer, include?: string): FoundIncluding | undefined {
+    const { table, rights } = this;
+    if (!rights.mayRead || table.kind.hasRecords || !table.replica.hasCaughtUp) return undefined;
+    const key = table.keys.recall(text, rights.readable);
+    const stored = key !== undefined && rights.readable.has(key) ? table.view(key)?.copy() : undefined;
+    if (stored === undefined) return undefined;
+    const includes = include === undefined ? undefined : new Includes(include, rights, this.others, true);
+    return atOnce(this.#shown(key!, stored, includes && new Inclusion(includes)));
+  }
+
+  override async getMany(keys: readonly Key[], asked: Consistency, valueBytesMax: number): Promise<EachFound[]> {
+    const rows = await this.#keysOf(keys, timed(asked, this.table));
+    const room = new ValueRoom(valueBytesMax);
+    const pace = paced(this.table.clock);
+    const copies: (StoredValue | undefined)[] = [];
+    const all: EachFound[] = [];
+    for (const [i, key] of rows.entries()) {
+      if (i === copies.length)
+        for (let bytes = 0; copies.length < rows.length && bytes < copiedBytesMax; ) {
+          copies.push(this.#stored(rows[copies.length]));
+          bytes += copies.at(-1)?.latin1.length ?? 0;
+        }
+      const found = copies[i] && (await inSteps(this.#shown(key as Buffer, copies[i])));
+      copies[i] = undefined;
+      if (key instanceof BitacoraError) all.push({ key: undefined, reading: key });
+      else all.push({ key: found?.key, reading: room.admit((found ?? this.#missing(keys[i]!)).reading) });
+      await pace();
+    }
+    return all;
+  }
+
+  async #find(text: Buffer, includes: Includes | undefined, asked: Consistency): Promise<FoundIncluding> {
+    const consistency = timed(asked, this.table);
+    const [[row]] = await Promise.all([this.#keysOf([{ text }], consistency), includes?.reach(consistency)]);
+    const key = orThrow(row);
+    const stored = this.#stored(key);
+    const inclusion = includes && new Inclusion(includes, consistency.deadline);
+    return (stored && (await inSteps(this.#shown(key!, stored, inclusion)))) ?? this.#missing({ text });
+  }
+
+  /** Waits as `consistency` asks. Returns for each key the bytes to read, its refusal, or undefined if it names no row. */
+  async #keysOf(keys: readonly Key[], consistency: Consistency): Promise<(Buffer | BitacoraError | undefined)[]> {
+    const { table, rights } = this;
+    const view = rights.readable;
+    await table.reads.reach(consistency);
+    this.#checkWhole();
+    if (consistency.level !== 'local') await table.keys.whole(consistency.deadline);
+    const here = { ...consistency, level: 'local' } as const;
+    return inSlices(keys, async (key) => {
+      checkKey(bytesOf(key));
+      const found = await errorAsAnswer(() => table.keys.rowsToRead([key], view, here));
+      // With several spellings, a text is only encoded if no row has it. A fault in that step would tell that the table lacks the row.
+      const { haveSpellings, isWhole } = table.keys.finder ?? {};
+      const isUnspelled = hasCode(found, 'parameter_invalid') || (isWhole && hasCode(found, 'schema_unavailable'));
+      if (haveSpellings && isUnspelled) return undefined;
+      const [row] = orThrow(found).rows;
+      if (isWithin(view, row!)) return countingKey(view, row!);
+      return haveSpellings ? undefined : rights.refusal('read');
+    });
+  }
+
+  #stored(key: Buffer | BitacoraError | undefined): StoredValue | undefined {
+    this.#checkWhole();
+    return Buffer.isBuffer(key) ? this.table.view(key)?.copy() : undefined;
+  }
+
+  #checkWhole(): void {
+    if (!this.table.replica.hasCaughtUp) throw notCaughtUp('A view needs all of it.');
+  }
+
+  /** Returns undefined if the row is outside of the view. */
+  *#shown(key: Buffer, stored: StoredValue, inclusion?: Inclusion): Steps<FoundIncluding | undefined> {
+    const { format, replica, kind } = this.table;
+    const view = this.rights.readable;
+    const [reading, positions] = [readingOf(stored, 0, replica), inclusion && [...replica.positions]];
+    if (!view.seesRecord(stored)) return undefined;
+    let isIn = view.named!.has(format, key, stored);
+    for (; isIn === 'lacking'; isIn = view.named!.has(format, key, stored))
+      yield () => awaitSchema(format.value, stored);
+    if (!isIn) return undefined;
+    const schemas = kind.hasRecords ? format.value.prepare?.(stored.latin1, stored.contentType) : undefined;
+    if (schemas !== undefined) yield schemas;
+    const found = new ShownValue(stored, shownJson(format.value, stored, view.named!.definition.shown));
+    const more = inclusion && (yield* including({ key, reading }, inclusion, positions!));
+    return { ...more, key, reading: { ...reading, found } };
+  }
+
+  /** The result follows from the client's text alone, since a hidden row may have another spelling or partition. */
+  #missing(key: Key): FoundIncluding {
+    const { table } = this;
+    return { key: bytesOf(key), reading: readingOf(undefined, table.homeOf(bytesOf(key)), table.replica) };
+  }
+}
+
+function bytesOf(key: Key): Buffer {
+  return Buffer.isBuffer(key) ? key : key.text;
+}

@@ -1,0 +1,36 @@
+import { asItIs, type Format, type TableFormat } from '../formats/format.ts';
+import { utf8Of } from '../formats/query/documents.ts';
+import type { StoredValue } from '../store/store.ts';
+
+/** Takes the place of a stored value in all that a named view returns, so that no door holds a hidden byte. */
+export class ShownValue implements StoredValue {
+  readonly partition: number;
+  readonly offset: number;
+  readonly timestampMs: number;
+  readonly expiresAtMs: number | undefined;
+  readonly contentType = undefined;
+  readonly #json: string;
+
+  constructor(stored: StoredValue, json: string) {
+    this.partition = stored.partition;
+    this.offset = stored.offset;
+    this.timestampMs = stored.timestampMs;
+    this.expiresAtMs = stored.expiresAtMs;
+    this.#json = json;
+  }
+
+  get value(): Buffer {
+    return Buffer.from(this.#json);
+  }
+
+  get latin1(): string {
+    return Buffer.byteLength(this.#json) === this.#json.length ? this.#json : this.value.toString('latin1');
+  }
+}
+
+const shownValues: Format = { members: (latin1) => `"value":${utf8Of(latin1)}`, bytesOf: asItIs };
+
+/** Returns the format by which doors show the keys of a table, and its `ShownValue`s. */
+export function formatOfViews({ names, key, deletions, hasRecords = false }: TableFormat): TableFormat {
+  return { names: { key: names.key, value: 'json' }, key, value: shownValues, deletions, hasRecords, isPlain: false };
+}

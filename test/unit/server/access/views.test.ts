@@ -1,0 +1,286 @@
+import { expect } from 'chai';
+import { Relations } from '../../../../src/formats/query/include-plan.ts';
+import { NamedView, type ViewSettings } from '../../../../src/formats/query/named-view.ts';
+import { TableApi } from '../../../../src/table/api/table-api.ts';
+import { linearizable, local } from '../../../../src/table/consistency.ts';
+import { AccessFile, linesOf, tokenOf } from '../../../support/access-file.ts';
+import { CopiedTopic, type TopicOptions } from '../../../support/copy-rig.ts';
+import { ask } from '../../../support/http-client.ts';
+import { startReadyNode, type TestNode } from '../../../support/http-node.ts';
+import { bearer, TestIssuer } from '../../../support/issuer.ts';
+import { LiveStream } from '../../../support/live-stream.ts';
+import { until } from '../../../support/until.ts';
+
+const mine: ViewSettings = {
+  name: 'mine',
+  where: '{"company":{"$claim":"company"}}',
+  fields: ['id', 'status', 'address', 'at'],
+  relations: [],
+};
+
+describe('a view', () => {
+  let issuer: TestIssuer;
+  let file: AccessFile;
+  let node: TestNode;
+  let orders: CopiedTopic;
+  let lines: CopiedTopic;
+  let streams: LiveStream[];
+
+  before(async () => {
+    issuer = await TestIssuer.start();
+    file = new AccessFile({});
+    const jwts = 'users jwt:acme/sub=ana read:mine\nfew jwt:acme/sub=bob read:mine/a';
+    file.write(linesOf({ root: ['admin'] }) + jwts);
+  });
+  after(async () => {
+    await issuer.stop();
+    file.remove();
+  });
+  afterEach(async () => {
+    for (const stream of streams) stream.close();
+    await Promise.all([node.stop(), orders.table.stop(), lines.table.stop()]);
+  });
+
+  function define(view: Partial<ViewSettings>): void {
+    orders.table.views = new Map([['mine', new NamedView({ ...mine, ...view })]]);
+  }
+
+  async function write(rows: Record<string, object | string | null>, topic = orders): Promise<void> {
+    for (const [key, row] of Object.entries(rows))
+      topic.write(key, row === null || typeof row === 'string' ? row : JSON.stringify(row));
+    await topic.table.scanHere(linearizable);
+  }
+
+  async function start(
+    rows: Parameters<typeof write>[0],
+    view: Partial<ViewSettings> = {},
+    options: TopicOptions = {},
+  ) {
+    streams = [];
+    orders = new CopiedTopic('orders', options);
+    lines = new CopiedTopic('lines', { table: { indexes: [['order']] } });
+    define(view);
+    for (const { table } of [orders, lines]) {
+      await table.run();
+      await until(() => table.isReadyHere && table.indexes!.all.every(({ isBuilt }) => isBuilt));
+    }
+    await write(rows);
+    const otherTables = [orders.table, lines.table];
+    node = await startReadyNode({ accessFile: file.path, issuers: [issuer.settings()], otherTables });
+    issuer.nowMs = () => node.clock.nowMs();
+  }
+
+  async function send(method: string, path: string, body?: object, claims: object | string = { company: 'a' }) {
+    const headers = {
+      ...bearer(typeof claims === 'string' ? claims : issuer.token(claims)),
+      'Content-Type': 'application/json',
+    };
+    const answer = await ask(node, method, path, { headers, ...(body && { body: JSON.stringify(body) }) });
+    return { ...answer, json: JSON.parse(answer.text) };
+  }
+  const query = (body: object, claims?: object | string) => send('POST', '/rpc/query?table=mine', body, claims);
+  const keysOf = async (body: object, claims?: object): Promise<string[]> => {
+    const { json, text } = await query(body, claims);
+    expect(json.entries, text).to.be.an('array');
+    return json.entries.map(({ key }: { key: string }) => key);
+  };
+  async function follow(queries: object, company = 'a'): Promise<LiveStream> {
+    const headers = bearer(issuer.token({ company }));
+    streams.push(await LiveStream.open(node.port, queries, { parameters: 'table=mine', headers }));
+    return streams.at(-1)!;
+  }
+
+  const some = {
+    a1: { id: 1, company: 'a', status: 'open', margin: 'secret' },
+    a2: { id: 2, company: 'a', status: 'paid' },
+    b1: { id: 3, company: 'b', status: 'open' },
+    broken: '{"company":"a",}',
+  };
+
+  it('shows its own rows and fields, and counts no others', async () => {
+    await start(some);
+    const { json } = await query({ where: { status: 'open' } });
+    expect(json.entries.map(({ value }: { value: object }) => value)).to.deep.equal([{ id: 1, status: 'open' }]);
+    expect(json).to.include({ examined: 1, index: null }).and.not.have.property('notJson');
+    expect((await query({ count: true })).json).to.include({ count: 2, examined: 2 });
+    expect((await query({ group: { values: { ids: { $sum: 'id' } } } })).json.groups).to.deep.equal([{ ids: 3 }]);
+    expect((await query({ where: { id: 'x' } })).json).to.not.have.property('hints');
+    expect(await keysOf({}, { sub: 'bob', company: 'b' })).to.deep.equal([]);
+    expect((await send('GET', '/rpc/query?table=orders')).status).to.equal(403);
+  });
+
+  it('answers for a row of another company as for a missing one, also in a batch', async () => {
+    await start(some);
+    expect((await send('GET', '/rpc?table=mine&key=a1')).json.value).to.deep.equal({ id: 1, status: 'open' });
+    const headers = { ...bearer(issuer.token({ company: 'a' })), Accept: 'application/octet-stream' };
+    expect((await ask(node, 'GET', '/rpc?table=mine&key=a1', { headers })).text).to.equal('{"id":1,"status":"open"}');
+    const both = async () => {
+      const { status, text } = await send('GET', '/rpc?table=mine&key=b1&consistency=linearizable');
+      return [
+        status,
+        text,
+        (await send('POST', '/rpc/batch?table=mine', { keys: ['b1', 'a2', 'broken'] })).json.values,
+      ];
+    };
+    const hidden = await both();
+    expect(hidden[0]).to.equal(404);
+    expect(hidden[2][1].value).to.deep.equal({ id: 2, status: 'paid' });
+    await write({ b1: null, broken: null });
+    expect(await both()).to.deep.equal(hidden);
+  });
+
+  it('refuses claims that are missing or of another type, and never reads one as an operator', async () => {
+    await start(some);
+    for (const company of [undefined, null, { $ne: 'x' }, ['a'], 2 ** 60, '\ud800']) {
+      const { status, text } = await query({}, { company });
+      expect(status, JSON.stringify(company)).to.equal(403);
+      expect(text).to.include('needs a JWT');
+    }
+    expect((await query({}, tokenOf('root'))).status).to.equal(403);
+    expect(await keysOf({}, { company: '{"$ne":"x"}' })).to.deep.equal([]);
+    define({ where: '{"company":{"$in":{"$claim":"company"}}}' });
+    expect(await keysOf({}, { company: ['b', 'c'] })).to.deep.equal(['b1']);
+    expect(await keysOf({}, { company: 'b' })).to.deep.equal(['b1']);
+    define({ where: '{"company":{"$prefix":{"$claim":"company"}}}' });
+    expect((await query({}, { company: '' })).status).to.equal(403);
+  });
+
+  it('refuses queries that name hidden fields, and requests that it cannot honour', async () => {
+    await start(some);
+    const hidden = [{ where: { $or: [{ margin: 1 }] } }, { sort: ['-company'] }, { fields: ['margin'] }];
+    for (const body of [...hidden, { group: { by: ['margin'] } }, { where: { 'status..x': 1 } }])
+      expect((await query(body)).json.detail).to.include('has no field');
+    const root = tokenOf('root');
+    define({ where: '{}' });
+    for (const path of ['/scan?', '/watch?', '/history?key=a1&', '/cluster?key=a1&', '?headers=true&key=a1&'])
+      expect((await send('GET', `/rpc${path}table=mine`, undefined, root)).json.detail, path).to.include('is a view');
+    expect((await send('PUT', '/rpc?table=mine&key=a1', {}, root)).json.code).to.equal('read_only');
+    const api = new TableApi(orders.table, undefined, undefined, undefined, orders.table.views.get('mine'));
+    const key = Buffer.from('a1');
+    for (const use of [() => api.reads.read(key), () => api.reads.view(key), () => api.checkHasBytes()])
+      expect(use).to.throw('is a view');
+    expect(await api.reads.readMany([key], local, 1).catch(String)).to.include('is a view');
+  });
+
+  it('lets no path and no search find a hidden member, even with an index', async () => {
+    const rows = {
+      a1: { company: 'a', 'address.zip': '9', margin: 'secret' },
+      a2: { company: 'a', address: { zip: '1' }, status: 'no secret' },
+      a3: '{"company":"a","address\\u002ezip":"9"}',
+    };
+    await start(rows, {}, { table: { indexes: [['address.zip']] } });
+    expect(await keysOf({ where: { 'address.zip': '9' } })).to.deep.equal([]);
+    expect(await keysOf({ where: { 'address.zip': { $prefix: '9' } } })).to.deep.equal([]);
+    expect(await keysOf({ where: { 'address.zip': null } })).to.deep.equal(['a1', 'a3']);
+    expect(await keysOf({ sort: ['-address.zip'] })).to.deep.equal(['a2', 'a1', 'a3']);
+    expect((await query({ group: { by: ['address.zip'] } })).text).to.not.include('"9"');
+    expect((await query({ fields: ['address.zip'] })).text)
+      .to.include('"zip":"1"')
+      .and.not.include('"9"');
+    expect(await keysOf({ where: { $search: 'secret' } })).to.deep.equal(['a2']);
+    expect(await keysOf({ where: { $search: 'a3' } })).to.deep.equal(['a3']);
+  });
+
+  it('chooses the index that leads to its own rows, and follows the clock for a client', async () => {
+    const indexes = [['status', 'id'], ['company'], ['company', 'id']];
+    await start({ ...some, a3: { company: 'a', at: '2025-12-31T23:30:00Z' } }, {}, { table: { indexes } });
+    expect((await query({ where: { status: 'open' }, sort: ['id'] })).json.index).to.equal('company,id');
+    expect(await keysOf({ where: { at: { $gt: { $now: '-1h' } } } })).to.deep.equal(['a3']);
+    expect(await keysOf({ where: { at: { $gt: { $now: '-1m' } } } })).to.deep.equal([]);
+  });
+
+  it('cuts pages and batches by the shown bytes', async () => {
+    const keys = Array.from({ length: 12 }, (_, i) => `a${10 + i}`);
+    const large = 'x'.repeat(600_000);
+    await start(Object.fromEntries(keys.map((key) => [key, { company: 'a', margin: large }])));
+    expect(await keysOf({ limit: 11 })).to.deep.equal(keys.slice(0, 11));
+    expect((await query({})).json).to.not.have.property('after');
+    expect((await send('POST', '/rpc/batch?table=mine', { keys })).text).to.not.include('answer_too_large');
+    define({ fields: ['margin'] });
+    const { entries, after } = (await query({})).json;
+    expect(entries).to.have.length(2);
+    expect(await keysOf({ after })).to.deep.equal(keys.slice(2, 4));
+  });
+
+  it('includes only the relations that it lists, by name, without a right to their table', async () => {
+    await start(some, { relations: ['lines'] });
+    const link = { table: 'lines', on: { order: 'id' } };
+    orders.table.relations = new Relations(JSON.stringify({ lines: { ...link, fields: ['sku'] }, costs: link }));
+    await write({ l1: { order: 1, sku: 'nail', cost: 5 } }, lines);
+    const { json } = await send('GET', '/rpc?table=mine&key=a1&include=lines');
+    expect(json.included).to.deep.equal({ lines: [{ sku: 'nail' }] });
+    expect(json.positions).to.have.keys('mine', 'lines');
+    expect((await query({ include: ['lines'] })).json.entries[0].included).to.deep.equal(json.included);
+    for (const include of [
+      ['costs'],
+      ['lines.x'],
+      { lines: { fields: ['cost'] } },
+      { lines: { where: { cost: 5 } } },
+      { lines: link },
+    ])
+      expect((await query({ include })).json.detail).to.include('by name alone');
+    define({ relations: ['costs'] });
+    expect((await query({ include: ['costs'] })).json.detail).to.include('needs "fields"');
+  });
+
+  it('sends a live result only if what it shows has changed, and ends it when the view changes', async () => {
+    await start(some);
+    const [ofA, ofB] = [
+      await follow({ all: {}, lacking: { where: { 'address.zip': null } } }),
+      await follow({ all: {} }, 'b'),
+    ];
+    await Promise.all([ofA.until('all'), ofA.until('lacking'), ofB.until('all')]);
+    const runs = async () => Number(/^bitacora_live_runs_total (\d+)/m.exec(await node.metrics.text())![1]);
+    const before = await runs();
+    await write({ a1: { ...some.a1, margin: 'another' } });
+    await until(async () => (await runs()) >= before + 2);
+    await write({ a2: { ...some.a2, company: 'b' }, a4: { company: 'a', 'address.zip': '9' } });
+    const keysIn = ({ entries }: { entries: readonly { key: string }[] }) => entries.map(({ key }) => key).join();
+    await ofB.until('all', (result) => keysIn(result) === 'a2,b1');
+    await Promise.all(['all', 'lacking'].map((name) => ofA.until(name, (result) => keysIn(result) === 'a1,a4')));
+    expect(
+      ofA
+        .eventsOf('all')
+        .map(({ result }) => keysIn(result!))
+        .filter((keys) => keys === 'a1,a2'),
+    ).to.have.length(1);
+    define({ fields: ['id'] });
+    await write({ a1: { ...some.a1, status: 'now hidden' } });
+    await until(() => ofA.hasEnded);
+    expect(ofA.lines.join()).to.not.include('now hidden');
+  });
+
+  it('shows of a record only what it lists', async () => {
+    const table = { records: { sinceMs: undefined, bytesMax: undefined } };
+    await start({ secret: some.a1, other: some.b1 }, { fields: ['status', '$record.offset'] }, { table });
+    const value = { status: 'open', $record: { offset: 0 } };
+    expect((await query({})).json.entries[0].value).to.deep.equal(value);
+    expect((await send('GET', '/rpc?table=mine&key=0:0')).json.value).to.deep.equal(value);
+    expect((await send('GET', '/rpc?table=mine&key=0:1')).status).to.equal(404);
+    expect(await keysOf({ where: { $search: 'secret' } })).to.deep.equal([]);
+    expect(await keysOf({ where: { $search: 'open' } })).to.deep.equal(['0:0']);
+    expect((await query({ where: { '$record.key': 'secret' } })).status).to.equal(400);
+  });
+
+  it('is listed with its fields for those who may read it', async () => {
+    const at = '2026-01-01T10:00:00Z';
+    const types = { at: 'time', hidden: 'time', status: 'time' } as const;
+    await start(
+      { a1: { company: 'a', at, hidden: at }, b1: { company: 'b', status: at } },
+      { relations: ['lines.product'] },
+      { types },
+    );
+    const { tables } = (await send('GET', '/tables')).json;
+    expect(tables).to.have.length(1);
+    expect(tables[0]).to.deep.include({
+      table: 'mine',
+      view: true,
+      fields: mine.fields,
+      timeFields: ['at'],
+      readOnly: true,
+    });
+    expect(tables[0].relations).to.deep.equal({ lines: { include: ['product'] } });
+    expect(JSON.stringify(tables)).to.not.match(/hidden|company|orders/);
+    expect((await send('GET', '/tables', undefined, {})).json.tables).to.deep.equal([]);
+  });
+});
